@@ -12,7 +12,7 @@
  * const report = await new PairSync({ client, files, device: 'laptop' }, files.read(id)!).pass()
  */
 export type { Halt, PassProgress, PassReport, PlannedStep } from './engine/index.js'
-export { answerTo } from './engine/index.js'
+export { answerTo, isAboutPlan, isPattern } from './engine/index.js'
 export {
   claimFolder,
   haltMessage,

@@ -110,9 +110,16 @@ const BUGS: (Patch & { name: string; seed: number })[] = [
   {
     name: 'an ignored file that is uploaded',
     seed: 31,
-    file: ENGINE,
-    find: 'if (patterns === this.#filter.patterns) return false',
-    replace: "if (patterns === this.#filter.patterns || this.#filter.patterns !== '') return false",
+    file: 'sync/engine/ignore-rules.ts',
+    find: 'if (patterns === this.filter.patterns) return false',
+    replace: "if (patterns === this.filter.patterns || this.filter.patterns !== '') return false",
+  },
+  {
+    name: 'a change from elsewhere that uploads ignored files',
+    seed: 1,
+    file: 'sync/engine/local-actions.ts',
+    find: 'await this.#saveFormerPatterns(action, bytes)',
+    replace: '',
   },
   {
     name: 'an unselected edit that is evicted',

@@ -174,6 +174,7 @@ export class Computer {
   async answer(choice: 'merge' | 'apply'): Promise<void> {
     const [id, halt] = [randomUUID(), this.files.readStatus(this.pair.id).halt!]
     await this.files.writeAnswer(this.pair.id, answerTo(halt, choice, id))
+    if (choice === 'merge' && halt.cause === 'unignored') await this.set({ ignore: halt.keeping })
   }
 
   get database(): string {

@@ -64,6 +64,7 @@ export function addSyncCommands({ program, act, leaf, group }: Build): void {
         ]),
       )
       .option('--no-keep-removed', 'sync removals again')
+      .option('--unignore <pattern>', 'take back one --ignore; may be repeated', repeated)
       .option('--all', 'select all subfolders again')
       .option('--local <folder>', 'the local folder was moved there')
       .option('--remote <path>', 'the folder of the drive was moved there'),
@@ -86,12 +87,7 @@ export function addSyncCommands({ program, act, leaf, group }: Build): void {
       'sync resume ~/Documents --merge',
     )
       .option('--merge', 'keep the files of both sides, and delete nothing')
-      .addOption(
-        new Option(
-          '--apply',
-          'carry out the mass change or restore that it has asked about',
-        ).conflicts('merge'),
-      ),
+      .addOption(new Option('--apply', 'carry out what it has asked about').conflicts('merge')),
     async () => (await pairs()).syncResume,
   )
   act(
@@ -106,12 +102,17 @@ function pairOptions(command: Command): Command {
     .addOption(new Option('--download-only', 'never change the drive').conflicts('uploadOnly'))
     .option(
       '--keep-removed',
-      'in a one-way pair: files that are removed at the source stay in the copy',
+      'in a one-way pair: files that are removed or replaced at the source stay in the copy',
     )
     .option('--only <subfolder>', 'sync no other subfolders; may be repeated', repeated)
     .option(
       '--except <subfolder>',
       'keep no local copy of this subfolder; may be repeated',
+      repeated,
+    )
+    .option(
+      '--ignore <pattern>',
+      'never sync this on this computer, as in .gitignore; may be repeated',
       repeated,
     )
     .option(

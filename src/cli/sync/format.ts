@@ -24,7 +24,7 @@ export function localPathOf({ local }: SyncPair, path: string): string {
 }
 
 export function settingsJson(pair: SyncPair) {
-  const { local, remote, direction, keepsRemoved, only, except, asks, isPaused } = pair
+  const { local, remote, direction, keepsRemoved, only, except, ignore = [], asks, isPaused } = pair
   const limitBytesPerSecond = pair.limitBytesPerSecond || null
   return {
     local,
@@ -33,6 +33,7 @@ export function settingsJson(pair: SyncPair) {
     keepsRemoved,
     only,
     except,
+    ignore,
     limitBytesPerSecond,
     asks,
     paused: isPaused,
@@ -43,6 +44,7 @@ export function settingsJson(pair: SyncPair) {
 export function settingsText({
   only,
   except,
+  ignore = [],
   keepsRemoved,
   limitBytesPerSecond,
   asks,
@@ -50,6 +52,7 @@ export function settingsText({
   const parts = [
     only.length > 0 && `only ${only.join(', ')}`,
     except.length > 0 && `except ${except.join(', ')}`,
+    ignore.length > 0 && `ignores ${ignore.join(', ')}`,
     keepsRemoved && 'keeps removed files',
     limitBytesPerSecond > 0 && `at most ${humanBytes(limitBytesPerSecond)}/s`,
     !asks && 'never asks',
@@ -101,8 +104,19 @@ export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): 
       merge,
       `to sync the folder as it is, also if that removes or replaces newer files: dps-node sync resume ${word} --apply`,
     ],
+    unignored: [
+      `to go on ignoring that on this computer: dps-node sync resume ${word} --merge`,
+      `to upload it: dps-node sync resume ${word} --apply`,
+    ],
     'mass-change': [`if that is what you want: dps-node sync resume ${word} --apply`, merge],
   }[halt.cause].map((choice) => context.hint(choice))
+  if (halt.cause === 'unignored') {
+    const found = [
+      `for example: ${halt.examples.join(', ')}`,
+      `ignored until now by: ${halt.patterns.join(', ')}`,
+    ]
+    return [...found.map((line) => shown(line)), ...choices]
+  }
   if (halt.cause !== 'mass-change') return choices
   const where =
     halt.side === 'local'

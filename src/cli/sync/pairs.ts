@@ -32,6 +32,8 @@ interface PairOptions {
   keepRemoved?: boolean
   only?: string[]
   except?: string[]
+  ignore?: string[]
+  unignore?: string[]
   all?: boolean
   limit?: number
   ask?: boolean
@@ -114,12 +116,12 @@ export const syncResume: CliCommand = async (context, [folder], { merge, apply }
     halt: files.readStatus(pair.id).halt,
   }))
   const halted = pairs.filter(
-    ({ halt }) => halt && (!apply || ['mass-change', 'restored'].includes(halt.cause)),
+    ({ halt }) => halt && (!apply || ['mass-change', 'restored', 'unignored'].includes(halt.cause)),
   )
   const isAnswer = merge === true || apply === true
   if (isAnswer && halted.length === 0) {
     const what = apply
-      ? 'no pair asks about a mass change or a restore'
+      ? 'no pair asks about a mass change, a restore or ignored files'
       : 'no pair waits for a decision'
     throw new DpsError('FAILED_PRECONDITION', what, { hint: 'see: dps-node sync status' })
   }
@@ -133,7 +135,9 @@ export const syncResume: CliCommand = async (context, [folder], { merge, apply }
       await files.writeAnswer(pair.id, answerTo(halt, apply ? 'apply' : 'merge', randomUUID()))
     }
     const resumed = { ...pair, isPaused: false }
-    if (pair.isPaused) await files.write(resumed)
+    const keepsIgnoring = merge && halt?.cause === 'unignored'
+    if (keepsIgnoring) resumed.ignore = withPatterns(pair, { ignore: halt.keeping })
+    if (pair.isPaused || keepsIgnoring) await files.write(resumed)
     if (!halt || isAnswer || files.readAnswer(pair.id)) announce(context, 'resumed', resumed)
     else {
       context.noteAsIs(
@@ -223,8 +227,23 @@ function changedPair(context: CommandContext, before: SyncPair, options: PairOpt
     asks: options.ask ?? before.asks,
     only: subfolders(options.only, before.only),
     except: subfolders(options.except, before.except),
+    ignore: withPatterns(before, options),
     limitBytesPerSecond: limit,
   }
+}
+
+/** The patterns are added and removed one by one, because a list that replaces the earlier one would upload private files. */
+function withPatterns(
+  { ignore: before = [] }: SyncPair,
+  { ignore = [], unignore = [] }: PairOptions,
+): string[] {
+  const unknown = unignore.find((pattern) => !before.includes(pattern))
+  if (unknown !== undefined)
+    throw usageError(`${shown(unknown)} is no pattern of this computer`, 'see: dps-node sync ls')
+  const others = before.filter(
+    (pattern) => !unignore.includes(pattern) && !ignore.includes(pattern),
+  )
+  return [...others, ...ignore]
 }
 
 /** Returns a path relative to the folder of the pair, with `/` between its names. */
@@ -265,6 +284,15 @@ async function checkSelection(
   { local, remote, only, except }: SyncPair,
   options: PairOptions,
 ): Promise<void> {
+  const { isPattern } = await import('../../sync/index.js')
+  const wrong = options.ignore?.find(
+    (pattern) => !isPattern(pattern) || pattern.startsWith('./') || pattern.startsWith(local + sep),
+  )
+  if (wrong !== undefined) {
+    const hint =
+      'write one line as in .gitignore, from the folder of the pair on, with at most four * and two **'
+    throw usageError(`--ignore ${JSON.stringify(wrong)} would ignore nothing`, hint)
+  }
   for (const name of [...(options.only ? only : []), ...(options.except ? except : [])]) {
     if (existsSync(join(local, name))) continue
     const request = { path: posix.join(remote, name) }

@@ -15,9 +15,10 @@ import {
   type SyncPlan,
   type SyncTree,
 } from '../plan/index.js'
-import { type FolderSelection, IGNORE_FILE, isLitter, PathFilter } from './filter.js'
-import { LocalActions, mayBeEqual } from './local-actions.js'
-import { isOutdated, LocalFolder, symbolProblem } from './local-folder.js'
+import { type FolderSelection, IGNORE_FILE, isLitter, patternOfPath } from './filter.js'
+import { type Exposure, IgnoreRules } from './ignore-rules.js'
+import { LocalActions, mayBeEqual, remoteVersionOf } from './local-actions.js'
+import { isOutdated, isSmallFile, LocalFolder, symbolProblem } from './local-folder.js'
 import { LocalScan, type StaleFolders, stampOf } from './local-scan.js'
 import { isMassChange, stillRecent } from './mass-change.js'
 import type { RecordStore, RemoteEntry, SyncDisk, SyncRemote } from './ports.js'
@@ -25,6 +26,7 @@ import { RemoteActions } from './remote-actions.js'
 import { RemoteScan } from './remote-scan.js'
 import {
   type Halt,
+  isAboutPlan,
   type PassProgress,
   type PassReport,
   type PlannedStep,
@@ -102,13 +104,21 @@ interface Pass extends Memory {
   sharedIndex?: number
 }
 
+type Unignored = Halt & { cause: 'unignored' }
+
+interface IgnoredEntry {
+  parent: SyncItem
+  name: string
+  path: string
+}
+
 export class SyncEngine {
   readonly #components: SyncEngineComponents
   readonly #init: SyncEngineInit
   readonly #local: LocalFolder
   readonly #revision: FolderRevision
   readonly #hints = new Set<string>()
-  #filter: PathFilter
+  readonly #ignoreRules: IgnoreRules
   #memory: Memory | undefined
   /** Names the `undo` that the next changes belong to. */
   #undoId: string
@@ -118,7 +128,7 @@ export class SyncEngine {
     this.#init = init
     this.#local = new LocalFolder(components.disk, components.clock)
     this.#revision = new FolderRevision(components.disk, components.clock)
-    this.#filter = new PathFilter('', init)
+    this.#ignoreRules = new IgnoreRules(this.#local, init)
     this.#undoId = components.newId()
   }
 
@@ -165,12 +175,13 @@ export class SyncEngine {
     try {
       report = await this.#run(pass)
     } finally {
+      this.#ignoreRules.endDryRun()
       // A dry run has changed the tree as if it had acted.
       if (isDryRun) this.#memory = undefined
       else await this.#save(pass)
     }
     const { halt } = report
-    if (!halt || halt.cause === 'mass-change' || isDryRun) return report
+    if (!halt || isAboutPlan(halt) || isDryRun) return report
     return (await this.#endHalt(pass, halt)) ? await this.pass(store, options) : report
   }
 
@@ -227,6 +238,8 @@ export class SyncEngine {
 
   async #run(pass: Pass): Promise<PassReport> {
     const { state, failed, missing, options } = pass
+    if (pass.answer?.choice === 'unignore' && !options.isDryRun)
+      await this.#ignoreRules.release(pass.answer.patterns)
     for (let isFirst = true; ; isFirst = false) {
       const halt =
         (await this.#scanLocal(pass, isFirst)) ??
@@ -238,9 +251,11 @@ export class SyncEngine {
       const plan = await this.#plan(pass)
       if (this.#hasRestoredFiles(pass, plan))
         return this.#halted({ cause: 'restored', part: 'folder' })
-      const question = this.#question(pass, plan)
+      if (options.isDryRun && isFirst && (await this.#pretendPatterns(pass, plan))) continue
+      const question = (await this.#unignored(pass, plan)) ?? this.#question(pass, plan)
       if (question && !options.isDryRun) {
-        if (!merges(pass.answer, 'mass-change')) return this.#report(pass, plan, question)
+        if (question.cause === 'unignored' || !merges(pass.answer, 'mass-change'))
+          return this.#report(pass, plan, question)
         for (const item of plan.losses[question.side]) correct(state.tree, { type: 'forget', item })
       } else if (options.isDryRun) return this.#pretend(pass, plan, question)
       else if (plan.actions.length > 0) await this.#act(pass, plan)
@@ -251,7 +266,7 @@ export class SyncEngine {
   async #scanLocal(pass: Pass, isFirst: boolean): Promise<Halt | undefined> {
     const { state, stale, missing, options } = pass
     const { tree, facts } = state
-    if (await this.#takeNewPatterns()) stale.set(tree.root, true)
+    if (await this.#ignoreRules.refresh()) stale.set(tree.root, true)
     for (const path of this.#hints) {
       let folder = tree.root
       for (const name of path.split('/')) {
@@ -268,7 +283,7 @@ export class SyncEngine {
       stale.set(folder, stale.get(folder) ?? false)
     }
     const scan = new LocalScan(
-      { tree, local: this.#local, filter: this.#filter, traits: facts.traits },
+      { tree, local: this.#local, filter: this.#ignoreRules.filter, traits: facts.traits },
       options,
     )
     if (stale.size > 0) {
@@ -276,7 +291,7 @@ export class SyncEngine {
       // A disk that was unplugged meanwhile looks like one on which everything was removed.
       if ((await this.#local.marker()) !== facts.marker) return { cause: 'marker-missing' }
       // The scan may have found files that were saved after the patterns that ignore them.
-      if (await this.#takeNewPatterns()) {
+      if (await this.#ignoreRules.refresh()) {
         stale.set(tree.root, true)
         return await this.#scanLocal(pass, isFirst)
       }
@@ -287,14 +302,6 @@ export class SyncEngine {
     // Only the first scan of a pass has all hints, or lists everything.
     missing.local.update(tree, isFirst && scan.again.size === 0)
     return undefined
-  }
-
-  /** @returns whether `.dpsignore` has changed */
-  async #takeNewPatterns(): Promise<boolean> {
-    const patterns = await this.#local.ignorePatterns()
-    if (patterns === this.#filter.patterns) return false
-    this.#filter = new PathFilter(patterns, this.#init)
-    return true
   }
 
   #checkRevision({ state: { facts } }: Pass): Halt | undefined {
@@ -321,7 +328,10 @@ export class SyncEngine {
       const wouldCreate = options.isDryRun && this.#mayCreateFolder(state.tree.root.id)
       return wouldCreate && before.cause === 'folder-missing' ? undefined : before
     }
-    const scan = new RemoteScan({ tree: state.tree, remote, filter: this.#filter }, options)
+    const scan = new RemoteScan(
+      { tree: state.tree, remote, filter: this.#ignoreRules.filter },
+      options,
+    )
     const { epoch } = state.facts.seen!
     await scan.look(before)
     if (!scan.isEmpty) {
@@ -412,7 +422,7 @@ export class SyncEngine {
       hasOnlyGrown: (item) => pass.grown.has(contentsOf(item)),
       label: () => ({ device, day: localDay(clock.now()) }),
       interimPrefix: interimPrefix(pairId),
-      isExcluded: (path, isFolder) => this.#filter.isExcluded(path, isFolder),
+      isExcluded: (path, isFolder) => this.#ignoreRules.filter.isExcluded(path, isFolder),
       isLitter,
       nameProblem: (name) => disk.nameProblem(name) ?? symbolProblem(name, pass.state.facts.traits),
       isHeld: (item) =>
@@ -431,6 +441,17 @@ export class SyncEngine {
     if (leftMs === 0) pass.busy.delete(item)
     else if (pass.busy.add(item)) pass.untilQuietMs = Math.min(leftMs, pass.untilQuietMs ?? leftMs)
     return leftMs > 0
+  }
+
+  async #unignored(
+    { state: { tree }, options }: Pass,
+    plan: SyncPlan,
+  ): Promise<Unignored | undefined> {
+    // The next round then uploads nothing, and the new patterns may ignore the same entries.
+    const isEarly = !options.isDryRun && patternChanges(tree, plan).length > 0
+    if (isEarly || this.#init.direction === 'download-only') return undefined
+    const exposure = await this.#ignoreRules.exposure(tree)
+    return exposure && questionAbout(exposure)
   }
 
   #question(pass: Pass, plan: SyncPlan): (Halt & { cause: 'mass-change' }) | undefined {
@@ -462,8 +483,7 @@ export class SyncEngine {
     progress.totalBytes = progress.doneBytes + plan.pending.sizeBytes
     pass.options.onProgress?.(progress)
     // New patterns come first, so that nothing is uploaded that they ignore.
-    const patterns = tree.child(tree.root, 'remote', IGNORE_FILE)
-    const first = plan.actions.filter(({ item, side }) => item === patterns && side === 'local')
+    const first = patternChanges(tree, plan)
     const planned = first.length > 0 ? first : plan.actions
     const actions = await this.#round(pass).verified(planned)
     // With its base, an evicted file would look removed after a crash, if its folder is selected again.
@@ -489,6 +509,7 @@ export class SyncEngine {
       tree,
       facts,
       local: this.#local,
+      ignoreRules: this.#ignoreRules,
       remote,
       clock,
       traits: facts.traits,
@@ -543,6 +564,19 @@ export class SyncEngine {
     return losses
   }
 
+  /** Lets a dry run use the `.dpsignore` that a real pass would get first. @returns false if the file stays as it is */
+  async #pretendPatterns({ state: { tree }, options }: Pass, plan: SyncPlan): Promise<boolean> {
+    if (patternChanges(tree, plan).length === 0) return false
+    const item = tree.child(tree.root, 'remote', IGNORE_FILE)
+    if (item && !isSmallFile(item.remote!)) return false
+    const [bytes] = item
+      ? await this.#components.remote.read([remoteVersionOf(tree, item)], options)
+      : []
+    if (bytes instanceof Error) throw bytes
+    await this.#ignoreRules.pretend(new TextDecoder().decode(bytes))
+    return true
+  }
+
   /** Reports the steps of all rounds as if each succeeded. */
   async #pretend(pass: Pass, first: SyncPlan, question: Halt | undefined): Promise<PassReport> {
     const { tree } = pass.state
@@ -550,6 +584,7 @@ export class SyncEngine {
     const paths = new Map(unread.map((item) => [item.inode, tree.pathOf(item, 'local')]))
     const setContent = (item: SyncItem, content = `unread ${item.key}`) =>
       tree.set(item, 'local', changed(item.local!, { content }))
+    const ignored = ignoredIn(tree)
     let plan = first
     while (plan.actions.length > 0 || plan.unread.length > 0) {
       for (const item of plan.unread) {
@@ -571,7 +606,27 @@ export class SyncEngine {
       }
       plan = this.#correctedPlan(pass)
     }
-    return this.#report(pass, plan, question)
+    const moved = this.#pretendExposure(pass, ignored)
+    return this.#report(pass, plan, question ?? moved)
+  }
+
+  /** Reports the uploads of ignored entries whose folders a dry run has moved away from their patterns. */
+  #pretendExposure(
+    { state: { tree }, options }: Pass,
+    ignored: readonly IgnoredEntry[],
+  ): Unignored | undefined {
+    if (this.#init.direction === 'download-only') return undefined
+    const paths: string[] = []
+    for (const { parent, name, path: before } of ignored) {
+      const path = tree.has(parent, 'local') ? tree.pathAt(parent, name, 'local') : before
+      if (path === before) continue
+      const isFolder = this.#components.disk.stat(before)?.kind === 'folder'
+      if (this.#ignoreRules.filter.isExcluded(path, isFolder)) continue
+      options.onStep?.({ action: 'create', side: 'remote', path, isFolder })
+      paths.push(path)
+    }
+    const patterns = paths.map(patternOfPath)
+    return paths.length > 0 ? questionAbout({ paths, patterns, keeping: patterns }) : undefined
   }
 
   /** A base is saved only when the local names that it stands for are durable. Otherwise a power cut would look like a change. */
@@ -645,7 +700,7 @@ export class SyncEngine {
       problems: [
         ...problems,
         ...skippedIn(pass),
-        ...this.#filter.problems.map((reason) => ({ path: IGNORE_FILE, reason })),
+        ...this.#ignoreRules.filter.problems.map((reason) => ({ path: IGNORE_FILE, reason })),
       ],
       conflicts: [...tree.conflicts].map(pathOf).sort(),
       changes: pass.progress.doneItems,
@@ -664,6 +719,31 @@ export class SyncEngine {
  */
 function needsSavedTree({ type, side }: SyncAction): boolean {
   return type === 'conflict' || type === 'evict' || (type === 'update' && side === 'remote')
+}
+
+/** The actions that give the local `.dpsignore` another text, or take it away. */
+function patternChanges(tree: SyncTree, { actions }: SyncPlan): SyncAction[] {
+  const items = SIDES.map((side) => tree.child(tree.root, side, IGNORE_FILE))
+  return actions.filter(({ item, side }) => side === 'local' && items.includes(item))
+}
+
+function questionAbout({ paths, ...patterns }: Exposure): Unignored {
+  return {
+    cause: 'unignored',
+    entries: paths.length,
+    examples: paths.slice(0, EXAMPLES),
+    ...patterns,
+  }
+}
+
+function ignoredIn(tree: SyncTree): IgnoredEntry[] {
+  return [...tree.incomplete]
+    .filter((parent) => tree.has(parent, 'local'))
+    .flatMap((parent) =>
+      [...(parent.folder!.skipped ?? [])]
+        .filter(([, reason]) => reason === '')
+        .map(([name]) => ({ parent, name, path: tree.pathAt(parent, name, 'local') })),
+    )
 }
 
 /** @returns false if this pass knew it already */

@@ -25,32 +25,81 @@ export function isLitter(name: string): boolean {
   return LITTER.test(name)
 }
 
-/** Subfolders, relative to the folder of the pair. */
+/** What one computer leaves out. Paths are relative to the folder of the pair. */
 export interface FolderSelection {
   /** If there are any, other folders are not synced. Files in the folders above them are. */
   only: readonly string[]
   except: readonly string[]
+  /** Patterns for this computer alone. @default none */
+  ignore?: readonly string[]
 }
 
 /** An item with an interim name is always synced, so that its move can end. Its former name decides for its children. */
+export function isNegation(pattern: string): boolean {
+  return pattern.startsWith('!')
+}
+
+/** A pattern for one path. A character with a meaning in patterns becomes a wildcard. */
+export function patternOfPath(path: string): string {
+  return `/${path.replace(/[\\*[\]\r\n]|\s$/g, '?')}`
+}
+
+/** Whether it is one line, no comment, and has not too many wildcards. */
+export function isPattern(text: string): boolean {
+  return text.trim() !== '' && !/^#|\n/.test(text) && isAffordable(text)
+}
+
+/** Patterns as in gitignore(5). */
+export class PatternList {
+  readonly lines: readonly string[]
+  #matcher: Ignore | undefined
+  #asked = 0
+
+  constructor(lines: readonly string[]) {
+    this.lines = lines.filter(isPattern)
+  }
+
+  static parse(text: string): PatternList {
+    return new PatternList(text.split(/\r?\n/))
+  }
+
+  /** The line that ignores the path, or a folder above it. */
+  match(path: string, isFolder: boolean): string | undefined {
+    if (this.lines.length === 0 || path === IGNORE_FILE) return undefined
+    if (this.#asked++ % REMEMBERED_MAX === 0) {
+      const marked = this.lines.map((pattern) => ({ pattern, mark: pattern }))
+      // With case, so that a path is ignored on all devices or on none.
+      this.#matcher = ignore({ ignoreCase: false, allowRelativePaths: true }).add(marked)
+    }
+    return this.#matcher!.test(withoutInterimNames(isFolder ? `${path}/` : path)).rule?.mark
+  }
+}
+
 export class PathFilter {
   /** The text of `.dpsignore`. */
   readonly patterns: string
   /** The lines of it that have no effect, each with the reason. */
   readonly problems: readonly string[]
-  readonly #lines: string[]
+  /** Apart, so that no negation in `.dpsignore` ends a pattern of this computer. */
+  readonly #lists: PatternList[]
   readonly #selection: FolderSelection
-  #matcher: Ignore | undefined
-  #asked = 0
 
   constructor(patterns: string, selection: FolderSelection) {
     this.patterns = patterns
-    const lines = patterns.split(/\r?\n/)
-    this.#lines = lines.filter(isAffordable)
-    this.problems = lines.flatMap((line, at) =>
-      isAffordable(line) ? [] : `line ${at + 1} has too many wildcards, and ignores nothing`,
-    )
+    this.#lists = [PatternList.parse(patterns), new PatternList(selection.ignore ?? [])]
+    this.problems = patterns
+      .split('\n')
+      .flatMap((line, at) =>
+        isAffordable(line) ? [] : `line ${at + 1} has too many wildcards, and ignores nothing`,
+      )
     this.#selection = selection
+  }
+
+  /** Whether the move of a folder can change what is excluded in it. */
+  get dependsOnFolders(): boolean {
+    const { only, except } = this.#selection
+    const hasPaths = this.#lists.some(({ lines }) => lines.some((line) => /\/./.test(line)))
+    return hasPaths || only.length + except.length > 0
   }
 
   isExcluded(path: string, isFolder: boolean): boolean {
@@ -60,12 +109,7 @@ export class PathFilter {
   isIgnored(path: string, isFolder: boolean): boolean {
     const name = path.slice(path.lastIndexOf('/') + 1)
     if (name.toLowerCase() === STATE_FOLDER || (!isFolder && isLitter(name))) return true
-    if (this.patterns === '' || path === IGNORE_FILE || isInterimName(name)) return false
-    if (this.#asked++ % REMEMBERED_MAX === 0) {
-      // With case, so that a path is ignored on all devices or on none.
-      this.#matcher = ignore({ ignoreCase: false, allowRelativePaths: true }).add(this.#lines)
-    }
-    return this.#matcher!.ignores(withoutInterimNames(isFolder ? `${path}/` : path))
+    return this.#lists.some((list) => list.match(path, isFolder))
   }
 
   isSelected(path: string): boolean {

@@ -1,6 +1,6 @@
 /** Scans both sides of a pair, carries out plans, and saves the tree. It reaches the outside only through `ports.ts`. */
 export { type PassOptions, SyncEngine, type SyncEngineInit } from './engine.js'
-export { STATE_FOLDER } from './filter.js'
+export { isPattern, STATE_FOLDER } from './filter.js'
 export {
   changedMeanwhile,
   INCOMING,
@@ -15,4 +15,4 @@ export {
 } from './local-folder.js'
 export type * from './ports.js'
 export type * from './report.js'
-export { answerTo } from './report.js'
+export { answerTo, isAboutPlan } from './report.js'

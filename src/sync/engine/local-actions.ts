@@ -13,6 +13,7 @@ import {
   withExecutable,
 } from '../plan/index.js'
 import { IGNORE_FILE, isLitter } from './filter.js'
+import type { IgnoreRules } from './ignore-rules.js'
 import {
   changedMeanwhile,
   checkSmallFile,
@@ -32,6 +33,7 @@ const OPEN_FILES_MS = 250
 export interface LocalActionsComponents {
   tree: SyncTree
   local: LocalFolder
+  ignoreRules: Pick<IgnoreRules, 'beforePatternsChange' | 'beforeMove'>
   remote: Pick<SyncRemote, 'download' | 'isEqual' | 'hash'>
   clock: Pick<Clock, 'monotonicMs'>
   traits: DiskTraits
@@ -137,6 +139,7 @@ export class LocalActions {
     if (isPatterns && ['create', 'update', 'move'].includes(action.type))
       checkSmallFile(IGNORE_FILE, item.remote!)
     if (action.type === 'remove' || action.type === 'update') await this.#verifyLocal(item)
+    await this.#saveFormerPatterns(action, bytes)
     if ('to' in action) this.#move(action)
     else if (action.type === 'attributes') this.#setAttributes(action)
     else if (action.type === 'remove' || action.type === 'evict') this.#remove(action)
@@ -146,6 +149,15 @@ export class LocalActions {
       await this.#components.local.withIncoming(source, (path) => this.#install(action, path))
     } else if (bytes) await this.#write(action, [bytes])
     else await this.#download(action)
+  }
+
+  async #saveFormerPatterns(action: SyncAction, bytes: Uint8Array | undefined): Promise<void> {
+    const { tree, ignoreRules } = this.#components
+    const { type, item } = action
+    if (item === tree.child(tree.root, 'local', IGNORE_FILE) && type !== 'attributes')
+      await ignoreRules.beforePatternsChange(new TextDecoder().decode(bytes))
+    else if (item.folder && 'to' in action)
+      await ignoreRules.beforeMove(this.#unchangedPath(item), this.#checkedPath(action.to))
   }
 
   /** @throws RESOURCE_EXHAUSTED */

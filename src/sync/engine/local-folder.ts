@@ -1,7 +1,7 @@
 /** Reads and changes the local folder of a pair without losing what a user does meanwhile. */
 import { createHash } from 'node:crypto'
 import { type AbortOptions, type Clock, DpsError, toDpsError } from '../../base/index.js'
-import { IGNORE_FILE, STATE_FOLDER } from './filter.js'
+import { STATE_FOLDER } from './filter.js'
 import type { DiskFile, DiskStat, Pieces, SyncDisk } from './ports.js'
 
 export const MARKER = `${STATE_FOLDER}/marker`
@@ -57,12 +57,14 @@ function foldedLetter(letter: string): string {
   return (upper.length === letter.length ? upper : letter).toLowerCase()
 }
 
-/** For the files that sync itself reads. @throws FAILED_PRECONDITION */
-export function checkSmallFile(
-  path: string,
-  { kind, sizeBytes }: Pick<DiskStat, 'kind' | 'sizeBytes'>,
-): void {
-  if (kind === 'file' && sizeBytes <= IGNORE_BYTES_MAX) return
+/** Only such a file is read by sync itself. */
+export function isSmallFile({ kind, sizeBytes }: Pick<DiskStat, 'kind' | 'sizeBytes'>): boolean {
+  return kind === 'file' && sizeBytes <= IGNORE_BYTES_MAX
+}
+
+/** @throws FAILED_PRECONDITION */
+export function checkSmallFile(path: string, stat: Pick<DiskStat, 'kind' | 'sizeBytes'>): void {
+  if (isSmallFile(stat)) return
   throw new DpsError('FAILED_PRECONDITION', `${path} must be an ordinary file of at most 1 MiB`)
 }
 
@@ -100,24 +102,27 @@ export class LocalFolder {
    * backup, or on a disk with other traits.
    */
   async marker(): Promise<string> {
-    const text = await this.#text(MARKER)
+    const text = await this.text(MARKER)
     return text && `${text} ${Math.floor(this.disk.stat(MARKER)?.birthtimeMs ?? 0)}`
   }
 
   async setMarker(pairId: string): Promise<void> {
     this.clearIncoming()
-    const source = { pieces: [Buffer.from(pairId)], mode: 0o644, mtimeMs: this.#clock.now() }
-    await this.withIncoming(source, (path) => this.disk.rename(path, MARKER))
-    await this.disk.syncFolder(STATE_FOLDER)
+    await this.setText(MARKER, pairId)
     await this.disk.syncFolder('')
   }
 
-  /** Empty if there is no such file. Other errors are thrown, or ignored files would be uploaded. */
-  ignorePatterns(): Promise<string> {
-    return this.#text(IGNORE_FILE)
+  /** Replaces a small file in the state folder, durably. */
+  async setText(path: string, text: string): Promise<void> {
+    const bytes = Buffer.from(text)
+    checkSmallFile(path, { kind: 'file', sizeBytes: bytes.length })
+    const source = { pieces: [bytes], mode: 0o644, mtimeMs: this.#clock.now() }
+    await this.withIncoming(source, (incoming) => this.disk.rename(incoming, path))
+    await this.disk.syncFolder(STATE_FOLDER)
   }
 
-  async #text(path: string): Promise<string> {
+  /** Reads a small file. Empty if there is none; other errors are thrown. */
+  async text(path: string): Promise<string> {
     const stat = this.disk.stat(path)
     if (stat === undefined) return ''
     checkSmallFile(path, stat)

@@ -17,6 +17,16 @@ export type Halt =
       part: 'folder' | 'database'
     }
   | {
+      /** After a change from elsewhere, sync would upload entries that this computer has ignored. */
+      cause: 'unignored'
+      entries: number
+      examples: string[]
+      /** The patterns that have ignored them. */
+      patterns: string[]
+      /** With these patterns in its settings, the pair goes on ignoring them. */
+      keeping: string[]
+    }
+  | {
       cause: 'mass-change'
       side: Side
       removed: number
@@ -28,19 +38,28 @@ export type Halt =
 
 /**
  * `merge` keeps the files of both sides, and ends only a halt with this cause. `apply` allows a mass change of up to this
- * many files on this side. `accept` takes a restore for a change like others.
+ * many files on this side. `accept` takes a restore for a change like others. `unignore` allows the upload of what these
+ * patterns have ignored.
  */
 export type SyncAnswer = { id: string } & (
   | { choice: 'merge'; cause: Halt['cause'] }
   | { choice: 'apply'; side: Side; files: number }
   | { choice: 'accept' }
+  | { choice: 'unignore'; patterns: string[] }
 )
 
-/** The answer that `sync resume` gives. Only a mass change and a restore can be applied. */
+/** Whether the halt is about a plan, which the report then describes. */
+export function isAboutPlan({ cause }: Halt): boolean {
+  return cause === 'mass-change' || cause === 'unignored'
+}
+
+/** The answer that `sync resume` gives. Only a plan and a restore can be applied. */
 export function answerTo(halt: Halt, choice: 'merge' | 'apply', id: string): SyncAnswer {
   if (choice === 'apply' && halt.cause === 'restored') return { id, choice: 'accept' }
   if (choice === 'apply' && halt.cause === 'mass-change')
     return { id, choice, side: halt.side, files: halt.removed + halt.replaced }
+  if (choice === 'apply' && halt.cause === 'unignored')
+    return { id, choice: 'unignore', patterns: halt.patterns }
   return { id, choice: 'merge', cause: halt.cause }
 }
 

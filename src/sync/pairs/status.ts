@@ -1,7 +1,8 @@
 /** What the last pass of a pair has found. Paths are relative to the folder of the pair. */
-import { toDpsError } from '../../base/index.js'
+import { plural, toDpsError } from '../../base/index.js'
 import {
   type Halt,
+  isAboutPlan,
   type PassProgress,
   type PassReport,
   reasonOf,
@@ -12,7 +13,7 @@ import {
 const NAMED_MAX = 1000
 
 export interface SyncStatus {
-  /** `incomplete`: synced except for its problems and diverged files. `asking`: about a mass change or a restore. `stopped`: by another halt, or by an error. */
+  /** `incomplete`: synced except for its problems and diverged files. `asking`: about a mass change, a restore or ignored files. `stopped`: by another halt, or by an error. */
   state: 'synced' | 'incomplete' | 'syncing' | 'offline' | 'asking' | 'stopped'
   /** Why it is not synced, or a warning. May be empty. */
   message: string
@@ -61,7 +62,7 @@ export function statusAfter(before: SyncStatus, report: PassReport, nowMs: numbe
   const { halt, files, pending, diverged, problems, conflicts, isSettling } = report
   const ended = { ...before, halt, progress: undefined, message: halt ? haltMessage(halt) : '' }
   if (halt?.cause === 'restored') return { ...ended, state: 'asking' }
-  if (halt && halt.cause !== 'mass-change') return { ...ended, state: 'stopped' }
+  if (halt && !isAboutPlan(halt)) return { ...ended, state: 'stopped' }
   const isComplete = problems.length === 0 && pending === 0 && diverged === 0
   const state = halt ? 'asking' : isSettling ? 'syncing' : isComplete ? 'synced' : 'incomplete'
   // Some problems are for good, for example a socket in the folder.
@@ -101,6 +102,8 @@ export function haltMessage(halt: Halt): string {
       return halt.part === 'folder'
         ? 'the local folder was restored from a backup, and the drive may have newer files'
         : 'the data directory of this computer was restored from a backup, and is older than the local folder'
+    case 'unignored':
+      return `after a change from elsewhere, sync would upload ${plural(halt.entries, 'entry', 'entries')} that this computer has ignored`
     case 'mass-change': {
       const { removed, replaced, side } = halt
       const what = [removed > 0 && `remove ${removed}`, replaced > 0 && `replace ${replaced}`]

@@ -48,6 +48,8 @@ export class Device {
   hasIgnored = false
   /** Contents that were ignored here ever since they were saved. */
   readonly ignored = new Set<string>()
+  /** Contents that were ignored until sync changed something. They are not uploaded before the user acts or answers. */
+  readonly exposed = new Set<string>()
   /** Contents whose local copy went because the cluster had them at a path that this pair leaves out, or by a restore. */
   readonly evicted = new Set<string>()
   isOnline = true
@@ -267,8 +269,8 @@ export class Device {
     if (this.settings.direction === 'download-only') fail('one-way')
     if (isLitter(path)) fail('left-alone')
     if (kind === 'remove' && this.#stillHas(path, version)) fail('left-alone')
-    if (this.ignored.size > 0 && this.ignored.has(target ?? Buffer.from(data ?? []).toString()))
-      fail('left-alone')
+    const content = target ?? Buffer.from(data ?? []).toString()
+    if (this.ignored.has(content) || this.exposed.has(content)) fail('left-alone')
   }
 
   /** Whether this version of a remote entry has a file that no user has touched, and that is at the same path here. */

@@ -135,6 +135,7 @@ class SyncRun implements DeviceWorld, CheckedWorld {
     if (this.#unplugged.has(device)) return
     const { users } = this
     const before = this.#features.ignoring ? new Set(users.wanted) : undefined
+    device.exposed.clear()
     const deed = users.actOnDisk(device.disk, device.settings.forbidden)
     if (before) device.noteIgnored([...users.wanted].filter((each) => !before.has(each)))
     this.log?.(`user of ${device.name} ${deed}`)
@@ -150,7 +151,10 @@ class SyncRun implements DeviceWorld, CheckedWorld {
     const { halt } = device.report ?? {}
     // A user whose disk is unplugged plugs it in again.
     if (halt && !this.#unplugged.has(device)) {
-      const isApplied = halt.cause === 'mass-change' && (this.#isSolo || this.#rng.chance(0.7))
+      if (halt.cause === 'unignored') device.exposed.clear()
+      const isApplied =
+        halt.cause === 'unignored' ||
+        (halt.cause === 'mass-change' && (this.#isSolo || this.#rng.chance(0.7)))
       device.answer = answerTo(halt, isApplied ? 'apply' : 'merge', this.newId())
       this.log?.(`user of ${device.name} answers ${device.answer.choice}`)
       device.hasMerged ||= !isApplied
@@ -284,6 +288,7 @@ class SyncRun implements DeviceWorld, CheckedWorld {
     for (const device of this.devices) {
       if (device.patterns !== undefined) device.disk.removeAll(IGNORE_FILE)
       device.settings = PLAIN
+      device.exposed.clear()
       device.restart(false)
     }
   }
@@ -306,7 +311,7 @@ class SyncRun implements DeviceWorld, CheckedWorld {
         )
         .join('\n')
     this.#nowMs += 15 * 60_000
-    const [paths, patterns] = [pathsNow(), device.patterns]
+    const paths = pathsNow()
     // A dry run drops what the engine could not save.
     device.restart(false)
     device.sync(true, true)
@@ -319,8 +324,8 @@ class SyncRun implements DeviceWorld, CheckedWorld {
       await this.#finishPasses()
       this.#nowMs += 3_000
     } while (!this.#failure && (device.report?.isSettling || device.report?.halt))
-    // A dry run doesn't download new patterns. With obstacles or evictions, the order of the steps changes the result.
-    const isPredictable = device.patterns === patterns && !this.#features.selection
+    // With obstacles or evictions, the order of the steps changes the result.
+    const isPredictable = !this.#features.selection
     if (!isPredictable || device.report?.problems.length) return
     this.count('compared dry runs')
     const [told, real] = [textOf(paths), textOf(pathsNow())]
