@@ -111,7 +111,7 @@ export async function* endangeredFiles(
 }
 
 /** What a client needs to recognise its own copy of a lost file. */
-export interface LostEntry {
+export interface LostVersion {
   id: number
   /** 0 for a past version, and for a file in the trash. */
   version: number
@@ -120,15 +120,15 @@ export interface LostEntry {
 }
 
 /** Lists the lost files and past versions below a path, in pages. Reads every entry of the cluster. */
-export async function* lostEntries(
+export async function* lostVersions(
   input: EndangeredInput,
   path: string,
   options: AbortOptions,
-): AsyncGenerator<LostEntry[]> {
+): AsyncGenerator<LostVersion[]> {
   const judge = judgeOf(input, policiesOf(input.view))
   const top = namesOfPath(path)
   const kept = await KeptFiles.read(input.view, options)
-  async function* entries(): AsyncGenerator<LostEntry> {
+  async function* entries(): AsyncGenerator<LostVersion> {
     for await (const page of kept.all()) {
       for (const { names, fileId, kind, entry } of page) {
         const isBelow = top.every((name, at) => name === names[at])

@@ -22,8 +22,8 @@ import {
   type EndangeredFile,
   type EndangeredInput,
   endangeredFiles,
-  type LostEntry,
-  lostEntries,
+  type LostVersion,
+  lostVersions,
   type UnreadableContent,
   whyUnreadable,
 } from './endangered.js'
@@ -132,8 +132,8 @@ export class CopiesService {
     if (unlisted.length > 0 && options.scope === undefined) yield { files: [], unlisted }
   }
 
-  /** Like {@link lostEntries}, but reads nothing while the cluster has lost nothing. */
-  async *lost(path: string, options: AbortOptions = {}): AsyncGenerator<LostEntry[]> {
+  /** Like {@link lostVersions}, but reads nothing while the cluster has lost nothing. */
+  async *lost(path: string, options: AbortOptions = {}): AsyncGenerator<LostVersion[]> {
     await this.#components.recheckLosses(options)
     const health = this.health()
     const damaged = (await this.#components.damagedHere(options)).map(({ bytes }) => bytes)
@@ -142,7 +142,7 @@ export class CopiesService {
     const unreported = damaged.filter((fileId) => copiesCount(input.view, fileId) === 1)
     const isIntact = health && health.unreadable !== 'lost' && !health.isPastUnreadable
     if (isIntact && unreported.length === 0) return
-    yield* lostEntries({ ...input, lost: [...input.lost, ...unreported] }, path, options)
+    yield* lostVersions({ ...input, lost: [...input.lost, ...unreported] }, path, options)
   }
 
   /** Why a content can't be read now. Undefined if it can, or if the cluster doesn't have it. */

@@ -20,6 +20,7 @@ import {
   type DiskTraits,
   isSameStamp,
   type LocalFolder,
+  STILL_OPEN,
   type Stamp,
 } from './local-folder.js'
 import { type StaleFolders, setStamp, stampOf } from './local-scan.js'
@@ -182,7 +183,7 @@ export class LocalActions {
     return path
   }
 
-  /** Like `#unchangedPath`, for a file that gives way. @throws EBUSY if it is open, because later writes would be lost */
+  /** Like `#unchangedPath`, for a file that gives way. @throws {@link STILL_OPEN}, because later writes would be lost */
   #closedPath(item: SyncItem): string {
     const { local, clock } = this.#components
     if (item.local!.kind !== 'file') return this.#unchangedPath(item)
@@ -190,7 +191,7 @@ export class LocalActions {
       this.#openFiles = { has: local.disk.openFiles(), atMs: clock.monotonicMs() }
     const path = this.#unchangedPath(item)
     if (!this.#openFiles.has(path)) return path
-    throw Object.assign(new Error('a program has it open for writing'), { code: 'EBUSY' })
+    throw STILL_OPEN
   }
 
   #mkdir(action: SyncAction): void {

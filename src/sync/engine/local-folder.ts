@@ -72,6 +72,8 @@ export function changedMeanwhile(): DpsError {
   return new DpsError('ABORTED', 'it keeps changing while it is synced')
 }
 
+export const STILL_OPEN = new DpsError('FAILED_PRECONDITION', 'a program has it open for writing')
+
 const CHANGE_ERRNOS = ['ENOENT', 'ENOTDIR', 'EISDIR', 'EEXIST', 'ENOTEMPTY', 'ELOOP']
 
 /** Whether the error says that the disk or the cluster is not as it was last seen. */

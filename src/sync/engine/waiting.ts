@@ -1,7 +1,7 @@
 /** What the engine knows about items beside their states. It is kept in memory only: a restart tries everything again. */
 import { type Clock, MINUTE_MS } from '../../base/index.js'
 import type { Side, SyncEntry, SyncItem, SyncTree } from '../plan/index.js'
-import { isOutdated, reasonOf } from './local-folder.js'
+import { isOutdated, reasonOf, STILL_OPEN } from './local-folder.js'
 
 /** An item that wasn't as expected is looked at and tried again at once, this often. */
 const ATTEMPTS_MAX = 3
@@ -48,7 +48,7 @@ export class FailedItems {
     this.#attempts.set(item, attempts)
     if (isOutdated(error) && attempts < ATTEMPTS_MAX) return
     const failures = this.#failures.get(item)?.failures ?? 0
-    const maxMs = (error as { code?: string }).code === 'EBUSY' ? OPEN_RETRY_MAX_MS : RETRY_MAX_MS
+    const maxMs = error === STILL_OPEN ? OPEN_RETRY_MAX_MS : RETRY_MAX_MS
     const untilMs = this.#clock.monotonicMs() + Math.min(maxMs, RETRY_MIN_MS * 2 ** failures)
     const { local, remote } = item
     this.#failures.set(item, {
