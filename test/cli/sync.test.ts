@@ -138,6 +138,7 @@ test('`set` changes only the settings that it names', async () => {
     keepsRemoved: true,
     only: [],
     except: ['a/b'],
+    ignore: [],
     limitBytesPerSecond: 1024 * 1024,
     asks: false,
     paused: false,
@@ -307,4 +308,26 @@ test('wrong commands are refused, and change nothing', async () => {
     2 error: option '--apply' cannot be used with option '--merge'"
   `)
   expect([await json('ls'), fs.readdirSync(home).sort()]).toEqual([before, ['docs', 'link']])
+})
+
+test('patterns for one computer come from --ignore, and from the answer to keep ignoring', async () => {
+  const { remote, sync, ok, json, put, drive } = start({
+    '.dpsignore': '.env',
+    '.env': '1',
+    own: '2',
+  })
+  await ok('add', 'docs', remote, '--ignore', 'own')
+  await ok('run')
+  await put('.dpsignore', '*.tmp')
+  expect(await ok('run', '--dry-run')).toContain('it would ask first')
+  const { code, text } = await sync('run')
+  expect([code, text]).toEqual([1, expect.stringContaining('ignored until now by: .env')])
+  await ok('resume', '--merge')
+  await ok('run')
+  expect(await drive()).toEqual({ '.dpsignore': '*.tmp' })
+  expect(await json('set', 'docs', '--unignore', 'own', '--ignore', 'x')).toMatchObject([
+    { ignore: ['.env', 'x'] },
+  ])
+  for (const wrong of ['--ignore=./own', '--ignore=#own', '--unignore=own'])
+    expect((await sync('set', 'docs', wrong)).code, wrong).toBe(2)
 })

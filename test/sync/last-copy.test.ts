@@ -230,12 +230,12 @@ describe('a file is not gone', () => {
     throw systemError('EIO', 'i/o error')
   }
 
-  test.each([
+  test.each<[string, 'names' | 'stat', string, () => unknown]>([
     ['its folder cannot be listed', 'names', 'in', failing],
     ['a listing leaves it out', 'names', 'in', () => ['two']],
     ['stat fails', 'stat', 'in/one', failing],
     ['stat does not find what is listed', 'stat', 'in/one', () => undefined],
-  ] as const)('if %s', async (_, method, at, answer) => {
+  ])('if %s', async (_, method, at, answer) => {
     const { drive, a } = await syncedPair(peer, FILES)
     const real = new FolderDisk(a.pair.local)
     vi.spyOn(a.disk, method).mockImplementation(

@@ -236,7 +236,9 @@ export class Device {
       rename: (from, to) => {
         changing(from, to).rename(from, to)
         if (isAtOrBelow(to, STATE_FOLDER)) this.#noteTrashed(disk.find(to)!.data)
+        const before = [...this.ignored]
         this.noteIgnored()
+        for (const content of before) if (!this.ignored.has(content)) this.exposed.add(content)
       },
       unlink: (path) => {
         if (!isAtOrBelow(path, STATE_FOLDER)) this.evicted.add(disk.find(path)?.data ?? '')
