@@ -145,9 +145,8 @@ export class MemoryChunkStore implements ChunkStore {
     const key = digestKey(digest)
     const held = this.#chunks.get(key)
     if (held === undefined) return
-    const { kind, bytes } = held
+    this.#damaged.set(key, { ...this.#info(digest)!, reason })
     this.#drop(key, held)
-    this.#damaged.set(key, { digest, kind, sizeBytes: bytes.length, reason })
   }
 
   /** Flips a bit of a stored chunk, so that tests can simulate a damaged disk. */
@@ -165,6 +164,8 @@ export class MemoryChunkStore implements ChunkStore {
       signal?.throwIfAborted()
       const key = digestKey(digest)
       const held = this.#chunks.get(key)
+      const damage = this.#damaged.get(key)
+      if (damage !== undefined && isGarbage(damage)) this.#damaged.delete(key)
       const info = this.#info(digest)
       if (held === undefined || info === undefined || !isGarbage(info)) continue
       this.#drop(key, held)

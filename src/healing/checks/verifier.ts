@@ -176,10 +176,13 @@ class VerifyRun {
     return new Map([...this.#damages].map(([key, { roots }]) => [key, roots.map(({ cid }) => cid)]))
   }
 
-  /** Damage that earlier reads found. These chunks count as damaged until they are stored again. */
+  /** Damage that earlier reads found. Another read may succeed. */
   async #addKnownDamage(): Promise<void> {
     const known = this.#components.store.damaged(this.#options)
-    for await (const { digest, kind, reason } of known) this.#addDamage({ digest, kind }, reason)
+    for await (const { digest, kind, reason } of known) {
+      if ((await this.#check({ digest, kind })) !== undefined)
+        this.#addDamage({ digest, kind }, reason)
+    }
   }
 
   /** The cluster must not count these copies, and this node tries again to complete them. */

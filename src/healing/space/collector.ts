@@ -53,7 +53,7 @@ export interface LeasedSpace {
 }
 
 export interface CollectorComponents {
-  store: Pick<ChunkStore, 'list' | 'collect' | 'reclaim' | 'stats'>
+  store: Pick<ChunkStore, 'list' | 'damaged' | 'collect' | 'reclaim' | 'stats'>
   references: Pick<
     References,
     | 'settle'

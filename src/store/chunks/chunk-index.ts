@@ -12,7 +12,6 @@ import type { AbortOptions } from '../../base/index.js'
 import { DpsError, memoryFor, SerialQueue } from '../../base/index.js'
 import { DIGEST_BYTES, type Digest, digestKey } from '../../content/index.js'
 import { type LevelDb, levelDb, levelError, openLevel, writeBatch } from '../../leveldb/index.js'
-import type { Damage } from './chunk-store.js'
 import {
   decodeLocation,
   decodeQuarantine,
@@ -58,7 +57,7 @@ export interface IndexMove extends IndexEntry {
 
 type IndexOp =
   | { type: 'put'; digest: Digest; at: Location; before: Location | undefined }
-  | { type: 'del'; digest: Digest; before: Location }
+  | { type: 'del'; digest: Digest; before: Location | undefined }
   | { type: 'quarantine'; digest: Digest; before: Location; reason: string }
 
 export class ChunkIndex {
@@ -69,8 +68,8 @@ export class ChunkIndex {
   #counted: Promise<void> = Promise.resolve()
   /** Runs changes one at a time, because each one reads, decides and writes. */
   readonly #changing = new SerialQueue()
-  /** Keys of all digests that {@link quarantined} lists. */
-  readonly #quarantine = new Set<string>()
+  /** The records that {@link quarantined} lists, by the keys of their digests. */
+  readonly #quarantine = new Map<string, Location>()
 
   constructor(path: string) {
     this.#path = path
@@ -99,7 +98,8 @@ export class ChunkIndex {
     }
     this.#chunks = state.chunks
     this.#bytes = state.bytes
-    for await (const { digest } of this.quarantined()) this.#quarantine.add(digestKey(digest))
+    for await (const { digest, at } of this.quarantined())
+      this.#quarantine.set(digestKey(digest), at)
     return state
   }
 
@@ -184,13 +184,19 @@ export class ChunkIndex {
   }
 
   /**
-   * Removes entries that have not changed since the caller read them. @returns the removed ones.
+   * Removes entries, also quarantined ones, that have not changed since the caller read them. @returns the removed ones.
    */
   remove(entries: readonly IndexEntry[]): Promise<IndexEntry[]> {
     return this.#changing.run(async () => {
       const now = await this.find(entries.map(({ digest }) => digest))
-      const same = entries.filter(({ at }, i) => now[i]?.sequence === at.sequence)
-      await this.#apply(same.map(({ digest, at }) => ({ type: 'del', digest, before: at })))
+      const same: IndexEntry[] = []
+      const ops: IndexOp[] = []
+      for (const [i, { digest, at }] of entries.entries()) {
+        if ((now[i] ?? this.findQuarantined(digest))?.sequence !== at.sequence) continue
+        same.push({ digest, at })
+        ops.push({ type: 'del', digest, before: now[i] })
+      }
+      await this.#apply(ops)
       return same
     })
   }
@@ -222,16 +228,15 @@ export class ChunkIndex {
         chunks++
         bytes += op.at.sizeBytes
         batch.push({ type: 'put', key: op.digest, value: encodeLocation(op.at) })
-        if (this.#quarantine.delete(digestKey(op.digest))) {
-          batch.push({ type: 'del', key: quarantineKey(op.digest) })
-        }
       } else {
         batch.push({ type: 'del', key: op.digest })
       }
       if (op.type === 'quarantine') {
         const value = encodeQuarantine(op.before, op.reason)
         batch.push({ type: 'put', key: quarantineKey(op.digest), value })
-        this.#quarantine.add(digestKey(op.digest))
+        this.#quarantine.set(digestKey(op.digest), op.before)
+      } else if (this.#quarantine.delete(digestKey(op.digest))) {
+        batch.push({ type: 'del', key: quarantineKey(op.digest) })
       }
     }
     await this.#guard(writeBatch(this.#db, batch))
@@ -261,14 +266,21 @@ export class ChunkIndex {
     }
   }
 
-  async *quarantined(): AsyncGenerator<Damage> {
+  findQuarantined(digest: Digest): Location | undefined {
+    return this.#quarantine.get(digestKey(digest))
+  }
+
+  /** In the order of the log. */
+  quarantinedRecords(): Location[] {
+    return [...this.#quarantine.values()].sort((a, b) => a.sequence - b.sequence)
+  }
+
+  async *quarantined(): AsyncGenerator<IndexEntry & { reason: string }> {
     const range = { gte: quarantineKey(new Uint8Array(DIGEST_BYTES)), lt: AFTER_QUARANTINE }
     for await (const [key, value] of this.#db.iterator(range)) {
       if (key.length !== QUARANTINE_KEY_BYTES) continue
       const row = decodeQuarantine(key, value)
-      if (row === undefined) continue
-      const { kind, sizeBytes } = row.at
-      yield { digest: row.digest, kind, sizeBytes, reason: row.reason }
+      if (row !== undefined) yield row
     }
   }
 

@@ -36,10 +36,7 @@ export interface PartOfChunk {
 }
 
 /** A record that was found damaged. It is removed from the index before this is reported. */
-export interface Damage {
-  digest: Digest
-  kind: ChunkKind
-  sizeBytes: number
+export interface Damage extends ChunkInfo {
   reason: string
 }
 
@@ -121,7 +118,8 @@ export interface ChunkStore {
   /**
    * Returns `undefined` when the chunk is not stored. The bytes have passed their CRC check, and
    * the caller may change them.
-   * @throws DATA_LOSS for a damaged record, which is then removed from the index.
+   * @throws DATA_LOSS for a record that is damaged or can't be read. It is then quarantined: it counts as absent, but
+   * stays on the disk until the chunk is stored again or collected. A later call that reads it correctly stores it again.
    */
   get(digest: Digest, options?: AbortOptions): Promise<StoredChunk | undefined>
 

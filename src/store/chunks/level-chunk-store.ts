@@ -10,7 +10,7 @@
  */
 import type { AbortOptions, Clock, Part } from '../../base/index.js'
 import { DiskFullError, DpsError, raceSignal, SerialQueue, systemClock } from '../../base/index.js'
-import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES } from '../../content/index.js'
+import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES, sha256 } from '../../content/index.js'
 import { type Log, type Metrics, silentLog } from '../../observability/index.js'
 import { BALLAST_BYTES, DiskSpace, RESERVE_BYTES } from '../disk/disk-space.js'
 import { StallWatch } from '../disk/stall-watch.js'
@@ -358,7 +358,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   async get(digest: Digest, options: AbortOptions = {}): Promise<StoredChunk | undefined> {
     options.signal?.throwIfAborted()
     const [at] = this.#locateNow([digest]) ?? (await this.#lookups.findAll([digest]))
-    if (at === undefined) return undefined
+    if (at === undefined) return this.#retryQuarantined(digest)
     const read = await this.#stalls.track(this.#reads.read(digest, at))
     if (read === undefined) return undefined
     if ('bytes' in read) return { kind: read.at.kind, bytes: read.bytes }
@@ -368,6 +368,18 @@ export class LevelChunkStore implements ChunkStore, Part {
     throw new DpsError('DATA_LOSS', `chunk ${digestHex(digest)} is damaged: ${read.reason}`, {
       hint: 'run: dps-node verify --repair',
     })
+  }
+
+  /** The failure may have passed: a loose cable, a server that was away, too many open files. */
+  async #retryQuarantined(digest: Digest): Promise<StoredChunk | undefined> {
+    const at = this.#databases.index.findQuarantined(digest)
+    const read = at && (await this.#stalls.track(this.#reads.read(digest, at)))
+    if (read === undefined || !('bytes' in read)) return undefined
+    if (Buffer.compare(sha256(read.bytes), digest) !== 0) return undefined
+    const chunk = { kind: read.at.kind, bytes: read.bytes }
+    // On a full disk it stays in quarantine, and can be read from there.
+    await this.put([{ digest, ...chunk }]).catch(() => {})
+    return chunk
   }
 
   async getPart(digest: Digest, range: PartOfChunk): Promise<Uint8Array | undefined> {
@@ -386,7 +398,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     await this.#settle(options)
     for await (const damage of this.#databases.index.quarantined()) {
       options.signal?.throwIfAborted()
-      yield damage
+      yield { ...infoOf(damage), reason: damage.reason }
     }
   }
 
@@ -436,7 +448,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     const found = await this.#databases.index.find(digests)
     const deleting: IndexEntry[] = []
     for (const [i, digest] of digests.entries()) {
-      const at = found[i]
+      const at = found[i] ?? this.#databases.index.findQuarantined(digest)
       const key = digestKey(digest)
       if (at === undefined || this.#recent.has(key)) continue
       if (!options.isGarbage(infoOf({ digest, at }))) continue
@@ -544,8 +556,8 @@ export class LevelChunkStore implements ChunkStore, Part {
     return located
   }
 
-  #reportDamage(digest: Digest, { kind, sizeBytes }: Location, reason: string): void {
-    if (this.#onDamage !== undefined) this.#onDamage({ digest, kind, sizeBytes, reason })
+  #reportDamage(digest: Digest, at: Location, reason: string): void {
+    if (this.#onDamage !== undefined) this.#onDamage({ ...infoOf({ digest, at }), reason })
     else this.#log.error({ digest: digestHex(digest), reason }, 'a chunk is damaged')
   }
 }

@@ -3,13 +3,14 @@
  * clears and compacts only those ranges.
  *
  * The dead bytes of a range are its size on this disk minus its live records, which the index can tell.
+ * Quarantined records stay where they are, because a later read may succeed.
  */
 import { type Digest, decodeRecordHeader } from '../../content/index.js'
 import type { IndexMove } from './chunk-index.js'
 import type { NewRecord } from './chunk-log.js'
 import type { ReclaimOptions } from './chunk-store.js'
 import type { Databases } from './databases.js'
-import { headerOfKey, locationOf, recordBytes, sequenceOfKey } from './keys.js'
+import { headerOfKey, type Location, locationOf, recordBytes, sequenceOfKey } from './keys.js'
 import type { Damaged, RecordReader } from './record-reader.js'
 
 /**
@@ -106,6 +107,9 @@ async function sparseRanges(
     log.skipTo((openSegment + 1) * SEGMENT_BYTES)
   }
   const end = Math.floor(Math.min(indexedBelow(), log.nextSequence) / SEGMENT_BYTES)
+  const quarantined = new Set(
+    index.quarantinedRecords().map(({ sequence }) => Math.floor(sequence / SEGMENT_BYTES)),
+  )
   const ranges: SparseRange[] = []
   let segment = 0
   while (true) {
@@ -122,7 +126,7 @@ async function sparseRanges(
     // Other disks of the node have the rest of the segment.
     const bytes = Math.min(SEGMENT_BYTES, await log.sizeBytes(from, to))
     const liveBytes = live.get(segment) ?? 0
-    if (erased.has(segment) || isSparse(liveBytes, bytes, 0)) {
+    if (erased.has(segment) || (isSparse(liveBytes, bytes, 0) && !quarantined.has(segment))) {
       const last = ranges.at(-1)
       const isNext = last?.to === from && to - last.from <= SEGMENTS_AT_ONCE * SEGMENT_BYTES
       if (isNext && last.liveBytes + liveBytes <= copiedBytesMax) {
@@ -145,10 +149,23 @@ async function clearRange(
   const before = await log.sizeBytes(from, to)
   const moved = await copyLive(components, { from, to }, signal)
   // The order matters, and each step is durable before the next: copies, index entries, deletion.
-  await databases.checkpoint(indexedBelow(), { from, to })
-  await log.clear(from, to)
+  for (const gap of gapsBetween(databases.index.quarantinedRecords(), { from, to })) {
+    await databases.checkpoint(indexedBelow(), gap)
+    await log.clear(gap.from, gap.to)
+  }
   await databases.checkpoint(indexedBelow())
   return Math.max(0, before - moved)
+}
+
+/** The parts of a range without these records, which are in ascending order. */
+function* gapsBetween(records: readonly Location[], range: Range): Generator<Range> {
+  let { from } = range
+  for (const { sequence, sizeBytes } of records) {
+    if (sequence < range.from || sequence >= range.to) continue
+    if (from < sequence) yield { from, to: sequence }
+    from = sequence + recordBytes(sizeBytes)
+  }
+  if (from < range.to) yield { from, to: range.to }
 }
 
 async function copyLive(

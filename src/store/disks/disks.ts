@@ -95,6 +95,8 @@ const CHECK_MS = 5_000
 const LOST_AFTER_MS = 60_000
 /** A disk with less space than this is shown as full. */
 const FULL_BYTES = 4 * 1024 * 1024
+/** A pass copies, the next reads back. Further ones are for puts that were under way. */
+const RETIRE_PASSES_MAX = 5
 
 export class Disks implements Part {
   readonly serviceId = 'store'
@@ -259,7 +261,8 @@ export class Disks implements Part {
    * Moves all chunks of a disk to the others, then removes it. Yields the bytes that were moved so far.
    *
    * @param name the path of the disk, or the beginning of its id
-   * @throws NOT_FOUND, RESOURCE_EXHAUSTED if the other disks have too little space
+   * @throws NOT_FOUND, RESOURCE_EXHAUSTED if the other disks have too little space, FAILED_PRECONDITION if a chunk
+   * or its copy can't be read
    */
   async *retire(name: string, options: AbortOptions = {}): AsyncGenerator<RetireProgress> {
     const disk = this.#find(name)
@@ -279,7 +282,12 @@ export class Disks implements Part {
     opened.takesNew = false
     let movedBytes = 0
     try {
-      for (let left = 1; left > 0; ) {
+      // The last pass copies nothing: it has read each chunk from another disk.
+      for (let left = 1, passes = 0; left > 0; passes++) {
+        if (passes === RETIRE_PASSES_MAX) {
+          const what = `${path} was not erased: the other disks don't return what was copied to them`
+          throw new DpsError('FAILED_PRECONDITION', what, { hint: 'check them: dps-node verify' })
+        }
         left = 0
         for await (const bytes of this.chunks.copyFrom(opened, options)) {
           left += bytes

@@ -11,6 +11,7 @@ import {
   copyOf,
   DiskFullError,
   DpsError,
+  plural,
   type Random,
   toDpsError,
 } from '../../base/index.js'
@@ -378,28 +379,29 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /**
-   * Copies the chunks of a disk that no other disk has. Disks that fail or are retired too don't count. Yields the
+   * Copies the chunks of a disk that no other disk can read. Disks that fail or are retired too don't count. Yields the
    * bytes of each batch.
    *
-   * @throws RESOURCE_EXHAUSTED if the others have too little space
+   * @throws RESOURCE_EXHAUSTED if the others have too little space, FAILED_PRECONDITION at the end if no disk could read a chunk
    */
   async *copyFrom(disk: JoinedDisk, { signal }: AbortOptions = {}): AsyncGenerator<number> {
+    const unreadable = new Set<string>()
     const copy = async (infos: readonly ChunkInfo[]): Promise<number> => {
-      const digests = infos.map(({ digest }) => digest)
       const others = this.#members.filter((each) => each.store !== disk.store && canTake(each))
-      const found = await Promise.all(others.map(({ store }) => store.has(digests)))
       const chunks: NewChunk[] = []
-      for (const [i, digest] of digests.entries()) {
-        if (found.some((here) => here[i])) continue
-        const chunk = await disk.store.get(digest).catch(unlessDamaged)
-        if (chunk !== undefined) chunks.push({ digest, ...chunk })
+      for (const { digest } of infos) {
+        const read = ({ store }: JoinedDisk) => store.get(digest).catch(unlessDamaged)
+        if ((await Promise.all(others.map(read))).some(Boolean)) continue
+        const chunk = await read(disk)
+        if (chunk === undefined) unreadable.add(digestKey(digest))
+        else chunks.push({ digest, ...chunk })
       }
       if (chunks.length > 0) await this.#putOn(undefined, chunks, {})
       return chunks.reduce((sum, { bytes }) => sum + bytes.length, 0)
     }
     let batch: ChunkInfo[] = []
     let bytes = 0
-    for await (const info of disk.store.list()) {
+    for await (const info of withQuarantined(disk.store)) {
       signal?.throwIfAborted()
       batch.push(info)
       bytes += info.sizeBytes
@@ -410,6 +412,16 @@ export class JoinedChunkStore implements ChunkStore {
     }
     yield await copy(batch)
     await this.barrier()
+    // The others were collected meanwhile.
+    let left = 0
+    for await (const { digest } of unreadable.size > 0 ? withQuarantined(disk.store) : []) {
+      if (unreadable.has(digestKey(digest))) left++
+    }
+    if (left === 0) return
+    const what = `the disk was not erased: ${plural(left, 'chunk')} on it can't be read`
+    throw new DpsError('FAILED_PRECONDITION', `${what}; all others were copied`, {
+      hint: 'to do without them, unmount the disk and retire it again. To fetch them from other nodes, or to see their files: dps-node verify --repair',
+    })
   }
 
   /** The sums of all disks that work. */
@@ -429,6 +441,11 @@ export class JoinedChunkStore implements ChunkStore {
     })
     return sum
   }
+}
+
+async function* withQuarantined(store: ChunkStore): AsyncGenerator<ChunkInfo> {
+  yield* store.list()
+  yield* store.damaged()
 }
 
 function noDisk(): DpsError {

@@ -17,13 +17,13 @@ export interface GarbageOptions extends AbortOptions {
 }
 
 /**
- * Streams garbage in digest order. The caller must ask {@link Sweep.mayFree} once more in the
+ * Streams garbage in digest order, and then quarantined garbage. The caller must ask {@link Sweep.mayFree} once more in the
  * turn in which it marks a chunk for deletion.
  * @throws DATA_LOSS when a referenced manifest cannot be read, because its children are unknown
  * then.
  */
 export async function* garbage(
-  store: Pick<ChunkStore, 'list'>,
+  store: Pick<ChunkStore, 'list' | 'damaged'>,
   references: Pick<References, 'settle' | 'referenced'>,
   sweep: Sweep,
   { signal, onChecked, onLeased }: GarbageOptions = {},
@@ -48,7 +48,12 @@ export async function* garbage(
     onChecked?.(run.length)
     run = []
   }
-  if (run.length === 0) return
-  yield* await sift()
-  onChecked?.(run.length)
+  if (run.length > 0) {
+    yield* await sift()
+    onChecked?.(run.length)
+  }
+  for await (const chunk of store.damaged(options)) {
+    run = [chunk]
+    yield* await sift()
+  }
 }

@@ -1,0 +1,107 @@
+/** A read that fails proves nothing about the bytes on the disk. */
+import { join } from 'node:path'
+import { expect, test, vi } from 'vitest'
+import { cidOf, digestKey } from '../../src/content/index.js'
+import { Collector, Verifier } from '../../src/healing/index.js'
+import { ChunkLog } from '../../src/store/chunks/chunk-log.js'
+import { type NewChunk, openMeta, References } from '../../src/store/index.js'
+import { all, randomChunk } from '../support/chunk-store-suite.js'
+import { cleanUp, tempDir } from '../support/temp.js'
+import { OWNER, openDisks } from './disks-support.js'
+import { damageOnDisk, openStore, withLevel } from './level-support.js'
+
+/** Chunks of this size are always read by `ChunkLog.read`. */
+const SIZE_BYTES = 20_000
+
+/** As with a loose cable. @returns ends the fault */
+function failReads(chunk: NewChunk, fromSequence = 0): () => void {
+  const { read } = ChunkLog.prototype
+  const spy = vi.spyOn(ChunkLog.prototype, 'read')
+  spy.mockImplementation(async function (this: ChunkLog, digest, at) {
+    const isHit = digestKey(digest) === digestKey(chunk.digest) && at.sequence >= fromSequence
+    if (isHit) throw Object.assign(new Error('Input/output error'), { code: 'LEVEL_IO_ERROR' })
+    return read.call(this, digest, at)
+  })
+  const end = () => spy.mockRestore()
+  cleanUp(end)
+  return end
+}
+
+/** A pinned chunk between garbage. */
+async function world() {
+  const path = tempDir()
+  const store = await openStore(path)
+  cleanUp(() => store.stop())
+  const meta = await openMeta(join(tempDir(), 'meta'))
+  cleanUp(() => meta.close())
+  const references = new References({ meta, store })
+  await references.start()
+  const kept = randomChunk(SIZE_BYTES)
+  await store.put([randomChunk(2 ** 20), kept, randomChunk(2 ** 20)])
+  await references.pin(cidOf('chunk', kept.digest))
+  const collect = () => all(new Collector({ store, references }).collect({ erases: true }))
+  return { path, store, references, kept, collect }
+}
+
+async function bytesInLog(path: string): Promise<number> {
+  return Buffer.concat(await withLevel(join(path, 'chunks'), (db) => db.values().all())).length
+}
+
+test('a chunk that could not be read outlasts a collection, and returns with its disk', async () => {
+  const { path, store, references, kept, collect } = await world()
+  const endFault = failReads(kept)
+  expect((await collect()).at(-1)).toMatchObject({ chunks: 2 })
+  await collect()
+  expect(await all(store.damaged())).toHaveLength(1)
+  endFault()
+  const events = await all(new Verifier({ store, references }).verify({ quick: true }))
+  expect(events.at(-1)).toMatchObject({ damaged: 0 })
+  expect(await all(store.damaged())).toEqual([])
+  expect(Buffer.compare((await store.get(kept.digest))!.bytes, kept.bytes)).toBe(0)
+  await store.stop()
+  expect(await bytesInLog(path), 'the garbage beside it is erased').toBe(2 * SIZE_BYTES)
+})
+
+test('a quarantined chunk is erased when nothing needs it', async () => {
+  const { path, store, references, kept, collect } = await world()
+  await store.quarantine(kept.digest, 'a test')
+  await references.unpin(cidOf('chunk', kept.digest))
+  await collect()
+  expect(await all(store.damaged())).toEqual([])
+  await store.stop()
+  expect(await bytesInLog(path)).toBe(0)
+})
+
+/** One chunk on the node's own disk, and an empty second disk. */
+async function twoDisks() {
+  const [root, other] = [tempDir(), tempDir()]
+  const disks = await openDisks(root)
+  const chunk = randomChunk(SIZE_BYTES)
+  await disks.chunks.put([chunk])
+  await disks.add(other, OWNER)
+  return { disks, chunk, root, own: join(root, 'disk'), other }
+}
+
+test('retire erases no disk while a chunk or its copy can not be read', async () => {
+  for (const isCopy of [false, true]) {
+    const { disks, chunk, own } = await twoDisks()
+    const endFault = failReads(chunk, isCopy ? disks.chunks.nextSequence : 0)
+    await expect(all(disks.retire(own))).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
+    endFault()
+    await all(disks.retire(own))
+    expect(await disks.chunks.get(chunk.digest)).toBeDefined()
+  }
+})
+
+test('retire reads the copy that another disk already lists', async () => {
+  const { disks, chunk, root, own, other } = await twoDisks()
+  await disks.stop()
+  const store = await openStore(other)
+  await store.put([chunk])
+  const [info] = await store.info([chunk.digest])
+  await store.stop()
+  await damageOnDisk(other, chunk.digest, info!.sequence)
+  const again = await openDisks(root)
+  await all(again.retire(own))
+  expect(await again.chunks.get(chunk.digest)).toBeDefined()
+})
