@@ -104,7 +104,6 @@ export {
   isSlice,
   keepingPolicies,
   lackingOf,
-  lastToStay,
   lossesOfSlices,
   lossesToDestroy,
   type PlacedHolder,
@@ -131,6 +130,7 @@ export {
   storedPolicies,
   unknownPolicy,
   unreadableExtents,
+  verifyingHolder,
   type WrittenContent,
   type WrittenExtent,
 } from './contents/index.js'

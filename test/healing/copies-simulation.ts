@@ -14,6 +14,7 @@ import {
   type ExtentRecord,
   extentOf,
   type NodeRecord,
+  verifyingHolder,
 } from '../../src/metadata/index.js'
 import { ATTRIBUTES, fileId, NamespaceState, place } from '../metadata/namespace-support.js'
 import { Rng } from '../sim/random.js'
@@ -236,7 +237,8 @@ export class CopiesSimulation {
     const { peerId } = record
     const found: { extent: ExtentNumber; version: number }[] = []
     for (const [extent, { holders, contents, version }] of this.#extents()) {
-      if (!holders.some((each) => each.peerId === peerId && each.state === 'pending')) continue
+      const isPending = holders.some((each) => each.peerId === peerId && each.state === 'pending')
+      if (!isPending && verifyingHolder(holders)?.peerId !== peerId) continue
       const sources = this.#all('online').filter((each) => (each.disk.get(extent) ?? 0) >= contents)
       if (sources.length === 0) continue
       if (this.#bug !== 'confirmsEarly') disk.set(extent, contents)

@@ -2,7 +2,13 @@
 
 import { nextPlacements } from '../../src/healing/copies/look.js'
 import type { CopyMember } from '../../src/healing/copies/members.js'
-import { contentOf, EXTENT_BYTES, ExtentIndex, extentOf } from '../../src/metadata/index.js'
+import {
+  contentOf,
+  EXTENT_BYTES,
+  ExtentIndex,
+  extentOf,
+  verifyingHolder,
+} from '../../src/metadata/index.js'
 import {
   ATTRIBUTES,
   fileId,
@@ -103,7 +109,7 @@ export class TestCopies {
       const extents = all.flatMap((extent) => {
         const { version, holders } = extentOf(this.state, extent)!
         const isPending = holders.some((each) => each.peerId === peerId && each.state === 'pending')
-        return isPending ? [{ extent, version }] : []
+        return isPending || verifyingHolder(holders)?.peerId === peerId ? [{ extent, version }] : []
       })
       if (extents.length > 0) this.run({ type: 'confirmExtents', peerId, extents })
     }

@@ -281,29 +281,34 @@ describe('holders complete themselves', () => {
     await eventually('it is confirmed', () => holders().join() === 'me confirmed')
   })
 
-  test('the only holder that stays reads its copy before the others are released', async () => {
-    const [it, other] = [await NamespaceWorld.create(), await NamespaceWorld.create()]
-    const node = await it.start()
-    const file = parseCid(await put(node, '/a'))
-    await put(await other.start(), '/a')
-    const { metadata } = it
-    const extent = () => extentOfFile(metadata, file)
-    const holders = () => extent().holders.map(({ peerId, state }) => `${peerId} ${state}`)
-    const current = () => ({ extent: extent().number, version: extent().version })
-    const placeOn = (...holders: string[]) =>
-      metadata.execute({ type: 'placeExtents', extents: [{ ...current(), holders }] })
-    await placeOn('me', 'other')
-    await metadata.execute({ type: 'confirmExtents', peerId: 'other', extents: [current()] })
-    const { digest } = (await collect(it.store.list())).find(({ kind }) => kind === 'chunk')!
-    it.store.damage(digest)
+  test.each([[['me']], [['me', 'second']]])(
+    'a holder that stays reads its copy before others are released: %j',
+    async (staying) => {
+      const [it, other] = [await NamespaceWorld.create(), await NamespaceWorld.create()]
+      const node = await it.start()
+      const file = parseCid(await put(node, '/a'))
+      await put(await other.start(), '/a')
+      const { metadata } = it
+      const extent = () => extentOfFile(metadata, file)
+      const holders = () => extent().holders.map(({ peerId, state }) => `${peerId} ${state}`)
+      const current = () => ({ extent: extent().number, version: extent().version })
+      const placeOn = (...holders: string[]) =>
+        metadata.execute({ type: 'placeExtents', extents: [{ ...current(), holders }] })
+      const confirmed = staying.map((peerId) => `${peerId} confirmed`)
+      await placeOn(...staying, 'other')
+      for (const peerId of [...staying, 'other'])
+        await metadata.execute({ type: 'confirmExtents', peerId, extents: [current()] })
+      const { digest } = (await collect(it.store.list())).find(({ kind }) => kind === 'chunk')!
+      it.store.damage(digest)
 
-    await placeOn('me')
-    await eventually('it is found', async () => (await collect(it.store.damaged())).length === 1)
-    expect(holders()).toEqual(['me confirmed', 'other leaving'])
-    await node.stop()
-    it.members.push(other.store)
-    await it.start()
-    await eventually('the other is released', () => holders().join() === 'me confirmed')
-    expect(await it.store.get(digest)).toBeDefined()
-  })
+      await placeOn(...staying)
+      await eventually('it is found', async () => (await collect(it.store.damaged())).length === 1)
+      expect(holders()).toEqual([...confirmed, 'other leaving'])
+      await node.stop()
+      it.members.push(other.store)
+      await it.start()
+      await eventually('the other is released', () => holders().join() === confirmed.join())
+      expect(await it.store.get(digest)).toBeDefined()
+    },
+  )
 })

@@ -22,10 +22,11 @@ import {
   hasBytes,
   holderOn,
   isSameFile,
-  lastToStay,
   type Metadata,
+  readNode,
   sliceNumber,
   type View,
+  verifyingHolder,
 } from '../../metadata/index.js'
 import { missingOf } from '../../read/index.js'
 import type { ChunkStore, References } from '../../store/index.js'
@@ -35,6 +36,9 @@ export interface ConfirmationsComponents {
   references: Pick<References, 'areComplete'>
   store: Pick<ChunkStore, 'get' | 'has'>
 }
+
+/** One call of `send` reads about this much. Then its progress is recorded, and fetches get their turn. */
+const READ_BYTES_MAX = 2 ** 30
 
 export class Confirmations {
   readonly #components: ConfirmationsComponents
@@ -115,11 +119,13 @@ export class Confirmations {
     const { metadata } = this.#components
     if (this.#isFirst) await this.#findAll(options)
     const candidates = [...this.#extents]
-    while (candidates.length > 0) {
+    let readBytes = 0
+    while (candidates.length > 0 && readBytes < READ_BYTES_MAX) {
       // Linearizable, so that it includes what this node has withdrawn.
       const view = await metadata.read(options)
       const extents: { extent: ExtentNumber; version: number }[] = []
       for (const extent of candidates.splice(0, CHANGED_EXTENTS_MAX)) {
+        if (readBytes >= READ_BYTES_MAX) break
         const record = extentOf(view, extent)
         // Removed before the check, because a file that becomes complete meanwhile adds it again.
         this.#extents.delete(extent)
@@ -133,6 +139,7 @@ export class Confirmations {
           this.#lacking.set(extent, lacking)
           continue
         }
+        if (releasesCopy(view, record)) readBytes += record.sizeBytes
         this.#extents.add(extent)
         extents.push({ extent, version: record.version })
       }
@@ -144,7 +151,7 @@ export class Confirmations {
 
   #isOpen(record: ExtentRecord | undefined): record is ExtentRecord {
     const own = record && holderOn(record, this.#peerId)
-    return own !== undefined && (isUnconfirmed(own) || own === lastToStay(record!.holders))
+    return own !== undefined && (isUnconfirmed(own) || own === verifyingHolder(record!.holders))
   }
 
   async #findAll(options: AbortOptions): Promise<void> {
@@ -175,7 +182,7 @@ export class Confirmations {
     }
     const last = (await references.areComplete(cids)).lastIndexOf(false)
     if (last !== -1) return cids[last]!.bytes
-    for (const cid of lastToStay(record.holders) === undefined ? [] : cids) {
+    for (const cid of releasesCopy(view, record) ? cids : []) {
       const missing = await missingOf(cid, store, { ...options, reads: true })
       if (missing !== undefined) return cid.bytes
     }
@@ -187,6 +194,13 @@ export class Confirmations {
 function ownOf(record: ExtentRecord, peerId: string, fileId: Uint8Array): Holder | undefined {
   const slice = sliceNumber(record, fileId)
   return record.holders.find((each) => each.peerId === peerId && each.slice === slice)
+}
+
+/** Whether a member may delete its bytes after this confirmation. Then the index is no proof, and the chunks are read. */
+function releasesCopy(view: View, { holders }: ExtentRecord): boolean {
+  return holders.some(
+    ({ peerId, state }) => state === 'leaving' && readNode(view, peerId)?.state !== 'removed',
+  )
 }
 
 function isUnconfirmed({ state, missing }: Holder): boolean {

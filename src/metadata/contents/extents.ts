@@ -218,19 +218,22 @@ export function hasRepeatedNode(peerIds: readonly string[]): boolean {
  */
 function settled(holders: readonly Holder[]): readonly Holder[] {
   const staying = holders.filter(({ state }) => state !== 'leaving')
-  const isComplete = staying.every(({ state, missing }) => {
-    return state === 'confirmed' && missing.length === 0
-  })
-  return isComplete && !hasRepeatedNode(staying.map(({ peerId }) => peerId)) ? staying : holders
+  const isSpread = !hasRepeatedNode(staying.map(({ peerId }) => peerId))
+  return staying.every(hasEverything) && isSpread ? staying : holders
+}
+
+function hasEverything({ state, missing }: Holder): boolean {
+  return state === 'confirmed' && missing.length === 0
 }
 
 /**
- * The holder whose copy will be the only one when the leaving holders are released, if there are any. It reads all of
- * that copy before it confirms: a damaged chunk that nobody has read yet would otherwise be lost.
+ * The holder that must confirm its whole copy again, because others are leaving and no confirmation is to come. It reads
+ * all of that copy first: a damaged chunk that nobody has read yet could otherwise be lost.
  */
-export function lastToStay(holders: readonly Holder[]): Holder | undefined {
+export function verifyingHolder(holders: readonly Holder[]): Holder | undefined {
   const staying = holders.filter(({ state }) => state !== 'leaving')
-  return staying.length === 1 && holders.length > 1 ? staying[0] : undefined
+  const isWhole = staying.every((each) => hasEverything(each) && each.slice === undefined)
+  return isWhole && staying.length < holders.length ? staying[0] : undefined
 }
 
 /** The same holders, none of which leaves. */
@@ -298,8 +301,7 @@ export function afterPlacingSlices(
 
 /**
  * The holders after whole copies were placed on other nodes. Those that stay keep their state, new ones are pending.
- * Former ones that have the bytes leave when all others are confirmed. A single holder must confirm
- * again: see {@link lastToStay}.
+ * Former ones that have the bytes are released only by a confirmation: see {@link verifyingHolder}.
  */
 export function afterPlacing(
   holders: readonly Holder[],
@@ -313,9 +315,10 @@ export function afterPlacing(
   const leaving = holders
     .filter((each) => each.state !== 'pending' && !peerIds.includes(each.peerId))
     .map((each): Holder => ({ ...each, state: 'leaving' }))
+  const all = [...staying, ...leaving]
+  const verifying = verifyingHolder(all)
   // A new object counts as a change, of which the holder is notified.
-  if (staying.length === 1) return [{ ...staying[0]! }, ...leaving]
-  return settled([...staying, ...leaving])
+  return all.map((each) => (each === verifying ? { ...each } : each))
 }
 
 /** The number of entries that refer to the content. */

@@ -58,7 +58,6 @@ export {
   isSegmentPolicy,
   joinedPages,
   keepingPolicies,
-  lastToStay,
   lossesOfSlices,
   lossesToDestroy,
   pastPolicy,
@@ -67,6 +66,7 @@ export {
   referencesOf,
   segmentPolicy,
   sliceNumber,
+  verifyingHolder,
 } from './extents.js'
 export { contentKey, contentOfKey, extentKey, segmentsKey } from './keys.js'
 export {
