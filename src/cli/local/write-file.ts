@@ -1,7 +1,7 @@
 /** Writes one file from the node to a path. An incomplete file never has the final name. */
 
 import { randomBytes } from 'node:crypto'
-import { chmodSync, utimesSync, writeFileSync } from 'node:fs'
+import { chmodSync, lstatSync, utimesSync, writeFileSync } from 'node:fs'
 import { type FileHandle, lstat, open, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { DpsError, toDpsError, writeSparse } from '../../base/index.js'
@@ -111,7 +111,7 @@ export async function writeFile(
     }
     if (attributes !== undefined) restoreAttributes(temporary, attributes)
     // Checked again, because rename() would replace a file that was created in the meantime.
-    if (!force && (await exists(path))) {
+    if (!force && lstatSync(path, { throwIfNoEntry: false })) {
       throw new DpsError('ALREADY_EXISTS', `${path} exists`, { hint: 'overwrite it with: --force' })
     }
     await rename(temporary, path)
