@@ -7,6 +7,7 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { FORMAT } from '../../src/base/index.js'
+import { MountJournal } from '../../src/mount/journal.js'
 import { PairDatabase } from '../../src/sync/adapters/index.js'
 import { PairState } from '../../src/sync/engine/state.js'
 import { PairFiles } from '../../src/sync/index.js'
@@ -39,7 +40,7 @@ async function fill(node: TestNode): Promise<void> {
   for (const step of steps) await node.ok(step)
 }
 
-/** Adds a synced folder, a vault and an export. */
+/** Adds a synced folder, a vault, an export, and the journal of a mount with a closed file. */
 async function fillOthers(node: TestNode): Promise<void> {
   const [local, kept] = [tempDir(), tempDir()]
   await node.ok(['sync', 'add', local, '/letters'])
@@ -49,6 +50,17 @@ async function fillOthers(node: TestNode): Promise<void> {
   writeTree(kept, { words: JSON.parse(stdout.trim().split('\n').at(-1)!).words })
   await node.ok(['vault', 'run'])
   await node.ok(['history', 'export', join(kept, 'export')])
+  const journal = new MountJournal(join(kept, 'journal'), false)
+  journal.addInode({ node: 2, parent: 1, ino: 2, name: 'c.txt', kind: 'file', height: 0 })
+  journal.addWriting({ node: 2, handle: 1, state: 'kept' })
+  journal.keep(2, Buffer.from('closed'), true, {
+    mode: 0o600,
+    uid: 1,
+    gid: 2,
+    mtimeNs: 3n,
+    version: 0,
+  })
+  journal.close()
   await node.stop()
   renameSync(kept, elsewhere(node.dataDir))
 }
@@ -66,6 +78,12 @@ async function checkOthers(node: TestNode): Promise<void> {
     local: synced,
     remote: synced,
   })
+
+  const journal = new MountJournal(elsewhere(dataDir, 'journal'), false)
+  journal.close()
+  expect([...journal.stranded()]).toMatchObject([
+    { path: '/c.txt', content: { data: Buffer.from('closed') } },
+  ])
 
   const to = tempDir()
   const input = readFileSync(elsewhere(dataDir, 'words'))
