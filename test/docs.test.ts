@@ -153,6 +153,22 @@ test('docs: files and folders that are named in code style exist', () => {
   }
 })
 
+test('docs: each place that deletes bytes names its code, and tests that exist', () => {
+  const [section] = /^## Where bytes are deleted for good.*?^## /ms.exec(
+    read('docs/architecture.md'),
+  )!
+  const rows = section.split('\n').filter((line) => /^\| (?!what goes)/.test(line))
+  expect(rows).not.toEqual([])
+  for (const row of rows) {
+    expect(row).toMatch(/\| `src\/[^`]+` \| .+ \| (`test\/[^`]+` "[^"]+",? )+\|$/)
+    for (const [, file, words] of row.matchAll(/`(test\/[^`]+)` "([^"]+)"/g)) {
+      // The second form is that of `test.each(…)('title', …)`.
+      const titles = read(file!).match(/(?<=(?:\btest|\))\(\s*)(['"]).*\1/g)
+      expect(titles, file).toContainEqual(expect.stringContaining(words!))
+    }
+  }
+})
+
 /** The decision records, in their order. Decision 1 describes how one replaces another. */
 function decisions() {
   const files = readdirSync(join(ROOT, 'docs', 'decisions')).filter((file) => file !== 'README.md')
