@@ -100,6 +100,7 @@ export class CopiesSimulation {
     const extents = nextPlacements({ members, index: this.#index, state: this.#state })
     if (this.#bug === 'trustsSilentNodes') this.#releaseDrained(extents)
     if (extents.length > 0) this.#execute({ type: 'placeExtents', extents })
+    if (this.#bug === 'trustsSilentNodes') this.#confirmUnasked()
     for (const node of this.#all('online')) {
       this.#fetch(node)
       this.#collect(node)
@@ -116,6 +117,15 @@ export class CopiesSimulation {
       const isPlanned = extents.some((each) => each.extent === extent)
       if (isPlanned || others.length === 0 || others.length === peerIds.length) continue
       extents.push({ extent, version, holders: others })
+    }
+  }
+
+  /** Confirms in the name of the holders that should read their copies first. */
+  #confirmUnasked(): void {
+    for (const [extent, { version, holders }] of this.#extents()) {
+      const { peerId } = verifyingHolder(holders) ?? {}
+      if (peerId !== undefined)
+        this.#execute({ type: 'confirmExtents', peerId, extents: [{ extent, version }] })
     }
   }
 
