@@ -245,6 +245,7 @@ function alike(behave: (call: Entered) => Promise<never>) {
       'verifier',
       'node',
       'cluster',
+      'setBacks',
       'namespace',
       'history',
       'archive',
