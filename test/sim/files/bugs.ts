@@ -112,7 +112,7 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'const free = added.filter((peerId) => !peerIds.includes(peerId))',
       'const free = firsts.length === staying.length ? firsts.map(({ peerId }) => peerId) : []',
     ),
-    from: 63,
+    from: 2,
   },
   {
     name: 'a shared segment is freed with one of its files',
