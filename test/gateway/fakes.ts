@@ -34,6 +34,7 @@ import {
   type ResumableUploads,
   type S3KeyControl,
   type ScrubControl,
+  type SetBackControl,
 } from '../../src/gateway/index.js'
 import type { PartSizes } from '../../src/gateway/limits/budget.js'
 import { ApiServer, type ApiServerInit } from '../../src/gateway/server.js'
