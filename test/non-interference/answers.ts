@@ -32,7 +32,9 @@ export function comparable(draw: Draw, value: unknown, field = '', parent = ''):
   if (Array.isArray(value)) {
     // Tokens are listed in the order of their random ids.
     const items =
-      field === 'tokens' ? value.toSorted((a, b) => a.label.localeCompare(b.label)) : value
+      field === 'tokens'
+        ? value.toSorted((a, b) => a.label.localeCompare(b.label) || a.createdAtMs - b.createdAtMs)
+        : value
     return items.map((item) => comparable(draw, item, field, parent))
   }
   if (typeof value === 'object' && value !== null) {
