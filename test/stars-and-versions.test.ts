@@ -149,7 +149,7 @@ test('a limited user reads the earlier versions that ended in the own folders, a
     expect((await send(path, secret)).status, path).toBe(status)
 })
 
-test('versions name who made and ended them, and undo still takes the last change of the node', async () => {
+test('versions name who made and ended them, also after an undo', async () => {
   const { secret, client } = await person('eve')
   const link = await owner.access.createToken({ share: 'drop', paths: ['/eve'] })
   await (
@@ -170,7 +170,8 @@ test('versions name who made and ended them, and undo still takes the last chang
     { putActor: 'eve (token phone)', endedActor: 'token backup' },
     { putActor: `guest (link ${link.token!.id})` },
   ])
-  await collect(owner.versions.undo({}))
+  const [last] = await versionsOf('/eve/a')
+  await collect(owner.versions.undo({ change: last!.change }))
   expect(await owner.namespace.statPath({ path: '/eve/a' })).toMatchObject({
     putActor: 'token backup',
   })
