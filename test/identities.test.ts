@@ -58,7 +58,7 @@ test('undo takes back only the change of this device or person', async () => {
   expect(await undo(ann.program)).toEqual(['/from-her-browser'])
 })
 
-test('a new user gets neither the changes, open files nor uploads of a removed namesake', async () => {
+test('a new user gets neither the changes, open files, locks nor uploads of a removed namesake', async () => {
   const { owner, addUser } = await drive()
   const upload = '/remote.php/dav/uploads/mira/1'
   const first = await addUser('mira')
@@ -72,9 +72,16 @@ test('a new user gets neither the changes, open files nor uploads of a removed n
   ]
   expect(await foundBy(first)).toEqual(['/a', 207])
 
+  const lockBy = async ({ call }: typeof first) => {
+    const { handle } = await call('EditService/OpenWrite', { path: '/a' })
+    return await call('EditService/LockFile', { handle, owner: 'editor', exclusive: true })
+  }
+  expect(await lockBy(first)).toMatchObject({ state: 'held' })
+
   await owner.access.removeUser({ name: 'mira' })
   const second = await addUser('mira')
   expect(await foundBy(second)).toEqual([undefined, 404])
+  expect(await lockBy(second)).toMatchObject({ state: 'refused', conflict: { owner: 'editor' } })
   await expect(undo(second.program)).rejects.toThrow('no change of this user')
   await expect(undo(await second.addLaptop())).rejects.toThrow('no change of this device')
 })

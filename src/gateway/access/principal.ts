@@ -107,9 +107,9 @@ export function partyOf({ party }: Principal, address: string): Party {
   return party ?? { name: 'strangers', member: `network ${networkOf(address)}`, isVisitor: true }
 }
 
-/** Names the owner of open files and unfinished uploads. No later principal has the same text, and each token has its own. */
+/** Names the owner of open files, locks and unfinished uploads in one word. No later principal has the same one, and each token has its own. */
 export function identityOf({ name, userId = 0 }: Principal): string {
-  return `${userId} ${name}`
+  return `${userId}:${name.replaceAll(' ', ':')}`
 }
 
 export function isAnonymous(principal: Principal): boolean {

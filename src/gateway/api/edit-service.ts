@@ -290,7 +290,7 @@ function wantedLock(
   { principal }: ApiCall,
 ) {
   return {
-    owner: `${principal.name} ${owner}`,
+    owner: `${identityOf(principal)} ${owner}`,
     isExclusive: exclusive,
     start: sizeFromWire(start, 'start'),
     end: sizeFromWire(end, 'end') || END_OF_FILE,
