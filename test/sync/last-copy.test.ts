@@ -3,11 +3,13 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { DAY_MS, DpsError, HOUR_MS } from '../../src/base/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import { ApiRemote, FolderDisk } from '../../src/sync/adapters/index.js'
 import type { DiskStat } from '../../src/sync/engine/index.js'
 import { KIB, MIB, randomBytes } from '../support/data.js'
 import { collect } from '../support/files.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
+import { cleanUp } from '../support/temp.js'
 import { contentOf, localTree } from '../support/trees.js'
 import { type Computer, Drive, syncedPair, systemError } from './computer.js'
 
@@ -89,6 +91,24 @@ describe('a drive with damaged chunks', () => {
     await a.set({ direction: 'two-way', except: [] })
     await drive.expectEverywhere([a], FILES)
     expect(await lost()).toEqual([])
+  })
+
+  test('lists lost files of the trash only for those who may use the place of their removal', async () => {
+    const { drive, notice } = await damaged('put')
+    const { client, node } = drive.peer
+    await notice()
+    for (const name of ['old/small', 'old'])
+      await client.namespace.removePath({ path: `${drive.path}/${name}`, recursive: true })
+    await client.namespace.move({ from: drive.path, to: '/given' })
+    const lostFor = async (paths: string[]) => {
+      const { secret: token } = await client.access.createToken({ paths })
+      const limited = new ApiClient({ url: node.api.url, token })
+      cleanUp(() => limited.close())
+      const pages = await collect(limited.sync.listLostFiles({ path: '/given' }))
+      return pages.flatMap(({ files }) => files)
+    }
+    expect(await lostFor(['/given', drive.path])).toHaveLength(2)
+    expect(await lostFor(['/given'])).toEqual([])
   })
 
   test('leaves the last copy of a removed or replaced file on the computer for good', async () => {

@@ -85,8 +85,8 @@ export function syncService({
       if (unreadable) throw unreadable.error
       yield { sha256 }
     },
-    async *listLostFiles({ path }, { options }) {
-      for await (const files of copies.lost(path, options)) yield { files }
+    async *listLostFiles({ path }, { options, scope }) {
+      for await (const files of copies.lost(path, { ...options, scope })) yield { files }
     },
   }
 }

@@ -123,16 +123,19 @@ export interface LostVersion {
 export async function* lostVersions(
   input: EndangeredInput,
   path: string,
-  options: AbortOptions,
+  { scope, ...options }: AbortOptions & ScopeOptions,
 ): AsyncGenerator<LostVersion[]> {
   const judge = judgeOf(input, policiesOf(input.view))
   const top = namesOfPath(path)
   const kept = await KeptFiles.read(input.view, options)
   async function* entries(): AsyncGenerator<LostVersion> {
     for await (const page of kept.all()) {
-      for (const { names, fileId, kind, entry } of page) {
+      for (const file of page) {
+        const { names, fileId, kind, entry } = file
         const isBelow = top.every((name, at) => name === names[at])
         if (!isBelow || judge(fileId, entry.policy!)?.state !== 'lost') continue
+        // A folder that was moved into the scope doesn't bring its past into view.
+        if (!isInScope(scope, kept.endedPathOf(file) ?? file.path)) continue
         const { id, version, sizeBytes, sha256 } = entry
         yield { id, version: kind === 'file' ? version : 0, sizeBytes, ...(sha256 && { sha256 }) }
       }

@@ -133,7 +133,10 @@ export class CopiesService {
   }
 
   /** Like {@link lostVersions}, but reads nothing while the cluster has lost nothing. */
-  async *lost(path: string, options: AbortOptions = {}): AsyncGenerator<LostVersion[]> {
+  async *lost(
+    path: string,
+    options: AbortOptions & ScopeOptions = {},
+  ): AsyncGenerator<LostVersion[]> {
     await this.#components.recheckLosses(options)
     const health = this.health()
     const damaged = (await this.#components.damagedHere(options)).map(({ bytes }) => bytes)

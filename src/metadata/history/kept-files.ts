@@ -142,6 +142,11 @@ export class KeptFiles {
     })
   }
 
+  /** The path that a past version, or the removed folder around a file, had when it ended. Undefined for a current file. */
+  endedPathOf({ version, directoryId }: KeptFile): string | undefined {
+    return version?.path ?? this.#folder(directoryId)?.endedPath
+  }
+
   namesOf({ directoryId, name, path }: EntryName & { path: string }): readonly string[] {
     const folder = this.#folder(directoryId)
     return folder === undefined ? namesInPath(path || `/${name}`) : namesIn(folder, name)
@@ -171,7 +176,7 @@ export class KeptFiles {
       const untilIndex = (version ?? folder)?.untilIndex
       if (untilIndex === undefined) continue
       const names = folder === undefined ? namesInPath(version?.path || `/${name}`) : [name]
-      folder = { above: folder, names, untilIndex }
+      folder = { above: folder, names, untilIndex, endedPath: version?.path ?? folder?.endedPath }
       this.#folders.set(id, folder)
     }
     return folder
@@ -184,6 +189,8 @@ interface Folder {
   names: readonly string[]
   /** The log index at which it, or a folder above it, was removed. Infinity for a current folder. */
   untilIndex: number
+  /** The path that the removed folder had then. */
+  endedPath?: string | undefined
 }
 
 const ROOT: Folder = { above: undefined, names: [], untilIndex: Number.POSITIVE_INFINITY }
