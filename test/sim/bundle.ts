@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
+import { VAULT_PATCHES, VAULT_STUBS } from './vaults/patches.js'
 
 /** A change to one source file. */
 export interface Patch {
@@ -131,6 +132,18 @@ const replacements: Plugin = {
   },
 }
 
+const vaultStubs: Plugin = {
+  name: 'vault stubs',
+  setup(build) {
+    for (const { filter, below, stub } of VAULT_STUBS) {
+      const path = join(ROOT, 'test', 'sim', 'vaults', 'stubs', stub)
+      build.onResolve({ filter }, ({ importer }) =>
+        importer.startsWith(join(SRC, below)) ? { path } : undefined,
+      )
+    }
+  },
+}
+
 function patching(patches: readonly Patch[]): Plugin {
   return {
     name: 'patches',
@@ -181,6 +194,15 @@ export function bundleSyncWorker(
   name = 'sync-worker',
 ): Promise<string> {
   return bundle('sync/worker.ts', name, [patching([...TINY_SYNC, ...patches])])
+}
+
+/** Bundles the simulator of vaults. Returns the path of the bundle. */
+export function bundleVaultsWorker(
+  patches: readonly Patch[] = [],
+  name = 'vaults-worker',
+): Promise<string> {
+  const patched = patching([...TINY_CHUNKS, ...VAULT_PATCHES, ...patches])
+  return bundle('vaults/worker.ts', name, [vaultStubs, replacements, patched])
 }
 
 async function bundle(entry: string, name: string, plugins: Plugin[]): Promise<string> {

@@ -5,7 +5,7 @@
  * See docs/simulator.md.
  */
 import { parseArgs } from 'node:util'
-import { bundleFilesWorker, bundleSyncWorker, bundleWorker } from './bundle.js'
+import { bundleFilesWorker, bundleSyncWorker, bundleVaultsWorker, bundleWorker } from './bundle.js'
 import type { CheckName } from './check-names.js'
 import { runSeeds, type Totals } from './launcher.js'
 
@@ -21,6 +21,7 @@ const { values } = parseArgs({
     core: { type: 'boolean', default: false },
     files: { type: 'boolean', default: false },
     sync: { type: 'boolean', default: false },
+    vaults: { type: 'boolean', default: false },
     keep: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
@@ -35,6 +36,7 @@ if (values.help) {
   --core          the consensus core alone: many more runs a second
   --files         files and their copies, with an agreement that never fails
   --sync          three devices that sync a folder
+  --vaults        backups and cold files, in an S3 store that fails
   --keep          goes on after failures, to count them
   --log           tells what happens, step by step, on stdout
   --trace FILE    writes the cores' transitions as NDJSON (the vocabulary of etcd's TLA+ trace validation)
@@ -51,6 +53,13 @@ function number(text: string | undefined, otherwise: number): number {
   process.exit(2)
 }
 
+const BUNDLERS = {
+  core: bundleWorker,
+  files: bundleFilesWorker,
+  sync: bundleSyncWorker,
+  vaults: bundleVaultsWorker,
+}
+const mode = (Object.keys(BUNDLERS) as (keyof typeof BUNDLERS)[]).find((name) => values[name])
 const from = number(values.seed, 1)
 const isOne = values.seed !== undefined || values.scenario !== undefined
 const count = number(values.seeds, isOne ? 1 : 1_000)
@@ -72,20 +81,16 @@ let failuresPrinted = 0
 
 /** Prints failures as they are found, so that nobody has to wait for the end of a long run. */
 function printFailures({ failures }: Totals): void {
-  const mode = values.core ? '--core ' : values.files ? '--files ' : values.sync ? '--sync ' : ''
+  const flag = mode ? `--${mode} ` : ''
   for (const { seed, failure } of failures.slice(failuresPrinted)) {
     console.error(`seed ${seed}, after ${failure!.atMs} virtual ms: ${failure!.message}`)
-    console.error(`  again: npm run sim -- ${mode}--seed ${seed} --log`)
+    console.error(`  again: npm run sim -- ${flag}--seed ${seed} --log`)
   }
   failuresPrinted = failures.length
 }
 
 const totals = await runSeeds({
-  worker: await (values.files
-    ? bundleFilesWorker
-    : values.sync
-      ? bundleSyncWorker
-      : bundleWorker)(),
+  worker: await (mode ? BUNDLERS[mode] : bundleWorker)(),
   from,
   count,
   off: (values.off?.split(',') ?? []) as CheckName[],

@@ -61,8 +61,8 @@ export class MetaOnDisk extends AbstractLevel<Uint8Array, string, Uint8Array> {
   readonly #disk: MetaRows
   readonly #life: Life
 
-  constructor(disk: MetaRows, life: Life) {
-    super({ encodings: { view: true }, has: true }, { keyEncoding: 'utf8', valueEncoding: 'view' })
+  constructor(disk: MetaRows, life: Life, keyEncoding = 'utf8') {
+    super({ encodings: { view: true }, has: true }, { keyEncoding, valueEncoding: 'view' })
     this.#disk = disk
     this.#life = life
   }
@@ -73,6 +73,10 @@ export class MetaOnDisk extends AbstractLevel<Uint8Array, string, Uint8Array> {
 
   async _get(key: Uint8Array): Promise<Uint8Array | undefined> {
     await this.#life.check()
+    return this.#disk.rows.get(textOf(key))
+  }
+
+  _getSync(key: Uint8Array): Uint8Array | undefined {
     return this.#disk.rows.get(textOf(key))
   }
 

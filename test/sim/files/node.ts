@@ -22,6 +22,7 @@ import {
   CLUSTER_METHOD,
   type MetadataClient,
   NodeReports,
+  type Cluster as RealCluster,
   savedClockOf,
   TimeKeeper,
 } from '../../../src/metadata/index.js'
@@ -32,6 +33,7 @@ import {
   nodesOf,
   otherHoldersOf,
 } from '../../../src/node/namespace.js'
+import type { vaultReadingParts } from '../../../src/node/vaults.js'
 import { silentLog } from '../../../src/observability/index.js'
 import { SwarmNetwork } from '../../../src/read/index.js'
 import { FilesService } from '../../../src/sharing/index.js'
@@ -62,6 +64,15 @@ export interface Cluster {
   silentMs(): number | undefined
   /** Whether nodes may fall silent in this run. */
   stalls: boolean
+  /** Creates what a new process needs for vaults. Without it, the nodes have none. */
+  vaultParts?(node: SimNode, process: Pick<NodeProcess, 'life' | 'metadata'>): VaultParts
+}
+
+export interface VaultParts {
+  reading: ReturnType<typeof vaultReadingParts>
+  /** Further parts of the metadata plane. */
+  metadataParts: object
+  rebuild: RealCluster['rebuild']
 }
 
 export interface NodeProcess {
@@ -74,6 +85,7 @@ export interface NodeProcess {
   peerLeases: PeerLeases
   durability: ReturnType<typeof durabilityPlane>
   reports: NodeReports
+  vaults: VaultParts | undefined
   parts: Part[]
 }
 
@@ -169,6 +181,7 @@ export class SimNode {
     const references = new References({ meta, store, clock })
     const metadata = authorityOf(consensus, replica, { life, peerId })
     const client = this.#client(life)
+    const vaults = this.#cluster.vaultParts?.(this, { life, metadata })
     const members = {
       get records() {
         return consensus.records
@@ -204,6 +217,7 @@ export class SimNode {
       others: members.others,
       addressesOf: () => [],
       importing: false,
+      rebuild: vaults?.rebuild,
     }
     const metadataParts = { metadata, members, cluster, clock }
     const network = new SwarmNetwork(
@@ -225,6 +239,7 @@ export class SimNode {
         isPrivate: async () => true,
         isMember: () => true,
         share: async () => {},
+        ...(vaults && { wrapSession: (root, open) => vaults.reading.reads.session(root, open) }),
       },
       { strategy: 'none' },
     )
@@ -247,7 +262,7 @@ export class SimNode {
         },
         network: {
           call: (to, method, payload, options) =>
-            this.#call(life, to, options, async (process) => {
+            this.call(life, to, options, async (process) => {
               if (method !== CLUSTER_METHOD.report) throw new TypeError(method)
               const answer = await process.reports.receive({ peer: peerId, payload } as never)
               return answer.payload
@@ -277,12 +292,13 @@ export class SimNode {
     const cached = new CachedContents({ metadata, store, references, table })
     // Nothing is noted as cached here, so all garbage counts as cache.
     const cache = { chunksOf: cached.chunksOf.bind(cached), find: async () => () => true }
-    const vaultReading = { log, reads: { read() {} } }
+    const vaultReading = vaults?.reading ?? { log, reads: { read() {} } }
     const durability = durabilityPlane(
       {
         peerId,
         log,
         meta,
+        clock,
         metrics: { gauge: () => ({ set: () => {}, remove: () => {} }) },
         audit: { announce: async () => {} },
         dir: { wasUnclean: this.#wasUnclean },
@@ -308,12 +324,18 @@ export class SimNode {
           : ({
               isConnected: (other: string) => silentMs() !== undefined || host.isConnected(other),
             } as never),
-        metadataParts: { ...metadataParts, reports, state: () => undefined } as never,
+        metadataParts: {
+          ...metadataParts,
+          reports,
+          state: () => undefined,
+          ...vaults?.metadataParts,
+        } as never,
         data: { files, paths, peerLeases, cache, vaultReading, discovery: undefined } as never,
       },
     )
-    // These runs have no dashboard, no history and no vaults.
-    const working = durability.parts.filter(({ serviceId }) => !/^(monitor|vault)/.test(serviceId))
+    // These runs have no dashboard.
+    const unused = vaults ? /^monitor/ : /^(monitor|vault)/
+    const working = durability.parts.filter(({ serviceId }) => !unused.test(serviceId))
     const parts: Part[] = [references, ...paths.parts, ...working]
     if (clusterClock !== undefined) {
       parts.unshift(
@@ -330,12 +352,13 @@ export class SimNode {
       peerLeases,
       durability,
       reports,
+      vaults,
       parts,
     }
   }
 
   /** Runs `work` on another node, as a request and its answer do. */
-  async #call<T>(
+  async call<T>(
     life: Life,
     to: string,
     { signal }: AbortOptions,
@@ -361,7 +384,7 @@ export class SimNode {
 
   #client(life: Life): ChunkClient {
     const retrieve = (to: string, cid: CID, max: number, options: AbortOptions = {}) =>
-      this.#call(life, to, options, async ({ store }) => {
+      this.call(life, to, options, async ({ store }) => {
         const found = await store.get(digestOf(cid))
         if (found === undefined) throw new DpsError('NOT_FOUND', 'the chunk is not here')
         if (found.bytes.length > max) throw new DpsError('RESOURCE_EXHAUSTED', 'too long')
@@ -369,7 +392,7 @@ export class SimNode {
       })
     const client = {
       has: (to: string, cids: readonly CID[], options: AbortOptions = {}) =>
-        this.#call(life, to, options, ({ store }) => store.has(cids.map(digestOf))),
+        this.call(life, to, options, ({ store }) => store.has(cids.map(digestOf))),
       retrieve: async (to: string, cid: CID, max: number, options?: AbortOptions) =>
         new Uint8ArrayList(await retrieve(to, cid, max, options)),
       retrieveInto: async (to: string, cid: CID, into: Uint8Array, options?: AbortOptions) => {
@@ -381,7 +404,7 @@ export class SimNode {
       // `store` below always waits for the disk.
       sync: async () => {},
       store: (to: string, name: string, chunks: readonly NewChunk[], options: AbortOptions = {}) =>
-        this.#call(life, to, options, async ({ store, peerLeases }) => {
+        this.call(life, to, options, async ({ store, peerLeases }) => {
           const sizeBytes = chunks.reduce((sum, { bytes }) => sum + bytes.length, 0)
           const { lease } = await peerLeases.leaseOf(this.peerId, name, sizeBytes)
           const put = await store.put(chunks, { lease })

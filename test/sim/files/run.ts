@@ -29,6 +29,7 @@ import { Clocks } from './clocks.js'
 import { Consensus } from './consensus.js'
 import { SimNode } from './node.js'
 import { PromisedPast } from './past.js'
+import { resultOf } from './result.js'
 import { enter } from './time.js'
 
 /** A silent node counts as offline after this time. */
@@ -1023,17 +1024,5 @@ export function runFilesSeed(seed: number, options: RunOptions = {}): RunResult 
   const { world } = run
   options.onWorld?.(world)
   run.run()
-  const { failure } = world
-  return {
-    seed,
-    hash: world.hash,
-    failure: failure && {
-      check: failure instanceof SimFailure ? failure.check : 'asserts',
-      message: failure instanceof SimFailure ? failure.message : (failure.stack ?? failure.message),
-      atMs: Math.round(world.nowUs / 1_000),
-    },
-    virtualMs: Math.round(world.nowUs / 1_000),
-    events: world.events,
-    counts: run.counts,
-  }
+  return resultOf(world, run.counts)
 }

@@ -1,0 +1,204 @@
+/** A bucket at a bad provider. It refuses, delays and lies, but it keeps each object that it has stored until somebody deletes it. */
+import type { Rng } from '../random.js'
+import type { Journal } from './journal.js'
+
+/** The store says that it fails, or says nothing. */
+export const REFUSALS = [
+  'download cap',
+  'archived',
+  'refused delete',
+  'throttled',
+  'silence',
+  'slow',
+  'late put',
+  'late delete',
+  'full',
+  'lost answer',
+] as const
+/** The store reports success. */
+export const LIES = ['dropped put', 'truncated listing', 'listing with gaps'] as const
+export type StoreFault = (typeof REFUSALS | typeof LIES)[number]
+
+export const ADDRESS = { location: 's3://vault', endpoint: '', region: '', ca: '' }
+
+/** The fields of the SDK's commands. Each action has only some. */
+export interface S3Input {
+  Key: string
+  VersionId?: string
+  Range?: string
+  Body: AsyncIterable<Uint8Array>
+  Prefix: string
+  KeyMarker?: string
+  ContinuationToken?: string
+}
+
+export interface S3Request {
+  action: 'get' | 'put' | 'delete' | 'list' | 'list versions' | 'other'
+  input: S3Input
+}
+
+interface Version {
+  VersionId: string
+  LastModified: Date
+  /** Undefined for a delete marker. */
+  bytes: Buffer | undefined
+  /** In [0, 1). The version is archived while this is below the share of that fault. */
+  rank: number
+}
+
+const PAGE_KEYS = 16
+const TRIP_MS = 10
+const SLOW_TRIP_MS = 2_000
+const LATE_MS_MAX = 20_000
+
+export class Bucket {
+  /** The current faults, each with the share of the requests that it strikes. */
+  readonly faults = new Map<StoreFault, number>()
+  /** Called after each change. `bytes` is undefined if no version of the object is left. */
+  onChange: (name: string, bytes: Buffer | undefined) => void = () => {}
+  /** The newest version is first. */
+  readonly #objects = new Map<string, Version[]>()
+  readonly #journal: Journal
+  readonly #random: Rng
+  readonly #versioning: 'on' | 'off' | 'unknown'
+  #versions = 0
+
+  constructor(journal: Journal) {
+    this.#journal = journal
+    this.#random = journal.world.stream('bucket')
+    this.#versioning = this.#random.pick(['on', 'off', 'unknown'] as const)
+    journal.note(`versioning ${this.#versioning}`)
+  }
+
+  /** The name of each stored version. */
+  names(): string[] {
+    return [...this.#objects.keys()].flatMap((name) => this.#stored(name).map(() => name))
+  }
+
+  /** Resolves and rejects as `S3Client.send` does. */
+  async send(sender: string, { action, input }: S3Request): Promise<object> {
+    const what = `${sender} ${action} ${input.Key ?? input.Prefix}`
+    const body: Uint8Array[] = []
+    if (action === 'put') for await (const piece of input.Body) body.push(piece)
+    await this.#trip(what)
+    if ((action === 'put' || action === 'delete') && this.#strikes(`late ${action}`, what))
+      await this.#journal.world.sleep(this.#random.below(LATE_MS_MAX) * 1_000)
+    if (this.#strikes('silence', what)) await new Promise(() => {})
+    if (this.#strikes('throttled', what)) throw refusal(503, 'SlowDown')
+    const answer = this.#answer({ action, input }, body, what)
+    await this.#trip(what)
+    if (this.#strikes('lost answer', what)) throw new Error('socket hang up')
+    return answer
+  }
+
+  #trip(what: string): Promise<void> {
+    const meanMs = this.#strikes('slow', what) ? SLOW_TRIP_MS : TRIP_MS
+    return this.#journal.world.sleep(this.#random.exponential(meanMs * 1_000))
+  }
+
+  #strikes(fault: StoreFault, what: string, dice?: number): boolean {
+    const share = this.faults.get(fault)
+    if (share === undefined || (dice ?? this.#random.next()) >= share) return false
+    this.#journal.note(fault, what)
+    return true
+  }
+
+  #answer({ action, input }: S3Request, body: Uint8Array[], what: string): object {
+    if (action === 'get') return this.#get(input, what)
+    if (action === 'put') return this.#put(input, Buffer.concat(body), what)
+    if (action === 'delete') return this.#delete(input, what)
+    if (action === 'list' || (action === 'list versions' && this.#versioning !== 'unknown'))
+      return this.#list({ action, input }, what)
+    throw refusal(501, 'NotImplemented')
+  }
+
+  #get({ Key, VersionId, Range = 'bytes=0-' }: S3Input, what: string): object {
+    if (this.#strikes('download cap', what)) throw refusal(403, 'AccessDenied')
+    const version = this.#objects
+      .get(Key)
+      ?.find((each) => !VersionId || each.VersionId === VersionId)
+    if (version?.bytes === undefined) throw refusal(404, VersionId ? 'NoSuchVersion' : 'NoSuchKey')
+    if (this.#strikes('archived', what, version.rank)) throw refusal(403, 'InvalidObjectState')
+    const { bytes, LastModified } = version
+    const [, first, last] = /^bytes=(\d+)-(\d*)$/.exec(Range)!
+    const start = Number(first)
+    if (start >= bytes.length) throw refusal(416, 'InvalidRange')
+    const part = bytes.subarray(start, last ? Number(last) + 1 : undefined)
+    return {
+      ...this.#idOf(version),
+      LastModified,
+      Body: [part],
+      ContentLength: part.length,
+      ContentRange: `bytes ${start}-${start + part.length - 1}/${bytes.length}`,
+    }
+  }
+
+  #put({ Key }: S3Input, bytes: Buffer, what: string): object {
+    if (this.#strikes('full', what)) throw refusal(507, 'XMinioStorageFull')
+    const version = this.#newVersion(bytes)
+    if (!this.#strikes('dropped put', what)) {
+      this.#journal.note('stored', what)
+      this.#set(Key, [version, ...this.#without(Key, version.VersionId)])
+    }
+    return this.#idOf(version)
+  }
+
+  #delete({ Key, VersionId }: S3Input, what: string): object {
+    if (this.#strikes('refused delete', what)) throw refusal(403, 'AccessDenied')
+    this.#journal.note('deleted', what)
+    const markers = this.#versioning === 'on' && !VersionId ? [this.#newVersion(undefined)] : []
+    this.#set(Key, [...markers, ...this.#without(Key, VersionId ?? 'null')])
+    return {}
+  }
+
+  #list({ action, input }: S3Request, what: string): object {
+    const after = input.KeyMarker ?? input.ContinuationToken ?? ''
+    let keys = [...this.#objects.keys()]
+      .filter((key) => key.startsWith(input.Prefix) && key > after)
+      .sort()
+    if (this.#strikes('truncated listing', what)) keys.length = this.#random.below(keys.length)
+    if (this.#strikes('listing with gaps', what)) keys = keys.filter(() => this.#random.chance(0.6))
+    const page = keys.slice(0, PAGE_KEYS)
+    const IsTruncated = page.length < keys.length
+    const Versions = page.flatMap((Key) =>
+      this.#stored(Key).map((version) => {
+        const { VersionId, LastModified, bytes } = version
+        const IsLatest = version === this.#objects.get(Key)![0]
+        return { Key, VersionId, LastModified, IsLatest, Size: bytes!.length }
+      }),
+    )
+    if (action === 'list versions') return { Versions, IsTruncated, NextKeyMarker: page.at(-1) }
+    const Contents = Versions.flatMap(({ VersionId: _, IsLatest, ...rest }) =>
+      IsLatest ? rest : [],
+    )
+    return { Contents, IsTruncated, NextContinuationToken: page.at(-1) }
+  }
+
+  #newVersion(bytes: Buffer | undefined): Version {
+    const VersionId = this.#versioning === 'on' ? `v${this.#versions++}` : 'null'
+    const LastModified = new Date(Date.now() - (Date.now() % 1_000))
+    return { VersionId, LastModified, bytes, rank: this.#random.next() }
+  }
+
+  #idOf({ VersionId }: Version): object {
+    return this.#versioning === 'on' ? { VersionId } : {}
+  }
+
+  #stored(name: string): Version[] {
+    return this.#objects.get(name)?.filter(({ bytes }) => bytes !== undefined) ?? []
+  }
+
+  #without(name: string, versionId: string): Version[] {
+    return this.#objects.get(name)?.filter(({ VersionId }) => VersionId !== versionId) ?? []
+  }
+
+  #set(name: string, versions: Version[]): void {
+    if (versions.length === 0) this.#objects.delete(name)
+    else this.#objects.set(name, versions)
+    this.onChange(name, this.#stored(name)[0]?.bytes)
+  }
+}
+
+function refusal(httpStatusCode: number, name: string): Error {
+  return Object.assign(new Error(name), { name, $metadata: { httpStatusCode } })
+}

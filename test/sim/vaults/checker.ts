@@ -1,0 +1,247 @@
+/**
+ * Notes what the clusters promise: a snapshot that one calls complete, and a cold file whose copies one releases.
+ * After each promise and each deletion, the bucket must have every blob of them.
+ */
+import { blockHash, parseNote } from '../../../src/chain/index.js'
+import {
+  blockAt,
+  type Command,
+  contentOf,
+  copiesCount,
+  type SizedContent,
+} from '../../../src/metadata/index.js'
+import { snapshotFiles } from '../../../src/recovery/snapshot-files.js'
+import { UnlockedVault } from '../../../src/vault/index.js'
+import { Life } from '../files/life.js'
+import { ADDRESS, type Bucket } from './bucket.js'
+import type { SimCluster } from './cluster.js'
+import type { Contents } from './contents.js'
+import { Inventory } from './inventory.js'
+import type { Journal } from './journal.js'
+import { addProcess } from './processes.js'
+import type { SealedState, States } from './states.js'
+
+export interface CheckerComponents {
+  journal: Journal
+  bucket: Bucket
+  states: States
+  contents: Contents
+}
+
+interface Snapshot {
+  name: string
+  sequence: number
+  state: SealedState
+  /** See {@link Inventory.items}. */
+  items: string[]
+  /** Whether `vault snapshots` shows it as complete. */
+  isComplete: boolean
+  /** True once a cluster has called it complete, or has deleted an earlier one in its favour. */
+  isPromised: boolean
+  /** True once the user has given up what only its cluster needs. */
+  isAbandoned: boolean
+}
+
+interface ColdFile extends SizedContent {
+  cluster: SimCluster
+}
+
+export class Checker {
+  /** True while the store has not lied, and there has been only one cluster. Then nothing can look like damage. */
+  forbidsDamage = true
+  readonly #components: CheckerComponents
+  readonly #retentionMs: number
+  readonly #inventory = new Inventory()
+  readonly #snapshots = new Map<string, Snapshot>()
+  #coldFiles: ColdFile[] = []
+
+  /** @param retentionMs the time for which all snapshots are kept */
+  constructor(components: CheckerComponents, retentionMs: number) {
+    this.#components = components
+    this.#retentionMs = retentionMs
+    components.bucket.onChange = (name, bytes) => {
+      this.#inventory.change(name, bytes)
+      if (bytes === undefined) this.#check()
+      else if (name.startsWith('snapshots/')) this.#noteStored(name)
+    }
+  }
+
+  /** Call it before a command is applied, and its result afterwards. */
+  onCommit(cluster: SimCluster, command: Command): () => void {
+    const { journal } = this.#components
+    const { state } = cluster
+    const completeBefore = command.type === 'noteVault' && cluster.vault?.state.complete?.name
+    const cooled = command.type === 'coolContents' ? command.fileIds : []
+    const held = cooled.filter(
+      (fileId) => !isCold({ cluster, fileId }) && copiesCount(state, fileId) > 0,
+    )
+    return () => {
+      this.#coldFiles = this.#coldFiles.filter(isCold)
+      for (const fileId of held.filter((fileId) => isCold({ cluster, fileId }))) {
+        const { sizeBytes } = contentOf(state, fileId)!
+        journal.note('cold file', `${cluster.name} releases ${sizeBytes} bytes`)
+        this.#coldFiles.push({ cluster, fileId, sizeBytes })
+        this.#check()
+      }
+      if (command.type !== 'noteVault') return
+      const { complete, damage } = command.state ?? {}
+      if (command.retired.length > 0) journal.note('retired', `${cluster.name} ${command.retired}`)
+      if (damage && this.forbidsDamage)
+        journal.fail('refused', `an intact vault counts as damaged: ${damage.message}`)
+      if (complete && complete.name !== completeBefore) this.#completed(cluster, complete.name)
+    }
+  }
+
+  #completed(cluster: SimCluster, name: string): void {
+    const { journal } = this.#components
+    journal.note('complete snapshot', `${cluster.name} ${name}`)
+    const snapshot = this.#snapshots.get(name)
+    if (snapshot === undefined) {
+      journal.fail(
+        'snapshot',
+        `${name} is called complete, but the bucket never had it with its key`,
+      )
+      return
+    }
+    snapshot.isPromised = true
+    // From now on, a cluster also answers for the cold files that it has got from a snapshot or an image.
+    for (const file of snapshot.state.files.map((each) => ({ ...each, cluster })))
+      if (isCold(file) && !this.isPromised(file)) this.#coldFiles.push(file)
+    this.#check()
+  }
+
+  isPromised({ cluster, sizeBytes }: ColdFile): boolean {
+    return this.#coldFiles.some((each) => each.cluster === cluster && each.sizeBytes === sizeBytes)
+  }
+
+  /** The restored cluster decides from now on about the contents that it knows. */
+  setBack(former: SimCluster, restored: SimCluster): void {
+    for (const file of this.#coldFiles)
+      if (file.cluster === former && contentOf(restored.state, file.fileId)) file.cluster = restored
+    this.#coldFiles = this.#coldFiles.filter(isCold)
+  }
+
+  /** The user gives up what only the clusters need that are gone. */
+  abandon(survivor: SimCluster): void {
+    this.#coldFiles = this.#coldFiles.map((file) => ({ ...file, cluster: survivor })).filter(isCold)
+    for (const snapshot of this.#snapshots.values()) {
+      const { height, hash } = snapshot.state.block
+      snapshot.isAbandoned ||= blockAt(survivor.state, height)?.hash !== hash
+    }
+  }
+
+  /**
+   * A snapshot ages from the next one. It stays until a complete one continues its history.
+   *
+   * @returns the one that takes its place. Undefined while it must stay
+   */
+  #successorOf(snapshot: Snapshot): Snapshot | undefined {
+    const { states } = this.#components
+    const others = [...this.#snapshots.values()].filter((each) => each !== snapshot)
+    const isOld = ({ state }: Snapshot) => state.block.timeMs + this.#retentionMs <= Date.now()
+    const hasExpired =
+      isOld(snapshot) && others.some((each) => each.sequence >= snapshot.sequence && isOld(each))
+    if (!hasExpired) return undefined
+    const able = others.filter(
+      (each) =>
+        each.isComplete &&
+        !this.#lackOf(each) &&
+        (snapshot.isAbandoned || states.continues(each.state, snapshot.state)),
+    )
+    return able.findLast(({ isPromised }) => isPromised) ?? able.at(-1)
+  }
+
+  #isRetained(snapshot: Snapshot): boolean {
+    return snapshot.isPromised && this.#successorOf(snapshot) === undefined
+  }
+
+  #lackOf({ items }: Snapshot): string | undefined {
+    return items.find((item) => !this.#inventory.items.has(item))
+  }
+
+  #noteStored(name: string): void {
+    const { states, contents } = this.#components
+    if (this.#snapshots.has(name) || !this.#inventory.items.has(name)) return
+    const { sequence, chain, blocks, missing } = this.#inventory.snapshots.get(name)!
+    const state = states.of(blockHash(parseNote(blocks.at(-1)!).text))
+    const blobs = state.files.flatMap((file) => contents.blobsOf(file))
+    const items = [name, ...chain, ...state.pages.keys(), ...blobs]
+    const isComplete = missing.length === 0
+    this.#snapshots.set(name, {
+      name,
+      sequence,
+      state,
+      items,
+      isComplete,
+      isPromised: false,
+      isAbandoned: false,
+    })
+  }
+
+  #check(): void {
+    const { journal } = this.#components
+    for (const snapshot of this.#snapshots.values()) {
+      const lost = snapshot.isPromised && this.#lackOf(snapshot)
+      if (!lost) continue
+      const successor = this.#successorOf(snapshot)
+      if (successor) successor.isPromised = true
+      else journal.fail('snapshot', `the complete ${snapshot.name} lacks ${lost}`)
+      journal.note('expired snapshot', snapshot.name)
+      snapshot.isPromised = false
+    }
+    for (const file of this.#coldFiles) {
+      if (this.isInBucket(file)) continue
+      journal.fail('cold', `${file.cluster.name} has lost its cold file of ${file.sizeBytes} bytes`)
+    }
+  }
+
+  isInBucket(file: SizedContent): boolean {
+    return this.#components.contents.blobsOf(file).every((blob) => this.#inventory.items.has(blob))
+  }
+
+  /** Restores each retained snapshot on an empty machine. Only while the store has no faults. */
+  async checkRestores(words: string): Promise<void> {
+    const { journal, bucket, contents } = this.#components
+    const life = new Life(journal.world, journal.world.stream('restore'))
+    const { login, path } = addProcess({ name: 'restore', life, bucket, indexes: new Map() })
+    const retained = [...this.#snapshots.values()].filter((each) => this.#isRetained(each))
+    const vault = await UnlockedVault.open(
+      { address: ADDRESS, login, words, indexPath: `${path}/index` },
+      {},
+    )
+    const restore = async ({ name, state }: Snapshot) => {
+      const saved = await snapshotFiles(vault, vault.choose({ snapshotId: name.slice(-64) }), {})
+      for (const file of state.files) {
+        const bytes = await saved.bytesOf(saved.stat(file.path).fileId!)
+        if (!bytes || !contents.bytesOf(file).equals(bytes)) throw new Error(`${file.path} is lost`)
+      }
+      journal.note('restored snapshot', name)
+    }
+    for (const snapshot of retained) {
+      await restore(snapshot).catch(({ message }) => {
+        if (this.#isRetained(snapshot)) journal.fail('restore', `${snapshot.name}: ${message}`)
+      })
+    }
+    await vault.close()
+  }
+
+  /** The bucket must have one snapshot, one catalog, and no blob that these don't need. */
+  garbage(cluster: SimCluster): string | undefined {
+    const { items, catalogs } = this.#inventory
+    const { complete, catalog } = cluster.vault!.state
+    const needed = [
+      ...this.#snapshots.get(complete!.name)!.items,
+      catalog,
+      ...catalogs.get(catalog)!.holds,
+    ]
+    const names = this.#components.bucket.names()
+    const oldPointer = names.find(
+      (name, at) => name.startsWith('latest/') && names.indexOf(name) < at,
+    )
+    return oldPointer ?? [...items].find((item) => !needed.includes(item))
+  }
+}
+
+function isCold({ cluster, fileId }: Omit<ColdFile, 'sizeBytes'>): boolean {
+  return contentOf(cluster.state, fileId)?.vault !== undefined
+}

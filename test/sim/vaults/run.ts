@@ -1,0 +1,258 @@
+/**
+ * One run: a user works with a cluster and its vault, while the store and the nodes fail, and other clusters take the
+ * vault over. Then the faults stop. Everything promised must be readable, and the vault must become healthy and small.
+ */
+import { delay } from '../../../src/base/index.js'
+import { vaultAlerts } from '../../../src/vault/index.js'
+import { archive } from '../files/chunks.js'
+import { resultOf } from '../files/result.js'
+import { enter } from '../files/time.js'
+import type { Rng } from '../random.js'
+import type { RunOptions, RunResult } from '../simulation.js'
+import { World } from '../world.js'
+import { Bucket, LIES, REFUSALS, type StoreFault } from './bucket.js'
+import { Checker } from './checker.js'
+import { type ClusterComponents, type ClusterImage, SimCluster } from './cluster.js'
+import { Contents, filesIn, type NamedFile } from './contents.js'
+import { Journal } from './journal.js'
+import { forgetProcesses } from './processes.js'
+import { States } from './states.js'
+import { User } from './user.js'
+
+const FAULTS_MS = 50_000
+/** The mean time between two actions. */
+const CALM_MS = 1_000
+/** A run that takes longer is stuck. One silent upload takes three minutes. */
+const RUN_MS_MAX = 20 * 60_000
+/** After this time, a read lists the vault again, and no late request is on its way. */
+const RELISTED_MS = 31_000
+const CLUSTER_NAMES = 'ABC'
+/** After the faults, the user needs at most this many rounds of commands for a healthy vault. */
+const ROUNDS_MAX = 6
+const COMMANDS = [
+  'run',
+  'run',
+  'prune',
+  'prune --all',
+  'prune --force',
+  'prune --abandoned',
+  'check',
+]
+
+class VaultsRun {
+  readonly #journal: Journal
+  readonly #random: Rng
+  readonly #components: ClusterComponents
+  readonly #checker: Checker
+  readonly #user: User
+  readonly #retentionMs: number
+  readonly #clusters: SimCluster[] = []
+  /** The sizes of the contents that each cluster has got from a snapshot or an image. */
+  readonly #inherited = new Map<SimCluster, number[]>()
+  #started = 0
+
+  constructor(journal: Journal) {
+    this.#journal = journal
+    this.#random = journal.world.stream('vaults')
+    this.#retentionMs = this.#random.pick([0, 5_000, 20_000])
+    const contents = new Contents(journal.world.stream('contents'))
+    const shared = { journal, contents, bucket: new Bucket(journal), states: new States() }
+    const checker = new Checker(shared, this.#retentionMs)
+    this.#checker = checker
+    this.#components = { ...shared, onCommit: checker.onCommit.bind(checker) }
+    const mayAbandon = (survivor: SimCluster) => {
+      const isAlone = this.#clusters.every((each) => each.isGone !== (each === survivor))
+      if (isAlone) checker.abandon(survivor)
+      return isAlone
+    }
+    this.#user = new User({ ...shared, mayAbandon })
+  }
+
+  get #living(): SimCluster[] {
+    return this.#clusters.filter(({ isGone, vault }) => !isGone && vault !== undefined)
+  }
+
+  async run(): Promise<void> {
+    const random = this.#random
+    const first = await this.#start(random.pick([1, 1, 1, 3]))
+    await this.#user.addVault(first, this.#retentionMs)
+    for (let left = 3; left > 0; left--) await this.#user.put(first)
+    const actions = this.#actions()
+    const running: Promise<unknown>[] = []
+    for (const endMs = Date.now() + FAULTS_MS; Date.now() < endMs; ) {
+      const cluster = random.pick(this.#living)
+      if (cluster)
+        running.push(random.weighted(actions)(cluster).catch(this.#journal.world.onError))
+      await delay(random.exponential(CALM_MS))
+    }
+    this.#journal.note('faults end')
+    this.#components.bucket.faults.clear()
+    await Promise.all(running)
+    await this.#settle()
+  }
+
+  /** With their weights. Each run has only some kinds of faults, because it gets further then. */
+  #actions(): [number, (cluster: SimCluster) => Promise<unknown>][] {
+    const [random, user] = [this.#random, this.#user]
+    const faults = random.shuffle([...REFUSALS, ...LIES, ...LIES]).slice(0, random.between(1, 5))
+    const sometimes = (weight: number) => (random.chance(0.5) ? weight : 0)
+    return [
+      [20, (cluster) => user.put(cluster)],
+      [6, (cluster) => user.remove(cluster)],
+      [5, (cluster) => user.applyPolicy(cluster)],
+      [5, (cluster) => user.get(cluster)],
+      [15, (cluster) => user.run(cluster, random.pick(COMMANDS))],
+      [15, (cluster) => user.followAlerts(cluster)],
+      [10, () => this.#failStore(random.pick(faults))],
+      [sometimes(5), (cluster) => this.#failWriter(cluster)],
+      [sometimes(4), (cluster) => this.#rebuild(cluster)],
+      [sometimes(6), (cluster) => this.#raceTakeOver(cluster)],
+      [sometimes(2), (cluster) => this.#setBack(cluster)],
+    ]
+  }
+
+  async #start(from: number | ClusterImage): Promise<SimCluster> {
+    if (this.#started > 0) this.#checker.forbidsDamage = false
+    const cluster = await SimCluster.start(this.#components, CLUSTER_NAMES[this.#started++]!, from)
+    this.#clusters.push(cluster)
+    return cluster
+  }
+
+  async #failStore(fault: StoreFault): Promise<void> {
+    const { faults } = this.#components.bucket
+    if (LIES.some((lie) => lie === fault)) this.#checker.forbidsDamage = false
+    faults.set(fault, this.#random.pick(fault === 'silence' ? [0.02, 0.1] : [0.05, 0.2, 0.5, 1]))
+    await delay(this.#random.between(500, 15_000))
+    faults.delete(fault)
+  }
+
+  /** Strikes during a task. */
+  async #failWriter(cluster: SimCluster): Promise<void> {
+    const random = this.#random
+    const task = this.#user.run(cluster, random.pick(COMMANDS))
+    await delay(random.exponential(300))
+    const node = cluster.nodes.get(cluster.vault!.writer)!
+    const fault = random.pick(['killed writer', 'lost index', 'cut-off writer'])
+    if (node.process === undefined) return task
+    this.#journal.note(fault, node.peerId)
+    if (fault === 'cut-off writer') cluster.cutOff.add(node.peerId)
+    else await node.kill({ power: false })
+    if (fault === 'lost index') cluster.loseIndex(node)
+    await delay(random.between(100, 8_000))
+    if (cluster.vault!.writer !== node.peerId) this.#journal.note('other writer')
+    await Promise.race([cluster.heal(), delay(1_000)])
+    await task
+  }
+
+  /** The new cluster raises an alert, which makes the user take the vault over. The former one mostly goes on. */
+  async #rebuild(former: SimCluster): Promise<void> {
+    if (this.#started === CLUSTER_NAMES.length || !former.vault!.state.complete) return
+    const cluster = await this.#start(1)
+    if (await this.#user.rebuild(cluster)) return cluster.destroy()
+    this.#noteInherited(cluster)
+    if (this.#random.chance(0.2)) former.destroy()
+  }
+
+  /** Another cluster takes over in the middle of a task. */
+  async #raceTakeOver(cluster: SimCluster): Promise<void> {
+    const random = this.#random
+    const rival = random.pick(this.#living.filter((each) => each !== cluster))
+    if (rival === undefined) return
+    this.#journal.note('race', `${rival.name} against ${cluster.name}`)
+    await Promise.all([
+      this.#user.run(cluster, random.pick(['run', 'prune --all'])),
+      delay(random.below(1_000)).then(() => this.#user.run(rival, 'take-over --force')),
+    ])
+  }
+
+  async #setBack(cluster: SimCluster): Promise<void> {
+    this.#journal.note('image', cluster.name)
+    const image = await cluster.image()
+    await delay(this.#random.between(2_000, 20_000))
+    if (this.#started === CLUSTER_NAMES.length || cluster.isGone) return
+    cluster.destroy()
+    const restored = await this.#start(image)
+    this.#journal.note('set back', `${cluster.name} is ${restored.name} now`)
+    this.#checker.setBack(cluster, restored)
+    this.#noteInherited(restored)
+  }
+
+  #noteInherited(cluster: SimCluster): void {
+    this.#inherited.set(
+      cluster,
+      filesIn(cluster.state).map(({ sizeBytes }) => sizeBytes),
+    )
+  }
+
+  async #settle(): Promise<void> {
+    for (const cluster of this.#living) {
+      // Until its take-over, a cluster may lack the keys of the files that it has not stored itself.
+      const isOwn = (file: NamedFile) =>
+        !this.#isInherited(cluster, file) || this.#checker.isPromised({ ...file, cluster })
+      await this.#read(cluster, filesIn(cluster.state).filter(isOwn))
+    }
+    await this.#checker.checkRestores(this.#user.words)
+    const [survivor, ...others] = this.#random.shuffle(this.#living) as [
+      SimCluster,
+      ...SimCluster[],
+    ]
+    for (const cluster of others) cluster.destroy()
+    let problem = await this.#tidy(survivor)
+    for (let round = 1; problem && round < ROUNDS_MAX; round++) problem = await this.#tidy(survivor)
+    if (problem) return this.#journal.fail('recovery', problem)
+    await this.#read(survivor, filesIn(survivor.state))
+    await this.#checker.checkRestores(this.#user.words)
+  }
+
+  /** Reads the files through nodes that have emptied their caches. */
+  async #read(cluster: SimCluster, files: readonly NamedFile[]): Promise<void> {
+    await this.#user.collect(cluster)
+    for (const file of files) {
+      if (!(await this.#user.get(cluster, file))) continue
+      await delay(RELISTED_MS)
+      const error = await this.#user.get(cluster, file)
+      if (error) this.#journal.fail('read', `${cluster.name} ${file.path}: ${error.message}`)
+    }
+  }
+
+  #isInherited(cluster: SimCluster, { sizeBytes }: NamedFile): boolean {
+    return this.#inherited.get(cluster)?.includes(sizeBytes) === true
+  }
+
+  /** @returns what is still wrong with the vault */
+  async #tidy(cluster: SimCluster): Promise<string | undefined> {
+    const user = this.#user
+    const startMs = Date.now()
+    this.#journal.note('round')
+    // A snapshot or an image may name a file that its cluster has removed and pruned since.
+    for (const file of filesIn(cluster.state))
+      if (this.#isInherited(cluster, file) && !this.#checker.isInBucket(file))
+        await user.remove(cluster, file.path)
+    await user.followAlerts(cluster)
+    await user.run(cluster, 'run')
+    await delay(this.#retentionMs + 5_000)
+    await user.run(cluster, this.#started > 1 ? 'prune --all --abandoned' : 'prune --all')
+    const [alert] = vaultAlerts(cluster.state, cluster.vault!, Date.now())
+    if (alert) return alert.message
+    if ((cluster.vault!.state.complete?.timeMs ?? 0) < startMs) return 'no backup is complete'
+    const garbage = this.#checker.garbage(cluster)
+    return garbage && `garbage stays: ${garbage}`
+  }
+}
+
+/** Runs one seed. Must not be called inside a promise: see `World`. */
+export function runVaultsSeed(seed: number, { log, onWorld }: RunOptions = {}): RunResult {
+  const world = new World(seed, log)
+  enter(world)
+  onWorld?.(world)
+  archive.clear()
+  forgetProcesses()
+  const journal = new Journal(world)
+  let isOver = false
+  new VaultsRun(journal).run().then(() => {
+    isOver = true
+  }, world.onError)
+  world.run(RUN_MS_MAX * 1_000, () => isOver)
+  if (!isOver && !world.failure) journal.fail('recovery', 'a command never ends')
+  return resultOf(world, journal.counts)
+}

@@ -1,0 +1,182 @@
+/** A user who trusts the program: runs each command that a hint or an alert names, and confirms each question. */
+import { DpsError } from '../../../src/base/index.js'
+import { ROOT_DIRECTORY } from '../../../src/metadata/index.js'
+import { newWords, recipientOf, vaultAlerts } from '../../../src/vault/index.js'
+import type { VaultTaskRequest } from '../../../src/vault/tasks/report.js'
+import type { NodeProcess } from '../files/node.js'
+import type { Rng } from '../random.js'
+import { ADDRESS } from './bucket.js'
+import type { SimCluster } from './cluster.js'
+import { CHUNK_BYTES, type Contents, filesIn, NAMES, type NamedFile } from './contents.js'
+import type { Journal } from './journal.js'
+
+export interface UserComponents {
+  journal: Journal
+  contents: Contents
+  /** Called before the user gives up what other clusters need. False if one of them is not gone for good. */
+  mayAbandon(survivor: SimCluster): boolean
+}
+
+const VAULT = 'offsite'
+const POLICIES = ['default', 'cold', 'cold']
+const COLD_AFTER_MS = 2_000
+/** The user stops after this many commands, each of which the one before has hinted at. */
+const HINTS_MAX = 3
+const HINTED = /dps-node vault ([a-z-]+)(?: offsite)?((?: --[a-z-]+)*)/g
+
+export class User {
+  readonly words = newWords()
+  readonly #components: UserComponents
+  readonly #random: Rng
+
+  constructor(components: UserComponents) {
+    this.#components = components
+    this.#random = components.journal.world.stream('user')
+  }
+
+  async addVault({ processes, consensus }: SimCluster, allMs: number): Promise<void> {
+    const { offSite } = processes[0]!.durability
+    const others = { hourlyMs: 0, dailyMs: 0, weeklyMs: 0, monthlyMs: 0, lockMs: 0 }
+    consensus.commit({ type: 'setRetention', allMs, ...others })
+    consensus.commit({ type: 'setUndoWindow', windowMs: 0 })
+    const cold = { vault: VAULT, afterMs: COLD_AFTER_MS }
+    consensus.commit({
+      type: 'setPolicy',
+      name: 'cold',
+      policy: { needed: 1, shards: 1, announce: false, cold },
+    })
+    await offSite.setup.add(VAULT, await recipientOf(this.words), ADDRESS)
+  }
+
+  async put(cluster: SimCluster): Promise<void> {
+    const path = `/${this.#random.pick(NAMES)}`
+    const policy = this.#random.pick(POLICIES)
+    const bytes = this.#components.contents.next()
+    async function* source() {
+      yield new Uint8Array(bytes)
+    }
+    await this.#on(
+      cluster,
+      'put',
+      `${path}, ${bytes.length} bytes, ${policy}`,
+      async ({ paths }) => {
+        for await (const _ of paths.namespace.putStream(source(), path, {
+          policy,
+          chunkSizeBytes: CHUNK_BYTES,
+        }));
+      },
+    )
+  }
+
+  async remove(cluster: SimCluster, path = `/${this.#random.pick(NAMES)}`): Promise<void> {
+    await this.#on(cluster, 'rm', path, ({ paths }) => paths.namespace.remove(path))
+  }
+
+  async applyPolicy(cluster: SimCluster): Promise<void> {
+    const place = { directoryId: ROOT_DIRECTORY, names: [this.#random.pick(NAMES)] }
+    const policy = this.#random.pick(POLICIES)
+    await this.#on(cluster, 'policy apply', `/${place.names} ${policy}`, ({ metadata }) =>
+      metadata.execute({ type: 'applyPolicy', place, policy }),
+    )
+  }
+
+  async get(
+    cluster: SimCluster,
+    file: NamedFile | undefined = this.#random.pick(filesIn(cluster.state)),
+  ): Promise<DpsError | undefined> {
+    const { journal, contents } = this.#components
+    if (file === undefined) return undefined
+    return this.#on(cluster, 'get', file.path, async ({ paths }) => {
+      const open = await paths.namespace.open(file.path)
+      try {
+        const pieces: Uint8Array[] = []
+        for await (const piece of open.stream()) pieces.push(Buffer.from(piece))
+        const expected = contents.bytesOf({ ...file, sizeBytes: open.info.sizeBytes })
+        if (!Buffer.concat(pieces).equals(expected))
+          journal.fail('bytes', `${file.path} has other bytes`)
+      } finally {
+        open.close()
+      }
+    })
+  }
+
+  async collect(cluster: SimCluster): Promise<void> {
+    await this.#on(cluster, 'gc', '', async () => {
+      for (const { durability } of cluster.processes)
+        for await (const _ of durability.collector.collect());
+    })
+  }
+
+  /** Mostly from the newest snapshot. */
+  rebuild(cluster: SimCluster): Promise<DpsError | undefined> {
+    const choice = this.#random.chance(0.3) ? { atMs: Date.now() - 10_000 } : {}
+    return this.#on(cluster, 'vault rebuild', '', ({ durability }) =>
+      durability.offSite.setup.rebuild(this.words, ADDRESS, choice),
+    )
+  }
+
+  async followAlerts(cluster: SimCluster): Promise<void> {
+    for (const { message, hint } of vaultAlerts(cluster.state, cluster.vault!, Date.now())) {
+      this.#components.journal.note('alert', `${cluster.name} ${message} (${hint})`)
+      await this.#follow(cluster, `${message} ${hint}`, HINTS_MAX)
+    }
+  }
+
+  /** Runs `dps-node vault COMMAND`, and then what its output hints at. */
+  async run(cluster: SimCluster, command: string, hintsLeft = HINTS_MAX): Promise<void> {
+    if (command.includes('--abandoned') && !this.#components.mayAbandon(cluster)) return
+    let output = ''
+    const error = await this.#on(cluster, `vault ${command}`, '', async (process) => {
+      output = JSON.stringify(await this.#execute(process, command)) ?? ''
+      this.#components.journal.note('done', `${cluster.name} ${command} ${output}`)
+    })
+    // Some hints name only a flag for the same command.
+    const hint = error?.hint?.replace(/: (--[a-z-]+)$/, `: dps-node vault ${command} $1`)
+    if (hintsLeft > 0) await this.#follow(cluster, hint ?? output, hintsLeft - 1)
+  }
+
+  async #follow(cluster: SimCluster, text: string, hintsLeft: number): Promise<void> {
+    for (const [, verb, flags] of text.matchAll(HINTED)) {
+      this.#components.journal.note('followed hint')
+      await this.run(cluster, `${verb}${flags}`, hintsLeft)
+    }
+  }
+
+  async #execute({ durability }: NodeProcess, command: string): Promise<unknown> {
+    const { vaults, setup } = durability.offSite
+    const [verb, ...names] = command.split(' --')
+    const flags = Object.fromEntries(names.map((name) => [name, true]))
+    if (verb === 'status') return undefined
+    if (verb === 'set') return setup.set(VAULT, ADDRESS)
+    if (verb === 'take-over') return setup.takeOver(VAULT, this.words, {}, flags)
+    const task = verb === 'run' ? 'backup' : verb
+    if (task !== 'backup' && task !== 'prune' && task !== 'check')
+      throw new TypeError(`the simulated user can't follow the hint: vault ${command}`)
+    const request: VaultTaskRequest = { name: VAULT, task, ...flags }
+    const report = await vaults.run(request)
+    if (!report.confirmation) return report
+    this.#components.journal.note('confirmed', JSON.stringify(report.losses))
+    return vaults.run({ ...request, confirmation: report.confirmation })
+  }
+
+  /** Runs a command on any node. @returns its error */
+  async #on(
+    cluster: SimCluster,
+    command: string,
+    args: string,
+    work: (process: NodeProcess) => Promise<unknown>,
+  ): Promise<DpsError | undefined> {
+    const { journal } = this.#components
+    const process = this.#random.pick(cluster.processes)
+    if (process === undefined) return new DpsError('UNAVAILABLE', 'no node runs')
+    journal.note(command, `${cluster.name} ${args}`)
+    try {
+      await process.life.race(work(process))
+      return undefined
+    } catch (error) {
+      if (!(error instanceof DpsError) || error.code === 'INTERNAL') throw error
+      journal.note('error', `${cluster.name} ${command}: ${error.message} (${error.hint})`)
+      return error
+    }
+  }
+}
