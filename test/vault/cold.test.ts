@@ -168,6 +168,21 @@ test('a cluster that takes over keeps the cold files of the former one, which no
   expect(await next.ok('cat /files/note')).toBe('text')
 })
 
+test('the former cluster reads its cold file after the next one has pruned the rest of its pack', async () => {
+  const home = await Home.with({ video: VIDEO, note: 'text' })
+  await home.keepOnlyNewest()
+  await home.ok('rm /files/note')
+  await home.cool(1)
+  await home.ok('vault run')
+  const next = new Home(await startPeer('next'), home)
+  await next.ok(`vault rebuild ${home.place.location}`)
+  await next.ok('vault take-over v')
+  await next.ok('vault run')
+  await next.ok('vault prune --all')
+  expect(await localBytes(home)).toBeLessThan(VIDEO.length)
+  expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))
+})
+
 test('cold files come back from a second vault when theirs is dead', async () => {
   const home = await Home.with({ video: VIDEO })
   await home.cool(1)

@@ -185,7 +185,8 @@ export async function isListed(
   }
 }
 
-function blobsInVault({ repository, options }: VaultTurn, fileId: FileId) {
+/** The manifests and chunks of a file, each once. @throws DATA_LOSS if a manifest is lost */
+export function blobsInVault({ repository, options }: VaultTurn, fileId: FileId) {
   const load = (cid: CID) => repository.read(digestOf(cid), options)
   return treeBlocks(cidOfBytes(fileId), load, { ...options, skip: eachOnce() })
 }

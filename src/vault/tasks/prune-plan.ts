@@ -196,6 +196,7 @@ async function keepColdFiles(
   for (const { name } of listVaults(view).filter(({ id }) => id !== turn.vault.id))
     for await (const fileId of coldContents(turn, name))
       if (repository.copiesOf(digestOf(cidOfBytes(fileId))).length > 0) fileIds.push(fileId)
+  const heldIds: FileId[] = []
   const held = { files: 0, hasPurged: false, isKnown: true }
   for (const { name, holds } of foreign) {
     for (const digest of holds) {
@@ -207,11 +208,12 @@ async function keepColdFiles(
       held.isKnown &&= list !== undefined
       held.files += unknown.length
       held.hasPurged ||= unknown.some((fileId) => purgeOf(view, fileId) !== undefined)
-      if (!dropped.includes(name)) for (const fileId of list ?? []) fileIds.push(fileId)
+      if (!dropped.includes(name)) for (const fileId of list ?? []) heldIds.push(fileId)
     }
   }
   const catalogs = [...repository.catalogs.values()].filter(({ name }) => !dropped.includes(name))
-  await survey.keep(catalogs, fileIds)
+  await survey.keep(catalogs, [...fileIds, ...heldIds])
+  await survey.hold(heldIds)
   return held
 }
 

@@ -48,7 +48,9 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
     return
   }
   await retire(turn, plan.dropped)
-  const decided = packs.filter((name) => !plan.spared.has(name))
+  // Purged bytes must leave these packs too. The other cluster then needs a take-over to read its files.
+  const isHeld = (name: string) => !isPurging && survey.heldPacks.has(name)
+  const decided = packs.filter((name) => !plan.spared.has(name) && !isHeld(name))
   // First, because a full vault has no room for rewritten packs.
   await retire(
     turn,

@@ -28,7 +28,7 @@ import { type BlobCopy, type IndexedPack, TURN_LOOKUPS } from '../repository/blo
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { treePages } from '../repository/repository.js'
 import { coldContents } from './catalog.js'
-import { inPackOrder } from './copy-files.js'
+import { blobsInVault, inPackOrder } from './copy-files.js'
 import type { VaultTurn } from './turn.js'
 
 /** Bits of a mark. The same bytes may be a user's chunk and a page, so being needed doesn't mean being followed. */
@@ -57,6 +57,8 @@ export class Survey {
   readonly weakBlobs = new Set<string>()
   /** Packs that list a needed blob of which no copy could be read. */
   readonly doubtfulPacks = new Set<string>()
+  /** Packs with cold files of other clusters. Those clusters lack the key with which this one would rewrite them. */
+  readonly heldPacks = new Set<string>()
   /** False if a page or a manifest could not be read. Then blobs without a mark may be needed all the same. */
   isExhaustive = true
   /** Whether a needed blob has no sound copy, also one that only another cluster needs. */
@@ -102,6 +104,23 @@ export class Survey {
       // Without damage, a manifest that is missing was never here, or its own cluster has pruned it.
       if ((await this.#file(fileId)) === 'unknown' && repository.damaged.size > 0)
         this.isExhaustive = false
+    }
+  }
+
+  /** Adds the reliable packs that have a blob of these files to {@link heldPacks}. */
+  async hold(fileIds: readonly FileId[]): Promise<void> {
+    const { repository } = this.#turn
+    const files = fileIds.map((fileId) => ({ fileId }))
+    for (const { fileId } of await inPackOrder(repository, files)) {
+      try {
+        for await (const { digest } of blobsInVault(this.#turn, fileId)) {
+          await this.#pace()
+          for (const { pack } of repository.copiesOf(digest))
+            if (repository.isReliable(pack.name)) this.heldPacks.add(pack.name)
+        }
+      } catch (error) {
+        unlessDamaged(error)
+      }
     }
   }
 
