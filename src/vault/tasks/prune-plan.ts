@@ -1,12 +1,11 @@
 /** Decides what a prune deletes, and what a person must give up for it. It changes nothing. */
 import { hash } from 'node:crypto'
 import { confirmedNow, DpsError, plural } from '../../base/index.js'
-import { formatBlock, parseNote } from '../../chain/index.js'
+import { formatBlock } from '../../chain/index.js'
 import { cidOfBytes, digestOf } from '../../content/index.js'
 import {
   contentOf,
   type FileId,
-  type Getter,
   listVaults,
   purgeOf,
   type RetentionRule,
@@ -133,13 +132,12 @@ async function surveyKept(
   // Neither clock alone may end a snapshot. That of the store has only whole seconds.
   const nowMs = Math.min(confirmedNow(member.clock), repository.store.now() + 2_000)
   const timesMs = snapshots.map(({ block }) => block.timeMs)
-  const ends = await endsOfOtherPasts(turn, view, snapshots)
-  const endsOtherPast = (snapshot: VaultSnapshot) => ends.includes(snapshot)
+  const ends = await historyEnds(turn, snapshots)
   // After a take-over, the state knows no complete snapshot.
   const lastComplete = snapshots.findLast(({ missing }) => missing.length === 0)
   const due = expiredSnapshots(timesMs, nowMs, retentionOf(view))
     .map((at) => snapshots[at]!)
-    .filter((snapshot) => abandoned || !endsOtherPast(snapshot))
+    .filter((snapshot) => !ends.includes(snapshot) || (abandoned && !isOfChain(view, snapshot)))
     .filter(({ name }) => ![newest, complete, lastComplete].some((kept) => kept?.name === name))
   const { store: states, done } = await member.history.openStates(options)
   const without = async (expired: VaultSnapshot[]) => {
@@ -147,7 +145,7 @@ async function surveyKept(
     return {
       survey: await Survey.of(turn, kept, (name) => states.intact(name)),
       expired: expired.map(({ name }) => name),
-      lastOfOthers: expired.filter(endsOtherPast),
+      lastOfOthers: expired.filter((snapshot) => ends.includes(snapshot)),
     }
   }
   try {
@@ -161,21 +159,30 @@ async function surveyKept(
   }
 }
 
-/** These have files that no later snapshot has, although nobody has removed them. */
-async function endsOfOtherPasts(
-  { repository, options }: VaultTurn,
-  view: Getter,
+/**
+ * The last snapshot, and the last complete one, of each branch of the history. Rebuilds and set-backs make branches.
+ * These snapshots may have files that no other one has, although nobody has removed them.
+ */
+async function historyEnds(
+  turn: VaultTurn,
   snapshots: readonly VaultSnapshot[],
 ): Promise<VaultSnapshot[]> {
-  const ends: VaultSnapshot[] = []
-  for (const [at, snapshot] of snapshots.slice(0, -1).entries()) {
-    if (isOfChain(view, snapshot)) continue
-    const chain = await repository.chainOf(snapshots[at + 1]!, options).catch(unlessDamaged)
-    const note = chain?.[snapshot.block.height - 1]
-    if (note === undefined || parseNote(note).text !== formatBlock(snapshot.block))
-      ends.push(snapshot)
+  const { repository, options } = turn
+  const view = await turn.view()
+  /** `notes` are the blocks of another branch. They are undefined for this cluster's own. */
+  const ends: { end: VaultSnapshot; notes: string[] | undefined }[] = []
+  for (const snapshot of snapshots.toSorted((a, b) => a.block.height - b.block.height).reverse()) {
+    const { block, missing } = snapshot
+    const isOwn = isOfChain(view, snapshot)
+    // Another branch may be given up, so it replaces no snapshot of this cluster's own.
+    const later = ends.filter(({ notes }) =>
+      isOwn ? notes === undefined : notes?.[block.height - 1]?.startsWith(formatBlock(block)),
+    )
+    if (later.some(({ end }) => end.missing.length === 0 || missing.length > 0)) continue
+    const read = () => repository.chainOf(snapshot, options).catch(unlessDamaged)
+    ends.push({ end: snapshot, notes: isOwn ? undefined : ((await read()) ?? []) })
   }
-  return ends
+  return ends.map(({ end }) => end)
 }
 
 /**
