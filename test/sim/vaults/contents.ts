@@ -20,7 +20,7 @@ export interface NamedFile extends SizedContent {
 export function filesIn(state: Getter): NamedFile[] {
   return NAMES.flatMap((name) => {
     const entry = entryIn(state, ROOT_DIRECTORY, name)
-    return entry?.kind === 'file'
+    return entry?.fileId !== undefined
       ? { path: `/${name}`, fileId: entry.fileId, sizeBytes: entry.sizeBytes }
       : []
   })

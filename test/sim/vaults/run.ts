@@ -77,7 +77,7 @@ class VaultsRun {
     const first = await this.#start(random.pick([1, 1, 1, 3]))
     await this.#user.addVault(first, this.#retentionMs)
     for (let left = 3; left > 0; left--) await this.#user.put(first)
-    const actions = this.#actions()
+    const actions = this.#actions(first)
     const running: Promise<unknown>[] = []
     for (const endMs = Date.now() + FAULTS_MS; Date.now() < endMs; ) {
       const cluster = random.pick(this.#living)
@@ -92,9 +92,12 @@ class VaultsRun {
   }
 
   /** With their weights. Each run has only some kinds of faults, because it gets further then. */
-  #actions(): [number, (cluster: SimCluster) => Promise<unknown>][] {
+  #actions(first: SimCluster): [number, (cluster: SimCluster) => Promise<unknown>][] {
     const [random, user] = [this.#random, this.#user]
-    const faults = random.shuffle([...REFUSALS, ...LIES, ...LIES]).slice(0, random.between(1, 5))
+    const all = [...REFUSALS, ...LIES, ...LIES]
+    // One kind strikes more often, and changes from seed to seed.
+    const often = all[this.#journal.world.seed % all.length]!
+    const faults = [often, often, ...random.shuffle(all).slice(0, random.below(5))]
     const sometimes = (weight: number) => (random.chance(0.5) ? weight : 0)
     return [
       [20, (cluster) => user.put(cluster)],
@@ -104,7 +107,7 @@ class VaultsRun {
       [15, (cluster) => user.run(cluster, random.pick(COMMANDS))],
       [15, (cluster) => user.followAlerts(cluster)],
       [10, () => this.#failStore(random.pick(faults))],
-      [sometimes(5), (cluster) => this.#failWriter(cluster)],
+      [first.nodes.size > 1 ? 5 : sometimes(5), (cluster) => this.#failWriter(cluster)],
       [sometimes(4), (cluster) => this.#rebuild(cluster)],
       [sometimes(6), (cluster) => this.#raceTakeOver(cluster)],
       [sometimes(2), (cluster) => this.#setBack(cluster)],

@@ -1,0 +1,46 @@
+/** Deliberate bugs in the code of vaults. `vaults.full.test.ts` shows that each one is found. */
+import { patch } from '../bugs/bug.js'
+import type { Patch } from '../bundle.js'
+
+export interface VaultsBug {
+  name: string
+  patches: readonly Patch[]
+}
+
+export const VAULTS_BUGS: readonly VaultsBug[] = [
+  {
+    name: 'a refused download counts as a missing object',
+    patches: patch(
+      'vault/stores/s3-store.ts',
+      "if (isGone(cause)) return new DpsError('DATA_LOSS'",
+      "if (answer.$metadata?.httpStatusCode < 500) return new DpsError('DATA_LOSS'",
+    ),
+  },
+  {
+    name: 'an acknowledged write counts as stored',
+    patches: [
+      ...patch('vault/repository/objects.ts', 'if (sent?.equals(end)) return', 'return'),
+      ...patch('vault/tasks/backup.ts', 'await turn.repository.snapshot(name, turn.options)', ''),
+    ],
+  },
+  {
+    name: 'an object that a listing leaves out counts as gone',
+    patches: patch(
+      'vault/repository/objects.ts',
+      'if (version === undefined) continue',
+      'continue',
+    ),
+  },
+  {
+    name: 'a prune ignores the cold files of other clusters',
+    patches: patch('vault/tasks/prune-plan.ts', 'of list ?? []) heldIds', 'of []) heldIds'),
+  },
+  {
+    name: 'a prune drops the last snapshot of another cluster',
+    patches: patch('vault/tasks/prune-plan.ts', 'await historyEnds(turn, snapshots)', '[]'),
+  },
+  {
+    name: 'a prune keeps only the cold files that a snapshot has',
+    patches: patch('vault/tasks/survey.ts', 'await survey.#coldFiles()', ''),
+  },
+]
