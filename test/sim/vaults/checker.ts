@@ -155,7 +155,7 @@ export class Checker {
     return snapshot.isPromised && this.#successorOf(snapshot) === undefined
   }
 
-  #lackOf({ items }: Snapshot): string | undefined {
+  #lackOf({ items }: Pick<Snapshot, 'items'>): string | undefined {
     return items.find((item) => !this.#inventory.items.has(item))
   }
 
@@ -166,6 +166,8 @@ export class Checker {
     const state = states.of(blockHash(parseNote(blocks.at(-1)!).text))
     const blobs = state.files.flatMap((file) => contents.blobsOf(file))
     const items = [name, ...chain, ...state.pages.keys(), ...blobs]
+    // The request of a killed writer may arrive after its packs were pruned. That is real damage.
+    if (this.#lackOf({ items })) this.forbidsDamage = false
     const isComplete = missing.length === 0
     this.#snapshots.set(name, {
       name,
