@@ -1,6 +1,7 @@
 /** No change from elsewhere uploads what a computer has ignored, unless its user agrees. */
 import * as fs from 'node:fs'
 import { beforeAll, expect, test } from 'vitest'
+import { PathFilter } from '../../src/sync/engine/filter.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { type Computer, syncedPair } from './computer.js'
 
@@ -97,3 +98,9 @@ test.each([{ ignore: ['/work/private'] }, { except: ['work/private'] }])(
     expect(await drive.tree()).toEqual(a.tree())
   },
 )
+
+test('a pattern strands no folder under its interim name, but holds for the files in it', () => {
+  const filter = new PathFilter('build/', { only: [], except: [] })
+  expect(filter.isIgnored('.dps-moving-1f0c99ab-7.build', true)).toBe(false)
+  expect(filter.isIgnored('.dps-moving-1f0c99ab-7.build/out', false)).toBe(true)
+})

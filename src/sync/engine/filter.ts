@@ -34,7 +34,6 @@ export interface FolderSelection {
   ignore?: readonly string[]
 }
 
-/** An item with an interim name is always synced, so that its move can end. Its former name decides for its children. */
 export function isNegation(pattern: string): boolean {
   return pattern.startsWith('!')
 }
@@ -75,6 +74,7 @@ export class PatternList {
   }
 }
 
+/** An item with an interim name is always synced, so that its move can end. Its former name decides for its children. */
 export class PathFilter {
   /** The text of `.dpsignore`. */
   readonly patterns: string
@@ -109,7 +109,7 @@ export class PathFilter {
   isIgnored(path: string, isFolder: boolean): boolean {
     const name = path.slice(path.lastIndexOf('/') + 1)
     if (name.toLowerCase() === STATE_FOLDER || (!isFolder && isLitter(name))) return true
-    return this.#lists.some((list) => list.match(path, isFolder))
+    return !isInterimName(name) && this.#lists.some((list) => list.match(path, isFolder))
   }
 
   isSelected(path: string): boolean {
