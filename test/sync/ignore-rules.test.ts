@@ -104,3 +104,17 @@ test('a pattern strands no folder under its interim name, but holds for the file
   expect(filter.isIgnored('.dps-moving-1f0c99ab-7.build', true)).toBe(false)
   expect(filter.isIgnored('.dps-moving-1f0c99ab-7.build/out', false)).toBe(true)
 })
+
+test('a pattern of one computer ends when its user takes it back, but not with lost settings', async () => {
+  const { drive, a } = await syncedPair(peer, { plan: 'plan' })
+  await a.set({ ignore: ['draft', '.env'] })
+  a.write({ draft: 'draft', '.env': 'secret' })
+  await a.sync()
+  await a.set({ ignore: ['.env'] })
+  expect(await dryRun(a)).toEqual({ halt: undefined, uploads: ['draft'] })
+  await a.sync()
+  await a.set({ ignore: [] })
+  fs.rmSync(a.database, { recursive: true })
+  expect((await a.sync()).halt).toMatchObject({ cause: 'unignored', keeping: ['.env'] })
+  expect(await drive.tree()).toEqual({ plan: 'plan', draft: 'draft' })
+})

@@ -240,6 +240,7 @@ export class SyncEngine {
     const { state, failed, missing, options } = pass
     if (pass.answer?.choice === 'unignore' && !options.isDryRun)
       await this.#ignoreRules.release(pass.answer.patterns)
+    if (this.#init.ignore?.length || state.facts.ignore?.length) await this.#saveOwnPatterns(pass)
     for (let isFirst = true; ; isFirst = false) {
       const halt =
         (await this.#scanLocal(pass, isFirst)) ??
@@ -261,6 +262,19 @@ export class SyncEngine {
       else if (plan.actions.length > 0) await this.#act(pass, plan)
       else if (missing.remote.dueInMs() === undefined) return this.#report(pass, plan, undefined)
     }
+  }
+
+  async #saveOwnPatterns({ state: { tree, facts }, options }: Pass): Promise<void> {
+    const [before = [], now = []] = [facts.ignore, this.#init.ignore]
+    try {
+      await this.#ignoreRules.saveOwnPatterns(before, options.isDryRun === true)
+    } catch (error) {
+      // A full or read-only disk must not stop the uploads. The next pass tries again.
+      if ((error as { code?: string }).code !== undefined) return
+      throw error
+    }
+    facts.ignore = now
+    if (before.join('\n') !== now.join('\n')) tree.unsaved.add(tree.root)
   }
 
   async #scanLocal(pass: Pass, isFirst: boolean): Promise<Halt | undefined> {

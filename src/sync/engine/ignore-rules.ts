@@ -3,7 +3,8 @@
  *
  * Before sync changes `.dpsignore` or moves a folder, the patterns that would lose their effect are saved as *former*
  * patterns. A new local entry that only they match is *exposed*, and the pair asks before it uploads one. They are kept
- * in the folder, so that they outlast the database of the pair.
+ * in the folder, so that they outlast the database of the pair. The patterns of this computer are saved there in
+ * advance, because its settings can be lost or come back from a backup.
  */
 import { type SyncItem, type SyncTree, withoutInterimNames } from '../plan/index.js'
 import {
@@ -116,9 +117,18 @@ export class IgnoreRules {
 
   /** Drops these former patterns, because the user allows the upload of what they match. */
   async release(patterns: readonly string[]): Promise<void> {
-    const released = new Set(patterns)
-    const former = await this.#former()
-    await this.#save(former.map(({ lines }) => lines.filter((line) => !released.has(line))))
+    await this.#save(await this.#formerWithout(patterns))
+  }
+
+  /**
+   * Saves the patterns of this computer as former ones.
+   *
+   * @param before those of the last pass. The user has taken back the ones that are missing now
+   */
+  async saveOwnPatterns(before: readonly string[], isDryRun: boolean): Promise<void> {
+    const lists = [...(await this.#formerWithout(before)), this.#selection.ignore ?? []]
+    if (isDryRun) this.#pretended.set(FORMER_FILE, textOf(lists))
+    else await this.#save(lists)
   }
 
   /** Goes on as if sync had given `.dpsignore` this text, until {@link endDryRun}. */
@@ -135,6 +145,11 @@ export class IgnoreRules {
     const before = PatternList.parse(await this.#text(IGNORE_FILE)).lines
     const former = (await this.#former()).map(({ lines }) => lines)
     return [...former, weakenedLines(before, PatternList.parse(next).lines)]
+  }
+
+  async #formerWithout(patterns: readonly string[]): Promise<string[][]> {
+    const dropped = new Set(patterns)
+    return (await this.#former()).map(({ lines }) => lines.filter((line) => !dropped.has(line)))
   }
 
   async #former(): Promise<PatternList[]> {

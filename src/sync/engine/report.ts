@@ -17,7 +17,7 @@ export type Halt =
       part: 'folder' | 'database'
     }
   | {
-      /** After a change from elsewhere, sync would upload entries that this computer has ignored. */
+      /** After a change from elsewhere or a loss of the settings, sync would upload entries that this computer has ignored. */
       cause: 'unignored'
       entries: number
       examples: string[]

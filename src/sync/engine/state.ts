@@ -22,6 +22,8 @@ export interface PairFacts {
   traits: DiskTraits
   /** As in `PlanRules`, from the last merge. */
   sharedIndex?: number
+  /** The patterns of this computer at the last pass. */
+  ignore?: readonly string[]
   /** The last single file that went back to an earlier state. */
   fetchedBack?: { key: number; atMs: number }
   /** The latest position that the tree may depend on. */

@@ -103,7 +103,7 @@ export function haltMessage(halt: Halt): string {
         ? 'the local folder was restored from a backup, and the drive may have newer files'
         : 'the data directory of this computer was restored from a backup, and is older than the local folder'
     case 'unignored':
-      return `after a change from elsewhere, sync would upload ${plural(halt.entries, 'entry', 'entries')} that this computer has ignored`
+      return `sync would upload ${plural(halt.entries, 'entry', 'entries')} that this computer has ignored until now`
     case 'mass-change': {
       const { removed, replaced, side } = halt
       const what = [removed > 0 && `remove ${removed}`, replaced > 0 && `replace ${replaced}`]
