@@ -224,9 +224,10 @@ describe('an open file', () => {
     await drive.put({ log: 'theirs' })
     await a.sync()
     const minute = a.at(`.dps-sync/trash/${fs.readdirSync(a.at('.dps-sync/trash'))[0]}`)
-    // The write comes long after the file has arrived there.
-    fs.utimesSync(minute, 1e9, 1e9)
     fs.appendFileSync(join(minute, 'log'), ', two')
+    // The write comes just after the file has arrived there.
+    const arrivedSeconds = Math.floor(fs.statSync(join(minute, 'log')).mtimeMs / 1000) - 0.5
+    fs.utimesSync(minute, arrivedSeconds, arrivedSeconds)
     a.nowMs += 40 * DAY_MS
     expect([(await a.sync()).problems.length, rescuedOf(a)]).toEqual([1, ['one, two']])
   })

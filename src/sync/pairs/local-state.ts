@@ -88,9 +88,7 @@ export class LocalTrash {
       contents.has(stat.sizeBytes) ||
       (sizes.has(stat.sizeBytes) && contents.has(await this.#local.hash(path, stat, options)))
     for await (const { path, stat, folder } of this.#files(TRASH, options)) {
-      // The folder has the time at which its last file arrived.
-      const isWritten = Math.min(stat.mtimeMs, stat.ctimeMs) > folder.mtimeMs + TIME_STEP_MS
-      if (!isWritten && !(await isLost(path, stat))) continue
+      if (!isWrittenInTrash(stat, folder) && !(await isLost(path, stat))) continue
       let to = RESCUED + path.slice(TRASH.length)
       while (disk.stat(to)) to += '~'
       await mkdir(dirname(join(this.#root, to)), { recursive: true, mode: 0o700 })
@@ -159,4 +157,11 @@ export class LocalTrash {
       }
     }
   }
+}
+
+/** @param folder has the time at which its last file arrived */
+function isWrittenInTrash({ mtimeMs, ctimeMs }: DiskStat, folder: DiskStat): boolean {
+  // A write sets both times, and the move to the trash only one.
+  const isExact = mtimeMs === ctimeMs && folder.mtimeMs % 1000 !== 0
+  return Math.min(mtimeMs, ctimeMs) > folder.mtimeMs + (isExact ? 0 : TIME_STEP_MS)
 }
