@@ -87,6 +87,24 @@ test('a public policy follows the moves, copies and restores of an admin, but no
   )
 })
 
+test('a folder that is removed from a public one is private until it is restored', async () => {
+  const { owner } = await drive()
+  const { namespace, content, versions } = owner.client
+  const path = '/web/site/drafts'
+  await owner.put(`${path}/oops`)
+  const { cid } = (await namespace.statPath({ path: `${path}/oops` })).entry!
+  const isPrivate = () =>
+    content.offerToIpfs({ cid }).then(
+      () => false,
+      ({ message }) => /is not public/.test(message),
+    )
+  expect(await isPrivate()).toBe(false)
+  await namespace.removePath({ path, recursive: true })
+  await eventually('it is private', isPrivate)
+  await versions.restore({ path })
+  await eventually('it is public', async () => !(await isPrivate()))
+})
+
 test('a device publishes no content, also not by fetching the chunks of a private file', async () => {
   const { owner, device } = await drive()
   await owner.put('/docs/large', randomBytes(3_000_000, 1))

@@ -257,6 +257,7 @@ export class NamespaceDraft implements NamespaceTree {
   setAside(id: DirectoryId): void {
     const record = this.directory(id)
     assert(record !== undefined, `directory ${id} is removed and does not exist`)
+    if (record.entries > 0) this.policies.setAside(id)
     this.setDirectory(id, { ...record, parentId: DETACHED })
   }
 

@@ -140,6 +140,11 @@ export class FolderPolicyDraft {
     if (this.nearest(id).policy !== before) this.#mark(id)
   }
 
+  /** Called before a folder goes to the trash. Its files must not stay public by the policy of the place that it leaves. */
+  setAside(id: DirectoryId): void {
+    if (this.#isPublic(this.nearest(id).policy)) this.markBelow(id)
+  }
+
   /** Forgets a folder that is removed for good. */
   release(id: DirectoryId): void {
     if (this.#all.has(id)) this.set(id, DEFAULT_POLICY)
