@@ -86,8 +86,10 @@ export class IgnoreRules {
     const [patterns, keeping] = [new Set<string>(), new Set<string>()]
     const isSelected = (folder: SyncItem) =>
       folder === tree.root || this.filter.isSelected(tree.pathOf(folder, 'local'))
+    // Patterns tell `a` from `A`. On a disk that doesn't, an ignored file can take the place of a synced one.
+    const isRespelled = (a: string, b: string) => a !== b && tree.localKey(a) === tree.localKey(b)
     const entries = [...tree.unsettled]
-      .filter(({ local, base }) => local && !base)
+      .filter(({ local, base }) => local && (!base || isRespelled(local.name, base.name)))
       .map((item) => ({ item, path: tree.pathOf(item, 'local'), isFolder: !!item.folder }))
       .filter(({ item }) => isSelected(item.folder ? item : item.local!.parent))
       .sort((a, b) => a.path.length - b.path.length)
