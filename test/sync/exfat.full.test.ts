@@ -1,4 +1,5 @@
 /** A pair on a real exFAT. */
+import { readdirSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { MIB, randomBytes } from '../support/data.js'
@@ -19,6 +20,18 @@ describe.skipIf(!canMountExfat())('on exFAT', () => {
     const stick = await drive.computer('stick', { local: join(disk.path, 'docs') })
     return { drive, a, stick, disk }
   }
+
+  test('a file that comes into an older folder of the trash does not count as written there', async () => {
+    const { drive, stick } = await start({ first: 'old', second: 'old' })
+    await stick.sync()
+    await drive.put({ first: 'new' })
+    await stick.pass()
+    const trash = stick.at('.dps-sync/trash')
+    utimesSync(join(trash, readdirSync(trash)[0]!), 1e9, 1e9)
+    await drive.put({ second: 'new' })
+    expect((await stick.pass()).problems).toEqual([])
+    expect(stick.trash()).toEqual(['first: old', 'second: old'])
+  })
 
   test('what it cannot store is named with the reason, and stays in the drive', async () => {
     const { drive, a, stick } = await start({ Readme: 'older' })

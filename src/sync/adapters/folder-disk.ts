@@ -1,10 +1,10 @@
 /** The local folder of a pair, in the file system of this machine. */
 import * as fs from 'node:fs'
-import { basename } from 'node:path'
+import { basename, dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { DpsError } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
-import type { DiskFile, DiskStat, Pieces, SyncDisk } from '../engine/index.js'
+import { type DiskFile, type DiskStat, type Pieces, type SyncDisk, TRASH } from '../engine/index.js'
 import { allMountPoints, filesOpenForWriting } from './procfs.js'
 
 const [read, writev, fsync] = [promisify(fs.read), promisify(fs.writev), promisify(fs.fsync)]
@@ -129,6 +129,8 @@ export class FolderDisk implements SyncDisk {
   }
 
   rename(from: string, to: string): void {
+    // The time of a folder in the trash tells when its last file arrived, but a rename on exfat-fuse doesn't set it.
+    if (to.startsWith(`${TRASH}/`)) this.setAttributes(dirname(to), { mtimeMs: Date.now() })
     fs.renameSync(this.#at(from), this.#at(to))
   }
 
