@@ -1,6 +1,7 @@
 /** Extents and their holders: which files share one, who holds it, and how that changes. */
 import { describe, expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import { placementKey } from '../../src/metadata/contents/keys.js'
 import {
   contentOf,
   type ExtentRecord,
@@ -268,6 +269,16 @@ describe('extents: moving them', () => {
     expect(confirm(state, 'a', C, version)).toBe(1)
     expect(shown(state, 'b')).toBe('b+ c+')
     checkLedger(state)
+  })
+
+  test('a holder is told to confirm again when the last file that another one lacked is removed', () => {
+    const state = new NamespaceState()
+    put(state, [file('a')], { placements: [on(A, B, C)] })
+    put(state, [file('b')], { placements: [on(A, `${B}?`, C)] })
+    placeOn(state, 'a', [A, B])
+    state.run({ type: 'remove', place: place('/3-0'), recursive: false })
+    expect(shown(state, 'a')).toBe('a+ b+ c-')
+    expect(state.written).toContain(placementKey(A, extentAt(state, 'a')))
   })
 
   test('a plan or a confirmation from an older view of the extent is refused', () => {

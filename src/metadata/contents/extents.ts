@@ -315,10 +315,7 @@ export function afterPlacing(
   const leaving = holders
     .filter((each) => each.state !== 'pending' && !peerIds.includes(each.peerId))
     .map((each): Holder => ({ ...each, state: 'leaving' }))
-  const all = [...staying, ...leaving]
-  const verifying = verifyingHolder(all)
-  // A new object counts as a change, of which the holder is notified.
-  return all.map((each) => (each === verifying ? { ...each } : each))
+  return [...staying, ...leaving]
 }
 
 /** The number of entries that refer to the content. */

@@ -4,7 +4,7 @@ import { assert, DpsError } from '../../../base/index.js'
 import type { ApplyContext, Draft, RecordDraft } from '../../machine/index.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
 import { COLD_TOTALS, coldTotalsKey, countCold } from '../cold.js'
-import { isPinPolicy, joinedPages, plainPolicy, recalled } from '../extents.js'
+import { isPinPolicy, joinedPages, plainPolicy, recalled, verifyingHolder } from '../extents.js'
 import {
   contentKey,
   extentContentKey,
@@ -156,6 +156,9 @@ export class LedgerDraft {
       const isHolder = after.some((each) => each.peerId === peerId)
       this.#assign(extent, peerId, isHolder)
     }
+    // It must confirm again, although its own record may be the same.
+    const verifying = verifyingHolder(after)
+    if (verifying !== undefined) this.#assign(extent, verifying.peerId, true)
   }
 
   removeExtent(extent: ExtentNumber): void {
