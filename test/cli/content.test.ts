@@ -932,7 +932,8 @@ describe('ls, stat, pin, gc, verify', () => {
     })
     expect((await cli(['gc'])).stdout).toBe('freed 2 chunks, 2.0 KiB (1.0 KiB back on the disk)\n')
     expect((await cli(['gc', '--dry-run'])).stdout).toBe('would free 2 chunks, 2.0 KiB\n')
-    expect(asked).toEqual([false, true])
+    await cli(['gc', '--former', '--force'])
+    expect(asked, 'with --force, no dry run can fail first').toEqual([false, true, false])
     expect(jsonLines((await cli(['gc', '--json'])).stdout)).toEqual([
       { event: 'summary', chunks: 2, bytes: 2048, reclaimedBytes: 1024, dryRun: false, leased: [] },
     ])

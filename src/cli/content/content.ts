@@ -221,7 +221,8 @@ export const gc: CliCommand = async (context, _args, options) => {
   const dryRun = options.dryRun === true
   const request = { dryRun, former: options.former === true, all: options.all === true }
   const { client } = await context.node()
-  if (request.former && !dryRun) await confirmFormer(context, options.force === true)
+  // The dry run for the question fails if a former file is damaged, which must not prevent freeing it.
+  if (request.former && !dryRun && options.force !== true) await confirmFormer(context)
   context.progress.start('checking')
   let done = false
   for await (const { event } of client.content.collect(request, { signal: context.signal })) {
@@ -245,7 +246,7 @@ export const gc: CliCommand = async (context, _args, options) => {
   if (!done) throw unfinished()
 }
 
-async function confirmFormer(context: CommandContext, force: boolean): Promise<void> {
+async function confirmFormer(context: CommandContext): Promise<void> {
   const { client } = await context.node()
   const call = { signal: context.signal }
   let contents = 0
@@ -254,7 +255,7 @@ async function confirmFormer(context: CommandContext, force: boolean): Promise<v
   if (contents === 0) return
   await confirmLoss(context, {
     warning: `this deletes for good ${formerText(contents)}. They may be the last copies`,
-    force,
+    force: false,
     hint: 'if no cluster still waits for them, delete them: --force',
   })
 }
