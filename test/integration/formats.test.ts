@@ -27,6 +27,9 @@ async function fill(node: TestNode): Promise<void> {
     return join(home, name)
   }
   const steps = [
+    // The recording is opened for years, and nothing in it may expire.
+    ['trash', 'keep', '36500d'],
+    ['history', 'retention', 'set', '--all', '36500d'],
     ['mkdir', '/letters'],
     ['put', file('one.txt', 'first'), '/letters/a.txt'],
     ['put', file('two.txt', 'second'), '/letters/a.txt'],
@@ -96,7 +99,6 @@ async function checkOthers(node: TestNode): Promise<void> {
 async function check(node: TestNode): Promise<void> {
   const output = async (...args: string[]) => (await node.ok(args)).stdout
   expect(await output('cat', '/letters/a.txt')).toBe('second')
-  // First, because the node deletes versions that are older than a week a minute after its start.
   await node.ok(['restore', '/letters/a.txt'])
   expect(await output('cat', '/letters/a.txt')).toBe('first')
   expect(await output('stat', '/letters/a.txt')).toContain('1-copies')
