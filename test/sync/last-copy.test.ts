@@ -225,8 +225,8 @@ describe('an open file', () => {
     await a.sync()
     const minute = a.at(`.dps-sync/trash/${fs.readdirSync(a.at('.dps-sync/trash'))[0]}`)
     fs.appendFileSync(join(minute, 'log'), ', two')
-    // The write comes just after the file has arrived there.
-    const arrivedSeconds = Math.floor(fs.statSync(join(minute, 'log')).mtimeMs / 1000) - 0.5
+    // Another file arrives there after the write.
+    const arrivedSeconds = fs.statSync(join(minute, 'log')).mtimeMs / 1000 + 30
     fs.utimesSync(minute, arrivedSeconds, arrivedSeconds)
     a.nowMs += 40 * DAY_MS
     expect([(await a.sync()).problems.length, rescuedOf(a)]).toEqual([1, ['one, two']])

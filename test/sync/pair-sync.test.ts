@@ -348,6 +348,8 @@ describe('the local trash', () => {
     for (const [name, share] of Object.entries(shares)) {
       writeTree(trash, { [`${name}/sparse`]: '' })
       fs.truncateSync(join(trash, name, 'sparse'), Math.floor(share * bavail * bsize))
+      // It was written before it went to the trash.
+      fs.utimesSync(join(trash, name, 'sparse'), 1e9, 1e9)
     }
     await new LocalTrash(local, { lost: async () => [] }).prune(Date.parse('2026-01-04T12:00Z'))
     expect(fs.readdirSync(trash).sort()).toEqual(['2026-01-03T0000Z', '2026-01-04T1130Z', 'mine'])

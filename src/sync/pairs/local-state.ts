@@ -162,6 +162,7 @@ export class LocalTrash {
 /** @param folder has the time at which its last file arrived */
 function isWrittenInTrash({ mtimeMs, ctimeMs }: DiskStat, folder: DiskStat): boolean {
   // A write sets both times, and the move to the trash only one.
-  const isExact = mtimeMs === ctimeMs && folder.mtimeMs % 1000 !== 0
-  return Math.min(mtimeMs, ctimeMs) > folder.mtimeMs + (isExact ? 0 : TIME_STEP_MS)
+  // File systems that keep only one time, like exFAT, have no fractions of milliseconds.
+  if (mtimeMs === ctimeMs && !Number.isInteger(mtimeMs)) return true
+  return Math.min(mtimeMs, ctimeMs) > folder.mtimeMs + TIME_STEP_MS
 }
