@@ -37,7 +37,7 @@ async function drive() {
   await owner.apply('/web/site', 'public')
   await owner.put('/web/site/index')
   await owner.put('/flyer?policy=public')
-  return { owner, device: await deviceFor('/'), deviceFor, dataDir }
+  return { owner, device: await deviceFor('/'), deviceFor, dataDir, url: node.api.url }
 }
 
 test('a device gives no path a public policy, and writes to those that have one', async () => {
@@ -103,6 +103,19 @@ test('a folder that is removed from a public one is private until it is restored
   await eventually('it is private', isPrivate)
   await versions.restore({ path })
   await eventually('it is public', async () => !(await isPrivate()))
+})
+
+test('neither a device nor its tokens leave a rule that endangers what is saved later', async () => {
+  const { owner, device, url } = await drive()
+  const { secret } = await device.client.access.createToken({})
+  for (const { client, apply, put } of [device, holderOf(url, secret)]) {
+    const rule = { path: '/docs', ttlMs: 60_000 }
+    await expect(client.namespace.setExpiry(rule)).rejects.toMatchObject(DENIED)
+    await expect(apply('/docs', '1-copies')).rejects.toMatchObject(DENIED)
+    await owner.client.namespace.setExpiry(rule)
+    await client.namespace.setExpiry({ ...rule, ttlMs: 0 })
+    expect(await put('/docs/brief?ttlMs=60000')).toContain('summary')
+  }
 })
 
 test('a device publishes no content, also not by fetching the chunks of a private file', async () => {

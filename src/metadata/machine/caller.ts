@@ -31,6 +31,8 @@ export interface CallerRights {
   /** The folders that it may use, with everything below them. `/` means everything. */
   readonly paths: readonly string[]
   readonly isAdmin: boolean
+  /** True for a device, and for the tokens that it has made. */
+  readonly isDevice?: boolean
   /** Set for a device or user: its changes are its own, and not those of the node that makes them. */
   readonly author?: string | undefined
   /** The caller as versions name it, for example `mira (device laptop)`. */

@@ -39,7 +39,18 @@ export function checkedRights(state: Getter, caller: Caller, nowMs: number): Cal
   }
   const author = authorOf(state, caller)
   const actor = actorOf(state, caller)
-  return { paths: caller.isPublic ? ['/'] : paths, isAdmin: role === 'admin', author, actor }
+  return {
+    paths: caller.isPublic ? ['/'] : paths,
+    isAdmin: role === 'admin',
+    isDevice: caller.kind === 'token' && isOfDevice(state, caller.id),
+    author,
+    actor,
+  }
+}
+
+function isOfDevice(state: Getter, tokenId: string): boolean {
+  const { device, parent } = readToken(state, tokenId)!
+  return Boolean(device) || (parent !== '' && isOfDevice(state, parent))
 }
 
 /** A text, because versions outlive credentials. People choose labels freely, so a label never comes first. */

@@ -108,6 +108,8 @@ export class NamespaceDraft implements NamespaceTree {
   readonly scope: FolderScope | undefined
   /** Also true without a caller. Only admins may take something out of the sealed states. */
   readonly isAdmin: boolean
+  /** A device may be stolen, so it leaves no rule behind that would endanger files after its removal. */
+  readonly isDevice: boolean
   /** The caller as versions name it. */
   readonly actor: string | undefined
   readonly #records: RecordDraft
@@ -137,6 +139,7 @@ export class NamespaceDraft implements NamespaceTree {
     const isLimited = rights !== undefined && !rights.paths.includes('/')
     this.scope = isLimited ? new FolderScope(this, rights.paths) : undefined
     this.isAdmin = rights?.isAdmin ?? true
+    this.isDevice = rights?.isDevice ?? false
     this.actor = rights?.actor
     this.#records = new RecordDraft(view)
     this.ledger = new LedgerDraft(this.#records, context)

@@ -36,10 +36,19 @@ export const setExpiry = namespaceCommand<SetExpiryCommand, { expiresAtMs: numbe
     })),
   encodeResult: ({ expiresAtMs }) => packed((into) => into.u64(expiresAtMs)),
   decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ expiresAtMs: from.u64() })),
-  apply: (draft, { place, ttlMs, expected }) => ({
-    expiresAtMs: expireAfter(draft, place, ttlMs, expected),
-  }),
+  apply: (draft, { place, ttlMs, expected }) => {
+    if (ttlMs > 0) checkMayExpire(draft)
+    return { expiresAtMs: expireAfter(draft, place, ttlMs, expected) }
+  },
 })
+
+/** @throws PERMISSION_DENIED for a device. It may give an end only to the files that it puts, and to its uploads */
+export function checkMayExpire(draft: NamespaceDraft): void {
+  if (!draft.isDevice) return
+  throw new DpsError('PERMISSION_DENIED', "a device can't let folders or stored files expire", {
+    hint: 'run this on a node',
+  })
+}
 
 /** @returns the time at which the entry expires; 0 if it never does */
 export function expireAfter(

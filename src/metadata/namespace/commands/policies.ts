@@ -75,7 +75,8 @@ function setFolderPolicy(draft: NamespaceDraft, id: DirectoryId, policy: string)
   const after = draft.policies.nearest(id).policy
   draft.policies.checkMayGive(after, [before])
   // Buckets inherit the policy of the top folder.
-  if (id === ROOT_DIRECTORY || hasObjectLock(draft, id)) checkNotWeaker(draft, before, after)
+  if (id === ROOT_DIRECTORY || draft.isDevice || hasObjectLock(draft, id))
+    checkNotWeaker(draft, before, after)
 }
 
 /** With fewer copies, the next failure of a disk could destroy locked objects. @throws PERMISSION_DENIED */
@@ -87,7 +88,9 @@ function checkNotWeaker(draft: NamespaceDraft, before: string, after: string): v
   if (draft.isAdmin || failuresTolerated(after) >= failuresTolerated(before)) return
   throw new DpsError(
     'PERMISSION_DENIED',
-    'only an admin can give the top folder or a bucket with object lock fewer copies',
+    draft.isDevice
+      ? "a device can't give this path fewer copies"
+      : 'only an admin can give the top folder or a bucket with object lock fewer copies',
   )
 }
 

@@ -35,7 +35,7 @@ import {
 } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
-import { expireAfter } from './expiry.js'
+import { checkMayExpire, expireAfter } from './expiry.js'
 import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'
 import { checkAuthor, endEntry, originOf } from './past.js'
 import { applyItems, PUT_CODEC } from './put-codec.js'
@@ -60,6 +60,8 @@ function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
   draft.author = { by: by ?? '', change }
   const target = transaction && targetOf(draft, command, transaction.holder)
   const result = applyItems(draft, items, (item) => {
+    if (item.ttlMs && item.content.kind === 'directory' && !isUploadPath(pathOf(draft, item.place)))
+      checkMayExpire(draft)
     const made = putItem(draft, item, target, { ...command, change })
     const isOldFolder = item.content.kind === 'directory' && made.replaced
     if (item.ttlMs !== undefined && !isOldFolder) expireAfter(draft, item.place, item.ttlMs)
