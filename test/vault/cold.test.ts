@@ -196,3 +196,17 @@ test('cold files come back from a second vault when theirs is dead', async () =>
   await home.ok('vault rm second')
   expect(await driveTree(home.peer.client, '/files')).toEqual({ video: sha256(VIDEO) })
 })
+
+test('a vault that lacks the lists of a cold file takes no further one, and a forced prune names the intact packs', async () => {
+  const home = await Home.with({ video: VIDEO })
+  await home.cool(1)
+  await localBytes(home)
+  for (const path of home.objects('packs').slice(1)) rmSync(path)
+  await home.run('vault run')
+  expect((await home.run('vault prune --force')).stdout).toMatch(/intact bytes .* 1 whole pack/)
+  await home.put({ note: 'text' })
+  await eventually('an attempt', async () =>
+    (await home.run('vault status')).stdout.includes('takes no more'),
+  )
+  expect((await home.json('stat /files/note')).holders).toHaveLength(1)
+})

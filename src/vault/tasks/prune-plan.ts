@@ -80,7 +80,15 @@ export async function planPrune(
     const paths = new Set([...survey.lostFiles.values()].map(({ path }) => path))
     for (const snapshot of survey.brokenSnapshots)
       losses.push(`the files whose names are missing in ${described(snapshot)}`)
-    for (const path of [...paths].sort()) losses.push(`the damaged parts of ${path}`)
+    for (const path of [...paths].sort())
+      losses.push(`${path}: what can't be restored of it now, in all snapshots`)
+    const unclaimed = [...repository.index.packs.values()].filter(
+      ({ name, kind }) => kind === 'data' && !survey.uses.has(name),
+    )
+    if (!survey.isExhaustive)
+      losses.push(
+        `intact bytes that only the missing lists name, also if those come back: ${plural(unclaimed.length, 'whole pack')}, and parts of others`,
+      )
     for (const name of doubtful) losses.push(`${name} is damaged`)
   }
   return {

@@ -5,6 +5,7 @@ import {
   atOnce,
   batches,
   confirmedNow,
+  DpsError,
   isWrongDate,
   runs,
   toDpsError,
@@ -14,6 +15,7 @@ import {
   allContents,
   type ContentRecord,
   coldRuleOf,
+  coldTotalsOf,
   copiesCount,
   extentWith,
   type FileId,
@@ -115,6 +117,11 @@ export async function cool(turn: VaultTurn): Promise<void> {
   const { member, repository, vault, options } = turn
   await turn.look()
   await turn.checkNothingRefused()
+  if (coldTotalsOf(await turn.view(), vault.name).lost > 0) {
+    throw new DpsError('FAILED_PRECONDITION', 'it takes no more of them while it lacks some', {
+      hint: 'if it is an older copy, connect the right disk. List the files: dps-node repair ls',
+    })
+  }
   await renewLocks(turn)
   const plan = await planTiering(member, vault, options)
   const failed = new Map<TieredContent, string>()
