@@ -136,7 +136,7 @@ export class SetBackDetector implements Part {
     )
     log.warn(
       { component: 'cluster' },
-      'the drive was restored or copied: clients that have newer files will merge them',
+      'the drive was restored or copied: clients that have newer files will merge them. Devices, tokens and people that were removed since then work again: remove them once more',
     )
   }
 }
