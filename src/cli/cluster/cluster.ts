@@ -283,6 +283,9 @@ export const clusterRestored: CliCommand = async (context) => {
   await client.cluster.markRestored({}, longCall(context))
   if (context.json) context.value({ event: 'restored' })
   else context.line('marked the drive as restored: clients that have newer files will merge them')
+  context.note(
+    'devices, tokens and people that were removed since then work again: remove them once more',
+  )
 }
 
 export const clusterRecover: CliCommand = async (context, _, options) => {
