@@ -3,7 +3,7 @@ import * as fs from 'node:fs'
 import { beforeAll, expect, test } from 'vitest'
 import { PathFilter } from '../../src/sync/engine/filter.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
-import { type Computer, syncedPair } from './computer.js'
+import { type Computer, Drive, foldingDisk, syncedPair } from './computer.js'
 
 let peer: LocalPeer
 beforeAll(async () => {
@@ -117,4 +117,28 @@ test('a pattern of one computer ends when its user takes it back, but not with l
   fs.rmSync(a.database, { recursive: true })
   expect((await a.sync()).halt).toMatchObject({ cause: 'unignored', keeping: ['.env'] })
   expect(await drive.tree()).toEqual({ plan: 'plan', draft: 'draft' })
+})
+
+test('new patterns come before the uploads, also if the old ones were just removed here', async () => {
+  const { drive, b } = await syncedPair(peer, { '.dpsignore': PATTERNS })
+  await drive.put({ '.dpsignore': '*.log' })
+  b.remove('.dpsignore')
+  b.write({ 'app.log': 'log' })
+  expect(await dryRun(b)).toEqual({ halt: undefined, uploads: [] })
+  await b.sync()
+  expect(await drive.tree()).toEqual({ '.dpsignore': '*.log' })
+})
+
+test('on a disk that folds case, an ignored file is no edit of a removed one', async () => {
+  const drive = new Drive(peer)
+  const a = await drive.computer('a', {
+    disk: (root) => foldingDisk(root, (name) => name.toLowerCase()),
+  })
+  a.write({ '.dpsignore': 'key', KEY: 'public' })
+  await a.sync()
+  a.remove('KEY')
+  a.write({ key: 'secret' })
+  await drive.put({ '.dpsignore': 'other' })
+  expect((await a.sync()).halt).toMatchObject({ cause: 'unignored', examples: ['key'] })
+  expect(Object.values(await drive.tree())).not.toContain('secret')
 })

@@ -5,6 +5,7 @@ import {
   changed,
   correct,
   interimPrefix,
+  isSameContent,
   type PlanRules,
   planSync,
   recordAction,
@@ -444,7 +445,9 @@ export class SyncEngine {
         (item.local !== undefined && item.folder?.unreadable !== undefined) ||
         (!options.isDryRun && this.#isBeingWritten(pass, item)),
       isSurelyGone: (item, side) =>
-        (options.isDryRun === true || missing[side].isSure(item)) &&
+        (options.isDryRun === true ||
+          missing[side].isSure(item) ||
+          bringsPatterns(pass.state.tree, item)) &&
         (side === 'remote' || !formerFolder(pass.state.tree, item).folder!.unreadable),
     }
   }
@@ -739,6 +742,16 @@ function needsSavedTree({ type, side }: SyncAction): boolean {
 function patternChanges(tree: SyncTree, { actions }: SyncPlan): SyncAction[] {
   const items = SIDES.map((side) => tree.child(tree.root, side, IGNORE_FILE))
   return actions.filter(({ item, side }) => side === 'local' && items.includes(item))
+}
+
+/**
+ * Whether the item is a `.dpsignore` that has changed in the cluster. That wins over a local removal. Waiting until the
+ * removal is certain would let uploads overtake the patterns.
+ */
+function bringsPatterns(tree: SyncTree, item: SyncItem): boolean {
+  const { base, remote } = item
+  if (!base || item !== tree.child(tree.root, 'remote', IGNORE_FILE)) return false
+  return !isSameContent(remote!, base)
 }
 
 function questionAbout({ paths, ...patterns }: Exposure): Unignored {
