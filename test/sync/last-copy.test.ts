@@ -171,6 +171,30 @@ describe('local bytes that have changed without a trace', () => {
   })
 })
 
+test('a file that a crash has emptied replaces nothing, unlike one that the user has emptied', async () => {
+  const drive = new Drive(peer)
+  const [a, b] = [await drive.computer('a'), await drive.computer('b')]
+  a.write({ exact: 'exact', rounded: 'rounded', log: 'log' })
+  fs.utimesSync(a.at('exact'), 1_000, 1_000)
+  fs.utimesSync(a.at('rounded'), 1_000.5, 1_000.5)
+  fs.utimesSync(a.at('log'), 1_000, 1_000)
+  // The disk of `b` stores whole seconds.
+  const write = b.disk.write.bind(b.disk)
+  vi.spyOn(b.disk, 'write').mockImplementation((path, pieces, { mode, mtimeMs }) =>
+    write(path, pieces, { mode, mtimeMs: mtimeMs - (mtimeMs % 1_000) }),
+  )
+  for (const each of [a, b]) await each.sync()
+  b.write({ exact: '', rounded: '', log: '' })
+  for (const name of ['exact', 'rounded']) fs.utimesSync(b.at(name), 1_000, 1_000)
+  await drive.expectEverywhere([b, a], {
+    exact: 'exact',
+    rounded: 'rounded',
+    log: '',
+    [b.copyOf('exact')]: '',
+    [b.copyOf('rounded')]: '',
+  })
+})
+
 describe.each(['upload-only', 'download-only'] as const)('%s with keepsRemoved', (direction) => {
   test('keeps both files if a name is used again, and one if it has only grown', async () => {
     const drive = new Drive(peer)

@@ -439,8 +439,10 @@ export class LocalScan {
     const keepsTime =
       before?.kind === 'file' &&
       stat.mtimeMs === item.diskMtimeMs &&
-      stat.sizeBytes === before.sizeBytes &&
-      (!found.content || !before.content || found.content === before.content)
+      // The planner knows a file that a crash has emptied by its unchanged time.
+      (stat.sizeBytes === 0 ||
+        (stat.sizeBytes === before.sizeBytes &&
+          (!found.content || !before.content || found.content === before.content)))
     const assumedMode = before?.kind === kind ? before.mode : kind === 'file' ? 0o644 : 0o755
     setStamp(item, stat)
     tree.set(item, 'local', {

@@ -345,7 +345,8 @@ class Planner {
       return
     }
     // An edit can't be told from a new file with the name of a removed one, as a camera makes them.
-    if (this.#rules.keepsRemoved && !this.#rules.writable[otherSide(side)]) {
+    const mayBeNew = this.#rules.keepsRemoved && !this.#rules.writable[otherSide(side)]
+    if (mayBeNew || (side === 'remote' && isZeroed(item))) {
       this.#correct(isSamePlace(item.local!, item.remote!) ? 'forget' : 'split', item)
       return
     }
@@ -555,4 +556,10 @@ class Planner {
 /** A new local file needs no hash before its upload. */
 function isUnread({ base, local, remote }: SyncItem): boolean {
   return local !== undefined && local.content === undefined && (base ?? remote) !== undefined
+}
+
+/** Whether a local file has lost all bytes but kept its time, as after a crash. A program that empties it sets the time. */
+function isZeroed({ local, base }: SyncItem): boolean {
+  const isEmptied = local!.kind === 'file' && local!.sizeBytes === 0 && base!.sizeBytes > 0
+  return isEmptied && local!.mtimeMs === base!.mtimeMs
 }
