@@ -57,6 +57,9 @@ test('a vault that refuses reads is away in the words of its provider, and a for
     provider.answer = answer
     await expectAway(home, provider, words)
   }
+  provider.answer = (request) => readsLarge(request) && CAP
+  provider.omits = (name) => name === provider.passed.find(isLarge)!.name
+  await expectAway(home, provider, 'the cap is exceeded')
   expect((await home.restore()).tree).toEqual(BOTH)
 })
 

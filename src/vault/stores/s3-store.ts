@@ -193,10 +193,18 @@ export class S3Store implements ObjectStore {
       // The object may be empty, archived, or behind a delete marker.
       const listed = (await this.list(name, options)).find((each) => each.name === name)
       if (listed !== undefined || isGone(cause)) return listed
-      // AWS denies a missing key to a login that may not list the whole bucket.
-      if (answerOf(cause).name === 'AccessDenied') return undefined
+      if (isDenied(cause) && (await this.#deniesMissing(options))) return undefined
       throw this.#readError(name, cause)
     }
+  }
+
+  /** AWS denies a missing key to a login that may not list the whole bucket. */
+  #deniesMissing(options: AbortOptions): Promise<boolean> {
+    const command = new GetObjectCommand({ ...this.#named({ name: 'none' }), Range: 'bytes=0-0' })
+    return this.#send((call) => this.#client.send(command, call), options).then(
+      () => false,
+      isDenied,
+    )
   }
 
   async read(
@@ -470,6 +478,10 @@ function objectBytesOf({
 
 function tooShort(name: string): DpsError {
   return new DpsError('DATA_LOSS', `${name} is damaged: it is too short`)
+}
+
+function isDenied(error: unknown): boolean {
+  return answerOf(error).name === 'AccessDenied'
 }
 
 function isGone(error: unknown): boolean {

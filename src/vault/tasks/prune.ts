@@ -181,20 +181,23 @@ async function deleteRetired(turn: VaultTurn): Promise<void> {
   for (;;) {
     const [names] = retiredObjects(await turn.view(), vault.id, 1)
     if (names === undefined) return
-    // A cluster that takes over meanwhile must not rely on these packs.
-    const announced = new Set(ownCatalog(turn)?.deleting)
-    if (names.some((name) => isObjectName('packs', name) && !announced.has(name)))
-      await writeCatalog(turn).catch(unlessFull)
-    await turn.checkOwner()
-    for await (const untilMs of readAhead(
-      names,
-      (name) => repository.remove(name, options),
-      REQUESTS_AT_ONCE,
-    )) {
-      if (untilMs === undefined) continue
-      report.lockedUntilMs = Math.max(untilMs, vault.state.lockedUntilMs)
-      return
+    while (names.length > 0) {
+      // A cluster that takes over meanwhile must not rely on these packs. A full vault gets just the room to say so.
+      if (!isAnnounced(turn, names)) await writeCatalog(turn).catch(unlessFull)
+      await turn.checkOwner()
+      const next = names.splice(0, isAnnounced(turn, names) ? names.length : REQUESTS_AT_ONCE)
+      const remove = (name: string) => repository.remove(name, options)
+      for await (const untilMs of readAhead(next, remove, REQUESTS_AT_ONCE)) {
+        if (untilMs === undefined) continue
+        report.lockedUntilMs = Math.max(untilMs, vault.state.lockedUntilMs)
+        return
+      }
     }
     await turn.note({}, { isDeleted: true })
   }
+}
+
+function isAnnounced(turn: VaultTurn, names: readonly string[]): boolean {
+  const announced = new Set(ownCatalog(turn)?.deleting)
+  return names.every((name) => !isObjectName('packs', name) || announced.has(name))
 }
