@@ -62,8 +62,10 @@ export async function planPrune(
   }
   const dropped = [...unreadable, ...foreign.unreadable]
 
-  const { survey, expired, lastOfOthers } = await surveyKept(turn, snapshots, { force, abandoned })
-  losses.push(...lastOfOthers.map((each) => `${described(each)}, whose changes this cluster lacks`))
+  const { survey, expired, unreplaced } = await surveyKept(turn, snapshots, { force, abandoned })
+  losses.push(
+    ...unreplaced.map((each) => `${described(each)}, which may have files that later ones lack`),
+  )
   dropped.push(...expired, ...foreign.obsolete)
   if (abandoned) dropped.push(...foreign.valid.map(({ name }) => name))
   const held = await keepColdFiles(turn, survey, foreign.valid, dropped)
@@ -133,7 +135,7 @@ async function surveyKept(
   turn: VaultTurn,
   snapshots: readonly VaultSnapshot[],
   { force, abandoned }: { force: boolean; abandoned: boolean },
-): Promise<{ survey: Survey; expired: string[]; lastOfOthers: VaultSnapshot[] }> {
+): Promise<{ survey: Survey; expired: string[]; unreplaced: VaultSnapshot[] }> {
   const { member, repository, options } = turn
   const { newest, complete, damage } = turn.vault.state
   const view = await turn.view()
@@ -153,15 +155,16 @@ async function surveyKept(
     return {
       survey: await Survey.of(turn, kept, (name) => states.intact(name)),
       expired: expired.map(({ name }) => name),
-      lastOfOthers: expired.filter((snapshot) => ends.includes(snapshot)),
+      unreplaced: expired.filter((snapshot) => ends.includes(snapshot)),
     }
   }
   try {
     const outcome = await without(due)
     // Until a backup has treated the damage, an older snapshot may be the last one that has a file.
-    const isUntreated =
-      damage?.isTreated === false || (outcome.survey.hasLosses && !damage?.hasLosses)
-    return isUntreated && !force && due.length > 0 ? await without([]) : outcome
+    const isTreated = damage?.hasLosses === true && complete !== undefined
+    const isUnsafe = damage?.isTreated === false || (outcome.survey.hasLosses && !isTreated)
+    if (!isUnsafe || due.length === 0) return outcome
+    return force ? { ...outcome, unreplaced: due } : await without([])
   } finally {
     done()
   }

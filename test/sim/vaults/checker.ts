@@ -52,6 +52,7 @@ export class Checker {
   readonly #components: CheckerComponents
   readonly #retentionMs: number
   readonly #inventory = new Inventory()
+  readonly #everStored = new Set<string>()
   readonly #snapshots = new Map<string, Snapshot>()
   #coldFiles: ColdFile[] = []
 
@@ -60,6 +61,8 @@ export class Checker {
     this.#components = components
     this.#retentionMs = retentionMs
     components.bucket.onChange = (name, bytes) => {
+      if (bytes === undefined)
+        for (const item of this.#inventory.items.keys()) this.#everStored.add(item)
       this.#inventory.change(name, bytes)
       if (bytes === undefined) this.#check()
       else if (name.startsWith('snapshots/')) this.#noteStored(name)
@@ -155,7 +158,7 @@ export class Checker {
     return snapshot.isPromised && this.#successorOf(snapshot) === undefined
   }
 
-  #lackOf({ items }: Pick<Snapshot, 'items'>): string | undefined {
+  #lackOf({ items }: Snapshot): string | undefined {
     return items.find((item) => !this.#inventory.items.has(item))
   }
 
@@ -167,7 +170,8 @@ export class Checker {
     const blobs = state.files.flatMap((file) => contents.blobsOf(file))
     const items = [name, ...chain, ...state.pages.keys(), ...blobs]
     // The request of a killed writer may arrive after its packs were pruned. That is real damage.
-    if (this.#lackOf({ items })) this.forbidsDamage = false
+    if (items.some((item) => this.#everStored.has(item) && !this.#inventory.items.has(item)))
+      this.forbidsDamage = false
     const isComplete = missing.length === 0
     this.#snapshots.set(name, {
       name,
