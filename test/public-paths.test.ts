@@ -112,6 +112,10 @@ test('neither a device nor its tokens leave a rule that endangers what is saved 
     const rule = { path: '/docs', ttlMs: 60_000 }
     await expect(client.namespace.setExpiry(rule)).rejects.toMatchObject(DENIED)
     await expect(apply('/docs', '1-copies')).rejects.toMatchObject(DENIED)
+    await expect(client.namespace.mkdir({ ...rule, path: '/new' })).rejects.toMatchObject(DENIED)
+    const from = '/.s3-uploads/parts'
+    await client.namespace.mkdir({ ...rule, path: from, parents: true })
+    await expect(client.namespace.move({ from, to: '/new' })).rejects.toMatchObject(DENIED)
     await owner.client.namespace.setExpiry(rule)
     await client.namespace.setExpiry({ ...rule, ttlMs: 0 })
     expect(await put('/docs/brief?ttlMs=60000')).toContain('summary')

@@ -1,7 +1,7 @@
 /** `rename` moves one entry to another name or directory, atomically. Pure. */
 import { assert, DpsError } from '../../../base/index.js'
 import { packedBriefly, readMessage } from '../../machine/index.js'
-import { isBucketName } from '../bucket-names.js'
+import { isBucketName, isUploadPath } from '../bucket-names.js'
 import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { isLockedBucket, isLockedEntry, lockedBucket, lockedObject } from '../object-lock.js'
 import type {
@@ -29,6 +29,7 @@ import {
 } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
+import { checkMayExpire } from './expiry.js'
 import { makeExplicit } from './implicit-directories.js'
 import {
   checkAuthor,
@@ -104,6 +105,8 @@ function applyRename(draft: NamespaceDraft, command: RenameCommand): EntryChange
   }
   checkMoveTo(draft, target)
   if (source.entry.kind === 'directory') {
+    // The folders of uploads expire.
+    if (draft.isDevice && isUploadPath(pathOf(draft, from))) checkMayExpire(draft)
     if (isWithin(draft, target.directoryId, source.entry.directoryId)) {
       const paths = `${pathOf(draft, from)} to ${pathOf(draft, to)}`
       throw new DpsError('INVALID_ARGUMENT', `a directory cannot move into itself: ${paths}`)
