@@ -90,7 +90,7 @@ test('a read-only token changes nothing, and a weak token reaches only what it h
   }
 
   const full = (await tokenWith({})).client
-  expect(await idsOf(full)).toContain(link)
+  expect(await idsOf(full)).not.toContain(link)
   for (const call of [
     () => full.access.showAccount({}),
     () => full.access.changePassword({ oldPassword: PASSWORD, newPassword: 'another password' }),

@@ -170,20 +170,20 @@ describe('memory', () => {
 
   test('uploads beyond the share of a person are not read until others have ended', async () => {
     let begun = 0
-    const files = {
+    const namespace = {
       // biome-ignore lint/correctness/useYield: it never ends
-      async *publishStream(source: AsyncIterable<Uint8Array>) {
+      async *putStream(source: AsyncIterable<Uint8Array>) {
         begun++
         for await (const _ of source);
       },
     }
-    const { api, as } = await withWriter({ files })
+    const { api, as } = await withWriter({ namespace })
     const upload = (i: number) =>
-      socketTo(api, head('POST /v1/content', { ...as(i), 'content-length': `${64 * MIB}` }))
+      socketTo(api, head('PUT /v1/files/a', { ...as(i), 'content-length': `${64 * MIB}` }))
     const first = upload(0)
     await expect.poll(() => begun).toBe(1)
     for (let i = 1; i < 30; i++) upload(i)
-    await expect.poll(() => running(api, 'Http/upload')).toBe(30)
+    await expect.poll(() => running(api, 'Http/put')).toBe(30)
     expect(begun).toBe(28)
     first.destroy()
     await expect.poll(() => begun).toBe(29)

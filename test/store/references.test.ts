@@ -324,7 +324,7 @@ test('references: a pinned manifest that is missing stops collecting, until it i
   await store.quarantine(digestOf(content.cid), 'test')
   await expect(garbage()).rejects.toMatchObject({ code: 'DATA_LOSS' })
   await references.unpin(root.cid)
-  expect((await garbage()).size).toBe(3)
+  expect((await garbage()).size).toBe(4)
 })
 
 test('references: unpinning a root with a missing manifest leaves no counts', async () => {
@@ -337,8 +337,8 @@ test('references: unpinning a root with a missing manifest leaves no counts', as
   expect(await garbage()).toEqual(new Set())
   await store.quarantine(digestOf(content.cid), 'test')
   await references.unpin(root.cid)
-  // The root and both chunks of the lost manifest.
-  expect((await garbage()).size).toBe(3)
+  // The root, the quarantined manifest, and both of its chunks.
+  expect((await garbage()).size).toBe(4)
 })
 
 test('references: counting a large folder continues after restarts', async () => {
