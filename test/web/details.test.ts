@@ -41,12 +41,12 @@ test.skipIf(!hasBrowser)(
     await page.getByPlaceholder('Search').fill('*.pdf')
     await row(page, 'tax.pdf').getByTitle('Starred').waitFor()
     expect(await page.getByRole('row', { name: /\./ }).count()).toBe(1)
-    await page.getByPlaceholder('Search').fill('p?an.*')
     for (const body of ['the second plan', 'the third plan'])
       await page.evaluate(
         async (body) => (await fetch('/v1/files/home/plan.txt', { method: 'PUT', body })).text(),
         body,
       )
+    await page.getByPlaceholder('Search').fill('p?an.*')
     await row(page, 'plan.txt').click()
     const details = page.getByRole('complementary', { name: 'Details' })
     await details.getByText('15 B · by mira').waitFor()
