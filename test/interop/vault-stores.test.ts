@@ -151,10 +151,11 @@ async function breakIn(server: S3Server): Promise<void> {
       await s3.send('PUT', target, { body: randomBytes(sizeBytes, 1) }),
       await s3.send('DELETE', `${target}?versionId=${versionId}`, { headers }),
     ]
+    // Pointers have no lock, and a restore needs none.
     expect(
       answers.map(({ status }) => status < 300),
       name,
-    ).toEqual([true, true, false])
+    ).toEqual([true, true, name.startsWith('latest/')])
   }
   expect(await vault.restored('docs')).toEqual(tree)
 
