@@ -41,9 +41,8 @@ test.skipIf(!hasFuse3 || !isReadable)(
       run(process.execPath, BIN, '--data-dir', node.dataDir, ...args)
     cleanUp(() => void dps('umount', '--lazy', folder))
     expect(dps('mount', folder)).toMatchObject({ status: 0, stderr: '' })
-    expect(run('sh', '-c', `echo text > ${folder}/file && cat ${folder}/file`).stdout).toBe(
-      'text\n',
-    )
+    const written = run('sh', '-c', `echo text > ${folder}/file && cat ${folder}/file`)
+    expect(written).toMatchObject({ stdout: 'text\n', stderr: '' })
     // Not even root.
     expect(() => readFileSync(join(folder, 'file'))).toThrow('EACCES')
     expect(dps('umount', folder)).toMatchObject({ status: 0 })
