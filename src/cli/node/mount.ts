@@ -9,6 +9,7 @@ import {
   statSync,
   writeSync,
 } from 'node:fs'
+import { access, constants } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { DpsError, delay, toDpsError } from '../../base/index.js'
 import { ApiClient } from '../../client/index.js'
@@ -20,6 +21,8 @@ import { shown } from '../output/format.js'
 
 const WAIT_MS = 120_000
 const WAIT_STEP_MS = 250
+/** The mode of the folder may also deny the access for good. */
+const ROOT_ATTEMPTS = 10
 const CACHE_BYTES = 256 * 1024 * 1024
 
 export const mount: CliCommand = async (context, [given], options) => {
@@ -69,10 +72,22 @@ export const mount: CliCommand = async (context, [given], options) => {
       }),
     ],
   })
+  await awaitRootAttributes(folder)
   // What has become of the files that the last mount has left.
   for (const line of readFileSync(logPath, 'utf8').match(/.+/g) ?? []) context.note(shown(line))
   if (context.json) context.value({ event: 'mounted', folder, path: entry.path, isReadOnly })
   else context.line(`mounted ${shown(entry.path)} at ${shown(tilde(folder))}`)
+}
+
+/**
+ * The root of a new mount has the mode 0 until the kernel takes its attributes, and the kernel drops those that cross an
+ * invalidation. So the first access of an ordinary user can be denied.
+ */
+async function awaitRootAttributes(folder: string): Promise<void> {
+  for (let attempt = 0; attempt < ROOT_ATTEMPTS; attempt++) {
+    const error = await access(folder, constants.X_OK).catch((error) => error)
+    if (error?.code !== 'EACCES') return
+  }
 }
 
 /** Waits until a node runs, because the machine may be starting. */
