@@ -237,6 +237,13 @@ export class VaultObjects {
       const lockedUntilMs = await this.store.remove(version, options)
       if (lockedUntilMs !== undefined) return lockedUntilMs
     }
+    // A repeated upload has several versions, and a listing may lack some. One that stays would pass for a foreign catalog.
+    const left = isObjectName('catalogs', name) && (await this.store.find(name, options))
+    const removed = this.versionsOf(name)
+    if (left && removed.every(({ versionId = left.versionId }) => versionId !== left.versionId)) {
+      this.#found(name, [...removed, left])
+      return this.remove(name, options)
+    }
     this.#forget(name)
     this.hidden.delete(name)
     return undefined
