@@ -1,14 +1,16 @@
 /**
  * The path of a test file decides where it runs (docs/hacking.md#tests). `npm test` runs the projects `quick:*`, and
- * `npm run test:full` also `full:*`. Only `npm run test:clients` runs the project `clients`, because it needs a network.
+ * `npm run test:full` also `full:*`. Two projects have commands of their own: `npm run test:clients` needs a network,
+ * and `npm run test:bugs` takes long and tests only the simulators.
  */
+import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 
 const tests = (folder: string) => `test/${folder}/**/*.test.ts`
 /** A file with this ending is left to the full tests, although the other files of its folder are not. */
 const FULL = 'test/**/*.full.test.ts'
 const FULL_SIM = 'test/sim/**/*.full.test.ts'
-const OWN_PROJECTS = tests('{smoke,integration,interop,web,clients}')
+const OWN_PROJECTS = tests('{smoke,integration,interop,web,clients,sim/bugs}')
 
 // Limits of time only end a test that hangs. They are far above what a busy machine needs.
 const common = {
@@ -56,11 +58,25 @@ const projects = [
     ...common,
     // Each file keeps all cores busy by itself.
     fileParallelism: false,
-    maxConcurrency: 2,
+    // `.ci/run` gives the simulations only the CPU time that other tests leave.
+    testTimeout: 3_600_000,
   },
 ]
 
-const clients = [{ name: 'clients', include: [tests('clients')], ...common }]
+/** By the value of `--mode`. */
+const apart: Record<string, object[]> = {
+  clients: [{ name: 'clients', include: [tests('clients')], ...common, ...realProcesses }],
+  bugs: [
+    {
+      name: 'bugs',
+      include: [tests('sim/bugs')],
+      ...common,
+      testTimeout: 3_600_000,
+      fileParallelism: false,
+      maxConcurrency: availableParallelism(),
+    },
+  ],
+}
 
 export default defineConfig(({ mode }) => ({
   test: {
@@ -74,7 +90,7 @@ export default defineConfig(({ mode }) => ({
       reportOnFailure: true,
     },
     // They run one after the other, so that each has the cores to itself.
-    projects: (mode === 'clients' ? clients : projects).map((test, at) => ({
+    projects: (apart[mode] ?? projects).map((test, at) => ({
       test: { ...test, sequence: { groupOrder: at + 1 } },
     })),
   },

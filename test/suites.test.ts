@@ -17,7 +17,7 @@ function listed(...args: string[]): string[] {
 
 const quick = listed('--project', 'quick:*')
 
-test('suites: each file with tests runs once: in npm test, in the rest, or with the clients', () => {
+test('suites: each file with tests runs once: in npm test, in the rest, or by a command of its own', () => {
   const withTests = ['test', 'src', 'web/src', 'bench', 'scripts']
     .flatMap((folder) =>
       readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map((name) =>
@@ -25,7 +25,11 @@ test('suites: each file with tests runs once: in npm test, in the rest, or with 
       ),
     )
     .filter((path) => /\.(test|spec)\.\w+$/.test(path))
-  const others = [...listed('--project', 'full:*'), ...listed('--mode', 'clients')]
+  const others = [
+    ...listed('--project', 'full:*'),
+    ...listed('--mode', 'clients'),
+    ...listed('--mode', 'bugs'),
+  ]
   expect([...quick, ...others].sort()).toEqual(withTests.sort())
 })
 

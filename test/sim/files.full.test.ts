@@ -1,13 +1,10 @@
 /** Simulates the copies of files in clusters with random faults. `npm run sim -- --files` runs more seeds. */
-import { describe, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { bundleFilesWorker } from './bundle.js'
-import { FILES_BUGS } from './files/bugs.js'
 import { runSeeds } from './launcher.js'
 
 /** A seed takes about a second. */
 const SEEDS = Math.ceil(Number(process.env.DPS_SIM_SEEDS ?? 600) / 24)
-/** A deliberate bug is found within this many seeds. */
-const BUG_SEEDS = 10
 
 let clean: ReturnType<typeof bundleFilesWorker> | undefined
 const cleanWorker = () => (clean ??= bundleFilesWorker())
@@ -44,7 +41,7 @@ test('sim: no file is lost while no more nodes fail than may fail', async () => 
   ]) {
     expect(counts[what], what).toBeGreaterThan(0)
   }
-}, 1_200_000)
+})
 
 test('sim: past versions stay as long as promised, and health is true, also if disks fill up or hang', async () => {
   const worker = await cleanWorker()
@@ -57,7 +54,7 @@ test('sim: past versions stay as long as promised, and health is true, also if d
     'health during hanging disk',
   ])
     expect(counts[what], what).toBeGreaterThan(0)
-}, 1_200_000)
+})
 
 test('sim: clocks that jump drop nothing early, and leave no wrong dates', async () => {
   const worker = await cleanWorker()
@@ -66,36 +63,10 @@ test('sim: clocks that jump drop nothing early, and leave no wrong dates', async
   for (const what of ['clock ahead', 'clock behind', 'command correctTime']) {
     expect(counts[what], what).toBeGreaterThan(0)
   }
-}, 1_200_000)
+})
 
 test('sim: equal seeds of files are equal runs', async () => {
   const worker = await cleanWorker()
   const run = async () => (await runSeeds({ worker, from: 1, count: 3, workers: 1 })).hashes
   expect(await run()).toEqual(await run())
-})
-
-describe.concurrent('sim: bugs of copies', () => {
-  test.for(FILES_BUGS)('sim: finds that $name', async ({ patches, from }, { expect }) => {
-    const name = `files-bug-${FILES_BUGS.findIndex((bug) => bug.patches === patches)}`
-    const worker = await bundleFilesWorker(patches, name)
-    const { failures } = await runSeeds({
-      worker,
-      from,
-      count: BUG_SEEDS,
-      workers: 1,
-      firstOnly: true,
-    })
-    expect(
-      failures[0]?.failure?.message,
-      `in seeds ${from} to ${from + BUG_SEEDS - 1}`,
-    ).toBeDefined()
-    // A seed that also fails without the bug would prove nothing.
-    const without = await runSeeds({
-      worker: await cleanWorker(),
-      from: failures[0]!.seed,
-      count: 1,
-      workers: 1,
-    })
-    expect(without.failures[0]?.failure?.message).toBeUndefined()
-  })
 })

@@ -27,7 +27,6 @@ export const DAMAGE_BUGS: readonly Bug[] = [
     ),
     by: 'leader-completeness',
     also: DIVERGENCE,
-    seeds: 2_000,
     core: true,
   },
   {
@@ -40,7 +39,6 @@ export const DAMAGE_BUGS: readonly Bug[] = [
       'applied',
     ),
     by: 'asserts',
-    seeds: 2_000,
     core: true,
   },
 ]

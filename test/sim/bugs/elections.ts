@@ -12,7 +12,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
     ),
     by: 'durable-promise',
     also: ['one-vote', 'election-safety'],
-    seeds: 200,
   },
   {
     name: 'votes for several candidates',
@@ -24,8 +23,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
     ),
     by: 'monotonicity',
     also: ['one-vote', 'election-safety', 'asserts'],
-    from: 9,
-    seeds: 200,
   },
   {
     name: 'votes for any log',
@@ -45,7 +42,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'log-matching',
       'exactly-once',
     ],
-    seeds: 1000,
     core: true,
   },
   {
@@ -69,7 +65,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'log-matching',
       'exactly-once',
     ],
-    seeds: 3,
     scenario: 'a longer log of an older term',
   },
   {
@@ -96,8 +91,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'monotonicity',
       'log-matching',
     ],
-    from: 11,
-    seeds: 200,
   },
   {
     name: 'half is a majority',
@@ -119,7 +112,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'monotonicity',
       'log-matching',
     ],
-    seeds: 200,
   },
   {
     name: 'a restart forgets the term',
@@ -140,8 +132,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'liveness',
       'durable-promise',
     ],
-    from: 24,
-    seeds: 200,
   },
   {
     name: 'a restart forgets the vote',
@@ -153,7 +143,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
     ),
     by: 'one-vote',
     also: ['election-safety', 'asserts', 'leader-completeness', 'log-matching', 'liveness'],
-    seeds: 1_000,
     core: true,
   },
   {
@@ -162,7 +151,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
     patches: patch('raft/core/node-state.ts', 'this.vote = undefined\n', ''),
     by: 'liveness',
     also: ['asserts', 'one-vote', 'monotonicity'],
-    seeds: 200,
   },
   {
     name: 'heartbeats do not reset the timer',
@@ -173,7 +161,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       "if (state.role !== 'follower' || state.leader !== from) state.follow(state.term, from)",
     ),
     by: 'calm',
-    seeds: 2,
     scenario: 'busy event loops',
   },
   {
@@ -185,7 +172,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'this.timeoutTicks = electionTicks',
     ),
     by: 'liveness',
-    seeds: 5,
     scenario: 'equal clocks',
   },
   {
@@ -198,7 +184,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       "campaign(state, 'vote')",
     ),
     by: 'calm',
-    seeds: 3,
     scenario: 'deaf follower',
   },
   {
@@ -211,7 +196,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'return false',
     ),
     by: 'calm',
-    seeds: 3,
     scenario: 'partial partition',
   },
   {
@@ -224,7 +208,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'if (!tracker.quorumActive(state.id) && state.term < 0) {',
     ),
     by: 'liveness',
-    seeds: 3,
     scenario: 'deaf leader',
   },
   {
@@ -233,7 +216,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'A node with a term that no other node knows never becomes a follower again (etcd#8243, #8501).',
     patches: patch('raft/core/raft.ts', 'this.#answerLowerTerm(message)\n', ''),
     by: 'liveness',
-    seeds: 3,
     scenario: 'return with a higher term',
   },
   {
@@ -241,7 +223,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
     story: 'After a stall, the timer fires although a heartbeat is waiting in the socket.',
     patches: patch('raft/runner/ticker.ts', 'await timers.settle()\n', ''),
     by: 'calm',
-    seeds: 10,
     scenario: 'one late tick',
   },
   {
@@ -249,7 +230,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
     story: 'After a stall, many ticks follow each other, without time for an answer in between.',
     patches: patch('raft/runner/ticker.ts', 'this.#nextMs = Math.max(this.#nextMs, oldestMs)', ''),
     by: 'calm',
-    seeds: 5,
     scenario: 'busy event loops',
   },
   {
@@ -271,8 +251,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'monotonicity',
       'read-index',
     ],
-    from: 13,
-    seeds: 200,
   },
   {
     name: 'the vote of a damaged log counts as compared',
@@ -294,7 +272,6 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'liveness',
       'log-matching',
     ],
-    seeds: 3,
     scenario: 'the vote of a damaged log',
   },
   {
@@ -318,6 +295,5 @@ export const ELECTION_BUGS: readonly Bug[] = [
       'read-index',
       'log-matching',
     ],
-    seeds: 200,
   },
 ]

@@ -1,4 +1,4 @@
-/** All deliberate bugs. Each one is found by one check; `bugs.full.test.ts` makes sure of that. */
+/** All deliberate bugs. Each one is found by one check; `npm run test:bugs` makes sure of that. */
 import { DAMAGE_BUGS } from './damage.js'
 import { ELECTION_BUGS } from './elections.js'
 import { MEMBER_BUGS } from './members.js'

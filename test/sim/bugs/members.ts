@@ -15,7 +15,6 @@ export const MEMBER_BUGS: readonly Bug[] = [
     ),
     by: 'read-index',
     also: ['linearizability'],
-    seeds: 5,
     scenario: 'a learner follows a leader that was replaced',
   },
   {
@@ -27,7 +26,6 @@ export const MEMBER_BUGS: readonly Bug[] = [
       'if (id === self || progress.recentActive) active++',
     ),
     by: 'liveness',
-    seeds: 3,
     scenario: 'a leader that reaches only a learner',
   },
   {
@@ -40,7 +38,6 @@ export const MEMBER_BUGS: readonly Bug[] = [
     ),
     by: 'configuration',
     also: ['asserts', 'election-safety', 'leader-completeness', 'durable-majority', 'liveness'],
-    seeds: 500,
     core: true,
   },
   {
@@ -52,8 +49,6 @@ export const MEMBER_BUGS: readonly Bug[] = [
       '  confirmReads(state)\n',
     ),
     by: 'liveness',
-    from: 17,
-    seeds: 60,
     scenario: 'a write during a removal',
   },
   {
@@ -65,7 +60,6 @@ export const MEMBER_BUGS: readonly Bug[] = [
       'if (after.length === 0) return undefined',
     ),
     by: 'liveness',
-    seeds: 2,
     scenario: 'a member leaves while another one is away',
   },
   {
@@ -77,7 +71,6 @@ export const MEMBER_BUGS: readonly Bug[] = [
       'nowMs - stateSinceMs >= 1e15',
     ),
     by: 'liveness',
-    seeds: 2,
     scenario: 'five nodes join, and one is lost for good',
   },
 ]

@@ -32,7 +32,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'leader-completeness',
     also: others('leader-completeness'),
-    seeds: 5,
     scenario: 'figure 8',
   },
   {
@@ -46,7 +45,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'durable-promise',
     also: others('durable-promise')?.concat('one-vote', 'election-safety'),
-    seeds: 30,
   },
   {
     name: 'writes without sync',
@@ -62,7 +60,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'durable-promise',
     also: others('durable-promise')?.concat('one-vote', 'election-safety'),
-    seeds: 200,
   },
   {
     name: 'the leader counts entries that are not on its disk',
@@ -75,7 +72,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'durable-majority',
     also: others('durable-majority'),
-    seeds: 200,
   },
   {
     name: 'applies entries beyond the commit index',
@@ -94,7 +90,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ],
     by: 'asserts',
     also: others('asserts')?.concat('configuration'),
-    seeds: 200,
   },
   {
     name: 'heartbeats contain the full commit index',
@@ -106,7 +101,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'asserts',
     also: others('asserts'),
-    seeds: 200,
   },
   {
     name: 'appends are accepted at any place',
@@ -118,7 +112,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'log-matching',
     also: others('log-matching'),
-    seeds: 3,
     scenario: 'entries from two terms ago',
   },
   {
@@ -134,7 +127,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'asserts',
     also: others('asserts'),
-    seeds: 200,
   },
   {
     name: 'learners count for the majority',
@@ -146,7 +138,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'durable-majority',
     also: others('durable-majority'),
-    seeds: 200,
   },
   {
     name: 'counts with the old majority',
@@ -167,7 +158,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ],
     by: 'durable-majority',
     also: others('durable-majority')?.concat('election-safety'),
-    seeds: 1_000,
     core: true,
   },
   {
@@ -181,7 +171,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'asserts',
     also: others('asserts')?.concat('election-safety', 'configuration'),
-    seeds: 2,
     scenario: 'one change at a time',
   },
   {
@@ -196,7 +185,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'configuration',
     also: others('configuration')?.concat('election-safety'),
-    seeds: 200,
   },
   {
     name: 'a removal is announced before the leader has stored it',
@@ -208,7 +196,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
       'return this.#committed',
     ),
     by: 'liveness',
-    seeds: 3,
     scenario: 'one of two is removed',
   },
   {
@@ -221,7 +208,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
       '',
     ),
     by: 'liveness',
-    seeds: 3,
     scenario: 'the removed one of two has more entries',
   },
   {
@@ -234,8 +220,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'state-machine-safety',
     also: others('state-machine-safety'),
-    from: 56,
-    seeds: 500,
   },
   {
     name: 'a removed leader stays',
@@ -247,7 +231,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'liveness',
     also: others('liveness')?.concat('calm'),
-    seeds: 3,
     scenario: 'a leader removes itself',
   },
   {
@@ -259,7 +242,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
       '',
     ),
     by: 'liveness',
-    seeds: 3,
     scenario: 'a new leader without writes',
   },
   {
@@ -272,7 +254,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'asserts',
     also: others('asserts'),
-    seeds: 3,
     scenario: 'a late snapshot',
   },
   {
@@ -286,7 +267,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'state-machine-safety',
     also: others('state-machine-safety'),
-    seeds: 3,
     scenario: 'a snapshot and a conflicting tail',
   },
   {
@@ -295,7 +275,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     patches: patch('raft/core/leader.ts', '} else progress.inflights.free(index)', '}'),
     by: 'liveness',
     also: ['calm'],
-    seeds: 200,
   },
   {
     name: 'committed entries still count as uncommitted',
@@ -303,7 +282,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     patches: patch('raft/core/replication.ts', 'leadership.uncommittedBytes -= bytes\n', ''),
     by: 'liveness',
     also: ['memory'],
-    seeds: 2,
     scenario: 'a log under load',
   },
   {
@@ -315,7 +293,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
       'if (uncommittedBytes > 0 && bytes > uncommittedBytesMax) {',
     ),
     by: 'memory',
-    seeds: 5,
     scenario: 'writes without a majority',
   },
   {
@@ -328,7 +305,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
     ),
     by: 'asserts',
     also: others('asserts'),
-    seeds: 200,
   },
   {
     name: 'a transfer that never ends',
@@ -339,7 +315,6 @@ export const REPLICATION_BUGS: readonly Bug[] = [
       '  }\n  if (state.heartbeatElapsed',
     ),
     by: 'liveness',
-    seeds: 3,
     scenario: 'a transfer to an absent node',
   },
 ]

@@ -28,7 +28,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'read-index',
     also: STALE,
-    seeds: 5,
     scenario: 'a suspended leader',
   },
   {
@@ -41,8 +40,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'read-index',
     also: STALE,
-    from: 9,
-    seeds: 200,
   },
   {
     name: 'reads do not wait for the state',
@@ -54,7 +51,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'read-index',
     also: STALE,
-    seeds: 200,
   },
   {
     name: 'a read round confirms later reads',
@@ -66,8 +62,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'read-index',
     also: [...STALE!, 'liveness'],
-    from: 7,
-    seeds: 300,
   },
   {
     name: 'retries without a session',
@@ -81,7 +75,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'exactly-once',
     also: ['linearizability'],
-    seeds: 200,
   },
   {
     name: 'repeated commands apply again',
@@ -96,7 +89,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ],
     by: 'exactly-once',
     also: ['linearizability'],
-    seeds: 200,
   },
   {
     name: 'two commands share a number',
@@ -112,7 +104,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ],
     by: 'linearizability',
     also: ['exactly-once'],
-    seeds: 200,
   },
   {
     name: 'applies the last entry of a batch again',
@@ -124,7 +115,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'apply-order',
     also: without('apply-order'),
-    seeds: 30,
   },
   {
     name: 'sessions are lost in snapshots',
@@ -137,7 +127,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'state-machine-safety',
     also: without('state-machine-safety'),
-    seeds: 200,
   },
   {
     name: 'the state depends on the replica',
@@ -149,7 +138,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'state-machine-safety',
     also: without('state-machine-safety'),
-    seeds: 30,
   },
   {
     name: 'the applied index is ahead of the state',
@@ -164,7 +152,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'state-machine-safety',
     also: without('state-machine-safety'),
-    seeds: 200,
   },
   {
     name: 'changes during a flush are lost',
@@ -176,7 +163,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'state-machine-safety',
     also: without('state-machine-safety'),
-    seeds: 200,
   },
   {
     name: 'the log drops entries that the state has not stored',
@@ -188,8 +174,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'asserts',
     also: without('asserts'),
-    from: 22,
-    seeds: 200,
   },
   {
     name: 'the log never shrinks',
@@ -200,7 +184,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
       'return undefined',
     ),
     by: 'memory',
-    seeds: 2,
     scenario: 'a log under load',
   },
   {
@@ -219,7 +202,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'asserts',
     also: without('asserts'),
-    seeds: 600,
   },
   {
     name: 'a proposal gets the answer of another one',
@@ -238,8 +220,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ],
     by: 'asserts',
     also: without('asserts'),
-    from: 7,
-    seeds: 600,
   },
   {
     name: 'continues after a failed write',
@@ -258,7 +238,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
       'one-vote',
       'election-safety',
     ),
-    seeds: 200,
   },
   {
     name: 'an outdated term and vote are stored',
@@ -277,7 +256,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
       'leader-completeness',
       'durable-majority',
     ),
-    seeds: 200,
   },
   {
     name: 'an interrupted transfer is never resumed',
@@ -289,8 +267,6 @@ export const SERVICE_BUGS: readonly Bug[] = [
       "      return\n    }\n    if (outcome === 'finished') {",
     ),
     by: 'liveness',
-    from: 14,
-    seeds: 300,
   },
   {
     name: 'a snapshot message with the wrong index',
@@ -302,6 +278,5 @@ export const SERVICE_BUGS: readonly Bug[] = [
     ),
     by: 'liveness',
     also: without('liveness'),
-    seeds: 200,
   },
 ]

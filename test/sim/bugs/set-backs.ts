@@ -16,7 +16,6 @@ export const SET_BACK_BUGS: readonly Bug[] = [
     ),
     by: 'set-back',
     also: ['leader-completeness', ...DIVERGENCE],
-    seeds: 1_000,
     core: true,
   },
   {
@@ -24,7 +23,6 @@ export const SET_BACK_BUGS: readonly Bug[] = [
     story: 'A resumed snapshot of a leader stops at the first answer. (A real bug.)',
     patches: patch('raft/core/leader.ts', 'if (index > log.last) {', 'if (index < 0) {'),
     by: 'no-stop',
-    seeds: 200,
     core: true,
   },
   {
@@ -32,7 +30,6 @@ export const SET_BACK_BUGS: readonly Bug[] = [
     story: 'An entry that removes the last voter stops the node, again after each restart.',
     patches: patch('raft/core/follower.ts', 'if (defect !== undefined) return defect', ''),
     by: 'no-stop',
-    seeds: 200,
     core: true,
   },
 ]

@@ -1,15 +1,7 @@
-/** Deliberate bugs in the code that keeps the copies of files. `files.full.test.ts` shows that each one is found. */
-import { patch } from '../bugs/bug.js'
-import type { Patch } from '../bundle.js'
+/** Deliberate bugs in the code that keeps the copies of files. `npm run test:bugs` shows that each one is found. */
+import { type Mutation, patch } from '../bugs/bug.js'
 
-export interface FilesBug {
-  name: string
-  patches: readonly Patch[]
-  /** The bug is found within ten seeds from this one. */
-  from: number
-}
-
-export const FILES_BUGS: readonly FilesBug[] = [
+export const FILES_BUGS: readonly Mutation[] = [
   {
     name: 'a plan from an old view is carried out',
     patches: patch(
@@ -17,7 +9,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'if (record?.version !== version) continue',
       'if (record === undefined) continue',
     ),
-    from: 24,
   },
   {
     name: 'a former holder is released before its successor has the bytes',
@@ -26,7 +17,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       "return state === 'confirmed' && missing.length === 0",
       'return true',
     ),
-    from: 2,
   },
   {
     name: 'pending copies count',
@@ -35,7 +25,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       "state !== 'pending' && isComplete &&",
       'isComplete &&',
     ),
-    from: 6,
   },
   {
     name: 'copies on silent nodes count',
@@ -44,7 +33,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'members.get(peerId)?.answers === true',
       'members.has(peerId)',
     ),
-    from: 17,
   },
   {
     name: 'a copy is confirmed before it survives a power cut',
@@ -53,7 +41,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'await store.barrier({ signal })\n    await placementSync.place(cids, lease, view.appliedIndex)',
       'await placementSync.place(cids, lease, view.appliedIndex)',
     ),
-    from: 7,
   },
   {
     name: 'a put is acknowledged before its file survives a power cut',
@@ -62,7 +49,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'this.#components.store.barrier(this.#init), ...files.map(end)',
       '...files.map(end)',
     ),
-    from: 1,
   },
   {
     name: 'a put counts holders that it has left behind',
@@ -71,7 +57,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       "this.#lacking.has(link) ? 'pending' : 'confirmed'",
       "this.#lacking.has(link) ? 'confirmed' : 'confirmed'",
     ),
-    from: 5,
   },
   {
     name: 'a node does not notice that its disk is empty',
@@ -80,7 +65,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'if (nextSequence >= before) return',
       'if (before >= 0) return',
     ),
-    from: 3,
   },
   {
     name: 'lost nodes are never replaced',
@@ -89,7 +73,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'keeps: !leaves && (answers || graceLeftMs > 0)',
       'keeps: !leaves',
     ),
-    from: 2,
   },
   {
     name: 'a drained node keeps its files',
@@ -98,12 +81,10 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'const leaves = leaving || draining',
       'const leaves = leaving',
     ),
-    from: 6,
   },
   {
     name: 'a lost slice is not calculated again',
     patches: patch('healing/holder/holder-fetch.ts', '(await this.#rebuild(cid, page))', 'false'),
-    from: 63,
   },
   {
     name: 'two slices of one extent stay on one node',
@@ -112,7 +93,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'const free = added.filter((peerId) => !peerIds.includes(peerId))',
       'const free = firsts.length === staying.length ? firsts.map(({ peerId }) => peerId) : []',
     ),
-    from: 2,
   },
   {
     name: 'a shared segment is freed with one of its files',
@@ -121,7 +101,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'if (policies.length > 0) {',
       'if (policies.length > 0 && !isSegmentPolicy(policy)) {',
     ),
-    from: 1,
   },
   {
     name: 'a rewrite swaps an extent that has changed since',
@@ -130,7 +109,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'draft.ledger.findExtent(extent)?.version !== version',
       'draft.ledger.findExtent(extent) === undefined',
     ),
-    from: 15,
   },
   {
     name: 'a put is acknowledged with too few shards',
@@ -139,7 +117,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'copies.addSlices(shards)',
       'copies.addSlices(shards.map((blocks, slice) => (slice === 0 ? [] : blocks)))',
     ),
-    from: 1,
   },
   {
     name: 'a write sends two shards of a stripe to one node',
@@ -148,7 +125,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       '() => blocks)',
       '() => [blocks.slice(0, 2).flat(), [], ...blocks.slice(2)])',
     ),
-    from: 1,
   },
   {
     name: 'a holder confirms files that it has not fetched',
@@ -157,7 +133,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'await atOnce(CONTENTS_AT_ONCE, order, (each) => this.#complete(each, page))',
       'for (const { cid } of order) this.#completed(cid, page)',
     ),
-    from: 2,
   },
   {
     name: 'garbage collection ignores references',
@@ -166,7 +141,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'return this.#counts.referenced(sorted)',
       'return Promise.resolve(new Set<string>())',
     ),
-    from: 10,
   },
   {
     name: 'files with too few copies get no others',
@@ -175,12 +149,10 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'if (better(group, 0) === undefined) continue',
       'if (better) continue',
     ),
-    from: 2,
   },
   {
     name: 'a put sends the chunks of a file, but not its manifest',
     patches: patch('write/file-writer.ts', 'if (this.#sealed.size === 0) next.push(block)', ''),
-    from: 1,
   },
   {
     name: 'former holders are dropped when the new ones are chosen',
@@ -189,7 +161,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       "each.state !== 'pending' && !peerIds.includes(each.peerId)",
       'each === undefined',
     ),
-    from: 2,
   },
   {
     name: 'a put also counts the nodes that do not have the file yet',
@@ -198,7 +169,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'record?.holders.filter((each) => hasBytes(each, stored) && counts(each.peerId))',
       "record?.holders.map((each) => ({ ...each, state: 'confirmed' }))",
     ),
-    from: 5,
   },
   {
     name: 'new holders are not told what they must hold',
@@ -207,7 +177,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'if (before !== record.holders) this.#notify(extent, before, record.holders)',
       'if (before === record.holders) this.#notify(extent, before, record.holders)',
     ),
-    from: 2,
   },
   {
     name: 'a look at the disk finds everything, whatever is there',
@@ -216,7 +185,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'return missing.isAll && missing.chunks === 0 ? undefined : missing',
       'return missing.chunks >= 0 ? undefined : missing',
     ),
-    from: 2,
   },
   {
     name: 'after an unclean start, a node frees what others may have lost',
@@ -229,7 +197,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       // The collector also spares the last copies of files, which would hide the bug.
       ...patch('healing/space/collector.ts', '!isLast?.(chunk) && ', ''),
     ],
-    from: 59,
   },
   {
     name: 'repair stops at the first file that nobody can send',
@@ -238,22 +205,18 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'this.#failed(cid, left ?? missing)',
       "throw new TypeError('nobody has it')",
     ),
-    from: 23,
   },
   {
     name: 'full disks drop past versions although nobody has allowed it',
     patches: patch('node/space.ts', 'settings.store.dropPastWhenFull && ', ''),
-    from: 110,
   },
   {
     name: 'an open connection counts as an answer',
     patches: patch('metadata/cluster/presence.ts', '(ageMs ?? Infinity) < SILENT_MS', 'true'),
-    from: 103,
   },
   {
     name: 'a node whose disk hangs repeats its last report',
     patches: patch('metadata/cluster/reports.ts', '!isSilent && ', ''),
-    from: 137,
   },
   {
     name: 'a jump of the clocks is believed at once',
@@ -262,7 +225,6 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'if (toMs > sinceMs) totalMs += sizeMs',
       'totalMs += 0',
     ),
-    from: 220,
   },
   {
     name: 'the dates of a wrong clock are not corrected',
@@ -271,11 +233,9 @@ export const FILES_BUGS: readonly FilesBug[] = [
       'endedAtMs: dates.past(version.endedAtMs),',
       '',
     ),
-    from: 216,
   },
   {
     name: 'a date that was counted on without a clock is trusted',
     patches: patch('metadata/namespace/commands/past.ts', 'draft.isTimeEstimated &&', 'false &&'),
-    from: 364,
   },
 ]

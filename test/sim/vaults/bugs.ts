@@ -1,13 +1,7 @@
-/** Deliberate bugs in the code of vaults. `vaults.full.test.ts` shows that each one is found. */
-import { patch } from '../bugs/bug.js'
-import type { Patch } from '../bundle.js'
+/** Deliberate bugs in the code of vaults. `npm run test:bugs` shows that each one is found. */
+import { type Mutation, patch } from '../bugs/bug.js'
 
-export interface VaultsBug {
-  name: string
-  patches: readonly Patch[]
-}
-
-export const VAULTS_BUGS: readonly VaultsBug[] = [
+export const VAULTS_BUGS: readonly Mutation[] = [
   {
     name: 'a refused download counts as a missing object',
     patches: patch(
