@@ -6,7 +6,7 @@ import { CallClient } from '../src/network/index.js'
 import { RaftRunner } from '../src/raft/index.js'
 import { type LocalPeer, startPeers } from './support/nodes.js'
 import { S3Client } from './support/s3-client.js'
-import { eventually, PATIENCE_MS } from './support/temp.js'
+import { eventually } from './support/temp.js'
 
 afterEach(() => vi.restoreAllMocks())
 
@@ -15,7 +15,9 @@ const NONE = { reads: 0, entries: 0, calls: 0, syncs: 0, otherWrites: 0, readsIn
 type Steps = typeof NONE
 type Request = () => Promise<unknown>
 
-/** @returns a function that repeats a request until it has taken the wanted steps, because work in the background adds others */
+const REQUESTS = 31
+
+/** @returns a function that repeats a request and compares the median of each count, because work in the background adds steps to a few requests */
 function countSteps(): (request: Request, wanted: Partial<Steps>) => Promise<void> {
   let steps = { ...NONE }
   const watch = (object: object, method: string, step: (...args: never[]) => keyof Steps) => {
@@ -41,16 +43,16 @@ function countSteps(): (request: Request, wanted: Partial<Steps>) => Promise<voi
     return batch
   } as never)
   return async (request, wanted) => {
-    let fewest: Steps | undefined
-    const count = async () => {
+    const counts: Steps[] = []
+    while (counts.length < REQUESTS) {
       steps = { ...NONE }
       await request()
-      fewest ??= { ...steps }
-      for (const name of Object.keys(NONE) as (keyof Steps)[])
-        fewest[name] = Math.min(fewest[name], steps[name])
-      return fewest
+      counts.push({ ...steps })
     }
-    await expect.poll(count, { interval: 1, timeout: PATIENCE_MS }).toMatchObject(wanted)
+    const median = (name: string) =>
+      counts.map((each) => each[name as keyof Steps]).sort((a, b) => a - b)[REQUESTS >> 1]
+    const medians = Object.fromEntries(Object.keys(NONE).map((name) => [name, median(name)]))
+    expect(medians).toMatchObject(wanted)
   }
 }
 

@@ -133,9 +133,13 @@ describe.skipIf(noMountedHostsReason !== undefined)(
       await eventually('rsync finds no difference on the other host', () => differences() === '')
     })
 
-    // Takes a minute.
-    if (process.env.DPS_MOUNT_PROJECT === undefined) return
-    test('a project is cloned on one host, built on the other, and tested on the first', async () => {
+    test('a project is cloned on one host, built on the other, and tested on the first', async ({
+      skip,
+    }) => {
+      skip(
+        process.env.DPS_MOUNT_PROJECT === undefined,
+        'it takes a minute: set DPS_MOUNT_PROJECT=1',
+      )
       const [cloned, built] = [join(here, 'project'), join(there, 'project')]
       must('git', 'clone', '-q', '--depth=1', `file://${ROOT}`, cloned)
       const status = () => must('git', '--no-optional-locks', '-C', built, 'status', '--short')

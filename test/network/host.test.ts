@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
@@ -110,9 +111,16 @@ test('host: a bootstrap peer is dialled until it answers, and again after an out
   const first = await startHost({ dir })
   const listen = [`/ip4/127.0.0.1/tcp/${portOf(first.addr)}`]
   await first.stop()
+  let dials = 0
+  const refusing = createServer((socket) => {
+    dials++
+    socket.destroy()
+  }).listen(Number(portOf(first.addr)), '127.0.0.1')
+  cleanUp(() => void refusing.close())
+  await once(refusing, 'listening')
   const b = await startHost({ bootstrap: [first.addr] })
-  // Dialling fails until the other node runs.
-  await eventually('a failed dial', () => b.host.peers().length === 0)
+  await eventually('two failed dials', () => dials >= 2)
+  await once(refusing.close(), 'close')
   const second = await startHost({ dir, listen })
   await connected(b.host, first.host.peerId)
   await second.stop()
