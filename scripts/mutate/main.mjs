@@ -20,7 +20,7 @@ const GROUPS = [
   {
     folder: 'src/gateway/s3',
     files: ['signature.ts', 'signature-v2.ts', 'claim.ts', 'chunked-body.ts', 'post-policy.ts'],
-    tests: ['gateway/s3-signature', 'gateway/s3-signature-v2', 'gateway/s3-post-policy'],
+    tests: ['gateway/s3/signature', 'gateway/s3/signature-v2', 'gateway/s3/post-policy'],
   },
   {
     folder: 'src/gateway/s3',
@@ -28,7 +28,7 @@ const GROUPS = [
     // The parts of these files that use the signatures.
     functions: `authenticate #authenticate #limited #checkV2Allowed #findKey #keyFor #check
       isFormV2 isSignedForm claimOfForm verifyForm limited`.split(/\s+/),
-    tests: ['gateway/s3-signature', 's3-authentication'],
+    tests: ['gateway/s3/signature', 'gateway/s3/authentication'],
   },
   {
     folder: 'src/gateway/access',

@@ -2,7 +2,7 @@
  * One client of each family of S3 SDKs, in its newest release and with its defaults, tells a story from `stories/`. A story
  * gets the name of a bucket, prints the version of its client, and fails if an answer is wrong.
  *
- * With UPDATE_GOLDEN=1, the requests are recorded for `test/s3-recordings.test.ts`.
+ * With UPDATE_GOLDEN=1, the requests are recorded for `test/gateway/s3/recordings.test.ts`.
  */
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

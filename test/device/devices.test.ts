@@ -1,0 +1,193 @@
+/** Devices and whole nodes in this process. `integration/devices.test.ts` has the commands. */
+import { once } from 'node:events'
+import { expect, test, vi } from 'vitest'
+import { ApiClient } from '../../src/client/index.js'
+import { DEVICE_API_PROTOCOL } from '../../src/contract/index.js'
+import { readDeviceFile } from '../../src/device/file.js'
+import {
+  DeviceDaemon,
+  DeviceLink,
+  type DevicePartInit,
+  joinCluster,
+} from '../../src/device/index.js'
+import { findNode } from '../../src/device/search.js'
+import { decodeDeviceCode, tokenFrom } from '../../src/metadata/index.js'
+import { Dialer, StreamSocket } from '../../src/network/index.js'
+import { DataDir } from '../../src/store/index.js'
+import { type LocalPeer, startPeer, startPeers } from '../support/nodes.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
+
+type Invitation = Parameters<ApiClient['devices']['inviteDevice']>[0]
+
+const join = (code: string, dataDir = tempDir()) =>
+  joinCluster(dataDir, code, { defaultName: 'host' }).then(({ id }) => ({ id, dataDir }))
+
+async function pair(inviter: ApiClient, invitation: Invitation = {}) {
+  const device = await join((await inviter.devices.inviteDevice(invitation)).code)
+  const link = DeviceLink.open(device.dataDir)
+  const client = link.client()
+  cleanUp(() => link.close())
+  return { ...device, client }
+}
+
+/** Adds a user with a device. */
+async function userWithDevice({ client }: LocalPeer, name: string, paths: string[]) {
+  await client.access.setUser({ name, isNew: true, paths })
+  return await pair(client, { user: name, name: `of-${name}` })
+}
+
+async function dialer() {
+  const made = await Dialer.create()
+  cleanUp(() => made.close())
+  return made
+}
+
+/** Sends a request of HTTP, and returns all that arrives until the connection ends. */
+async function answerTo(socket: StreamSocket, path: string): Promise<string> {
+  let text = ''
+  socket.on('data', (bytes) => (text += bytes))
+  socket.write(`GET ${path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n`)
+  await new Promise((resolve) => socket.once('close', resolve))
+  return text
+}
+
+const codeOf = (call: Promise<unknown>) =>
+  call.then(
+    () => 'OK',
+    ({ code }) => code,
+  )
+
+test('a code works for one device, and is never a token', async () => {
+  const { client, node } = await startPeer('a')
+  const { code } = await client.devices.inviteDevice({})
+  const { invitationId, secret } = decodeDeviceCode(code)
+  const thief = new ApiClient({ url: node.api.url, token: tokenFrom(invitationId, secret).text })
+  cleanUp(() => thief.close())
+  expect(await codeOf(thief.access.whoAmI({}))).toBe('UNAUTHENTICATED')
+  const results = await Promise.all([codeOf(join(code)), codeOf(join(code))])
+  expect(results.sort()).toEqual(['NOT_FOUND', 'OK'])
+  expect(await codeOf(join(code))).toBe('NOT_FOUND')
+  expect(await codeOf(thief.access.whoAmI({}))).toBe('UNAUTHENTICATED')
+  expect((await client.devices.listDevices({})).devices).toMatchObject([
+    { name: 'host', state: 'offline', expiresAtMs: 0 },
+  ])
+
+  const short = await client.devices.inviteDevice({ ttlMs: 1 })
+  await eventually('its end', async () => (await client.devices.listDevices({})).devices.length < 2)
+  expect(await codeOf(join(short.code))).toBe('NOT_FOUND')
+  expect(await codeOf(client.devices.inviteDevice({ name: 'a/b' }))).toBe('INVALID_ARGUMENT')
+  expect(await codeOf(join(code.slice(0, -1)))).toBe('INVALID_ARGUMENT')
+})
+
+test('a device has at most the rights of its user, is no admin, and ends with the user', async () => {
+  const peer = await startPeer('a')
+  const { client } = peer
+  await client.namespace.mkdir({ path: '/mira' })
+  const [owners, reader] = [await pair(client), await pair(client, { readOnly: true })]
+  const miras = await userWithDevice(peer, 'mira', ['/mira'])
+  const mkdir = (by: { client: ApiClient }, path: string) =>
+    codeOf(by.client.namespace.mkdir({ path }))
+  expect(await mkdir(miras, '/mira/a')).toBe('OK')
+  expect(await mkdir(miras, '/b')).toBe('PERMISSION_DENIED')
+  expect(await mkdir(reader, '/b')).toBe('PERMISSION_DENIED')
+  expect(await codeOf(owners.client.access.listUsers({}))).toBe('PERMISSION_DENIED')
+  expect(await codeOf(reader.client.devices.reportDevice({}))).toBe('OK')
+  expect(await codeOf(client.devices.reportDevice({}))).toBe('PERMISSION_DENIED')
+
+  const invite = (by: ApiClient, what: Invitation) => codeOf(by.devices.inviteDevice(what))
+  await client.access.setUser({ name: 'tom', isNew: true, paths: ['/mira'] })
+  expect(await invite(miras.client, { user: 'tom' })).toBe('PERMISSION_DENIED')
+  expect(await invite(miras.client, { paths: ['/b'] })).toBe('PERMISSION_DENIED')
+  expect(await invite(client, { user: 'mira', paths: ['/b'] })).toBe('INVALID_ARGUMENT')
+  expect(await invite(client, { user: 'nobody-here' })).toBe('NOT_FOUND')
+  expect((await miras.client.devices.listDevices({})).devices).toMatchObject([{ id: miras.id }])
+  expect(await codeOf(miras.client.access.removeToken({ id: owners.id }))).toBe('NOT_FOUND')
+
+  await client.access.removeUser({ name: 'mira' })
+  await expect(miras.client.access.whoAmI({})).rejects.toThrow('this device was removed')
+})
+
+test('a device manages only what it has made, which ends with it', async () => {
+  const peer = await startPeer('a')
+  const tablet = await userWithDevice(peer, 'mira', ['/'])
+  const stolen = await pair(peer.client, { user: 'mira' })
+  const linkOf = async ({ client }: typeof tablet) =>
+    (await client.access.createToken({ share: 'view', paths: ['/'] })).token!.id
+  const [hers, own] = [await linkOf(tablet), await linkOf(stolen)]
+  const { access, devices } = stolen.client
+  expect(await codeOf(access.setLink({ id: own, ttlMs: 0 }))).toBe('OK')
+  expect(await codeOf(access.setLink({ id: hers, ttlMs: 0 }))).toBe('NOT_FOUND')
+  expect(await codeOf(access.removeToken({ id: tablet.id }))).toBe('NOT_FOUND')
+  expect(await codeOf(access.addPasskey({}))).toBe('PERMISSION_DENIED')
+  await devices.addAppDevice({})
+  await devices.inviteDevice({})
+  await peer.client.access.removeToken({ id: stolen.id })
+  const { tokens } = await peer.client.access.listTokens({})
+  expect(tokens.map(({ id }) => id).sort()).toEqual([tablet.id, hers].sort())
+})
+
+test('a device of a token that expires ends with it', async () => {
+  const { client, node } = await startPeer('a')
+  const { secret, token } = await client.access.createToken({ ttlMs: 86_400_000 })
+  const program = new ApiClient({ url: node.api.url, token: secret })
+  cleanUp(() => program.close())
+  await pair(program)
+  const { expiresAtMs } = token!
+  expect((await client.devices.listDevices({})).devices).toMatchObject([{ expiresAtMs }])
+})
+
+test('only a device reaches the API over libp2p, never as this machine, and within a limit', async () => {
+  const { client, node } = await startPeer('a')
+  const { nodes, token, clusterId } = readDeviceFile((await pair(client)).dataDir)
+  const { signal } = new AbortController()
+  const line = await (await dialer()).dial(node.peerId, nodes[0]!.addrs, signal)
+  expect(await answerTo(new StreamSocket(line.openStream(DEVICE_API_PROTOCOL)), '/live')).toBe('')
+  const { invitationId, secret } = decodeDeviceCode((await client.devices.inviteDevice({})).code)
+  const open = async (token: string) => {
+    const session = await findNode(await dialer(), nodes, { token, clusterId }, signal)
+    cleanUp(() => session.close())
+    return () => new StreamSocket(session.openApi())
+  }
+  const invited = await open(tokenFrom(invitationId, secret).text)
+  expect(await answerTo(invited(), '/live')).toBe('')
+  for (const other of [node.api.token, (await client.access.createToken({})).secret]) {
+    expect(await codeOf(open(other))).toBe('UNAUTHENTICATED')
+  }
+
+  const [first, second] = [await open(token), await open(token)]
+  expect(await answerTo(first(), '/live')).toContain('200 OK')
+  expect((await fetch(`${node.api.url}/metrics`)).status).toBe(200)
+  expect(await answerTo(first(), '/metrics')).toContain('401 Unauthorized')
+  for (let count = 0; count < 128; count++) {
+    const socket = first()
+    socket.write('GET /live HTTP/1.1\r\nhost: localhost\r\n\r\n')
+    await once(socket, 'data')
+  }
+  expect(await answerTo(second(), '/live')).toBe('')
+})
+
+test('each member shows what a device reports', async () => {
+  const [a, b] = (await startPeers(2)) as [LocalPeer, LocalPeer]
+  const dataDir = tempDir()
+  await (await DataDir.open(dataDir, { create: true })).close()
+  await join((await a.client.devices.inviteDevice({})).code, dataDir)
+  const parts = vi.fn((_: DevicePartInit) => [])
+  const device = await DeviceDaemon.start({ dataDir, log: { level: 'silent' }, addrs: [], parts })
+  cleanUp(() => device.stop())
+  const listed = async (state: string) => {
+    const [found] = (await b.client.devices.listDevices({})).devices
+    return found?.state === state && found
+  }
+  await eventually('online', () => listed('online'))
+
+  const { report } = parts.mock.calls[0]![0]
+  const pair = { state: 'synced', files: 3, pending: 0, conflicts: 1, problems: 0, message: '' }
+  const many = Array.from({ length: 100 }, (_, at) => ({ ...pair, path: `/${at}`.repeat(100) }))
+  report([{ ...pair, path: '/a', state: 'asking', message: 'x'.repeat(50_000) }, ...many])
+  const { pairs, lastContactMs } = await eventually('the report', () => listed('asking'))
+  expect(pairs[0]).toMatchObject({ path: '/a', files: 3, conflicts: 1, message: 'x'.repeat(200) })
+  expect(lastContactMs).toBeGreaterThan(0)
+
+  await device.stop()
+  expect(await eventually('offline', () => listed('offline'))).toMatchObject({ pairs })
+})

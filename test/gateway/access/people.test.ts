@@ -1,0 +1,203 @@
+/** The commands with which people, guests and programs get access, on a whole node. */
+import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { ApiClient } from '../../../src/client/index.js'
+import { type CliOptions, cli, jsonLines } from '../../cli/support.js'
+import { startPeer } from '../../support/nodes.js'
+import { cleanUp, tempDir } from '../../support/temp.js'
+
+async function node() {
+  const { client, dataDir, node } = await startPeer('people')
+  await client.namespace.mkdir({ path: '/photos' })
+  /** Returns the output, with several spaces as one column border. */
+  const run = async (argv: string, options?: CliOptions) => {
+    const { code, stdout, stderr } = await cli(['--data-dir', dataDir, ...argv.split(' ')], options)
+    return { code, stdout: stdout.trim().replace(/ {2,}/g, ' | '), stderr }
+  }
+  const json = async (argv: string) => jsonLines((await run(`${argv} --json`)).stdout)
+  return { run, json, client, url: node.api.url }
+}
+
+test('user: people with a role, a folder and a quota', async () => {
+  const { run, json } = await node()
+  expect((await run('user ls')).stderr).toContain('dps-node user add NAME')
+  const added = await run('user add mira --role reader --path /photos/ --quota 50GB')
+  expect(added.stdout).toMatch(
+    /^mira \| reader \| \/photos \| 0 B of 46.6 GiB \| 0 of 12207031 entries\npassword: \S{12,}$/,
+  )
+  expect(await json('user ls')).toMatchObject([
+    { name: 'mira', role: 'reader', paths: ['/photos'], hasPassword: true },
+  ])
+  const password = { stdin: [Buffer.from('a long enough password\n')] }
+  const changed = await run('user set mira --role writer --password-stdin', password)
+  expect(changed.stdout).toBe('mira | writer | /photos | 0 B of 46.6 GiB | 0 of 12207031 entries')
+  expect((await json('user set mira --new-password'))[0]).toHaveProperty('password')
+  for (const [argv, reason] of [
+    ['user set mira', 'nothing to change'],
+    ['user set mira --new-password --password-stdin', 'give either'],
+    ['user set mira --password-stdin', 'no password on stdin'],
+    ['user add anna --quota 5GB', 'a quota needs a user with one folder'],
+  ] as const) {
+    expect(await run(argv), argv).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(reason),
+    })
+  }
+  expect((await run('user rm mira')).stdout).toBe('removed the user mira')
+  expect(await json('user ls')).toEqual([])
+
+  const created = await run('user add anna --path /team/anna --quota 5GB')
+  expect(created.stderr).toContain('created the folder /team/anna')
+})
+
+test('share, token: links for guests, and tokens for programs', async () => {
+  const { run, json } = await node()
+  expect((await run('share ls')).stderr).toContain('nothing is shared')
+  const shared = await run('share /photos --upload --new-password --ttl 7d')
+  expect(shared.stdout).toMatch(/#share=\S+\npassword: \S+$/)
+  expect(shared.stderr).toContain('only browsers on this machine')
+  const [link] = await json('share ls')
+  expect(link).toMatchObject({ path: '/photos', upload: true, hasPassword: true, user: null })
+  expect((await run('share ls')).stdout).toContain(' | guests add files, with a password | owner')
+  expect(shared.stderr).not.toContain('never expires')
+  expect((await run(`share set ${link!.id} --max-size 1KiB --max-files 2`)).stdout).toContain(
+    'added 0 B of 1.0 KiB, 0 of 2 files',
+  )
+  expect((await json('share /photos --upload --max-files 0'))[0]).toMatchObject({
+    quota: { limitBytes: 1e9, limitFiles: 0 },
+  })
+  expect((await run('share /photos')).stderr).toContain('the link never expires')
+  expect((await json('share /photos'))[0]).toMatchObject({ upload: false, expires: null })
+  expect((await run(`share rm ${link!.id}`)).stdout).toBe(`removed the link ${link!.id}`)
+
+  expect((await run('token ls')).stderr).toContain('there are no tokens')
+  expect((await run('token create backup --read-only --path /photos')).stdout).toMatch(/^dps_/)
+  const [token] = await json('token ls')
+  expect(token).toMatchObject({ label: 'backup', role: 'reader', paths: ['/photos'] })
+  expect((await run('token ls')).stdout).toContain(' | reader | /photos | backup | never expires')
+  expect((await run(`token rm ${token!.id}`)).stdout).toBe(`removed the token ${token!.id}`)
+})
+
+test('token: its invitations for nodes end with it', async () => {
+  const [{ client, url }, thief] = await Promise.all([node(), startPeer('thief')])
+  const stolen = await client.access.createToken({})
+  const admin = new ApiClient({ url, token: stolen.secret })
+  cleanUp(() => admin.close())
+  const { token } = await admin.cluster.invite({})
+  expect((await client.cluster.listInvitations({})).invitations).toHaveLength(1)
+  await client.access.removeToken({ id: stolen.token!.id })
+  expect((await client.cluster.listInvitations({})).invitations).toEqual([])
+  await expect(thief.client.cluster.join({ token })).rejects.toThrow('this invitation has ended')
+})
+
+test('connect: a limited key comes with a configuration that stays inside its limits', async () => {
+  const { run } = await node()
+  const config = async (argv: string) => (await run(`connect ${argv}`)).stdout
+  expect(await config('restic')).toMatch(/^export RESTIC_REPOSITORY=s3:http:\S+\/backups$/m)
+  expect(await config('restic --path /photos/')).toMatch(/REPOSITORY=s3:http:\S+:\d+\/photos$/m)
+  expect(await config('restic --path s3://old --read-only')).toMatch(/\d\/old\n.* --no-lock /)
+  expect(await config('aws --path /photos')).toMatch(/aws s3 ls s3:\/\/photos\/$/)
+  expect(await config('rclone --path /photos/2026')).toContain('no_check_bucket = true')
+  expect(await config('rclone --path /new')).not.toContain('no_check_bucket')
+})
+
+test('connect explorer: a node without TLS says how to get it, and keeps no token', async () => {
+  const { run, json } = await node()
+  const { code, stdout, stderr } = await run('connect explorer')
+  expect({ code, stdout }).toEqual({ code: 1, stdout: '' })
+  expect(stderr).toMatch(/only over TLS.*config set api.listen 0.0.0.0:\d+/s)
+  expect(await json('token ls')).toEqual([])
+})
+
+test('s3 key, quota, connect: access for other programs', async () => {
+  const { run, json } = await node()
+  expect((await run('s3 key ls')).stderr).toContain('there are no access keys')
+  const created = await run('s3 key create --path /photos --read-only')
+  const [, id = ''] = /^Access key \| (\S+)/.exec(created.stdout) ?? []
+  expect(created.stderr).toContain('not shown again')
+  expect((await run('s3 key ls')).stdout).toContain(`${id} | /photos | read only`)
+  expect(await json('s3 key ls')).toMatchObject([{ accessKeyId: id, readOnly: true }])
+  expect((await run(`s3 key rm ${id}`)).stdout).toBe(`removed ${id}`)
+  expect((await run('connect davfs2 --path /photos')).stdout).toMatch(/\/dav\/photos\/ dps dps_/)
+  expect((await run('connect something')).code).toBe(2)
+
+  expect((await run('quota ls')).stderr).toContain('no folder has a quota')
+  expect((await run('quota set /photos 1GiB')).stdout).toBe('/photos may have 1.0 GiB')
+  expect((await run('quota ls')).stdout).toMatch(/^\/photos \| 0 B of 1.0 GiB/)
+  expect(await json('quota ls')).toMatchObject([{ path: '/photos', limitBytes: 2 ** 30 }])
+  expect((await run('quota rm /photos')).stdout).toBe('/photos has no quota any more')
+})
+
+test('token: is never ignored silently, and its refusals speak of tokens', async () => {
+  const { run, url } = await node()
+  const env = { DPS_TOKEN: (await run('token create --read-only')).stdout }
+  expect((await run('ls')).stderr).toBe('')
+  expect((await run('ls', { env })).stderr).toContain(`to use the token, add --node ${url}`)
+  const { stderr } = await run(`mkdir /new --node ${url}`, { env })
+  expect(stderr).toMatch(/may only read.*dps-node token create/s)
+  expect(stderr).not.toContain('is ignored')
+  expect((await run(`s3 key create --node ${url}`, { env })).stderr).toContain('or S3 keys')
+})
+
+test('the everyday commands work for somebody with one folder, and none asks for more', async () => {
+  const { run, json, client, url } = await node()
+  await run('quota set /photos 1GB')
+  const env = { DPS_NODE: url, DPS_TOKEN: (await run('token create --path /photos')).stdout }
+  const cwd = tempDir()
+  const ok = async (argv: string) => {
+    const { code, stdout, stderr } = await run(argv, { env, cwd })
+    expect(code, `${argv}: ${stderr}`).toBe(0)
+    return stdout
+  }
+  const saved = (path: string) => readFileSync(join(cwd, path), 'utf8')
+  mkdirSync(join(cwd, 'trip/day'), { recursive: true })
+  writeFileSync(join(cwd, 'trip/day/a'), 'one')
+  writeFileSync(join(cwd, 'b'), 'two', { mode: 0o640 })
+  await ok('put -r trip /photos/')
+  await run('history seal')
+  await ok('put b /photos/trip/day/a')
+
+  await ok('get /photos/trip/day/a')
+  await ok('get /photos/trip -o now')
+  await ok('get /photos/trip --at 1 -o then')
+  expect(['a', 'now/day/a', 'then/day/a'].map(saved)).toEqual(['two', 'two', 'one'])
+  expect(statSync(join(cwd, 'a')).mode).toBe(statSync(join(cwd, 'b')).mode)
+  expect(await ok('get /photos/trip/day/a -o -')).toBe('two')
+  expect(await ok('cat /photos/trip/day/a --at 1')).toBe('one')
+  expect(`${await ok('history ls')} ${await ok('history show 1')}`).not.toMatch(/files/i)
+  for (const argv of [
+    'ls -l',
+    'ls /photos --at 1',
+    'du',
+    'status',
+    'quota ls',
+    'stat /photos/trip/day/a',
+    'versions /photos/trip/day/a',
+    'restore /photos/trip/day/a',
+    'share /photos/trip',
+    'mkdir /photos/old',
+    'mv /photos/trip /photos/old',
+    'rm -r /photos/old',
+    'trash ls',
+    'undo',
+    'trash empty --force',
+  ]) {
+    await ok(argv)
+  }
+  expect(await ok('cat /photos/old/trip/day/a')).toBe('one')
+  expect(await json('audit --refused')).toEqual([])
+  const replaced = client.downloadPath('/photos/old/trip/day/a', { cid: 'another' })
+  await expect(replaced).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
+})
+
+test('commands for the node of this machine refuse another one, and touch neither', async () => {
+  const { run, url } = await node()
+  const env = { DPS_NODE: url, DPS_TOKEN: (await run('token create')).stdout }
+  const mount = process.platform === 'linux' ? [`mount ${join(tempDir(), 'missing')}`] : []
+  for (const argv of [...mount, 'reset --force', 'stop']) {
+    const stderr = expect.stringContaining('works only on the machine of the node')
+    expect(await run(argv, { env }), argv).toMatchObject({ code: 2, stderr })
+  }
+  expect((await run('ls', { env })).stdout).toBe('photos/')
+})

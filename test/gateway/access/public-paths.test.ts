@@ -1,0 +1,148 @@
+/** Only admins make paths public, and `status` names them. On a single node. */
+import { expect, test } from 'vitest'
+import { ApiClient } from '../../../src/client/index.js'
+import { cli } from '../../cli/support.js'
+import { randomBytes } from '../../support/data.js'
+import { collect } from '../../support/files.js'
+import { startPeer } from '../../support/nodes.js'
+import { sendAsIs } from '../../support/s3-client.js'
+import { cleanUp, eventually } from '../../support/temp.js'
+
+const DENIED = { code: 'PERMISSION_DENIED' }
+
+function holderOf(url: string, token: string) {
+  const client = new ApiClient({ url, token })
+  cleanUp(() => client.close())
+  const send = async (method: string, target: string, body: string | Buffer = target) =>
+    (await sendAsIs(url + target, method, { authorization: `Bearer ${token}` }, body)).text
+  return {
+    client,
+    send,
+    put: (path: string, body?: string | Buffer) => send('PUT', `/v1/files${path}`, body),
+    apply: (path: string, policy: string) => client.durability.applyPolicy({ path, policy }),
+    policyAt: async (path: string) => (await client.namespace.statPath({ path })).policy,
+    publicPaths: async () => (await client.node.status({})).publicPaths!,
+  }
+}
+
+/** The device may write everywhere. */
+async function drive() {
+  const { node, client, dataDir } = await startPeer('a')
+  const owner = holderOf(node.api.url, node.api.token)
+  const deviceFor = async (path: string) =>
+    holderOf(node.api.url, (await client.devices.addAppDevice({ paths: [path] })).secret)
+  for (const path of ['/docs', '/web/site/drafts']) {
+    await client.namespace.mkdir({ path, parents: true })
+  }
+  await owner.apply('/web/site', 'public')
+  await owner.put('/web/site/index')
+  await owner.put('/flyer?policy=public')
+  return { owner, device: await deviceFor('/'), deviceFor, dataDir, url: node.api.url }
+}
+
+test('a device gives no path a public policy, and writes to those that have one', async () => {
+  const { owner, device } = await drive()
+  await owner.client.durability.setPolicy({ name: 'open', needed: 1, shards: 1, announce: true })
+  await owner.apply('/web/site/drafts', '1-copies')
+  await owner.put('/web/site/secret?policy=1-copies')
+  for (const [path, policy] of [
+    ['/docs', 'public'],
+    ['/docs', 'open'],
+    ['/web/site/index', 'public'],
+    ['/web/site/drafts', 'default'],
+    ['/web/site/secret', 'default'],
+  ] as const) {
+    await expect(device.apply(path, policy), `${path} ${policy}`).rejects.toMatchObject(DENIED)
+  }
+  expect(await device.put('/docs/a?policy=public')).toContain('only an admin')
+
+  await device.put('/web/site/news?policy=public')
+  await device.client.edit.saveFiles({ saved: [{ path: '/flyer', data: Buffer.from('new') }] })
+  expect(await owner.policyAt('/web/site/news')).toBe('public')
+  await owner.apply('/web/site', 'default')
+  expect((await owner.publicPaths()).paths).toEqual(['/flyer'])
+})
+
+test('a public policy follows the moves, copies and restores of an admin, but not of a device', async () => {
+  const { owner, device } = await drive()
+  await owner.client.namespace.move({ from: '/web', to: '/www' })
+  await owner.client.namespace.copy({ from: '/flyer', to: '/old' })
+  expect((await owner.publicPaths()).paths).toEqual(['/www/site', '/flyer', '/old'])
+  await owner.apply('/docs', 'public')
+  const { namespace, versions } = device.client
+  for (const path of ['/old', '/docs']) await namespace.removePath({ path, recursive: true })
+  expect(await owner.publicPaths()).toMatchObject({ hasRemoved: true })
+
+  await namespace.move({ from: '/www', to: '/taxes' })
+  await namespace.copy({ from: '/flyer', to: '/copied' })
+  await namespace.move({ from: '/flyer', to: '/moved' })
+  for (const path of ['/old', '/docs']) await versions.restore({ path })
+  for (const path of ['/taxes/site', '/copied', '/moved', '/old', '/docs']) {
+    expect(await owner.policyAt(path), path).toBe('default')
+  }
+  expect(await owner.publicPaths()).toMatchObject({ paths: [], hasRemoved: false })
+  await eventually(
+    'the files follow',
+    async () => (await owner.policyAt('/taxes/site/index')) === 'default',
+  )
+})
+
+test('a folder that is removed from a public one is private until it is restored', async () => {
+  const { owner } = await drive()
+  const { namespace, content, versions } = owner.client
+  const path = '/web/site/drafts'
+  await owner.put(`${path}/oops`)
+  const { cid } = (await namespace.statPath({ path: `${path}/oops` })).entry!
+  const isPrivate = () =>
+    content.offerToIpfs({ cid }).then(
+      () => false,
+      ({ message }) => /is not public/.test(message),
+    )
+  expect(await isPrivate()).toBe(false)
+  await namespace.removePath({ path, recursive: true })
+  await eventually('it is private', isPrivate)
+  await versions.restore({ path })
+  await eventually('it is public', async () => !(await isPrivate()))
+})
+
+test('neither a device nor its tokens leave a rule that endangers what is saved later', async () => {
+  const { owner, device, url } = await drive()
+  const { secret } = await device.client.access.createToken({})
+  for (const { client, apply, put } of [device, holderOf(url, secret)]) {
+    const rule = { path: '/docs', ttlMs: 60_000 }
+    await expect(client.namespace.setExpiry(rule)).rejects.toMatchObject(DENIED)
+    await expect(apply('/docs', '1-copies')).rejects.toMatchObject(DENIED)
+    await expect(client.namespace.mkdir({ ...rule, path: '/new' })).rejects.toMatchObject(DENIED)
+    const from = '/.s3-uploads/parts'
+    await client.namespace.mkdir({ ...rule, path: from, parents: true })
+    await expect(client.namespace.move({ from, to: '/new' })).rejects.toMatchObject(DENIED)
+    await owner.client.namespace.setExpiry(rule)
+    await client.namespace.setExpiry({ ...rule, ttlMs: 0 })
+    expect(await put('/docs/brief?ttlMs=60000')).toContain('summary')
+  }
+})
+
+test('a device publishes no content, also not by fetching the chunks of a private file', async () => {
+  const { owner, device } = await drive()
+  await owner.put('/docs/large', randomBytes(3_000_000, 1))
+  const { content, namespace, node } = device.client
+  const { cid } = (await namespace.statPath({ path: '/docs/large' })).entry!
+  await expect(collect(content.pinAdd({ cid }))).rejects.toMatchObject(DENIED)
+  await expect(node.provide({ cid })).rejects.toMatchObject(DENIED)
+  expect(await device.send('POST', '/v1/content')).toContain('is not an admin')
+  const [page] = await collect(content.listChunks({ cid }))
+  const chunk = { cid: page!.chunks[0]!.cid }
+  await collect(content.fetch(chunk))
+  await expect(owner.client.content.offerToIpfs(chunk)).rejects.toThrow('is not public')
+})
+
+test('status names the public paths that concern the caller', async () => {
+  const { owner, deviceFor, dataDir } = await drive()
+  const status = async () => (await cli(['--data-dir', dataDir, 'status'])).stdout
+  expect((await status()).match(/(?<=^Public +)\S+(?=:)/gm)).toEqual(['/web/site', '/flyer'])
+  const copy = (at: number) => owner.client.namespace.copy({ from: '/flyer', to: `/flyer${at}` })
+  await Promise.all(Array.from({ length: 99 }, (_, at) => copy(at)))
+  expect(await status()).toContain('more paths than these 100')
+  const limited = await deviceFor('/web/site/drafts')
+  expect(await limited.publicPaths()).toMatchObject({ paths: ['/web/site'], hasMore: false })
+})

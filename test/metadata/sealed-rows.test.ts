@@ -1,0 +1,73 @@
+/** Every record that a command accepts can be sealed. Otherwise one large record would stop the history. */
+import { expect, test } from 'vitest'
+import { checkRow } from '../../src/chain/tree/build.js'
+import { bytesOfKey } from '../../src/metadata/machine/keys.js'
+import { packed } from '../../src/metadata/machine/packed.js'
+import { KEY_BYTES_MAX } from '../../src/metadata/namespace/bucket-names.js'
+import { ENTRIES } from '../../src/metadata/namespace/codec.js'
+import { entryKey } from '../../src/metadata/namespace/keys.js'
+import {
+  AUTHOR_BYTES_MAX,
+  DETAILS_BYTES_MAX,
+  POLICY_BYTES_MAX,
+  TARGET_BYTES_MAX,
+  USER_ATTRIBUTES_BYTES_MAX,
+} from '../../src/metadata/namespace/limits.js'
+import { startPeer } from '../support/nodes.js'
+import { S3Client } from '../support/s3-client.js'
+
+test('the largest entry fits into a row', () => {
+  // Short names take the most space, because each one has a length.
+  const names = Array.from(
+    { length: USER_ATTRIBUTES_BYTES_MAX / 7 },
+    (_, at) => `user.${at.toString(36)}`,
+  )
+  const user = new Map(names.map((name) => [name, new Uint8Array(0)]))
+  const value = packed((into) =>
+    ENTRIES.encode(
+      {
+        kind: 'file',
+        id: 1,
+        version: 1,
+        ctimeNs: 0n,
+        expiresAtMs: 1,
+        attributes: { mode: 0, uid: 0, gid: 0, mtimeNs: 0n, user },
+        fileId: new Uint8Array(36),
+        sha256: new Uint8Array(32),
+        sizeBytes: 1,
+        policy: 'p'.repeat(POLICY_BYTES_MAX),
+        origin: { by: 'a'.repeat(AUTHOR_BYTES_MAX), index: 1, timeMs: 1 },
+        details: new Uint8Array(DETAILS_BYTES_MAX),
+      },
+      into,
+    ),
+  )
+  expect(() => checkRow([bytesOfKey(entryKey(1, 'k'.repeat(KEY_BYTES_MAX))), value])).not.toThrow()
+})
+
+test('long keys, tags, symlinks and lists of folders are sealed', async () => {
+  const { client } = await startPeer('rows')
+  const s3 = new S3Client(await client.s3.createKey({}))
+  const key = 'k'.repeat(KEY_BYTES_MAX)
+  await s3.send('PUT', '/bucket')
+  await s3.send('PUT', `/bucket/${key}`, { body: 'text' })
+  const tags = Array.from(
+    { length: 10 },
+    (_, at) => `<Tag><Key>${'語'.repeat(127)}${at}</Key><Value>${'語'.repeat(256)}</Value></Tag>`,
+  )
+  const body = `<Tagging><TagSet>${tags.join('')}</TagSet></Tagging>`
+  expect((await s3.send('PUT', `/bucket/${key}?tagging`, { body })).status).toBe(200)
+  await client.namespace.symlink({ path: '/link', target: 't'.repeat(TARGET_BYTES_MAX) })
+  const value = new Uint8Array(USER_ATTRIBUTES_BYTES_MAX - 20)
+  const paths = (count: number) =>
+    Array.from({ length: count }, (_, at) => `/${at}${'/folder'.repeat(580)}`)
+  await client.edit.setUserAttribute({ path: `s3://bucket/${key}`, name: 'user.a', value })
+  await client.access.setUser({ name: 'mira', isNew: true, paths: paths(4) })
+  await expect(client.access.setUser({ name: 'mira', paths: paths(5) })).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+  })
+
+  const { height } = (await client.history.seal({})).block!
+  const { entry } = await client.namespace.statPath({ path: `s3://bucket/${key}`, at: height })
+  expect(entry).toMatchObject({ sizeBytes: 4 })
+})

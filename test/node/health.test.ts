@@ -1,0 +1,113 @@
+/** What a node says about itself and its cluster when disks hang, its replica stops, or files can't be read. */
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
+import { loadSettings } from '../../src/config/config.js'
+import { Control, type ControlComponents } from '../../src/node/control.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
+import { tempDir } from '../support/temp.js'
+
+const FILES = { failuresTolerated: 1, summary: '' }
+const never = () => new Promise<never>(() => {})
+
+async function controlWith(given: Partial<Record<keyof ControlComponents, object>>) {
+  const parts = {
+    disks: { list: async () => [], problems: () => [], isHanging: false },
+    store: new MemoryChunkStore({ capacityBytes: 2 ** 40 }),
+    meta: { problem: () => undefined },
+    references: { countKeptRoots: async () => 0 },
+    cluster: clusterWith(undefined),
+    paths: { problems: () => [], namespace: { past: { space: async () => undefined } } },
+    watch: { cluster: () => ({ peerId: 'p', alerts: [], files: FILES }) },
+    space: { problems: async () => [], meter: { current: async () => undefined } },
+    alertSenders: [],
+    ...given,
+  }
+  const settings = await loadSettings({ dataDir: tempDir(), flags: {}, env: {} })
+  const init = { settings, instanceId: 'i', peerId: 'p' }
+  const control = new Control(parts as unknown as ControlComponents, init)
+  control.started()
+  return control
+}
+
+function clusterWith(failure: DpsError | undefined) {
+  return {
+    open: async () => {},
+    brief: () => ({ id: 'c1', leader: 'p', role: 'voter', mode: 'hybrid' }),
+    problems: () => (failure === undefined ? [] : [{ message: failure.message, hint: '' }]),
+    timeWarnings: () => [],
+    failure,
+  }
+}
+
+test('health: a disk that hangs fails health and readiness, and the status still answers', async () => {
+  const problems = () => [new DpsError('UNAVAILABLE', 'the disk of /d hangs')]
+  const control = await controlWith({
+    disks: { list: never, problems, isHanging: true },
+    store: { stats: never, damaged: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }) },
+  })
+  const { health, content } = await control.status()
+  expect(health).toMatchObject({ ok: false, problems: [{ message: 'the disk of /d hangs' }] })
+  expect([content, control.ready()]).toEqual([undefined, false])
+})
+
+test('health: a node whose replica has stopped is not ready, unless people must reach it to free space', async () => {
+  const stateAfter = async (failure: DpsError | undefined) => {
+    const control = await controlWith({ cluster: clusterWith(failure) })
+    return { ok: (await control.health()).ok, ready: control.ready() }
+  }
+  expect(await stateAfter(undefined)).toEqual({ ok: true, ready: true })
+  expect(await stateAfter(new DpsError('INTERNAL', 'x'))).toEqual({ ok: false, ready: false })
+  expect(await stateAfter(new DpsError('RESOURCE_EXHAUSTED', 'x'))).toEqual({
+    ok: false,
+    ready: true,
+  })
+})
+
+test.for([
+  [{ id: 'unreadable', level: 'critical', node: '' }, false],
+  [{ id: 'history', level: 'critical', node: '' }, false],
+  [{ id: 'away/q', level: 'warning', node: 'q' }, true],
+  [{ id: 'disk/d/q', level: 'critical', node: 'q' }, true],
+] as const)('health: lists the alert %o of the dashboard, and stays ready', async ([alert, ok]) => {
+  const alerts = [{ ...alert, message: 'what', hint: 'how' }]
+  const control = await controlWith({
+    watch: { cluster: () => ({ peerId: 'p', alerts, files: FILES }) },
+  })
+  const problems = [{ serviceId: 'cluster', message: 'what', hint: 'how' }]
+  expect(await control.health()).toMatchObject({ ok, problems })
+  expect(control.ready()).toBe(true)
+})
+
+test.for([
+  ['a leader', { cluster: { ...clusterWith(undefined), isElecting: true } }, /^no leader yet/],
+  ['the extents', { watch: { cluster: () => ({ alerts: [] }) } }, /still reading the state/],
+] as const)('health: is not ok while it waits in vain for %s', async ([, parts, message]) => {
+  const control = await controlWith(parts)
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const health = control.health()
+  await vi.advanceTimersByTimeAsync(5_000)
+  expect(await health).toMatchObject({
+    ok: false,
+    problems: [{ message: expect.stringMatching(message) }],
+  })
+})
+
+test('health: warns of missing copies, unless they are being made', async () => {
+  const healthWith = async (secondsLeft: number | undefined) => {
+    const files = { ...FILES, failuresTolerated: 0, underReplicated: 1, secondsLeft }
+    return await (await controlWith({ watch: { cluster: () => ({ alerts: [], files }) } })).health()
+  }
+  const problems = [{ message: 'some copies are missing' }]
+  expect(await healthWith(undefined)).toMatchObject({ ok: true, problems })
+  expect(await healthWith(5)).toMatchObject({ ok: true, problems: [] })
+})
+
+test('health: waits for the end of a short election', async () => {
+  let looks = 0
+  const cluster = Object.defineProperty(clusterWith(undefined), 'isElecting', {
+    get: () => ++looks < 2,
+  })
+  expect(await (await controlWith({ cluster })).health()).toMatchObject({ ok: true, problems: [] })
+  expect(looks).toBe(2)
+})

@@ -1,0 +1,302 @@
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { parse } from 'smol-toml'
+import { describe, expect, test } from 'vitest'
+import { ERROR_CODES } from '../../src/base/index.js'
+import { buildProgram } from '../../src/cli/program/program.js'
+import { settingsMarkdown } from '../../src/config/config.js'
+import { LAYERS, moduleEdges, sources } from '../support/architecture.js'
+import { constantAt, protoMessages } from '../support/definitions.js'
+import { ROOT } from '../support/processes.js'
+
+const DEFINITIONS = join(ROOT, 'docs', 'architecture', 'definitions')
+const MODELS = join(ROOT, 'docs', 'architecture', 'models')
+
+const CONTRACTS = [
+  'blockchain_backup',
+  'dht_routing',
+  'file_storage',
+  'metadata_ledgers',
+  'node_types',
+  'raft_consensus',
+  'transport_rpc',
+]
+
+type Table = { [key: string]: unknown }
+
+const read = (...path: string[]) => readFileSync(join(ROOT, ...path), 'utf8')
+const definition = (name: string) =>
+  parse(read('docs/architecture/definitions', `${name}.toml`)) as Table
+
+/** Every table below this one, with its dotted name. */
+function* tables(table: Table, name = ''): Generator<[string, Table]> {
+  for (const [key, value] of Object.entries(table)) {
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) continue
+    const path = name === '' ? key : `${name}.${key}`
+    yield [path, value as Table]
+    yield* tables(value as Table, path)
+  }
+}
+
+describe('contracts', () => {
+  test('contracts: the seven files exist, with a correct status', () => {
+    expect(readdirSync(DEFINITIONS).sort()).toEqual(CONTRACTS.map((name) => `${name}.toml`))
+    for (const name of CONTRACTS) {
+      const { contract, status } = definition(name)
+      expect(contract).toBe(name)
+      expect(['implemented', 'partial', 'planned']).toContain(status)
+      const held = [...tables(definition(name))].filter(([, table]) => table.source ?? table.proto)
+      if (status === 'implemented') expect(held.length, name).toBeGreaterThanOrEqual(8)
+      if (status === 'planned') expect(held, name).toEqual([])
+    }
+  })
+
+  const constants = CONTRACTS.flatMap((name) =>
+    [...tables(definition(name))].flatMap(([path, table]) =>
+      table.source === undefined ? [] : [[`${name}: ${path}`, table] as const],
+    ),
+  )
+  test.each(constants)('contracts: %s has the value of the code', (_path, { value, source }) => {
+    expect(constantAt(source as string)).toEqual(value)
+  })
+
+  test('contracts: every value is compared with the code', () => {
+    for (const name of CONTRACTS) {
+      for (const [path, table] of tables(definition(name))) {
+        if (table.value !== undefined) expect(table.source, `${name}: ${path}`).toBeTypeOf('string')
+        if (table.fields !== undefined) expect(table.proto, `${name}: ${path}`).toBeTypeOf('string')
+      }
+    }
+  })
+
+  const messages = CONTRACTS.flatMap((name) =>
+    Object.entries((definition(name).messages ?? {}) as Record<string, Table>),
+  )
+  test.each(messages)('contracts: message %s has these fields', (message, { proto, fields }) => {
+    expect(protoMessages(proto as string).get(message)).toEqual(fields)
+  })
+
+  test('contracts: every message between peers and in manifests is described', () => {
+    const named = new Set(messages.map(([name]) => name))
+    const files = [
+      'call/v1/call',
+      'content/v1/manifest',
+      'exchange/v1/exchange',
+      'raft/v1/raft',
+      'metadata/v1/metadata',
+    ]
+    for (const file of files) {
+      for (const [name, fields] of protoMessages(`protos/dps/${file}.proto`)) {
+        // Messages of one field that only wrap a list are described by what they hold.
+        if (Object.keys(fields).length === 1 && !named.has(name)) continue
+        expect([...named], file).toContain(name)
+      }
+    }
+  })
+
+  test('contracts: the table of errors equals that of the code', () => {
+    expect(definition('transport_rpc').errors).toEqual(ERROR_CODES)
+  })
+
+  test('contracts: the log fields exist', () => {
+    const log = read('src/observability/log.ts')
+    const { identity_fields, log_fields } = definition('transport_rpc') as Record<string, Table>
+    for (const name of [
+      ...(identity_fields!.names as string[]),
+      ...(log_fields!.names as string[]),
+    ]) {
+      expect(log, name).toContain(name)
+    }
+  })
+})
+
+test('docs: a changed constant is noticed', () => {
+  expect(constantAt('src/content/chunking.ts#AUTO_CHUNKING.steps[1].sizeBytes')).toBe(2 ** 20)
+  expect(constantAt('src/content/chunking.ts#AUTO_CHUNKING.kind')).toBe('fixed')
+  expect(() => constantAt('src/content/chunking.ts#NO_SUCH')).toThrow('no constant NO_SUCH')
+  expect(() => constantAt('src/content/chunking.ts#AUTO_CHUNKING.nothing')).toThrow('nothing at')
+})
+
+test('docs: each direct dependency has its line, and only those', () => {
+  const manifest = JSON.parse(read('package.json'))
+  const names = [...Object.keys(manifest.dependencies), ...Object.keys(manifest.devDependencies)]
+  const lines = read('docs/dependencies.md').matchAll(/^\| `([^`]+)` \| (.+) \|$/gm)
+  const described = [...lines].map(([, name, why]) => {
+    expect(why!.length, name).toBeGreaterThan(10)
+    return name
+  })
+  expect(described.sort()).toEqual(names.sort())
+})
+
+/** Markdown files of the project, from its root. */
+function markdown(): string[] {
+  const below = readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
+  const docs = below.filter((path) => path.endsWith('.md')).map((path) => join('docs', path))
+  return ['README.md', 'CHANGELOG.md', 'SECURITY.md', ...docs]
+}
+
+test('docs: the targets of links exist', () => {
+  for (const file of markdown()) {
+    for (const [, target] of read(file).matchAll(/\]\((?!https?:|#)([^)#]+)(?:#[^)]*)?\)/g)) {
+      expect(existsSync(join(ROOT, dirname(file), target!)), `${file}: ${target}`).toBe(true)
+    }
+  }
+})
+
+test('docs: files and folders that are named in code style exist', () => {
+  for (const file of markdown()) {
+    for (const [, path] of read(file).matchAll(
+      /`((?:src|test|scripts|protos|docs|bench|bin|\.ci)\/[\w./-]+)`/g,
+    )) {
+      expect(existsSync(join(ROOT, path!)), `${file}: ${path}`).toBe(true)
+    }
+  }
+})
+
+test('docs: each place that deletes bytes names its code, and tests that exist', () => {
+  const [section] = /^## Where bytes are deleted for good.*?^## /ms.exec(
+    read('docs/architecture.md'),
+  )!
+  const rows = section.split('\n').filter((line) => /^\| (?!what goes)/.test(line))
+  expect(rows).not.toEqual([])
+  for (const row of rows) {
+    expect(row).toMatch(/\| `src\/[^`]+` \| .+ \| (`test\/[^`]+` "[^"]+",? )+\|$/)
+    for (const [, file, words] of row.matchAll(/`(test\/[^`]+)` "([^"]+)"/g)) {
+      // The second form is that of `test.each(…)('title', …)`.
+      const titles = read(file!).match(/(?<=(?:\btest|\))\(\s*)(['"]).*\1/g)
+      expect(titles, file).toContainEqual(expect.stringContaining(words!))
+    }
+  }
+})
+
+/** The decision records, in their order. Decision 1 describes how one replaces another. */
+function decisions() {
+  const files = readdirSync(join(ROOT, 'docs', 'decisions')).filter((file) => file !== 'README.md')
+  return files.sort().map((file) => {
+    const [heading, ...paragraphs] = read('docs/decisions', file).split('\n\n')
+    const linksAfter = (start: RegExp) =>
+      paragraphs.flatMap((paragraph) => {
+        const [found, inPart] = start.exec(paragraph) ?? []
+        const links =
+          found === undefined ? [] : [...paragraph.matchAll(/\]\((\d{4}-[\w-]+\.md)\)/g)]
+        return links.map(([, other]) => ({ other: other!, inPart: inPart ?? '' }))
+      })
+    return {
+      file,
+      heading: heading!,
+      replaces: linksAfter(/^Replaces (in part )?/),
+      replacedBy: linksAfter(/^Replaced (in part )?by /),
+    }
+  })
+}
+
+const numberOf = (file: string) => Number(/^(\d{4})-[a-z0-9-]+\.md$/.exec(file)?.[1])
+
+test('docs: each decision has a number of its own', () => {
+  const numbers = decisions().map(({ file, heading }) => {
+    expect(heading.startsWith(`# ${numberOf(file)}. `), file).toBe(true)
+    return numberOf(file)
+  })
+  expect(new Set(numbers).size).toBe(numbers.length)
+})
+
+test('docs: a decision that is replaced says so, and so does the one that replaces it', () => {
+  const all = decisions()
+  const saidByNew = all.flatMap(({ file, replaces }) =>
+    replaces.map(({ other, inPart }) => `${file} replaces ${inPart}${other}`),
+  )
+  const saidByOld = all.flatMap(({ file, replacedBy }) =>
+    replacedBy.map(({ other, inPart }) => `${other} replaces ${inPart}${file}`),
+  )
+  expect(saidByOld).toContain('0090-stock-leveldb.md replaces 0067-our-own-build-of-leveldb.md')
+  expect(saidByOld.sort()).toEqual(saidByNew.sort())
+})
+
+test('docs: the index lists every decision with its status (UPDATE_GOLDEN=1 writes it)', () => {
+  const rows = decisions().map(({ file, heading, replacedBy }) => {
+    const title = heading.replace(/^# \d+\. /, '')
+    const status = replacedBy.map(
+      ({ other, inPart }) => `replaced ${inPart}by [${numberOf(other)}](${other})`,
+    )
+    return `| ${numberOf(file)} | [${title}](${file}) | ${status.join(', ') || 'applies'} |\n`
+  })
+  const head = `# Decisions
+
+Architecture decision records (ADRs): what was decided, why, and what was rejected. [Decision 1](0001-record-decisions.md) says how to add one.
+
+| number | decision | status |
+|---|---|---|
+`
+  const index = head + rows.join('')
+  const path = 'docs/decisions/README.md'
+  if (process.env.UPDATE_GOLDEN === '1') writeFileSync(join(ROOT, path), index)
+  expect(read(path)).toBe(index)
+})
+
+test('docs: the table of layers equals the one that the code is checked with', () => {
+  const rows = [...read('docs/architecture.md').matchAll(/^\| (\d+) \| `([\w.]+)\/?` \|/gm)]
+  const shown = Object.fromEntries(rows.map(([, layer, module]) => [module, Number(layer)]))
+  expect(shown).toEqual(LAYERS)
+})
+
+test('docs: the four diagrams are there, and name only modules and protocols that exist', () => {
+  expect(readdirSync(MODELS).sort()).toEqual([
+    'contract_dependency_map.mmd',
+    'distributed_message_flow.mmd',
+    'keystore_local_flow.mmd',
+    'keystore_remote_flow.mmd',
+  ])
+  const source = ['src/exchange', 'src/network'].flatMap((folder) =>
+    readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
+      .filter((name) => name.endsWith('.ts'))
+      .map((name) => read(folder, name)),
+  )
+  for (const name of readdirSync(MODELS)) {
+    const text = read('docs/architecture/models', name)
+    expect(text, name).toMatch(/^(%%.*\n)*(flowchart|sequenceDiagram)/)
+    for (const [protocol] of text.matchAll(/\/dps\/[a-z]+\/\d\.\d\.\d/g)) {
+      expect(
+        source.some((code) => code.includes(protocol)),
+        `${name}: ${protocol}`,
+      ).toBe(true)
+    }
+  }
+})
+
+test('docs: the map of dependencies equals the import graph', () => {
+  const text = read('docs/architecture/models/contract_dependency_map.mmd')
+  const shown = [...text.matchAll(/^ {2}(\w+(?:\.ts)?) --> (\w+(?:\.ts)?)$/gm)]
+    .map(([, from, to]) => `${from} > ${to}`)
+    .sort()
+  // Everything stands on base; who touches the log and the wire is checked elsewhere.
+  const left = /> (base|observability|wire)$/
+  expect(shown).toEqual(moduleEdges(sources()).filter((edge) => !left.test(edge)))
+})
+
+test('docs: the table of commands lists the commands of the program', () => {
+  const program = buildProgram({
+    out: { write: () => {}, columns: 80 },
+    colors: { out: false, err: false },
+    invoke: () => {},
+  })
+  const real = new Map(
+    program.commands.map((command) => [
+      command.name(),
+      command.commands.map((child) => child.name()).sort(),
+    ]),
+  )
+  const rows = read('docs/commands.md').matchAll(/^\| `([^`]+)` \|/gm)
+  const shown = new Map(
+    [...rows].map(([, cell]) => {
+      const [name, below] = cell!.split(' ') as [string, string | undefined]
+      // `completion bash|zsh|fish`: words of an argument, not commands.
+      const isGroup = (real.get(name)?.length ?? 0) > 0
+      return [name, isGroup ? (below?.split('\\|').sort() ?? []) : []]
+    }),
+  )
+  expect(Object.fromEntries(shown)).toEqual(Object.fromEntries(real))
+})
+
+test('docs: the table of settings equals that of the program', () => {
+  expect(read('docs/settings.md')).toContain(settingsMarkdown())
+})
