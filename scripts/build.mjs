@@ -29,6 +29,7 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildWeb, WEB_STAMP } from './build-web.mjs'
 import { billOfMaterials, bundledPackages, licenceTexts } from './bundled.mjs'
+import { generateWire } from './protos.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const args = process.argv.slice(2)
@@ -328,6 +329,7 @@ function removeOldBuild() {
 }
 
 const startedAt = performance.now()
+await generateWire()
 const webInputs = await buildWeb(ROOT, OUT)
 if (webInputs === undefined) {
   process.stderr.write('the web app is left out: its packages are missing (run: npm ci)\n')

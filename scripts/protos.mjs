@@ -1,91 +1,92 @@
 /**
- * Generates `src/wire/` from `protos/`, the wire's source of truth.
+ * Generates `src/wire/` from `protos/`. Git ignores that folder: `npm ci` and every build make it.
  *
- *   node scripts/protos.mjs           writes src/wire/
- *   node scripts/protos.mjs --check   exits 1 and names the files that are not what protos/ says
+ *   node scripts/protos.mjs             writes src/wire/ and docs/api.md
+ *   node scripts/protos.mjs --if-stale  only src/wire/, and only if one of its sources has changed
  *
  * `protos/dps/api/**` becomes ConnectRPC messages and services (buf, protoc-gen-es) in
- * `src/wire/api/`, and `src/wire/api/schema.ts`, a short list of them for the client; every other
+ * `src/wire/api/`, and `src/wire/api/schema.ts`, a short list of them for the client. Every other
  * `protos/dps/<package>/v1/<name>.proto` becomes a protons codec in `src/wire/<package>/<name>.ts`.
  */
-import { spawnSync } from 'node:child_process'
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { apiReference } from './api-reference.mjs'
-import { apiSchema } from './api-schema.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const PROTOS = join(ROOT, 'protos')
 const WIRE = join(ROOT, 'src', 'wire')
-const BIN = join(ROOT, 'node_modules', '.bin')
-const check = process.argv.includes('--check')
+const STAMP = join(WIRE, '.stamp')
+const GENERATORS = ['package-lock.json', 'scripts/protos.mjs', 'scripts/api-schema.mjs']
 
-function run(command, args, cwd) {
-  const env = { ...process.env, PATH: `${BIN}${delimiter}${process.env.PATH}` }
-  const result = spawnSync(command, args, { cwd, env, encoding: 'utf8' })
-  if (result.status === 0) return
-  process.stderr.write(`${command} ${args.join(' ')}\n${result.stdout ?? ''}${result.stderr ?? ''}`)
-  process.exit(1)
-}
+const { resolve } = createRequire(import.meta.url)
 
-/** Paths below `dir`, relative to it, sorted; none when it does not exist. */
-function list(dir) {
-  if (!existsSync(dir)) return []
-  return readdirSync(dir, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath ?? entry.path, entry.name).slice(dir.length + 1))
+/** Relative to `protos/`, with forward slashes, sorted. */
+function protoFiles() {
+  return readdirSync(PROTOS, { recursive: true })
+    .map((path) => path.replaceAll('\\', '/'))
+    .filter((path) => path.endsWith('.proto'))
     .sort()
 }
 
-function generate(out) {
-  // buf.gen.yaml names `../src/wire/api`, seen from protos/ or from the folder given here.
-  run('buf', ['generate', '--output', join(out, 'protos')], PROTOS)
-  const wire = join(out, 'src', 'wire')
-  const descriptors = join(out, 'api.binpb')
-  run('buf', ['build', '--path', 'dps/api', '--output', descriptors], PROTOS)
-  writeFileSync(join(wire, 'api', 'schema.ts'), apiSchema(readFileSync(descriptors)))
-  for (const path of list(PROTOS)) {
-    const match = /^dps\/([a-z]+)\/v\d+\/[a-z_]+\.proto$/.exec(path)
-    if (match === null || match[1] === 'api') continue
-    const directory = join(wire, match[1])
-    mkdirSync(directory, { recursive: true })
-    run('protons', ['--path', PROTOS, '--output', directory, join(PROTOS, path)], ROOT)
+function sourceHash() {
+  const hash = createHash('sha256')
+  for (const path of [...GENERATORS, ...protoFiles().map((name) => `protos/${name}`)]) {
+    hash.update(`${path}\0`).update(readFileSync(join(ROOT, path)))
   }
-  return wire
+  return hash.digest('hex')
 }
 
-const fresh = mkdtempSync(join(tmpdir(), 'dps-wire-'))
-try {
-  const wire = generate(fresh)
-  if (check) {
-    const names = new Set([...list(wire), ...list(WIRE)])
-    const stale = [...names].filter((name) => {
-      const [left, right] = [join(wire, name), join(WIRE, name)]
-      return (
-        !existsSync(left) || !existsSync(right) || !readFileSync(left).equals(readFileSync(right))
-      )
-    })
-    for (const name of stale) process.stderr.write(`src/wire/${name} is not what protos/ says\n`)
-    if (stale.length > 0) {
-      process.stderr.write('run: npm run protos\n')
-      process.exitCode = 1
-    }
-  } else {
-    rmSync(WIRE, { recursive: true, force: true })
-    cpSync(wire, WIRE, { recursive: true })
+/** Programs are started by their paths, so that neither a shell nor `PATH` is needed. */
+function buf(...args) {
+  const options = { cwd: PROTOS, stdio: 'inherit' }
+  execFileSync(process.execPath, [resolve('@bufbuild/buf/bin/buf'), ...args], options)
+}
+
+async function generateApi() {
+  const plugin = {
+    local: [process.execPath, resolve('@bufbuild/protoc-gen-es/bin/protoc-gen-es')],
+    out: join(WIRE, 'api'),
+    opt: ['target=ts', 'import_extension=js'],
+  }
+  const template = JSON.stringify({ version: 'v2', plugins: [plugin] })
+  buf('generate', '--template', template, '--path', 'dps/api', '--path', 'grpc')
+  const descriptors = join(WIRE, 'api.binpb')
+  buf('build', '--path', 'dps/api', '--output', descriptors)
+  const { apiSchema } = await import('./api-schema.mjs')
+  writeFileSync(join(WIRE, 'api', 'schema.ts'), apiSchema(readFileSync(descriptors)))
+  rmSync(descriptors)
+}
+
+async function generateCodecs() {
+  const { generate } = await import('protons')
+  for (const path of protoFiles()) {
+    const [, name] = /^dps\/([a-z]+)\//.exec(path) ?? []
+    if (name === undefined || name === 'api') continue
+    const output = join(WIRE, name)
+    mkdirSync(output, { recursive: true })
+    await generate(join(PROTOS, path), { path: [PROTOS], output })
+  }
+}
+
+/** Writes `src/wire/`, unless it was made from the same sources. */
+export async function generateWire() {
+  const hash = sourceHash()
+  if (existsSync(STAMP) && readFileSync(STAMP, 'utf8') === hash) return
+  rmSync(WIRE, { recursive: true, force: true })
+  await generateApi()
+  await generateCodecs()
+  writeFileSync(STAMP, hash)
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) {
+  const ifStale = process.argv.includes('--if-stale')
+  if (!ifStale) rmSync(STAMP, { force: true })
+  await generateWire()
+  if (!ifStale) {
+    const { apiReference } = await import('./api-reference.mjs')
     writeFileSync(join(ROOT, 'docs', 'api.md'), apiReference())
   }
-} finally {
-  rmSync(fresh, { recursive: true, force: true })
 }

@@ -6,7 +6,6 @@ import { REPLICATION_BUGS } from './replication.js'
 import { SERVICE_BUGS } from './service.js'
 import { SET_BACK_BUGS } from './set-backs.js'
 
-export type { Bug } from './bug.js'
 export const BUGS = [
   ...ELECTION_BUGS,
   ...REPLICATION_BUGS,
