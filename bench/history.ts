@@ -4,7 +4,6 @@ import { checkChain, cutRule, TreeBuilder, type TreeRow, updateTree } from '../s
 import { diffStates } from '../src/metadata/history/diff.js'
 import { listEntries, PastView } from '../src/metadata/index.js'
 import { bytesOfKey } from '../src/metadata/machine/keys.js'
-import { encodeRecord } from '../src/metadata/machine/state-value.js'
 import { DIRECTORIES, ENTRIES } from '../src/metadata/namespace/codec.js'
 import { directoryKey, entryKey } from '../src/metadata/namespace/keys.js'
 import { PageStore } from '../src/metadata/replica/page-store.js'
@@ -33,7 +32,7 @@ function folderRow(id: number): TreeRow {
     version: 1,
     treeVersion: 1,
   }
-  return [bytesOfKey(directoryKey(id)), encodeRecord(DIRECTORIES, record)]
+  return [bytesOfKey(directoryKey(id)), DIRECTORIES.encode(record)]
 }
 
 /** @param version other versions of a file have other contents */
@@ -45,7 +44,7 @@ function fileRow(file: number, version: number): TreeRow {
   const entry = { kind: 'file', sizeBytes: 4096, fileId, policy: 'default' } as const
   return [
     bytesOfKey(entryKey(folder, name)),
-    encodeRecord(ENTRIES, { ...entry, id: FOLDERS + 1 + file, attributes, ...times, version }),
+    ENTRIES.encode({ ...entry, id: FOLDERS + 1 + file, attributes, ...times, version }),
   ]
 }
 
@@ -54,7 +53,7 @@ function* allRows(): Generator<TreeRow> {
   for (let id = 1; id <= FOLDERS; id++) {
     const entry = { kind: 'directory', directoryId: id } as const
     const name = `folder-${String(id).padStart(6, '0')}`
-    yield [bytesOfKey(entryKey(0, name)), encodeRecord(ENTRIES, entry)]
+    yield [bytesOfKey(entryKey(0, name)), ENTRIES.encode(entry)]
   }
   for (let file = 0; file < FILES; file++) yield fileRow(file, 1)
 }

@@ -5,7 +5,8 @@
  *   node scripts/protos.mjs --if-stale  only src/wire/, and only if one of its sources has changed
  *
  * `protos/dps/api/**` becomes ConnectRPC messages and services (buf, protoc-gen-es) in
- * `src/wire/api/`, and `src/wire/api/schema.ts`, a short list of them for the client. Every other
+ * `src/wire/api/`, and `src/wire/api/schema.ts`, a short list of them for the client.
+ * `protos/dps/state/**` becomes the types and codecs in `src/wire/state/`. Every other
  * `protos/dps/<package>/v1/<name>.proto` becomes a protons codec in `src/wire/<package>/<name>.ts`.
  */
 import { execFileSync } from 'node:child_process'
@@ -19,7 +20,12 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const PROTOS = join(ROOT, 'protos')
 const WIRE = join(ROOT, 'src', 'wire')
 const STAMP = join(WIRE, '.stamp')
-const GENERATORS = ['package-lock.json', 'scripts/protos.mjs', 'scripts/api-schema.mjs']
+const GENERATORS = [
+  'package-lock.json',
+  'scripts/protos.mjs',
+  'scripts/api-schema.mjs',
+  'scripts/state-codecs.mjs',
+]
 
 const { resolve } = createRequire(import.meta.url)
 
@@ -64,10 +70,18 @@ async function generateCodecs() {
   const { generate } = await import('protons')
   for (const path of protoFiles()) {
     const [, name] = /^dps\/([a-z]+)\//.exec(path) ?? []
-    if (name === undefined || name === 'api') continue
+    if (name === undefined || name === 'api' || name === 'state') continue
     const output = join(WIRE, name)
     mkdirSync(output, { recursive: true })
     await generate(join(PROTOS, path), { path: [PROTOS], output })
+  }
+}
+
+async function generateState() {
+  const { stateCodecs } = await import('./state-codecs.mjs')
+  mkdirSync(join(WIRE, 'state'))
+  for (const [name, text] of Object.entries(stateCodecs(join(PROTOS, 'dps/state/v1')))) {
+    writeFileSync(join(WIRE, 'state', name), text)
   }
 }
 
@@ -78,6 +92,7 @@ export async function generateWire() {
   rmSync(WIRE, { recursive: true, force: true })
   await generateApi()
   await generateCodecs()
+  await generateState()
   writeFileSync(STAMP, hash)
 }
 

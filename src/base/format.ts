@@ -2,10 +2,14 @@
 import { DpsError, shellWord } from './errors.js'
 
 /** Rises with every incompatible change. Then add the last commit of the former format to {@link LAST_COMMITS}. */
-export const FORMAT = 2
+export const FORMAT = 3
 
 /** The last commit that reads each earlier format. Format 0 is that of the builds from before the number. */
-const LAST_COMMITS: Readonly<Record<number, string>> = { 0: '5ca7d905', 1: 'bb18ac4f' }
+const LAST_COMMITS: Readonly<Record<number, string>> = {
+  0: '5ca7d905',
+  1: 'bb18ac4f',
+  2: 'd6b194b9',
+}
 
 /** Defined by `scripts/build.mjs`. */
 declare const DPS_COMMIT: string | undefined

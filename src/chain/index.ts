@@ -38,7 +38,6 @@ export {
   formatNote,
   formatVerifier,
   isSignedBy,
-  type NoteSignature,
   parseNote,
 } from './blocks/note.js'
 export {

@@ -13,6 +13,7 @@
  * const bytes = view.get(keyOf(PREFIX.meta, 'cluster'))?.bytes
  * for await (const rows of view.range({ ...rangeOf(PREFIX.entries, folder), limit: 1000 })) show(rows)
  */
+export type { NodeKind, NodeRecord } from '../wire/state/types.js'
 export { AccessDirectory, AuthorityStore, S3Keys, type S3KeyWithSecret } from './access/index.js'
 export type { AuditRecord } from './audit/index.js'
 export {
@@ -212,8 +213,6 @@ export {
   type LastContact,
   listNodes,
   type MachineReport,
-  type NodeKind,
-  type NodeRecord,
   type NodeReport,
   type PairStatus,
   REPORTED_DISKS_MAX,
@@ -343,7 +342,6 @@ export {
   SAME_POLICY,
   type Scope,
   type ScopeOptions,
-  type SetPublicAccessCommand,
   s3BucketName,
   searchEntries,
   statEntry,

@@ -6,6 +6,7 @@
  * delays them for a limited time, and never blocks them for ever.
  * Non-goals: keeping files (the node does); other systems than Linux.
  */
+
 export {
   FUSE_FD,
   FUSE_READ_FD,

@@ -10,7 +10,6 @@ import {
 } from '../../src/drive/index.js'
 import { contentOf, ROOT_DIRECTORY } from '../../src/metadata/index.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
-import { packed } from '../../src/metadata/machine/packed.js'
 import { RETAINED, RETAINED_KEY } from '../../src/metadata/seals/retention.js'
 import { randomBytes } from '../support/data.js'
 import { pieces } from '../support/files.js'
@@ -232,7 +231,7 @@ test('a rule removes earlier versions from the bucket, and not from sealed state
   await put('a')
   const [sealed] = await buckets.versions.of('logs', 'a')
   const block = { height: 1, index: state.appliedIndex, timeMs: state.timeMs, ranMs: 0 }
-  const retained = packed((into) => RETAINED.encode([block], into))
+  const retained = RETAINED.encode([block])
   state.rows.set(RETAINED_KEY, [bytesOfKey(RETAINED_KEY), retained])
   await put('a')
   await rules({ earlierDays: 1 })

@@ -126,9 +126,9 @@ test('a person has 1000 stars, and those of removed entries make room', async ()
 
 test('the command for stars keeps its bytes', () => {
   const added = [{ id: 1, isDirectory: true, directoryId: 2, name: 'a' }]
-  expect(
-    Buffer.from(setStars.encode({ type: 'setStars', added, removed: [3] })).toString('hex'),
-  ).toBe('01 0000000000000001 01 0000000000000002 0161 01 0000000000000003'.replaceAll(' ', ''))
+  expect(Buffer.from(setStars.encode({ added, removed: [3] })).toString('hex')).toBe(
+    '0a09 0801 1001 1802 220161 1003'.replaceAll(' ', ''),
+  )
 })
 
 test('a limited user reads the earlier versions that ended in the own folders, and no others', async () => {

@@ -1,20 +1,17 @@
 /**
  * Samples of everything that the metadata encodes, found in the sources: nobody has to think of a new record.
- * For packed layouts, the decoder itself says which field comes next, and gets a random value for it.
  */
-/// <reference types="vite/types/importMeta.d.ts" />
+
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { vi } from 'vitest'
+import fc from 'fast-check'
 import { COMMANDS } from '../../src/metadata/commands/table.js'
-import { COMMAND_NUMBERS } from '../../src/metadata/machine/command-numbers.js'
-import type { AnyHandler } from '../../src/metadata/machine/index.js'
+import { decodeState, encodeState } from '../../src/metadata/machine/index.js'
 import { PREFIX } from '../../src/metadata/machine/keys.js'
-import { PackedReader, PackedWriter } from '../../src/metadata/machine/packed.js'
-import { encodeRecord, type RecordCodec } from '../../src/metadata/machine/state-value.js'
-import { seededRandom } from '../support/data.js'
+import { sources } from '../support/architecture.js'
 import { protoFields } from '../support/definitions.js'
 import { ROOT } from '../support/processes.js'
+import { STATE_MESSAGES, stateValues } from '../support/state-values.js'
 
 /** The leaves of a value as texts, by their paths. */
 type Fields = Record<string, string>
@@ -28,34 +25,37 @@ export interface Sample {
 
 interface Layout {
   decode(bytes: Uint8Array): unknown
-  encode(value: never): Uint8Array
+  encode(value: unknown): Uint8Array
+  values: fc.Arbitrary<unknown>
 }
 
-/** Enough for records whose first bytes allow few values. */
-const ATTEMPTS = 3_000
+/** Enough for every field and every member of a union to show up. */
+const ATTEMPTS = 200
 
-const LAYOUTS = new Map<string, Layout>()
-for (const handler of COMMANDS as readonly AnyHandler[]) {
-  const { tag, decodeResult: decode, encodeResult: encode } = handler
-  LAYOUTS.set(`command ${tag}`, handler).set(`result ${tag}`, { decode, encode })
-}
-const MODULES = import.meta.glob<Record<string, unknown>>('../../src/metadata/**/*.ts', {
-  eager: true,
-})
-for (const exported of Object.values(MODULES)) {
-  for (const [name, value] of Object.entries(exported)) {
-    if (isRecordCodec(value)) {
-      LAYOUTS.set(name, { decode: value.decode, encode: (record) => encodeRecord(value, record) })
-    } else if (name.startsWith('decode')) {
-      const encode = exported[name.replace('decode', 'encode')]
-      if (encode !== undefined) LAYOUTS.set(name, { decode: value, encode } as Layout)
+const LAYOUTS = new Map(
+  STATE_MESSAGES.map(({ name, type, message }) => {
+    const layout: Layout = {
+      values: stateValues(type),
+      decode: (bytes) => decodeState(message, bytes),
+      encode: (value) => encodeState(message, value),
     }
-  }
-}
+    return [name, layout]
+  }),
+)
+
+/** The message of each record, and the messages of each command. */
+const CODE = [...sources().values()].join()
+const RECORDS = CODE.matchAll(/const (\w+) = recordCodec\(\s*'[^']+',\s*wire\.(\w+)/g)
+const MESSAGES = CODE.matchAll(/tag: (\w+),\s+request: wire\.(\w+),(?:\s+result: wire\.(\w+))?/g)
 
 const TABLES = new Map<string, Fields>([
   ['prefixes', fieldsOf(PREFIX)],
-  ['command numbers', fieldsOf(COMMAND_NUMBERS)],
+  ['command numbers', Object.fromEntries(COMMANDS.map(({ type, tag }) => [type, String(tag)]))],
+  ['records', Object.fromEntries([...RECORDS].map(([, name, message]) => [name, message]))],
+  [
+    'commands',
+    Object.fromEntries([...MESSAGES].map(([, tag, ...names]) => [`#${tag}`, names.join(' ')])),
+  ],
 ])
 for (const file of readdirSync(join(ROOT, 'protos/dps'), { recursive: true, encoding: 'utf8' })) {
   // The API has a version of its own.
@@ -80,7 +80,7 @@ export function misreadings({ of, hex, fields }: Sample): string[] {
 }
 
 /** Samples with fields that the known ones lack. The same program always gives the same ones. */
-export function newSamples(known: readonly Sample[], attempts = ATTEMPTS): Sample[] {
+export function newSamples(known: readonly Sample[]): Sample[] {
   const seen = new Set(known.flatMap(traitsOf))
   const found: Sample[] = []
   const offer = (sample: Sample) => {
@@ -90,73 +90,28 @@ export function newSamples(known: readonly Sample[], attempts = ATTEMPTS): Sampl
   }
   for (const [of, fields] of TABLES) offer({ of, fields })
   for (const [of, layout] of LAYOUTS) {
-    for (const hex of inventedBytes(layout, attempts)) {
-      const fields = roundTrip(layout, hex)
-      if (fields !== undefined) offer({ of, hex, fields })
+    for (const value of fc.sample(layout.values, { seed: 1, numRuns: ATTEMPTS })) {
+      offer({ of, hex: hexOf(layout.encode(value)), fields: fieldsOf(value) })
     }
   }
   return found
 }
 
-/** The fields that a sample has, each with its value if that is a flag or one of a few words. */
-function traitsOf({ of, fields }: Sample): string[] {
-  return Object.entries(fields).map(([path, value]) => {
-    return `${of} ${path.replace(/\.\d+/g, '')} ${/\d/.test(value) ? '' : value}`
-  })
+/** The fields that a sample has. Of a table also their values. */
+function traitsOf({ of, hex, fields }: Sample): string[] {
+  return Object.entries(fields).map(
+    ([path, value]) => `${of} ${path.replace(/\.\d+/g, '')} ${hex === undefined ? value : ''}`,
+  )
 }
 
 /** Undefined unless the bytes are decoded, and then encoded to the same bytes. */
 function roundTrip({ decode, encode }: Layout, hex: string): Fields | undefined {
   try {
     const value = decode(new Uint8Array(Buffer.from(hex, 'hex')))
-    return hexOf(encode(value as never)) === hex ? fieldsOf(value) : undefined
+    return hexOf(encode(value)) === hex ? fieldsOf(value) : undefined
   } catch {
     return undefined
   }
-}
-
-/** Bytes that the decoder accepts, in hexadecimal digits. None for a decoder of protobuf. */
-function inventedBytes({ decode }: Layout, attempts: number): Set<string> {
-  const random = seededRandom(1)
-  const below = (end: number) => Math.floor(random() * end)
-  const text = () => `t${below(100)}`
-  const values = {
-    // Kinds and layouts are small numbers, and flags may use all bits.
-    u8: () => below(2 ** (1 + below(1 + below(8)))),
-    u32: () => 1 + below(250),
-    u64: () => 1 + below(250),
-    i64: () => BigInt(below(250)),
-    length: () => below(3),
-    bytes: (length: number) => new Uint8Array(length).fill(below(10)),
-    text,
-    lastText: text,
-  }
-  const writer = new PackedWriter()
-  const spies = Object.entries(values).map(([name, invent]) => {
-    const method = name as 'length'
-    return vi.spyOn(PackedReader.prototype, method).mockImplementation((size) => {
-      const value = invent(size!) as number
-      writer[method](value)
-      return value
-    })
-  })
-  spies.push(
-    vi.spyOn(PackedReader.prototype, 'left', 'get').mockImplementation(() => below(2)),
-    vi.spyOn(PackedReader.prototype, 'end').mockReturnValue() as never,
-  )
-  const accepted = new Set<string>()
-  for (let left = attempts; left > 0; left--) {
-    writer.at = 0
-    try {
-      decode(new Uint8Array(0))
-      if (writer.at > 0) accepted.add(hexOf(writer.from(0)))
-    } catch {
-      // The decoder allows no such value.
-    }
-    if (writer.at === 0 && accepted.size === 0 && attempts - left > 10) break
-  }
-  for (const spy of spies) spy.mockRestore()
-  return accepted
 }
 
 function fieldsOf(value: unknown, path = ''): Fields {
@@ -169,8 +124,4 @@ function fieldsOf(value: unknown, path = ''): Fields {
 
 function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex')
-}
-
-function isRecordCodec(value: unknown): value is RecordCodec<unknown> {
-  return ['encode', 'decode', 'bytesMax'].every((name) => name in Object(value))
 }

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from mnemonic import Mnemonic
 
-FORMAT, PART, TAG, TRAILER = 2, 65536, 16, 40
+FORMAT, PART, TAG, TRAILER = 3, 65536, 16, 40
 
 class Reader(io.BytesIO):
     def number(self, size): return int.from_bytes(self.read(size), "big")
@@ -77,28 +77,24 @@ def look_up(page_name, wanted):
     for _ in range(rows):
         key, value = prefix + page.read(page.number(2)), page.read(page.number(2))
         if level > 0 and key >= wanted: return look_up(value, wanted)
-        if key == wanted: return Reader(value)
+        if key == wanted: return value
     sys.exit("no such file")
 
 def cid_of(root, path):
-    kind, entry_id = 3, bytes(8)
+    kind, fields = 3, protobuf(b"")
     for name in path.strip("/").split("/"):
         if kind != 3: sys.exit("no such file")
-        entry = look_up(root, b"e/" + entry_id + b"/" + name.encode())
-        kind, flags = entry.read(2)
-        if flags & 1: entry.read(8)  # expiry
-        entry_id = entry.read(8)
+        [directory] = fields[1] or [0]
+        [(kind, [entry])] = protobuf(look_up(root, b"e/" + directory.to_bytes(8, "big") + b"/" + name.encode())).items()
+        fields = protobuf(entry)
     if kind != 1: sys.exit("not a file")
-    entry.read(20)  # attributes
-    if flags & 2:  # names and values of user.* attributes
-        for _ in range(2 * entry.varint()): entry.read(entry.varint())
-    entry.read(24)  # ctime, version, size
-    return entry.read(36)
+    return fields[1][0]
 
 def protobuf(data):
     message, fields = Reader(data), collections.defaultdict(list)
     while message.has_more():
-        tag, value = message.varint(), message.varint()
+        tag = message.varint()
+        value = message.read(8) if tag & 7 == 1 else message.varint()
         fields[tag >> 3].append(message.read(value) if tag & 7 == 2 else value)
     return fields
 

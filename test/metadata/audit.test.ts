@@ -106,10 +106,7 @@ test('an admin is refused before a flood displaces a recent entry, and other adm
 test('a proposal carries its proposer, whose names have a limit', () => {
   const proposer = { peerId: 'p', who: 'w', account: 'a', from: 'f', callId: 'c' }
   const proposal = { ...NO_SESSION, tag: 141, version: 1, body: Uint8Array.of(7), proposer }
-  expect(Buffer.from(encodeProposal(proposal).subarray(24)).toString('hex')).toBe(
-    '008d 4001 0170 0177 0161 0166 0163 07'.replaceAll(' ', ''),
-  )
   expect(decodeEntry(encodeEntry(1, proposal)).proposal).toEqual(proposal)
   const long = encodeProposal({ ...proposal, proposer: { ...proposer, who: 'w'.repeat(257) } })
-  expect(() => decodeProposal(long)).toThrow('too long')
+  expect(() => decodeProposal(long)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }))
 })

@@ -14,12 +14,7 @@ import {
   type MetadataClientInit,
   type MetadataMachine,
 } from '../../src/metadata/index.js'
-import {
-  decodeProposal,
-  encodeEntry,
-  encodeProposal,
-  type Proposal,
-} from '../../src/metadata/machine/codec.js'
+import { decodeEntry, encodeEntry, encodeProposal } from '../../src/metadata/machine/codec.js'
 import { rangeOf } from '../../src/metadata/machine/keys.js'
 import {
   SESSION_TTL_MS,
@@ -28,6 +23,7 @@ import {
 } from '../../src/metadata/machine/session-rules.js'
 import { silentLog } from '../../src/observability/index.js'
 import { type NodeId, NotLeaderError, type ProposeResult } from '../../src/raft/index.js'
+import type { Proposal } from '../../src/wire/state/types.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
 import { PATIENCE_MS } from '../support/temp.js'
 import { machineOn, open } from './machine-support.js'
@@ -75,7 +71,7 @@ class Group {
 
   async propose(data: Uint8Array, waiting?: Promise<never>): Promise<ProposeResult> {
     const fate = this.fates.shift() ?? 'done'
-    this.proposals.push(decodeProposal(data.subarray(9)))
+    this.proposals.push(decodeEntry(data).proposal)
     if (fate === 'hangs') return waiting ?? new Promise(() => {})
     if (fate === 'tooNew') throw new DpsError('UNIMPLEMENTED', 'unknown command')
     if (fate === 'busy') throw new DpsError('RESOURCE_EXHAUSTED', 'too many proposals')

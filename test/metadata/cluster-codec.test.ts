@@ -19,7 +19,7 @@ import {
   encodeToken,
   type Token,
 } from '../../src/metadata/members/calls-codec.js'
-import { CLUSTER_CODECS } from '../../src/metadata/members/records-codec.js'
+import { CLUSTER_COMMANDS } from '../../src/metadata/members/index.js'
 
 const SECRET = createHash('sha256').update('secret').digest()
 
@@ -139,7 +139,7 @@ test('decoders: any bytes are decoded or refused', () => {
     decodeReportRequest,
     decodeReports,
     decodeDrillRequest,
-    ...Object.values(CLUSTER_CODECS).map(({ decode }) => decode),
+    ...CLUSTER_COMMANDS.map(({ decode }) => decode),
   ]
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {

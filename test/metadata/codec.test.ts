@@ -3,13 +3,13 @@ import { describe, expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { COMMANDS, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import * as codec from '../../src/metadata/machine/codec.js'
-import { encodeRecord } from '../../src/metadata/machine/state-value.js'
 import { configurationOf } from '../../src/raft/index.js'
+import type { Outcome, Proposal } from '../../src/wire/state/types.js'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 const of = (text: string) => new Uint8Array(Buffer.from(text.replaceAll(' ', ''), 'hex'))
 
-const proposal: codec.Proposal = {
+const proposal: Proposal = {
   session: 300,
   seq: 7,
   lowest: 5,
@@ -27,25 +27,21 @@ const mark = {
 
 describe('codec: golden bytes', () => {
   const cases: [string, Uint8Array, string][] = [
-    [
-      'a proposal',
-      codec.encodeProposal(proposal),
-      '000000000000012c 0000000000000007 0000000000000005 0002 0001 0a0101',
-    ],
-    ['a log entry', codec.encodeEntry(258, of('abcd')), '01 0000000000000102 abcd'],
-    ['an outcome', codec.encodeOutcome({ status: 'done', result: of('beef') }), '00 beef'],
+    ['a proposal', codec.encodeProposal(proposal), '08ac02 1007 1805 2002 2801 3a030a0101'],
+    ['a log entry', codec.encodeEntry(258, of('abcd')), '088202 1202abcd'],
+    ['an outcome', codec.encodeOutcome({ status: 'done', result: of('beef') }), '0a04 0a02beef'],
     [
       'a refusal',
       codec.encodeOutcome({ status: 'refused', code: 'NOT_FOUND', message: 'x', hint: 'y' }),
-      '01 0a094e4f545f464f554e44 120178 1a0179',
+      '1211 0a094e4f545f464f554e44 1a0178 220179',
     ],
-    ['an unknown session', codec.encodeOutcome({ status: 'unknownSession' }), '02'],
-    ['a forgotten answer', codec.encodeOutcome({ status: 'forgotten' }), '03'],
-    ['a full window', codec.encodeOutcome({ status: 'tooManyOpen' }), '04'],
+    ['an unknown session', codec.encodeOutcome({ status: 'unknownSession' }), '1a00'],
+    ['a forgotten answer', codec.encodeOutcome({ status: 'forgotten' }), '2200'],
+    ['a full window', codec.encodeOutcome({ status: 'tooManyOpen' }), '2a00'],
     [
       'a session',
-      encodeRecord(codec.SESSIONS, { lowest: 2, highest: 9, activeMs: 1_800_000_000_000 }),
-      '0000000000000002 0000000000000009 000001a3185c5000',
+      codec.SESSIONS.encode({ lowest: 2, highest: 9, activeMs: 1_800_000_000_000 }),
+      '0802 1009 1880a0f1c2b134',
     ],
     [
       'a mark',
@@ -53,13 +49,13 @@ describe('codec: golden bytes', () => {
       '10f0a204 1803 2080a0f1c2b134 2a03613a31 2a03623a31 3203633a32 4001',
     ],
     ['openSession', encodeCommand({ type: 'openSession' }).body, ''],
-    ['its result', codec.encodeOpenedSession({ session: 300 }), '08ac02'],
+    ['its result', handlerOf({ tag: 1, version: 1 }).encodeResult({ session: 300 }), '08ac02'],
     [
       'expireSessions',
       encodeCommand({ type: 'expireSessions', sessions: [1, 300] }).body,
       '0801 08ac02',
     ],
-    ['its result', codec.encodeExpired({ count: 2 }), '0802'],
+    ['its result', handlerOf({ tag: 2, version: 1 }).encodeResult({ count: 2 }), '0802'],
     [
       'a forwarded proposal’s target',
       codec.encodeProposeRequest({ clusterId: 'k', to: 'a:1' }),
@@ -82,19 +78,12 @@ test('codec: encoded values are decoded unchanged', () => {
   expect(codec.encodeEntry(258, proposal)).toEqual(entry)
   expect(codec.decodeEntry(entry)).toEqual({ timeMs: 258, proposal })
   const doubted = codec.encodeEntry(258, proposal, { confirmedMs: 7 })
-  expect([...doubted]).toEqual([2, ...entry.subarray(1), 0, 0, 0, 0, 0, 0, 0, 7])
-  expect(codec.decodeEntry(doubted)).toEqual({
-    timeMs: 258,
-    confirmedMs: 7,
-    isTimeEstimated: false,
-    proposal,
-  })
+  expect(codec.decodeEntry(doubted)).toEqual({ timeMs: 258, confirmedMs: 7, proposal })
   const estimated = codec.encodeEntry(258, proposal, { confirmedMs: 7, isTimeEstimated: true })
-  expect([...estimated]).toEqual([3, ...doubted.subarray(1)])
   expect(codec.decodeEntry(estimated)).toMatchObject({ confirmedMs: 7, isTimeEstimated: true })
   expect(codec.decodeMark(codec.encodeMark(mark))).toEqual(mark)
   expect(codec.decodeSnapshotHead(codec.encodeSnapshotHead(mark))).toEqual(mark)
-  const outcomes: codec.Outcome[] = [
+  const outcomes: Outcome[] = [
     { status: 'done', result: of('00') },
     { status: 'refused', code: 'ABORTED', message: 'ä', hint: '' },
     { status: 'unknownSession' },
@@ -108,16 +97,17 @@ test('codec: encoded values are decoded unchanged', () => {
 
 describe('codec: refused', () => {
   const cases: [string, () => unknown][] = [
-    ['a proposal that is cut off', () => codec.decodeProposal(new Uint8Array(27))],
-    ['a proposal without a command', () => codec.decodeProposal(new Uint8Array(28))],
+    [
+      'a proposal that is cut off',
+      () => codec.decodeProposal(codec.encodeProposal(proposal).subarray(0, -1)),
+    ],
+    ['a proposal without a command', () => read({ tag: 0 })],
     ['a number before the first', () => read({ seq: 0, lowest: 0 })],
     ['a lowest number above its own', () => read({ seq: 3, lowest: 4 })],
     ['no lowest number', () => read({ seq: 3, lowest: 0 })],
     ['a number outside of a session', () => read({ session: 0 })],
-    ['a session of another size', () => codec.SESSIONS.decode(new Uint8Array(23))],
-    ['a number beyond 2^53', () => codec.SESSIONS.decode(new Uint8Array(24).fill(0x7f))],
     ['an outcome of no byte', () => codec.decodeOutcome(new Uint8Array(0))],
-    ['an outcome of a newer program', () => codec.decodeOutcome(of('05'))],
+    ['an outcome of a newer program', () => codec.decodeOutcome(of('3200'))],
   ]
   const read = (change: object) =>
     codec.decodeProposal(codec.encodeProposal({ ...proposal, ...change }))
@@ -126,18 +116,11 @@ describe('codec: refused', () => {
   })
 })
 
-test('codec: an entry of a newer format is an error', () => {
-  expect(() => codec.decodeEntry(of('04 0000000000000102 abcd'))).toThrow(
-    expect.objectContaining({ code: 'UNIMPLEMENTED' }),
-  )
-})
-
 test('codec: any bytes are decoded or refused', () => {
   const decoders = [
     codec.decodeEntry,
     codec.decodeProposal,
     codec.decodeOutcome,
-    codec.SESSIONS.decode,
     codec.decodeMark,
     codec.decodeSnapshotHead,
     codec.decodeSnapshotTail,
@@ -151,7 +134,7 @@ test('codec: any bytes are decoded or refused', () => {
           decode(bytes)
         } catch (error) {
           expect(error).toBeInstanceOf(DpsError)
-          expect(['INVALID_ARGUMENT', 'UNIMPLEMENTED']).toContain((error as DpsError).code)
+          expect((error as DpsError).code).toBe('INVALID_ARGUMENT')
         }
       }
     }),

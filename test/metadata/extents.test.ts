@@ -1,4 +1,5 @@
 /** Extents and their holders: which files share one, who holds it, and how that changes. */
+
 import { describe, expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { placementKey } from '../../src/metadata/contents/keys.js'
@@ -10,7 +11,8 @@ import {
   type PlacedHolder,
   statEntry,
 } from '../../src/metadata/index.js'
-import type { PutFile, PutItem } from '../../src/metadata/namespace/types.js'
+import type { PutFile } from '../../src/metadata/namespace/types.js'
+import type { PutItem } from '../../src/wire/state/types.js'
 import {
   ATTRIBUTES,
   addSegmentsOf,

@@ -1,16 +1,8 @@
 /** Locks of files: which ones exist at the same time, who waits, and what ends with a session. */
-import { describe, expect, test } from 'vitest'
-import { encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
-import {
-  type Command,
-  type FileLock,
-  fileLocksKey,
-  type LockAction,
-  locksOf,
-} from '../../src/metadata/index.js'
+import { expect, test } from 'vitest'
+import { type FileLock, fileLocksKey, type LockAction, locksOf } from '../../src/metadata/index.js'
 import { FILE_LOCKS } from '../../src/metadata/locks/codec.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
-import { encodeRecord } from '../../src/metadata/machine/state-value.js'
 import { NamespaceState } from './namespace-support.js'
 import { generator } from './random.js'
 
@@ -33,32 +25,6 @@ class Locks {
     return locksOf(this.state, file).held.map(({ owner, start, end }) => `${owner} ${start}-${end}`)
   }
 }
-
-describe('locks: golden bytes', () => {
-  const lock = { session: 258, owner: 'p', isExclusive: true, start: 1, end: 3 }
-  const LOCK = '0000000000000102 0170 01 0000000000000001 0000000000000003'
-  const A = '01 0000000000000000 0161'
-  const cases: [Command, string][] = [
-    [{ type: 'openLockSession', holder: 'x', ttlMs: 258 }, '0000000000000102 0178'],
-    [
-      { type: 'renewLockSession', session: 3, ttlMs: 258, transactions: [7] },
-      '0000000000000003 0000000000000102 01 0000000000000007',
-    ],
-    [{ type: 'endLockSessions', sessions: [3] }, '01 0000000000000003'],
-    [{ type: 'setLock', action: 'cancel', file: FILE, lock }, `02 ${A} ${LOCK}`],
-    [{ type: 'reviewLocks', files: [FILE] }, `01 ${A}`],
-  ]
-  test.each(cases)('%o', (command, golden) => {
-    const encoded = encodeCommand(command)
-    const { body } = encoded
-    expect(Buffer.from(body).toString('hex')).toBe(golden.replaceAll(' ', ''))
-    const { decode } = handlerOf(encoded)
-    expect(decode(body)).toEqual(command)
-    const refused = expect.objectContaining({ code: 'INVALID_ARGUMENT' })
-    expect(() => decode(body.subarray(0, -1))).toThrow(refused)
-    expect(() => decode(Buffer.concat([body, Buffer.from([0])]))).toThrow(refused)
-  })
-})
 
 test('locks: each byte has either readers or one writer, as in a simple model', () => {
   const random = generator(7)
@@ -152,7 +118,7 @@ test('locks: a file has a limited number, also if they come from unlocking', () 
     end: 4 * at + 3,
   }))
   const key = fileLocksKey(FILE)
-  locks.state.rows.set(key, [bytesOfKey(key), encodeRecord(FILE_LOCKS, { held, waiting: [] })])
+  locks.state.rows.set(key, [bytesOfKey(key), FILE_LOCKS.encode({ held, waiting: [] })])
   const full = expect.objectContaining({ code: 'RESOURCE_EXHAUSTED' })
   expect(() => locks.set({ session, start: 1e6, end: 1e6 + 1 })).toThrow(full)
   expect(() => locks.set({ session, start: 1, end: 2 }, 'unlock')).toThrow(full)

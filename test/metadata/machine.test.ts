@@ -11,13 +11,14 @@ import {
   type StateStore,
   type StoreWrite,
 } from '../../src/metadata/index.js'
-import { decodeOutcome, encodeMark } from '../../src/metadata/machine/codec.js'
+import { decodeEntry, decodeOutcome, encodeMark } from '../../src/metadata/machine/codec.js'
+import { encodeEntry } from '../../src/metadata/machine/index.js'
 import { bytesOfKey, rangeOf, STATE_RANGE, textOfKey } from '../../src/metadata/machine/keys.js'
 import { bootMark, MARK_KEY } from '../../src/metadata/machine/mark.js'
 import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/machine/session-rules.js'
 import { withChecksum } from '../../src/metadata/machine/values.js'
-import type { PastVersion } from '../../src/metadata/namespace/types.js'
 import type { Entry } from '../../src/raft/index.js'
+import type { PastVersion } from '../../src/wire/state/types.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { BOOT, entryOf, machineOn, open, TIME_MS } from './machine-support.js'
@@ -324,8 +325,7 @@ describe('machine: what stops it', () => {
     const machine = machineOn(new MemoryStateStore())
     await machine.open(0)
     const known = entryOf(1, open) as Entry & { kind: 'command' }
-    const data = Uint8Array.from(known.data)
-    data[9 + 25] = 250
+    const data = encodeEntry(1, { ...decodeEntry(known.data).proposal, tag: 250 })
     await expect(machine.apply([{ ...known, data }])).rejects.toMatchObject({
       code: 'UNIMPLEMENTED',
       message: 'unknown command 250 (version 1)',

@@ -13,7 +13,6 @@ import {
   statEntry,
 } from '../../src/metadata/index.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
-import { encodeRecord } from '../../src/metadata/machine/state-value.js'
 import { usageOf } from '../../src/metadata/namespace/usage.js'
 import { RETAINED, RETAINED_KEY, retainedBlocks } from '../../src/metadata/seals/retention.js'
 import { silentLog } from '../../src/observability/index.js'
@@ -250,7 +249,7 @@ describe('past versions', () => {
       const block = { height: 1, index: state.appliedIndex, timeMs: state.timeMs, ranMs: 0 }
       const blocks = [...retainedBlocks(state), { ...block, height: state.appliedIndex }]
       const key = bytesOfKey(RETAINED_KEY)
-      state.rows.set(RETAINED_KEY, [key, encodeRecord(RETAINED, blocks)])
+      state.rows.set(RETAINED_KEY, [key, RETAINED.encode(blocks)])
     }
     const days = { allMs: 0, hourlyMs: 0, dailyMs: 30 * DAY_MS, weeklyMs: 0, monthlyMs: 0 }
     putText(state, '/f', 'locked')

@@ -1,4 +1,5 @@
 /** Runs the handlers of the namespace on a plain map, in the same way as a replica. */
+
 import { expect } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { cidOf, sha256 } from '../../src/content/index.js'
@@ -32,10 +33,10 @@ import {
 } from '../../src/metadata/index.js'
 import { isRefusal } from '../../src/metadata/machine/apply.js'
 import type { DoubtedTime } from '../../src/metadata/machine/codec.js'
-import type { CommandHandler } from '../../src/metadata/machine/command.js'
 import { Draft } from '../../src/metadata/machine/draft.js'
+import type { AnyHandler, RecordCodec } from '../../src/metadata/machine/index.js'
 import { bytesOfKey, keyAfter, keyOf, textOfKey } from '../../src/metadata/machine/keys.js'
-import { type RecordCodec, StateValue } from '../../src/metadata/machine/state-value.js'
+import { StateValue } from '../../src/metadata/machine/state-value.js'
 import { LOG_INDEX, NOTES, NOTES_KEPT } from '../../src/metadata/namespace/change-notes.js'
 import {
   CHANGED_FOLDER,
@@ -50,10 +51,8 @@ import {
   UNDO_WINDOW,
 } from '../../src/metadata/namespace/codec.js'
 import { ADDED_SEGMENTS_MAX } from '../../src/metadata/namespace/commands/written.js'
-import type { Place } from '../../src/metadata/namespace/types.js'
 import { USAGE } from '../../src/metadata/namespace/usage.js'
-
-type AnyHandler = CommandHandler<{ type: string }, unknown>
+import type { Place } from '../../src/wire/state/types.js'
 
 const HANDLERS = new Map(
   (COMMANDS as readonly unknown[] as readonly AnyHandler[]).map((each) => [each.type, each]),

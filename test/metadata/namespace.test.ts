@@ -13,7 +13,7 @@ import {
 } from '../../src/metadata/index.js'
 import { DIRECTORIES, ENTRIES } from '../../src/metadata/namespace/codec.js'
 import { detachedDirectories, namesOf } from '../../src/metadata/namespace/reads.js'
-import type { PutContent, PutItem } from '../../src/metadata/namespace/types.js'
+import type { PutContent, PutItem } from '../../src/wire/state/types.js'
 import { type ModelNode, ModelTree } from './namespace-model.js'
 import { ATTRIBUTES, checkLedger, fileId, NamespaceState, place } from './namespace-support.js'
 

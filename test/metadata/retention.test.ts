@@ -1,9 +1,6 @@
 import { expect, test } from 'vitest'
-import {
-  isRetained,
-  type RetainedBlock,
-  releasedBlocks,
-} from '../../src/metadata/seals/retention.js'
+import { isRetained, releasedBlocks } from '../../src/metadata/seals/retention.js'
+import type { RetainedBlock } from '../../src/wire/state/types.js'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS

@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest'
 import { checkRow } from '../../src/chain/tree/build.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
-import { packed } from '../../src/metadata/machine/packed.js'
 import { KEY_BYTES_MAX } from '../../src/metadata/namespace/bucket-names.js'
 import { ENTRIES } from '../../src/metadata/namespace/codec.js'
 import { entryKey } from '../../src/metadata/namespace/keys.js'
@@ -23,25 +22,20 @@ test('the largest entry fits into a row', () => {
     (_, at) => `user.${at.toString(36)}`,
   )
   const user = new Map(names.map((name) => [name, new Uint8Array(0)]))
-  const value = packed((into) =>
-    ENTRIES.encode(
-      {
-        kind: 'file',
-        id: 1,
-        version: 1,
-        ctimeNs: 0n,
-        expiresAtMs: 1,
-        attributes: { mode: 0, uid: 0, gid: 0, mtimeNs: 0n, user },
-        fileId: new Uint8Array(36),
-        sha256: new Uint8Array(32),
-        sizeBytes: 1,
-        policy: 'p'.repeat(POLICY_BYTES_MAX),
-        origin: { by: 'a'.repeat(AUTHOR_BYTES_MAX), index: 1, timeMs: 1 },
-        details: new Uint8Array(DETAILS_BYTES_MAX),
-      },
-      into,
-    ),
-  )
+  const value = ENTRIES.encode({
+    kind: 'file',
+    id: 1,
+    version: 1,
+    ctimeNs: 0n,
+    expiresAtMs: 1,
+    attributes: { mode: 0, uid: 0, gid: 0, mtimeNs: 0n, user },
+    fileId: new Uint8Array(36),
+    sha256: new Uint8Array(32),
+    sizeBytes: 1,
+    policy: 'p'.repeat(POLICY_BYTES_MAX),
+    origin: { by: 'a'.repeat(AUTHOR_BYTES_MAX), index: 1, timeMs: 1 },
+    details: new Uint8Array(DETAILS_BYTES_MAX),
+  })
   expect(() => checkRow([bytesOfKey(entryKey(1, 'k'.repeat(KEY_BYTES_MAX))), value])).not.toThrow()
 })
 

@@ -1,4 +1,5 @@
 /** Segmented files in the ledger: they keep their segments, and pass their policies on to them. */
+
 import { expect, test } from 'vitest'
 import { isOnlyCopy } from '../../src/metadata/cluster/only-copies.js'
 import {
@@ -15,8 +16,8 @@ import {
   type WrittenContent,
 } from '../../src/metadata/index.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
+import { NODE_RECORDS } from '../../src/metadata/members/index.js'
 import { newNode, nodeKey } from '../../src/metadata/members/records.js'
-import { encodeNode } from '../../src/metadata/members/records-codec.js'
 import {
   ATTRIBUTES,
   addSegmentsOf,
@@ -225,7 +226,7 @@ test('segments: a put of all bytes replaces them only if one of them is lost', (
   const node = newNode({ peerId: 'b', incarnation: 1, name: '', zone: '', addrs: [] }, 0)
   state.rows.set(nodeKey('b'), [
     bytesOfKey(nodeKey('b')),
-    encodeNode({ ...node, state: 'offline' }),
+    NODE_RECORDS.encode({ ...node, state: 'offline' }),
   ])
   put(state, '/known', 'c', { written: 'nothing' })
   expect(holdersOf(state, CHANGED)).toEqual(['b', 'a'])

@@ -5,7 +5,7 @@ import { SESSION_COMMANDS } from '../../src/metadata/commands/sessions.js'
 import { type Command, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import type { Getter } from '../../src/metadata/index.js'
 import { apply } from '../../src/metadata/machine/apply.js'
-import { decodeOutcome, type Proposal, SESSIONS } from '../../src/metadata/machine/codec.js'
+import { decodeOutcome, SESSIONS } from '../../src/metadata/machine/codec.js'
 import { keyOf } from '../../src/metadata/machine/keys.js'
 import {
   outcomeKey,
@@ -14,6 +14,7 @@ import {
   sessionKey,
 } from '../../src/metadata/machine/session-rules.js'
 import type { StateValue } from '../../src/metadata/machine/state-value.js'
+import type { Proposal } from '../../src/wire/state/types.js'
 import { open, TIME_MS } from './machine-support.js'
 
 /** A state to which entries are applied one by one. */

@@ -1,4 +1,5 @@
 /** Erasure coded extents: the holders of the slices, and the release of the whole copies. */
+
 import { expect, test } from 'vitest'
 import { systemTime } from '../../src/base/index.js'
 import { cidOfBytes } from '../../src/content/index.js'
@@ -16,8 +17,8 @@ import {
   type WrittenExtent,
 } from '../../src/metadata/index.js'
 import { StateValue } from '../../src/metadata/machine/state-value.js'
+import { NODE_RECORDS } from '../../src/metadata/members/index.js'
 import { newNode, nodeKey } from '../../src/metadata/members/records.js'
-import { encodeNode } from '../../src/metadata/members/records-codec.js'
 import { silentLog } from '../../src/observability/index.js'
 import { eventually } from '../support/temp.js'
 import {
@@ -299,7 +300,9 @@ test.each(['removed', 'offline'] as const)(
     }
     const view = {
       get: (key: string) =>
-        key === nodeKey('d') ? StateValue.ofBytes(encodeNode(away)) : sliced.state.get(key),
+        key === nodeKey('d')
+          ? StateValue.ofBytes(NODE_RECORDS.encode(away))
+          : sliced.state.get(key),
     }
     expect(isOnlyCopy(view, 'a', FILE)).toBe(true)
   },

@@ -41,7 +41,7 @@ async function piecesOf(snapshot: StateSnapshot, from?: number): Promise<Uint8Ar
 const hashed = (pieces: readonly Uint8Array[]) =>
   pieces.map((piece) => createHash('sha256').update(piece).digest('hex'))
 
-const SESSIONS = 30_000
+const SESSIONS = 50_000
 
 /** A state of several pieces with sessions and outcomes. Created once and copied for each test. */
 const template = (async () => {
@@ -89,10 +89,10 @@ async function rowsOf(store: StateStore, generation: number): Promise<string[]> 
 test('snapshot: is durable and complete while writes continue', async () => {
   const machine = await filled()
   const snapshot = await machine.snapshot()
-  expect(snapshot.meta).toEqual({ index: 30_001, term: 1, configuration: BOOT })
-  expect(machine.durableIndex).toBe(30_001)
+  expect(snapshot.meta).toEqual({ index: 50_001, term: 1, configuration: BOOT })
+  expect(machine.durableIndex).toBe(50_001)
   const before = await piecesOf(snapshot)
-  await machine.apply([entryOf(30_002, open)])
+  await machine.apply([entryOf(50_002, open)])
   expect(hashed(await piecesOf(snapshot))).toEqual(hashed(before))
   await snapshot.close()
   expect(before.length).toBeGreaterThan(3)
@@ -153,23 +153,23 @@ test.each([
     // The state changes only when the install is adopted.
     expect(newcomer.appliedIndex).toBe(1)
     await newcomer.adopt(install)
-    expect([newcomer.appliedIndex, newcomer.durableIndex]).toEqual([30_001, 30_001])
+    expect([newcomer.appliedIndex, newcomer.durableIndex]).toEqual([50_001, 50_001])
     expect(heard).toEqual(['all'])
-    const next = entryOf(30_002, open, { session: 5, seq: 2 })
+    const next = entryOf(50_002, open, { session: 5, seq: 2 })
     await newcomer.apply([next])
     await machine.apply([next])
     await newcomer.close()
     expect(await store.generations()).toEqual([1])
     const again = machineOn(store)
     await again.open(1)
-    expect(again.appliedIndex).toBe(30_002)
+    expect(again.appliedIndex).toBe(50_002)
     // The snapshot contains the sessions, so a repeated command gets the same answer as before.
-    const repeated = [entryOf(30_003, open, { session: 5, seq: 2 })]
+    const repeated = [entryOf(50_003, open, { session: 5, seq: 2 })]
     expect(await again.apply(repeated)).toEqual(await machine.apply(repeated))
     await again.close()
     await snapshot.close()
     await machine.close()
-    expect(await rowsOf(store, 1)).toHaveLength(30_002 + 3)
+    expect(await rowsOf(store, 1)).toHaveLength(50_002 + 3)
   },
 )
 
@@ -193,7 +193,7 @@ test('install: an interrupted transfer continues; another snapshot starts from t
   const last = await newcomer.install(snapshot.meta)
   await copyInto(last, pieces)
   await newcomer.adopt(last)
-  expect(newcomer.appliedIndex).toBe(30_001)
+  expect(newcomer.appliedIndex).toBe(50_001)
   await newcomer.close()
   await snapshot.close()
   await machine.close()

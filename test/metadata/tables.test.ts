@@ -1,22 +1,12 @@
-/** Every key prefix and command number belongs to one subject. */
+/** Every key prefix belongs to one subject. */
 import { expect, test } from 'vitest'
-import { COMMANDS } from '../../src/metadata/commands/table.js'
-import { COMMAND_NUMBERS } from '../../src/metadata/machine/command-numbers.js'
 import { PREFIX } from '../../src/metadata/machine/keys.js'
 import { sources } from '../support/architecture.js'
 
-test('no two subjects share a prefix, and no two commands a number', () => {
+test('no two subjects share a prefix', () => {
   const prefixes = Object.values(PREFIX)
   expect(new Set(prefixes).size).toBe(prefixes.length)
   for (const prefix of prefixes) expect(prefix).toMatch(/^[A-Za-z]\/$/)
-  const numbers = Object.values(COMMAND_NUMBERS)
-  expect(new Set(numbers).size).toBe(numbers.length)
-})
-
-test('every command has the number of its name in the list, and every number a command', () => {
-  const used = Object.fromEntries(COMMANDS.map(({ type, tag }) => [type, tag]))
-  expect(used).toEqual(COMMAND_NUMBERS)
-  expect(COMMANDS).toHaveLength(Object.keys(COMMAND_NUMBERS).length)
 })
 
 /** The pages of the history have a database of their own. */

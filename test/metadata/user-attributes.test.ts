@@ -1,9 +1,6 @@
 /** The `user.*` attributes of entries. */
 import { expect, test } from 'vitest'
-import { encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import { statEntry } from '../../src/metadata/index.js'
-import { encodeRecord } from '../../src/metadata/machine/state-value.js'
-import { DIRECTORIES, ENTRIES } from '../../src/metadata/namespace/codec.js'
 import { ATTRIBUTES, fileId, NamespaceState, place } from './namespace-support.js'
 
 const value = new Uint8Array([7])
@@ -59,21 +56,4 @@ test('user attributes: names, sizes and conditions are checked', () => {
   expect(state.refusal(set('/a', 'user.x', { exists: false }))).toBe('ALREADY_EXISTS')
   const large = { value: new Uint8Array(4090) }
   expect(state.refusal(set('/a', 'user.y', large))).toBe('RESOURCE_EXHAUSTED')
-})
-
-test('user attributes: golden bytes', () => {
-  const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
-  const command = { ...set('/a', 'user.x'), exists: true }
-  const { body, ...rest } = encodeCommand(command)
-  expect(hex(body)).toBe(`07${'00'.repeat(8)}01016100${'06757365722e78'}0107`)
-  expect(handlerOf(rest).decode(body)).toEqual(command)
-  const attributes = { mode: 1, uid: 2, gid: 3, mtimeNs: 4n, user: new Map([['user.x', value]]) }
-  const common = { attributes, ctimeNs: 5n, version: 6 }
-  const link = { kind: 'symlink' as const, id: 9, target: 't', ...common }
-  const head = '020200000000000000090000000100000002000000030000000000000004'
-  const tail = '0000000000000005000000000000000674'
-  expect(hex(encodeRecord(ENTRIES, link))).toBe(`${head}0106757365722e780107${tail}`)
-  expect(ENTRIES.decode(encodeRecord(ENTRIES, link))).toEqual(link)
-  const folder = { parentId: 1, entries: 2, name: 'n', treeVersion: 7, ...common }
-  expect(DIRECTORIES.decode(encodeRecord(DIRECTORIES, folder))).toEqual(folder)
 })

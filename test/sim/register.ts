@@ -3,7 +3,7 @@
  * of millions of operations can be checked. The simulator adds it to the table of commands when it
  * is bundled.
  */
-import { defineCommand } from '../../src/metadata/machine/command.js'
+import type { CommandHandler } from '../../src/metadata/machine/index.js'
 import { keyOf, PREFIX } from '../../src/metadata/machine/keys.js'
 
 export interface RegisterCommand {
@@ -14,7 +14,11 @@ export interface RegisterCommand {
   value: string
 }
 
-export const SIM_REGISTER = defineCommand<RegisterCommand, { length: number }>({
+export const SIM_REGISTER: CommandHandler<
+  'simRegister',
+  Omit<RegisterCommand, 'type'>,
+  { length: number }
+> = {
   type: 'simRegister',
   tag: 900,
   encode: ({ put, key, value }) => Buffer.from(`${put ? '=' : '+'}${key} ${value}`),
@@ -22,7 +26,7 @@ export const SIM_REGISTER = defineCommand<RegisterCommand, { length: number }>({
     const text = Buffer.from(bytes).toString()
     const space = text.indexOf(' ')
     const [key, value] = [text.slice(1, space), text.slice(space + 1)]
-    return { type: 'simRegister', put: text[0] === '=', key, value }
+    return { put: text[0] === '=', key, value }
   },
   apply: ({ view }, { put, key, value }) => {
     const at = registerKey(key)
@@ -33,7 +37,7 @@ export const SIM_REGISTER = defineCommand<RegisterCommand, { length: number }>({
   },
   encodeResult: ({ length }) => Buffer.from(String(length)),
   decodeResult: (bytes) => ({ length: Number(textOf(bytes)) }),
-})
+}
 
 export function registerKey(key: string): string {
   // Among the entries of the namespace, so that blocks seal it.

@@ -53,7 +53,7 @@ const PURE = [
   /^metadata\/(commands\/|\w+\/(s3-)?commands\b)/,
 ]
 /** The modules that pure code may import besides files of its own folder. */
-const PURE_IMPORTS = /^(base|chain|content|placement|metadata)\//
+const PURE_IMPORTS = /^(wire\/state|base|chain|content|placement|metadata)\//
 
 /** Translates errors of libp2p that differ only in their text. */
 const READS_FOREIGN_MESSAGES = new Set(['network/host/errors.ts'])
@@ -195,7 +195,9 @@ function checkImport(
 ): void {
   const [from, to] = [moduleOf(file), moduleOf(target)]
   if (to === 'wire') {
-    const allowed = /(^|[/-])codec\.ts$/.test(file) || /^network\/(calls|frames)\//.test(file)
+    const isState = target.startsWith('wire/state/') && from === 'metadata'
+    const allowed =
+      isState || /(^|[/-])codec\.ts$/.test(file) || /^network\/(calls|frames)\//.test(file)
     if (!allowed) add('wire', file, `imports ${target}: only codec.ts and network's calls may`)
     return
   }

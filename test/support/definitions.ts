@@ -9,10 +9,17 @@ import ts from 'typescript'
 import { protocolId } from '../../src/base/index.js'
 import { ROOT } from './processes.js'
 
-/** The value of `path/file.ts#NAME.property[0].property`, a path from the project's root. */
+/** The value of `path/file.ts#NAME.property[0].property`, a path from the project's root. Or the values of `path/file.proto#Enum`. */
 export function constantAt(reference: string): unknown {
   const [file, path] = reference.split('#') as [string, string | undefined]
   if (path === undefined) throw new Error(`${reference}: no name behind a #`)
+  if (file.endsWith('.proto')) {
+    const [unset, ...values] = protoFields(file).get(path)!
+    const prefix = unset!.name.replace('UNSPECIFIED', '')
+    return Object.fromEntries(
+      values.map(({ name, number }) => [name.replace(prefix, '').toLowerCase(), number]),
+    )
+  }
   const [name, ...steps] = path.split(/[.[\]]+/).filter((step) => step !== '')
   const found = declarationOf(file, name!)
   let at: { file: string; node: ts.Expression } = found
@@ -169,11 +176,11 @@ interface ProtoField {
 
 /** As {@link protoMessages}, with the types. */
 export function protoFields(file: string): Map<string, ProtoField[]> {
-  const text = readFileSync(join(ROOT, file), 'utf8').replace(/\/\/.*$/gm, '')
+  const text = readFileSync(join(ROOT, file), 'utf8').replace(/(^|\s)\/\/.*$/gm, '')
   const messages = new Map<string, ProtoField[]>()
   const path: (string | undefined)[] = []
   const tokens =
-    /\b(?:message|enum)\s+(\w+)\s*\{|\boneof\s+\w+\s*(\{)|(\})|((?:[\w.<>,]+ )*)(\w+)\s*=\s*(\d+)\s*(?:\[[^\]]*\])?\s*;/g
+    /\b(?:message|enum)\s+(\w+)\s*\{|\boneof\s+\w+\s*(\{)|(\})|((?:[\w.<>,]+ )*)(\w+)\s*=\s*(\d+)\s*(?:\[.*\])?\s*;/g
   for (const [, opened, oneof, closed, type = '', field, number] of text.matchAll(tokens)) {
     if (opened !== undefined) {
       path.push(opened)

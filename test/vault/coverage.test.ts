@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { checkRow } from '../../src/chain/tree/build.js'
-import { bytesOfKey, PREFIX, packed } from '../../src/metadata/machine/index.js'
+import { bytesOfKey, PREFIX } from '../../src/metadata/machine/index.js'
 import { KEY_BYTES_MAX } from '../../src/metadata/namespace/bucket-names.js'
 import {
   PAST_VERSIONS,
@@ -139,7 +139,7 @@ test('the largest version of an object fits into a sealed row, with its newest d
     laterMarkers,
   }
   const key = pastVersionKey(1)
-  const row = sealedValueOf({ get: () => packed((into) => PAST_VERSIONS.encode(past, into)) }, key)!
+  const row = sealedValueOf({ get: () => PAST_VERSIONS.encode(past) }, key)!
   checkRow([bytesOfKey(key), row])
   expect(PAST_VERSIONS.decode(row).laterMarkers).toEqual(laterMarkers.slice(-1))
 })

@@ -1,6 +1,8 @@
 /** What anybody may do in buckets, by their policies and ACLs. */
+
 import { createHash } from 'node:crypto'
 import { DpsError, humanBytes, shellWord } from '../../base/index.js'
+import type { CommandOf } from '../../metadata/index.js'
 import {
   isGranted,
   isInScope,
@@ -21,7 +23,6 @@ import {
   retentionOf,
   type Scope,
   type ScopeOptions,
-  type SetPublicAccessCommand,
   s3BucketName,
   touchesPublicAccess,
   type View,
@@ -149,7 +150,7 @@ export class PublicBuckets {
   /** @throws NOT_FOUND, FAILED_PRECONDITION if the policy allows uploads where no quota applies */
   async set(
     bucket: string,
-    changes: Pick<SetPublicAccessCommand, 'policy' | 'hasPublicAcl'>,
+    changes: Pick<CommandOf<'setPublicAccess'>, 'policy' | 'hasPublicAcl'>,
     options: CallOptions = {},
   ): Promise<void> {
     const { metadata } = this.#components

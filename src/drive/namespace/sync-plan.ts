@@ -63,8 +63,8 @@ export function planPut(
   checkVersion(view, place, version)
   const replaced = version === 0 ? undefined : entryIn(view, parentId, place.names[0]!)
   if (replaced !== undefined) checkId(path, replaced, id)
-  const attributes = unsetAttributes(kind === 'mkdir' ? 'directory' : kind, mtimeNs ?? nowNs(clock))
-  if (mode !== undefined) attributes.mode = mode
+  const unset = unsetAttributes(kind === 'mkdir' ? 'directory' : kind, mtimeNs ?? nowNs(clock))
+  const attributes = { ...unset, mode: mode ?? unset.mode }
   return { place, expected: version, attributes, replaced }
 }
 

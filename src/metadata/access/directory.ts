@@ -1,17 +1,18 @@
 /** The users and tokens that this node knows. */
+
 import type { AbortOptions } from '../../base/index.js'
 import { type AuditRecord, listAuditRecords } from '../audit/index.js'
 import type { ExecuteOptions, Metadata } from '../client/index.js'
-import type { ResultOf } from '../commands/index.js'
+import type { CommandOf, ResultOf } from '../commands/index.js'
 import { type Credential, PREFIX } from '../machine/index.js'
 import { CLUSTER_KEY, readCluster } from '../members/index.js'
 import { publicAccessKey, s3BucketName } from '../namespace/index.js'
 import type { CurrentReplica } from '../replica/index.js'
 import {
-  type AccessCommand,
+  type ACCESS_COMMANDS,
   type AccessToken,
   hasEnded,
-  type LoginCommand,
+  type LOGIN_COMMANDS,
   type LoginRecord,
   listTokens,
   listUsers,
@@ -94,7 +95,7 @@ export class AccessDirectory {
   }
 
   /** Changes users, tokens or logins. Rejects like {@link MetadataClient.execute}. */
-  change<C extends AccessCommand | LoginCommand>(
+  change<C extends CommandOf<(typeof ACCESS_COMMANDS | typeof LOGIN_COMMANDS)[number]['type']>>(
     command: C,
     options?: ExecuteOptions,
   ): Promise<ResultOf<C['type']>> {

@@ -5,6 +5,7 @@
  *
  * The key in the settings of a node is not stored, and works only on that node. So it changes and ends with the settings.
  */
+
 import { randomBytes } from 'node:crypto'
 import {
   type AbortOptions,
@@ -20,9 +21,9 @@ import type { MemberKeys } from '../history/index.js'
 import { type KeyText, PREFIX, type View } from '../machine/index.js'
 import {
   AUTHORITY_KEY,
-  decodeS3Key,
   listS3Keys,
   readAuthority,
+  S3_KEYS,
   type S3KeyRecord,
   s3KeyKey,
 } from '../users/index.js'
@@ -178,6 +179,5 @@ function hasSealedSecret(key: KeyText): boolean {
 }
 
 function recordOf(view: View, id: string): S3KeyRecord | undefined {
-  const value = view.get(s3KeyKey(id))
-  return value && decodeS3Key(value.bytes)
+  return view.get(s3KeyKey(id))?.record(S3_KEYS)
 }

@@ -1,8 +1,7 @@
 /** The records of the audit log that all members share. */
+export type { AuditRecord } from '../../wire/state/types.js'
 export {
   AUDIT_RECORDS,
-  type AuditRecord,
-  type Deed,
   listAuditRecords,
   recordDeed,
 } from './journal.js'

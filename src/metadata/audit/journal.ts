@@ -4,23 +4,20 @@
  * Entries are in journals, which are ring buffers. Each account has two journals for each node: one for routine changes,
  * and one for the others. So an account displaces only its own entries, and only through the same node.
  */
+
 import { type AbortOptions, DAY_MS, DpsError } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type { AuditRecord } from '../../wire/state/types.js'
+import type { Deed } from '../machine/index.js'
 import {
   type ApplyContext,
-  checkLayout,
-  encodeRecord,
   type Getter,
   type KeyText,
   keyOf,
   NO_ACTOR,
   PREFIX,
-  type Proposer,
-  packed,
-  type RecordCodec,
   rangeOf,
-  readRecord,
-  readU64,
-  textBytesMax,
+  recordCodec,
   type View,
 } from '../machine/index.js'
 import { readNode } from '../members/index.js'
@@ -32,53 +29,9 @@ export const GUARDED_ENTRIES_MAX = 50_000
 /** For so long, nothing displaces a change that isn't routine. */
 export const GUARDED_MS = 90 * DAY_MS
 const TEXT_CHARACTERS_MAX = 300
-const LAYOUT = 1
 
-/** What a command does. It must not contain a secret, or a hash of one. */
-export interface Deed {
-  /** In camel case, for example `removeNode`. @default the type of the command */
-  action?: string
-  /** The changed user, token, node or rule, with the new values. */
-  subject?: string
-  /** The folder or file that is concerned. */
-  path?: string | undefined
-  /** True if people without the role `admin` can cause it. @default false */
-  isRoutine?: boolean
-  /** True if one call needs many of these commands. Only the first gets an entry, which counts the others. */
-  isPiece?: boolean
-}
-
-export interface AuditRecord extends Omit<Proposer, 'account'> {
-  /** The index of the log entry. */
-  index: number
-  timeMs: number
-  /** The name that the proposing node had then. */
-  nodeName: string
-  action: string
-  subject: string
-  /** Empty if there is none. */
-  path: string
-  /** The number of further pieces. */
-  more: number
-}
-
-const TEXTS = ['peerId', 'nodeName', 'who', 'from', 'callId', 'action', 'subject', 'path'] as const
-
-export const AUDIT_RECORDS: RecordCodec<AuditRecord> = {
-  encode: (record, into) => {
-    into.u8(LAYOUT)
-    for (const number of [record.index, record.timeMs, record.more]) into.u64(number)
-    for (const name of TEXTS) into.text(record[name])
-  },
-  decode: (bytes) =>
-    readRecord('entry of the audit log', bytes, (from) => {
-      checkLayout(from, LAYOUT)
-      const numbers = { index: from.u64(), timeMs: from.u64(), more: from.u64() }
-      const texts = Object.fromEntries(TEXTS.map((name) => [name, from.text()]))
-      return { ...numbers, ...(texts as Record<(typeof TEXTS)[number], string>) }
-    }),
-  bytesMax: (record) => TEXTS.reduce((sum, name) => sum + textBytesMax(record[name]), 25),
-}
+export const AUDIT_RECORDS = recordCodec('an entry of the audit log', wire.AuditRecord)
+const AUDIT_COUNTS = recordCodec('the length of an audit log', wire.Counter)
 
 /**
  * Adds an entry for the command that is being applied.
@@ -89,16 +42,16 @@ export function recordDeed(context: ApplyContext, deed: Deed & { action: string 
   const { view, index, timeMs } = context
   const { account, ...proposer } = context.proposer ?? { ...NO_ACTOR, peerId: '' }
   const { action, subject = '', path = '', isRoutine = false, isPiece = false } = deed
-  const journal = packed((into) => into.texts([proposer.peerId, account, isRoutine ? 'r' : 'g']))
+  const journal = JSON.stringify([proposer.peerId, account, isRoutine ? 'r' : 'g'])
   const size = isRoutine ? ROUTINE_ENTRIES_MAX : GUARDED_ENTRIES_MAX
   const keyAt = (number: number) => keyOf(PREFIX.audit, journal, number % size)
   const countKey = keyOf(PREFIX.auditCounts, journal)
   const counted = view.get(countKey)
-  const count = counted === undefined ? 0 : readU64(counted.bytes, 0)
+  const count = counted?.record(AUDIT_COUNTS) ?? 0
 
   const last = isPiece && count > 0 ? recordAt(view, keyAt(count - 1)) : undefined
   if (last?.action === action && last.callId === proposer.callId && last.callId !== '') {
-    view.put(keyAt(count - 1), encodeRecord(AUDIT_RECORDS, { ...last, more: last.more + 1 }))
+    view.put(keyAt(count - 1), AUDIT_RECORDS.encode({ ...last, more: last.more + 1 }))
     return
   }
   const oldest = isRoutine ? undefined : recordAt(view, keyAt(count))
@@ -118,11 +71,8 @@ export function recordDeed(context: ApplyContext, deed: Deed & { action: string 
     path: shortened(path),
     more: 0,
   }
-  view.put(keyAt(count), encodeRecord(AUDIT_RECORDS, record))
-  view.put(
-    countKey,
-    packed((into) => into.u64(count + 1)),
-  )
+  view.put(keyAt(count), AUDIT_RECORDS.encode(record))
+  view.putRecord(countKey, count + 1, AUDIT_COUNTS)
 }
 
 /** All entries, the newest first. */

@@ -13,6 +13,12 @@ import {
 } from '../../base/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
+import type {
+  InvitationRecord,
+  NodeRecord,
+  Revocation,
+  WantedRole,
+} from '../../wire/state/types.js'
 import {
   type ClusterNetwork,
   MemberClient,
@@ -26,21 +32,17 @@ import {
   type ClusterWarning,
   encodeToken,
   type Invitation,
-  type InvitationRecord,
   type JoinOutcome,
   type LeaveOutcome,
   type ListedCredential,
   listInvitations,
   type MemberOutcome,
   type NodeChanges,
-  type NodeRecord,
   type RebuildOutcome,
   type RecoverOutcome,
-  type Revocation,
   readCluster,
   SECRET_BYTES,
   TOKEN_ADDRS_MAX,
-  type WantedRole,
 } from '../members/index.js'
 import { historyKeyId, newSeal } from '../seals/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'

@@ -5,6 +5,7 @@
  * All changes are proposals, so a node that is no longer the leader changes nothing. The worker runs after
  * each change, and regularly while there are other members. Each run takes at most one step.
  */
+
 import {
   type Clock,
   childController,
@@ -17,14 +18,9 @@ import {
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, type RaftRunner } from '../../raft/index.js'
+import type { NodeRecord } from '../../wire/state/types.js'
 import type { MetadataClient } from '../client/index.js'
-import {
-  isUnseen,
-  listInvitations,
-  listNodes,
-  type NodeRecord,
-  PRUNE_IDS_MAX,
-} from '../members/index.js'
+import { isUnseen, listInvitations, listNodes, PRUNE_IDS_MAX } from '../members/index.js'
 import { type MemberFacts, type MembershipStep, nextStep } from './plan.js'
 
 export interface MembershipComponents {

@@ -5,9 +5,10 @@
  * Each step brings the configuration closer to the records, one change at a time. A step after which no
  * majority of the voters could be reached is never taken.
  */
+
 import { majorityOf } from '../../base/index.js'
 import { type Configuration, type NodeId, nodeIdOf } from '../../raft/index.js'
-import type { NodeRecord } from '../members/index.js'
+import type { NodeRecord } from '../../wire/state/types.js'
 
 export type MembershipStep =
   | { kind: 'addLearner' | 'promote' | 'demote' | 'remove'; id: NodeId }

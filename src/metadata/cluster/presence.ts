@@ -1,5 +1,5 @@
 /** Decides which members answer while no leader records it. Pure. */
-import type { NodeRecord } from '../members/index.js'
+import type { NodeRecord } from '../../wire/state/types.js'
 
 export interface PresenceInput {
   /** The peer id of this node. */

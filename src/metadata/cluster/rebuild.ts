@@ -55,8 +55,8 @@ import {
 } from '../machine/index.js'
 import {
   CLUSTER_KEY,
-  encodeCluster,
-  encodeNode,
+  CLUSTER_RECORD,
+  NODE_RECORDS,
   newNode,
   nodeKey,
   withFormer,
@@ -88,7 +88,7 @@ import {
   versioningOf,
 } from '../namespace/index.js'
 import { HISTORY_KEY_KEY, SEAL_KEY, SEALS, SECRET_BYTES } from '../seals/index.js'
-import { ACCESS_TOTALS_KEY, encodeTotals as encodeAccessTotals } from '../users/index.js'
+import { ACCESS_TOTALS, ACCESS_TOTALS_KEY } from '../users/index.js'
 import { type Membership, newClusterId } from './member-dir.js'
 
 export interface RebuildInit {
@@ -144,10 +144,10 @@ export async function buildFromHistory(
     await state.write((draft) => {
       const formerIds = formerClusters(history)
       const cluster = { clusterId, mode, createdAtMs: timeMs, formerIds, nextIncarnation: 2 }
-      draft.put(CLUSTER_KEY, encodeCluster(cluster))
+      draft.put(CLUSTER_KEY, CLUSTER_RECORD.encode(cluster))
       putSetBack(draft, { generation: 1, id: clusterId, index })
       const node = newNode({ peerId, incarnation: 1, name, zone, addrs: [] }, timeMs)
-      draft.put(nodeKey(peerId), encodeNode(node))
+      draft.put(nodeKey(peerId), NODE_RECORDS.encode(node))
       const { signatures } = parseNote(history.notes.at(-1)!)
       const seal = {
         secret: new Uint8Array(randomBytes(SECRET_BYTES)),
@@ -296,7 +296,8 @@ async function copyRows(
   const totals = readTotals(state)
   await state.write((draft) => {
     draft.putRecord(TOTALS_KEY, { ...totals, contents, sizeBytes }, TOTALS)
-    if (users > 0) draft.put(ACCESS_TOTALS_KEY, encodeAccessTotals({ users, tokens: 0, shares: 0 }))
+    if (users > 0)
+      draft.put(ACCESS_TOTALS_KEY, ACCESS_TOTALS.encode({ users, tokens: 0, shares: 0 }))
   })
 }
 

@@ -1,12 +1,9 @@
 /** Decides which credentials end when a node is removed. */
+
 import type { AbortOptions } from '../../base/index.js'
+import type { InvitationRecord, Revocation } from '../../wire/state/types.js'
 import type { View } from '../machine/index.js'
-import {
-  type InvitationRecord,
-  type ListedCredential,
-  listInvitations,
-  type Revocation,
-} from '../members/index.js'
+import { type ListedCredential, listInvitations } from '../members/index.js'
 import { listPublicAccess, type PublicAccess, pathOfNames } from '../namespace/index.js'
 import { type AccessToken, listS3Keys, listTokens, listUsers, type User } from '../users/index.js'
 

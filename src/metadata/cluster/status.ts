@@ -1,13 +1,14 @@
 /** Combines what this node and its leader know for `cluster status`. */
+
 import { type AbortOptions, DAY_MS, DpsError, toDpsError } from '../../base/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
+import type { NodeRecord } from '../../wire/state/types.js'
 import type { MemberClient } from '../client/index.js'
 import type {
   ClusterMember,
   ClusterStatus,
   ClusterWarning,
   MemberRole,
-  NodeRecord,
   Probe,
 } from '../members/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'

@@ -3,37 +3,23 @@
  * that the clock has written into records. Pure.
  */
 
+import * as wire from '../../wire/state/messages.js'
+import type { TimeCorrection } from '../../wire/state/types.js'
 import { AUDIT_RECORDS } from '../audit/index.js'
 import { LOCK_SESSION_TTL_MS_MAX, LOCK_SESSIONS } from '../locks/index.js'
 import {
   bytesOfKey,
-  COMMAND_NUMBERS,
-  checkLayout,
   type Draft,
   defineCommand,
-  encodeRecord,
   type Getter,
   type KeyText,
   keyOf,
-  type PackedReader,
-  type PackedWriter,
   PREFIX,
-  packed,
   type RecordCodec,
-  readMessage,
-  readRecord,
+  recordCodec,
   SESSIONS,
-  textOfKey,
 } from '../machine/index.js'
-import {
-  CLUSTER_KEY,
-  decodeCluster,
-  decodeInvitation,
-  decodeNode,
-  encodeCluster,
-  encodeInvitation,
-  encodeNode,
-} from '../members/index.js'
+import { CLUSTER_KEY, CLUSTER_RECORD, INVITATION_RECORDS, NODE_RECORDS } from '../members/index.js'
 import {
   type Attributes,
   DIRECTORIES,
@@ -49,46 +35,13 @@ import {
   TRANSACTIONS,
 } from '../namespace/index.js'
 import { RETAINED, RETAINED_KEY, RETENTION, RETENTION_KEY } from '../seals/index.js'
-import { decodeToken, encodeToken, LOGINS } from '../users/index.js'
-
-/** A correction whose dates are not all corrected yet. */
-export interface TimeCorrection extends TimeShift {
-  /** The right time when the correction began. */
-  atMs: number
-}
+import { LOGINS, TOKENS } from '../users/index.js'
 
 const CORRECTION_KEY = keyOf(PREFIX.meta, 'time')
 /** The most records that one command corrects. */
 export const CORRECTED_MAX = 256
 
-const LAYOUT = 1
-const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
-
-function writeShift(into: PackedWriter, { shiftMs, notBeforeMs, beyondMs = 0 }: TimeShift): void {
-  into.u8(shiftMs < 0 ? 1 : 0)
-  into.u64(Math.round(Math.abs(shiftMs)))
-  into.u64(Math.round(notBeforeMs))
-  into.u64(Math.round(beyondMs))
-}
-
-function readShift(from: PackedReader): TimeShift {
-  const sign = from.u8() === 0 ? 1 : -1
-  return { shiftMs: sign * from.u64() || 0, notBeforeMs: from.u64(), beyondMs: from.u64() }
-}
-
-export const CORRECTION: RecordCodec<TimeCorrection> = {
-  encode: (correction, into) => {
-    into.u8(LAYOUT)
-    writeShift(into, correction)
-    into.u64(correction.atMs)
-  },
-  decode: (bytes) =>
-    readRecord('correction of the time', bytes, (from) => {
-      checkLayout(from, LAYOUT)
-      return { ...readShift(from), atMs: from.u64() }
-    }),
-  bytesMax: () => 34,
-}
+const CORRECTION = recordCodec('a correction of the time', wire.TimeCorrection)
 
 export function readCorrection(state: Getter): TimeCorrection | undefined {
   return state.get(CORRECTION_KEY)?.record(CORRECTION)
@@ -167,7 +120,7 @@ function entryOf(dates: Dates, entry: NamespaceEntry): NamespaceEntry {
 type Correct = (dates: Dates, bytes: Uint8Array) => Uint8Array
 
 function withCodec<T>(codec: RecordCodec<T>, correct: (dates: Dates, record: T) => T): Correct {
-  return (dates, bytes) => encodeRecord(codec, correct(dates, codec.decode(bytes)))
+  return (dates, bytes) => codec.encode(correct(dates, codec.decode(bytes)))
 }
 
 /**
@@ -176,24 +129,24 @@ function withCodec<T>(codec: RecordCodec<T>, correct: (dates: Dates, record: T) 
  */
 export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
   [PREFIX.tokens]: (dates, bytes) => {
-    const token = decodeToken('', bytes)
+    const token = TOKENS.decode(bytes)
     const expiresAtMs = dates.deadline(token.expiresAtMs, token.createdAtMs)
-    return encodeToken({ ...token, createdAtMs: dates.past(token.createdAtMs), expiresAtMs })
+    return TOKENS.encode({ ...token, createdAtMs: dates.past(token.createdAtMs), expiresAtMs })
   },
   [PREFIX.logins]: withCodec(LOGINS, (dates, logins) =>
     logins.map((login) => ({ ...login, createdAtMs: dates.past(login.createdAtMs) })),
   ),
   [PREFIX.invitations]: (dates, bytes) => {
-    const invitation = decodeInvitation('', bytes)
-    return encodeInvitation({
+    const invitation = INVITATION_RECORDS.decode(bytes)
+    return INVITATION_RECORDS.encode({
       ...invitation,
       expiresAtMs: dates.shortDeadline(invitation.expiresAtMs),
     })
   },
   [PREFIX.nodes]: (dates, bytes) => {
-    const node = decodeNode('', bytes)
+    const node = NODE_RECORDS.decode(bytes)
     const stateSinceMs = dates.past(node.stateSinceMs)
-    return encodeNode({ ...node, stateSinceMs, joinedAtMs: dates.past(node.joinedAtMs) })
+    return NODE_RECORDS.encode({ ...node, stateSinceMs, joinedAtMs: dates.past(node.joinedAtMs) })
   },
   [PREFIX.sessions]: withCodec(SESSIONS, (dates, session) => ({
     ...session,
@@ -231,8 +184,8 @@ export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
     timeMs: dates.past(entry.timeMs),
   })),
   [CLUSTER_KEY]: (dates, bytes) => {
-    const cluster = decodeCluster(bytes)
-    return encodeCluster({ ...cluster, createdAtMs: dates.past(cluster.createdAtMs) })
+    const cluster = CLUSTER_RECORD.decode(bytes)
+    return CLUSTER_RECORD.encode({ ...cluster, createdAtMs: dates.past(cluster.createdAtMs) })
   },
 }
 
@@ -247,57 +200,23 @@ export function correctedRecord(
   return corrected && Buffer.compare(corrected, bytes) !== 0 ? corrected : undefined
 }
 
-/** The only command whose time may be before the state's time. It replaces an unfinished correction. */
-export interface CorrectTimeCommand extends TimeShift {
-  type: 'correctTime'
-}
-
-const correctTime = defineCommand<CorrectTimeCommand, Record<never, never>>({
+const correctTime = defineCommand({
   type: 'correctTime',
-  tag: COMMAND_NUMBERS.correctTime,
-  encode: (command) => packed((into) => writeShift(into, command)),
-  decode: (bytes) =>
-    readMessage('correct time', bytes, (from) => ({ type: 'correctTime', ...readShift(from) })),
+  tag: 44,
+  request: wire.CorrectTime,
+  audit: null,
   apply: ({ view, timeMs }, { shiftMs, notBeforeMs, beyondMs = 0 }) => {
     const correction = { shiftMs, notBeforeMs, beyondMs, atMs: timeMs }
     view.putRecord(CORRECTION_KEY, correction, CORRECTION)
     return {}
   },
-  ...NOTHING,
 })
 
-/** Keys of records without wrong dates are skipped. */
-export interface CorrectDatesCommand {
-  type: 'correctDates'
-  /** Names the correction. The command does nothing if another one has replaced it. */
-  atMs: number
-  keys: readonly KeyText[]
-  /** Ends the correction. */
-  isLast: boolean
-}
-
-const correctDates = defineCommand<CorrectDatesCommand, Record<never, never>>({
+const correctDates = defineCommand({
   type: 'correctDates',
-  tag: COMMAND_NUMBERS.correctDates,
-  encode: ({ atMs, keys, isLast }) =>
-    packed((into) => {
-      into.u64(atMs)
-      into.u8(isLast ? 1 : 0)
-      into.length(keys.length)
-      for (const key of keys) {
-        into.length(key.length)
-        into.bytes(bytesOfKey(key))
-      }
-    }),
-  decode: (bytes) =>
-    readMessage('correct dates', bytes, (from) => ({
-      type: 'correctDates',
-      atMs: from.u64(),
-      isLast: from.u8() !== 0,
-      keys: Array.from({ length: from.length(CORRECTED_MAX) }, () =>
-        textOfKey(from.bytes(from.length())),
-      ),
-    })),
+  tag: 45,
+  request: wire.CorrectDates,
+  audit: null,
   apply: ({ view, timeMs }, { atMs, keys, isLast }) => {
     const correction = readCorrection(view)
     if (correction?.atMs !== atMs) return {}
@@ -312,7 +231,6 @@ const correctDates = defineCommand<CorrectDatesCommand, Record<never, never>>({
     if (isLast) view.delete(CORRECTION_KEY)
     return {}
   },
-  ...NOTHING,
 })
 
 function moveExpiry(view: Draft, key: Uint8Array, before: Uint8Array, after: Uint8Array): void {

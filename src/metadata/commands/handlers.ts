@@ -37,8 +37,8 @@ type Handlers = (typeof COMMANDS)[number]
 type HandlerOf<T extends CommandType> = Extract<Handlers, { readonly type: T }>
 
 export type Command = Handlers extends infer H
-  ? H extends CommandHandler<infer C, infer _R>
-    ? C
+  ? H extends CommandHandler<infer T, infer C, infer _R>
+    ? C & { type: T }
     : never
   : never
 export type CommandType = Handlers['type']

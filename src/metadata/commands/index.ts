@@ -1,12 +1,12 @@
 /** The table of all commands, and the commands that concern the records of several folders. */
-export { isAudited } from './audited.js'
+
+export type { TimeCorrection } from '../../wire/state/types.js'
 export {
   CORRECTED_MAX,
   correctedRecord,
   DATED_RECORDS,
   Dates,
   readCorrection,
-  type TimeCorrection,
   type TimeShift,
 } from './correct-time.js'
 export {
@@ -15,6 +15,7 @@ export {
   decodeResult,
   encodeCommand,
   handlerOf,
+  isAudited,
   type ResultOf,
   type WireCommand,
 } from './table.js'

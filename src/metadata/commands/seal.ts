@@ -2,7 +2,9 @@
 
 import { DpsError } from '../../base/index.js'
 import { blockHash, NO_BLOCK } from '../../chain/index.js'
-import { COMMAND_NUMBERS, defineCommand, packed, readMessage } from '../machine/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type { SealRecord } from '../../wire/state/types.js'
+import { defineCommand } from '../machine/index.js'
 import { readCluster } from '../members/index.js'
 import { namespaceTotals } from '../namespace/index.js'
 import {
@@ -11,31 +13,16 @@ import {
   peersOf,
   readSeal,
   SEAL_KEY,
+  SEAL_TAG,
   SEALS,
-  SECRET_BYTES,
-  type Seal,
 } from '../seals/index.js'
 
-/** Replaces an earlier seal on whose root the voters haven't agreed yet. */
-export interface SealCommand {
-  type: 'seal'
-  /** Random bytes. Those of the first seal become the secret of the cluster's trees. */
-  secret: Uint8Array
-}
-
-export interface SealResult {
-  /** The height that the block will have. */
-  height: number
-  /** The index of this command. */
-  index: number
-}
-
-export const seal = defineCommand<SealCommand, SealResult>({
+export const seal = defineCommand({
   type: 'seal',
-  tag: COMMAND_NUMBERS.seal,
-  encode: ({ secret }) => packed((into) => into.bytes(secret)),
-  decode: (bytes) =>
-    readMessage('seal', bytes, (from) => ({ type: 'seal', secret: from.bytes(SECRET_BYTES) })),
+  tag: SEAL_TAG,
+  request: wire.Seal,
+  result: wire.SealResult,
+  audit: null,
   apply: ({ view, index, term, timeMs, voters }, command) => {
     const cluster = readCluster(view)
     if (cluster === undefined) {
@@ -43,7 +30,7 @@ export const seal = defineCommand<SealCommand, SealResult>({
     }
     const before = readSeal(view)
     const { files, directories, symlinks, sizeBytes } = namespaceTotals(view)
-    const next: Seal = {
+    const next: SealRecord = {
       secret: before?.secret ?? command.secret,
       block: {
         ...positionAfter(before),
@@ -62,16 +49,9 @@ export const seal = defineCommand<SealCommand, SealResult>({
     view.putRecord(SEAL_KEY, next, SEALS)
     return { height: next.block.height, index }
   },
-  encodeResult: ({ height, index }) =>
-    packed((into) => {
-      into.u64(height)
-      into.u64(index)
-    }),
-  decodeResult: (bytes) =>
-    readMessage('result', bytes, (from) => ({ height: from.u64(), index: from.u64() })),
 })
 
-function positionAfter(before: Seal | undefined): { height: number; previous: string } {
+function positionAfter(before: SealRecord | undefined): { height: number; previous: string } {
   if (before === undefined) return { height: 1, previous: NO_BLOCK }
   const root = agreedRoot(before)
   // Without a majority there is no block, so the next seal takes its place.

@@ -1,46 +1,38 @@
 /**
  * The commands that open and expire sessions. A session's id is the index of the log entry that opened it.
  */
+import * as wire from '../../wire/state/messages.js'
 import {
-  COMMAND_NUMBERS,
-  decodeExpired,
-  decodeExpireSessions,
-  decodeOpenedSession,
   defineCommand,
-  type ExpireSessions,
-  encodeExpired,
-  encodeExpireSessions,
-  encodeOpenedSession,
-  type OpenSession,
   outcomeKey,
   SESSION_TTL_MS,
   SESSIONS,
   sessionKey,
 } from '../machine/index.js'
 
-const openSession = defineCommand<OpenSession, { session: number }>({
+const openSession = defineCommand({
   type: 'openSession',
-  tag: COMMAND_NUMBERS.openSession,
-  encode: () => new Uint8Array(0),
-  decode: () => ({ type: 'openSession' }),
+  tag: 1,
+  request: wire.OpenSession,
+  result: wire.OpenSessionResult,
+  audit: null,
   // If this is applied twice, one session stays unused and expires.
   apply: ({ view, index, timeMs }) => {
     const record = { lowest: 1, highest: 0, activeMs: timeMs }
     view.putRecord(sessionKey(index), record, SESSIONS)
     return { session: index }
   },
-  encodeResult: encodeOpenedSession,
-  decodeResult: decodeOpenedSession,
 })
 
 /** The most keys that one command removes. More would delay the commands behind it. */
 const EXPIRE_KEYS_MAX = 4 * 4096
 
-const expireSessions = defineCommand<ExpireSessions, { count: number }>({
+const expireSessions = defineCommand({
   type: 'expireSessions',
-  tag: COMMAND_NUMBERS.expireSessions,
-  encode: encodeExpireSessions,
-  decode: decodeExpireSessions,
+  tag: 2,
+  request: wire.ExpireSessions,
+  result: wire.ExpireSessionsResult,
+  audit: null,
   apply: ({ view, timeMs }, { sessions }) => {
     let count = 0
     let keys = 0
@@ -57,8 +49,6 @@ const expireSessions = defineCommand<ExpireSessions, { count: number }>({
     }
     return { count }
   },
-  encodeResult: encodeExpired,
-  decodeResult: decodeExpired,
 })
 
 export const SESSION_COMMANDS = [openSession, expireSessions] as const

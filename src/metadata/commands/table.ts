@@ -3,7 +3,6 @@ import { DpsError } from '../../base/index.js'
 import { recordDeed } from '../audit/index.js'
 import { type AnyHandler, programLevel, requiredLevel } from '../machine/index.js'
 import { checkedRights } from '../users/index.js'
-import { DEEDS } from './audited.js'
 import { COMMANDS, type Command, type CommandType, type ResultOf } from './handlers.js'
 
 export { COMMANDS, type Command, type CommandOf, type ResultOf } from './handlers.js'
@@ -32,13 +31,12 @@ function withRightsCheck(handler: AnyHandler): AnyHandler {
 
 /** Lets a handler record its command in the audit log, in the same step as the change. */
 function withAudit(handler: AnyHandler): AnyHandler {
-  const describe = DEEDS[handler.type as CommandType]
-  if (describe === null) return handler
+  if (handler.audit === undefined) return handler
   return {
     ...handler,
     apply: (context, command) => {
       const { writes } = context.view
-      const deed = describe(command as never, context.view)
+      const deed = handler.audit?.(command, context.view)
       const writesBefore = writes.size
       const result = handler.apply(context, command)
       if (deed !== undefined && writes.size > writesBefore) {
@@ -47,6 +45,11 @@ function withAudit(handler: AnyHandler): AnyHandler {
       return result
     },
   }
+}
+
+/** Whether commands of this type need a proposer. */
+export function isAudited(type: string): boolean {
+  return byType.get(type)?.audit !== undefined
 }
 
 /** An encoded command. */

@@ -1,47 +1,14 @@
 /** Cold contents have no holders. Their bytes are only in a vault. Pure. */
-import {
-  checkLayout,
-  type Getter,
-  type KeyText,
-  keyOf,
-  PREFIX,
-  type RecordCodec,
-  readRecord,
-} from '../machine/index.js'
+
+import * as wire from '../../wire/state/messages.js'
+import type { ColdRule, ColdTotals, ContentRecord } from '../../wire/state/types.js'
+import { type Getter, type KeyText, keyOf, PREFIX, recordCodec } from '../machine/index.js'
 import { isOnlyPast, isPinPolicy, isSegmentPolicy, keepingPolicies } from './extents.js'
 import { policiesOf, SLICE_POLICY } from './policies.js'
-import type { ColdRule, ContentRecord } from './types.js'
-
-/** Equal contents count once. Past versions count too. */
-interface ColdTotals {
-  files: number
-  sizeBytes: number
-  /** The contents with a fault. */
-  faulty: number
-  /** Those of them that current files need, by their fault. */
-  lost: number
-  unknown: number
-}
 
 const NO_TOTALS: ColdTotals = { files: 0, sizeBytes: 0, faulty: 0, lost: 0, unknown: 0 }
-const FIELDS = ['files', 'sizeBytes', 'faulty', 'lost', 'unknown'] as const
 
-const LAYOUT = 1
-
-export const COLD_TOTALS: RecordCodec<ColdTotals> = {
-  encode: (totals, into) => {
-    into.u8(LAYOUT)
-    for (const field of FIELDS) into.u64(totals[field])
-  },
-  decode: (bytes) =>
-    readRecord('cold totals', bytes, (from) => {
-      checkLayout(from, LAYOUT)
-      const totals = { ...NO_TOTALS }
-      for (const field of FIELDS) totals[field] = from.u64()
-      return totals
-    }),
-  bytesMax: () => 1 + 8 * FIELDS.length,
-}
+export const COLD_TOTALS = recordCodec('the cold totals', wire.ColdTotals)
 
 export function coldTotalsKey(vault: string): KeyText {
   return keyOf(PREFIX.coldTotals, vault)

@@ -2,12 +2,14 @@
  * Counts all extents by their holders. Few combinations of holders exist, so it takes microseconds to find out how
  * safe the files are and which extents need another holder. The index takes 12 bytes for each extent.
  */
+
 import type { AbortOptions } from '../../base/index.js'
+import type { ExtentRecord, Holder, HolderState } from '../../wire/state/types.js'
 import { type Getter, type KeyText, textOfKey, type View } from '../machine/index.js'
 import { EXTENTS } from './codec.js'
 import { ALL_EXTENTS, extentOfKey } from './keys.js'
 import { PolicyTable } from './policies.js'
-import type { ExtentNumber, ExtentRecord, Holder, HolderState } from './types.js'
+import type { ExtentNumber } from './types.js'
 
 export interface GroupHolder {
   peerId: string

@@ -1,16 +1,17 @@
 /** Calculations with extents and their holders. Pure. */
+
 import { assert } from '../../base/index.js'
-import { PAGE_SEGMENTS } from './limits.js'
 import type {
   ContentRecord,
   ExtentCoding,
   ExtentRecord,
-  FileId,
   Holder,
   PlacedHolder,
   PolicyReferences,
   Segment,
-} from './types.js'
+} from '../../wire/state/types.js'
+import { PAGE_SEGMENTS } from './limits.js'
+import type { FileId } from './types.js'
 
 /** Joins the records with the segments of a file. Undefined if there are none. */
 export function joinedPages(

@@ -9,22 +9,29 @@
  * A policy belongs to the entry that refers to a content. The ledger only counts the references for each
  * policy. Higher layers know what policies mean and apply the strictest one.
  */
+export type {
+  ColdFault,
+  ContentRecord,
+  ExtentCoding,
+  ExtentPlacement,
+  ExtentRecord,
+  Holder,
+  PlacedHolder,
+  Policy,
+  Segment,
+  SizedContent,
+  WrittenContent,
+  WrittenExtent,
+} from '../../wire/state/types.js'
 export {
   CONTENTS,
   EXTENTS,
-  readHolders,
-  readWritten,
-  readWrittenExtent,
-  SEGMENT_BYTES,
   SEGMENTS,
-  writeHolders,
-  writeWritten,
 } from './codec.js'
 export { coldRuleOf, coldTotalsOf } from './cold.js'
 export { contentCommand } from './commands/define.js'
 export { LedgerDraft } from './commands/draft.js'
 export { checkWritten } from './commands/holders.js'
-export type { ExtentPlacement } from './commands/place-extents.js'
 export { markPurged, markSlices, replaceHolders } from './commands/placement.js'
 export { checkPolicy } from './commands/policies.js'
 export {
@@ -75,7 +82,6 @@ export {
   COMMAND_EXTENTS_MAX,
   DEFAULT_COPIES,
   EXTENT_BYTES,
-  FILE_ID_BYTES_MAX,
   SEGMENTS_MAX,
 } from './limits.js'
 export { contentsOfExtents, extentsPlacedOn, PlacementChanges } from './placements.js'
@@ -113,19 +119,7 @@ export {
   storedAs,
   unreadableExtents,
 } from './reads.js'
-export {
-  COLD_FAULTS,
-  type ColdFault,
-  type ContentRecord,
-  type ExtentCoding,
-  type ExtentNumber,
-  type ExtentRecord,
-  type FileId,
-  type Holder,
-  type PlacedHolder,
-  type Policy,
-  type Segment,
-  type SizedContent,
-  type WrittenContent,
-  type WrittenExtent,
+export type {
+  ExtentNumber,
+  FileId,
 } from './types.js'

@@ -2,7 +2,9 @@
  * Lists the contents that are placed on a node, so that callers need no keys of the state. A holder reads all
  * of its placements when it starts, and then follows the changes.
  */
+
 import type { AbortOptions } from '../../base/index.js'
+import type { ExtentRecord, Holder } from '../../wire/state/types.js'
 import { type Getter, type KeyText, readU64, textOfKey, type View } from '../machine/index.js'
 import { EXTENTS } from './codec.js'
 import { holderOn, sliceNumber } from './extents.js'
@@ -14,7 +16,7 @@ import {
   placementKey,
   placementRange,
 } from './keys.js'
-import type { ExtentNumber, ExtentRecord, FileId, Holder } from './types.js'
+import type { ExtentNumber, FileId } from './types.js'
 
 export interface PlacedExtent {
   extent: ExtentNumber

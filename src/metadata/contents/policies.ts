@@ -2,14 +2,15 @@
  * Policies say how files are stored. `default`, `public`, `N-copies` and erasure codes like `4+2` always exist. The
  * cluster's state has records of all others, and of a changed `default` or `public`.
  */
+
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { type ErasureCode, erasureCodeOf } from '../../content/index.js'
+import type { Policy } from '../../wire/state/types.js'
 import { type Getter, type KeyText, textOfKey, type View } from '../machine/index.js'
 import { POLICIES, POLICY_USES } from './codec.js'
 import { INDEX } from './extents.js'
 import { ALL_POLICIES, policyKey, policyNameOf, policyUsesKey } from './keys.js'
 import { DEFAULT_COPIES } from './limits.js'
-import type { Policy } from './types.js'
 
 /** The policy of slices. Paths can't have it, so slices are always private. */
 export const SLICE_POLICY = 'slice'

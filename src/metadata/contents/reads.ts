@@ -1,6 +1,7 @@
 /** Functions that read the ledger from a view of the state. */
 
 import type { AbortOptions } from '../../base/index.js'
+import type { ContentRecord, ExtentRecord, Holder, Segment } from '../../wire/state/types.js'
 import { type Getter, PREFIX, rangeOf, textOfKey, type View } from '../machine/index.js'
 import { CONTENTS, EXTENTS, SEGMENTS } from './codec.js'
 import { copiesOn, hasBytes, isReadableFrom, joinedPages, sliceNumber } from './extents.js'
@@ -14,7 +15,7 @@ import {
 } from './keys.js'
 import { contentsOfExtents, extentsPlacedOn } from './placements.js'
 import { SLICE_POLICY } from './policies.js'
-import type { ContentRecord, ExtentNumber, ExtentRecord, FileId, Holder, Segment } from './types.js'
+import type { ExtentNumber, FileId } from './types.js'
 
 export function contentOf(state: Getter, fileId: FileId): ContentRecord | undefined {
   return state.get(contentKey(fileId))?.record(CONTENTS)

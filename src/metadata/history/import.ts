@@ -1,4 +1,5 @@
 /** Copies a node's former namespace into the cluster that it joined. */
+
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import type { MetadataClient } from '../client/index.js'
 import {
@@ -10,6 +11,7 @@ import {
   storedAs,
 } from '../contents/index.js'
 import type { View } from '../machine/index.js'
+import { refusal } from '../machine/index.js'
 import {
   ADDED_SEGMENTS_MAX,
   clusterPins,
@@ -140,9 +142,7 @@ async function copy(
         continue
       }
       if (outcome.code === 'ALREADY_EXISTS' && (await isThere(into, items[i]!, options))) continue
-      if (onFailure === undefined) {
-        throw new DpsError(outcome.code, outcome.message, { hint: outcome.hint })
-      }
+      if (onFailure === undefined) throw refusal(outcome)
       onFailure(items[i]!, outcome.message)
     }
   })

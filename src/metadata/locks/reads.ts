@@ -1,5 +1,7 @@
 /** Reads locks from the state. */
+
 import type { AbortOptions } from '../../base/index.js'
+import type { FileLocks, LockedFile, LockSession } from '../../wire/state/types.js'
 import type { Getter, View } from '../machine/index.js'
 import {
   FILE_LOCKS,
@@ -10,7 +12,6 @@ import {
   lockSessionKey,
 } from './codec.js'
 import { NO_LOCKS } from './rules.js'
-import type { FileLocks, LockedFile, LockSession } from './types.js'
 
 /** Number of files in one command. */
 const ABANDONED_MAX = 512

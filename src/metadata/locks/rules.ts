@@ -1,5 +1,6 @@
 /** Which locks a file can have at the same time. Pure. */
-import type { FileLock, FileLocks, LockOwner, LockRange, WaitingLock } from './types.js'
+import type { FileLock, FileLocks, WaitingLock } from '../../wire/state/types.js'
+import type { LockOwner, LockRange } from './types.js'
 
 export const NO_LOCKS: FileLocks = { held: [], waiting: [] }
 

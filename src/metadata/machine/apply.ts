@@ -1,12 +1,14 @@
 /** Applies one log entry to the state: computes the writes and the answer. */
 
 import { DpsError } from '../../base/index.js'
-import { decodeCaller } from './caller.js'
-import { encodeOutcome, type Outcome, type Proposal, type Refused } from './codec.js'
+import * as wire from '../../wire/state/messages.js'
+import type { Outcome, Proposal, Refused } from '../../wire/state/types.js'
+import { encodeOutcome } from './codec.js'
 import type { HandlerLookup } from './command.js'
 import { Draft, type RowWrite } from './draft.js'
 import type { Change } from './feed.js'
 import { claim, remember } from './session-rules.js'
+import { decodeState } from './state-codec.js'
 import type { Getter } from './view.js'
 
 export interface LoggedProposal {
@@ -47,7 +49,7 @@ export function apply(view: Getter, logged: LoggedProposal, handlerOf: HandlerLo
   if (earlier !== undefined) return { writes: draft.writes, changes: [], result: earlier }
   try {
     const command = handler.decode(proposal.body)
-    const caller = proposal.caller && decodeCaller(proposal.caller)
+    const caller = proposal.caller && decodeState(wire.Caller, proposal.caller)
     const result = handler.apply(
       {
         view: draft,

@@ -1,25 +1,11 @@
 /** Who has asked for a command. The state machine checks the rights of the caller when it applies the command. */
-import { type PackedReader, packed, readMessage, unreadable } from './packed.js'
 
-const KINDS = ['user', 'token', 's3Key'] as const
-const NEEDS = ['read', 'write', 'manage'] as const
+import * as wire from '../../wire/state/messages.js'
+import type { Caller } from '../../wire/state/types.js'
+import { encodeState } from './state-codec.js'
 
 /** Names the record in the state from which a caller has its rights. */
-export interface Credential {
-  /** Links for guests are tokens. */
-  readonly kind: (typeof KINDS)[number]
-  /** The name of the user, or the id of the token or key. */
-  readonly id: string
-  /** The `loginVersion` of a user at the login. 0 for the other kinds. */
-  readonly version: number
-}
-
-export interface Caller extends Credential {
-  /** The right that the call needs. */
-  readonly needs: (typeof NEEDS)[number]
-  /** True if the caller's own folders don't limit the call: a public bucket allows it, or it stores chunks of the caller's upload. */
-  readonly isPublic: boolean
-}
+export type Credential = Pick<Caller, 'kind' | 'id' | 'version'>
 
 export interface CallerOptions {
   /** Pass it on to every command of a call. Undefined for the node itself and its owner, who may do everything. */
@@ -41,33 +27,11 @@ export interface CallerRights {
 
 /** Equal for equal callers. Only their changes can share a command. */
 export function callerKey(caller: Caller | undefined): string {
-  return caller === undefined ? '' : Buffer.from(encodeCaller(caller)).toString('base64')
+  if (caller === undefined) return ''
+  const { kind, version, needs, isPublic, id } = caller
+  return `${kind} ${version} ${needs} ${isPublic} ${id}`
 }
 
-export function encodeCaller({ kind, id, version, needs, isPublic }: Caller): Uint8Array {
-  return packed((into) => {
-    into.u8(KINDS.indexOf(kind) + 1)
-    into.u8(NEEDS.indexOf(needs) + 1)
-    into.u8(isPublic ? 2 : 1)
-    into.u64(version)
-    into.lastText(id)
-  })
-}
-
-/** @throws INVALID_ARGUMENT */
-export function decodeCaller(bytes: Uint8Array): Caller {
-  return readMessage('caller', bytes, (from) => ({
-    kind: oneOf(from, KINDS),
-    needs: oneOf(from, NEEDS),
-    isPublic: oneOf(from, [false, true]),
-    version: from.u64(),
-    id: from.lastText(),
-  }))
-}
-
-function oneOf<T>(from: PackedReader, values: readonly T[]): T {
-  const number = from.u8()
-  const value = values[number - 1]
-  if (value === undefined) throw unreadable(`unknown value ${number}`)
-  return value
+export function encodeCaller(caller: Caller): Uint8Array {
+  return encodeState(wire.Caller, caller)
 }

@@ -1,23 +1,15 @@
 /** The parts of a command of the replicated state machine. */
-import type { Caller, CallerRights } from './caller.js'
+
+import * as wire from '../../wire/state/messages.js'
+import type { Caller, Nothing, Proposer } from '../../wire/state/types.js'
+import type { CallerRights } from './caller.js'
+import type { Deed } from './deed.js'
 import type { Draft } from './draft.js'
+import { decodeState, encodeState } from './state-codec.js'
+import type { Getter } from './view.js'
 
 /** The caller of the API for whom a node proposes a command. The other members must take the node's word for it. */
-export interface Actor {
-  /** As logs show it, for example `mira (token 3f9c2ab1d0)`. Empty if the node acts by itself. */
-  readonly who: string
-  /** Equal for all tokens and logins of one person or program. */
-  readonly account: string
-  /** The network address of the caller. */
-  readonly from: string
-  /** Equal for all commands of one call. The node chooses it, never the caller. */
-  readonly callId: string
-}
-
-export interface Proposer extends Actor {
-  /** The node that has proposed the command. The leader takes it from the connection, so a follower can't choose it. */
-  readonly peerId: string
-}
+export type Actor = Omit<Proposer, 'peerId'>
 
 export const NO_ACTOR: Actor = { who: '', account: '', from: '', callId: '' }
 
@@ -51,12 +43,12 @@ export interface ApplyContext {
 
 /**
  * One command. All methods are pure and synchronous: they use no clock, no randomness and nothing outside
- * `context`. A change to what `decode` accepts or to what `apply` does needs a higher `version`: replicas
+ * `context`. A change to what `request` or `check` accepts or to what `apply` does needs a higher `version`: replicas
  * that don't know the new version then stop instead of diverging. This includes the texts of errors, because
  * answers are stored in the replicated state.
  */
-export interface CommandHandler<C extends { type: string }, R> {
-  readonly type: C['type']
+export interface CommandDefinition<T extends string, C, R> {
+  readonly type: T
   /** Identifies the command on the wire and in the log. A tag is never reused for another command. */
   readonly tag: number
   /** @default 1 */
@@ -65,31 +57,61 @@ export interface CommandHandler<C extends { type: string }, R> {
    * The lowest version that can express this command. While some members are older, the command is proposed with
    * a version that all of them know. @default `version`, so the command waits until all members are updated
    */
-  leastVersion?(command: C): number
-  encode(command: C): Uint8Array
+  leastVersion?(command: NoInfer<C>): number
+  /** The fields of the command, from `protos/dps/state/v1/`. */
+  readonly request: wire.Message<C>
+  /** @default no fields */
+  readonly result?: wire.Message<R>
   /**
-   * Validates everything that a gateway would check, because the bytes may come from any member.
+   * Validates what the message can't express, because the bytes may come from any member.
    *
    * @throws INVALID_ARGUMENT
    */
-  decode(bytes: Uint8Array): C
+  check?(command: NoInfer<C>): void
+  /**
+   * What the audit log says. It gets the state before the command, which may still be refused, and returns undefined
+   * for a use that needs no entry. `null`: the command never changes rights, members or the rules for keeping data.
+   */
+  readonly audit: ((command: NoInfer<C>, before: Getter) => Deed | undefined) | null
   /**
    * If this throws a `DpsError`, that error is the command's answer and nothing is written. Any other error
    * stops the replica.
    */
-  apply(context: ApplyContext, command: C): R
+  apply(context: ApplyContext, command: NoInfer<C>): NoInfer<R>
+}
+
+/** A {@link CommandDefinition} as the state machine runs it. */
+export interface CommandHandler<T extends string, C, R>
+  extends Pick<CommandDefinition<T, C, R>, 'type' | 'tag' | 'version' | 'leastVersion' | 'apply'> {
+  audit?(command: C, before: Getter): Deed | undefined
+  /** @throws INVALID_ARGUMENT */
+  encode(command: C): Uint8Array
+  /** @throws INVALID_ARGUMENT */
+  decode(bytes: Uint8Array): C
   encodeResult(result: R): Uint8Array
   decodeResult(bytes: Uint8Array): R
 }
 
-export type AnyHandler = CommandHandler<{ type: string }, unknown>
+export type AnyHandler = CommandHandler<string, object, unknown>
 
 /** Looks a command up in the table. @throws UNIMPLEMENTED for a command, or a version of it, that it doesn't have */
 export type HandlerLookup = (command: { tag: number; version: number }) => AnyHandler
 
-/** Infers the command and result types from the literal. */
-export function defineCommand<C extends { type: string }, R>(
-  handler: CommandHandler<C, R>,
-): CommandHandler<C, R> {
-  return handler
+/** Makes the handler of a command. Its types follow from the messages. */
+export function defineCommand<const T extends string, C extends object, R = Nothing>(
+  definition: CommandDefinition<T, C, R>,
+): CommandHandler<T, C, R> {
+  const { request, result = wire.Nothing as wire.Message<R>, check, audit, ...rest } = definition
+  return {
+    ...rest,
+    audit: audit ?? undefined,
+    encode: (command) => encodeState(request, command),
+    decode: (bytes) => {
+      const command = decodeState(request, bytes)
+      check?.(command)
+      return command
+    },
+    encodeResult: (value) => encodeState(result, value),
+    decodeResult: (bytes) => decodeState(result, bytes),
+  }
 }

@@ -1,7 +1,8 @@
 import { DpsError } from '../../base/index.js'
 import type { Change } from './feed.js'
 import { type KeyText, showKey } from './keys.js'
-import { type RecordCodec, StateValue } from './state-value.js'
+import type { RecordCodec } from './state-codec.js'
+import { StateValue } from './state-value.js'
 import type { Getter } from './view.js'
 
 /**
@@ -65,7 +66,8 @@ export class Draft implements Getter {
   }
 
   #write(key: KeyText, value: StateValue | undefined, isNew: boolean): void {
-    if (key.length + (value?.bytesMax ?? 0) > RECORD_BYTES_MAX) {
+    const bytesMax = RECORD_BYTES_MAX - key.length
+    if (value !== undefined && value.bytesMax > bytesMax && value.bytes.length > bytesMax) {
       throw new DpsError('INVALID_ARGUMENT', `too large a record: ${showKey(key).slice(0, 64)}`)
     }
     const fresh = this.writes.get(key)?.fresh ?? isNew

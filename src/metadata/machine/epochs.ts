@@ -5,11 +5,13 @@
  * An epoch is a run of entries in one term. It begins with a command, and is named by the index of that command and the
  * time that the leader wrote beside it. A restored cluster begins a new term, which ends the epoch of its backup.
  */
+
+import * as wire from '../../wire/state/messages.js'
+import type { Epoch } from '../../wire/state/types.js'
 import { Draft, type RowWrite } from './draft.js'
 import { keyOf, PREFIX } from './keys.js'
-import { readRecord } from './packed.js'
 import { latestSetBack } from './set-backs.js'
-import type { RecordCodec } from './state-value.js'
+import { recordCodec } from './state-codec.js'
 import type { Getter, View } from './view.js'
 
 /** A resumed snapshot of a virtual machine continues its term. Its clock jumps, and that ends the epoch. */
@@ -17,24 +19,7 @@ const EPOCH_MS_MAX = 10 * 60 * 1000
 
 const LATEST_KEY = keyOf(PREFIX.meta, 'epoch')
 
-interface Epoch {
-  first: number
-  /** The index of its last entry. 0 while it lasts. */
-  last: number
-  term: number
-  beganMs: number
-}
-
-export const EPOCHS: RecordCodec<Epoch> = {
-  encode: ({ first, last, term, beganMs }, into) => {
-    for (const number of [first, last, term, beganMs]) into.u64(number)
-  },
-  decode: (bytes) =>
-    readRecord('epoch', bytes, (from) => {
-      return { first: from.u64(), last: from.u64(), term: from.u64(), beganMs: from.u64() }
-    }),
-  bytesMax: () => 32,
-}
+const EPOCHS = recordCodec('an epoch', wire.Epoch)
 
 export interface EpochPosition {
   /** No command with a higher index was applied. */

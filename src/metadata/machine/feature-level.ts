@@ -5,12 +5,13 @@
  * new command may enter the log only when all members know it. The leader asks the members for their level, and
  * raises the level in the state to the lowest of them (`cluster/upkeep.ts`). It never goes back.
  */
+
 import { DpsError } from '../../base/index.js'
 import type { SnapshotMeta } from '../../raft/index.js'
-import { decodeLevel, encodeLevel } from './codec.js'
+import * as wire from '../../wire/state/messages.js'
 import { defineCommand } from './command.js'
-import { COMMAND_NUMBERS } from './command-numbers.js'
 import { keyOf, PREFIX } from './keys.js'
+import { recordCodec } from './state-codec.js'
 import type { Getter } from './view.js'
 
 interface Release {
@@ -43,11 +44,12 @@ export function requiredLevel({ tag, version }: { tag: number; version: number }
 }
 
 const LEVEL_KEY = keyOf(PREFIX.meta, 'level')
+const LEVEL = recordCodec('the feature level', wire.Counter)
 
 /** The level that all members of the cluster have. */
 export function readFeatureLevel(view: Getter): number {
   const value = view.get(LEVEL_KEY)
-  return value === undefined ? FIRST_LEVEL : decodeLevel(value.bytes)
+  return value === undefined ? FIRST_LEVEL : value.record(LEVEL)
 }
 
 /**
@@ -75,21 +77,14 @@ export function checkKnownLevel(level: number): void {
   )
 }
 
-export interface RaiseLevel {
-  type: 'raiseLevel'
-  level: number
-}
-
-export const raiseLevel = defineCommand<RaiseLevel, object>({
+export const raiseLevel = defineCommand({
   type: 'raiseLevel',
-  tag: COMMAND_NUMBERS.raiseLevel,
-  encode: ({ level }) => encodeLevel(level),
-  decode: (bytes) => ({ type: 'raiseLevel', level: decodeLevel(bytes) }),
+  tag: 36,
+  request: wire.RaiseLevel,
+  audit: null,
   apply: ({ view }, { level }) => {
     checkKnownLevel(level)
-    if (level > readFeatureLevel(view)) view.put(LEVEL_KEY, encodeLevel(level))
+    if (level > readFeatureLevel(view)) view.putRecord(LEVEL_KEY, level, LEVEL)
     return {}
   },
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
 })

@@ -1,36 +1,33 @@
 /** The replicated state machine: keys, drafts, sessions, stores and snapshots. It knows no command, the table is passed in. */
+export type {
+  Caller,
+  Outcome,
+  Proposal,
+  Proposer,
+  SetBack,
+} from '../../wire/state/types.js'
 export { isRefusal, refusedBy } from './apply.js'
 export {
-  type Caller,
   type CallerOptions,
   type CallerRights,
   type Credential,
   callerKey,
-  decodeCaller,
   encodeCaller,
 } from './caller.js'
 export {
-  commandNumberOf,
-  decodeExpired,
-  decodeExpireSessions,
-  decodeOpenedSession,
   decodeOutcome,
   decodeProposal,
   decodeProposeRequest,
   encodeEntry,
-  encodeExpired,
-  encodeExpireSessions,
   encodeMark,
-  encodeOpenedSession,
   encodeProposal,
   encodeProposeRequest,
-  type Outcome,
-  type Proposal,
   type ProposeTarget,
-  type Refused,
   refusal,
   SESSIONS,
+  tagOfEntry,
 } from './codec.js'
+export type { CommandDefinition } from './command.js'
 export {
   type Actor,
   type AnyHandler,
@@ -38,9 +35,9 @@ export {
   type CommandHandler,
   defineCommand,
   NO_ACTOR,
-  type Proposer,
 } from './command.js'
-export { COMMAND_NUMBERS } from './command-numbers.js'
+export type { Deed } from './deed.js'
+export { durationText, lifetimeText, limitText, withValues } from './deed.js'
 export { Draft } from './draft.js'
 export { type EpochPosition, epochPosition, generationOf, hasPassed } from './epochs.js'
 export {
@@ -63,7 +60,6 @@ export {
   PREFIX,
   prefixEnd,
   rangeOf,
-  readU32,
   readU64,
   showKey,
   textOfKey,
@@ -76,23 +72,13 @@ export {
   MetadataMachine,
 } from './machine.js'
 export { MARK_KEY } from './mark.js'
-export {
-  checkLayout,
-  PackedReader,
-  PackedWriter,
-  packed,
-  packedBriefly,
-  readMessage,
-  readRecord,
-  textBytesMax,
-  unreadable,
-} from './packed.js'
 export { RecordDraft, type Slot } from './record-draft.js'
 export { outcomeKey, SESSION_TTL_MS, SESSION_WINDOW, sessionKey } from './session-rules.js'
-export type { ExpireSessions, OpenSession } from './session-types.js'
-export { latestSetBack, noteSetBack, putSetBack, type SetBack } from './set-backs.js'
+export { latestSetBack, noteSetBack, putSetBack } from './set-backs.js'
 export { StoredSnapshot } from './snapshot.js'
 export { StateBuilder } from './state-builder.js'
+export type { RecordCodec } from './state-codec.js'
+export { decodeState, encodeState, recordCodec } from './state-codec.js'
 export type {
   CursorRange,
   StateGeneration,
@@ -100,6 +86,6 @@ export type {
   StoreSnapshot,
   StoreWrite,
 } from './state-store.js'
-export { encodeRecord, type RecordCodec, StateValue } from './state-value.js'
+export { StateValue } from './state-value.js'
 export { checkedValue } from './values.js'
 export type { Getter, KeyRange, PageRange, Row, View } from './view.js'

@@ -136,13 +136,6 @@ export function bytesOfKey(key: KeyText): Uint8Array {
   return bytes
 }
 
-/** Written by hand: a `DataView` for each number takes ten times as long, and this runs for every key. */
-export function writeU64(into: Uint8Array, at: number, value: number): void {
-  assert(Number.isSafeInteger(value) && value >= 0, `${value} is not a valid u64`)
-  writeU32(into, at, Math.floor(value / 2 ** 32))
-  writeU32(into, at + 4, value % 2 ** 32)
-}
-
 /** Reads the number at `at`. Numbers beyond 2^53 are not exact, so check input from outside. */
 export function readU64(from: Uint8Array, at: number): number {
   return readU32(from, at) * 2 ** 32 + readU32(from, at + 4)

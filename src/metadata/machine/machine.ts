@@ -1,4 +1,5 @@
 /** The replicated state machine of one replica. */
+
 import {
   type AbortOptions,
   assert,
@@ -17,17 +18,10 @@ import {
   type StateInstall,
   type StateMachine,
 } from '../../raft/index.js'
+import type { Outcome } from '../../wire/state/types.js'
 import { apply } from './apply.js'
-import {
-  decodeEntry,
-  decodeMark,
-  encodeMark,
-  encodeOutcome,
-  type Outcome,
-  type StateMark,
-} from './codec.js'
+import { decodeEntry, decodeMark, encodeMark, encodeOutcome, type StateMark } from './codec.js'
 import type { HandlerLookup } from './command.js'
-import { COMMAND_NUMBERS } from './command-numbers.js'
 import { epochWrites } from './epochs.js'
 import { requiredLevel } from './feature-level.js'
 import type { Change } from './feed.js'
@@ -38,7 +32,7 @@ import { mergeRows, Overlay } from './overlay.js'
 import { StoredSnapshot } from './snapshot.js'
 import type { StateGeneration, StateStore, StoreWrite } from './state-store.js'
 import { StateValue } from './state-value.js'
-import { checkedValue, plainBytes, ValueEncoder, withChecksum } from './values.js'
+import { checkedValue, plainBytes, storeWrite, withChecksum } from './values.js'
 import type { Getter, KeyRange, PageRange, Row, View } from './view.js'
 
 export interface MachineComponents {
@@ -344,7 +338,7 @@ export class MetadataMachine implements StateMachine, View {
       return encodeOutcome(decoded)
     }
     const { confirmedMs, proposal } = decoded
-    const isCorrection = proposal.tag === COMMAND_NUMBERS.correctTime
+    const isCorrection = this.#components.handlerOf(proposal).type === 'correctTime'
     const { timeMs, isTimeEstimated } = timeOfCommand(decoded, isCorrection ? 0 : mark.timeMs)
     const { voters } = mark.configuration
     const logged = { index, term, timeMs, confirmedMs, isTimeEstimated, voters, proposal }
@@ -422,9 +416,8 @@ export class MetadataMachine implements StateMachine, View {
 
   async #batch(mark: StateMark): Promise<StoreWrite[]> {
     const batch: StoreWrite[] = []
-    const encoder = new ValueEncoder()
     for (const { key, value } of this.#overlay.take()) {
-      batch.push(encoder.encode(key, value))
+      batch.push(storeWrite(key, value))
       if (batch.length % FLUSH_TURN_WRITES === 0) await this.#components.timers.settle()
     }
     batch.push({ key: MARK_KEY, value: withChecksum(MARK_KEY, encodeMark(mark)) })
@@ -527,8 +520,6 @@ export class MetadataMachine implements StateMachine, View {
 
 /**
  * Decodes an entry. Every replica refuses a malformed one in the same way, so it need not stop them.
- *
- * @throws UNIMPLEMENTED for the format of a newer program
  */
 function unlessMalformed(data: Uint8Array): ReturnType<typeof decodeEntry> | Outcome {
   try {

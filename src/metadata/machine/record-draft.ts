@@ -2,9 +2,10 @@
  * The records that one command reads and changes. Each record is decoded once, and all changes are written
  * together at the end. Pure.
  */
+
 import type { Draft } from './draft.js'
 import type { KeyText } from './keys.js'
-import type { RecordCodec } from './state-value.js'
+import type { RecordCodec } from './state-codec.js'
 
 const NOTHING = new Uint8Array(0)
 

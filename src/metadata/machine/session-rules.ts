@@ -1,6 +1,8 @@
 /** Decides whether a command of a session is new or was answered before (Raft dissertation, section 6.3). */
+
 import { crc32c } from '../../base/index.js'
-import { encodeOutcome, type Proposal, SESSIONS } from './codec.js'
+import type { Proposal } from '../../wire/state/types.js'
+import { encodeOutcome, SESSIONS } from './codec.js'
 import type { Draft } from './draft.js'
 import { type KeyText, keyOf, PREFIX, writeU32 } from './keys.js'
 

@@ -1,35 +1,16 @@
 /** The record that a cluster has lost changes, because it was restored from a backup, recovered or rebuilt. Pure. */
+
+import * as wire from '../../wire/state/messages.js'
+import type { SetBack } from '../../wire/state/types.js'
 import { defineCommand } from './command.js'
-import { COMMAND_NUMBERS } from './command-numbers.js'
 import type { Draft } from './draft.js'
 import { keyOf, PREFIX } from './keys.js'
-import { packed, readMessage, readRecord } from './packed.js'
-import type { RecordCodec } from './state-value.js'
+import { recordCodec } from './state-codec.js'
 import type { Getter } from './view.js'
 
 const KEY = keyOf(PREFIX.meta, 'set-back')
 
-export interface SetBack {
-  /** Grows with each set-back. */
-  generation: number
-  /** Random, because a backup that is restored twice has the same generation twice. */
-  id: string
-  /** The log index at which it was recorded. No entry from the backup has a higher version. */
-  index: number
-}
-
-export const SET_BACKS: RecordCodec<SetBack> = {
-  encode: ({ generation, id, index }, into) => {
-    into.u64(generation)
-    into.text(id)
-    into.u64(index)
-  },
-  decode: (bytes) =>
-    readRecord('set-back', bytes, (from) => {
-      return { generation: from.u64(), id: from.text(), index: from.u64() }
-    }),
-  bytesMax: ({ id }) => 24 + 3 * id.length,
-}
+const SET_BACKS = recordCodec('a set-back', wire.SetBack)
 
 /** Its fields are 0 and empty if the cluster was never set back. */
 export function latestSetBack(state: Getter): SetBack {
@@ -40,27 +21,13 @@ export function putSetBack(draft: Pick<Draft, 'putRecord'>, setBack: SetBack): v
   draft.putRecord(KEY, setBack, SET_BACKS)
 }
 
-/** Changes nothing if this generation was reached already, so several witnesses of one set-back record it once. */
-export interface NoteSetBackCommand extends Omit<SetBack, 'index'> {
-  type: 'noteSetBack'
-}
-
-export const noteSetBack = defineCommand<NoteSetBackCommand, object>({
+export const noteSetBack = defineCommand({
   type: 'noteSetBack',
-  tag: COMMAND_NUMBERS.noteSetBack,
-  encode: ({ generation, id }) =>
-    packed((into) => {
-      into.u64(generation)
-      into.text(id)
-    }),
-  decode: (bytes) =>
-    readMessage('note set-back', bytes, (from) => {
-      return { type: 'noteSetBack', generation: from.u64(), id: from.text() }
-    }),
+  tag: 245,
+  request: wire.NoteSetBack,
+  audit: () => ({ subject: 'the drive' }),
   apply: ({ view, index }, { generation, id }) => {
     if (generation > latestSetBack(view).generation) putSetBack(view, { generation, id, index })
     return {}
   },
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
 })

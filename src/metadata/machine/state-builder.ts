@@ -4,7 +4,7 @@ import { Draft } from './draft.js'
 import { bytesOfKey, type KeyText } from './keys.js'
 import type { StateGeneration, StoreWrite } from './state-store.js'
 import { StateValue } from './state-value.js'
-import { checkedValue, plainBytes, ValueEncoder } from './values.js'
+import { checkedValue, plainBytes, storeWrite } from './values.js'
 import type { Getter } from './view.js'
 
 export class StateBuilder implements Getter {
@@ -25,9 +25,8 @@ export class StateBuilder implements Getter {
   async write<T>(change: (draft: Draft) => T): Promise<T> {
     const draft = new Draft(this)
     const result = change(draft)
-    const encoder = new ValueEncoder()
     const batch: StoreWrite[] = []
-    for (const { key, value } of draft.writes.values()) batch.push(encoder.encode(key, value))
+    for (const { key, value } of draft.writes.values()) batch.push(storeWrite(key, value))
     await this.#store.write(batch)
     return result
   }

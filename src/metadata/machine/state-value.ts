@@ -1,19 +1,5 @@
 /** Values of the replicated state: records that are encoded only when their bytes are needed. */
-import { type PackedWriter, packed } from './packed.js'
-
-/** Encodes and decodes one kind of record. Records are never changed, only replaced. */
-export interface RecordCodec<T> {
-  /** Invariant: decoding the written bytes gives an equal record. Replicas may hold either form. */
-  encode(record: T, into: PackedWriter): void
-  /** @throws DATA_LOSS */
-  decode(bytes: Uint8Array): T
-  /** An upper limit for the size of the encoded record, cheaper to compute than the exact size. */
-  bytesMax(record: T): number
-}
-
-export function encodeRecord<T>(codec: RecordCodec<T>, record: T): Uint8Array {
-  return packed((into) => codec.encode(record, into))
-}
+import type { RecordCodec } from './state-codec.js'
 
 /**
  * A record, its bytes, or both after both were needed. Many records are replaced or removed before the disk
@@ -48,7 +34,7 @@ export class StateValue {
   }
 
   get bytes(): Uint8Array {
-    this.#bytes ??= encodeRecord(this.#codec!, this.#record)
+    this.#bytes ??= this.#codec!.encode(this.#record)
     return this.#bytes
   }
 
@@ -58,10 +44,5 @@ export class StateValue {
       this.#codec = codec as RecordCodec<unknown>
     }
     return this.#record as T
-  }
-
-  writeTo(into: PackedWriter): void {
-    if (this.#bytes === undefined) this.#codec!.encode(this.#record, into)
-    else into.bytes(this.#bytes)
   }
 }

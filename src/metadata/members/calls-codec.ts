@@ -2,6 +2,7 @@
  * Converts between `protos/dps/cluster/v1` and the types of this module: `/dps/cluster` and invitation
  * tokens.
  */
+
 import { createHash } from 'node:crypto'
 import { base58btc } from 'multiformats/bases/base58'
 import { DpsError, wireBytes } from '../../base/index.js'
@@ -20,7 +21,8 @@ import {
   StandingReply,
   StandingRequest,
 } from '../../wire/cluster/cluster.js'
-import { NODE_KINDS, type NodeKind } from './types.js'
+import type { NodeKind } from '../../wire/state/types.js'
+import { NODE_KINDS } from './types.js'
 
 export const SECRET_BYTES = 32
 const MEMBER_ADDRS_MAX = 16

@@ -1,47 +1,47 @@
 /**
  * The commands that create a cluster, invite nodes, and add, describe and remove members.
  */
+
 import { DpsError } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type { ClusterRecord, NodeRecord, Revocation } from '../../wire/state/types.js'
 import {
   type ApplyContext,
-  COMMAND_NUMBERS,
   defineCommand,
   type Getter,
+  lifetimeText,
+  limitText,
   putSetBack,
+  withValues,
 } from '../machine/index.js'
+import type { MemberId } from './records.js'
 import {
   CLUSTER_KEY,
+  CLUSTER_RECORD,
+  INVITATION_RECORDS,
   invitationKey,
   isUnseen,
+  NODE_RECORDS,
   newNode,
   nodeKey,
+  nodeText,
   readCluster,
   readInvitation,
   readNode,
-} from './records.js'
-import {
-  CLUSTER_CODECS,
-  type ClusterCommandOf,
-  decodeAdmitted,
-  decodeInvited,
-  encodeAdmitted,
-  encodeCluster,
-  encodeInvitation,
-  encodeInvited,
-  encodeNode,
-  type MemberId,
   withFormer,
-} from './records-codec.js'
-import { type ClusterRecord, type NodeRecord, REVOCATIONS, type Revocation } from './types.js'
+} from './records.js'
+import { REVOCATIONS } from './types.js'
 
-const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
+const INVITATION_USES_MAX = 1000
+const INVITATION_TTL_MS_MAX = 30 * 24 * 3_600_000
 const ASK_AGAIN = 'ask a member for a new one: dps-node cluster invite'
 
 /** Idempotent for the same cluster, because every new leader may propose it. */
-const foundCluster = defineCommand<ClusterCommandOf<'foundCluster'>, object>({
+const foundCluster = defineCommand({
   type: 'foundCluster',
-  tag: COMMAND_NUMBERS.foundCluster,
-  ...CLUSTER_CODECS.foundCluster,
+  tag: 20,
+  request: wire.FoundCluster,
+  audit: null,
   apply: ({ view, timeMs }, command) => {
     const { clusterId, mode, peerId, incarnation, name, zone, addrs } = command
     const found = readCluster(view)
@@ -59,16 +59,27 @@ const foundCluster = defineCommand<ClusterCommandOf<'foundCluster'>, object>({
     putNode(view, newNode({ peerId, incarnation, name, zone, addrs }, timeMs))
     return {}
   },
-  ...NOTHING,
 })
 
-const createInvitation = defineCommand<
-  ClusterCommandOf<'createInvitation'>,
-  { expiresAtMs: number }
->({
+const createInvitation = defineCommand({
   type: 'createInvitation',
-  tag: COMMAND_NUMBERS.createInvitation,
-  ...CLUSTER_CODECS.createInvitation,
+  tag: 21,
+  request: wire.CreateInvitation,
+  result: wire.Deadline,
+  check: ({ usesMax, ttlMs }) => {
+    if (usesMax < 1 || usesMax > INVITATION_USES_MAX) {
+      throw new DpsError(
+        'INVALID_ARGUMENT',
+        `an invitation has 1 to ${INVITATION_USES_MAX} uses, not ${usesMax}`,
+      )
+    }
+    if (ttlMs < 1 || ttlMs > INVITATION_TTL_MS_MAX) {
+      throw new DpsError('INVALID_ARGUMENT', 'an invitation is valid for at most 30 days')
+    }
+  },
+  audit: ({ id, ttlMs, usesMax }) => ({
+    subject: withValues(id, [lifetimeText(ttlMs), usesMax === 1 ? 'once' : `${usesMax} times`]),
+  }),
   apply: ({ view, timeMs, caller }, { id, secretHash, ttlMs, usesMax, createdBy }) => {
     clusterOf(view)
     if (readInvitation(view, id) !== undefined) {
@@ -76,21 +87,23 @@ const createInvitation = defineCommand<
     }
     const expiresAtMs = timeMs + ttlMs
     const invitation = { id, secretHash, expiresAtMs, usesMax, usedBy: [], createdBy }
-    view.put(invitationKey(id), encodeInvitation({ ...invitation, inviter: caller }))
+    view.put(invitationKey(id), INVITATION_RECORDS.encode({ ...invitation, inviter: caller }))
     return { expiresAtMs }
   },
-  encodeResult: encodeInvited,
-  decodeResult: decodeInvited,
 })
 
 /**
  * Each join gets a new incarnation, and so a new Raft id. If an answer is lost and the node joins again, the
  * two joins must not act under the same id. The new record replaces the one of an earlier incarnation.
  */
-const admitNode = defineCommand<ClusterCommandOf<'admitNode'>, { incarnation: number }>({
+const admitNode = defineCommand({
   type: 'admitNode',
-  tag: COMMAND_NUMBERS.admitNode,
-  ...CLUSTER_CODECS.admitNode,
+  tag: 22,
+  request: wire.AdmitNode,
+  result: wire.AdmitNodeResult,
+  audit: ({ name, peerId, invitationId }) => ({
+    subject: `${name} (${peerId}): invitation ${invitationId}`,
+  }),
   apply: ({ view, timeMs }, { invitationId, secretHash, ...described }) => {
     const cluster = clusterOf(view)
     const invitation = readInvitation(view, invitationId)
@@ -118,21 +131,25 @@ const admitNode = defineCommand<ClusterCommandOf<'admitNode'>, { incarnation: nu
     if (!(isStillIn && usedBy.includes(peerId))) {
       if (usedBy.length >= invitation.usesMax) throw refused('this invitation has been used up')
       const used = { ...invitation, usedBy: [...usedBy, peerId] }
-      view.put(invitationKey(invitationId), encodeInvitation(used))
+      view.put(invitationKey(invitationId), INVITATION_RECORDS.encode(used))
     }
     const incarnation = cluster.nextIncarnation
     put(view, { ...cluster, nextIncarnation: incarnation + 1 })
     putNode(view, newNode({ ...described, incarnation }, timeMs))
     return { incarnation }
   },
-  encodeResult: encodeAdmitted,
-  decodeResult: decodeAdmitted,
 })
 
-const describeNode = defineCommand<ClusterCommandOf<'describeNode'>, object>({
+const describeNode = defineCommand({
   type: 'describeNode',
-  tag: COMMAND_NUMBERS.describeNode,
-  ...CLUSTER_CODECS.describeNode,
+  tag: 23,
+  request: wire.DescribeNode,
+  // Entries show the name of a node, so it must not change unnoticed.
+  audit: ({ peerId, name }, before) => {
+    const node = readNode(before, peerId)
+    if (node === undefined || node.isNameSet || node.name === name) return undefined
+    return { action: 'renameNode', subject: withValues(nodeText(before, peerId), [name]) }
+  },
   apply: ({ view }, { name, zone, addrs, ...member }) => {
     const node = memberOf(view, member)
     putNode(view, {
@@ -143,25 +160,28 @@ const describeNode = defineCommand<ClusterCommandOf<'describeNode'>, object>({
     })
     return {}
   },
-  ...NOTHING,
 })
 
-const observeNode = defineCommand<ClusterCommandOf<'observeNode'>, object>({
+const observeNode = defineCommand({
   type: 'observeNode',
-  tag: COMMAND_NUMBERS.observeNode,
-  ...CLUSTER_CODECS.observeNode,
+  tag: 24,
+  request: wire.ObserveNode,
+  audit: null,
   apply: ({ view, timeMs }, { state, ...member }) => {
     const node = memberOf(view, member)
     if (node.state !== state) putNode(view, { ...node, state, stateSinceMs: timeMs })
     return {}
   },
-  ...NOTHING,
 })
 
-const setWantedRole = defineCommand<ClusterCommandOf<'setWantedRole'>, object>({
+const setWantedRole = defineCommand({
   type: 'setWantedRole',
-  tag: COMMAND_NUMBERS.setWantedRole,
-  ...CLUSTER_CODECS.setWantedRole,
+  tag: 25,
+  request: wire.SetWantedRole,
+  audit: ({ peerId, wantedRole }, before) => ({
+    action: 'setNodeRole',
+    subject: withValues(nodeText(before, peerId), [wantedRole]),
+  }),
   apply: ({ view }, { wantedRole, ...member }) => {
     const node = memberOf(view, member)
     if (node.isLost) {
@@ -171,14 +191,17 @@ const setWantedRole = defineCommand<ClusterCommandOf<'setWantedRole'>, object>({
     putNode(view, { ...node, wantedRole, leaving: false, revocation: undefined })
     return {}
   },
-  ...NOTHING,
 })
 
 /** Only a report as lost is accepted for a node that was removed already. A second one changes nothing. */
-const retireNode = defineCommand<ClusterCommandOf<'retireNode'>, object>({
+const retireNode = defineCommand({
   type: 'retireNode',
-  tag: COMMAND_NUMBERS.retireNode,
-  ...CLUSTER_CODECS.retireNode,
+  tag: 26,
+  request: wire.RetireNode,
+  audit: ({ peerId, revocation }, before) => ({
+    action: 'removeNode',
+    subject: withValues(nodeText(before, peerId), [revocation]),
+  }),
   apply: ({ view }, { revocation, ...member }) => {
     if (revocation !== 'everything') {
       const node = memberOf(view, member)
@@ -193,13 +216,13 @@ const retireNode = defineCommand<ClusterCommandOf<'retireNode'>, object>({
     put(view, { ...cluster, lostNodes: (cluster.lostNodes ?? 0) + 1 })
     return {}
   },
-  ...NOTHING,
 })
 
-const forgetNode = defineCommand<ClusterCommandOf<'forgetNode'>, object>({
+const forgetNode = defineCommand({
   type: 'forgetNode',
-  tag: COMMAND_NUMBERS.forgetNode,
-  ...CLUSTER_CODECS.forgetNode,
+  tag: 27,
+  request: wire.ForgetNode,
+  audit: null,
   apply: ({ view, timeMs }, member) => {
     const node = memberOf(view, member)
     if (!node.leaving) {
@@ -208,14 +231,17 @@ const forgetNode = defineCommand<ClusterCommandOf<'forgetNode'>, object>({
     putNode(view, { ...node, state: 'removed', stateSinceMs: timeMs })
     return {}
   },
-  ...NOTHING,
 })
 
 /** Like `foundCluster`, but for a cluster that continues with the state of another one. Idempotent. */
-const refoundCluster = defineCommand<ClusterCommandOf<'refoundCluster'>, object>({
+const refoundCluster = defineCommand({
   type: 'refoundCluster',
-  tag: COMMAND_NUMBERS.refoundCluster,
-  ...CLUSTER_CODECS.refoundCluster,
+  tag: 28,
+  request: wire.RefoundCluster,
+  audit: ({ lost }, before) => ({
+    action: 'recoverCluster',
+    subject: `without ${lost.map((peerId) => nodeText(before, peerId)).join(', ')}`,
+  }),
   apply: ({ view, index, timeMs }, { clusterId, formerId, peerId, incarnation, lost }) => {
     const cluster = clusterOf(view)
     if (cluster.clusterId === clusterId) return {}
@@ -251,14 +277,14 @@ const refoundCluster = defineCommand<ClusterCommandOf<'refoundCluster'>, object>
     })
     return {}
   },
-  ...NOTHING,
 })
 
 /** Deletes expired invitations. Others are kept. */
-const pruneInvitations = defineCommand<ClusterCommandOf<'pruneInvitations'>, object>({
+const pruneInvitations = defineCommand({
   type: 'pruneInvitations',
-  tag: COMMAND_NUMBERS.pruneInvitations,
-  ...CLUSTER_CODECS.pruneInvitations,
+  tag: 29,
+  request: wire.PruneInvitations,
+  audit: null,
   apply: ({ view, timeMs }, { ids }) => {
     for (const id of ids) {
       const invitation = readInvitation(view, id)
@@ -268,72 +294,85 @@ const pruneInvitations = defineCommand<ClusterCommandOf<'pruneInvitations'>, obj
     }
     return {}
   },
-  ...NOTHING,
 })
 
 /** Unknown ids are ignored, so that it can be repeated. */
-const endInvitations = defineCommand<ClusterCommandOf<'endInvitations'>, object>({
+const endInvitations = defineCommand({
   type: 'endInvitations',
-  tag: COMMAND_NUMBERS.endInvitations,
-  ...CLUSTER_CODECS.endInvitations,
+  tag: 200,
+  request: wire.EndInvitations,
+  audit: ({ ids }) => ({ subject: ids.join(', ') }),
   apply: ({ view }, { ids }) => {
     for (const id of ids) if (readInvitation(view, id) !== undefined) view.delete(invitationKey(id))
     return {}
   },
-  ...NOTHING,
 })
 
-const setClusterMode = defineCommand<ClusterCommandOf<'setClusterMode'>, object>({
+const setClusterMode = defineCommand({
   type: 'setClusterMode',
-  tag: COMMAND_NUMBERS.setClusterMode,
-  ...CLUSTER_CODECS.setClusterMode,
+  tag: 30,
+  request: wire.SetClusterMode,
+  audit: ({ mode }) => ({ subject: mode }),
   apply: ({ view }, { mode }) => {
     put(view, { ...clusterOf(view), mode })
     return {}
   },
-  ...NOTHING,
 })
 
-const awaitNode = defineCommand<ClusterCommandOf<'awaitNode'>, object>({
+const awaitNode = defineCommand({
   type: 'awaitNode',
-  tag: COMMAND_NUMBERS.awaitNode,
-  ...CLUSTER_CODECS.awaitNode,
+  tag: 31,
+  request: wire.AwaitNode,
+  audit: null,
   apply: ({ view, timeMs }, member) => {
     const node = memberOf(view, member)
     if (isUnseen(node)) putNode(view, { ...node, state: 'joining', stateSinceMs: timeMs })
     return {}
   },
-  ...NOTHING,
 })
 
-const giveUpNode = defineCommand<ClusterCommandOf<'giveUpNode'>, object>({
+const giveUpNode = defineCommand({
   type: 'giveUpNode',
-  tag: COMMAND_NUMBERS.giveUpNode,
-  ...CLUSTER_CODECS.giveUpNode,
+  tag: 32,
+  request: wire.GiveUpNode,
+  audit: ({ peerId }, before) => ({
+    action: 'removeNode',
+    subject: withValues(nodeText(before, peerId), ['it never answered']),
+  }),
   apply: ({ view }, member) => {
     const node = memberOf(view, member)
     if (node.state === 'joining') putNode(view, { ...node, leaving: true })
     return {}
   },
-  ...NOTHING,
 })
 
-const drainNode = defineCommand<ClusterCommandOf<'drainNode'>, object>({
+const drainNode = defineCommand({
   type: 'drainNode',
-  tag: COMMAND_NUMBERS.drainNode,
-  ...CLUSTER_CODECS.drainNode,
+  tag: 33,
+  request: wire.DrainNode,
+  audit: ({ peerId, draining }, before) => ({
+    action: draining ? 'drainNode' : 'undrainNode',
+    subject: nodeText(before, peerId),
+  }),
   apply: ({ view }, { draining, ...member }) => {
     putNode(view, { ...memberOf(view, member), draining })
     return {}
   },
-  ...NOTHING,
 })
 
-const setNode = defineCommand<ClusterCommandOf<'setNode'>, object>({
+const setNode = defineCommand({
   type: 'setNode',
-  tag: COMMAND_NUMBERS.setNode,
-  ...CLUSTER_CODECS.setNode,
-  apply: ({ view }, { type: _, name, zone, peerId, incarnation, ...changes }) => {
+  tag: 34,
+  request: wire.SetNode,
+  audit: ({ peerId, kind, capacityBytes, name, zone }, before) => ({
+    subject: withValues(nodeText(before, peerId), [
+      kind,
+      capacityBytes !== undefined && `capacity ${limitText(capacityBytes)}`,
+      name !== undefined && `name '${name}'`,
+      zone !== undefined && `zone '${zone}'`,
+    ]),
+  }),
+  apply: ({ view }, { name, zone, peerId, incarnation, ...changes }) => {
     putNode(view, {
       ...memberOf(view, { peerId, incarnation }),
       ...changes,
@@ -343,18 +382,17 @@ const setNode = defineCommand<ClusterCommandOf<'setNode'>, object>({
     })
     return {}
   },
-  ...NOTHING,
 })
 
-const setNodeMacs = defineCommand<ClusterCommandOf<'setNodeMacs'>, object>({
+const setNodeMacs = defineCommand({
   type: 'setNodeMacs',
-  tag: COMMAND_NUMBERS.setNodeMacs,
-  ...CLUSTER_CODECS.setNodeMacs,
+  tag: 35,
+  request: wire.SetNodeMacs,
+  audit: null,
   apply: ({ view }, { macs, ...member }) => {
     putNode(view, { ...memberOf(view, member), macs })
     return {}
   },
-  ...NOTHING,
 })
 
 export const CLUSTER_COMMANDS = [
@@ -397,11 +435,11 @@ function widest(...revocations: (Revocation | undefined)[]): Revocation | undefi
 }
 
 function put(view: ApplyContext['view'], cluster: ClusterRecord): void {
-  view.put(CLUSTER_KEY, encodeCluster(cluster))
+  view.put(CLUSTER_KEY, CLUSTER_RECORD.encode(cluster))
 }
 
 function putNode(view: ApplyContext['view'], node: NodeRecord): void {
-  view.put(nodeKey(node.peerId), encodeNode(node))
+  view.put(nodeKey(node.peerId), NODE_RECORDS.encode(node))
 }
 
 /** Compares every byte, so that the duration doesn't reveal where the values differ. */

@@ -1,4 +1,5 @@
 /** The records of the cluster, its nodes and invitations, with their commands. */
+
 export {
   type Admission,
   decodeAdmission,
@@ -56,26 +57,20 @@ export {
 export { ClusterMembers } from './members.js'
 export {
   CLUSTER_KEY,
+  CLUSTER_RECORD,
+  INVITATION_RECORDS,
   isUnseen,
   listInvitations,
   listNodes,
+  NODE_RECORDS,
   newNode,
   nodeKey,
+  nodeText,
+  PRUNE_IDS_MAX,
   readCluster,
   readInvitation,
   readNode,
   touchesCluster,
-} from './records.js'
-export {
-  CLUSTER_CODECS,
-  type ClusterCommandOf,
-  decodeCluster,
-  decodeInvitation,
-  decodeNode,
-  encodeCluster,
-  encodeInvitation,
-  encodeNode,
-  PRUNE_IDS_MAX,
   withFormer,
-} from './records-codec.js'
+} from './records.js'
 export type * from './types.js'

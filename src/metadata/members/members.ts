@@ -3,10 +3,11 @@
  *
  * Raft's configuration decides which nodes are members. The node records add names and addresses.
  */
+
 import { DpsError } from '../../base/index.js'
 import { type Configuration, type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
+import type { NodeRecord } from '../../wire/state/types.js'
 import type { MemberAddress } from './calls-codec.js'
-import type { NodeRecord } from './types.js'
 
 const PREFIX_CHARS_MIN = 6
 

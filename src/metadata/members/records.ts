@@ -1,16 +1,31 @@
 /** Keys of the cluster's records in the replicated state, and functions that read them. */
+
 import type { AbortOptions } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type { ClusterRecord, InvitationRecord, NodeRecord } from '../../wire/state/types.js'
 import {
   type Getter,
   type KeyText,
   keyOf,
   PREFIX,
   rangeOf,
-  textOfKey,
+  recordCodec,
   type View,
 } from '../machine/index.js'
-import { decodeCluster, decodeInvitation, decodeNode } from './records-codec.js'
-import type { ClusterRecord, InvitationRecord, NodeRecord } from './types.js'
+
+export const CLUSTER_RECORD = recordCodec('the cluster', wire.ClusterRecord)
+export const NODE_RECORDS = recordCodec('a node', wire.NodeRecord)
+export const INVITATION_RECORDS = recordCodec('an invitation', wire.InvitationRecord)
+
+export const PRUNE_IDS_MAX = 256
+const FORMER_MAX = 256
+
+export type MemberId = Pick<NodeRecord, 'peerId' | 'incarnation'>
+
+/** The ids of a cluster's predecessors. Only the newest are kept. */
+export function withFormer(formerIds: readonly string[], id: string): string[] {
+  return [...formerIds, id].slice(-FORMER_MAX)
+}
 
 const NODES = PREFIX.nodes
 const INVITATIONS = PREFIX.invitations
@@ -32,18 +47,15 @@ export function touchesCluster(keys: readonly KeyText[]): boolean {
 
 /** Undefined until the command that creates the cluster was applied. */
 export function readCluster(view: Getter): ClusterRecord | undefined {
-  const value = view.get(CLUSTER_KEY)
-  return value && decodeCluster(value.bytes)
+  return view.get(CLUSTER_KEY)?.record(CLUSTER_RECORD)
 }
 
 export function readNode(view: Getter, peerId: string): NodeRecord | undefined {
-  const value = view.get(nodeKey(peerId))
-  return value && decodeNode(peerId, value.bytes)
+  return view.get(nodeKey(peerId))?.record(NODE_RECORDS)
 }
 
 export function readInvitation(view: Getter, id: string): InvitationRecord | undefined {
-  const value = view.get(invitationKey(id))
-  return value && decodeInvitation(id, value.bytes)
+  return view.get(invitationKey(id))?.record(INVITATION_RECORDS)
 }
 
 /** The record of a node that has just joined. */
@@ -76,8 +88,7 @@ export function isUnseen({ state, stateSinceMs, joinedAtMs }: NodeRecord): boole
 export async function listNodes(view: View, options?: AbortOptions): Promise<NodeRecord[]> {
   const nodes: NodeRecord[] = []
   for await (const page of view.range(rangeOf(NODES), options)) {
-    for (const [key, value] of page)
-      nodes.push(decodeNode(textOfKey(key).slice(NODES.length), value))
+    for (const [, value] of page) nodes.push(NODE_RECORDS.decode(value))
   }
   return nodes
 }
@@ -88,9 +99,15 @@ export async function listInvitations(
 ): Promise<InvitationRecord[]> {
   const invitations: InvitationRecord[] = []
   for await (const page of view.range(rangeOf(INVITATIONS), options)) {
-    for (const [key, value] of page) {
-      invitations.push(decodeInvitation(textOfKey(key).slice(INVITATIONS.length), value))
+    for (const [, value] of page) {
+      invitations.push(INVITATION_RECORDS.decode(value))
     }
   }
   return invitations
+}
+
+/** A node as the audit log names it: `alice (12D3KooW…)`. */
+export function nodeText(state: Getter, peerId: string): string {
+  const name = readNode(state, peerId)?.name
+  return name ? `${name} (${peerId})` : peerId
 }

@@ -1,46 +1,11 @@
 /** Types of the cluster: its replicated records, and the results of commands for users. */
 
 import type { NodeId } from '../../raft/index.js'
-import type { Caller } from '../machine/index.js'
+import type { NodeKind, NodeState, WantedRole } from '../../wire/state/types.js'
 
 export type MemberRole = 'voter' | 'learner'
 
-/**
- * `joining`: admitted, but not heard from yet. `online`: heard from recently. `suspect`: silent for a short
- * time. `offline`: silent for longer. `removed`: no longer a member, permanently.
- */
-export type NodeState = 'joining' | 'online' | 'suspect' | 'offline' | 'removed'
-
-/**
- * `full-time`: is always on and stores files. `part-time`: is often off, like a laptop, and stores extra copies that never
- * count; it votes only as the third beside two others. `witness`: votes and keeps the metadata, but stores no files.
- */
-export type NodeKind = (typeof NODE_KINDS)[number]
-
 export const NODE_KINDS = ['full-time', 'part-time', 'witness'] as const
-
-/** `auto` lets the leader decide. A role chosen by a user stays until the user chooses another. */
-export type WantedRole = 'auto' | MemberRole
-
-/** The record of the cluster itself, written when it is created. */
-export interface ClusterRecord {
-  clusterId: string
-  /** The storage mode of all members; see the settings. */
-  mode: string
-  createdAtMs: number
-  /** The ids of the clusters from which this one was recovered, the newest last. */
-  formerIds: readonly string[]
-  /** The incarnation of the next node that joins. It only increases, so each join has its own. */
-  nextIncarnation: number
-  /** The number of nodes that were reported as lost. Each change ends all logins of browsers. @default 0 */
-  lostNodes?: number
-}
-
-/**
- * What is revoked when a node is removed. `invitations`: those that it has created or used. `owner`: also the tokens,
- * links and S3 keys that its owner has created. `everything`: all that it has issued or knows, because it is lost.
- */
-export type Revocation = (typeof REVOCATIONS)[number]
 
 /** Each contains the ones before it. */
 export const REVOCATIONS = ['invitations', 'owner', 'everything'] as const
@@ -54,42 +19,6 @@ export interface ListedCredential {
   description: string
 }
 
-/** A peer that is or was a member. */
-export interface NodeRecord {
-  peerId: string
-  /** The number of this join. Together with the peer id it forms the Raft id. */
-  incarnation: number
-  name: string
-  zone: string
-  /** Multiaddrs without the peer id. */
-  addrs: readonly string[]
-  state: NodeState
-  /** Time of the last change of `state`, by the leader's clock. */
-  stateSinceMs: number
-  joinedAtMs: number
-  wantedRole: WantedRole
-  /**
-   * True if the node is to be removed. The leader first removes it from the configuration, then sets
-   * `removed`.
-   */
-  leaving: boolean
-  /** True if its files move to others, and it gets no new ones. It stays a member. */
-  draining: boolean
-  kind: NodeKind
-  /** The most that files of the cluster may use on the node. 0: as much as the node itself allows. */
-  capacityBytes: number
-  /** True if `name` was set for the node by a command. The node's own settings then don't change it. */
-  isNameSet: boolean
-  /** The same for `zone`. */
-  isZoneSet: boolean
-  /** The MAC addresses of its network cards, by which other nodes can wake it. */
-  macs: readonly string[]
-  /** What the leader must still revoke, once the node is `removed`. */
-  revocation?: Revocation | undefined
-  /** True if the machine was reported as lost. Somebody else has its identity, so it is never admitted again. */
-  isLost?: boolean
-}
-
 /** The new values for the record of a node. Fields that are missing stay unchanged. */
 export interface NodeChanges {
   kind?: NodeKind
@@ -98,22 +27,6 @@ export interface NodeChanges {
   name?: string
   /** Empty: the zone in the node's own settings. */
   zone?: string
-}
-
-export interface InvitationRecord {
-  id: string
-  /** The SHA-256 hash of the secret, which only the token contains. */
-  secretHash: Uint8Array
-  expiresAtMs: number
-  usesMax: number
-  /**
-   * The peers that have joined with it, one for each use. A current member may join again without another
-   * use.
-   */
-  usedBy: readonly string[]
-  createdBy: string
-  /** The admin or token with whose rights it ends. Undefined for the owner of a node. */
-  inviter?: Caller | undefined
 }
 
 /** A member as `cluster status` shows it. */

@@ -1,8 +1,9 @@
 /** Tells to which file a past version belongs today, after renames. */
 
+import type { EntryName, PastVersion } from '../../wire/state/types.js'
 import type { Getter } from '../machine/index.js'
 import { positionOf } from './records.js'
-import type { EntryName, NamespaceId, PastVersion } from './types.js'
+import type { NamespaceId } from './types.js'
 
 /** The file that has a past version: where it is now, or where it has ended. */
 export interface VersionOwner extends EntryName {

@@ -1,5 +1,24 @@
 /** The tree of names that refer to contents, with past versions, quotas and pins. */
 
+export type {
+  Attributes,
+  BucketPolicy,
+  ChangeNote,
+  CopyItem,
+  EntryChange,
+  EntryName,
+  NamespaceEntry,
+  NewSegment,
+  NotedEntry,
+  PastVersion,
+  Place,
+  PublicAccess,
+  PublicAction,
+  PublicGrant,
+  PutContent,
+  PutItem,
+  RestoreItem,
+} from '../../wire/state/types.js'
 export {
   isBucketName,
   isForS3Only,
@@ -14,27 +33,22 @@ export {
   s3BucketName,
 } from './bucket-names.js'
 export {
-  type ChangeNote,
   changeNotes,
   identityOf,
   lastIrreversible,
   NOTES,
-  type NotedEntry,
 } from './change-notes.js'
 export { DIRECTORIES, ENTRIES, PAST_VERSIONS, POSITIONS, TOTALS, TRANSACTIONS } from './codec.js'
-export type { CopyItem } from './commands/copy.js'
 export { keepDirectory } from './commands/implicit-directories.js'
+export { onlyChange, putItemBytesMax } from './commands/items.js'
 export { isListed } from './commands/markers.js'
 export { spanOf } from './commands/past.js'
-export type { SetPublicAccessCommand } from './commands/public-access.js'
 export { withdrawalOf } from './commands/public-access.js'
 export { lockedContent, PURGE_ITEMS_MAX } from './commands/purge.js'
-export { onlyChange, putItemBytesMax } from './commands/put-codec.js'
-export type { RestoreItem } from './commands/restore.js'
 export { NAMESPACE_COMMANDS } from './commands/table.js'
 export { UsageDraft } from './commands/usage-draft.js'
 export { withUserAttribute } from './commands/user-attributes.js'
-export { ADDED_SEGMENTS_MAX, type NewSegment } from './commands/written.js'
+export { ADDED_SEGMENTS_MAX } from './commands/written.js'
 export { FileTrail } from './file-trail.js'
 export {
   DEFAULT_POLICY,
@@ -95,7 +109,6 @@ export {
   type PastSpace,
   pastNames,
   pastSpace,
-  pastVersionOf,
   pastVersions,
   versionsAround,
   versionsAt,
@@ -114,15 +127,11 @@ export {
 export { joinPath, namesOfPath, pathsOf, placeOf, plainPath } from './paths.js'
 export { clusterPinOf, clusterPins } from './pins.js'
 export {
-  type BucketPolicy,
   GRANTS_MAX,
   isGranted,
   listPublicAccess,
   NO_PUBLIC_ACCESS,
   PUBLIC_ACTIONS,
-  type PublicAccess,
-  type PublicAction,
-  type PublicGrant,
   patternsOf,
   publicAccessKey,
   publicAccessOf,
@@ -163,7 +172,15 @@ export {
   transactions,
   walkEntries,
 } from './reads.js'
-export { DETACHED, idOf, lastChangeOf, readDirectory, readEntry, readTotals } from './records.js'
+export {
+  DETACHED,
+  idOf,
+  lastChangeOf,
+  pastVersionOf,
+  readDirectory,
+  readEntry,
+  readTotals,
+} from './records.js'
 export {
   changeInScope,
   isInScope,
@@ -175,19 +192,11 @@ export {
 } from './scope.js'
 export { entriesInScope, filesWith, fileWithId, newestFiles, searchEntries } from './search.js'
 export {
-  type Attributes,
   type DirectoryId,
-  type EntryChange,
-  type EntryName,
   type Expected,
   type FileEntry,
-  type NamespaceEntry,
   type NamespaceId,
-  type PastVersion,
-  type Place,
-  type PutContent,
   type PutFile,
-  type PutItem,
   ROOT_DIRECTORY,
 } from './types.js'
 export { UndoWindows, undoWindows } from './undo-windows.js'

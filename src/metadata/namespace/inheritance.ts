@@ -2,7 +2,7 @@
  * Most protocols know no owners or modes. A command leaves them open, and the state machine takes them from the entry that
  * is replaced, or from the folder. Pure.
  */
-import type { Attributes, NamespaceEntry } from './types.js'
+import type { Attributes, NamespaceEntry } from '../../wire/state/types.js'
 
 /** As a `uid` or `gid` in a command: that of the replaced entry, or else of the folder. `chown` has the same number for "none". */
 const UNSET_ID = 0xffff_ffff

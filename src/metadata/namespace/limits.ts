@@ -20,8 +20,6 @@ export const NAME_CHARS_PER_LOOKUP = 32
 export const PUT_ITEMS_MAX = 1024
 /** The limit for all items of one command: a quarter of the limit for a log entry. */
 export const PUT_BYTES_MAX = 256 * 1024
-/** The most different sets of holders in one command. */
-export const PLACEMENTS_MAX = 1024
 export const COPY_ITEMS_MAX = 512
 /** Folders with a quota. */
 export const QUOTAS_MAX = 10_000

@@ -2,11 +2,13 @@
  * Object Lock of S3: versions of objects that nobody can delete until a certain time, or while they have a legal hold.
  * The lock is a part of the details that S3 keeps about an object. Pure.
  */
+
 import { DAY_MS, DpsError } from '../../base/index.js'
+import type { NamespaceEntry } from '../../wire/state/types.js'
 import { S3_LOCK_ATTRIBUTE } from './bucket-names.js'
 import { decodeLock } from './codec.js'
 import type { NamespaceTree } from './records.js'
-import type { DirectoryId, NamespaceEntry } from './types.js'
+import type { DirectoryId } from './types.js'
 
 export const LOCK_MODES = ['GOVERNANCE', 'COMPLIANCE'] as const
 

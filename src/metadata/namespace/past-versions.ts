@@ -1,5 +1,7 @@
 /** Functions that read past versions from a view of the state. */
+
 import type { AbortOptions } from '../../base/index.js'
+import type { PastVersion, Place } from '../../wire/state/types.js'
 import { contentOf, isOnlyPast, isPastPolicy, referencesOf, segmentsOf } from '../contents/index.js'
 import type { Getter, KeyRange, View } from '../machine/index.js'
 import {
@@ -20,12 +22,11 @@ import {
   pastIdRange,
   pastNameRange,
   pastNamesRange,
-  pastVersionKey,
 } from './keys.js'
 import { isLockedEntry } from './object-lock.js'
 import { namespaceTree } from './reads.js'
-import { idOf } from './records.js'
-import type { DirectoryId, PastVersion, Place } from './types.js'
+import { idOf, pastVersionOf } from './records.js'
+import type { DirectoryId } from './types.js'
 import { undoWindows } from './undo-windows.js'
 import { isKeptVersion, isOnlyMarker, versioningOf } from './versioning.js'
 import { spotAt } from './walk.js'
@@ -33,11 +34,6 @@ import { spotAt } from './walk.js'
 export interface NumberedVersion extends PastVersion {
   /** Restores and drops name a past version by this number. */
   number: number
-}
-
-export function pastVersionOf(state: Getter, number: number): NumberedVersion | undefined {
-  const version = state.get(pastVersionKey(number))?.record(PAST_VERSIONS)
-  return version && { ...version, number }
 }
 
 /** All past versions in pages, in the order in which they ended. Includes those that only the history keeps. */

@@ -1,6 +1,8 @@
 /** Finds the policy of a put, and decides whether peers outside of the cluster may read a content. */
+
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, toDpsError } from '../../base/index.js'
+import type { Place } from '../../wire/state/types.js'
 import {
   contentOf,
   isPastPolicy,
@@ -16,7 +18,7 @@ import { DEFAULT_POLICY, folderPolicies, folderPolicy } from './folder-policies.
 import { entryDirectoryOf, entryNameOf, PUBLIC_FILES } from './keys.js'
 import { type EntryInfo, listEntries, pathAt, statEntry } from './reads.js'
 import { isShown, type ScopeOptions } from './scope.js'
-import type { DirectoryId, Place } from './types.js'
+import type { DirectoryId } from './types.js'
 
 /** Keeps the answer to `status` small. */
 const PUBLIC_PATHS_MAX = 100

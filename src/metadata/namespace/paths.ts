@@ -3,11 +3,12 @@
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
+import type { Place } from '../../wire/state/types.js'
 import { segmentedFiles, storedAs } from '../contents/index.js'
 import type { View } from '../machine/index.js'
 import { BUCKET_PATH, pathOfNames } from './bucket-names.js'
 import { pathsNaming } from './reads.js'
-import { type Place, ROOT_DIRECTORY } from './types.js'
+import { ROOT_DIRECTORY } from './types.js'
 
 /** @throws INVALID_ARGUMENT unless the path begins with a slash */
 export function placeOf(path: string): Place {

@@ -2,51 +2,22 @@
  * Pins that belong to the cluster: published files and folders that it keeps with a policy, whether they have a path
  * or not. Such a pin is a reference to the content, like an entry of the namespace.
  */
+
 import type { AbortOptions } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type { ClusterPin } from '../../wire/state/types.js'
 import type { FileId } from '../contents/index.js'
 import {
-  checkLayout,
   type Getter,
   type KeyText,
   keyOf,
   PREFIX,
-  type RecordCodec,
   rangeOf,
-  readRecord,
-  textBytesMax,
+  recordCodec,
   type View,
 } from '../machine/index.js'
 
-export interface ClusterPin {
-  policy: string
-  /** For people. May be empty. */
-  name: string
-  sizeBytes: number
-  isFolder: boolean
-  pinnedAtMs: number
-}
-
-const LAYOUT = 1
-const FOLDER = 1
-
-export const PINS: RecordCodec<ClusterPin> = {
-  encode: ({ policy, name, sizeBytes, isFolder, pinnedAtMs }, into) => {
-    into.u8(LAYOUT)
-    into.u8(isFolder ? FOLDER : 0)
-    into.u64(sizeBytes)
-    into.u64(pinnedAtMs)
-    into.text(policy)
-    into.text(name)
-  },
-  decode: (bytes) =>
-    readRecord('pin', bytes, (from) => {
-      checkLayout(from, LAYOUT)
-      const isFolder = from.u8() === FOLDER
-      const [sizeBytes, pinnedAtMs] = [from.u64(), from.u64()]
-      return { isFolder, sizeBytes, pinnedAtMs, policy: from.text(), name: from.text() }
-    }),
-  bytesMax: ({ policy, name }) => 18 + textBytesMax(policy) + textBytesMax(name),
-}
+export const PINS = recordCodec('a pin', wire.ClusterPin)
 
 export function pinKey(fileId: FileId): KeyText {
   return keyOf(PREFIX.pins, fileId)

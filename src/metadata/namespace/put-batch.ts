@@ -1,7 +1,8 @@
 /** Collects items, and sends as many with one command as it may contain. */
-import { putItemBytesMax } from './commands/put-codec.js'
+
+import type { PutItem } from '../../wire/state/types.js'
+import { putItemBytesMax } from './commands/items.js'
 import { PUT_BYTES_MAX, PUT_ITEMS_MAX } from './limits.js'
-import type { PutItem } from './types.js'
 
 export class PutBatch {
   readonly #send: (items: readonly PutItem[]) => Promise<void>

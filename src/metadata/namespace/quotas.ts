@@ -1,5 +1,7 @@
 /** Quotas: how much the cluster keeps for a folder, with everything below it. Pure. */
+
 import { DpsError, posixWord } from '../../base/index.js'
+import type { Amount, FolderQuota } from '../../wire/state/types.js'
 import type { Getter } from '../machine/index.js'
 import { pathOfNames } from './bucket-names.js'
 import { QUOTA, QUOTA_FOLDERS } from './codec.js'
@@ -7,8 +9,8 @@ import { QUOTA_FOLDERS_KEY, quotaKey } from './keys.js'
 import { QUOTA_BYTES_PER_ENTRY, QUOTA_ENTRIES_MIN } from './limits.js'
 import { DETACHED, type NamespaceTree, readDirectory } from './records.js'
 import { isInScope, type ScopeOptions } from './scope.js'
-import { type DirectoryId, type FolderQuota, ROOT_DIRECTORY } from './types.js'
-import { type Amount, chargedFolders, type Usage, type UsageKind, usageOf } from './usage.js'
+import { type DirectoryId, ROOT_DIRECTORY } from './types.js'
+import { chargedFolders, type Usage, type UsageKind, usageOf } from './usage.js'
 
 /** A sum that a quota limits. */
 export interface Budget {

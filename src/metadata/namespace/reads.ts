@@ -1,5 +1,14 @@
 /** Functions that read the namespace from a view of the state. */
+
 import { type AbortOptions, DpsError, shellWord } from '../../base/index.js'
+import type {
+  Attributes,
+  NamespaceEntry,
+  NamespaceTotals,
+  Origin,
+  Place,
+  TransactionRecord,
+} from '../../wire/state/types.js'
 import type { FileId } from '../contents/index.js'
 import {
   type Getter,
@@ -32,17 +41,7 @@ import {
   readTransaction,
 } from './records.js'
 import { isInScope, isShown, rangesInScope, type ScopeOptions } from './scope.js'
-import type {
-  Attributes,
-  DirectoryId,
-  FileEntry,
-  NamespaceEntry,
-  NamespaceId,
-  NamespaceTotals,
-  Origin,
-  Place,
-  TransactionRecord,
-} from './types.js'
+import type { DirectoryId, FileEntry, NamespaceId } from './types.js'
 import {
   checkAttached,
   checkExpected,

@@ -1,19 +1,25 @@
 /** Reads the records of the namespace from the state. Pure. */
 
+import type {
+  DirectoryRecord,
+  EntryName,
+  NamespaceEntry,
+  NamespaceTotals,
+  Place,
+  TransactionRecord,
+} from '../../wire/state/types.js'
 import type { Getter } from '../machine/index.js'
-import { DIRECTORIES, ENTRIES, POSITIONS, TOTALS, TRANSACTIONS } from './codec.js'
-import { directoryKey, entryKey, positionKey, TOTALS_KEY, transactionKey } from './keys.js'
+import { DIRECTORIES, ENTRIES, PAST_VERSIONS, POSITIONS, TOTALS, TRANSACTIONS } from './codec.js'
 import {
-  type DirectoryId,
-  type DirectoryRecord,
-  type EntryName,
-  type NamespaceEntry,
-  type NamespaceId,
-  type NamespaceTotals,
-  type Place,
-  ROOT_DIRECTORY,
-  type TransactionRecord,
-} from './types.js'
+  directoryKey,
+  entryKey,
+  pastVersionKey,
+  positionKey,
+  TOTALS_KEY,
+  transactionKey,
+} from './keys.js'
+import type { NumberedVersion } from './past-versions.js'
+import { type DirectoryId, type NamespaceId, ROOT_DIRECTORY } from './types.js'
 
 /** The parent id of a detached directory. Everything below it is no longer part of the namespace. */
 export const DETACHED: DirectoryId = Number.MAX_SAFE_INTEGER
@@ -91,4 +97,9 @@ export function positionOf(
 
 export function readTransaction(state: Getter, id: number): TransactionRecord | undefined {
   return state.get(transactionKey(id))?.record(TRANSACTIONS)
+}
+
+export function pastVersionOf(state: Getter, number: number): NumberedVersion | undefined {
+  const version = state.get(pastVersionKey(number))?.record(PAST_VERSIONS)
+  return version && { ...version, number }
 }

@@ -4,11 +4,12 @@
  */
 
 import { DpsError } from '../../base/index.js'
+import type { EntryName, NamespaceEntry, PastVersion, Place } from '../../wire/state/types.js'
 import { bytesOfKey, type Change, keyAfter, rangeOf } from '../machine/index.js'
 import { isBucketName, s3BucketName } from './bucket-names.js'
 import { entryKey, entryRange } from './keys.js'
 import type { NamespaceTree } from './records.js'
-import type { DirectoryId, EntryName, NamespaceEntry, PastVersion, Place } from './types.js'
+import type { DirectoryId } from './types.js'
 import { checkAttached, isAttached, pathOf } from './walk.js'
 
 type Range = ReturnType<typeof rangeOf>

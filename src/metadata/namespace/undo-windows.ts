@@ -4,13 +4,14 @@
  * hold: a time before which nothing in it expires. Pure.
  */
 
+import type { PastVersion } from '../../wire/state/types.js'
 import type { Getter } from '../machine/index.js'
 import { namesInPath } from './bucket-names.js'
 import { FOLDER_NUMBERS, UNDO_WINDOW } from './codec.js'
 import { FOLDER_WINDOWS_KEY, UNDO_WINDOW_KEY } from './keys.js'
 import { UNDO_WINDOW_MS } from './limits.js'
 import { DETACHED, type NamespaceTree, readDirectory, readEntry } from './records.js'
-import { type DirectoryId, type PastVersion, ROOT_DIRECTORY } from './types.js'
+import { type DirectoryId, ROOT_DIRECTORY } from './types.js'
 
 export const NO_FOLDERS: ReadonlyMap<DirectoryId, number> = new Map()
 

@@ -5,23 +5,20 @@
  * The sums form a tree of their own. A removed folder stays in it below its last parent, and so does a folder that no longer
  * exists while its past versions do. The folder of an upload in parts is below the folder for which the upload is.
  */
-import {
-  checkLayout,
-  type Getter,
-  type RecordCodec,
-  readRecord,
-  unreadable,
-} from '../machine/index.js'
+
+import * as wire from '../../wire/state/messages.js'
+import type {
+  Amount,
+  Attributes,
+  DirectoryRecord,
+  NamespaceEntry,
+  PastVersion,
+  UsageRecord,
+} from '../../wire/state/types.js'
+import { type Getter, recordCodec } from '../machine/index.js'
 import { usageKey } from './keys.js'
 import { DETACHED, readDirectory } from './records.js'
-import {
-  type Attributes,
-  type DirectoryId,
-  type DirectoryRecord,
-  type NamespaceEntry,
-  type PastVersion,
-  ROOT_DIRECTORY,
-} from './types.js'
+import { type DirectoryId, ROOT_DIRECTORY } from './types.js'
 import { isOnlyMarker } from './versioning.js'
 
 /**
@@ -34,24 +31,7 @@ export const USAGE_KINDS = ['files', 'uploads', 'past', 'history'] as const
 
 export type UsageKind = (typeof USAGE_KINDS)[number]
 
-export interface Amount {
-  /** The sizes of the files, before deduplication and without their copies. */
-  readonly bytes: number
-  /** Files, folders, symlinks and versions. Large attributes count as further entries. */
-  readonly entries: number
-}
-
 export type Usage = Readonly<Record<UsageKind, Amount>>
-
-/** What the current entries of a folder count as in the folder above. `nothing`: they are about to be pruned. */
-export type CountedAs = UsageKind | 'nothing'
-
-export interface UsageRecord extends Usage {
-  readonly parentId: DirectoryId
-  readonly countedAs: CountedAs
-  /** The most levels of folders that have been below it. It falls only when nothing is left below the folder. */
-  readonly height: number
-}
 
 const NOTHING: Amount = { bytes: 0, entries: 0 }
 /** Attributes, details of S3, the target of a symlink and delete markers count as one more entry for so many bytes. */
@@ -107,36 +87,4 @@ export function metadataEntries(attributes: Attributes | undefined, otherBytes =
   return Math.floor(bytes / METADATA_BYTES_PER_ENTRY)
 }
 
-const LAYOUT = 1
-const COUNTED_AS: readonly CountedAs[] = [...USAGE_KINDS, 'nothing']
-
-export const USAGE: RecordCodec<UsageRecord> = {
-  encode: (record, into) => {
-    into.u8(LAYOUT)
-    into.u64(record.parentId)
-    into.u8(COUNTED_AS.indexOf(record.countedAs))
-    into.u32(record.height)
-    for (const kind of USAGE_KINDS) {
-      into.u64(record[kind].bytes)
-      into.u64(record[kind].entries)
-    }
-  },
-  decode: (bytes) =>
-    readRecord('usage of a folder', bytes, (from) => {
-      checkLayout(from, LAYOUT)
-      const parentId = from.u64()
-      const countedAs = COUNTED_AS[from.u8()]
-      if (countedAs === undefined) throw unreadable('it is counted in an unknown way')
-      const amount = () => ({ bytes: from.u64(), entries: from.u64() })
-      return {
-        parentId,
-        countedAs,
-        height: from.u32(),
-        files: amount(),
-        uploads: amount(),
-        past: amount(),
-        history: amount(),
-      }
-    }),
-  bytesMax: () => 78,
-}
+export const USAGE = recordCodec('the usage of a folder', wire.UsageRecord)

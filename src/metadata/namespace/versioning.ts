@@ -1,9 +1,10 @@
 /** Which versions of its objects a bucket of S3 keeps. Pure. */
 
+import type { DirectoryRecord, PastVersion } from '../../wire/state/types.js'
 import type { Getter } from '../machine/index.js'
 import { S3_VERSIONS_ATTRIBUTE } from './bucket-names.js'
 import { readDirectory } from './records.js'
-import type { DirectoryId, DirectoryRecord, PastVersion } from './types.js'
+import type { DirectoryId } from './types.js'
 
 /**
  * The log indexes at which a bucket began to keep versions, stopped, began again, and so on. Between them, versions have

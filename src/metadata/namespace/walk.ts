@@ -1,16 +1,11 @@
 /** Finds the directories and entries of places, in a draft or in the state itself. Pure. */
 
 import { assert, DpsError } from '../../base/index.js'
+import type { NamespaceEntry, Place } from '../../wire/state/types.js'
 import { BUCKET, isBucketName, KEY_BYTES_MAX, pathOfNames } from './bucket-names.js'
 import { NAME_BYTES_MAX, NAMES_MAX, TARGET_BYTES_MAX } from './limits.js'
 import { DETACHED, type NamespaceTree } from './records.js'
-import {
-  type DirectoryId,
-  type Expected,
-  type NamespaceEntry,
-  type Place,
-  ROOT_DIRECTORY,
-} from './types.js'
+import { type DirectoryId, type Expected, ROOT_DIRECTORY } from './types.js'
 
 const LONE_SURROGATE = /\p{Surrogate}/u
 

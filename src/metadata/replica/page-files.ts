@@ -23,7 +23,7 @@ import {
   levelError,
   openLevel,
 } from '../../leveldb/index.js'
-import { bytesOfKey, keyOf, packed, rangeOf, readU64 } from '../machine/index.js'
+import { bytesOfKey, keyOf, rangeOf, readU64 } from '../machine/index.js'
 
 /** In the directory of the pages. */
 const INDEX_DIRECTORY = 'index'
@@ -159,7 +159,7 @@ export class PageFiles {
           counts.free--
         },
       })
-      index.put(COUNTS, packedCounts(counts))
+      index.put(COUNTS, encodeCounts(counts))
       // In this order, the index never names a page that is not stored.
       if (pages.length > 0) await pages.write(SYNC)
       await index.write(SYNC)
@@ -191,7 +191,7 @@ export class PageFiles {
       await this.#index.batch(deletions, SYNC)
     }
     this.#counts.free = 0
-    await this.#index.put(COUNTS, packedCounts(this.#counts), SYNC)
+    await this.#index.put(COUNTS, encodeCounts(this.#counts), SYNC)
     await this.compactPages()
   }
 
@@ -228,8 +228,6 @@ function keyOfFree(number: number): Uint8Array {
   return bytesOfKey(keyOf('f/', number))
 }
 
-function packedCounts({ next, used, free }: Counts): Uint8Array {
-  return packed((into) => {
-    for (const count of [next, used, free]) into.u64(count)
-  })
+function encodeCounts({ next, used, free }: Counts): Uint8Array {
+  return bytesOfKey(keyOf('', next, used, free))
 }

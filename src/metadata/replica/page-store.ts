@@ -27,16 +27,7 @@ import {
   type TreeUpdate,
 } from '../../chain/index.js'
 import { levelError } from '../../leveldb/index.js'
-import {
-  bytesOfKey,
-  type KeyPart,
-  keyOf,
-  packed,
-  rangeOf,
-  readU32,
-  readU64,
-  textOfKey,
-} from '../machine/index.js'
+import { bytesOfKey, type KeyPart, keyOf, rangeOf, readU64, textOfKey } from '../machine/index.js'
 import { type PageBatch, PageFiles } from './page-files.js'
 
 /** A sealed state whose pages are all stored. */
@@ -244,7 +235,7 @@ export class PageStore implements PageSource {
   #useOf(name: PageName): Use | undefined {
     const value = this.#files.get(Buffer.from(`${USES_HEX}${name}`, 'hex'))
     return (
-      value && { number: readU64(value, 0), since: readU64(value, 8), uses: readU32(value, 16) }
+      value && { number: readU64(value, 0), since: readU64(value, 8), uses: readU64(value, 16) }
     )
   }
 
@@ -432,16 +423,12 @@ function put(batch: PageBatch, key: readonly KeyPart[], value: Uint8Array): void
 }
 
 function putUse(batch: PageBatch, name: PageName, { number, since, uses }: Use): void {
-  const value = packed((into) => {
-    into.u64(number)
-    into.u64(since)
-    into.u32(uses)
-  })
-  put(batch, [KEY.uses, bytesOfHex(name)], value)
+  put(batch, [KEY.uses, bytesOfHex(name)], u64(number, since, uses))
 }
 
-function u64(value: number): Uint8Array {
-  return packed((into) => into.u64(value))
+/** Big-endian, eight bytes each. */
+function u64(...values: number[]): Uint8Array {
+  return bytesOfKey(keyOf('', ...values))
 }
 
 function bytesOfHex(name: PageName): Uint8Array {

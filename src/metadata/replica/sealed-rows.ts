@@ -5,7 +5,6 @@ import {
   type Getter,
   type KeyText,
   PREFIX,
-  packed,
   rangeOf,
   type StoredSnapshot,
   showKey,
@@ -78,7 +77,7 @@ function sealedPastVersion(value: Uint8Array): Uint8Array | undefined {
   // The path follows from the name, and a delete marker between two others hides nothing.
   const shorter = { ...past, path: '' }
   if (past.laterMarkers) shorter.laterMarkers = past.laterMarkers.slice(-1)
-  return packed((into) => PAST_VERSIONS.encode(shorter, into))
+  return PAST_VERSIONS.encode(shorter)
 }
 
 /** For messages: the path of an entry, if its folder exists. */

@@ -1,14 +1,14 @@
 /** A state machine that keeps the state exactly as it was when a command `seal` was applied. */
+
 import type { Entry } from '../../raft/index.js'
 import {
-  COMMAND_NUMBERS,
-  commandNumberOf,
   type MachineComponents,
   type MachineInit,
   MetadataMachine,
   type StoredSnapshot,
+  tagOfEntry,
 } from '../machine/index.js'
-import { readSeal } from '../seals/index.js'
+import { readSeal, SEAL_TAG } from '../seals/index.js'
 import { ChangedKeys } from './changed-keys.js'
 import { isSealed } from './sealed-rows.js'
 
@@ -81,5 +81,5 @@ export class SealingMachine extends MetadataMachine {
 }
 
 function isSeal(entry: Entry): boolean {
-  return entry.kind === 'command' && commandNumberOf(entry.data) === COMMAND_NUMBERS.seal
+  return entry.kind === 'command' && tagOfEntry(entry.data) === SEAL_TAG
 }

@@ -1,4 +1,5 @@
 /** The records of the history: its signed blocks, its key, and how long past states are kept. */
+export type { Retention } from '../../wire/state/types.js'
 export { blockAt, blocksBelow, lastHeight, noteAt, type SignedBlock } from './blocks.js'
 export { HISTORY_KEY_KEY, historyKeyId } from './commands/set-history-key.js'
 export { checkLock } from './commands/set-retention.js'
@@ -11,7 +12,6 @@ export {
   RETAINED_KEY,
   RETENTION,
   RETENTION_KEY,
-  type Retention,
   type RetentionRule,
   releasedBlocks,
   retainedBlocks,
@@ -27,7 +27,7 @@ export {
   peersOf,
   readSeal,
   SEAL_KEY,
+  SEAL_TAG,
   SEALS,
   SECRET_BYTES,
-  type Seal,
 } from './seal.js'

@@ -6,25 +6,12 @@
  * With a lock, nobody can delete a state sooner than the rule says. The time of the lock is the time in which the
  * cluster was running, measured without clocks that people can set.
  */
-import { DAY_MS, HOUR_MS } from '../../base/index.js'
-import {
-  checkLayout,
-  type Getter,
-  keyOf,
-  PREFIX,
-  type RecordCodec,
-  readRecord,
-} from '../machine/index.js'
-import { agreedRoot, readSeal } from './seal.js'
 
-export interface RetainedBlock {
-  readonly height: number
-  /** The log index at which the state was sealed. */
-  readonly index: number
-  readonly timeMs: number
-  /** The value of `ranMs` when the block was made. 0 without a lock. */
-  readonly ranMs: number
-}
+import { DAY_MS, HOUR_MS } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type { RetainedBlock, Retention } from '../../wire/state/types.js'
+import { type Getter, keyOf, PREFIX, recordCodec } from '../machine/index.js'
+import { agreedRoot, readSeal } from './seal.js'
 
 /** The time for which the last state of each period is kept, in milliseconds. */
 export interface RetentionRule {
@@ -33,15 +20,6 @@ export interface RetentionRule {
   readonly dailyMs: number
   readonly weeklyMs: number
   readonly monthlyMs: number
-}
-
-export interface Retention extends RetentionRule {
-  /** The time for which the rule can't be weakened, and states can't be deleted. 0: there is no lock. */
-  readonly lockMs: number
-  /** The time for which the cluster has been running since the lock was set. */
-  readonly ranMs: number
-  /** The cluster's time when `ranMs` was last increased. */
-  readonly countedMs: number
 }
 
 const WEEK_MS = 7 * DAY_MS
@@ -58,11 +36,6 @@ export const DEFAULT_RETENTION: Retention = {
   ranMs: 0,
   countedMs: 0,
 }
-
-const LAYOUT = 1
-const BLOCK_BYTES = 32
-/** Limits the size of the record. It is reached only if no leader ever releases blocks. */
-const BLOCKS_MAX = 2 ** 20
 
 export const RETAINED_KEY = keyOf(PREFIX.meta, 'retained')
 export const RETENTION_KEY = keyOf(PREFIX.meta, 'retention')
@@ -171,43 +144,6 @@ function monthOf(timeMs: number): number {
   return 12 * time.getUTCFullYear() + time.getUTCMonth()
 }
 
-export const RETAINED: RecordCodec<readonly RetainedBlock[]> = {
-  encode: (blocks, into) => {
-    into.u8(LAYOUT)
-    into.length(blocks.length)
-    for (const { height, index, timeMs, ranMs } of blocks) {
-      into.u64(height)
-      into.u64(index)
-      into.u64(timeMs)
-      into.u64(ranMs)
-    }
-  },
-  decode: (bytes) =>
-    readRecord('retained blocks', bytes, (from) => {
-      checkLayout(from, LAYOUT)
-      return Array.from({ length: from.length(BLOCKS_MAX) }, () => ({
-        height: from.u64(),
-        index: from.u64(),
-        timeMs: from.u64(),
-        ranMs: from.u64(),
-      }))
-    }),
-  bytesMax: (blocks) => 8 + BLOCK_BYTES * blocks.length,
-}
+export const RETAINED = recordCodec('the retained blocks', wire.RetainedBlocks)
 
-/** In the order of the layout. */
-const NUMBERS = Object.keys(DEFAULT_RETENTION) as (keyof Retention)[]
-
-export const RETENTION: RecordCodec<Retention> = {
-  encode: (retention, into) => {
-    into.u8(LAYOUT)
-    for (const name of NUMBERS) into.u64(retention[name])
-  },
-  decode: (bytes) =>
-    readRecord('retention', bytes, (from) => {
-      checkLayout(from, LAYOUT)
-      const numbers = NUMBERS.map((name) => [name, from.u64()])
-      return Object.fromEntries(numbers) as unknown as Retention
-    }),
-  bytesMax: () => 1 + 8 * NUMBERS.length,
-}
+export const RETENTION = recordCodec('the retention', wire.Retention)

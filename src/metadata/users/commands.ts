@@ -1,20 +1,35 @@
 /** The commands that change users and tokens. Pure. */
 
-import { DpsError } from '../../base/index.js'
-import { type Caller, COMMAND_NUMBERS, type Draft, defineCommand } from '../machine/index.js'
+import { DpsError, plural } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type {
+  AccessToken,
+  AccessTotals,
+  AuthorityRecord,
+  Passkey,
+  SetAuthority,
+  SetUser,
+  User,
+} from '../../wire/state/types.js'
 import {
-  ACCESS_CODECS,
-  type AccessCommandOf,
-  decodeTokenResult,
-  encodeAuthority,
-  encodeToken,
-  encodeTokenResult,
-  encodeTotals,
-  encodeUser,
-  type TokenTimes,
-  type Totals,
-} from './codec.js'
+  type Caller,
+  type Draft,
+  defineCommand,
+  encodeState,
+  lifetimeText,
+  limitText,
+  withValues,
+} from '../machine/index.js'
 import {
+  AUTHORITY_BYTES_MAX,
+  checkDeviceName,
+  checkLabel,
+  checkLifetime,
+  checkName,
+  checkPasskey,
+  checkPassword,
+  checkPaths,
+  checkTokenId,
   FORMER_AUTHORITIES_MAX,
   ISSUERS_MAX,
   PASSKEYS_MAX,
@@ -25,7 +40,9 @@ import { checkLinkRoom, linkQuota } from './link-quota.js'
 import { bindLink } from './links.js'
 import { keepLogins } from './logins.js'
 import {
+  ACCESS_TOTALS,
   ACCESS_TOTALS_KEY,
+  AUTHORITY,
   AUTHORITY_KEY,
   isRetired,
   nameOfAuthority,
@@ -33,18 +50,42 @@ import {
   readToken,
   readTotals,
   readUser,
+  TOKENS,
   tokenKey,
+  USERS,
   userKey,
 } from './records.js'
 import { starsKey } from './stars.js'
-import type { AccessToken, AuthorityRecord, Passkey, User } from './types.js'
 
-const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
+/** An app that logs in by a QR code needs no invitation. */
+const DEVICE_ACTIONS = { invited: 'inviteDevice', joined: 'joinDevice' } as const
 
-const setUser = defineCommand<AccessCommandOf<'setUser'>, Record<never, never>>({
+const setUser = defineCommand({
   type: 'setUser',
-  tag: COMMAND_NUMBERS.setUser,
-  ...ACCESS_CODECS.setUser,
+  tag: 140,
+  request: wire.SetUser,
+  check: ({ name, paths, password, passkey }) => {
+    checkName(name)
+    if (paths !== undefined) checkPaths(paths)
+    if (password !== undefined) checkPassword(password)
+    if (passkey !== undefined) checkPasskey(passkey)
+  },
+  audit: ({ name, isNew, role, paths, password, passkey, removedPasskey }, before) => {
+    const changes = [
+      role,
+      ...(paths ?? []),
+      password && 'new password',
+      passkey && `new passkey '${passkey.name}'`,
+      removedPasskey && 'passkey removed',
+    ]
+    if (!isNew && !changes.some(Boolean)) return undefined
+    const isOwnSecret = !isNew && role === undefined && paths === undefined
+    return {
+      action: isNew ? 'addUser' : 'setUser',
+      subject: withValues(name, changes),
+      isRoutine: isOwnSecret && readUser(before, name)?.role !== 'admin',
+    }
+  },
   apply: ({ view, index, timeMs, caller, proposer }, command) => {
     const { name, isNew, role, paths, password, passkey, keptLogin } = command
     const before = readUser(view, name)
@@ -75,17 +116,17 @@ const setUser = defineCommand<AccessCommandOf<'setUser'>, Record<never, never>>(
         hint: 'choose the role reader or writer, or the folder /',
       })
     }
-    view.put(userKey(name), encodeUser(user))
+    view.put(userKey(name), USERS.encode(user))
     if (password !== undefined) keepLogins(view, name, ({ id }) => id === keptLogin)
     return {}
   },
-  ...NOTHING,
 })
 
-const removeUser = defineCommand<AccessCommandOf<'removeUser'>, Record<never, never>>({
+const removeUser = defineCommand({
   type: 'removeUser',
-  tag: COMMAND_NUMBERS.removeUser,
-  ...ACCESS_CODECS.removeUser,
+  tag: 141,
+  request: wire.RemoveUser,
+  audit: ({ name }) => ({ subject: name }),
   apply: ({ view }, { name }) => {
     if (readUser(view, name) === undefined) throw noUser(name)
     count(view, 'users', -1, USERS_MAX)
@@ -94,30 +135,54 @@ const removeUser = defineCommand<AccessCommandOf<'removeUser'>, Record<never, ne
     keepLogins(view, name, () => false)
     return {}
   },
-  ...NOTHING,
 })
 
 /** The user can't log in until an admin sets a new password. An unknown name is ignored. */
-const resetUser = defineCommand<AccessCommandOf<'resetUser'>, Record<never, never>>({
+const resetUser = defineCommand({
   type: 'resetUser',
-  tag: COMMAND_NUMBERS.resetUser,
-  ...ACCESS_CODECS.resetUser,
+  tag: 201,
+  request: wire.ResetUser,
+  audit: ({ name }) => ({ subject: withValues(name, ['no password, no passkeys']) }),
   apply: ({ view, index }, { name }) => {
     const user = readUser(view, name)
     if (user === undefined) return {}
     const reset = { ...user, password: undefined, passwordIndex: index, passkeys: [] }
-    view.put(userKey(name), encodeUser(reset))
+    view.put(userKey(name), USERS.encode(reset))
     keepLogins(view, name, () => false)
     return {}
   },
-  ...NOTHING,
 })
 
-const createToken = defineCommand<AccessCommandOf<'createToken'>, TokenTimes>({
+const createToken = defineCommand({
   type: 'createToken',
-  tag: COMMAND_NUMBERS.createToken,
-  ...ACCESS_CODECS.createToken,
-  apply: (context, { type: _, ttlMs, ...token }) => {
+  tag: 142,
+  request: wire.CreateToken,
+  result: wire.TokenTimes,
+  check: ({ id, parent, password, label, paths, user, ttlMs }) => {
+    checkTokenId(id)
+    if (parent !== '') checkTokenId(parent)
+    if (password !== undefined) checkPassword(password)
+    checkLabel(label)
+    checkPaths(paths)
+    if (user !== '') checkName(user)
+    checkLifetime(ttlMs)
+  },
+  audit: (token) => ({
+    action: token.device
+      ? DEVICE_ACTIONS[token.device]
+      : token.share
+        ? 'createLink'
+        : 'createToken',
+    subject: withValues(tokenName(token), [
+      token.share ?? token.role,
+      lifetimeText(token.ttlMs),
+      token.password && 'with a password',
+      ...token.paths.slice(1),
+    ]),
+    path: token.paths[0],
+    isRoutine: token.role !== 'admin',
+  }),
+  apply: (context, { ttlMs, ...token }) => {
     const { view, timeMs, proposer } = context
     const user = token.user === '' ? undefined : readUser(view, token.user)
     if (token.user !== '' && user === undefined) throw noUser(token.user)
@@ -137,18 +202,24 @@ const createToken = defineCommand<AccessCommandOf<'createToken'>, TokenTimes>({
       expiresAtMs,
     }
     const folderId = token.share && bindLink(context, token.paths[0] ?? '/')
-    view.put(tokenKey(token.id), encodeToken({ ...record, folderId }))
+    view.put(tokenKey(token.id), TOKENS.encode({ ...record, folderId }))
     return { createdAtMs: timeMs, expiresAtMs }
   },
-  encodeResult: encodeTokenResult,
-  decodeResult: decodeTokenResult,
 })
 
 /** Only the first of several devices with the same code gets the token. */
-const joinDevice = defineCommand<AccessCommandOf<'joinDevice'>, Record<never, never>>({
+const joinDevice = defineCommand({
   type: 'joinDevice',
-  tag: COMMAND_NUMBERS.joinDevice,
-  ...ACCESS_CODECS.joinDevice,
+  tag: 212,
+  request: wire.JoinDevice,
+  check: ({ id, name }) => {
+    checkTokenId(id)
+    checkDeviceName(name)
+  },
+  audit: ({ id, name }, before) => {
+    const invitation = readToken(before, id)
+    return { subject: withValues(invitation ? tokenName(invitation) : id, [name]), isRoutine: true }
+  },
   apply: ({ view, timeMs }, { id, codeHash, secretHash, name }) => {
     const invitation = readToken(view, id)
     const isOpen =
@@ -158,16 +229,33 @@ const joinDevice = defineCommand<AccessCommandOf<'joinDevice'>, Record<never, ne
     if (!isOpen) throw new DpsError('NOT_FOUND', 'the code was used, has expired or was removed')
     const expiresAtMs = readToken(view, invitation.parent)?.expiresAtMs ?? 0
     const token = { ...invitation, secretHash, label: name, expiresAtMs, device: 'joined' } as const
-    view.put(tokenKey(id), encodeToken(token))
+    view.put(tokenKey(id), TOKENS.encode(token))
     return {}
   },
-  ...NOTHING,
 })
 
-const setLink = defineCommand<AccessCommandOf<'setLink'>, Record<never, never>>({
+const setLink = defineCommand({
   type: 'setLink',
-  tag: COMMAND_NUMBERS.setLink,
-  ...ACCESS_CODECS.setLink,
+  tag: 145,
+  request: wire.SetLink,
+  check: ({ id, ttlMs = 0, password }) => {
+    checkTokenId(id)
+    checkLifetime(ttlMs)
+    if (typeof password === 'object') checkPassword(password)
+  },
+  audit: ({ id, share, ttlMs, password, limitBytes, limitFiles }, before) => {
+    const link = readToken(before, id)
+    const changes = [
+      share,
+      ttlMs !== undefined && lifetimeText(ttlMs),
+      password && (password === 'none' ? 'no password' : 'new password'),
+      limitBytes !== undefined && limitText(limitBytes),
+      limitFiles !== undefined &&
+        (limitFiles === 0 ? 'any number of files' : plural(limitFiles, 'file')),
+    ]
+    const subject = withValues(link ? tokenName(link) : id, changes)
+    return { subject, path: link?.paths[0], isRoutine: true }
+  },
   apply: ({ view, timeMs }, { id, ttlMs, share, password, limitBytes, limitFiles }) => {
     const before = readToken(view, id)
     if (before?.share === undefined) {
@@ -184,17 +272,18 @@ const setLink = defineCommand<AccessCommandOf<'setLink'>, Record<never, never>>(
       ...(share && { share, role: share === 'drop' ? 'writer' : 'reader' }),
       ...(password && { password: password === 'none' ? undefined : password }),
     }
-    view.put(tokenKey(id), encodeToken(link))
+    view.put(tokenKey(id), TOKENS.encode(link))
     return {}
   },
-  ...NOTHING,
 })
 
 /** Comes before the commit of the file, so that guests on several nodes can't exceed the limits together. */
-const countGuestFile = defineCommand<AccessCommandOf<'countGuestFile'>, Record<never, never>>({
+const countGuestFile = defineCommand({
   type: 'countGuestFile',
-  tag: COMMAND_NUMBERS.countGuestFile,
-  ...ACCESS_CODECS.countGuestFile,
+  tag: 181,
+  request: wire.CountGuestFile,
+  check: ({ id }) => checkTokenId(id),
+  audit: null,
   apply: ({ view }, { id, sizeBytes, isTakenBack }) => {
     const link = readToken(view, id)
     if (link === undefined) throw new DpsError('NOT_FOUND', 'this link has ended')
@@ -205,17 +294,26 @@ const countGuestFile = defineCommand<AccessCommandOf<'countGuestFile'>, Record<n
       usedBytes: Math.max(0, usedBytes + by * sizeBytes),
       usedFiles: Math.max(0, usedFiles + by),
     }
-    view.put(tokenKey(id), encodeToken({ ...link, ...used }))
+    view.put(tokenKey(id), TOKENS.encode({ ...link, ...used }))
     return {}
   },
-  ...NOTHING,
 })
 
 /** Unknown ids are ignored, so that it can be repeated. */
-const removeTokens = defineCommand<AccessCommandOf<'removeTokens'>, Record<never, never>>({
+const removeTokens = defineCommand({
   type: 'removeTokens',
-  tag: COMMAND_NUMBERS.removeTokens,
-  ...ACCESS_CODECS.removeTokens,
+  tag: 143,
+  request: wire.RemoveTokens,
+  audit: ({ ids }, before) => {
+    const tokens = ids.flatMap((id) => readToken(before, id) ?? [])
+    const areAll = (field: 'share' | 'device') => tokens.every((token) => token[field])
+    const kind = areAll('share') ? 'Link' : areAll('device') ? 'Device' : 'Token'
+    const names = tokens.map(tokenName).join(', ')
+    if (tokens.length === 1) {
+      return { action: `remove${kind}`, subject: names, path: tokens[0]!.paths[0], isRoutine: true }
+    }
+    return { action: `remove${kind}s`, subject: `${tokens.length}: ${names}`, isRoutine: true }
+  },
   apply: ({ view }, { ids }) => {
     for (const id of new Set(ids)) {
       if (readToken(view, id) === undefined) continue
@@ -224,14 +322,15 @@ const removeTokens = defineCommand<AccessCommandOf<'removeTokens'>, Record<never
     }
     return {}
   },
-  ...NOTHING,
 })
 
 /** Only the first one counts, because people have installed its certificate. */
-const setAuthority = defineCommand<AccessCommandOf<'setAuthority'>, Record<never, never>>({
+const setAuthority = defineCommand({
   type: 'setAuthority',
-  tag: COMMAND_NUMBERS.setAuthority,
-  ...ACCESS_CODECS.setAuthority,
+  tag: 144,
+  request: wire.SetAuthority,
+  check: checkAuthority,
+  audit: ({ name }) => ({ action: 'createCertificateAuthority', subject: name }),
   apply: ({ view }, authority) => {
     const before = readAuthority(view)
     if (before !== undefined && !isRetired(before)) {
@@ -240,18 +339,18 @@ const setAuthority = defineCommand<AccessCommandOf<'setAuthority'>, Record<never
     putAuthority(view, authority)
     return {}
   },
-  ...NOTHING,
 })
 
-const replaceAuthority = defineCommand<AccessCommandOf<'replaceAuthority'>, Record<never, never>>({
+const replaceAuthority = defineCommand({
   type: 'replaceAuthority',
-  tag: COMMAND_NUMBERS.replaceAuthority,
-  ...ACCESS_CODECS.replaceAuthority,
+  tag: 203,
+  request: wire.ReplaceAuthority,
+  check: checkAuthority,
+  audit: ({ name }) => ({ action: 'replaceCertificateAuthority', subject: name }),
   apply: ({ view }, authority) => {
     putAuthority(view, authority)
     return {}
   },
-  ...NOTHING,
 })
 
 export const ACCESS_COMMANDS = [
@@ -272,7 +371,7 @@ function putAuthority(view: Draft, authority: AuthorityRecord): void {
   const all = before === undefined ? [] : [...(before.former ?? []), nameOfAuthority(before)]
   view.put(
     AUTHORITY_KEY,
-    encodeAuthority({ ...authority, former: all.slice(-FORMER_AUTHORITIES_MAX) }),
+    AUTHORITY.encode({ ...authority, former: all.slice(-FORMER_AUTHORITIES_MAX) }),
   )
 }
 
@@ -280,7 +379,7 @@ function putAuthority(view: Draft, authority: AuthorityRecord): void {
 export function retireAuthority(view: Draft): void {
   const authority = readAuthority(view)
   if (authority === undefined) return
-  view.put(AUTHORITY_KEY, encodeAuthority({ ...authority, sealedKey: new Uint8Array(0) }))
+  view.put(AUTHORITY_KEY, AUTHORITY.encode({ ...authority, sealedKey: new Uint8Array(0) }))
 }
 
 /** The nodes that have issued the login or the token of the caller. A thief can use these through any node. */
@@ -296,7 +395,7 @@ function issuersBehind(view: Draft, caller: Caller | undefined): readonly string
 
 function passkeysOf(
   before: User | undefined,
-  { password, passkey, removedPasskey }: AccessCommandOf<'setUser'>,
+  { password, passkey, removedPasskey }: SetUser,
   createdAtMs: number,
 ): Passkey[] {
   const kept = password === undefined ? (before?.passkeys ?? []) : []
@@ -312,7 +411,7 @@ function noUser(name: string): DpsError {
 }
 
 /** @throws RESOURCE_EXHAUSTED if there would be more than `max` */
-function count(view: Draft, what: keyof Totals, change: number, max: number): void {
+function count(view: Draft, what: keyof AccessTotals, change: number, max: number): void {
   const totals = readTotals(view)
   const next = totals[what] + change
   if (next > max) {
@@ -320,5 +419,14 @@ function count(view: Draft, what: keyof Totals, change: number, max: number): vo
       hint: 'remove those that are no longer needed',
     })
   }
-  view.put(ACCESS_TOTALS_KEY, encodeTotals({ ...totals, [what]: next }))
+  view.put(ACCESS_TOTALS_KEY, ACCESS_TOTALS.encode({ ...totals, [what]: next }))
+}
+
+function tokenName({ id, user }: Pick<AccessToken, 'id' | 'user'>): string {
+  return user === '' ? id : `${id} of ${user}`
+}
+
+function checkAuthority(authority: SetAuthority): void {
+  if (encodeState(wire.SetAuthority, authority).length <= AUTHORITY_BYTES_MAX) return
+  throw new DpsError('INVALID_ARGUMENT', 'a certificate authority is too large')
 }

@@ -1,7 +1,8 @@
 /** Limits for the records of people and tokens, and checks of their fields. Pure. */
+
 import { DpsError } from '../../base/index.js'
+import type { NewPasskey, PasswordHash } from '../../wire/state/types.js'
 import { TARGET_BYTES_MAX } from '../namespace/index.js'
-import type { Passkey, PasswordHash } from './types.js'
 
 /** Every node keeps all of them in memory. */
 export const USERS_MAX = 10_000
@@ -9,16 +10,17 @@ export const TOKENS_MAX = 10_000
 /** The most tokens that one command removes. */
 export const TOKENS_REMOVED_MAX = 1024
 /** The most folders of one user or token. */
-export const PATHS_MAX = 64
+const PATHS_MAX = 64
 /** The limit for all their paths together. The record of a user must fit into a row of a sealed state. */
 const PATHS_BYTES_MAX = 16 * 1024
-export const TOKEN_TTL_MS_MAX = 100 * 365 * 24 * 3600_000
+const TOKEN_TTL_MS_MAX = 100 * 365 * 24 * 3600_000
 const LABEL_BYTES_MAX = 128
 /** Of one user. When there are more, the oldest is removed. */
 export const PASSKEYS_MAX = 16
 /** Of one user. When there are more, the oldest is forgotten. */
 export const ISSUERS_MAX = 32
 export const FORMER_AUTHORITIES_MAX = 16
+export const AUTHORITY_BYTES_MAX = 16 * 1024
 const PASSKEY_ID_BYTES_MAX = 1023
 /** An RSA key of 4096 bits has 550 bytes. */
 const PUBLIC_KEY_BYTES_MAX = 1024
@@ -84,6 +86,11 @@ export function checkDeviceName(name: string): void {
   })
 }
 
+export function checkLifetime(ttlMs: number): void {
+  if (ttlMs <= TOKEN_TTL_MS_MAX) return
+  throw new DpsError('INVALID_ARGUMENT', 'a token is valid for at most 100 years')
+}
+
 export function checkTokenId(id: string): void {
   if (!TOKEN_ID.test(id)) throw new DpsError('INVALID_ARGUMENT', 'invalid id of a token')
 }
@@ -101,7 +108,7 @@ export function checkPassword({ salt, hash, log2N, r, p }: PasswordHash): void {
   if (!isValid) throw new DpsError('INVALID_ARGUMENT', 'invalid hash of a password')
 }
 
-export function checkPasskey({ id, publicKey, name }: Passkey): void {
+export function checkPasskey({ id, publicKey, name }: NewPasskey): void {
   checkLabel(name)
   const isValid =
     id.byteLength > 0 &&

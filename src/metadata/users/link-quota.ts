@@ -1,6 +1,7 @@
 /** How much guests may add with a link. Pure. */
+
 import { DpsError, plural } from '../../base/index.js'
-import type { AccessToken } from './types.js'
+import type { AccessToken } from '../../wire/state/types.js'
 
 /** Enough for the photos of a trip. A link that gets into the wrong hands can't fill a disk with it. */
 const LINK_BYTES = 1_000_000_000

@@ -1,4 +1,5 @@
 /** A link is for the folder that was shared, and not for another one that gets its name later. Pure. */
+import type { AccessToken } from '../../wire/state/types.js'
 import type { ApplyContext, Getter } from '../machine/index.js'
 import {
   type DirectoryId,
@@ -7,7 +8,6 @@ import {
   ROOT_DIRECTORY,
   readEntry,
 } from '../namespace/index.js'
-import type { AccessToken } from './types.js'
 
 /** Returns the `folderId` of a new link to this path. That folder no longer ends with its last key of S3. */
 export function bindLink(context: ApplyContext, path: string): DirectoryId | undefined {

@@ -1,33 +1,39 @@
 /** Keys of the records about people and tokens, and functions that read them. */
+
 import { createHash } from 'node:crypto'
 import type { AbortOptions } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type {
+  AccessToken,
+  AccessTotals,
+  AuthorityName,
+  AuthorityRecord,
+  S3KeyRecord,
+  User,
+} from '../../wire/state/types.js'
 import {
   type Getter,
   type KeyText,
   keyOf,
   PREFIX,
   rangeOf,
+  recordCodec,
   textOfKey,
   type View,
 } from '../machine/index.js'
-import {
-  decodeAuthority,
-  decodeToken,
-  decodeTotals,
-  decodeUser,
-  encodeUser,
-  type Totals,
-} from './codec.js'
-import { decodeS3Key, type S3KeyRecord } from './s3-codec.js'
-import type { AccessToken, AuthorityName, AuthorityRecord, User } from './types.js'
+
+export const USERS = recordCodec('a user', wire.User)
+export const TOKENS = recordCodec('a token', wire.AccessToken)
+export const S3_KEYS = recordCodec('an access key', wire.S3KeyRecord)
+export const AUTHORITY = recordCodec('the certificate authority', wire.AuthorityRecord)
+export const ACCESS_TOTALS = recordCodec('users and tokens', wire.AccessTotals)
 
 export const ACCESS_TOTALS_KEY = keyOf(PREFIX.meta, 'access')
 
 export const AUTHORITY_KEY = keyOf(PREFIX.meta, 'ca')
 
 export function readAuthority(state: Getter): AuthorityRecord | undefined {
-  const value = state.get(AUTHORITY_KEY)
-  return value && decodeAuthority(value.bytes)
+  return state.get(AUTHORITY_KEY)?.record(AUTHORITY)
 }
 
 export function isRetired({ sealedKey }: AuthorityRecord): boolean {
@@ -50,34 +56,32 @@ export function tokenKey(id: string): KeyText {
 }
 
 export function readUser(state: Getter, name: string): User | undefined {
-  const value = state.get(userKey(name))
-  return value && decodeUser(name, value.bytes)
+  return state.get(userKey(name))?.record(USERS)
 }
 
 /** The record of a user without password and passkeys. For the history. */
 export function withoutSecrets(record: Uint8Array): Uint8Array {
-  const { password: _, ...user } = decodeUser('', record)
-  return encodeUser({ ...user, passwordIndex: 0, passkeys: [], issuers: [] })
+  const { password: _, ...user } = USERS.decode(record)
+  return USERS.encode({ ...user, passwordIndex: 0, passkeys: [], issuers: [] })
 }
 
 export function readToken(state: Getter, id: string): AccessToken | undefined {
-  const value = state.get(tokenKey(id))
-  return value && decodeToken(id, value.bytes)
+  return state.get(tokenKey(id))?.record(TOKENS)
 }
 
-export function readTotals(state: Getter): Totals {
+export function readTotals(state: Getter): AccessTotals {
   const value = state.get(ACCESS_TOTALS_KEY)
-  return value === undefined ? { users: 0, tokens: 0, shares: 0 } : decodeTotals(value.bytes)
+  return value === undefined ? { users: 0, tokens: 0, shares: 0 } : value.record(ACCESS_TOTALS)
 }
 
 /** All users, in the order of their names. */
 export function listUsers(view: View, options?: AbortOptions): Promise<User[]> {
-  return list(view, PREFIX.users, decodeUser, options)
+  return list(view, PREFIX.users, (_, bytes) => USERS.decode(bytes), options)
 }
 
 /** All tokens, in the order of their ids. */
 export function listTokens(view: View, options?: AbortOptions): Promise<AccessToken[]> {
-  return list(view, PREFIX.tokens, decodeToken, options)
+  return list(view, PREFIX.tokens, (_, bytes) => TOKENS.decode(bytes), options)
 }
 
 /** All S3 keys, in the order of their ids. */
@@ -85,7 +89,7 @@ export function listS3Keys(
   view: View,
   options?: AbortOptions,
 ): Promise<(S3KeyRecord & { id: string })[]> {
-  return list(view, PREFIX.s3Keys, (id, bytes) => ({ id, ...decodeS3Key(bytes) }), options)
+  return list(view, PREFIX.s3Keys, (id, bytes) => ({ id, ...S3_KEYS.decode(bytes) }), options)
 }
 
 async function list<T>(

@@ -1,14 +1,14 @@
 /** The rights that a user, token or S3 key has in a state. Pure. */
 
 import { DpsError } from '../../base/index.js'
+import type { User, UserRole } from '../../wire/state/types.js'
 import type { Caller, CallerRights, Credential, Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 import { isInScope, S3_UPLOADS_FOLDER, type Scope } from '../namespace/index.js'
 import { isDisplaced } from './links.js'
-import { readToken, readUser } from './records.js'
-import { decodeS3Key } from './s3-codec.js'
+import { readToken, readUser, S3_KEYS } from './records.js'
 import { s3KeyKey } from './s3-commands.js'
-import { ROLES, type User, type UserRole } from './types.js'
+import { ROLES } from './types.js'
 
 type Rights = Pick<User, 'role' | 'paths'>
 
@@ -127,7 +127,7 @@ function rightsOf(
   }
   const value = state.get(s3KeyKey(id))
   if (value === undefined) return undefined
-  const { path, readOnly } = decodeS3Key(value.bytes)
+  const { path, readOnly } = value.record(S3_KEYS)
   // The parts of all uploads are in one folder, which no key of an object can name.
   return { role: readOnly ? 'reader' : 'writer', paths: [path, `/${S3_UPLOADS_FOLDER}`] }
 }

@@ -1,41 +1,38 @@
 /** The commands that create and remove the access keys of S3 programs. Pure. */
-import { DpsError } from '../../base/index.js'
-import { COMMAND_NUMBERS, defineCommand, type KeyText, keyOf, PREFIX } from '../machine/index.js'
-import {
-  type CreateS3KeyCommand,
-  decodeCreate,
-  decodeRemove,
-  encodeCreate,
-  encodeRemove,
-  encodeS3Key,
-  type RemoveS3KeyCommand,
-} from './s3-codec.js'
 
-const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
+import { DpsError } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import { defineCommand, type KeyText, keyOf, PREFIX, withValues } from '../machine/index.js'
+import { S3_KEYS } from './records.js'
 
 export function s3KeyKey(id: string): KeyText {
   return keyOf(PREFIX.s3Keys, id)
 }
 
-const createS3Key = defineCommand<CreateS3KeyCommand, Record<never, never>>({
+const createS3Key = defineCommand({
   type: 'createS3Key',
-  tag: COMMAND_NUMBERS.createS3Key,
-  encode: encodeCreate,
-  decode: decodeCreate,
-  apply: ({ view, timeMs, proposer }, { type: _, id, ...record }) => {
+  tag: 160,
+  request: wire.CreateS3Key,
+  audit: ({ id, path, readOnly }) => ({
+    subject: withValues(id, [readOnly ? 'reader' : 'writer']),
+    path,
+  }),
+  apply: ({ view, timeMs, proposer }, { id, ...record }) => {
     const key = s3KeyKey(id)
     if (view.get(key) !== undefined) throw new DpsError('ALREADY_EXISTS', `the key ${id} exists`)
-    view.put(key, encodeS3Key({ ...record, createdAtMs: timeMs, issuer: proposer?.peerId ?? '' }))
+    view.put(
+      key,
+      S3_KEYS.encode({ ...record, createdAtMs: timeMs, issuer: proposer?.peerId ?? '' }),
+    )
     return {}
   },
-  ...NOTHING,
 })
 
-const removeS3Key = defineCommand<RemoveS3KeyCommand, Record<never, never>>({
+const removeS3Key = defineCommand({
   type: 'removeS3Key',
-  tag: COMMAND_NUMBERS.removeS3Key,
-  encode: encodeRemove,
-  decode: decodeRemove,
+  tag: 161,
+  request: wire.RemoveS3Key,
+  audit: ({ id }) => ({ subject: id }),
   apply: ({ view }, { id }) => {
     const key = s3KeyKey(id)
     if (view.get(key) === undefined) {
@@ -46,7 +43,6 @@ const removeS3Key = defineCommand<RemoveS3KeyCommand, Record<never, never>>({
     view.delete(key)
     return {}
   },
-  ...NOTHING,
 })
 
 export const S3_COMMANDS = [createS3Key, removeS3Key] as const

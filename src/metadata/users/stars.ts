@@ -1,67 +1,24 @@
 /** The stars (favourites) of each person, and the command that changes them. Pure. */
+
 import { DpsError } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type { Star } from '../../wire/state/types.js'
 import {
-  COMMAND_NUMBERS,
   type Credential,
-  checkLayout,
   defineCommand,
   type Getter,
   type KeyText,
   keyOf,
-  type PackedReader,
-  type PackedWriter,
   PREFIX,
-  packed,
-  type RecordCodec,
-  readMessage,
-  readRecord,
-  textBytesMax,
+  recordCodec,
 } from '../machine/index.js'
-import type { EntryName, NamespaceId } from '../namespace/index.js'
 import { readToken } from './records.js'
 
 /** The stars of a person are one record, which each change writes anew, and which no quota counts. */
 const STARS_MAX = 1000
 const NAMES_BYTES_MAX = 100_000
-const LAYOUT = 1
 
-/** An entry, and where it was when it got the star: the state has no index of files that have never moved. */
-export interface Star extends EntryName {
-  readonly id: NamespaceId
-  readonly isDirectory: boolean
-}
-
-function writeList(into: PackedWriter, stars: readonly Star[]): void {
-  into.length(stars.length)
-  for (const { id, isDirectory, directoryId, name } of stars) {
-    into.u64(id)
-    into.u8(isDirectory ? 1 : 0)
-    into.u64(directoryId)
-    into.text(name)
-  }
-}
-
-function readList(from: PackedReader): Star[] {
-  return Array.from({ length: from.length(STARS_MAX) }, () => ({
-    id: from.u64(),
-    isDirectory: from.u8() === 1,
-    directoryId: from.u64(),
-    name: from.text(),
-  }))
-}
-
-export const STARS: RecordCodec<readonly Star[]> = {
-  encode: (stars, into) => {
-    into.u8(LAYOUT)
-    writeList(into, stars)
-  },
-  decode: (bytes) =>
-    readRecord('stars', bytes, (from) => {
-      checkLayout(from, LAYOUT)
-      return readList(from)
-    }),
-  bytesMax: (stars) => stars.reduce((sum, { name }) => sum + 17 + textBytesMax(name), 5),
-}
+const STARS = recordCodec('stars', wire.Stars)
 
 export function starsKey(person: string): KeyText {
   return keyOf(PREFIX.stars, person)
@@ -94,29 +51,13 @@ export function checkStarsFit(stars: readonly Star[]): void {
   )
 }
 
-export interface SetStarsCommand {
-  type: 'setStars'
-  added: readonly Star[]
-  /** Unknown ids are ignored. */
-  removed: readonly NamespaceId[]
-}
-
 /** Changes the stars of its caller. Idempotent. A star grants nothing: rights are checked when stars are listed. */
-export const setStars = defineCommand<SetStarsCommand, Record<never, never>>({
+export const setStars = defineCommand({
   type: 'setStars',
-  tag: COMMAND_NUMBERS.setStars,
-  encode: ({ added, removed }) =>
-    packed((into) => {
-      writeList(into, added)
-      into.length(removed.length)
-      for (const id of removed) into.u64(id)
-    }),
-  decode: (bytes) =>
-    readMessage('set stars', bytes, (from) => ({
-      type: 'setStars',
-      added: readList(from),
-      removed: Array.from({ length: from.length(STARS_MAX) }, () => from.u64()),
-    })),
+  tag: 230,
+  request: wire.SetStars,
+  // Stars are private.
+  audit: null,
   apply: ({ view, caller }, { added, removed }) => {
     const person = personOf(view, caller)
     if (person === undefined) {
@@ -135,6 +76,4 @@ export const setStars = defineCommand<SetStarsCommand, Record<never, never>>({
     else view.putRecord(starsKey(person), stars, STARS)
     return {}
   },
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
 })

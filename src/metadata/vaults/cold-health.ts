@@ -1,8 +1,8 @@
 /** Whether cold files can be read, as far as the writers of their vaults have found out. Pure. */
+import type { VaultRecord } from '../../wire/state/types.js'
 import { coldTotalsOf, contentOf, type FileId } from '../contents/index.js'
 import type { Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
-import type { VaultRecord } from './codec.js'
 import { listVaults, vaultNamed } from './records.js'
 
 /** Numbers of cold contents. */

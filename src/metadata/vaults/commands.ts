@@ -1,7 +1,9 @@
 /** The commands that change vaults, and move contents into the cold tier. Pure. */
+
 import { DpsError } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type { VaultRecord } from '../../wire/state/types.js'
 import {
-  COLD_FAULTS,
   COMMAND_EXTENTS_MAX,
   coldRuleOf,
   coldTotalsOf,
@@ -9,42 +11,20 @@ import {
   cool,
   copiesCount,
 } from '../contents/index.js'
+import { type Draft, defineCommand, type Getter, withValues } from '../machine/index.js'
 import {
-  COMMAND_NUMBERS,
-  type Draft,
-  defineCommand,
-  type Getter,
-  packed,
-  readMessage,
-} from '../machine/index.js'
-import {
-  CLAIM_VAULT,
-  type ClaimVaultCommand,
-  COOL_CONTENTS,
-  type CoolContentsCommand,
   emptyVaultState,
-  encodeRetired,
-  encodeVaults,
-  NOTE_COLD_FAULT,
-  NOTE_USE,
-  NOTE_VAULT,
-  type NoteColdFaultCommand,
-  type NoteUseCommand,
-  type NoteVaultCommand,
-  PUT_VAULT,
-  type PutVaultCommand,
-  REMOVE_VAULT,
-  type RemoveVaultCommand,
-  type VaultRecord,
-} from './codec.js'
-import { listVaults, retiredKey, VAULTS_KEY, vaultNamed } from './records.js'
+  listVaults,
+  RETIRED,
+  retiredKey,
+  VAULTS,
+  VAULTS_KEY,
+  vaultNamed,
+} from './records.js'
 
 /** All vaults share one record. */
 const VAULTS_MAX = 8
 const NAME = /^[a-z0-9][a-z0-9._-]{0,31}$/
-
-type Nothing = Record<never, never>
-const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
 
 /** @throws INVALID_ARGUMENT, ALREADY_EXISTS or RESOURCE_EXHAUSTED if no vault with this name can be added */
 export function checkNewVault(state: Getter, name: string): void {
@@ -65,9 +45,14 @@ export function checkNewVault(state: Getter, name: string): void {
 }
 
 /** Adds a vault, changes its settings, or replaces it by a take-over. A running task of its writer ends. */
-const putVault = defineCommand<PutVaultCommand, Nothing>({
-  ...PUT_VAULT,
-  tag: COMMAND_NUMBERS.putVault,
+const putVault = defineCommand({
+  type: 'putVault',
+  tag: 220,
+  request: wire.PutVault,
+  audit: ({ name, formerId, settings: { location, endpoint, paths } }) => ({
+    action: formerId === '' ? 'addVault' : 'setVault',
+    subject: withValues(name, [location, endpoint, ...paths]),
+  }),
   apply: ({ view, index: turn }, { id, name, formerId, settings, state, writer }) => {
     const former = formerId === '' ? undefined : vaultNamed(view, name)
     if (former === undefined) checkNewVault(view, name)
@@ -93,12 +78,13 @@ const putVault = defineCommand<PutVaultCommand, Nothing>({
     save(view, name, { id, name, settings, writer, turn, ...fresh })
     return {}
   },
-  ...NOTHING,
 })
 
-const removeVault = defineCommand<RemoveVaultCommand, Nothing>({
-  ...REMOVE_VAULT,
-  tag: COMMAND_NUMBERS.removeVault,
+const removeVault = defineCommand({
+  type: 'removeVault',
+  tag: 221,
+  request: wire.RemoveVault,
+  audit: ({ name }) => ({ subject: name }),
   apply: ({ view }, { name }) => {
     const vault = vaultNamed(view, name)
     const { files } = coldTotalsOf(view, name)
@@ -112,43 +98,48 @@ const removeVault = defineCommand<RemoveVaultCommand, Nothing>({
     save(view, name, undefined)
     return {}
   },
-  ...NOTHING,
 })
 
 /** Begins a turn. From now on, the commands of earlier turns are refused, also those that are still on their way. */
-const claimVault = defineCommand<ClaimVaultCommand, { turn: number }>({
-  ...CLAIM_VAULT,
-  tag: COMMAND_NUMBERS.claimVault,
+const claimVault = defineCommand({
+  type: 'claimVault',
+  tag: 222,
+  request: wire.ClaimVault,
+  result: wire.ClaimVaultResult,
+  audit: null,
   apply: ({ view, index: turn }, command) => {
     const vault = vaultInTurn(view, command)
     save(view, vault.name, { ...vault, writer: command.writer, turn })
     return { turn }
   },
-  encodeResult: ({ turn }) => packed((into) => into.u64(turn)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ turn: from.u64() })),
 })
 
-const noteVault = defineCommand<NoteVaultCommand, Nothing>({
-  ...NOTE_VAULT,
-  tag: COMMAND_NUMBERS.noteVault,
+const noteVault = defineCommand({
+  type: 'noteVault',
+  tag: 223,
+  request: wire.NoteVault,
+  audit: null,
   apply: ({ view }, command) => {
     const vault = vaultInTurn(view, command)
     const { id, state = vault.state, retired, isDeleted } = command
     let { firstRetired, nextRetired } = vault
     if (isDeleted && firstRetired < nextRetired) view.delete(retiredKey(id, firstRetired++))
-    if (retired.length > 0) view.put(retiredKey(id, nextRetired++), encodeRetired(retired))
+    if (retired.length > 0) view.put(retiredKey(id, nextRetired++), RETIRED.encode(retired))
     save(view, vault.name, { ...vault, state, firstRetired, nextRetired })
     return {}
   },
-  ...NOTHING,
 })
 
 /**
  * Releases the holders of contents that the writer has read back from the vault. It skips those that were used or got
  * another policy meanwhile. `looked` is the number of contents that it has handled: the others need a further command.
  */
-const coolContents = contentCommand<CoolContentsCommand, { looked: number }>({
-  ...COOL_CONTENTS,
+const coolContents = contentCommand({
+  type: 'coolContents',
+  tag: 224,
+  request: wire.CoolContents,
+  result: wire.CoolContentsResult,
+  audit: null,
   apply: (draft, command, { timeMs, confirmedMs = timeMs }) => {
     const { name } = vaultInTurn(draft.view, command)
     let looked = 0
@@ -163,13 +154,14 @@ const coolContents = contentCommand<CoolContentsCommand, { looked: number }>({
     }
     return { looked }
   },
-  encodeResult: ({ looked }) => packed((into) => into.u64(looked)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ looked: from.u64() })),
 })
 
 /** Begins anew the time after which these contents become cold. */
-const noteUse = contentCommand<NoteUseCommand, Nothing>({
-  ...NOTE_USE,
+const noteUse = contentCommand({
+  type: 'noteUse',
+  tag: 225,
+  request: wire.NoteUse,
+  audit: null,
   apply: (draft, { fileIds }, { timeMs }) => {
     for (const fileId of fileIds) {
       const content = draft.content(fileId)
@@ -178,15 +170,17 @@ const noteUse = contentCommand<NoteUseCommand, Nothing>({
     }
     return {}
   },
-  ...NOTHING,
 })
 
 /** Sets or ends the fault of contents. It skips those that are no longer cold in this vault. */
-const noteColdFault = contentCommand<NoteColdFaultCommand, Nothing>({
-  ...NOTE_COLD_FAULT,
+const noteColdFault = contentCommand({
+  type: 'noteColdFault',
+  tag: 240,
+  request: wire.NoteColdFault,
+  audit: null,
   apply: (draft, command) => {
     const { name } = vaultInTurn(draft.view, command)
-    const fault = COLD_FAULTS.find((each) => each === command.fault)
+    const { fault } = command
     for (const fileId of command.fileIds) {
       const content = draft.content(fileId)
       if (content?.vault !== name) continue
@@ -195,7 +189,6 @@ const noteColdFault = contentCommand<NoteColdFaultCommand, Nothing>({
     }
     return {}
   },
-  ...NOTHING,
 })
 
 export const VAULT_COMMANDS = [
@@ -235,5 +228,5 @@ function save(view: Draft, name: string, vault: VaultRecord | undefined): void {
     ...(vault ? [vault] : []),
   ]
   if (vaults.length === 0) view.delete(VAULTS_KEY)
-  else view.put(VAULTS_KEY, encodeVaults(vaults.sort((a, b) => (a.name < b.name ? -1 : 1))))
+  else view.put(VAULTS_KEY, VAULTS.encode(vaults.sort((a, b) => (a.name < b.name ? -1 : 1))))
 }

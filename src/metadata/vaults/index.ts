@@ -1,16 +1,17 @@
 /** The records of vaults: where they are, which member writes, and what it has done. */
-export {
-  emptyVaultState,
-  type SnapshotMark,
-  type VaultKey,
-  type VaultRecord,
-  type VaultSettings,
-  type VaultState,
-} from './codec.js'
+
+export type {
+  SnapshotMark,
+  VaultKey,
+  VaultRecord,
+  VaultSettings,
+  VaultState,
+} from '../../wire/state/types.js'
 export { type ColdHealth, coldHealthOf, coldStateOf, isVaultSound } from './cold-health.js'
 export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
 export {
   checkTakesColdFiles,
+  emptyVaultState,
   listVaults,
   retiredObjects,
   VAULTS_KEY,

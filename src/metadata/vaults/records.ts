@@ -1,7 +1,23 @@
 /** Reads the records of vaults. */
+
 import { DpsError } from '../../base/index.js'
-import { type Getter, type KeyText, keyOf, PREFIX } from '../machine/index.js'
-import { decodeRetired, decodeVaults, type VaultRecord } from './codec.js'
+import * as wire from '../../wire/state/messages.js'
+import type { VaultRecord, VaultState } from '../../wire/state/types.js'
+import {
+  decodeState,
+  type Getter,
+  type KeyText,
+  keyOf,
+  PREFIX,
+  recordCodec,
+} from '../machine/index.js'
+
+export const VAULTS = recordCodec('the vaults', wire.VaultRecords)
+export const RETIRED = recordCodec('retired objects', wire.RetiredObjects)
+
+export function emptyVaultState(): VaultState {
+  return decodeState(wire.VaultState, new Uint8Array(0))
+}
 
 export const VAULTS_KEY = keyOf(PREFIX.meta, 'vaults')
 
@@ -9,9 +25,9 @@ export function retiredKey(vaultId: string, number: number): KeyText {
   return keyOf(PREFIX.retiredObjects, vaultId, number)
 }
 
-export function listVaults(state: Getter): VaultRecord[] {
+export function listVaults(state: Getter): readonly VaultRecord[] {
   const bytes = state.get(VAULTS_KEY)?.bytes
-  return bytes === undefined ? [] : decodeVaults(bytes)
+  return bytes === undefined ? [] : VAULTS.decode(bytes)
 }
 
 /** @throws NOT_FOUND */
@@ -28,11 +44,11 @@ export function retiredObjects(
   state: Getter,
   vaultId: string,
   batchesMax = Number.POSITIVE_INFINITY,
-): string[][] {
+): (readonly string[])[] {
   const { firstRetired = 0, nextRetired = 0 } =
     listVaults(state).find(({ id }) => id === vaultId) ?? {}
   return Array.from({ length: Math.min(batchesMax, nextRetired - firstRetired) }, (_, at) =>
-    decodeRetired(state.get(retiredKey(vaultId, firstRetired + at))!.bytes),
+    RETIRED.decode(state.get(retiredKey(vaultId, firstRetired + at))!.bytes),
   )
 }
 

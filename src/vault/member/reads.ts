@@ -120,7 +120,7 @@ export class VaultReads {
     const rank = ({ name }: VaultRecord) =>
       2 * Number(isVaultSound(view, name)) + Number(name === cold)
     const errors = new Map<string | undefined, DpsError>()
-    for (const vault of listVaults(view).sort((a, b) => rank(b) - rank(a))) {
+    for (const vault of listVaults(view).toSorted((a, b) => rank(b) - rank(a))) {
       try {
         return await this.#from(vault, digestOf(cid), options)
       } catch (error) {

@@ -169,10 +169,18 @@ export class VaultSetup {
     const { paths: _, limitBytesPerSecond: __, lockMs, ...ofAccess } = changes
     if (lockMs || Object.values(ofAccess).some((value) => value !== undefined))
       await checkAccess(vault, access, { ...options, hasColdFiles })
-    if (changes.login !== undefined) settings.login = await repositories.encryptLogin(access.login)
+    const login =
+      changes.login === undefined ? settings.login : await repositories.encryptLogin(access.login)
     const writer = changes.location === undefined ? vault.writer : peerId
     await metadata.execute(
-      { type: 'putVault', id: vault.id, formerId: vault.id, name, settings, writer },
+      {
+        type: 'putVault',
+        id: vault.id,
+        formerId: vault.id,
+        name,
+        settings: { ...settings, login },
+        writer,
+      },
       options,
     )
   }
@@ -368,9 +376,8 @@ export class VaultSetup {
     view?: View,
   ): Promise<Access> {
     const given = Object.entries(changes).filter(([, value]) => value !== undefined)
-    const settings: VaultSettings = { ...before, ...Object.fromEntries(given) }
-    if (changes.paths !== undefined && view !== undefined)
-      settings.paths = foldersOf(view, changes.paths)
+    const folders = changes.paths && view && { paths: foldersOf(view, changes.paths) }
+    const settings: VaultSettings = { ...before, ...Object.fromEntries(given), ...folders }
     checkSettings(settings)
     if (isInS3(settings))
       return { settings, login: login ?? (await this.#components.repositories.loginOf(before)) }

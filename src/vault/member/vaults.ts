@@ -117,7 +117,7 @@ export class Vaults implements Part {
         summary: watchedVault(view, vault),
         location,
         endpoint,
-        paths,
+        paths: [...paths],
         limitBytesPerSecond,
         lockMs,
         lockedUntilMs,

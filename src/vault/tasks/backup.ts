@@ -138,11 +138,11 @@ async function copyState(
   const isUnchanged =
     base?.height === block.height && hasPaths(base, paths) && base.missing === missing.length
   if (isUnchanged) return writeCatalog(turn)
-  if (state.newest === undefined) await checkRestorable(turn, { block, paths })
+  if (state.newest === undefined) await checkRestorable(turn, { block, paths: [...paths] })
   // A writer that was replaced must not add a snapshot: its packs may have been pruned.
   await turn.view()
   await turn.checkOwner()
-  const shared = { sequence: sequence + 1, paths }
+  const shared = { sequence: sequence + 1, paths: [...paths] }
   const rules = keepingRulesOf(view)
   const snapshot = await packer.seal('snapshots', {
     ...shared,

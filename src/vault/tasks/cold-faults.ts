@@ -49,7 +49,7 @@ export async function reviewColdFiles(
       if (fault === 'lost' && looksCurrent && !paths.has(formatCid(cid))) fault = 'removed'
       if (fault !== before) changes.set(fault, [...(changes.get(fault) ?? []), cid.bytes])
     }
-    for (const [fault = '', fileIds] of changes) {
+    for (const [fault, fileIds] of changes) {
       await member.metadata.execute(
         { type: 'noteColdFault', id: vault.id, turn: vault.turn, fileIds, fault },
         options,

@@ -179,8 +179,9 @@ async function deleteRetired(turn: VaultTurn): Promise<void> {
   const { repository, report, options, vault } = turn
   if (report.lockedUntilMs > 0) return
   for (;;) {
-    const [names] = retiredObjects(await turn.view(), vault.id, 1)
-    if (names === undefined) return
+    const [retired] = retiredObjects(await turn.view(), vault.id, 1)
+    if (retired === undefined) return
+    const names = [...retired]
     while (names.length > 0) {
       // A cluster that takes over meanwhile must not rely on these packs. A full vault gets just the room to say so.
       if (!isAnnounced(turn, names)) await writeCatalog(turn).catch(unlessFull)

@@ -2,12 +2,13 @@
  * Scenarios in which nobody changes Raft's configuration by hand: people invite nodes and let them leave, and
  * the leader's membership worker does the rest.
  */
+
 import { toDpsError } from '../../../src/base/index.js'
 import { votersWanted } from '../../../src/metadata/cluster/plan.js'
 import type { Command } from '../../../src/metadata/commands/table.js'
 import { readCluster, readNode } from '../../../src/metadata/members/records.js'
-import type { NodeRecord } from '../../../src/metadata/members/types.js'
 import { nodeIdOf } from '../../../src/raft/index.js'
+import type { NodeRecord } from '../../../src/wire/state/types.js'
 import { type Host, PATIENCE_MS } from '../host.js'
 import type { Rng } from '../random.js'
 import type { Scenario, Stage } from '../scenario.js'

@@ -1,27 +1,26 @@
+import type { Nothing } from '../../../wire/state/types.js'
+import type { CommandDefinition } from '../../machine/index.js'
 import {
   type ApplyContext,
-  COMMAND_NUMBERS,
   type CommandHandler,
   defineCommand,
   RecordDraft,
 } from '../../machine/index.js'
 import { LedgerDraft } from './draft.js'
 
-interface ContentHandler<C extends { type: string }, R>
-  extends Omit<CommandHandler<C, R>, 'tag' | 'apply'> {
-  apply(draft: LedgerDraft, command: C, context: ApplyContext): R
+interface ContentCommand<T extends string, C, R> extends Omit<CommandDefinition<T, C, R>, 'apply'> {
+  apply(draft: LedgerDraft, command: NoInfer<C>, context: ApplyContext): NoInfer<R>
 }
 
 /** Defines a command that works on a `LedgerDraft`. It is written to the state unless `apply` throws. */
-export function contentCommand<C extends { type: keyof typeof COMMAND_NUMBERS }, R>(
-  handler: ContentHandler<C, R>,
-): CommandHandler<C, R> {
-  return defineCommand<C, R>({
-    ...handler,
-    tag: COMMAND_NUMBERS[handler.type],
+export function contentCommand<const T extends string, C extends object, R = Nothing>(
+  definition: ContentCommand<T, C, R>,
+): CommandHandler<T, C, R> {
+  return defineCommand<T, C, R>({
+    ...definition,
     apply: (context, command) => {
       const records = new RecordDraft(context.view)
-      const result = handler.apply(new LedgerDraft(records, context), command, context)
+      const result = definition.apply(new LedgerDraft(records, context), command, context)
       records.save()
       return result
     },

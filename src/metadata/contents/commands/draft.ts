@@ -1,6 +1,14 @@
 /** The records of contents and extents, as one command reads and changes them. Pure. */
 
 import { assert, DpsError } from '../../../base/index.js'
+import type {
+  ContentRecord,
+  ExtentCoding,
+  ExtentRecord,
+  Holder,
+  Policy,
+  Segment,
+} from '../../../wire/state/types.js'
 import type { ApplyContext, Draft, RecordDraft } from '../../machine/index.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
 import { COLD_TOTALS, coldTotalsKey, countCold } from '../cold.js'
@@ -16,16 +24,7 @@ import {
 } from '../keys.js'
 import { PAGE_SEGMENTS } from '../limits.js'
 import { builtInPolicy, copiesWanted, policiesOf, SLICE_POLICY } from '../policies.js'
-import type {
-  ContentRecord,
-  ExtentCoding,
-  ExtentNumber,
-  ExtentRecord,
-  FileId,
-  Holder,
-  Policy,
-  Segment,
-} from '../types.js'
+import type { ExtentNumber, FileId } from '../types.js'
 
 export class LedgerDraft {
   readonly records: RecordDraft

@@ -1,10 +1,11 @@
 /** Checks the holders that a command names. Pure. */
+
 import { DpsError } from '../../../base/index.js'
+import type { WrittenExtent } from '../../../wire/state/types.js'
 import type { Getter } from '../../machine/index.js'
 import { readCluster, readNode } from '../../members/index.js'
 import { isReadableFrom, newHolders } from '../extents.js'
 import { HOLDERS_MAX } from '../limits.js'
-import type { WrittenExtent } from '../types.js'
 
 /** Whether the node is a member of the cluster. */
 function canHold(view: Getter, peerId: string): boolean {

@@ -1,64 +1,21 @@
 /** `placeExtents`: the leader changes which nodes must hold these extents. */
 
-import { packed, readMessage } from '../../machine/index.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { ExtentRecord } from '../../../wire/state/types.js'
 import { afterPlacing, afterPlacingSlices, hasRepeatedNode } from '../extents.js'
-import { CHANGED_EXTENTS_MAX, HOLDERS_MAX } from '../limits.js'
-import type { ExtentNumber, ExtentRecord } from '../types.js'
 import { contentCommand } from './define.js'
 import { checkHolders } from './holders.js'
-
-export interface ExtentPlacement {
-  extent: ExtentNumber
-  /** The version of the record from which the leader made its plan. An extent with another version is skipped. */
-  version: number
-  /** Peer ids. An erasure coded extent needs one for each slice, in their order; a node may have several. Holders that are missing here leave once all others are confirmed. */
-  holders: readonly string[]
-}
-
-export interface PlaceExtentsCommand {
-  type: 'placeExtents'
-  extents: readonly ExtentPlacement[]
-}
-
-function encodePlacements(extents: readonly ExtentPlacement[]): Uint8Array {
-  return packed((into) => {
-    into.length(extents.length)
-    for (const { extent, version, holders } of extents) {
-      into.u64(extent)
-      into.u64(version)
-      into.texts(holders)
-    }
-  })
-}
-
-function decodePlacements(bytes: Uint8Array): ExtentPlacement[] {
-  return readMessage('place extents', bytes, (from) => {
-    const extents: ExtentPlacement[] = []
-    for (let left = from.length(CHANGED_EXTENTS_MAX); left > 0; left--) {
-      extents.push({
-        extent: from.u64(),
-        version: from.u64(),
-        holders: from.texts(HOLDERS_MAX),
-      })
-    }
-    return extents
-  })
-}
 
 function hasSlice(record: ExtentRecord | undefined, node: string, number: number): boolean {
   return record?.holders.some(({ peerId, slice }) => peerId === node && slice === number) ?? false
 }
 
-const PLACED = {
-  encodeResult: ({ placed }: { placed: number }) => packed((into) => into.u64(placed)),
-  decodeResult: (bytes: Uint8Array) =>
-    readMessage('result', bytes, (from) => ({ placed: from.u64() })),
-}
-
-export const placeExtents = contentCommand<PlaceExtentsCommand, { placed: number }>({
+export const placeExtents = contentCommand({
   type: 'placeExtents',
-  encode: ({ extents }) => encodePlacements(extents),
-  decode: (bytes) => ({ type: 'placeExtents', extents: decodePlacements(bytes) }),
+  tag: 91,
+  request: wire.PlaceExtents,
+  result: wire.PlaceExtentsResult,
+  audit: null,
   apply: (draft, { extents }) => {
     let placed = 0
     for (const { extent, version, holders } of extents) {
@@ -77,5 +34,4 @@ export const placeExtents = contentCommand<PlaceExtentsCommand, { placed: number
     }
     return { placed }
   },
-  ...PLACED,
 })

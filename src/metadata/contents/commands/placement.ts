@@ -1,19 +1,20 @@
 /** Puts contents into extents and takes them out. Pure. */
+
 import { DpsError } from '../../../base/index.js'
-import { NEXT_EXTENT } from '../codec.js'
-import { counted, isSameFile, keepingPolicies, newHolders } from '../extents.js'
-import { NEXT_EXTENT_KEY } from '../keys.js'
-import { PURGES, type Purge, purgeKey } from '../purges.js'
 import type {
   ContentRecord,
-  ExtentNumber,
   ExtentRecord,
-  FileId,
   Holder,
   PlacedHolder,
   PolicyReferences,
+  PurgeRecord,
   WrittenExtent,
-} from '../types.js'
+} from '../../../wire/state/types.js'
+import { NEXT_EXTENT } from '../codec.js'
+import { counted, isSameFile, keepingPolicies, newHolders } from '../extents.js'
+import { NEXT_EXTENT_KEY } from '../keys.js'
+import { PURGES, purgeKey } from '../purges.js'
+import type { ExtentNumber, FileId } from '../types.js'
 import type { LedgerDraft } from './draft.js'
 import { findRoom, rememberOpen } from './room.js'
 
@@ -135,13 +136,13 @@ export function takeOut(
 }
 
 /** Notes that a segment or a slice has purged bytes. Then it is rewritten, and erased when it is gone. */
-export function markPurged({ records }: LedgerDraft, fileId: FileId, purge: Purge): void {
+export function markPurged({ records }: LedgerDraft, fileId: FileId, purge: PurgeRecord): void {
   const slot = records.slot(purgeKey(fileId), PURGES)
   if (slot.now === undefined) records.set(slot, { ...purge, isPart: true })
 }
 
 /** Like {@link markPurged}, for the slices of an extent, if it has any. */
-export function markSlices(draft: LedgerDraft, extent: ExtentNumber, purge: Purge): void {
+export function markSlices(draft: LedgerDraft, extent: ExtentNumber, purge: PurgeRecord): void {
   const record = draft.findExtent(extent)
   if (record?.coding === undefined) return
   for (const fileId of record.coding.slices) markPurged(draft, fileId, purge)

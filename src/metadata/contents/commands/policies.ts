@@ -1,8 +1,10 @@
 /** `setPolicy` and `removePolicy`. Pure. */
+
 import { DpsError, plural } from '../../../base/index.js'
 import { isErasureCode } from '../../../content/index.js'
-import { packed, readMessage } from '../../machine/index.js'
-import { readPolicy, writePolicy } from '../codec.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { Policy } from '../../../wire/state/types.js'
+import { withValues } from '../../machine/index.js'
 import { COPIES_MAX } from '../limits.js'
 import {
   builtInPolicy,
@@ -11,29 +13,16 @@ import {
   failuresToleratedByPolicy,
   SLICE_POLICY,
 } from '../policies.js'
-import type { Policy } from '../types.js'
 import { contentCommand } from './define.js'
 import type { LedgerDraft } from './draft.js'
 
-/** Creates or changes a policy. Files that have it already are then stored in the new way. */
-export interface SetPolicyCommand {
-  type: 'setPolicy'
-  name: string
-  policy: Policy
-}
-
-export const setPolicy = contentCommand<SetPolicyCommand, Record<never, never>>({
+export const setPolicy = contentCommand({
   type: 'setPolicy',
-  encode: ({ name, policy }) =>
-    packed((into) => {
-      into.text(name)
-      writePolicy(into, policy)
-    }),
-  decode: (bytes) =>
-    readMessage('set policy', bytes, (from) => {
-      const name = from.text()
-      return { type: 'setPolicy', name, policy: readPolicy(from) }
-    }),
+  tag: 97,
+  request: wire.SetPolicy,
+  audit: ({ name, policy: { needed, shards, announce } }) => ({
+    subject: withValues(name, [`${needed} of ${shards}`, announce && 'announced']),
+  }),
   apply: (draft, { name, policy }) => {
     checkName(name)
     checkPolicy(policy)
@@ -41,24 +30,13 @@ export const setPolicy = contentCommand<SetPolicyCommand, Record<never, never>>(
     draft.setPolicy(name, policy)
     return {}
   },
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
 })
 
-/** Removes a policy that no file has. `default` and `public` become again what they were at first. */
-export interface RemovePolicyCommand {
-  type: 'removePolicy'
-  name: string
-}
-
-export const removePolicy = contentCommand<RemovePolicyCommand, Record<never, never>>({
+export const removePolicy = contentCommand({
   type: 'removePolicy',
-  encode: ({ name }) => packed((into) => into.text(name)),
-  decode: (bytes) =>
-    readMessage('remove policy', bytes, (from) => ({
-      type: 'removePolicy',
-      name: from.text(),
-    })),
+  tag: 98,
+  request: wire.RemovePolicy,
+  audit: ({ name }) => ({ subject: name }),
   apply: (draft, { name }) => {
     if (draft.policy(name) === undefined) {
       const isBuiltIn = builtInPolicy(name) !== undefined
@@ -72,8 +50,6 @@ export const removePolicy = contentCommand<RemovePolicyCommand, Record<never, ne
     draft.setPolicy(name, undefined)
     return {}
   },
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
 })
 
 const NAME = /^[a-z0-9][a-z0-9._-]{0,31}$/

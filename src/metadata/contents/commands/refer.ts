@@ -1,5 +1,13 @@
 /** References to contents. Pure. */
+
 import { assert, DpsError } from '../../../base/index.js'
+import type {
+  ContentRecord,
+  Holder,
+  PlacedHolder,
+  Segment,
+  WrittenContent,
+} from '../../../wire/state/types.js'
 import { readNode } from '../../members/index.js'
 import {
   areSamePolicies,
@@ -14,15 +22,7 @@ import {
 } from '../extents.js'
 import { HOLDERS_MAX } from '../limits.js'
 import { SLICE_POLICY } from '../policies.js'
-import type {
-  ContentRecord,
-  ExtentNumber,
-  FileId,
-  Holder,
-  PlacedHolder,
-  Segment,
-  WrittenContent,
-} from '../types.js'
+import type { ExtentNumber, FileId } from '../types.js'
 import { checkSize, type LedgerDraft } from './draft.js'
 import { countContent, placeContent, takeOut, withoutMissing } from './placement.js'
 

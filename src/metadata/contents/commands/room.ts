@@ -1,9 +1,10 @@
 /** Finds an extent that a small file can join. Pure. */
+import type { ExtentRecord, PlacedHolder, PolicyReferences } from '../../../wire/state/types.js'
 import { OPEN_EXTENTS } from '../codec.js'
 import { areSamePolicies } from '../extents.js'
 import { openExtentsKey } from '../keys.js'
 import { EXTENT_BYTES, EXTENT_CONTENTS_MAX, MISSING_MAX, OPEN_EXTENTS_MAX } from '../limits.js'
-import type { ExtentNumber, ExtentRecord, PlacedHolder, PolicyReferences } from '../types.js'
+import type { ExtentNumber } from '../types.js'
 import type { LedgerDraft } from './draft.js'
 
 /**

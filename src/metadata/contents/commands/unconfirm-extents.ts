@@ -1,37 +1,15 @@
 /** `unconfirmExtents`: a holder reports that it has lost bytes of these extents. */
 
-import { packed, readMessage } from '../../machine/index.js'
+import * as wire from '../../../wire/state/messages.js'
 import { afterLosingAll } from '../extents.js'
-import { CHANGED_EXTENTS_MAX } from '../limits.js'
-import type { ExtentNumber } from '../types.js'
 import { contentCommand } from './define.js'
 
-/**
- * The holder is pending again, until it has fetched the bytes and confirms the extents. A holder that was leaving is
- * released. An extent that no other node has is skipped.
- */
-export interface UnconfirmExtentsCommand {
-  type: 'unconfirmExtents'
-  /** The holder. */
-  peerId: string
-  extents: readonly ExtentNumber[]
-}
-
-export const unconfirmExtents = contentCommand<UnconfirmExtentsCommand, { changed: number }>({
+export const unconfirmExtents = contentCommand({
   type: 'unconfirmExtents',
-  encode: ({ peerId, extents }) =>
-    packed((into) => {
-      into.text(peerId)
-      into.length(extents.length)
-      for (const extent of extents) into.u64(extent)
-    }),
-  decode: (bytes) =>
-    readMessage('unconfirm extents', bytes, (from) => {
-      const peerId = from.text()
-      const extents: ExtentNumber[] = []
-      for (let left = from.length(CHANGED_EXTENTS_MAX); left > 0; left--) extents.push(from.u64())
-      return { type: 'unconfirmExtents', peerId, extents }
-    }),
+  tag: 94,
+  request: wire.UnconfirmExtents,
+  result: wire.UnconfirmExtentsResult,
+  audit: null,
   apply: (draft, { peerId, extents }) => {
     let changed = 0
     for (const extent of extents) {
@@ -44,6 +22,4 @@ export const unconfirmExtents = contentCommand<UnconfirmExtentsCommand, { change
     }
     return { changed }
   },
-  encodeResult: ({ changed }) => packed((into) => into.u64(changed)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ changed: from.u64() })),
 })

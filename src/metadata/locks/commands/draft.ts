@@ -1,10 +1,12 @@
 /** The locks as one command sees them. Pure. */
+
 import { DpsError } from '../../../base/index.js'
+import type { FileLocks, LockedFile, LockSession, WaitingLock } from '../../../wire/state/types.js'
 import { type ApplyContext, RecordDraft } from '../../machine/index.js'
 import { TRANSACTIONS, transactionKey } from '../../namespace/index.js'
 import { FILE_LOCKS, fileLocksKey, LOCK_SESSIONS, lockSessionKey } from '../codec.js'
 import { conflictsOf, granted, isSameOwner, NO_LOCKS } from '../rules.js'
-import type { FileLocks, LockedFile, LockOwner, LockSession, WaitingLock } from '../types.js'
+import type { LockOwner } from '../types.js'
 
 /** A chain of owners that wait for each other is followed for so many steps. */
 const CHAIN_MAX = 256

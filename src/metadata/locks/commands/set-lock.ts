@@ -1,90 +1,31 @@
 /** `setLock` and `reviewLocks`: lock and unlock ranges of files. Pure. */
+
 import { DpsError } from '../../../base/index.js'
-import {
-  COMMAND_NUMBERS,
-  defineCommand,
-  packed,
-  readMessage,
-  unreadable,
-} from '../../machine/index.js'
-import { readFile, readLock, writeFile, writeLock } from '../codec.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { SetLock, SetLockResult } from '../../../wire/state/types.js'
+import { defineCommand } from '../../machine/index.js'
 import { conflictOf, isSameOwner, locked, unlocked } from '../rules.js'
-import type { FileLock, LockedFile } from '../types.js'
 import { LocksDraft, sessionOver } from './draft.js'
 
 const OWNER_CHARS_MAX = 128
 /** Limits the size of one record. */
 const LOCKS_MAX = 4096
-const FILES_MAX = 1024
 
-/**
- * - `lock`: locks the range, or says who prevents it
- * - `wait`: waits for the lock if it isn't free
- * - `cancel`: ends what the owner waits for in the range
- * - `unlock`: the same, and unlocks the range
- */
-export type LockAction = 'lock' | 'wait' | 'cancel' | 'unlock'
-
-const ACTIONS = ['lock', 'wait', 'cancel', 'unlock'] as const
-
-export interface SetLockCommand {
-  type: 'setLock'
-  action: LockAction
-  file: LockedFile
-  lock: FileLock
-}
-
-export interface SetLockResult {
-  /**
-   * `deadlock`: the owners of other locks wait for this owner. After `cancel` and `unlock`: `refused` if the owner has
-   * waited.
-   */
-  state: 'held' | 'waiting' | 'refused' | 'deadlock'
-  /** The number of a waiting lock. It isn't among the waiting ones any more when its owner has it. */
-  id: number
-  conflict?: FileLock
-}
-
-const STATES = ['held', 'waiting', 'refused', 'deadlock'] as const
-
-export const setLock = defineCommand<SetLockCommand, SetLockResult>({
+export const setLock = defineCommand({
   type: 'setLock',
-  tag: COMMAND_NUMBERS.setLock,
-  encode: ({ action, file, lock }) =>
-    packed((into) => {
-      into.u8(ACTIONS.indexOf(action))
-      writeFile(into, file)
-      writeLock(into, lock)
-    }),
-  decode: (bytes) =>
-    readMessage('set lock', bytes, (from) => {
-      const action = ACTIONS[from.u8()]
-      if (action === undefined) throw unreadable('unknown action')
-      return { type: 'setLock', action, file: readFile(from), lock: readLock(from) }
-    }),
+  tag: 70,
+  request: wire.SetLock,
+  result: wire.SetLockResult,
+  audit: null,
   apply: (context, command) => {
     const draft = new LocksDraft(context)
     const result = apply(draft, command)
     draft.save()
     return result
   },
-  encodeResult: ({ state, id, conflict }) =>
-    packed((into) => {
-      into.u8(STATES.indexOf(state))
-      into.u64(id)
-      into.u8(conflict === undefined ? 0 : 1)
-      if (conflict !== undefined) writeLock(into, conflict)
-    }),
-  decodeResult: (bytes) =>
-    readMessage('result', bytes, (from) => {
-      const state = STATES[from.u8()]
-      if (state === undefined) throw unreadable('unknown state')
-      const result = { state, id: from.u64() }
-      return from.u8() === 0 ? result : { ...result, conflict: readLock(from) }
-    }),
 })
 
-function apply(draft: LocksDraft, command: SetLockCommand): SetLockResult {
+function apply(draft: LocksDraft, command: SetLock): SetLockResult {
   const { action, file, lock } = command
   if (!(lock.start < lock.end) || lock.owner.length > OWNER_CHARS_MAX) {
     throw new DpsError('INVALID_ARGUMENT', 'a lock needs a range and an owner')
@@ -130,31 +71,15 @@ function tooManyLocks(): DpsError {
   return new DpsError('RESOURCE_EXHAUSTED', `more than ${LOCKS_MAX} locks on one file`)
 }
 
-/** Removes the locks of sessions that have ended, and gives them to those that wait. */
-export interface ReviewLocksCommand {
-  type: 'reviewLocks'
-  files: readonly LockedFile[]
-}
-
-export const reviewLocks = defineCommand<ReviewLocksCommand, Record<never, never>>({
+export const reviewLocks = defineCommand({
   type: 'reviewLocks',
-  tag: COMMAND_NUMBERS.reviewLocks,
-  encode: ({ files }) =>
-    packed((into) => {
-      into.length(files.length)
-      for (const file of files) writeFile(into, file)
-    }),
-  decode: (bytes) =>
-    readMessage('review locks', bytes, (from) => ({
-      type: 'reviewLocks',
-      files: Array.from({ length: from.length(FILES_MAX) }, () => readFile(from)),
-    })),
+  tag: 71,
+  request: wire.ReviewLocks,
+  audit: null,
   apply: (context, { files }) => {
     const draft = new LocksDraft(context)
     for (const file of files) draft.setLocks(file, draft.locks(file))
     draft.save()
     return {}
   },
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
 })

@@ -1,6 +1,8 @@
 /** `bringBack` gives paths the contents that they had in a block. No bytes are copied. Pure. */
+
 import { DpsError } from '../../../base/index.js'
-import type { EntryChange, PutItem, PutResult } from '../types.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { EntryChange, PutItem } from '../../../wire/state/types.js'
 import {
   checkExpected,
   checkNames,
@@ -13,28 +15,15 @@ import {
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { makeDirectories, makeDirectory } from './implicit-directories.js'
+import { applyItems } from './items.js'
 import { checkAuthor, endEntry, originOf } from './past.js'
-import { applyItems, PUT_CODEC } from './put-codec.js'
 
-/**
- * Each item is atomic, and a failed one doesn't affect the others. Missing folders above an item are created.
- * Replaced entries become past versions.
- */
-export interface BringBackCommand {
-  type: 'bringBack'
-  items: readonly PutItem[]
-  /** Peer id of the node that makes the change. */
-  by: string
-}
-
-export const bringBack = namespaceCommand<BringBackCommand, PutResult>({
+export const bringBack = namespaceCommand({
   type: 'bringBack',
-  ...PUT_CODEC,
-  encode: ({ items, by }) => PUT_CODEC.encode({ type: 'put', items, by, closes: false }),
-  decode: (bytes) => {
-    const { items, by = '' } = PUT_CODEC.decode(bytes)
-    return { type: 'bringBack', items, by }
-  },
+  tag: 122,
+  request: wire.BringBack,
+  result: wire.PutResult,
+  audit: null,
   apply: (draft, { items, by }) => {
     checkAuthor(by)
     return applyItems(draft, items, (item) => bringBackItem(draft, item, by))

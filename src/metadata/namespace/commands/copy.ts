@@ -1,23 +1,10 @@
 /** `copy` gives files another name. Their content isn't copied. Pure. */
+
 import { DpsError } from '../../../base/index.js'
-import {
-  type PackedReader,
-  type PackedWriter,
-  packedBriefly,
-  readMessage,
-} from '../../machine/index.js'
-import { readDetails, writeDetails } from '../codec.js'
-import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { CopyItem, EntryChange } from '../../../wire/state/types.js'
 import { copiedAttributes, keptAttributes, unsetAttributes } from '../inheritance.js'
-import { COPY_ITEMS_MAX } from '../limits.js'
-import {
-  type Author,
-  type EntryChange,
-  type Expected,
-  type Place,
-  type PutResult,
-  ROOT_DIRECTORY,
-} from '../types.js'
+import { type Author, ROOT_DIRECTORY } from '../types.js'
 import {
   checkExpected,
   checkNames,
@@ -31,46 +18,15 @@ import {
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { makeDirectories, makeDirectory } from './implicit-directories.js'
+import { applyItems } from './items.js'
 import { checkAuthor, endEntry, originOf, withIdentity, withoutExpiry } from './past.js'
-import { applyItems, PUT_CODEC } from './put-codec.js'
 
-export interface CopyItem {
-  from: Place
-  to: Place
-  /** The version of the file at `to`, which is replaced. */
-  expected?: Expected
-  /** The version that the entry at `from` must have. */
-  expectedFrom?: Expected
-  /** The copy of a file gets these details of S3 instead of those of the file. */
-  details?: Uint8Array
-  /** Creates the missing parents of the copy, as implicit directories. */
-  parents?: boolean
-}
-
-/** Each item is atomic. A directory is copied without its entries, and must have a new name. */
-export interface CopyCommand {
-  type: 'copy'
-  items: readonly CopyItem[]
-  by?: Author
-}
-
-export const copy = namespaceCommand<CopyCommand, PutResult>({
+export const copy = namespaceCommand({
   type: 'copy',
-  encode: ({ items, by }) =>
-    packedBriefly((into) => {
-      into.u8(flags(by !== undefined))
-      if (by !== undefined) into.text(by)
-      into.length(items.length)
-      for (const item of items) writeItem(into, item)
-    }),
-  decode: (bytes) =>
-    readMessage('copy', bytes, (from) => {
-      const by = flagsOf(from, 1) === 1 ? { by: from.text() } : {}
-      const items = Array.from({ length: from.length(COPY_ITEMS_MAX) }, () => readItem(from))
-      return { type: 'copy', items, ...by }
-    }),
-  encodeResult: PUT_CODEC.encodeResult,
-  decodeResult: PUT_CODEC.decodeResult,
+  tag: 62,
+  request: wire.Copy,
+  result: wire.PutResult,
+  audit: null,
   apply: (draft, { items, by }) => {
     checkAuthor(by)
     // The entries of a copied folder belong to the change that created the copy.
@@ -80,27 +36,6 @@ export const copy = namespaceCommand<CopyCommand, PutResult>({
     return applyItems(draft, items, (item) => copyItem(draft, item, by))
   },
 })
-
-function writeItem(into: PackedWriter, item: CopyItem): void {
-  const { expected, expectedFrom, details, parents = false } = item
-  const given = [expected, expectedFrom, details].map((value) => value !== undefined)
-  into.u8(flags(...given, parents))
-  writePlace(into, item.from)
-  writePlace(into, item.to)
-  if (expected !== undefined) into.u64(expected)
-  if (expectedFrom !== undefined) into.u64(expectedFrom)
-  if (details !== undefined) writeDetails(into, details)
-}
-
-function readItem(from: PackedReader): CopyItem {
-  const bits = flagsOf(from, 4)
-  const item: CopyItem = { from: readPlace(from), to: readPlace(from) }
-  if (bits & 1) item.expected = from.u64()
-  if (bits & 2) item.expectedFrom = from.u64()
-  if (bits & 4) item.details = readDetails(from)
-  if (bits & 8) item.parents = true
-  return item
-}
 
 function copyItem(
   draft: NamespaceDraft,

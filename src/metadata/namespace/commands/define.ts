@@ -1,28 +1,28 @@
-import {
-  type ApplyContext,
-  COMMAND_NUMBERS,
-  type CommandHandler,
-  defineCommand,
-} from '../../machine/index.js'
+import type { Nothing } from '../../../wire/state/types.js'
+import type { CommandDefinition } from '../../machine/index.js'
+import { type ApplyContext, type CommandHandler, defineCommand } from '../../machine/index.js'
 import { UNDO_AUTHOR } from '../limits.js'
 import { changesOf } from './changes.js'
 import { NamespaceDraft } from './draft.js'
 
-interface NamespaceHandler<C extends { type: string }, R>
-  extends Omit<CommandHandler<C, R>, 'tag' | 'apply'> {
-  apply(draft: NamespaceDraft, command: C, context: Pick<ApplyContext, 'proposer'>): R
+interface NamespaceCommand<T extends string, C, R>
+  extends Omit<CommandDefinition<T, C, R>, 'apply'> {
+  apply(
+    draft: NamespaceDraft,
+    command: NoInfer<C>,
+    context: Pick<ApplyContext, 'proposer'>,
+  ): NoInfer<R>
 }
 
 /** Defines a command that works on a `NamespaceDraft`. It is written to the state unless `apply` throws. */
-export function namespaceCommand<C extends { type: keyof typeof COMMAND_NUMBERS }, R>(
-  handler: NamespaceHandler<C, R>,
-): CommandHandler<C, R> {
-  return defineCommand<C, R>({
-    ...handler,
-    tag: COMMAND_NUMBERS[handler.type],
+export function namespaceCommand<const T extends string, C extends object, R = Nothing>(
+  definition: NamespaceCommand<T, C, R>,
+): CommandHandler<T, C, R> {
+  return defineCommand<T, C, R>({
+    ...definition,
     apply: (context: ApplyContext, command) => {
       const draft = new NamespaceDraft(context)
-      const result = handler.apply(draft, withAuthor(command, context), context)
+      const result = definition.apply(draft, withAuthor(command, context), context)
       draft.quotas.check()
       draft.note()
       draft.save()

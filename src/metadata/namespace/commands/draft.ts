@@ -4,6 +4,15 @@
  */
 
 import { assert, DpsError } from '../../../base/index.js'
+import type {
+  DirectoryRecord,
+  EntryName,
+  NamespaceEntry,
+  NamespaceTotals,
+  NotedEntry,
+  PastVersion,
+  TransactionRecord,
+} from '../../../wire/state/types.js'
 import {
   COMMAND_EXTENTS_MAX,
   changeReference,
@@ -38,7 +47,7 @@ import {
   sealedStates,
 } from '../../seals/index.js'
 import { isBucketName } from '../bucket-names.js'
-import { identityOf, irreversibleKey, LOG_INDEX, type NotedEntry } from '../change-notes.js'
+import { identityOf, irreversibleKey, LOG_INDEX } from '../change-notes.js'
 import {
   DIRECTORIES,
   ENTRIES,
@@ -75,16 +84,10 @@ import { DETACHED, FRESH_ROOT, FRESH_TOTALS, idOf, type NamespaceTree } from '..
 import { FolderScope } from '../scope.js'
 import {
   type DirectoryId,
-  type DirectoryRecord,
   type EntryIdentity,
-  type EntryName,
   type FileEntry,
-  type NamespaceEntry,
   type NamespaceId,
-  type NamespaceTotals,
-  type PastVersion,
   ROOT_DIRECTORY,
-  type TransactionRecord,
 } from '../types.js'
 import { NO_FOLDERS, UndoWindows } from '../undo-windows.js'
 import { isOnlyMarker } from '../versioning.js'

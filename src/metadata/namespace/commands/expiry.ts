@@ -1,41 +1,23 @@
 /** `setExpiry` sets when an entry expires, and `expire` removes entries that have expired. Pure. */
+
 import { DpsError } from '../../../base/index.js'
-import { packed, packedBriefly, readMessage } from '../../machine/index.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { Place } from '../../../wire/state/types.js'
 import { isUploadPath } from '../bucket-names.js'
-import { readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
-import { EXPIRED_MAX, EXPIRY_AUTHOR, UNDO_WINDOW_MS_MAX } from '../limits.js'
+import { EXPIRY_AUTHOR, UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedBucket } from '../object-lock.js'
-import type { DirectoryId, Expected, Place } from '../types.js'
+import type { Expected } from '../types.js'
 import { checkExpected, checkNames, isAttached, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { endEntry, withoutExpiry } from './past.js'
 
-export interface SetExpiryCommand {
-  type: 'setExpiry'
-  place: Place
-  /** Milliseconds from now, by the cluster's time. 0: the entry never expires. */
-  ttlMs: number
-  expected?: Expected
-}
-
-export const setExpiry = namespaceCommand<SetExpiryCommand, { expiresAtMs: number }>({
+export const setExpiry = namespaceCommand({
   type: 'setExpiry',
-  encode: ({ place, ttlMs, expected }) =>
-    packedBriefly((into) => {
-      writePlace(into, place)
-      into.u64(ttlMs)
-      writeExpected(into, expected)
-    }),
-  decode: (bytes) =>
-    readMessage('set expiry', bytes, (from) => ({
-      type: 'setExpiry',
-      place: readPlace(from),
-      ttlMs: from.u64(),
-      ...readExpected(from),
-    })),
-  encodeResult: ({ expiresAtMs }) => packed((into) => into.u64(expiresAtMs)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ expiresAtMs: from.u64() })),
+  tag: 65,
+  request: wire.SetExpiry,
+  result: wire.Deadline,
+  audit: null,
   apply: (draft, { place, ttlMs, expected }) => {
     if (ttlMs > 0) checkMayExpire(draft)
     return { expiresAtMs: expireAfter(draft, place, ttlMs, expected) }
@@ -76,32 +58,12 @@ export function expireAfter(
   return expiresAtMs
 }
 
-/** Entries that don't exist any more, or that expire later by now, are skipped. */
-export interface ExpireCommand {
-  type: 'expire'
-  entries: readonly { directoryId: DirectoryId; name: string }[]
-}
-
-export const expire = namespaceCommand<ExpireCommand, { expired: number }>({
+export const expire = namespaceCommand({
   type: 'expire',
-  encode: ({ entries }) =>
-    packedBriefly((into) => {
-      into.length(entries.length)
-      for (const { directoryId, name } of entries) {
-        into.u64(directoryId)
-        into.text(name)
-      }
-    }),
-  decode: (bytes) =>
-    readMessage('expire', bytes, (from) => ({
-      type: 'expire',
-      entries: Array.from({ length: from.length(EXPIRED_MAX) }, () => ({
-        directoryId: from.u64(),
-        name: from.text(),
-      })),
-    })),
-  encodeResult: ({ expired }) => packed((into) => into.u64(expired)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ expired: from.u64() })),
+  tag: 66,
+  request: wire.Expire,
+  result: wire.ExpireResult,
+  audit: null,
   apply: (draft, { entries }) => {
     let expired = 0
     for (const { directoryId, name } of entries) {

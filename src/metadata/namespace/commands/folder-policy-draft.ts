@@ -1,5 +1,7 @@
 /** The policies of folders, as one command reads and changes them. Pure. */
+
 import { DpsError } from '../../../base/index.js'
+import type { EntryName, NamespaceEntry } from '../../../wire/state/types.js'
 import {
   builtInPolicy,
   changeReference,
@@ -20,7 +22,7 @@ import {
 import { changedFolderKey, FOLDER_POLICIES_KEY, publicFileKey } from '../keys.js'
 import { FOLDER_POLICIES_MAX } from '../limits.js'
 import { DETACHED, type NamespaceTree } from '../records.js'
-import type { DirectoryId, EntryName, FileEntry, NamespaceEntry } from '../types.js'
+import type { DirectoryId, FileEntry } from '../types.js'
 import { isWithin } from '../walk.js'
 
 export interface FolderPolicyDraftInit {

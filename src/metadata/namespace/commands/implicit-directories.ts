@@ -1,8 +1,9 @@
 /** Directories that only came about through a key of S3. They end with their last key, as Hadoop and fsspec expect. Pure. */
 
+import type { Attributes, Place } from '../../../wire/state/types.js'
 import type { ApplyContext } from '../../machine/index.js'
 import { resolveAttributes } from '../inheritance.js'
-import { type Attributes, type DirectoryId, type Place, ROOT_DIRECTORY } from '../types.js'
+import { type DirectoryId, ROOT_DIRECTORY } from '../types.js'
 import { checkAttached, notDirectory } from '../walk.js'
 import { NamespaceDraft } from './draft.js'
 

@@ -2,46 +2,23 @@
  * The delete markers of S3. A marker is the end of a past version that nothing has replaced. Further markers are stacked
  * on it, in the same record. Pure.
  */
+
 import { DpsError } from '../../../base/index.js'
-import { packed, readMessage } from '../../machine/index.js'
-import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { DeleteMarker, PastVersion } from '../../../wire/state/types.js'
 import { LATER_MARKERS_MAX } from '../limits.js'
-import type { DeleteMarker, PastVersion, Place } from '../types.js'
 import { isOnlyMarker } from '../versioning.js'
 import { checkNames, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 
-const NEWEST = {
-  encodeResult: ({ newest }: { newest: number }) => packed((into) => into.u64(newest)),
-  decodeResult: (bytes: Uint8Array) =>
-    readMessage('result', bytes, (from) => ({ newest: from.u64() })),
-}
-
-/** Adds a delete marker to a removed object, or drops one of several. Fails with ABORTED if the caller must read again. */
-export interface StackMarkerCommand {
-  type: 'stackMarker'
-  /** The number of the past version that has the markers. */
-  past: number
-  /** The log index of the marker that is dropped. Undefined: one is added. */
-  drop?: number
-}
-
 /** Returns the log index of the newest marker. It is that of the command if a marker was added. */
-export const stackMarker = namespaceCommand<StackMarkerCommand, { newest: number }>({
+export const stackMarker = namespaceCommand({
   type: 'stackMarker',
-  encode: ({ past, drop }) =>
-    packed((into) => {
-      into.u8(flags(drop !== undefined))
-      into.u64(past)
-      if (drop !== undefined) into.u64(drop)
-    }),
-  decode: (bytes) =>
-    readMessage('stack marker', bytes, (from) => {
-      const drops = flagsOf(from, 1) === 1
-      return { type: 'stackMarker', past: from.u64(), ...(drops && { drop: from.u64() }) }
-    }),
-  ...NEWEST,
+  tag: 167,
+  request: wire.StackMarker,
+  result: wire.MarkerResult,
+  audit: null,
   apply: (draft, { past: number, drop }) => {
     const past = draft.pastVersion(number)
     if (past === undefined || !isListed(past) || past.isReplaced) throw versionsChanged()
@@ -58,19 +35,13 @@ export const stackMarker = namespaceCommand<StackMarkerCommand, { newest: number
   },
 })
 
-/** Gives a key without versions a delete marker. Fails with ABORTED if it has an object by now. */
-export interface FirstMarkerCommand {
-  type: 'firstMarker'
-  place: Place
-}
-
 /** Returns the log index of the marker. */
-export const firstMarker = namespaceCommand<FirstMarkerCommand, { newest: number }>({
+export const firstMarker = namespaceCommand({
   type: 'firstMarker',
-  encode: ({ place }) => packed((into) => writePlace(into, place)),
-  decode: (bytes) =>
-    readMessage('first marker', bytes, (from) => ({ type: 'firstMarker', place: readPlace(from) })),
-  ...NEWEST,
+  tag: 169,
+  request: wire.FirstMarker,
+  result: wire.MarkerResult,
+  audit: null,
   apply: (draft, { place }) => {
     checkNames(draft, place)
     const { directoryId, name, entry } = spotAt(draft, place)

@@ -1,37 +1,19 @@
 /** `mkdir`. Pure. */
+
 import { DpsError } from '../../../base/index.js'
-import { packedBriefly, readMessage } from '../../machine/index.js'
-import { readAttributes, writeAttributes } from '../codec.js'
-import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from '../fields.js'
-import type { Attributes, EntryChange, Place } from '../types.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { Mkdir } from '../../../wire/state/types.js'
 import { checkNames, directoryAt, pathOf, spotAt, versionOf } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'
 
-export interface MkdirCommand {
-  type: 'mkdir'
-  place: Place
-  attributes: Attributes
-  /** Creates missing parents, and accepts an existing directory. */
-  parents: boolean
-}
-
-export const mkdir = namespaceCommand<MkdirCommand, EntryChange>({
+export const mkdir = namespaceCommand({
   type: 'mkdir',
-  encode: ({ place, attributes, parents }) =>
-    packedBriefly((into) => {
-      into.u8(flags(parents))
-      writePlace(into, place)
-      writeAttributes(into, attributes)
-    }),
-  decode: (bytes) =>
-    readMessage('mkdir', bytes, (from) => {
-      const parents = flagsOf(from, 1) === 1
-      const place = readPlace(from)
-      return { type: 'mkdir', place, attributes: readAttributes(from), parents }
-    }),
-  ...ENTRY_CHANGE,
+  tag: 51,
+  request: wire.Mkdir,
+  result: wire.EntryChange,
+  audit: null,
   apply: (draft, { place, attributes, parents }) => {
     checkNames(draft, place)
     draft.author = { by: '', change: draft.version }
@@ -46,10 +28,7 @@ export const mkdir = namespaceCommand<MkdirCommand, EntryChange>({
   },
 })
 
-function make(
-  draft: NamespaceDraft,
-  { place, attributes }: Pick<MkdirCommand, 'place' | 'attributes'>,
-) {
+function make(draft: NamespaceDraft, { place, attributes }: Pick<Mkdir, 'place' | 'attributes'>) {
   const exists = () => new DpsError('ALREADY_EXISTS', `${pathOf(draft, place)} exists`)
   if (place.names.length === 0) {
     directoryAt(draft, place)

@@ -1,14 +1,8 @@
 /** Writes the notes of one command, and drops old ones. Pure. See `change-notes.ts`. */
 
+import type { ChangeNote, NotedEntry } from '../../../wire/state/types.js'
 import type { RecordDraft } from '../../machine/index.js'
-import {
-  type ChangeNote,
-  NOTES,
-  NOTES_KEPT,
-  NOTES_KEPT_KEY,
-  type NotedEntry,
-  noteKey,
-} from '../change-notes.js'
+import { NOTES, NOTES_KEPT, NOTES_KEPT_KEY, noteKey } from '../change-notes.js'
 
 /** So that a note is always smaller than the largest record. */
 const NOTE_ENTRIES_MAX = 512

@@ -1,60 +1,24 @@
 /** The commands `dropVersions`, `setUndoWindow` and `setFolderWindow`. Pure. */
+
 import { CLOCK_TOLERANCE_MS, DpsError } from '../../../base/index.js'
-import { packed, packedBriefly, readMessage } from '../../machine/index.js'
-import { flags, flagsOf, readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
-import { PAST_VERSIONS_MAX, UNDO_WINDOW_MS_MAX } from '../limits.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { PastVersion } from '../../../wire/state/types.js'
+import { durationText } from '../../machine/index.js'
+import { UNDO_WINDOW_MS_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
-import {
-  type Author,
-  type Expected,
-  type PastVersion,
-  type Place,
-  ROOT_DIRECTORY,
-} from '../types.js'
+import { pathAt } from '../reads.js'
+import { ROOT_DIRECTORY } from '../types.js'
 import { checkNames, expectedDirectory } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { checkAuthor, deletePast, dropPast, spanOf } from './past.js'
 
-/**
- * Drops past versions for good. Numbers of versions that don't exist any more are skipped, and so are those that a
- * locked block needs, and locked objects of S3.
- */
-export interface DropVersionsCommand {
-  type: 'dropVersions'
-  versions: readonly number[]
-  /** True: drops only versions that are older than the undo window. */
-  expiredOnly: boolean
-  /** True: versions that sealed states contain are only taken out of the listings, and keep their contents. */
-  keepsHistory?: boolean
-  /** Given if a person drops them. `undo` then stops at this change. */
-  by?: Author
-}
-
-export const dropVersions = namespaceCommand<DropVersionsCommand, { dropped: number }>({
+export const dropVersions = namespaceCommand({
   type: 'dropVersions',
-  encode: ({ versions, expiredOnly, keepsHistory = false, by }) =>
-    packedBriefly((into) => {
-      into.u8(flags(expiredOnly, keepsHistory, by !== undefined))
-      into.length(versions.length)
-      for (const number of versions) into.u64(number)
-      if (by !== undefined) into.text(by)
-    }),
-  decode: (bytes) =>
-    readMessage('drop versions', bytes, (from) => {
-      const bits = flagsOf(from, 3)
-      const versions: number[] = []
-      for (let left = from.length(PAST_VERSIONS_MAX); left > 0; left--) versions.push(from.u64())
-      return {
-        type: 'dropVersions',
-        versions,
-        expiredOnly: (bits & 1) !== 0,
-        ...(bits & 2 ? { keepsHistory: true } : {}),
-        ...(bits & 4 ? { by: from.text() } : {}),
-      }
-    }),
-  encodeResult: ({ dropped }) => packed((into) => into.u64(dropped)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ dropped: from.u64() })),
+  tag: 60,
+  request: wire.DropVersions,
+  result: wire.DropVersionsResult,
+  audit: null,
   apply: (draft, { versions, expiredOnly, keepsHistory, by }) => {
     checkAuthor(by)
     let dropped = 0
@@ -93,29 +57,11 @@ function withSecondWindow(
   return { ...past, windowMs: passedMs + windowMs }
 }
 
-/** Sets for how long past versions are kept. With 0 the cluster keeps none from now on. */
-export interface SetUndoWindowCommand {
-  type: 'setUndoWindow'
-  windowMs: number
-  /** Of the top folder. */
-  expected?: Expected
-}
-
-export const setUndoWindow = namespaceCommand<SetUndoWindowCommand, Record<never, never>>({
+export const setUndoWindow = namespaceCommand({
   type: 'setUndoWindow',
-  encode: ({ windowMs, expected }) =>
-    packed((into) => {
-      into.u64(windowMs)
-      writeExpected(into, expected)
-    }),
-  decode: (bytes) =>
-    readMessage('set undo window', bytes, (from) => ({
-      type: 'setUndoWindow',
-      windowMs: from.u64(),
-      ...readExpected(from),
-    })),
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
+  tag: 61,
+  request: wire.SetUndoWindow,
+  audit: ({ windowMs }) => ({ subject: durationText(windowMs), path: '/' }),
   apply: (draft, { windowMs, expected }) => {
     checkWindow(windowMs)
     expectedDirectory(draft, { directoryId: ROOT_DIRECTORY, names: [] }, expected)
@@ -124,33 +70,15 @@ export const setUndoWindow = namespaceCommand<SetUndoWindowCommand, Record<never
   },
 })
 
-/** Sets for how long the past versions that end below a folder from now on are kept. */
-export interface SetFolderWindowCommand {
-  type: 'setFolderWindow'
-  place: Place
-  /** Undefined: the folder has the window of the folder above it again. */
-  windowMs?: number
-  expected?: Expected
-}
-
-export const setFolderWindow = namespaceCommand<SetFolderWindowCommand, Record<never, never>>({
+export const setFolderWindow = namespaceCommand({
   type: 'setFolderWindow',
-  encode: ({ place, windowMs, expected }) =>
-    packedBriefly((into) => {
-      into.u8(flags(windowMs !== undefined))
-      writePlace(into, place)
-      if (windowMs !== undefined) into.u64(windowMs)
-      writeExpected(into, expected)
-    }),
-  decode: (bytes) =>
-    readMessage('set folder window', bytes, (from) => {
-      const hasWindow = flagsOf(from, 1) === 1
-      const place = readPlace(from)
-      const window = hasWindow && { windowMs: from.u64() }
-      return { type: 'setFolderWindow', place, ...window, ...readExpected(from) }
-    }),
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
+  tag: 128,
+  request: wire.SetFolderWindow,
+  audit: ({ place, windowMs }, before) => ({
+    action: 'setUndoWindow',
+    subject: windowMs === undefined ? 'as the folder above' : durationText(windowMs),
+    path: pathAt(before, place),
+  }),
   apply: (draft, { place, windowMs, expected }) => {
     checkNames(draft, place)
     checkWindow(windowMs ?? 0)

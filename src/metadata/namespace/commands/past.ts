@@ -1,5 +1,7 @@
 /** Turns replaced and removed entries into past versions, or drops them. Pure. */
+
 import { DpsError } from '../../../base/index.js'
+import type { NamespaceEntry, Origin, PastVersion } from '../../../wire/state/types.js'
 import { pastPolicy } from '../../contents/index.js'
 import type { Span } from '../../seals/index.js'
 import { isUploadPath, S3_UPLOADS_FOLDER } from '../bucket-names.js'
@@ -11,9 +13,6 @@ import {
   type DirectoryId,
   type EntryIdentity,
   type FileEntry,
-  type NamespaceEntry,
-  type Origin,
-  type PastVersion,
   ROOT_DIRECTORY,
 } from '../types.js'
 import { isKeptVersion, versioningIn } from '../versioning.js'

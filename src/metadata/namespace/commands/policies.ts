@@ -1,48 +1,19 @@
 /** `applyPolicy` and `inheritPolicy` change how files are stored that exist already. Pure. */
 
 import { DpsError } from '../../../base/index.js'
+import * as wire from '../../../wire/state/messages.js'
 import { policiesOf } from '../../contents/index.js'
-import { packed, packedBriefly, readMessage } from '../../machine/index.js'
-import { readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
-import { PRUNE_NAMES_MAX } from '../limits.js'
 import { hasObjectLock } from '../object-lock.js'
-import {
-  type DirectoryId,
-  type Expected,
-  type FileEntry,
-  type Place,
-  ROOT_DIRECTORY,
-} from '../types.js'
+import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from '../types.js'
 import { checkExpected, checkNames, expectedDirectory, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 
-/**
- * Sets the policy of a file or folder. With `default` it has the policy of the folder above it. Files below a folder
- * get the policy afterwards, with `inheritPolicy`.
- */
-export interface ApplyPolicyCommand {
-  type: 'applyPolicy'
-  place: Place
-  policy: string
-  expected?: Expected
-}
-
-export const applyPolicy = namespaceCommand<ApplyPolicyCommand, Record<never, never>>({
+export const applyPolicy = namespaceCommand({
   type: 'applyPolicy',
-  encode: ({ place, policy, expected }) =>
-    packedBriefly((into) => {
-      writePlace(into, place)
-      into.text(policy)
-      writeExpected(into, expected)
-    }),
-  decode: (bytes) =>
-    readMessage('apply policy', bytes, (from) => {
-      const place = readPlace(from)
-      return { type: 'applyPolicy', place, policy: from.text(), ...readExpected(from) }
-    }),
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
+  tag: 63,
+  request: wire.ApplyPolicy,
+  audit: null,
   apply: (draft, { place, policy, expected }) => {
     checkNames(draft, place)
     draft.policies.check(policy)
@@ -94,31 +65,12 @@ function checkNotWeaker(draft: NamespaceDraft, before: string, after: string): v
   )
 }
 
-/** Gives files of a folder the policy of the folder, unless they have one of their own. Marks the folders below it. */
-export interface InheritPolicyCommand {
-  type: 'inheritPolicy'
-  directoryId: DirectoryId
-  /** Names that don't exist any more are skipped. */
-  names: readonly string[]
-  /** Set with the last names: the log index at which the folder was marked. */
-  marked?: number
-}
-
-export const inheritPolicy = namespaceCommand<InheritPolicyCommand, { done: number }>({
+export const inheritPolicy = namespaceCommand({
   type: 'inheritPolicy',
-  encode: ({ directoryId, names, marked = 0 }) =>
-    packedBriefly((into) => {
-      writePlace(into, { directoryId, names })
-      into.u64(marked)
-    }),
-  decode: (bytes) =>
-    readMessage('inherit policy', bytes, (from) => {
-      const place = readPlace(from, PRUNE_NAMES_MAX)
-      const marked = from.u64()
-      return { type: 'inheritPolicy', ...place, ...(marked > 0 && { marked }) }
-    }),
-  encodeResult: ({ done }) => packed((into) => into.u64(done)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ done: from.u64() })),
+  tag: 64,
+  request: wire.InheritPolicy,
+  result: wire.InheritPolicyResult,
+  audit: null,
   apply: (draft, { directoryId, names, marked }) => {
     let done = 0
     for (const name of names) {

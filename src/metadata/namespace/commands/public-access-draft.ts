@@ -1,8 +1,9 @@
 /** The public rights of buckets, as one command reads and changes them. Pure. */
 
+import type { NamespaceEntry, PublicAccess } from '../../../wire/state/types.js'
 import type { RecordDraft } from '../../machine/index.js'
-import { PUBLIC_ACCESS, type PublicAccess, publicAccessKey } from '../public-access.js'
-import { type DirectoryId, type NamespaceEntry, ROOT_DIRECTORY } from '../types.js'
+import { PUBLIC_ACCESS, publicAccessKey } from '../public-access.js'
+import { type DirectoryId, ROOT_DIRECTORY } from '../types.js'
 
 export class PublicAccessDraft {
   readonly #records: RecordDraft

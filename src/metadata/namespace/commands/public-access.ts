@@ -1,54 +1,37 @@
 /** `setPublicAccess` changes what anybody may do in a bucket. Pure. */
+
 import { DpsError } from '../../../base/index.js'
-import { packed, readMessage } from '../../machine/index.js'
-import { flags, flagsOf } from '../fields.js'
-import {
-  type BucketPolicy,
-  NO_PUBLIC_ACCESS,
-  readBucketPolicy,
-  writeBucketPolicy,
-} from '../public-access.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { SetPublicAccess } from '../../../wire/state/types.js'
+import { NO_PUBLIC_ACCESS } from '../public-access.js'
+import { pathAt } from '../reads.js'
 import { type DirectoryId, ROOT_DIRECTORY } from '../types.js'
 import { namespaceCommand } from './define.js'
 
-/** Changes only the given fields. */
-export interface SetPublicAccessCommand {
-  type: 'setPublicAccess'
-  /** The directory of the bucket. Another bucket may have its name by now. */
-  directoryId: DirectoryId
-  policy?: BucketPolicy
-  hasPublicAcl?: boolean
-  /** False ends the ACL `public-read` of all objects for good. */
-  hasObjectAcls?: boolean
-}
-
 /** The command that ends the policy and all public ACLs of a bucket. */
-export function withdrawalOf(directoryId: DirectoryId): SetPublicAccessCommand {
+export function withdrawalOf(
+  directoryId: DirectoryId,
+): SetPublicAccess & { type: 'setPublicAccess' } {
   const { policy } = NO_PUBLIC_ACCESS
   return { type: 'setPublicAccess', directoryId, policy, hasPublicAcl: false, hasObjectAcls: false }
 }
 
 /** Returns the new `objectAclsSince` of the bucket. */
-export const setPublicAccess = namespaceCommand<SetPublicAccessCommand, { since: number }>({
+export const setPublicAccess = namespaceCommand({
   type: 'setPublicAccess',
-  encode: ({ directoryId, policy, hasPublicAcl, hasObjectAcls }) =>
-    packed((into) => {
-      const given = [policy, hasPublicAcl, hasObjectAcls].map((value) => value !== undefined)
-      into.u8(flags(...given, hasPublicAcl === true, hasObjectAcls === true))
-      into.u64(directoryId)
-      if (policy !== undefined) writeBucketPolicy(into, policy)
-    }),
-  decode: (bytes) =>
-    readMessage('set public access', bytes, (from) => {
-      const bits = flagsOf(from, 5)
-      const command: SetPublicAccessCommand = { type: 'setPublicAccess', directoryId: from.u64() }
-      if (bits & 1) command.policy = readBucketPolicy(from)
-      if (bits & 2) command.hasPublicAcl = (bits & 8) !== 0
-      if (bits & 4) command.hasObjectAcls = (bits & 16) !== 0
-      return command
-    }),
-  encodeResult: ({ since }) => packed((into) => into.u64(since)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ since: from.u64() })),
+  tag: 168,
+  request: wire.SetPublicAccess,
+  result: wire.SetPublicAccessResult,
+  audit: ({ directoryId, policy, hasPublicAcl, hasObjectAcls }, before) => {
+    const grants = policy?.grants.map(({ action, pattern }) => `${action} ${pattern}`)
+    const changes = [
+      grants && (grants.length > 0 ? `anybody may ${grants.join(', ')}` : 'no policy'),
+      hasPublicAcl !== undefined && (hasPublicAcl ? 'anybody may list' : 'no public ACL'),
+      hasObjectAcls !== undefined && (hasObjectAcls ? 'public objects' : 'no public objects'),
+    ]
+    const path = pathAt(before, { directoryId, names: [] })
+    return { subject: changes.filter(Boolean).join(', '), path, isRoutine: true }
+  },
   apply: (draft, command, { proposer }) => {
     const { directoryId } = command
     const bucket = draft.directory(directoryId)

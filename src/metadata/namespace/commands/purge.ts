@@ -1,62 +1,32 @@
 /** `purge` removes a content from some paths and past versions. If these were the last ones, it records that. Pure. */
+
 import { DpsError } from '../../../base/index.js'
-import {
-  FILE_ID_BYTES_MAX,
-  isSameFile,
-  markPurged,
-  markSlices,
-  PURGES,
-  purgeKey,
-} from '../../contents/index.js'
-import { packedBriefly, readMessage } from '../../machine/index.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { NamespaceEntry } from '../../../wire/state/types.js'
+import { isSameFile, markPurged, markSlices, PURGES, purgeKey } from '../../contents/index.js'
 import type { Span } from '../../seals/index.js'
 import { isLockedEntry, lockedObject } from '../object-lock.js'
-import type { DirectoryId, NamespaceEntry } from '../types.js'
+import { pathAt } from '../reads.js'
+import { pastVersionOf } from '../records.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { checkAuthor, dropPast, spanOf, spanOfEntry } from './past.js'
-
-/** The places and past versions that have another content by now are skipped. Without any, only its slices are marked. */
-export interface PurgeCommand {
-  type: 'purge'
-  fileId: Uint8Array
-  entries: readonly { directoryId: DirectoryId; name: string }[]
-  /** Numbers of past versions. */
-  versions: readonly number[]
-  /** Peer id of the node that purges. */
-  by: string
-}
 
 /** The most entries and past versions in one command. */
 export const PURGE_ITEMS_MAX = 256
 
 /** @throws FAILED_PRECONDITION if a locked block needs the content */
-export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
+export const purge = namespaceCommand({
   type: 'purge',
-  encode: ({ fileId, entries, versions, by }) =>
-    packedBriefly((into) => {
-      into.length(fileId.length)
-      into.bytes(fileId)
-      into.text(by)
-      into.length(entries.length)
-      for (const { directoryId, name } of entries) {
-        into.u64(directoryId)
-        into.text(name)
-      }
-      into.length(versions.length)
-      for (const number of versions) into.u64(number)
-    }),
-  decode: (bytes) =>
-    readMessage('purge', bytes, (from) => ({
-      type: 'purge',
-      fileId: from.bytes(from.length(FILE_ID_BYTES_MAX)),
-      by: from.text(),
-      entries: Array.from({ length: from.length(PURGE_ITEMS_MAX) }, () => ({
-        directoryId: from.u64(),
-        name: from.text(),
-      })),
-      versions: Array.from({ length: from.length(PURGE_ITEMS_MAX) }, () => from.u64()),
-    })),
+  tag: 126,
+  request: wire.Purge,
+  result: wire.PurgeResult,
+  audit: ({ entries: [entry], versions: [number = 0] }, before) => ({
+    path: entry
+      ? pathAt(before, { directoryId: entry.directoryId, names: [entry.name] })
+      : pastVersionOf(before, number)?.path,
+    isPiece: true,
+  }),
   apply: (draft, { fileId, entries, versions, by }) => {
     checkAuthor(by)
     draft.noteIrreversible(by)
@@ -91,8 +61,6 @@ export const purge = namespaceCommand<PurgeCommand, { isGone: boolean }>({
     }
     return { isGone }
   },
-  encodeResult: ({ isGone }) => Uint8Array.of(isGone ? 1 : 0),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ isGone: from.u8() === 1 })),
 })
 
 function checkLock(draft: NamespaceDraft, entry: NamespaceEntry, span: Span): void {

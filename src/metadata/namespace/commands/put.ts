@@ -1,6 +1,9 @@
 /** `put` adds files, symlinks and directories to the namespace. Each item is atomic. Pure. */
+
 import { assert, DpsError } from '../../../base/index.js'
 import { CID_BYTES } from '../../../content/index.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { Attributes, EntryChange, Put, PutItem, PutResult } from '../../../wire/state/types.js'
 import {
   checkWritten,
   isSameFile,
@@ -13,15 +16,7 @@ import { resolveAttributes, unsetAttributes } from '../inheritance.js'
 import { POLICY_BYTES_MAX } from '../limits.js'
 import { isLockedEntry } from '../object-lock.js'
 import { idOf } from '../records.js'
-import type {
-  Attributes,
-  DirectoryId,
-  EntryChange,
-  PutCommand,
-  PutFile,
-  PutItem,
-  PutResult,
-} from '../types.js'
+import type { DirectoryId, PutFile } from '../types.js'
 import {
   checkExpected,
   checkNames,
@@ -37,18 +32,21 @@ import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { checkMayExpire, expireAfter } from './expiry.js'
 import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'
+import { applyItems } from './items.js'
 import { checkAuthor, endEntry, originOf } from './past.js'
-import { applyItems, PUT_CODEC } from './put-codec.js'
 import { open } from './transactions.js'
 
 const ACCESS = ['mode', 'uid', 'gid'] as const
 const ATTRIBUTES = [...ACCESS, 'mtimeNs'] as const
 
-type PutOptions = Omit<PutCommand, 'type'>
+type PutOptions = Omit<Put, 'type'>
 
-export const put = namespaceCommand<PutCommand, PutResult>({
+export const put = namespaceCommand({
   type: 'put',
-  ...PUT_CODEC,
+  tag: 50,
+  request: wire.Put,
+  result: wire.PutResult,
+  audit: null,
   apply: applyPut,
 })
 
@@ -84,7 +82,7 @@ interface Target extends Pick<NewReference, 'putter' | 'copies'> {
 
 function targetOf(
   draft: NamespaceDraft,
-  { placements, copies = 1 }: Pick<PutCommand, 'placements' | 'copies'>,
+  { placements, copies = 1 }: Pick<Put, 'placements' | 'copies'>,
   putter: string,
 ): Target {
   if (placements === undefined) {

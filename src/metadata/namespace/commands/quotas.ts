@@ -1,35 +1,19 @@
 /** `setQuota` limits the size of a folder, and `countAsUpload` counts the parts of an upload for it. Pure. */
 
-import { packed, readMessage } from '../../machine/index.js'
-import { readExpected, readPlace, writeExpected, writePlace } from '../fields.js'
-import type { DirectoryId, Expected, Place } from '../types.js'
+import * as wire from '../../../wire/state/messages.js'
+import { limitText } from '../../machine/index.js'
+import { pathAt } from '../reads.js'
 import { checkAttached, checkNames, expectedDirectory } from '../walk.js'
 import { namespaceCommand } from './define.js'
 
-const NOTHING = { encodeResult: () => new Uint8Array(0), decodeResult: () => ({}) }
-
-export interface SetQuotaCommand {
-  type: 'setQuota'
-  place: Place
-  /** 0: no limit any more. */
-  limitBytes: number
-  expected?: Expected
-}
-
-export const setQuota = namespaceCommand<SetQuotaCommand, Record<never, never>>({
+export const setQuota = namespaceCommand({
   type: 'setQuota',
-  ...NOTHING,
-  encode: ({ place, limitBytes, expected }) =>
-    packed((into) => {
-      writePlace(into, place)
-      into.u64(limitBytes)
-      writeExpected(into, expected)
-    }),
-  decode: (bytes) =>
-    readMessage('set quota', bytes, (from) => {
-      const place = readPlace(from)
-      return { type: 'setQuota', place, limitBytes: from.u64(), ...readExpected(from) }
-    }),
+  tag: 146,
+  request: wire.SetQuota,
+  audit: ({ place, limitBytes }, before) => ({
+    subject: limitText(limitBytes),
+    path: pathAt(before, place),
+  }),
   apply: (draft, { place, limitBytes, expected }) => {
     checkNames(draft, place)
     const id = expectedDirectory(draft, place, expected)
@@ -38,28 +22,11 @@ export const setQuota = namespaceCommand<SetQuotaCommand, Record<never, never>>(
   },
 })
 
-/** From now on, the entries of a folder count as an unfinished upload in another folder, and not where they are. */
-export interface CountAsUploadCommand {
-  type: 'countAsUpload'
-  place: Place
-  /** The folder with the quota. */
-  directoryId: DirectoryId
-}
-
-export const countAsUpload = namespaceCommand<CountAsUploadCommand, Record<never, never>>({
+export const countAsUpload = namespaceCommand({
   type: 'countAsUpload',
-  ...NOTHING,
-  encode: ({ place, directoryId }) =>
-    packed((into) => {
-      writePlace(into, place)
-      into.u64(directoryId)
-    }),
-  decode: (bytes) =>
-    readMessage('count as upload', bytes, (from) => ({
-      type: 'countAsUpload',
-      place: readPlace(from),
-      directoryId: from.u64(),
-    })),
+  tag: 180,
+  request: wire.CountAsUpload,
+  audit: null,
   apply: (draft, { place, directoryId }) => {
     checkNames(draft, place)
     checkAttached(draft, directoryId)

@@ -2,83 +2,28 @@
  * `remove` and `prune`. Pure. One small command detaches a directory with all its entries, so nobody can
  * reach them any longer. Later commands of limited size delete the entries.
  */
+
 import { DpsError, posixWord } from '../../../base/index.js'
-import { packed, packedBriefly, readMessage } from '../../machine/index.js'
-import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
-import { PRUNE_NAMES_MAX } from '../limits.js'
-import type { Author, DirectoryId, EarlierChange, Expected, Place } from '../types.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { Prune, Remove, RemoveResult } from '../../../wire/state/types.js'
 import { checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { removeImplicit } from './implicit-directories.js'
 import { checkAuthor, endEntry } from './past.js'
 
-export interface RemoveCommand {
-  type: 'remove'
-  place: Place
-  /**
-   * Also removes a directory that has entries. It is detached at once, and its entries are deleted in the
-   * background.
-   */
-  recursive: boolean
-  expected?: Expected
-  by?: Author
-  /**
-   * Needed for a bucket with Object Lock: the `ctimeNs` that it had before the caller found no version in it. Every new
-   * object changes this time.
-   */
-  emptySinceNs?: bigint
-  /** Also removes the implicit directories above the entry that become empty. */
-  parents?: boolean
-  change?: EarlierChange
-}
-
-export interface RemoveResult {
-  /** The number of this change, by which it can be undone. */
-  change: number
-}
-
-export const remove = namespaceCommand<RemoveCommand, RemoveResult>({
+export const remove = namespaceCommand({
   type: 'remove',
-  encode: ({ place, recursive, expected, by, emptySinceNs, parents = false, change }) =>
-    packedBriefly((into) => {
-      const given = [expected, by, emptySinceNs].map((value) => value !== undefined)
-      into.u8(flags(recursive, ...given, parents, change !== undefined))
-      writePlace(into, place)
-      if (expected !== undefined) into.u64(expected)
-      if (by !== undefined) into.text(by)
-      if (emptySinceNs !== undefined) into.i64(emptySinceNs)
-      if (change !== undefined) into.u64(change)
-    }),
-  decode: (bytes) =>
-    readMessage('remove', bytes, (from) => {
-      const bits = flagsOf(from, 6)
-      const place = readPlace(from)
-      const expected = bits & 2 ? { expected: from.u64() } : {}
-      const by = bits & 4 ? { by: from.text() } : {}
-      const empty = bits & 8 ? { emptySinceNs: from.i64() } : {}
-      const parents = bits & 16 ? { parents: true } : {}
-      const change = bits & 32 ? { change: from.u64() } : {}
-      const recursive = (bits & 1) !== 0
-      return {
-        type: 'remove',
-        place,
-        recursive,
-        ...expected,
-        ...by,
-        ...empty,
-        ...parents,
-        ...change,
-      }
-    }),
-  encodeResult: ({ change }) => packed((into) => into.u64(change)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ change: from.u64() })),
+  tag: 53,
+  request: wire.Remove,
+  result: wire.RemoveResult,
+  audit: null,
   apply: applyRemove,
 })
 
 function applyRemove(
   draft: NamespaceDraft,
-  { place, recursive, expected, by, emptySinceNs, parents, change = draft.version }: RemoveCommand,
+  { place, recursive, expected, by, emptySinceNs, parents, change = draft.version }: Remove,
 ): RemoveResult {
   checkNames(draft, place)
   checkAuthor(by)
@@ -100,25 +45,16 @@ function applyRemove(
   return { change }
 }
 
-/** Deletes entries of a detached directory. Names that no longer exist are skipped. */
-export interface PruneCommand {
-  type: 'prune'
-  directoryId: DirectoryId
-  names: readonly string[]
-}
-
-export const prune = namespaceCommand<PruneCommand, { left: number }>({
+export const prune = namespaceCommand({
   type: 'prune',
-  encode: ({ directoryId, names }) =>
-    packedBriefly((into) => writePlace(into, { directoryId, names })),
-  decode: (bytes) =>
-    readMessage('prune', bytes, (from) => ({ type: 'prune', ...readPlace(from, PRUNE_NAMES_MAX) })),
-  encodeResult: ({ left }) => packed((into) => into.u64(left)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ left: from.u64() })),
+  tag: 54,
+  request: wire.Prune,
+  result: wire.PruneResult,
+  audit: null,
   apply: applyPrune,
 })
 
-function applyPrune(draft: NamespaceDraft, { directoryId, names }: PruneCommand): { left: number } {
+function applyPrune(draft: NamespaceDraft, { directoryId, names }: Prune): { left: number } {
   // A previous leader may have finished pruning this directory.
   if (!draft.isDetached(directoryId)) return { left: 0 }
   for (const name of names) {

@@ -1,19 +1,11 @@
 /** `rename` moves one entry to another name or directory, atomically. Pure. */
+
 import { assert, DpsError } from '../../../base/index.js'
-import { packedBriefly, readMessage } from '../../machine/index.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { EntryChange, NamespaceEntry, Rename } from '../../../wire/state/types.js'
 import { isBucketName, isUploadPath } from '../bucket-names.js'
-import { ENTRY_CHANGE, flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { isLockedBucket, isLockedEntry, lockedBucket, lockedObject } from '../object-lock.js'
-import type {
-  Author,
-  EarlierChange,
-  EntryChange,
-  Expected,
-  FileEntry,
-  NamespaceEntry,
-  Place,
-  SymlinkEntry,
-} from '../types.js'
+import type { Author, FileEntry, SymlinkEntry } from '../types.js'
 import {
   checkExpected,
   checkNames,
@@ -40,51 +32,16 @@ import {
   withIdentity,
 } from './past.js'
 
-export interface RenameCommand {
-  type: 'rename'
-  from: Place
-  to: Place
-  /** If `to` is a directory, moves the entry into it and keeps its name. */
-  into: boolean
-  expectedFrom?: Expected
-  /**
-   * The version of the target, which is replaced. Only files and symlinks can replace a file or symlink, and
-   * only a directory can replace an empty directory.
-   */
-  expectedTo?: Expected
-  by?: Author
-  change?: EarlierChange
-}
-
-export const rename = namespaceCommand<RenameCommand, EntryChange>({
+export const rename = namespaceCommand({
   type: 'rename',
-  encode: ({ from, to, into: inside, expectedFrom, expectedTo, by, change }) =>
-    packedBriefly((into) => {
-      const given = [expectedFrom, expectedTo, by, change].map((value) => value !== undefined)
-      into.u8(flags(inside, ...given))
-      writePlace(into, from)
-      writePlace(into, to)
-      if (expectedFrom !== undefined) into.u64(expectedFrom)
-      if (expectedTo !== undefined) into.u64(expectedTo)
-      if (by !== undefined) into.text(by)
-      if (change !== undefined) into.u64(change)
-    }),
-  decode: (bytes) =>
-    readMessage('rename', bytes, (from) => {
-      const bits = flagsOf(from, 5)
-      const places = { from: readPlace(from), to: readPlace(from) }
-      const expectedFrom = bits & 2 ? { expectedFrom: from.u64() } : {}
-      const expectedTo = bits & 4 ? { expectedTo: from.u64() } : {}
-      const by = bits & 8 ? { by: from.text() } : {}
-      const change = bits & 16 ? { change: from.u64() } : {}
-      const into = (bits & 1) !== 0
-      return { type: 'rename', ...places, into, ...expectedFrom, ...expectedTo, ...by, ...change }
-    }),
-  ...ENTRY_CHANGE,
+  tag: 52,
+  request: wire.Rename,
+  result: wire.EntryChange,
+  audit: null,
   apply: applyRename,
 })
 
-function applyRename(draft: NamespaceDraft, command: RenameCommand): EntryChange {
+function applyRename(draft: NamespaceDraft, command: Rename): EntryChange {
   const { from, expectedFrom, expectedTo, by, change = draft.version } = command
   checkNames(draft, from)
   checkAuthor(by)
@@ -126,7 +83,7 @@ function applyRename(draft: NamespaceDraft, command: RenameCommand): EntryChange
   return { ...directoryOf(source.entry), version, replaced, names }
 }
 
-function targetOf(draft: NamespaceDraft, { to, into }: RenameCommand, name: string) {
+function targetOf(draft: NamespaceDraft, { to, into }: Rename, name: string) {
   checkNames(draft, to)
   const inside = { directoryId: to.directoryId, names: [...to.names, name] }
   if (to.names.length === 0 && into) {
@@ -139,11 +96,7 @@ function targetOf(draft: NamespaceDraft, { to, into }: RenameCommand, name: stri
   return { spot: spotAt(draft, inside), place: inside }
 }
 
-function checkEmpty(
-  draft: NamespaceDraft,
-  place: RenameCommand['to'],
-  entry: NamespaceEntry,
-): void {
+function checkEmpty(draft: NamespaceDraft, place: Rename['to'], entry: NamespaceEntry): void {
   if (entry.kind !== 'directory') throw notDirectory(draft, place)
   if (draft.directory(directoryAt(draft, place))?.entries === 0) return
   throw new DpsError('FAILED_PRECONDITION', `${pathOf(draft, place)} is not empty`)

@@ -1,26 +1,18 @@
 /** `restore` gives paths an earlier state. No content is copied. Pure. */
+
 import { DpsError, posixWord } from '../../../base/index.js'
-import {
-  type PackedReader,
-  type PackedWriter,
-  packedBriefly,
-  readMessage,
-} from '../../machine/index.js'
+import * as wire from '../../../wire/state/messages.js'
+import type {
+  EntryChange,
+  NamespaceEntry,
+  PastVersion,
+  Place,
+  RestoreItem,
+} from '../../../wire/state/types.js'
 import { namesInPath } from '../bucket-names.js'
-import { flags, flagsOf, readPlace, writePlace } from '../fields.js'
 import { unsetAttributes } from '../inheritance.js'
-import { PAST_VERSIONS_MAX } from '../limits.js'
 import { isLockedEntry, lockedObject } from '../object-lock.js'
-import {
-  type Author,
-  type EntryChange,
-  type Expected,
-  type NamespaceEntry,
-  type PastVersion,
-  type Place,
-  type PutResult,
-  ROOT_DIRECTORY,
-} from '../types.js'
+import { type Author, ROOT_DIRECTORY } from '../types.js'
 import { isKeptVersion, versioningIn } from '../versioning.js'
 import {
   checkExpected,
@@ -34,6 +26,7 @@ import {
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 import { makeDirectories } from './implicit-directories.js'
+import { applyItems } from './items.js'
 import {
   checkAuthor,
   checkMoveTo,
@@ -42,62 +35,18 @@ import {
   owedUntilMs,
   withIdentity,
 } from './past.js'
-import { applyItems, PUT_CODEC } from './put-codec.js'
 
-export interface RestoreItem {
-  /** The number of a past version. Without it there was no entry, so the entry at `place` is removed. */
-  past?: number
-  /** @default where the past version was. Missing parent directories are created. */
-  place?: Place
-  expected?: Expected
-}
-
-/** Each item is atomic, and a failed one doesn't affect the others. */
-export interface RestoreCommand {
-  type: 'restore'
-  items: readonly RestoreItem[]
-  by?: Author
-}
-
-export const restore = namespaceCommand<RestoreCommand, PutResult>({
+export const restore = namespaceCommand({
   type: 'restore',
-  encode: ({ items, by }) =>
-    packedBriefly((into) => {
-      into.u8(flags(by !== undefined))
-      if (by !== undefined) into.text(by)
-      into.length(items.length)
-      for (const item of items) writeItem(into, item)
-    }),
-  decode: (bytes) =>
-    readMessage('restore', bytes, (from) => {
-      const by = flagsOf(from, 1) === 1 ? { by: from.text() } : {}
-      const items: RestoreItem[] = []
-      for (let left = from.length(PAST_VERSIONS_MAX); left > 0; left--) items.push(readItem(from))
-      return { type: 'restore', items, ...by }
-    }),
-  encodeResult: PUT_CODEC.encodeResult,
-  decodeResult: PUT_CODEC.decodeResult,
+  tag: 59,
+  request: wire.Restore,
+  result: wire.PutResult,
+  audit: null,
   apply: (draft, { items, by }) => {
     checkAuthor(by)
     return applyItems(draft, items, (item) => restoreItem(draft, item, by))
   },
 })
-
-function writeItem(into: PackedWriter, { past, place, expected }: RestoreItem): void {
-  into.u8(flags(past !== undefined, place !== undefined, expected !== undefined))
-  if (past !== undefined) into.u64(past)
-  if (place !== undefined) writePlace(into, place)
-  if (expected !== undefined) into.u64(expected)
-}
-
-function readItem(from: PackedReader): RestoreItem {
-  const bits = flagsOf(from, 3)
-  const item: RestoreItem = {}
-  if (bits & 1) item.past = from.u64()
-  if (bits & 2) item.place = readPlace(from)
-  if (bits & 4) item.expected = from.u64()
-  return item
-}
 
 export function restoreItem(draft: NamespaceDraft, item: RestoreItem, by: Author): EntryChange {
   if (item.past === undefined) return removeAdded(draft, item, by)

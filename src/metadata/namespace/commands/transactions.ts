@@ -2,60 +2,30 @@
  * Leases of transactions. A node opens a transaction before it stores the chunks of a put, and can commit only while
  * the transaction is open. After a transaction was closed, its commit can therefore never arrive. Pure.
  */
+
 import { DpsError } from '../../../base/index.js'
-import { packed, packedBriefly, readMessage } from '../../machine/index.js'
-import { readReservation, writeReservation } from '../codec.js'
-import { flags, flagsOf } from '../fields.js'
-import { CLOSE_TRANSACTIONS_MAX, TRANSACTION_TTL_MS_MAX } from '../limits.js'
-import type { Reservation } from '../types.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { OpenTransaction } from '../../../wire/state/types.js'
+import { TRANSACTION_TTL_MS_MAX } from '../limits.js'
 import { checkAttached } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 
 const HOLDER_CHARS_MAX = 128
 
-export interface OpenTransactionCommand {
-  type: 'openTransaction'
-  holder: string
-  ttlMs: number
-  /** Fails with RESOURCE_EXHAUSTED if a quota has no room for it. */
-  reserved?: Reservation
-}
-
-export const openTransaction = namespaceCommand<
-  OpenTransactionCommand,
-  { transactionId: number; expiresAtMs: number }
->({
+export const openTransaction = namespaceCommand({
   type: 'openTransaction',
-  encode: ({ holder, ttlMs, reserved }) =>
-    packedBriefly((into) => {
-      into.u64(ttlMs)
-      writeReservation(into, reserved)
-      into.lastText(holder)
-    }),
-  decode: (bytes) =>
-    readMessage('open transaction', bytes, (from) => {
-      const ttlMs = from.u64()
-      const reserved = readReservation(from)
-      return { type: 'openTransaction', holder: from.lastText(), ttlMs, ...reserved }
-    }),
-  encodeResult: ({ transactionId, expiresAtMs }) =>
-    packed((into) => {
-      into.u64(transactionId)
-      into.u64(expiresAtMs)
-    }),
-  decodeResult: (bytes) =>
-    readMessage('result', bytes, (from) => ({
-      transactionId: from.u64(),
-      expiresAtMs: from.u64(),
-    })),
+  tag: 55,
+  request: wire.OpenTransaction,
+  result: wire.OpenTransactionResult,
+  audit: null,
   apply: open,
 })
 
 /** Opens the transaction that has the index of the current command as its number. */
 export function open(
   draft: NamespaceDraft,
-  { holder, ttlMs, reserved }: Omit<OpenTransactionCommand, 'type'>,
+  { holder, ttlMs, reserved }: Omit<OpenTransaction, 'type'>,
 ): { transactionId: number; expiresAtMs: number } {
   if (holder === '' || holder.length > HOLDER_CHARS_MAX || holder.includes('/')) {
     throw new DpsError('INVALID_ARGUMENT', 'a transaction needs the peer id of its holder')
@@ -69,28 +39,12 @@ export function open(
   return { transactionId, expiresAtMs }
 }
 
-/** Fails with NOT_FOUND if the transaction is closed. */
-export interface RenewTransactionCommand {
-  type: 'renewTransaction'
-  transactionId: number
-  ttlMs: number
-}
-
-export const renewTransaction = namespaceCommand<RenewTransactionCommand, { expiresAtMs: number }>({
+export const renewTransaction = namespaceCommand({
   type: 'renewTransaction',
-  encode: ({ transactionId, ttlMs }) =>
-    packedBriefly((into) => {
-      into.u64(transactionId)
-      into.u64(ttlMs)
-    }),
-  decode: (bytes) =>
-    readMessage('renew transaction', bytes, (from) => ({
-      type: 'renewTransaction',
-      transactionId: from.u64(),
-      ttlMs: from.u64(),
-    })),
-  encodeResult: ({ expiresAtMs }) => packed((into) => into.u64(expiresAtMs)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ expiresAtMs: from.u64() })),
+  tag: 56,
+  request: wire.RenewTransaction,
+  result: wire.Deadline,
+  audit: null,
   apply: (draft, { transactionId, ttlMs }) => {
     const transaction = draft.transaction(transactionId)
     if (transaction === undefined)
@@ -101,32 +55,12 @@ export const renewTransaction = namespaceCommand<RenewTransactionCommand, { expi
   },
 })
 
-/** Closes transactions. Those that are closed already are skipped. With reservations in very deep folders, it ends early. */
-export interface CloseTransactionsCommand {
-  type: 'closeTransactions'
-  transactionIds: readonly number[]
-  /** Closes only transactions that have expired by the leader's clock. */
-  expiredOnly: boolean
-}
-
-export const closeTransactions = namespaceCommand<CloseTransactionsCommand, { closed: number }>({
+export const closeTransactions = namespaceCommand({
   type: 'closeTransactions',
-  encode: ({ transactionIds, expiredOnly }) =>
-    packedBriefly((into) => {
-      into.u8(flags(expiredOnly))
-      into.length(transactionIds.length)
-      for (const id of transactionIds) into.u64(id)
-    }),
-  decode: (bytes) =>
-    readMessage('close transactions', bytes, (from) => {
-      const expiredOnly = flagsOf(from, 1) === 1
-      const transactionIds: number[] = []
-      for (let left = from.length(CLOSE_TRANSACTIONS_MAX); left > 0; left--)
-        transactionIds.push(from.u64())
-      return { type: 'closeTransactions', transactionIds, expiredOnly }
-    }),
-  encodeResult: ({ closed }) => packed((into) => into.u64(closed)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ closed: from.u64() })),
+  tag: 57,
+  request: wire.CloseTransactions,
+  result: wire.CloseTransactionsResult,
+  audit: null,
   apply: (draft, { transactionIds, expiredOnly }) => {
     let closed = 0
     for (const id of transactionIds) {

@@ -1,21 +1,23 @@
 /** The usage of folders, as one command changes it. Pure. See `usage.ts`. */
+
 import { DpsError } from '../../../base/index.js'
-import type { RecordDraft, Slot } from '../../machine/index.js'
-import { usageKey } from '../keys.js'
-import { DEPTH_MAX } from '../limits.js'
-import { DETACHED, type NamespaceTree } from '../records.js'
 import type {
-  DirectoryId,
+  Amount,
+  CountedAs,
   DirectoryRecord,
   NamespaceEntry,
   PastVersion,
   Reservation,
-} from '../types.js'
+  UsageRecord,
+} from '../../../wire/state/types.js'
+import type { RecordDraft, Slot } from '../../machine/index.js'
+import { usageKey } from '../keys.js'
+import { DEPTH_MAX } from '../limits.js'
+import { DETACHED, type NamespaceTree } from '../records.js'
+import type { DirectoryId } from '../types.js'
 import {
-  type Amount,
   amountOf,
   amountOfPast,
-  type CountedAs,
   emptyUsage,
   kindOfPast,
   metadataEntries,
@@ -23,7 +25,6 @@ import {
   USAGE_KINDS,
   type Usage,
   type UsageKind,
-  type UsageRecord,
 } from '../usage.js'
 
 export class UsageDraft {

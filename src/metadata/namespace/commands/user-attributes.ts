@@ -1,56 +1,21 @@
 /** `setUserAttribute` sets or removes a `user.*` attribute of an entry. Pure. */
+
 import { DpsError } from '../../../base/index.js'
-import { packedBriefly, readMessage } from '../../machine/index.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { Attributes, SetUserAttribute } from '../../../wire/state/types.js'
 import { S3_LOCK_ATTRIBUTE, S3_VERSIONS_ATTRIBUTE } from '../bucket-names.js'
-import {
-  ENTRY_CHANGE,
-  flags,
-  flagsOf,
-  readExpected,
-  readPlace,
-  writeExpected,
-  writePlace,
-} from '../fields.js'
 import { ATTRIBUTE_NAME_BYTES_MAX, USER_ATTRIBUTES_BYTES_MAX } from '../limits.js'
 import { lockedObject } from '../object-lock.js'
-import type { Attributes, EntryChange, Expected, Place, UserAttributes } from '../types.js'
+import type { UserAttributes } from '../types.js'
 import { checkAttached, checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
 import { namespaceCommand } from './define.js'
 
-export interface SetUserAttributeCommand {
-  type: 'setUserAttribute'
-  place: Place
-  name: string
-  /** Undefined: removes the attribute. */
-  value?: Uint8Array
-  /** True: the attribute must exist. False: it must not. Undefined: both are allowed. */
-  exists?: boolean
-  expected?: Expected
-}
-
-export const setUserAttribute = namespaceCommand<SetUserAttributeCommand, EntryChange>({
+export const setUserAttribute = namespaceCommand({
   type: 'setUserAttribute',
-  encode: ({ place, name, value, exists, expected }) =>
-    packedBriefly((into) => {
-      into.u8(flags(value !== undefined, exists !== undefined, exists === true))
-      writePlace(into, place)
-      writeExpected(into, expected)
-      into.text(name)
-      if (value === undefined) return
-      into.length(value.byteLength)
-      into.bytes(value)
-    }),
-  decode: (bytes) =>
-    readMessage('set user attribute', bytes, (from) => {
-      const bits = flagsOf(from, 3)
-      const place = readPlace(from)
-      const expected = readExpected(from)
-      const name = from.text()
-      const value = bits & 1 ? { value: from.bytes(from.length(USER_ATTRIBUTES_BYTES_MAX)) } : {}
-      const exists = bits & 2 ? { exists: (bits & 4) !== 0 } : {}
-      return { type: 'setUserAttribute', place, name, ...value, ...exists, ...expected }
-    }),
-  ...ENTRY_CHANGE,
+  tag: 72,
+  request: wire.SetUserAttribute,
+  result: wire.EntryChange,
+  audit: null,
   apply: (draft, command) => {
     const { place } = command
     checkNames(draft, place)
@@ -77,7 +42,7 @@ export const setUserAttribute = namespaceCommand<SetUserAttributeCommand, EntryC
 /** @throws what `setUserAttribute` is refused with */
 export function withUserAttribute(
   { user: before, ...attributes }: Attributes,
-  { name, value, exists }: Pick<SetUserAttributeCommand, 'name' | 'value' | 'exists'>,
+  { name, value, exists }: Pick<SetUserAttribute, 'name' | 'value' | 'exists'>,
   path: string,
 ): Attributes {
   const isValid = /^user\../.test(name) && Buffer.byteLength(name) <= ATTRIBUTE_NAME_BYTES_MAX

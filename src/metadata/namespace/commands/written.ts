@@ -2,82 +2,30 @@
  * The commands of a write, besides `put`: they add segments while a large file is written, and keep an extent or a
  * content as it was written anew. All fail with FAILED_PRECONDITION if their transaction is closed. Pure.
  */
+
 import { DpsError } from '../../../base/index.js'
-import { CID_BYTES } from '../../../content/index.js'
+import * as wire from '../../../wire/state/messages.js'
 import {
   checkWritten,
-  type ExtentNumber,
-  type FileId,
   keepingPolicies,
-  readWritten,
-  readWrittenExtent,
   refer,
   replaceHolders,
   SEGMENTS_MAX,
-  type SizedContent,
   segmentPolicy,
   storeAnew,
-  type WrittenContent,
-  type WrittenExtent,
-  writeWritten,
 } from '../../contents/index.js'
-import { packed, readMessage } from '../../machine/index.js'
 import { POLICY_BYTES_MAX } from '../limits.js'
 import { namespaceCommand } from './define.js'
 
 /** The most segments that one command adds. */
 export const ADDED_SEGMENTS_MAX = 256
 
-export interface NewSegment extends SizedContent {
-  isIndex: boolean
-  written: WrittenExtent
-}
-
-/** The transaction keeps the segments until it commits a file with them, or is closed. Meanwhile they are healed and moved. */
-export interface AddSegmentsCommand {
-  type: 'addSegments'
-  transactionId: number
-  /** A transaction keeps all its segments under the policy that it has named first. */
-  policy: string
-  /** As in `put`. */
-  copies: number
-  segments: readonly NewSegment[]
-}
-
-const CHANGED = {
-  encodeResult: ({ isChanged }: { isChanged: boolean }) => Uint8Array.of(isChanged ? 1 : 0),
-  decodeResult: (bytes: Uint8Array) =>
-    readMessage('result', bytes, (from) => ({ isChanged: from.u8() === 1 })),
-}
-
-export const addSegments = namespaceCommand<AddSegmentsCommand, { isChanged: boolean }>({
+export const addSegments = namespaceCommand({
   type: 'addSegments',
-  encode: ({ transactionId, policy, copies, segments }) =>
-    packed((into) => {
-      into.u64(transactionId)
-      into.text(policy)
-      into.u8(copies)
-      into.length(segments.length)
-      for (const { fileId, sizeBytes, isIndex, written } of segments) {
-        into.bytes(fileId)
-        into.u64(sizeBytes)
-        into.u8(isIndex ? 1 : 0)
-        writeWritten(into, written)
-      }
-    }),
-  decode: (bytes) =>
-    readMessage('add segments', bytes, (from) => ({
-      type: 'addSegments',
-      transactionId: from.u64(),
-      policy: from.text(),
-      copies: from.u8(),
-      segments: Array.from({ length: from.length(ADDED_SEGMENTS_MAX) }, () => ({
-        fileId: from.bytes(CID_BYTES),
-        sizeBytes: from.u64(),
-        isIndex: from.u8() === 1,
-        written: readWrittenExtent(from),
-      })),
-    })),
+  tag: 92,
+  request: wire.AddSegments,
+  result: wire.RewriteResult,
+  audit: null,
   apply: (draft, { transactionId, policy: named, copies, segments }) => {
     const transaction = draft.openTransaction(transactionId)
     const { policy = named, segments: before = [] } = transaction.held ?? {}
@@ -99,34 +47,14 @@ export const addSegments = namespaceCommand<AddSegmentsCommand, { isChanged: boo
     })
     return { isChanged: added.length > 0 }
   },
-  ...CHANGED,
 })
 
-/** Gives an extent the holders and the code with which all its contents were written anew. */
-export interface RewriteExtentCommand {
-  type: 'rewriteExtent'
-  transactionId: number
-  extent: ExtentNumber
-  /** The version of the record whose contents were written. With another one, nothing changes. */
-  version: number
-  written: WrittenExtent
-}
-
-export const rewriteExtent = namespaceCommand<RewriteExtentCommand, { isChanged: boolean }>({
+export const rewriteExtent = namespaceCommand({
   type: 'rewriteExtent',
-  encode: ({ transactionId, extent, version, written }) =>
-    packed((into) => {
-      for (const number of [transactionId, extent, version]) into.u64(number)
-      writeWritten(into, written)
-    }),
-  decode: (bytes) =>
-    readMessage('rewrite extent', bytes, (from) => ({
-      type: 'rewriteExtent',
-      transactionId: from.u64(),
-      extent: from.u64(),
-      version: from.u64(),
-      written: readWrittenExtent(from),
-    })),
+  tag: 95,
+  request: wire.RewriteExtent,
+  result: wire.RewriteResult,
+  audit: null,
   apply: (draft, { transactionId, extent, version, written }) => {
     draft.openTransaction(transactionId)
     checkWritten(draft.ledger.view, written)
@@ -134,36 +62,14 @@ export const rewriteExtent = namespaceCommand<RewriteExtentCommand, { isChanged:
     replaceHolders(draft.ledger, extent, written)
     return { isChanged: true }
   },
-  ...CHANGED,
 })
 
-/** Gives a content other segments, or one extent. Its bytes and its file_id stay the same. */
-export interface RewriteContentCommand {
-  type: 'rewriteContent'
-  transactionId: number
-  fileId: FileId
-  /** The policies that keep the content, sorted. With others, or if it is gone, nothing changes. */
-  policies: readonly string[]
-  written: WrittenContent
-}
-
-export const rewriteContent = namespaceCommand<RewriteContentCommand, { isChanged: boolean }>({
+export const rewriteContent = namespaceCommand({
   type: 'rewriteContent',
-  encode: ({ transactionId, fileId, policies, written }) =>
-    packed((into) => {
-      into.u64(transactionId)
-      into.bytes(fileId)
-      into.texts(policies)
-      writeWritten(into, written)
-    }),
-  decode: (bytes) =>
-    readMessage('rewrite content', bytes, (from) => ({
-      type: 'rewriteContent',
-      transactionId: from.u64(),
-      fileId: from.bytes(CID_BYTES),
-      policies: from.texts(),
-      written: readWritten(from),
-    })),
+  tag: 99,
+  request: wire.RewriteContent,
+  result: wire.RewriteResult,
+  audit: null,
   apply: (draft, { transactionId, fileId, policies, written }) => {
     const { holder } = draft.openTransaction(transactionId)
     if ('holders' in written) checkWritten(draft.ledger.view, written)
@@ -173,5 +79,4 @@ export const rewriteContent = namespaceCommand<RewriteContentCommand, { isChange
     }
     return { isChanged: storeAnew(draft.ledger, fileId, written, holder) }
   },
-  ...CHANGED,
 })

@@ -1,21 +1,6 @@
 /** `setHistoryKey`: from now on, all members encrypt the stored states with this key. Pure. */
-import {
-  COMMAND_NUMBERS,
-  defineCommand,
-  type Getter,
-  keyOf,
-  PREFIX,
-  packed,
-  readMessage,
-} from '../../machine/index.js'
-
-export interface SetHistoryKeyCommand {
-  type: 'setHistoryKey'
-  /** Names the key. The key itself is never part of the state or the log. */
-  id: string
-}
-
-const ID_BYTES = 4
+import * as wire from '../../../wire/state/messages.js'
+import { defineCommand, type Getter, keyOf, PREFIX } from '../../machine/index.js'
 
 export const HISTORY_KEY_KEY = keyOf(PREFIX.meta, 'key')
 
@@ -25,19 +10,13 @@ export function historyKeyId(state: Getter): string | undefined {
   return bytes && Buffer.from(bytes).toString('hex')
 }
 
-export const setHistoryKey = defineCommand<SetHistoryKeyCommand, Record<never, never>>({
+export const setHistoryKey = defineCommand({
   type: 'setHistoryKey',
-  tag: COMMAND_NUMBERS.setHistoryKey,
-  encode: ({ id }) => packed((into) => into.bytes(Buffer.from(id, 'hex'))),
-  decode: (bytes) =>
-    readMessage('set history key', bytes, (from) => ({
-      type: 'setHistoryKey',
-      id: Buffer.from(from.bytes(ID_BYTES)).toString('hex'),
-    })),
+  tag: 127,
+  request: wire.SetHistoryKey,
+  audit: ({ id }) => ({ subject: id }),
   apply: ({ view }, { id }) => {
     view.put(HISTORY_KEY_KEY, new Uint8Array(Buffer.from(id, 'hex')))
     return {}
   },
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
 })

@@ -1,24 +1,20 @@
 /** `setRetention` and `countRunning`: for how long sealed states are kept, and locked. Pure. */
+
 import { DpsError } from '../../../base/index.js'
-import { COMMAND_NUMBERS, defineCommand, packed, readMessage } from '../../machine/index.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { Retention, SetRetention } from '../../../wire/state/types.js'
+import { defineCommand, durationText } from '../../machine/index.js'
 import {
   RETAINED,
   RETAINED_KEY,
   RETENTION,
   RETENTION_KEY,
-  type Retention,
   type RetentionRule,
   retainedBlocks,
   retentionOf,
   STATES_MAX,
   statesOf,
 } from '../retention.js'
-
-export interface SetRetentionCommand extends RetentionRule {
-  type: 'setRetention'
-  /** Can only grow. */
-  lockMs: number
-}
 
 const KEPT_MS_MAX = 100 * 365 * 24 * 3600_000
 /** The periods, as the messages name them. */
@@ -32,23 +28,21 @@ const PERIODS = {
 const RULE = Object.keys(PERIODS) as (keyof RetentionRule)[]
 
 /** @throws FAILED_PRECONDITION if it would weaken the lock */
-export const setRetention = defineCommand<SetRetentionCommand, Record<never, never>>({
+export const setRetention = defineCommand({
   type: 'setRetention',
-  tag: COMMAND_NUMBERS.setRetention,
-  encode: (command) =>
-    packed((into) => {
-      for (const name of [...RULE, 'lockMs' as const]) into.u64(command[name])
-    }),
-  decode: (bytes) =>
-    readMessage('set retention', bytes, (from) => {
-      const rule = Object.fromEntries(RULE.map((name) => [name, from.u64()]))
-      return {
-        type: 'setRetention',
-        ...(rule as unknown as RetentionRule),
-        lockMs: from.u64(),
-      }
-    }),
-  apply: ({ view, timeMs }, { type: _, ...wanted }) => {
+  tag: 124,
+  request: wire.SetRetention,
+  audit: ({ allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs, lockMs }) => ({
+    subject: [
+      `all ${durationText(allMs)}`,
+      `hourly ${durationText(hourlyMs)}`,
+      `daily ${durationText(dailyMs)}`,
+      `weekly ${durationText(weeklyMs)}`,
+      `monthly ${durationText(monthlyMs)}`,
+      `lock ${durationText(lockMs)}`,
+    ].join(', '),
+  }),
+  apply: ({ view, timeMs }, { ...wanted }) => {
     if (Object.values(wanted).some((ms) => ms > KEPT_MS_MAX)) {
       throw new DpsError('INVALID_ARGUMENT', 'states can be kept for at most 100 years')
     }
@@ -71,12 +65,10 @@ export const setRetention = defineCommand<SetRetentionCommand, Record<never, nev
     if (locked.length > 0) view.putRecord(RETAINED_KEY, locked, RETAINED)
     return {}
   },
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
 })
 
 /** @throws FAILED_PRECONDITION if the wanted rule would weaken the lock */
-export function checkLock(before: Retention, wanted: Omit<SetRetentionCommand, 'type'>): void {
+export function checkLock(before: Retention, wanted: Omit<SetRetention, 'type'>): void {
   const { lockMs } = before
   const refuse = (what: string) => {
     throw new DpsError('FAILED_PRECONDITION', `the history is locked: ${what}`, {
@@ -91,22 +83,14 @@ export function checkLock(before: Retention, wanted: Omit<SetRetentionCommand, '
   }
 }
 
-/** The leader reports how long the cluster has been running since the last report. */
-export interface CountRunningCommand {
-  type: 'countRunning'
-  /** Measured with a clock that can't be set. */
-  ranMs: number
-}
-
 /** Limits what a single wrong report can add. */
 const REPORT_MS_MAX = 3600_000
 
-export const countRunning = defineCommand<CountRunningCommand, Record<never, never>>({
+export const countRunning = defineCommand({
   type: 'countRunning',
-  tag: COMMAND_NUMBERS.countRunning,
-  encode: ({ ranMs }) => packed((into) => into.u64(ranMs)),
-  decode: (bytes) =>
-    readMessage('count running', bytes, (from) => ({ type: 'countRunning', ranMs: from.u64() })),
+  tag: 125,
+  request: wire.CountRunning,
+  audit: null,
   apply: ({ view, timeMs }, { ranMs }) => {
     const before = retentionOf(view)
     if (before.lockMs === 0) return {}
@@ -116,6 +100,4 @@ export const countRunning = defineCommand<CountRunningCommand, Record<never, nev
     view.putRecord(RETENTION_KEY, next, RETENTION)
     return {}
   },
-  encodeResult: () => new Uint8Array(0),
-  decodeResult: () => ({}),
 })

@@ -1,48 +1,19 @@
 /** `signBlock`: a voter has computed the root of the sealed state, and signed the block with this root. */
+
 import { DpsError } from '../../../base/index.js'
 import { formatNote, isSignedBy } from '../../../chain/index.js'
-import {
-  COMMAND_NUMBERS,
-  defineCommand,
-  keyOf,
-  PREFIX,
-  packed,
-  readMessage,
-} from '../../machine/index.js'
+import * as wire from '../../../wire/state/messages.js'
+import { defineCommand, keyOf, PREFIX } from '../../machine/index.js'
 import { RETAINED, RETAINED_KEY, retainedBlocks, retentionOf } from '../retention.js'
-import {
-  agreedRoot,
-  blockText,
-  type RootSignature,
-  readSeal,
-  readSignature,
-  SEAL_KEY,
-  SEALS,
-  writeSignature,
-} from '../seal.js'
-
-/** Only the first signature of each voter counts. */
-export interface SignBlockCommand extends RootSignature {
-  type: 'signBlock'
-  /** The index of the command that sealed the state. */
-  index: number
-}
+import { agreedRoot, blockText, readSeal, SEAL_KEY, SEALS } from '../seal.js'
 
 /** The block exists as soon as more than half of the voters have signed the same root. */
-export const signBlock = defineCommand<SignBlockCommand, { isBlock: boolean }>({
+export const signBlock = defineCommand({
   type: 'signBlock',
-  tag: COMMAND_NUMBERS.signBlock,
-  encode: (command) =>
-    packed((into) => {
-      into.u64(command.index)
-      writeSignature(into, command)
-    }),
-  decode: (bytes) =>
-    readMessage('sign block', bytes, (from) => ({
-      type: 'signBlock',
-      index: from.u64(),
-      ...readSignature(from),
-    })),
+  tag: 121,
+  request: wire.SignBlock,
+  result: wire.SignBlockResult,
+  audit: null,
   apply: ({ view }, { index, signer, root, signature }) => {
     const seal = readSeal(view)
     if (seal?.block.index !== index) {
@@ -74,6 +45,4 @@ export const signBlock = defineCommand<SignBlockCommand, { isBlock: boolean }>({
     view.put(keyOf(PREFIX.blocks, height), new TextEncoder().encode(note))
     return { isBlock: true }
   },
-  encodeResult: ({ isBlock }) => packed((into) => into.u8(isBlock ? 1 : 0)),
-  decodeResult: (bytes) => readMessage('result', bytes, (from) => ({ isBlock: from.u8() === 1 })),
 })
