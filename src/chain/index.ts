@@ -22,11 +22,6 @@ export {
   parseBlock,
   signatureProblem,
 } from './blocks/block.js'
-export {
-  cosignedBytes,
-  formatCosignature,
-  splitCosigned,
-} from './blocks/cosignature.js'
 export { HISTORY_KEY_BYTES, HistoryKey, HistoryKeys, keyIdOf } from './blocks/encryption.js'
 export {
   EXPORT_START,

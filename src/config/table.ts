@@ -321,12 +321,6 @@ const TABLE: Table = {
       fallback: 0,
       shape: size({ word: 'auto', minBytes: 1024 ** 2 }),
     },
-    dropPastWhenFull: {
-      key: 'store.drop_past_when_full',
-      doc: 'When this node and the cluster are full, drop the oldest versions and trash of the whole cluster before their time, if that makes room. The history loses them too, unless it is locked. The audit log of this node lists them.',
-      fallback: false,
-      shape: boolean,
-    },
   },
   provide: {
     strategy: {

@@ -186,7 +186,6 @@ export type ClusterControl = Pick<
   | 'transfer'
   | 'recover'
   | 'setNode'
-  | 'wake'
 >
 
 export type AuthorityControl = Pick<AuthorityStore, 'open' | 'replace' | 'names' | 'onChange'>
@@ -208,7 +207,7 @@ export type HistoryControl = Pick<
 
 export type ArchiveControl = Pick<
   HistoryArchive,
-  'export' | 'import' | 'rebuild' | 'cosign' | 'key' | 'createKey' | 'addKey'
+  'export' | 'import' | 'rebuild' | 'key' | 'createKey' | 'addKey'
 >
 
 export type VaultControl = Pick<Vaults, 'list' | 'run'>

@@ -30,7 +30,6 @@ export {
   type CollectorInit,
   type LeasedSpace,
 } from './space/collector.js'
-export { EarlyDrop } from './space/early-drop.js'
 export { explainSpace } from './space/explain.js'
 export { LastCopies } from './space/last-copies.js'
 export { PurgedContents } from './space/purged-contents.js'

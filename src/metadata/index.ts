@@ -40,7 +40,6 @@ export {
   MembershipWorker,
   NodeReports,
   NoTransport,
-  nearlyFullBytes,
   type OwnReport,
   type Restoring,
   readSavedMetadata,
@@ -138,8 +137,6 @@ export {
 export {
   applyKeepingRules,
   type ContentUse,
-  type CosignedBlock,
-  Cosigner,
   CoveredFiles,
   checkExported,
   fileIdsOf,

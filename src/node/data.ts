@@ -46,7 +46,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   const swarm = host && swarmOf(environment, { ...init, host }, wrapSession)
   const network = swarm?.network ?? offlineNetwork(settings.dataDir, wrapSession)
   const shared = { store, references, known, hashes, network, peerId }
-  const { metadata, cluster, clock, feed, history, cosigner, memberKeys } = metadataParts
+  const { metadata, cluster, clock, feed, history, memberKeys } = metadataParts
   const cache = new CachedContents({
     metadata,
     store,
@@ -68,7 +68,6 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     clock,
     feed,
     history,
-    cosigner,
     memberKeys,
     files,
     meta,

@@ -10,7 +10,6 @@ import {
   ClusterClient,
   type ClusterMembers,
   ClusterServer,
-  Cosigner,
   type CurrentReplica,
   DeviceContacts,
   Drills,
@@ -32,7 +31,7 @@ import {
   TokenSweeper,
   usableFeatureLevel,
 } from '../metadata/index.js'
-import { type Host, ownMacs, wakeOnLan } from '../network/index.js'
+import { type Host, ownMacs } from '../network/index.js'
 import { Libp2pTransport, type Transport } from '../raft/index.js'
 import { type Environment, tableOf } from './environment.js'
 import { MachineReporter } from './machine-report.js'
@@ -187,11 +186,6 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     timers: systemTimers,
     isolate: async (durationMs) => host?.isolate(durationMs),
   })
-  const cosigner = new Cosigner({
-    signer,
-    clock: systemClock,
-    table: tableOf(environment, 'cosigner'),
-  })
   const people = new AccessDirectory({ metadata, current })
   const deviceContacts = new DeviceContacts({ members, network, clock })
   const authorities = new AuthorityStore({ metadata, memberKeys })
@@ -241,7 +235,6 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     cluster,
     people,
     history,
-    cosigner,
     deviceContacts,
     memberKeys,
     members,
@@ -279,7 +272,6 @@ function networkOf(client: ClusterClient, host: Host) {
     ) => (await client.calls.call(peerId, method, { payload }, options)).payload,
     learn: (peerId: string, addrs: readonly string[]) => host.learn(peerId, addrs),
     macs: () => ownMacs(),
-    wake: (macs: readonly string[]) => wakeOnLan(macs),
     addrs: () => host.addrs().map((addr) => addr.replace(/\/p2p\/[^/]+$/, '')),
   }
 }

@@ -30,7 +30,6 @@ import {
   type ChangeFeed,
   type Cluster,
   type ClusterMembers,
-  type Cosigner,
   FolderPolicyWorker,
   type History,
   holdersOf,
@@ -63,7 +62,6 @@ export interface NamespacePartsInit {
   clock: Clock
   feed: ChangeFeed
   history: History
-  cosigner: Cosigner
   memberKeys: MemberKeys
   files: FilesService
   meta: MetaDb
@@ -120,7 +118,7 @@ const SETTLE_TIMEOUT_MS = 20_000
 
 export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   const { metadata, cluster, clock, references, store, network, peerId, log, lazy } = init
-  const { files, known, hashes, feed, history, cosigner, memberKeys, nodes, userDelays } = init
+  const { files, known, hashes, feed, history, memberKeys, nodes, userDelays } = init
   const placementSync = new PlacementSync(
     { metadata, references, store, network, log, importing: () => cluster.importing },
     { peerId, lazy },
@@ -236,7 +234,6 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     keptFolders,
     archive: new HistoryArchive({
       history,
-      cosigner,
       memberKeys,
       cluster,
       metadata,

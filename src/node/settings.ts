@@ -95,8 +95,6 @@ export interface NodeSettings {
     reserveBytes: number
     /** 0: a tenth of the disk. */
     cacheMaxBytes: number
-    /** Whether this node drops past versions before their time if that gives a full cluster room. */
-    dropPastWhenFull: boolean
   }
   provide: { strategy: 'roots' | 'all' | 'none'; intervalMs: number }
   exchange: {

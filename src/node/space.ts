@@ -1,23 +1,16 @@
 /** The parts of a node that explain what takes its space, and what to do when none is left. */
 import { lstat, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DiskFullError, humanBytes, systemTimers } from '../base/index.js'
+import { DiskFullError, humanBytes } from '../base/index.js'
 import { PEER_TRANSACTION_PURPOSE } from '../exchange/index.js'
 import {
   type Collector,
-  EarlyDrop,
   explainSpace,
   type FolderBytes,
   type LastCopies,
   SpaceMeter,
 } from '../healing/index.js'
-import {
-  isNearlyFull,
-  nearlyFullBytes,
-  PAGES_DIRECTORY,
-  type SpaceUse,
-  type View,
-} from '../metadata/index.js'
+import { PAGES_DIRECTORY, type SpaceUse, type View } from '../metadata/index.js'
 import { type DataDirPaths, isAlmostFull, type Lease, TIGHT_BYTES } from '../store/index.js'
 import { isEnded } from '../write/index.js'
 import type { DataPlane } from './data.js'
@@ -38,7 +31,7 @@ export interface SpacePartsInit {
 export type SpaceParts = ReturnType<typeof spaceParts>
 
 export function spaceParts(environment: Environment, init: SpacePartsInit) {
-  const { settings, dir, peerId, log, audit } = environment
+  const { dir, peerId } = environment
   const { storage, metadataParts, data, collector, lastCopies, changes } = init
   const { disks, store, references } = storage
   const { metadata, clock, reports } = metadataParts
@@ -65,41 +58,6 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     { peerId },
   )
 
-  /** Another program may have taken a part of the reserve. That part must be freed first. */
-  const lackingBytes = async () => {
-    const isFull = () => reports.isClusterFull() && isNearlyFull(reports.of(peerId)!)
-    if (reports.of(peerId) === undefined || !isFull()) return 0
-    await reports.refresh()
-    if (!isFull()) return 0
-    const own = reports.of(peerId)!
-    const working = (await disks.list()).filter(({ state }) => state === 'ok' || state === 'full')
-    const ofReserves = working.map(({ freeBytes }) =>
-      Math.max(0, settings.store.reserveBytes - freeBytes),
-    )
-    const overBytes = Math.max(
-      own.usedBytes - own.capacityBytes,
-      ofReserves.reduce((sum, each) => sum + each, 0),
-    )
-    return Math.ceil(overBytes + nearlyFullBytes(own) - own.freeBytes)
-  }
-  const earlyDrop = new EarlyDrop(
-    {
-      metadata,
-      references,
-      collector,
-      clock,
-      lackingBytes,
-      audit: (versions) =>
-        audit.announce(
-          versions.map(({ path, name }) => ({ ...EARLY_DROP, paths: [path || name] })),
-        ),
-      timers: systemTimers,
-      log,
-    },
-    { peerId },
-  )
-  const dropsEarly = settings.store.dropPastWhenFull && !settings.offline
-
   const advice = async (use: SpaceUse | undefined, otherwise: string) => {
     if (use === undefined) return { holds: '', hint: otherwise }
     const { parts, hint } = explainSpace(use)
@@ -123,7 +81,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
   }
   return {
     meter,
-    parts: [meter, ...(dropsEarly ? [earlyDrop] : [])],
+    parts: [meter],
     /** Call it when a write was refused. Adds to its error what takes the space, and how to free it. */
     explain: async (error: DiskFullError, { isLimited }: { isLimited: boolean }) => {
       collector.hurry()
@@ -141,10 +99,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       // The node frees its cache when it needs the space.
       const leftBytes = stats.leftBytes + (meter.latest()?.cacheBytes ?? 0)
       const own = `the disk is almost full: ${humanBytes(stats.leftBytes)} can still be stored${holds}`
-      const past = dropsEarly
-        ? 'this node drops old versions and trash early if that makes room'
-        : 'nothing is dropped early'
-      const cluster = `the cluster is full: new files are refused or get too few copies, and ${past}`
+      const cluster =
+        'the cluster is full: new files are refused or get too few copies, and nothing is dropped early'
       return [
         ...(isAlmostFull({ ...stats, leftBytes }) ? [{ message: own, hint }] : []),
         ...(reports.isClusterFull()
@@ -160,15 +116,6 @@ const EXPLAINED_MS = 15_000
 const MORE_SPACE = 'give the node more space'
 
 const NO_BALLAST = 'first free 32 MiB on that disk: the node needs them to delete its own data'
-
-const EARLY_DROP = {
-  who: 'this node',
-  from: '',
-  method: 'DropVersionEarly',
-  subject: 'the disks are full (store.drop_past_when_full)',
-  code: 'OK',
-  requestId: '',
-} as const
 
 /** Adds up the files in the data directory and on the other disks. */
 async function folderBytes(paths: DataDirPaths, disks: readonly string[]): Promise<FolderBytes> {

@@ -6,8 +6,6 @@ import { cidOfBytes } from '../content/index.js'
 import { claimContents, type PlacementSync } from '../healing/index.js'
 import {
   type Cluster,
-  type CosignedBlock,
-  type Cosigner,
   checkExported,
   fileIdsOf,
   type History,
@@ -27,7 +25,6 @@ import type { Lease, References } from '../store/index.js'
 
 export interface HistoryArchiveComponents {
   history: Pick<History, 'export'>
-  cosigner: Pick<Cosigner, 'cosign'>
   memberKeys: Pick<MemberKeys, 'add' | 'create' | 'current' | 'keys'>
   cluster: Pick<Cluster, 'rebuild'>
   metadata: Pick<Metadata, 'execute' | 'read'>
@@ -127,11 +124,6 @@ export class HistoryArchive {
     signal?.throwIfAborted()
     await this.#components.memberKeys.add(key)
     return writtenKey(key)
-  }
-
-  /** See {@link Cosigner.cosign}. */
-  cosign(path: string, options: AbortOptions = {}): Promise<CosignedBlock> {
-    return this.#components.cosigner.cosign(path, options)
   }
 
   /** See `Cluster.rebuild`. */

@@ -84,9 +84,7 @@ describe.each([1, FORMAT + 1])('format %i', (format) => {
     for (const step of ['mkdir /a', 'history seal', `history export ${file}`])
       await ok(dataDir, step)
     renumber(file)
-    const commands = ['verify', 'import', 'cosign', 'rebuild --from'].map(
-      (verb) => `history ${verb} ${file}`,
-    )
+    const commands = ['verify', 'import', 'rebuild --from'].map((verb) => `history ${verb} ${file}`)
     await expectRefused(dataDir, commands, folder)
   })
 

@@ -2,10 +2,9 @@
 import { describe, expect, test, vi } from 'vitest'
 import { DiskFullError } from '../../src/base/index.js'
 import { cidOf, parseCid } from '../../src/content/index.js'
-import { CachedContents, Collector, EarlyDrop, SpaceMeter } from '../../src/healing/index.js'
+import { CachedContents, Collector, SpaceMeter } from '../../src/healing/index.js'
 import { pastVersions } from '../../src/metadata/index.js'
 import type { Table } from '../../src/network/index.js'
-import { silentLog } from '../../src/observability/index.js'
 import { randomChunk } from '../support/chunk-store-suite.js'
 import { randomBytes } from '../support/data.js'
 import { collect, pieces } from '../support/files.js'
@@ -194,62 +193,6 @@ describe('background collections', () => {
     const infos = await store.info([before.digest, after.digest])
     const isCached = await cache.find()
     expect(infos.map((info) => isCached(info!))).toEqual([true, false])
-  })
-})
-
-describe('dropping early', () => {
-  /** The trash has two files that free nothing or little, and then three with four chunks each. */
-  async function full(chunksMax: number, audit = async () => {}) {
-    const all = await setUp()
-    const { namespace, store, shared, time, put } = all
-    for (const path of ['/kept', '/same']) await put(path, chunks(1, 9))
-    await put('/tiny', Buffer.from('15 bytes or so'))
-    for (const path of ['/same', '/tiny']) await namespace.remove(path)
-    for (const seed of [1, 2, 3]) {
-      await put(`/${seed}`, chunks(4, seed))
-      await namespace.remove(`/${seed}`)
-    }
-    const audited: string[] = []
-    const drop = new EarlyDrop(
-      {
-        ...shared,
-        lackingBytes: async () => Math.max(0, (await store.stats()).bytes - chunksMax * CHUNK),
-        audit: (versions) =>
-          audit().then(() => void audited.push(...versions.map(({ path }) => path))),
-        timers: time.timers,
-        log: silentLog,
-      },
-      { peerId: SELF },
-    )
-    return { ...all, drop, audited }
-  }
-  const ALL = ['/same', '/tiny', '/1', '/2', '/3']
-
-  test('drops only the oldest versions that make room, and audits them', async () => {
-    const { drop, audited, pastPaths, chunksUsed } = await full(7)
-    await drop.run()
-    expect(audited).toEqual(['/1', '/2'])
-    expect(await pastPaths()).toEqual(['/same', '/tiny', '/3'])
-    expect(await chunksUsed()).toEqual({ filesBytes: 1, versionsBytes: 4 })
-  })
-
-  test('drops nothing if all versions together would not end the shortage', async () => {
-    const { drop, pastPaths } = await full(0.5)
-    await drop.run()
-    expect(await pastPaths()).toEqual(ALL)
-  })
-
-  test('drops nothing if the garbage makes enough room', async () => {
-    const { drop, store, pastPaths } = await full(14)
-    await store.put([randomChunk(4 * CHUNK)])
-    await drop.run()
-    expect(await pastPaths()).toEqual(ALL)
-  })
-
-  test("drops nothing if the audit log can't be written", async () => {
-    const { drop, pastPaths } = await full(7, () => Promise.reject(new Error('no audit')))
-    await expect(drop.run()).rejects.toThrow('no audit')
-    expect(await pastPaths()).toEqual(ALL)
   })
 })
 

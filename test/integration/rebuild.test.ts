@@ -220,32 +220,21 @@ test('an import adds the paths of an export whose contents are still there, and 
   expect((await node.ok(['cat', '/notes/large'])).bytes.equals(large)).toBe(true)
 })
 
-test('a cosigner notices a changed past', async () => {
+test('a known block shows a changed past', async () => {
   const node = await spawnNode()
-  const cosigner = join(tempDir(), 'cosigner')
-  const [first, second, cosigned] = ['1', '2', 'block'].map((name) => join(tempDir(), name))
+  const [first, second] = ['1', '2'].map((name) => join(tempDir(), name))
   await node.ok(['mkdir', '/a'])
   await node.ok(['history', 'seal'])
   await node.ok(['history', 'export', first!])
   await node.ok(['mkdir', '/b'])
   await node.ok(['history', 'seal'])
   await node.ok(['history', 'export', second!])
-  await runCli(['init', '--data-dir', cosigner])
-  const cosign = (file: string) => runCli(['history', 'cosign', file, '--data-dir', cosigner])
-  expect((await cosign(first!)).stderr).toContain('for the first time')
-  const signed = await cosign(second!)
-  expect(signed.stderr).toContain('contains block 1, which this node saw before')
-  writeFileSync(cosigned!, signed.stdout)
-  expect((await cosign(first!)).stderr).toContain('the past was changed: block 2')
-
   const shown = (await node.ok(['history', 'show', '2', '--qr'])).stdout
   const [, text = ''] = /^Text +(\S+)$/m.exec(shown) ?? []
-  for (const known of [text, cosigned!]) {
-    await node.ok(['history', 'verify', '--against', known])
-    await node.ok(['history', 'verify', second!, '--against', known])
-    const shorter = await node.run(['history', 'verify', first!, '--against', known])
-    expect([shorter.code, shorter.stdout]).toEqual([3, expect.stringContaining('it is missing')])
-  }
+  await node.ok(['history', 'verify', '--against', text])
+  await node.ok(['history', 'verify', second!, '--against', text])
+  const shorter = await node.run(['history', 'verify', first!, '--against', text])
+  expect([shorter.code, shorter.stdout]).toEqual([3, expect.stringContaining('it is missing')])
   const other = text.replace(/.$/, (digit) => (digit === '0' ? '1' : '0'))
   const replaced = await node.run(['history', 'verify', '--against', other])
   expect([replaced.code, replaced.stdout]).toEqual([

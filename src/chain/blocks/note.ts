@@ -75,17 +75,13 @@ export function isSignedBy(text: string, { signer, signature }: NoteSignature): 
 }
 
 /** The key with which a node signs. @throws INVALID_ARGUMENT */
-export function nodeKeyOf(peerId: string): KeyObject {
+function nodeKeyOf(peerId: string): KeyObject {
   const x = Buffer.from(publicKeyOf(peerId)).toString('base64url')
   return createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' })
 }
 
 /** The key id at the start of a signature. Programs that have a list of keys use it to find the right key. */
-export function keyId(
-  signer: string,
-  publicKey: Uint8Array,
-  algorithm = ALGORITHM_ED25519,
-): Uint8Array {
+function keyId(signer: string, publicKey: Uint8Array, algorithm = ALGORITHM_ED25519): Uint8Array {
   const named = Buffer.concat([Buffer.from(`${signer}\n`), Uint8Array.of(algorithm), publicKey])
   return hash('sha256', named, 'buffer').subarray(0, KEY_ID_BYTES)
 }
@@ -102,7 +98,7 @@ export function formatVerifier(signer: string): string {
 }
 
 /** @throws INVALID_ARGUMENT */
-export function publicKeyOf(peerId: string): Uint8Array {
+function publicKeyOf(peerId: string): Uint8Array {
   if (peerId.length <= PEER_ID_TEXT_MAX) {
     const bytes = decodeBase58(peerId)
     const isEd25519 =

@@ -106,18 +106,6 @@ export const nodeSet: CliCommand = async (context, [given], options) => {
   if (changes.kind === 'witness') context.note('files on it move to the other nodes')
 }
 
-export const nodeWake: CliCommand = async (context, [given]) => {
-  const { client } = await context.running()
-  const request = { node: String(given) }
-  const { peerId, macs } = await client.durability.wakeNode(request, { signal: context.signal })
-  if (context.json) {
-    context.value({ event: 'sent', peerId, macs })
-    return
-  }
-  context.line(`sent a wake-up packet to ${shown(request.node)} (${macs.join(', ')})`)
-  context.note('it works if wake-on-LAN is switched on in the settings of that machine')
-}
-
 /** Reads the options `--witness`, `--part-time`, `--full-time` and `--capacity`. */
 export function nodeKindOf(options: Options): { kind?: string; capacityBytes?: number } {
   const kinds = (['witness', 'partTime', 'fullTime'] as const).filter((each) => options[each])

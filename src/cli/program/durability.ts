@@ -197,15 +197,6 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     ).option('--force', "do not ask if the disk can't be read"),
     async () => (await disks()).diskRetire,
   )
-  act(
-    leaf(
-      node,
-      'wake <node>',
-      'wake a sleeping node in the same local network (wake-on-LAN)',
-      'node wake laptop',
-    ),
-    async () => (await durability()).nodeWake,
-  )
   const balances = async () => await import('../cluster/balance.js')
   const rebalance = group(
     'rebalance',

@@ -22,7 +22,6 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
     'history ls',
   )
   const commands = async () => await import('../cluster/history.js')
-  const knownBlocks = async () => await import('../cluster/known-blocks.js')
   const rebuilding = async () => await import('../cluster/rebuild.js')
   const retentionCommands = async () => await import('../cluster/retention.js')
   act(
@@ -59,7 +58,7 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
       'history verify',
     ).option(
       '--against <text>',
-      'check that the chain contains this block: the text of "history show --qr", or a file of "history cosign"',
+      'check that the chain contains this block: the text of "history show --qr"',
     ),
     async () => (await commands()).historyVerify,
   )
@@ -158,15 +157,6 @@ export function addHistoryCommands({ program, act, leaf, group }: Build): void {
       'history import history.jsonl --to /old',
     ).option('--to <path>', 'the folder for the files (default: /)'),
     async () => (await rebuilding()).historyImport,
-  )
-  act(
-    leaf(
-      history,
-      'cosign <file>',
-      'sign the exported history of another cluster, if it still contains the last block that this node signed',
-      'history cosign history.jsonl > block.txt',
-    ),
-    async () => (await knownBlocks()).historyCosign,
   )
   act(
     leaf(

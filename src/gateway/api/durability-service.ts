@@ -21,7 +21,7 @@ export interface DurabilityServiceComponents {
   copies: CopiesControl
   drains: DrainControl
   balancer: BalanceControl
-  cluster: Pick<ClusterControl, 'setNode' | 'wake'>
+  cluster: Pick<ClusterControl, 'setNode'>
   policies: PolicyControl
   scrubber: ScrubControl
   copiesCheck: CopiesCheckControl
@@ -91,10 +91,6 @@ export function durabilityService({
     async pauseScrub({ paused }) {
       await scrubber.setPaused(paused)
       return scrubber.status()
-    },
-    async wakeNode({ node }) {
-      const { peerId, macs } = await cluster.wake(node)
-      return { peerId, macs: [...macs] }
     },
     setNode({ node, kind, capacityBytes, name, zone }, { options }) {
       const changes = {

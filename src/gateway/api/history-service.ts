@@ -51,7 +51,6 @@ export function historyService(
       const imported = await archive.import(path, target, options)
       return { ...imported, time: new Date(imported.timeMs).toISOString() }
     },
-    cosign: ({ path }, { options }) => archive.cosign(path, options),
     showHistoryKey: async (_, { options }) => (await archive.key(options)) ?? {},
     createHistoryKey: (_, { options }) => archive.createKey(options),
     addHistoryKey: ({ words }, { options }) => archive.addKey(words, options),

@@ -101,7 +101,6 @@ export const DURABILITY_RIGHTS: ServiceRights<typeof DurabilityService> = {
   drainNode: 'manage',
   undrainNode: 'manage',
   setNode: 'manage',
-  wakeNode: 'manage',
   listPolicies: { verb: 'read', ...nothing },
   showPolicy: { verb: 'read', ...nothing },
   estimateRoom: 'read',
@@ -180,7 +179,6 @@ export const HISTORY_RIGHTS: ServiceRights<typeof HistoryService> = {
   exportHistory: { verb: 'read', ...everything },
   importHistory: { verb: 'local', paths: ({ target }) => [target] },
   rebuild: 'local',
-  cosign: 'local',
   // Not for browsers, because the key must not be on any web page.
   showHistoryKey: 'local',
   createHistoryKey: 'local',

@@ -9,7 +9,6 @@ import { join } from 'node:path'
 import {
   CLOCK_TOLERANCE_MS,
   type Clock,
-  DpsError,
   type ErrorCode,
   turnsOf,
   withoutSecrets,
@@ -117,19 +116,6 @@ export class AuditLog {
   /** Records a change that somebody has made without a key, in a public bucket. */
   changeAnonymously(call: AuditedCall): void {
     this.#anonymous.append(this.#lineOf(limited(call)))
-  }
-
-  /**
-   * Records changes that the node is about to make by itself, and waits until they are in the file.
-   *
-   * @throws UNAVAILABLE if some may be lost. Then the changes must not be made
-   */
-  async announce(calls: readonly AuditedCall[]): Promise<void> {
-    const { losses } = this.#changes
-    for (const call of calls) this.change(call)
-    await this.#changes.settled()
-    if (this.#changes.losses > losses)
-      throw new DpsError('UNAVAILABLE', "the audit log can't be written")
   }
 
   /** Records a refused attempt. */

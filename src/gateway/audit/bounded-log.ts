@@ -23,8 +23,6 @@ interface CurrentFile {
 
 export class BoundedLog {
   readonly #init: BoundedLogInit
-  /** Counts the failures in which lines were lost. */
-  losses = 0
   #waiting: string[] = []
   #waitingCharacters = 0
   #writing: Promise<void> | undefined
@@ -37,7 +35,6 @@ export class BoundedLog {
   /** Writes the line soon. The caller doesn't wait for the disk. */
   append(line: string): void {
     if (this.#waitingCharacters > WAITING_CHARACTERS_MAX) {
-      this.losses++
       this.#init.onError(new DpsError('RESOURCE_EXHAUSTED', 'the disk is too slow'))
       return
     }
@@ -72,7 +69,6 @@ export class BoundedLog {
         await this.#append(text)
       } catch (error) {
         this.#current = undefined
-        this.losses++
         this.#init.onError(error)
       }
     }

@@ -18,8 +18,6 @@ export interface ImaginedRemovalsInit {
   view: View
   references: Pick<References, 'imagineUnplacing'>
   peerId: string
-  /** Also counts the share of a file in erasure coded slices that other files still need. */
-  countsShares: boolean
 }
 
 export class ImaginedRemovals {
@@ -82,14 +80,14 @@ export class ImaginedRemovals {
   }
 
   async #releaseSlices({ extent, sizeBytes }: ContentRecord): Promise<number> {
-    const { view, peerId, countsShares } = this.#init
+    const { view, peerId } = this.#init
     const { coding, holders = [], contents } = extentOf(view, extent!) ?? {}
     if (coding === undefined) return 0
     let bytes = 0
     for (const { slice, state } of holders.filter((each) => each.peerId === peerId)) {
       if (state === 'pending') continue
       if (contents === 1) bytes += await this.#unplace(cidOfBytes(coding.slices[slice!]!))
-      else if (countsShares) bytes += Math.floor(sizeBytes / coding.needed)
+      else bytes += Math.floor(sizeBytes / coding.needed)
     }
     return bytes
   }

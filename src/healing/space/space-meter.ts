@@ -223,7 +223,6 @@ export class SpaceMeter implements Part {
       view,
       references: { imagineUnplacing },
       peerId: this.#peerId,
-      countsShares: true,
     })
     const sums = { versionsBytes: 0, historyBytes: 0, partsBytes: 0 }
     const parts = multipartFolder(view)

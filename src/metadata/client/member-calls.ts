@@ -45,8 +45,6 @@ export interface ClusterNetwork {
   addrs(): readonly string[]
   /** The MAC addresses of this machine. */
   macs?(): readonly string[]
-  /** Sends wake-up packets to these MAC addresses. */
-  wake?(macs: readonly string[]): Promise<void>
 }
 
 /** A request for a handler. */

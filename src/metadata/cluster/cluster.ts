@@ -487,18 +487,6 @@ export class Cluster implements Part {
     return { peerId }
   }
 
-  /** Sends a wake-up packet to a sleeping member. It reaches only the local network of this node. */
-  async wake(peer: string): Promise<{ peerId: string; macs: readonly string[] }> {
-    const { peerId, macs } = this.#membership.members.resolve(peer)
-    if (macs.length === 0) {
-      throw new DpsError('FAILED_PRECONDITION', `the MAC address of ${peer} is not known`, {
-        hint: 'it becomes known when the node runs for a moment',
-      })
-    }
-    await this.#networkNeeded().wake?.(macs)
-    return { peerId, macs }
-  }
-
   /**
    * Removes a member, which may be unreachable, and revokes its credentials. For this node itself use `leave`. Once the
    * request is committed, the leader finishes it, also if this node fails.

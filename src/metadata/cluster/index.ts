@@ -9,7 +9,6 @@ export { recordsWithoutLeader } from './presence.js'
 export {
   isNearlyFull,
   NodeReports,
-  nearlyFullBytes,
   type OwnReport,
   type Restoring,
   UNKNOWN_SPACE,

@@ -58,7 +58,7 @@ export function isNearlyFull(report: OwnReport): boolean {
 }
 
 /** With less free space than this, a member is nearly full. */
-export function nearlyFullBytes({ capacityBytes }: OwnReport): number {
+function nearlyFullBytes({ capacityBytes }: OwnReport): number {
   return Math.min(NEARLY_FULL_BYTES, capacityBytes * NEARLY_FULL_SHARE)
 }
 

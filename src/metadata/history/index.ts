@@ -1,5 +1,4 @@
 /** Reads, compares, restores, exports and purges past states. */
-export { type CosignedBlock, Cosigner } from './cosigner.js'
 export { CoveredFiles } from './covered-files.js'
 export { checkExported, fileIdsOf, lastSealed, type SavedHistory } from './export.js'
 export { History } from './history.js'

@@ -207,10 +207,6 @@ export const FILES_BUGS: readonly Mutation[] = [
     ),
   },
   {
-    name: 'full disks drop past versions although nobody has allowed it',
-    patches: patch('node/space.ts', 'settings.store.dropPastWhenFull && ', ''),
-  },
-  {
     name: 'an open connection counts as an answer',
     patches: patch('metadata/cluster/presence.ts', '(ageMs ?? Infinity) < SILENT_MS', 'true'),
   },

@@ -284,7 +284,6 @@ export class SimNode {
       // Each change opens its file anew, so it needs no reports.
       feed: { read: async function* () {} } as never,
       history: undefined as never,
-      cosigner: undefined as never,
       memberKeys: undefined as never,
       cluster: cluster as never,
     })

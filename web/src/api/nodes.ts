@@ -85,11 +85,6 @@ export async function removePolicy(name: string): Promise<void> {
   await call('DurabilityService/RemovePolicy', { name })
 }
 
-/** Sends a packet that wakes a sleeping machine in the same local network. Nobody confirms it. */
-export async function wakeNode(node: string): Promise<void> {
-  await call('DurabilityService/WakeNode', { node })
-}
-
 export type Recovery = Answer<'ClusterService/Recover'>
 
 /** Continues without the nodes that are away. Without `force` it only says what would happen. */

@@ -2,7 +2,7 @@
 
 import { useState } from 'react'
 import { majorityOf } from '../../../src/base/majority'
-import { type Recovery, recover, wakeNode } from '../api/nodes'
+import { type Recovery, recover } from '../api/nodes'
 import { report } from '../state/actions'
 import { titleOf } from '../state/cluster'
 import { showToast } from '../state/toasts'
@@ -53,19 +53,6 @@ export function RecoveryGuide({ watched: { cluster, nodes } }: PageProps) {
                   away since {formatTimeInSentence(node.stateSinceMs)}
                 </span>
               </span>
-              <button
-                type="button"
-                className="btn tiny line"
-                onClick={() =>
-                  wakeNode(node.peerId).then(
-                    () => showToast(`A wake-up packet was sent to ${titleOf(node)}`),
-                    report,
-                  )
-                }
-              >
-                <Icon name="power" small />
-                Wake
-              </button>
             </li>
           ))}
         </ul>
