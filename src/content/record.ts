@@ -1,5 +1,5 @@
 /**
- * The header of a stored chunk. Every read checks the CRC of the bytes, which is fast (5 GB/s). Verification and
+ * The header of a stored chunk. Every read checks the CRC of the bytes, which is fast. Verification and
  * other peers check the sha2-256.
  */
 

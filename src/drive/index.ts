@@ -7,6 +7,7 @@
  * Goals: all protocols see the same files, with the same rules.
  * Non-goals: choosing holders (write), the protocols themselves (gateway).
  */
+
 export { Buckets, pathOfObject } from './buckets/buckets.js'
 export type { ObjectDetails } from './buckets/codec.js'
 export { ConfiguredBuckets } from './buckets/configured-buckets.js'
@@ -21,8 +22,7 @@ export {
 export { compareKeys } from './buckets/folder-keys.js'
 export { BucketLifecycle } from './buckets/lifecycle.js'
 export type { BucketLock } from './buckets/locks.js'
-export type { MultipartUpload } from './buckets/multipart.js'
-export type { UploadedPart } from './buckets/part-lists.js'
+export type { MultipartUpload, UploadedPart } from './buckets/multipart.js'
 export { type PublicBucket, PublicRights } from './buckets/public-buckets.js'
 export type { BucketSettings, LifecycleRule } from './buckets/settings.js'
 export type { ObjectVersion } from './buckets/version-list.js'

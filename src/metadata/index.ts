@@ -228,7 +228,6 @@ export {
   type ChangeNote,
   COPY_ITEMS_MAX,
   type CopyItem,
-  changedNames,
   changeInScope,
   changeNotes,
   chargedFolders,

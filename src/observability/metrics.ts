@@ -1,8 +1,7 @@
 /** Counters, gauges and histograms of one node, in the text format of Prometheus. */
 import { readFileSync } from 'node:fs'
-import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'prom-client'
+import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
 import { assert, memoryBudget } from '../base/index.js'
-import { Histogram } from './histogram.js'
 
 export interface MetricInit<Label extends string> {
   /** `dps_<module>_<what>_<unit>`. Counters end in `_total`. */
@@ -83,15 +82,13 @@ export class Metrics {
   }
 
   histogram<Label extends string = never>(init: HistogramInit<Label>): Histogram<Label> {
-    const known: unknown = this.#registry.getSingleMetric(init.name)
+    const known = this.#registry.getSingleMetric(init.name)
     if (known !== undefined) {
       assert(known instanceof Histogram, `metric ${init.name} is not a histogram`)
-      return known
+      return known as Histogram<Label>
     }
-    const made = new Histogram<Label>({ ...plain(init), buckets: init.buckets ?? SECONDS_BUCKETS })
-    // The registry only calls `get`.
-    this.#registry.registerMetric(made as unknown as Metric)
-    return made
+    const { buckets = SECONDS_BUCKETS } = init
+    return new Histogram({ ...plain(init), buckets, registers: [this.#registry] })
   }
 
   /**

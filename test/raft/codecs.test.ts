@@ -17,10 +17,8 @@ import { decodePromises, encodePromises } from '../../src/raft/log/promises-file
 import {
   decodeBegin,
   decodeFrame,
-  decodeInFull,
   encodeBegin,
   encodeHello,
-  encodeInFull,
   encodeMessage,
   encodePing,
   encodePong,
@@ -28,7 +26,6 @@ import {
   type Frame,
   messageFrom,
 } from '../../src/raft/transport/message-codec.js'
-import { decodeShort, encodeShort } from '../../src/raft/transport/short-message-codec.js'
 import { plain } from '../support/log-store-suite.js'
 
 const HELLO = { clusterId: 'c1', from: 'a:1', to: 'b:2' }
@@ -235,60 +232,6 @@ describe('raft codecs: messages', () => {
     const entries = [{ kind: 'config' as const, index: 10, term: 3, change }]
     const { header, body } = encodeMessage({ ...append, entries })
     expect(() => decodeMessage(header, body)).toThrow('invalid member id')
-  })
-
-  const number = fc.oneof(fc.nat(300), fc.maxSafeNat(), fc.constantFrom(0, 127, 128, 2 ** 32))
-
-  test('raft codecs: our encoder writes the same bytes as protons', () => {
-    const shorts: fc.Arbitrary<Message> = fc
-      .tuple(fc.nat(6), number, number, number, number, fc.integer({ min: 0, max: 2 ** 32 - 1 }))
-      .map(([kind, term, index, other, third, checksum]): Message => {
-        const base = { ...BASE, term }
-        const held = { index: third, term: other, checksum }
-        if (kind === 4) return { ...base, type: 'heartbeat', commit: index, round: other, held }
-        if (kind === 5) return { ...base, type: 'heartbeatReply', round: index, held }
-        if (kind === 0) return { ...base, type: 'appendReply', rejected: false, index }
-        if (kind === 1) return { ...base, type: 'heartbeat', commit: index, round: other }
-        if (kind === 2) return { ...base, type: 'heartbeatReply', round: index }
-        const [prevIndex, prevTerm, commit] = [index, other, third]
-        const checked = kind === 6 && { prevChecksum: checksum }
-        return { ...base, type: 'append', prevIndex, prevTerm, ...checked, commit, entries: [] }
-      })
-    fc.assert(
-      fc.property(shorts, (message) => {
-        const full = encodeInFull(message)
-        expect(hex(encodeShort(message)!)).toBe(hex(full))
-        expect({ kind: 'message', message: decodeShort(full) }).toEqual(decodeInFull(full))
-      }),
-    )
-    const rare = MESSAGES.filter(([, message]) => encodeShort(message) === undefined)
-    const short = ['append', 'append reply', 'heartbeat', 'heartbeat reply']
-    expect(MESSAGES.map(([name]) => name).filter((name) => !short.includes(name))).toEqual(
-      rare.map(([name]) => name),
-    )
-    for (const [, message] of rare) expect(decodeShort(encodeInFull(message))).toBeUndefined()
-  })
-
-  test('raft codecs: our decoder reads any bytes like protons', () => {
-    const short = MESSAGES.map(([, message]) => message).filter((each) => encodeShort(each))
-    const start = fc.constantFrom(...short.map(encodeInFull))
-    const change = fc.tuple(fc.nat(), fc.nat(255))
-    const changes = fc.array(change, { maxLength: 3 })
-    const tail = fc.uint8Array({ maxLength: 6 })
-    let read = 0
-    fc.assert(
-      fc.property(start, changes, tail, fc.boolean(), (from, each, more, fits) => {
-        const bytes = new Uint8Array([...from, ...more])
-        if (fits) bytes[3] = bytes.length - 4
-        for (const [at, value] of each) bytes[at % bytes.length] = value
-        const message = decodeShort(bytes)
-        if (message === undefined) return
-        read++
-        expect(decodeInFull(bytes)).toEqual({ kind: 'message', message })
-      }),
-      { numRuns: 5000 },
-    )
-    expect(read).toBeGreaterThan(100)
   })
 
   test('raft codecs: golden bytes of other frames', () => {

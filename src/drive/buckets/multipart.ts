@@ -2,8 +2,10 @@
  * Uploads in parts. Each part is a file in a folder of the upload, so the cluster keeps it like any other file. At the
  * end the parts become one composed file, without reading or copying their bytes.
  */
+
 import { createHash, randomBytes } from 'node:crypto'
 import type { WholeFile } from '../../content/index.js'
+import { cidOfBytes } from '../../content/index.js'
 import {
   listEntries,
   type Metadata,
@@ -24,8 +26,8 @@ import {
 } from '../namespace/part-folders.js'
 import { checkRoom, type Room, roomAt, sizeAt, within } from '../namespace/quotas.js'
 import { decodeDetails, encodeDetails, type ObjectDetails } from './codec.js'
-import { lookUp, namesIn } from './entries.js'
-import { KEPT_PARTS_MIN, PartLists, type UploadedPart } from './part-lists.js'
+import type { ListedObject } from './entries.js'
+import { listedObject, lookUp, namesIn } from './entries.js'
 
 const ID = /^[0-9a-f]{32}$/
 const PARTS_MAX = 10_000
@@ -47,13 +49,18 @@ export interface MultipartUpload {
   details: ObjectDetails
 }
 
+export interface UploadedPart extends Omit<ListedObject, 'fileId'>, WholeFile {
+  number: number
+}
+
+/** Other entries in the folder of an upload aren't parts. */
+const PART_NAME = /^\d{5}$/
+
 export class MultipartUploads {
   readonly #components: MultipartComponents
-  readonly #lists: PartLists
 
   constructor(components: MultipartComponents) {
     this.#components = components
-    this.#lists = new PartLists(components.metadata)
   }
 
   /** @param details the metadata, tags and lock of the object */
@@ -95,7 +102,6 @@ export class MultipartUploads {
     const limited = within(source, (sizeBytes) => checkRoom(room, sizeBytes))
     const policy = await this.#policyFor(upload, options)
     await this.#put(upload.id, nameOf(number), limited, details, options, { policy })
-    this.#prepareEnd(upload, number)
   }
 
   async #policyFor({ bucket, key }: MultipartUpload, options: CallOptions): Promise<string> {
@@ -133,7 +139,6 @@ export class MultipartUploads {
       details: encodeDetails(details),
     }
     onlyChange(await this.#components.metadata.execute({ type: 'copy', items: [item] }, options))
-    this.#prepareEnd(upload, number)
   }
 
   async #put(
@@ -160,14 +165,18 @@ export class MultipartUploads {
     options: CallOptions = {},
   ): Promise<UploadedPart[]> {
     const view = await this.#components.metadata.read(options)
-    const folder = lookUp(view, [S3_UPLOADS_FOLDER, id])
-    const parts = folder === undefined ? [] : await this.#lists.read(view, folder, options)
-    return parts.filter(({ number }) => number > after).slice(0, limit)
-  }
-
-  /** Reads the parts of a large upload now and then, so that its end need not read them all. */
-  #prepareEnd(upload: MultipartUpload, number: number): void {
-    if (number % KEPT_PARTS_MIN === 0) this.parts(upload, {}).catch(() => {})
+    const directoryId = lookUp(view, [S3_UPLOADS_FOLDER, id])?.directoryId
+    if (directoryId === undefined) return []
+    const parts: UploadedPart[] = []
+    for await (const page of listEntries(view, directoryId, options)) {
+      for (const info of page) {
+        if (!PART_NAME.test(info.name) || Number(info.name) <= after) continue
+        const { fileId, ...object } = listedObject(info)
+        if (parts.push({ ...object, number: Number(info.name), cid: cidOfBytes(fileId) }) === limit)
+          return parts
+      }
+    }
+    return parts
   }
 
   /** All unfinished uploads to a bucket, sorted by their keys. */
@@ -232,9 +241,7 @@ export class MultipartUploads {
   async abort({ id }: Pick<MultipartUpload, 'id'>, options: CallOptions = {}): Promise<void> {
     const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id] }
     const { metadata } = this.#components
-    const { directoryId } = lookUp(await metadata.read({ stale: true }), place.names) ?? {}
     await metadata.execute({ type: 'remove', place, recursive: true }, options)
-    if (directoryId !== undefined) this.#lists.drop(directoryId)
   }
 }
 

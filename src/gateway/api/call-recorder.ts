@@ -1,7 +1,6 @@
 /** Metrics, log and audit lines of the API's calls. */
 import { type DpsError, toDpsError, withoutSecrets } from '../../base/index.js'
 import type {
-  HistogramSeries,
   Log,
   LogFields,
   Metrics,
@@ -29,8 +28,6 @@ export class CallRecorder {
   readonly #userDelays: CallRecorderComponents['userDelays']
   readonly #seconds
   readonly #bytes
-  /** Durations of successful calls by name. Looking them up by labels takes longer. */
-  readonly #succeeded = new Map<string, HistogramSeries>()
   readonly #names = new Set<string>()
 
   constructor(log: Log, { metrics, audit, spans, userDelays }: CallRecorderComponents) {
@@ -114,17 +111,7 @@ export class CallRecorder {
   }
 
   #measure(name: string, code: string | undefined, seconds: number): void {
-    if (code !== undefined) {
-      this.#names.add(name)
-      this.#seconds.labels(name, code).observe(seconds)
-      return
-    }
-    let series = this.#succeeded.get(name)
-    if (series === undefined) {
-      this.#names.add(name)
-      series = this.#seconds.labels(name, 'OK')
-      this.#succeeded.set(name, series)
-    }
-    series.observe(seconds)
+    this.#names.add(name)
+    this.#seconds.labels(name, code ?? 'OK').observe(seconds)
   }
 }

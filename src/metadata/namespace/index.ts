@@ -68,7 +68,6 @@ export {
 export {
   ALL_ENTRIES,
   BUCKET_ENTRIES,
-  changedNames,
   entryDirectoryOf,
   entryNameOf,
   entryRange,

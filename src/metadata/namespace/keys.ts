@@ -51,12 +51,6 @@ export function entryNameOf(key: Uint8Array): string {
   return decoder.decode(key.subarray(ENTRY_PREFIX_BYTES))
 }
 
-/** The names of those entries of a directory whose keys are among these. */
-export function changedNames(keys: readonly KeyText[], directory: DirectoryId): string[] {
-  const prefix = entryKey(directory, '')
-  return keys.filter((key) => key.startsWith(prefix)).map((key) => entryNameOf(bytesOfKey(key)))
-}
-
 export function transactionKey(id: number): KeyText {
   return keyOf(PREFIX.transactions, id)
 }

@@ -7,7 +7,7 @@ import {
   RaftSnapshotFinish,
   RaftSnapshotPiece,
   type RaftHello as WireHello,
-  type RaftMessage as WireMessage,
+  RaftMessage as WireMessage,
 } from '../../wire/raft/raft.js'
 import type { NodeId } from '../core/configuration.js'
 import type { EntryId, Message, MessageBody } from '../core/types.js'
@@ -21,15 +21,27 @@ import {
   nodeIdFrom,
 } from '../log/entry-codec.js'
 import { peerOf } from './node-id.js'
-import {
-  BLANK,
-  decodeShort,
-  encodeShort,
-  FRAME_KIND,
-  fieldsOfHeld,
-  MESSAGE_TYPE,
-} from './short-message-codec.js'
 import type { SnapshotMessage } from './transport.js'
+
+const FRAME_KIND = { hello: 1, message: 2, refusal: 3, ping: 4, pong: 5 } as const
+
+const MESSAGE_TYPE = {
+  vote: 1,
+  voteReply: 2,
+  append: 3,
+  appendReply: 4,
+  heartbeat: 5,
+  heartbeatReply: 6,
+  snapshot: 7,
+  timeoutNow: 8,
+  transfer: 9,
+  readIndex: 10,
+  readIndexReply: 11,
+  termNotice: 12,
+} as const
+
+/** A message with the default value in every field. */
+const BLANK: Readonly<WireMessage> = WireMessage.decode(new Uint8Array(0))
 
 /** Longest context of a read. The runner's contexts are much shorter. */
 const CONTEXT_CHARS_MAX = 256
@@ -80,14 +92,14 @@ export function encodePong(number: number, clockMs: number, cloned = false): Uin
 
 /** Encodes a message without its sender and receiver, which the stream's hello names. */
 export function encodeMessage(message: Message): { header: Uint8Array; body?: Uint8Array } {
-  const header = encodeShort(message) ?? encodeInFull(message)
+  const header = RaftFrame.encode({ kind: FRAME_KIND.message, message: wireOf(message) })
   if (message.type !== 'append' || message.entries.length === 0) return { header }
   return { header, body: encodeEntries(message.entries) }
 }
 
-/** Encodes any message. `encodeShort` is the faster way for common ones. */
-export function encodeInFull(message: Message): Uint8Array {
-  return RaftFrame.encode({ kind: FRAME_KIND.message, message: wireOf(message), number: 0 })
+/** The fields in which a heartbeat or its reply names an entry. */
+function fieldsOfHeld(held: EntryId | undefined): Partial<WireMessage> | undefined {
+  return held && { prevIndex: held.index, logTerm: held.term, checksum: held.checksum }
 }
 
 function wireOf(message: Message): WireMessage {
@@ -170,12 +182,6 @@ const MESSAGE_LIMITS = {
 
 /** @throws INVALID_ARGUMENT for anything that isn't a frame of this protocol */
 export function decodeFrame(bytes: Uint8Array): Frame {
-  const message = decodeShort(bytes)
-  return message === undefined ? decodeInFull(bytes) : { kind: 'message', message }
-}
-
-/** Decodes any frame. `decodeShort` is the faster way for common ones. */
-export function decodeInFull(bytes: Uint8Array): Frame {
   const wire = decodeAs('frame', () =>
     RaftFrame.decode(bytes, { limits: { message: MESSAGE_LIMITS } }),
   )

@@ -1,28 +1,27 @@
 /** Checksums with which parts of a stored chunk can be checked without reading all of it. */
-import { crc32, crc32c } from '../../base/index.js'
+import { crc32 } from '../../base/index.js'
 
 /** Parts of this size are read and checked at once. */
 export const PART_BYTES = 64 * 1024
 
 export interface Checksums {
-  /** CRC-32C of all bytes. */
+  /** CRC-32 of all bytes. */
   dataCrc: number
   /** For each part, the CRC-32 of all bytes up to its end (u32). Empty for a chunk of one part. */
   partCrcs: Uint8Array
 }
 
-/** The parts have another checksum than the whole chunk because it is three times as fast to calculate. */
+/** Reads each byte once: the checksum of the last part is that of the whole chunk. */
 export function checksums(bytes: Uint8Array): Checksums {
-  const dataCrc = crc32c(bytes)
   const parts = partsOf(bytes.length)
-  if (parts < 2) return { dataCrc, partCrcs: new Uint8Array(0) }
+  if (parts < 2) return { dataCrc: crc32(bytes), partCrcs: new Uint8Array(0) }
   const partCrcs = Buffer.alloc(4 * parts)
   let crc = 0
   for (let part = 0; part < parts; part++) {
     crc = crc32(bytes.subarray(part * PART_BYTES, (part + 1) * PART_BYTES), crc)
     partCrcs.writeUInt32BE(crc, 4 * part)
   }
-  return { dataCrc, partCrcs }
+  return { dataCrc: crc, partCrcs }
 }
 
 /** @param bytes whole parts of the chunk, beginning with the part number `first` */

@@ -1,5 +1,5 @@
 /** Reads records from the log, a limited number at a time, and checks their CRC. */
-import { crc32c, Limit } from '../../base/index.js'
+import { crc32, Limit } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import { levelCode, levelMessage } from '../../leveldb/index.js'
 import { arePartsIntact, PART_BYTES } from './checksums.js'
@@ -103,7 +103,7 @@ export class RecordReader {
       if (bytes.length !== at.sizeBytes) {
         return { at, reason: `its record has ${bytes.length} bytes instead of ${at.sizeBytes}` }
       }
-      if (crc32c(bytes) !== at.dataCrc) return { at, reason: 'its checksum is wrong' }
+      if (crc32(bytes) !== at.dataCrc) return { at, reason: 'its checksum is wrong' }
       return { at, bytes }
     } catch (error) {
       const code = levelCode(error)
