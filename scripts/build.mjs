@@ -50,6 +50,7 @@ const RARELY_USED = {
   age: 'src/vault/format/age.ts',
   's3-store': 'src/vault/stores/s3-store.ts',
   webauthn: 'src/gateway/access/webauthn.ts',
+  x509: 'src/gateway/tls/x509.ts',
 }
 
 // Bundled CommonJS packages call `require` for Node's own modules.

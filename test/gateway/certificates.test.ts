@@ -18,7 +18,10 @@ async function start(nowMs: number) {
   const now = () => facts.nowMs
   const certificates = new Certificates(
     {
-      authorities: { open: async (create) => (authority ??= create([])), onChange: () => () => {} },
+      authorities: {
+        open: async (create) => (authority ??= await create([])),
+        onChange: () => () => {},
+      },
       clock: { ...time.clock, now, confirmedNow: () => now() - facts.unconfirmedMs },
       machine: { now, hostname: () => facts.name, addresses: () => [facts.address] },
       timers: time.timers as never,

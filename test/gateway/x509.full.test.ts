@@ -4,7 +4,8 @@ import { generateKeyPairSync } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { createAuthority, createNodeCertificate, isLocalHost } from '../../src/gateway/tls/x509.js'
+import { isLocalHost } from '../../src/gateway/tls/local-hosts.js'
+import { createAuthority, createNodeCertificate } from '../../src/gateway/tls/x509.js'
 import { tempDir } from '../support/temp.js'
 
 const DAY_MS = 86_400_000

@@ -18,7 +18,7 @@ import {
 } from '../../base/index.js'
 import type { AuthorityStore, CertificateAuthority } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
-import { createAuthority, createNodeCertificate, isLocalHost } from './x509.js'
+import { isLocalHost } from './local-hosts.js'
 
 /**
  * People install the authority once, so no clock may decide when it is valid. RFC 5280, 4.1.2.5, gives this end to a
@@ -146,6 +146,7 @@ export class Certificates {
     const isValid =
       fromMs < validity.fromMs + EARLIER_MS / 2 && untilMs > validity.untilMs - NODE_MS / 2
     if (text === before && isValid) return
+    const { createNodeCertificate } = await import('./x509.js')
     const certificate = createNodeCertificate(this.#publicKey, authority, { hosts, ...validity })
     this.#current = { text, hosts, ...validity }
     this.#init.onChange({
@@ -189,7 +190,11 @@ export class Certificates {
 }
 
 /** @param names for which it may sign, besides those that only exist in local networks */
-export function newAuthority(names: readonly string[], nowMs: number): CertificateAuthority {
+export async function newAuthority(
+  names: readonly string[],
+  nowMs: number,
+): Promise<CertificateAuthority> {
+  const { createAuthority } = await import('./x509.js')
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
   // Devices list authorities by name, and two of them may be from the same day.
   const name = `dps-node ${new Date(nowMs).toISOString().slice(0, 10)} ${randomBytes(3).toString('hex')}`

@@ -1,7 +1,7 @@
 /**
  * Creates X.509 certificates (RFC 5280) with ECDSA keys: one for the cluster's certificate authority, and one for each
- * node. It only writes values of our own, and reads nothing. `node:crypto` signs them (docs/dependencies.md says why
- * no library does this).
+ * node. `@peculiar/asn1-x509` encodes them, and `node:crypto` signs them. The build writes this file to `dist/x509.cjs`,
+ * which only nodes with TLS read.
  */
 import {
   createHash,
@@ -11,189 +11,130 @@ import {
   randomBytes,
   sign,
 } from 'node:crypto'
-import { isIP } from 'node:net'
+import { AsnConvert, OctetString } from '@peculiar/asn1-schema'
+import * as x509 from '@peculiar/asn1-x509'
 import ipaddr from 'ipaddr.js'
+import { isIp, LOCAL_DOMAINS, LOCAL_NETWORKS } from './local-hosts.js'
 
-const OID = {
-  ecdsaWithSha256: '2a8648ce3d040302',
-  commonName: '550403',
-  basicConstraints: '551d13',
-  keyUsage: '551d0f',
-  serverAuth: '2b06010505070301',
-  extendedKeyUsage: '551d25',
-  subjectAltName: '551d11',
-  subjectKeyId: '551d0e',
-  authorityKeyId: '551d23',
-  nameConstraints: '551d1e',
-}
-
-const TAG = {
-  integer: 0x02,
-  bits: 0x03,
-  octets: 0x04,
-  oid: 0x06,
-  utf8: 0x0c,
-  time: 0x18,
-  sequence: 0x30,
-  set: 0x31,
-}
-
-/** Names for which the authority may sign: a stolen key can't pretend to be a web site of others. */
-const LOCAL_DOMAINS = ['localhost', 'local', 'lan', 'home', 'internal', 'home.arpa']
-const LOCAL_NETWORKS = [
-  '127.0.0.0/8',
-  '10.0.0.0/8',
-  '172.16.0.0/12',
-  '192.168.0.0/16',
-  '169.254.0.0/16',
-  '100.64.0.0/10',
-  '::1/128',
-  'fc00::/7',
-  'fe80::/10',
-]
-
-export interface Issuer {
-  /** DER. */
-  certificate: Uint8Array
-  /** PKCS #8 in DER. */
-  key: Uint8Array
-}
+/** RFC 5758, section 3.2. */
+const ECDSA_WITH_SHA256 = '1.2.840.10045.4.3.2'
+const COMMON_NAME = '2.5.4.3'
 
 interface Validity {
   fromMs: number
   untilMs: number
 }
 
-/** @param names names of nodes for which it may sign, besides those that only exist in local networks */
+/**
+ * @param names names of nodes for which it may sign, besides those that only exist in local networks
+ * @returns the certificate in DER
+ */
 export function createAuthority(
   name: string,
   key: KeyObject,
   { names, ...validity }: Validity & { names: readonly string[] },
 ): Uint8Array {
   const publicKey = createPublicKey(key)
-  const subtrees = [
-    ...[...LOCAL_DOMAINS, ...names].map((domain) => der(TAG.sequence, dnsName(domain))),
-    ...LOCAL_NETWORKS.map((network) => der(TAG.sequence, ipAddress(network))),
-  ]
+  const permitted = [
+    ...[...LOCAL_DOMAINS, ...names].map((dNSName) => new x509.GeneralName({ dNSName })),
+    ...LOCAL_NETWORKS.map((iPAddress) => new x509.GeneralName({ iPAddress })),
+  ].map((base) => new x509.GeneralSubtree({ base }))
+  const permittedSubtrees = new x509.GeneralSubtrees(permitted)
   return certificate(name, publicKey, { issuer: name, key, ...validity }, [
-    extension(OID.basicConstraints, der(TAG.sequence, TRUE, der(TAG.integer, hex('00'))), true),
-    // keyCertSign
-    extension(OID.keyUsage, der(TAG.bits, hex('0204')), true),
-    extension(OID.subjectKeyId, der(TAG.octets, keyId(publicKey))),
-    extension(OID.nameConstraints, der(TAG.sequence, der(0xa0, ...subtrees)), true),
+    critical(
+      x509.id_ce_basicConstraints,
+      new x509.BasicConstraints({ cA: true, pathLenConstraint: 0 }),
+    ),
+    critical(x509.id_ce_keyUsage, new x509.KeyUsage(x509.KeyUsageFlags.keyCertSign)),
+    extension(x509.id_ce_subjectKeyIdentifier, new x509.SubjectKeyIdentifier(keyId(publicKey))),
+    critical(x509.id_ce_nameConstraints, new x509.NameConstraints({ permittedSubtrees })),
   ])
 }
 
-/** @param hosts names and IP addresses */
+/**
+ * @param authority its key is PKCS #8 in DER
+ * @param hosts names and IP addresses
+ * @returns the certificate in DER
+ */
 export function createNodeCertificate(
   publicKey: KeyObject,
-  authority: Issuer & { name: string },
+  authority: { name: string; key: Uint8Array },
   { hosts, ...validity }: Validity & { hosts: readonly string[] },
 ): Uint8Array {
   const key = createPrivateKey({ key: Buffer.from(authority.key), format: 'der', type: 'pkcs8' })
-  const names = hosts.map((host) => (isIp(host) ? ipAddress(host) : dnsName(host)))
+  // The library reads no IPv6 address that ends like one of IPv4.
+  const names = hosts.map(
+    (host) =>
+      new x509.GeneralName(
+        isIp(host) ? { iPAddress: ipaddr.parse(host).toNormalizedString() } : { dNSName: host },
+      ),
+  )
+  const keyIdentifier = new x509.KeyIdentifier(keyId(createPublicKey(key)))
   return certificate('dps-node', publicKey, { issuer: authority.name, key, ...validity }, [
-    extension(OID.basicConstraints, der(TAG.sequence), true),
-    // digitalSignature
-    extension(OID.keyUsage, der(TAG.bits, hex('0780')), true),
-    extension(OID.extendedKeyUsage, der(TAG.sequence, der(TAG.oid, hex(OID.serverAuth)))),
-    extension(OID.subjectAltName, der(TAG.sequence, ...names)),
-    extension(OID.authorityKeyId, der(TAG.sequence, der(0x80, keyId(createPublicKey(key))))),
+    critical(x509.id_ce_basicConstraints, new x509.BasicConstraints()),
+    critical(x509.id_ce_keyUsage, new x509.KeyUsage(x509.KeyUsageFlags.digitalSignature)),
+    extension(x509.id_ce_extKeyUsage, new x509.ExtendedKeyUsage([x509.id_kp_serverAuth])),
+    extension(x509.id_ce_subjectAltName, new x509.SubjectAlternativeName(names)),
+    extension(
+      x509.id_ce_authorityKeyIdentifier,
+      new x509.AuthorityKeyIdentifier({ keyIdentifier }),
+    ),
   ])
-}
-
-/** Whether the authority may sign for this host. */
-export function isLocalHost(host: string, names: readonly string[]): boolean {
-  if (isIp(host)) return LOCAL_NETWORKS.some((network) => isInNetwork(host, network))
-  return [...LOCAL_DOMAINS, ...names].some((own) => host === own || host.endsWith(`.${own}`))
 }
 
 function certificate(
   subject: string,
   publicKey: KeyObject,
   { issuer, key, fromMs, untilMs }: Validity & { issuer: string; key: KeyObject },
-  extensions: Buffer[],
+  extensions: x509.Extension[],
 ): Uint8Array {
-  const algorithm = der(TAG.sequence, der(TAG.oid, hex(OID.ecdsaWithSha256)))
-  const serial = randomBytes(16)
+  const algorithm = new x509.AlgorithmIdentifier({ algorithm: ECDSA_WITH_SHA256 })
+  const serial = new Uint8Array(randomBytes(16))
   // A positive number without a leading zero.
   serial[0] = (serial[0]! & 0x3f) | 0x40
-  const content = der(
-    TAG.sequence,
-    der(0xa0, der(TAG.integer, hex('02'))),
-    der(TAG.integer, serial),
-    algorithm,
-    nameOf(issuer),
-    der(TAG.sequence, time(fromMs), time(untilMs)),
-    nameOf(subject),
-    publicKey.export({ type: 'spki', format: 'der' }),
-    der(0xa3, der(TAG.sequence, ...extensions)),
-  )
-  const signature = sign('sha256', content, key)
-  return der(TAG.sequence, content, algorithm, der(TAG.bits, hex('00'), signature))
+  const tbsCertificate = new x509.TBSCertificate({
+    version: x509.Version.v3,
+    serialNumber: serial.buffer,
+    signature: algorithm,
+    issuer: nameOf(issuer),
+    validity: new x509.Validity({ notBefore: wholeSecond(fromMs), notAfter: wholeSecond(untilMs) }),
+    subject: nameOf(subject),
+    subjectPublicKeyInfo: AsnConvert.parse(spki(publicKey), x509.SubjectPublicKeyInfo),
+    extensions: new x509.Extensions(extensions),
+  })
+  const signature = sign('sha256', Buffer.from(AsnConvert.serialize(tbsCertificate)), key)
+  const signatureValue = new Uint8Array(signature).buffer
+  const signed = new x509.Certificate({
+    tbsCertificate,
+    signatureAlgorithm: algorithm,
+    signatureValue,
+  })
+  return new Uint8Array(AsnConvert.serialize(signed))
 }
 
-const TRUE = Buffer.from('0101ff', 'hex')
-
-function extension(oid: string, value: Buffer, isCritical = false): Buffer {
-  const critical = isCritical ? [TRUE] : []
-  return der(TAG.sequence, der(TAG.oid, hex(oid)), ...critical, der(TAG.octets, value))
+function extension(extnID: string, value: object): x509.Extension {
+  return new x509.Extension({ extnID, extnValue: new OctetString(AsnConvert.serialize(value)) })
 }
 
-function nameOf(text: string): Buffer {
-  const pair = der(
-    TAG.sequence,
-    der(TAG.oid, hex(OID.commonName)),
-    der(TAG.utf8, Buffer.from(text)),
-  )
-  return der(TAG.sequence, der(TAG.set, pair))
+function critical(extnID: string, value: object): x509.Extension {
+  return new x509.Extension({ ...extension(extnID, value), critical: true })
 }
 
-/** RFC 5280 wants the shorter form until 2049. */
-function time(ms: number): Buffer {
-  const digits = new Date(ms).toISOString().replace(/[-:T]|\.\d+/g, '')
-  const isShort = Number(digits.slice(0, 4)) < 2050
-  return der(isShort ? 0x17 : TAG.time, Buffer.from(isShort ? digits.slice(2) : digits))
+function nameOf(utf8String: string): x509.Name {
+  const value = new x509.AttributeValue({ utf8String })
+  const pair = new x509.AttributeTypeAndValue({ type: COMMON_NAME, value })
+  return new x509.Name([new x509.RelativeDistinguishedName([pair])])
+}
+
+/** RFC 5280, section 4.1.2.5.2, forbids fractions of seconds. */
+function wholeSecond(ms: number): Date {
+  return new Date(Math.floor(ms / 1000) * 1000)
+}
+
+function spki(publicKey: KeyObject): Buffer {
+  return publicKey.export({ type: 'spki', format: 'der' })
 }
 
 function keyId(publicKey: KeyObject): Buffer {
-  return createHash('sha1')
-    .update(publicKey.export({ type: 'spki', format: 'der' }))
-    .digest()
-}
-
-function dnsName(name: string): Buffer {
-  return der(0x82, Buffer.from(name, 'ascii'))
-}
-
-/** An address, or a network as its first address and its mask. */
-function ipAddress(text: string): Buffer {
-  if (isIp(text)) return der(0x87, Buffer.from(ipaddr.parse(text).toByteArray()))
-  const [first, bits] = ipaddr.parseCIDR(text)
-  const mask = ipaddr[first.kind() === 'ipv4' ? 'IPv4' : 'IPv6'].subnetMaskFromPrefixLength(bits)
-  return der(0x87, Buffer.from([...first.toByteArray(), ...mask.toByteArray()]))
-}
-
-function isInNetwork(address: string, network: string): boolean {
-  const own = ipaddr.parse(address)
-  const [first, bits] = ipaddr.parseCIDR(network)
-  return own.kind() === first.kind() && own.match(first, bits)
-}
-
-/** Certificates have no place for the zone of an address. */
-function isIp(host: string): boolean {
-  return isIP(host) !== 0 && !host.includes('%')
-}
-
-function hex(text: string): Buffer {
-  return Buffer.from(text, 'hex')
-}
-
-/** Encodes a value: its tag, its length, and its content. */
-function der(tag: number, ...parts: readonly Uint8Array[]): Buffer {
-  const body = Buffer.concat(parts)
-  const { length } = body
-  if (length < 0x80) return Buffer.concat([Buffer.from([tag, length]), body])
-  const digits = hex(length.toString(16).padStart(length > 0xff ? 4 : 2, '0'))
-  return Buffer.concat([Buffer.from([tag, 0x80 | digits.length]), digits, body])
+  return createHash('sha1').update(spki(publicKey)).digest()
 }

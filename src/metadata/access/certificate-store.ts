@@ -22,7 +22,7 @@ export interface AuthorityStoreComponents {
 }
 
 /** @param hosts the names for which the former authority could sign */
-export type CreateAuthority = (hosts: readonly string[]) => CertificateAuthority
+export type CreateAuthority = (hosts: readonly string[]) => Promise<CertificateAuthority>
 
 export class AuthorityStore {
   readonly #components: AuthorityStoreComponents
@@ -81,7 +81,9 @@ export class AuthorityStore {
     options: AbortOptions,
   ): Promise<CertificateAuthority> {
     const { metadata, memberKeys } = this.#components
-    const { key, ...created } = create(readAuthority(await metadata.read(options))?.hosts ?? [])
+    const { key, ...created } = await create(
+      readAuthority(await metadata.read(options))?.hosts ?? [],
+    )
     // Always a new key for the encryption: a lost machine has the earlier ones.
     const sealedKey = (await memberKeys.createSecret()).encrypt(key)
     await metadata.execute({ type, ...created, sealedKey }, options)
