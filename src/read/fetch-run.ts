@@ -28,7 +28,6 @@ import {
 import { type EntryKind, inTurn, SLAB_BYTES } from '../ingest/index.js'
 import type { ChunkStore, Lease } from '../store/index.js'
 import type { ContentSession } from './network.js'
-import type { OutputFile } from './output-file.js'
 import type { FetchEvent } from './types.js'
 
 /** Chunks up to this size get their own buffer, so that slabs stay free for large ones. */
@@ -66,8 +65,6 @@ export interface FetchedRoot {
 interface FileInit {
   signal: AbortSignal
   load: LoadManifest
-  /** Gets the bytes of the file. */
-  into?: OutputFile | undefined
 }
 
 /** The state of one running fetch. */
@@ -105,19 +102,17 @@ export class FetchRun {
     })
   }
 
-  /** @param into gets the bytes if the content is a file */
-  async root(cid: CID, signal: AbortSignal, into?: OutputFile): Promise<FetchedRoot> {
+  async root(cid: CID, signal: AbortSignal): Promise<FetchedRoot> {
     if (kindOf(cid) === 'chunk') {
       const [here] = await this.#components.store.has([digestOf(cid)], { lease: this.#lease })
       const bytes = await this.#load(cid, { signal })
       if (!here) this.fetchedBytes = bytes.length
-      await into?.write(bytes, 0)
       return { kind: 'file', sizeBytes: bytes.length }
     }
     const root = await openRoot(cid, this.#load, { signal })
     this.#totalBytes = root.sizeBytes
     await this.#refuseWhatCannotFit(cid, root.sizeBytes)
-    if (root.kind === 'file') await this.#file(cid, root, { signal, load: this.#load, into })
+    if (root.kind === 'file') await this.#file(cid, root, { signal, load: this.#load })
     else await this.#directory(cid, signal)
     this.#push({ type: 'progress', doneBytes: root.sizeBytes, totalBytes: root.sizeBytes })
     return { kind: root.kind, sizeBytes: root.sizeBytes }
@@ -199,10 +194,10 @@ export class FetchRun {
   }
 
   async #file(cid: CID, root: Root & { kind: 'file' }, init: FileInit): Promise<void> {
-    const { signal, into } = init
+    const { signal } = init
     this.chunks += root.chunks
     const missing = await this.#missingBytes(cid, init)
-    if (missing === 0 && into === undefined) {
+    if (missing === 0) {
       this.#doneBytes += root.sizeBytes
       this.#progress()
       return
@@ -210,7 +205,7 @@ export class FetchRun {
     const small = root.sizeBytes <= SMALL_BYTES_MAX
     const digest = small
       ? await this.#smallFile(cid, init, missing === root.sizeBytes)
-      : await this.#longFile(cid, root.chunks, signal, into)
+      : await this.#longFile(cid, root.chunks, signal)
     const expected = root.sha256 ?? (await this.#components.hashOf?.(cid))
     if (digest !== undefined && expected !== undefined && !equal(digest, expected)) {
       throw new DpsError('DATA_LOSS', `${formatCid(cid)}: the file does not match its sha256`, {
@@ -233,13 +228,12 @@ export class FetchRun {
 
   async #smallFile(
     cid: CID,
-    { signal, load, into }: FileInit,
+    { signal, load }: FileInit,
     isAllMissing: boolean,
   ): Promise<Digest | undefined> {
     const refs: ChunkRef[] = []
     for await (const ref of fileChunks(cid, load, { signal })) refs.push(ref)
     const bytes = Buffer.concat(await this.#smallRun(refs, signal, isAllMissing))
-    await into?.write(bytes, 0)
     // The hash of a single chunk is its digest, which was verified when the chunk arrived.
     return refs.length === 1 ? refs[0]!.digest : this.#components.hashes.digest(bytes)
   }
@@ -267,31 +261,20 @@ export class FetchRun {
   }
 
   /** Fetches a large file in runs of consecutive chunks, each of which fills one slab. */
-  async #longFile(
-    cid: CID,
-    chunks: number,
-    parent: AbortSignal,
-    into?: OutputFile,
-  ): Promise<Digest | undefined> {
+  async #longFile(cid: CID, chunks: number, parent: AbortSignal): Promise<Digest | undefined> {
     const { hashes, slabs } = this.#components
     const controller = childController(parent)
     const { signal } = controller
     const whole = chunks > 1 ? hashes.stream() : undefined
     // Not a `SerialQueue`: an error must stop everything after it.
     let inOrder: Promise<void> = Promise.resolve()
-    let offset = 0
     try {
       for await (const refs of runs(fileChunks(cid, this.#load, { signal }), SLAB_BYTES)) {
         const slab = await slabs.acquire({ signal })
         const work = this.#run(refs, slab.buffer, signal)
         work.catch((error) => controller.abort(error))
         inOrder = inTurn(inOrder, work)
-          .then(async (bytes) => {
-            const run = slab.buffer.subarray(0, bytes)
-            const from = offset
-            offset += bytes
-            await Promise.all([whole?.update(run), into?.write(run, from)])
-          })
+          .then((bytes) => whole?.update(slab.buffer.subarray(0, bytes)))
           .finally(() => slab.release())
         inOrder.catch((error) => controller.abort(error))
       }

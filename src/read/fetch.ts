@@ -10,13 +10,11 @@ import {
   kindOf,
   type LoadManifest,
 } from '../content/index.js'
-import type { PublishSource } from '../ingest/index.js'
 import { requestIdsOf } from '../observability/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
 import { CacheWrites, NOT_CACHED, unlessFull } from './cache-writes.js'
-import { type FetchedRoot, FetchRun, type FetchRunComponents, getOrDamaged } from './fetch-run.js'
+import { FetchRun, type FetchRunComponents, getOrDamaged } from './fetch-run.js'
 import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
-import { OutputFile } from './output-file.js'
 import { longerPinNotice } from './pin-notice.js'
 import type { FetchEvent, FetchOptions } from './types.js'
 
@@ -87,9 +85,7 @@ export class Fetcher {
           )
           run.isOptional = isOptional
           run.maxEntries = options.maxEntries
-          const { kind, sizeBytes, isWritten } = await writing(options.into, (into) =>
-            run.root(cid, signal, into),
-          )
+          const { kind, sizeBytes } = await run.root(cid, signal)
           await store.barrier({ signal })
           // The lease must still protect the chunks now: a collection may start at any time.
           const earlier = options.pin && (await references.pin(cid, { ...options.pin, lease }))
@@ -107,7 +103,6 @@ export class Fetcher {
             chunks: run.chunks,
             resumedBytes: sizeBytes - run.fetchedBytes,
             peers: session.peers(),
-            isWritten,
           })
           // The content is complete, so leases of earlier attempts are not needed.
           for (const left of references.suspendedLeases()) {
@@ -205,17 +200,4 @@ export class Fetcher {
       store.put([{ digest, kind: kindOf(cid), bytes }], { isCache: true }).then(arrived, arrived),
     )
   }
-}
-
-/** Runs `work` with the open file, and closes it. */
-async function writing(
-  source: PublishSource | undefined,
-  work: (into: OutputFile | undefined) => Promise<FetchedRoot>,
-): Promise<FetchedRoot & { isWritten: boolean }> {
-  const into = source && (await OutputFile.open(source))
-  const root = await work(into).catch(async (error) => {
-    await into?.close(0)
-    throw error
-  })
-  return { ...root, isWritten: (await into?.close(root.sizeBytes)) ?? false }
 }

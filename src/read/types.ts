@@ -3,7 +3,7 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../base/index.js'
 import type { DirectoryEntry } from '../content/index.js'
-import type { CopyResult, EntryKind, Notice, PublishSource } from '../ingest/index.js'
+import type { CopyResult, EntryKind, Notice } from '../ingest/index.js'
 import type { CallerOptions } from '../metadata/index.js'
 import type { RequestIds } from '../observability/index.js'
 
@@ -23,8 +23,6 @@ export interface FetchSummary {
   resumedBytes: number
   /** Ids of the peers that sent data. */
   peers: string[]
-  /** Whether the file of {@link FetchOptions.into} is complete. */
-  isWritten: boolean
 }
 
 /** An entry for a new directory. Its content must be stored already. */
@@ -69,8 +67,6 @@ export interface FetchOptions extends CallOptions {
    * cluster
    */
   membersOnly?: boolean
-  /** An empty file of this machine that gets the bytes of a file while they arrive. */
-  into?: PublishSource
 }
 
 /** A content that this node keeps until the pin is removed or expires. */

@@ -899,7 +899,6 @@ describe('ls, stat, pin, gc, verify', () => {
             cid: formatCid(cid),
             kind: 'file',
             sizeBytes: 1,
-            isWritten: false,
             resumedBytes: 1,
             chunks: 1,
             peers: [],

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { mkdir, readFile, stat, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
@@ -53,41 +53,6 @@ test('fetch: fetches and stores everything, and requests nothing twice', async (
   expect(again.resumedBytes).toBe(bytes.length)
   expect(here.asked.length).toBe(asked)
   expect((await readAll(here.files, cid)).equals(bytes)).toBe(true)
-})
-
-test('fetch: writes an empty local file while the bytes arrive, and no other file', async () => {
-  const folder = await tempFolder()
-  const empty = async (name: string) => {
-    await writeFile(path.join(folder, name), '')
-    const { dev, ino } = await stat(path.join(folder, name), { bigint: true })
-    return { path: path.join(folder, name), dev: String(dev), ino: String(ino) }
-  }
-  for (const size of [0, 100, 9 * MIB + 5]) {
-    const bytes = randomBytes(size)
-    const { here, root } = await pair(bytes)
-    // The second time, all bytes are in the store.
-    for (const name of [`first${size}`, `again${size}`]) {
-      const into = await empty(name)
-      expect(last(await collect(here.files.fetch(parseCid(root), { into }))).isWritten).toBe(true)
-      expect((await readFile(into.path)).equals(bytes), name).toBe(true)
-    }
-  }
-  const { here, root } = await pair(randomBytes(100))
-  const file = await empty('file')
-  await symlink(file.path, path.join(folder, 'link'))
-  const refused = [
-    { ...file, path: path.join(folder, 'link') },
-    { ...file, path: path.join(folder, 'missing') },
-    { ...file, ino: '1' },
-  ]
-  for (const into of refused) {
-    expect(last(await collect(here.files.fetch(parseCid(root), { into }))).isWritten).toBe(false)
-  }
-  expect(await readFile(file.path, 'utf8')).toBe('')
-  await writeFile(file.path, 'mine')
-  const summary = last(await collect(here.files.fetch(parseCid(root), { into: file })))
-  expect(summary.isWritten).toBe(false)
-  expect(await readFile(file.path, 'utf8')).toBe('mine')
 })
 
 test('fetch: a resumed fetch requests only missing chunks', async () => {

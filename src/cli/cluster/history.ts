@@ -1,5 +1,6 @@
 /** The `history` commands. They call the API and print its answers. */
-import { rename, rm, writeFile } from 'node:fs/promises'
+
+import { writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { shellWord } from '../../base/index.js'
 import { type ChainFault, type ChainSummary, checkFile, HistoryKeys } from '../../chain/index.js'
@@ -9,7 +10,7 @@ import { ownFolders, readStateOf } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
 import { unfinished } from '../api/unfinished.js'
 import { displayPath, refuseOverwrite } from '../local/get-place.js'
-import { temporaryBeside } from '../local/write-file.js'
+import { NEW_FILE_MODE, saveFile } from '../local/local-writer.js'
 import { changeJson, changeLine } from '../namespace/events.js'
 import { expectedOf, momentArgument } from '../options.js'
 import { EXIT_PARTLY } from '../output/errors.js'
@@ -251,15 +252,10 @@ export const historyExport: CliCommand = async (context, [file], { force }) => {
   }
   const path = resolve(io.cwd, String(file))
   await refuseOverwrite(path, force === true)
-  const temporary = temporaryBeside(path)
-  try {
+  await saveFile(path, { force: true }, (temporary) =>
     // It names all files, also private ones.
-    await writeFile(temporary, texts(), { flag: 'wx', mode: 0o600 })
-    await rename(temporary, path)
-  } catch (error) {
-    await rm(temporary, { force: true })
-    throw error
-  }
+    writeFile(temporary, texts(), { flag: 'wx', mode: NEW_FILE_MODE }),
+  )
   const name = displayPath(io.cwd, path)
   context.line(`saved ${shown(name)}`)
   context.note(`check it anywhere with: dps-node history verify ${shellWord(name)}`)

@@ -1,4 +1,5 @@
 /** The commands `history import` and `history rebuild`. */
+
 import { existsSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
@@ -7,7 +8,7 @@ import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { canonicalCid, clusterPath } from '../api/target.js'
 import { downloadOptions } from '../content/cat.js'
-import { temporaryBeside } from '../local/write-file.js'
+import { temporaryBeside } from '../local/local-writer.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, grouped, localTime, shown } from '../output/format.js'
 

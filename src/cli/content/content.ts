@@ -149,7 +149,6 @@ export interface FetchResult {
   sizeBytes: number
   resumedBytes: number
   peers: string[]
-  isWritten: boolean
 }
 
 /** Shows the progress of a fetch. Resolves to its summary. */
@@ -170,8 +169,8 @@ export async function followFetch(
     } else if (event.case === 'notice') {
       context.noteAsIs(`note: ${event.value.message}`)
     } else if (event.case === 'summary') {
-      const { cid, kind, sizeBytes, resumedBytes, peers, isWritten } = event.value
-      result = { cid, kind, sizeBytes, resumedBytes, peers, isWritten }
+      const { cid, kind, sizeBytes, resumedBytes, peers } = event.value
+      result = { cid, kind, sizeBytes, resumedBytes, peers }
     }
   }
   context.progress.clear()

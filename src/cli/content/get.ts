@@ -1,30 +1,26 @@
 /** The command `get`. */
-import { rm } from 'node:fs/promises'
+
 import { resolve } from 'node:path'
-import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { FetchEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { checkKept, entryAt, isSymlink, ownFolders, readStateOf } from '../api/paths.js'
 import type { Target } from '../api/target.js'
+import type { Downloader } from '../local/download.js'
+import { writeFile } from '../local/download.js'
 import {
   placeFor,
   refuseOverwrite,
   requireFileName,
   requireParentFolder,
 } from '../local/get-place.js'
+import type { FileAttributes } from '../local/local-writer.js'
 import { toStdout } from '../local/stdout.js'
-import {
-  type Downloader,
-  emptyFileBeside,
-  type FileAttributes,
-  writeFile,
-} from '../local/write-file.js'
 import { contentFolder, isMissing, reportSaved, writeFolder } from '../local/write-folder.js'
 import { byPath, getFolder, type PathFolder } from '../namespace/get.js'
 import { usageError } from '../output/errors.js'
 import { downloadOptions, ipfsTarget, targetOf } from './cat.js'
-import { type FetchResult, followFetch } from './content.js'
+import { followFetch } from './content.js'
 
 const JSON_PROGRESS_HZ = 4
 
@@ -83,21 +79,17 @@ export const get: CliCommand = async (context, [given], options) => {
   }
   const { attributes } = source
   let isIncomplete = false
-  const into = { path: await placeFor(wanted, 'file', name), attributes, follow, signal }
-  const fetched = await fetchInto(client, request, into).catch(async (error) => {
+  const fetched = await follow(client.content.fetch(request, { signal })).catch(async (error) => {
     // Only the files of the namespace have attributes.
     isIncomplete =
       attributes === undefined && isMissing(error) && (await isFolder(context, client, source.ref))
     if (!isIncomplete) throw error
-    const nothing = { sizeBytes: 0, resumedBytes: 0, peers: [], written: undefined }
+    const nothing = { sizeBytes: 0, resumedBytes: 0, peers: [] }
     return { ...nothing, cid: source.ref, kind: 'directory' }
   })
-  const { cid, kind, sizeBytes, resumedBytes, peers, written } = fetched
+  const { cid, kind, sizeBytes, resumedBytes, peers } = fetched
   const path = await placeFor(wanted, kind, name)
-  await refuseOverwrite(path, force, kind).catch(async (error) => {
-    if (written !== undefined) await rm(written, { force: true })
-    throw error
-  })
+  await refuseOverwrite(path, force, kind)
   context.progress.start('writing')
   const summary = { cid, path, resumedBytes, peers, kind }
   if (kind === 'directory') {
@@ -106,8 +98,7 @@ export const get: CliCommand = async (context, [given], options) => {
     const init = { folder, sizeBytes, path, force, maxEntries, hasWaited: isIncomplete }
     return reportSaved(context, await writeFolder(context, client, init), summary)
   }
-  const kept = attributes === undefined ? {} : { attributes }
-  await writeFile(context, client, { cid, sizeBytes, path, force, written, ...kept })
+  await writeFile(context, client, { cid, sizeBytes, path, force, attributes })
   return reportSaved(context, { sizeBytes, leftOut: [] }, summary)
 }
 
@@ -125,41 +116,6 @@ async function isFolder(
     signal.throwIfAborted()
   }
   return false
-}
-
-type FetchRequest = Parameters<ApiClient['content']['fetch']>[0]
-
-interface FetchIntoInit {
-  /** Where a file will be saved. */
-  path: string
-  attributes: FileAttributes | undefined
-  follow(events: AsyncIterable<FetchEvent>): Promise<FetchResult>
-  signal: AbortSignal
-}
-
-/**
- * Fetches content, and lets the node write a file beside its place while the bytes arrive. `written` is undefined if the
- * node couldn't, for example because it runs in a container or on another machine.
- */
-async function fetchInto(
-  client: ApiClient,
-  request: FetchRequest,
-  { path, attributes, follow, signal }: FetchIntoInit,
-): Promise<FetchResult & { written: string | undefined }> {
-  const into = await emptyFileBeside(path, attributes)
-  let written: string | undefined
-  try {
-    const events = client.content.fetchInto({ fetch: request, into }, { signal })
-    const result = await follow(events).catch((error) => {
-      const { code } = toDpsError(error)
-      if (code !== 'PERMISSION_DENIED' && code !== 'UNIMPLEMENTED') throw error
-      return follow(client.content.fetch(request, { signal }))
-    })
-    if (result.isWritten) written = into.path
-    return { ...result, written }
-  } finally {
-    if (written === undefined) await rm(into.path, { force: true })
-  }
 }
 
 interface Source {

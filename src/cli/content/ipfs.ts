@@ -1,9 +1,12 @@
 /** `get` and `cat` of files that other programs offer on IPFS. They need no node. */
+
 import { resolve } from 'node:path'
 import { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
 import type { IpfsReader } from '../../sharing/index.js'
 import type { CommandContext, Options } from '../api/context.js'
+import type { Downloader } from '../local/download.js'
+import { writeFile } from '../local/download.js'
 import {
   placeFor,
   refuseOverwrite,
@@ -11,7 +14,6 @@ import {
   requireParentFolder,
 } from '../local/get-place.js'
 import { toStdout } from '../local/stdout.js'
-import { type Downloader, writeFile } from '../local/write-file.js'
 import { type Folder, reportSaved, writeFolder } from '../local/write-folder.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'

@@ -2,32 +2,23 @@
  * Writes a folder from the node to a path. An entry that can't be read or written is left out, and the others are saved.
  * Symlinks come last, and only those that stay inside the folder.
  */
-import { renameSync } from 'node:fs'
-import { lstat, mkdir, rename, rm, rmdir, symlink } from 'node:fs/promises'
-import { join } from 'node:path'
-import { DpsError, Limit, toDpsError } from '../../base/index.js'
+
+import { rename, rm, rmdir } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { DpsError, Limit, syncFolder, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { fileNameProblem, localPath, nameOfBytes, readableName } from '../../content/index.js'
 import type { CommandContext } from '../api/context.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, humanBytes, shown } from '../output/format.js'
+import type { Downloader, DownloadInit } from './download.js'
+import { download, writeBytes } from './download.js'
 import { displayPath } from './get-place.js'
+import type { FileAttributes } from './local-writer.js'
+import { LocalWriter, localError, statOf, temporaryBeside } from './local-writer.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
-import { type FetchedSymlink, staysInside } from './symlinks.js'
-import {
-  type Downloader,
-  type DownloadInit,
-  download,
-  exists,
-  type FileAttributes,
-  isUnsupported,
-  localError,
-  NEW_FOLDER_MODE,
-  restoreAttributes,
-  temporaryBeside,
-  writeBytes,
-} from './write-file.js'
+import type { FetchedSymlink } from './symlinks.js'
 
 /** A folder that can be read, entry by entry. */
 export interface Folder {
@@ -118,17 +109,17 @@ export async function writeFolder(
   client: Downloader,
   { folder, path, force, ...init }: WriteFolderInit,
 ): Promise<WrittenFolder> {
-  const merge = force && (await exists(path))
+  const merge = force && statOf(path) !== undefined
   const root = merge ? path : temporaryBeside(path)
   const writer = new FolderWriter(context, client, { ...init, root, merge })
   try {
-    if (!merge) await makeFolder(root, folder.attributes)
-    await writer.folder(folder, [], !merge)
+    await writer.folder(folder, [], !merge && (await writer.makeFolder([], folder.attributes)))
     await writer.finish()
     if (!merge) {
       // `path` may be an empty folder. If it is no longer empty, this fails.
-      if (await exists(path)) await rmdir(path)
+      if (statOf(path) !== undefined) await rmdir(path)
       await rename(root, path)
+      await syncFolder(dirname(path))
     }
   } catch (error) {
     await writer.abandon()
@@ -167,10 +158,6 @@ export function reportSaved(
   return isComplete ? 0 : EXIT_PARTLY
 }
 
-async function makeFolder(path: string, attributes: FileAttributes | undefined): Promise<void> {
-  await mkdir(localPath(path), attributes === undefined ? {} : { mode: NEW_FOLDER_MODE })
-}
-
 interface FolderWriterInit extends Pick<WriteFolderInit, 'sizeBytes' | 'maxEntries' | 'hasWaited'> {
   root: string
   merge: boolean
@@ -180,12 +167,10 @@ class FolderWriter {
   readonly written: WrittenFolder = { sizeBytes: 0, leftOut: [] }
   readonly #context: CommandContext
   readonly #client: Downloader
-  readonly #root: string
+  readonly #local: LocalWriter
   readonly #sizeBytes: number
   readonly #merge: boolean
   readonly #links: FetchedSymlink[] = []
-  /** New folders, children before their parents. Their times are set last, because new entries change them. */
-  readonly #folders: { names: readonly string[]; attributes: FileAttributes }[] = []
   readonly #running = new Set<Promise<void>>()
   readonly #downloads = new Limit(DOWNLOADS_AT_ONCE)
   readonly #small: SmallFileReader | undefined
@@ -202,7 +187,7 @@ class FolderWriter {
     this.#context = context
     this.#client = client
     this.#small = client.content && new SmallFileReader(context, client.content)
-    this.#root = init.root
+    this.#local = new LocalWriter(init.root)
     this.#sizeBytes = init.sizeBytes
     this.#merge = init.merge
     this.#maxEntries = init.maxEntries ?? Number.POSITIVE_INFINITY
@@ -225,15 +210,14 @@ class FolderWriter {
       } else if (entry.kind === 'symlink') {
         this.#links.push({ path, target: entry.target })
       } else if (entry.kind === 'directory') {
-        await this.#makeFolder(path, entry.attributes)
+        await this.makeFolder(path, entry.attributes)
           .then((isNew) => this.folder(folder.folder(entry), path, isNew))
           .catch((error) => this.#fail(path, error))
       } else {
         await this.#startFile(entry, path)
       }
     }
-    const { attributes } = folder
-    if (attributes !== undefined && isNew) this.#folders.push({ names, attributes })
+    this.#local.endFolder(names, isNew ? folder.attributes : undefined)
   }
 
   /** Waits for the files, then makes the symlinks. */
@@ -243,31 +227,26 @@ class FolderWriter {
     for (const link of this.#links) {
       await this.#makeLink(link).catch((error) => this.#fail(link.path, error))
     }
-    for (const { names, attributes } of this.#folders) {
-      restoreAttributes(join(this.#root, ...names), attributes)
-    }
+    await this.#local.finish()
   }
 
   /** Starts no further files, and waits for those in progress. */
   async abandon(): Promise<void> {
     this.#failure ??= { error: new DpsError('CANCELLED', 'abandoned') }
     await Promise.allSettled(this.#running)
+    await this.#local.abandon()
   }
 
   /** @returns whether the folder is new */
-  async #makeFolder(
+  async makeFolder(
     names: readonly string[],
     attributes: FileAttributes | undefined,
   ): Promise<boolean> {
-    const path = join(this.#root, ...names)
-    if (this.#merge) this.#merged.claim(path)
-    const stats = this.#merge ? await lstat(localPath(path)).catch(() => undefined) : undefined
-    // A symlink to a folder doesn't count, because it may lead anywhere.
-    if (stats?.isDirectory()) return false
-    if (stats !== undefined)
-      throw new DpsError('ALREADY_EXISTS', 'a file is in the way of the folder')
-    await makeFolder(path, attributes)
-    return true
+    if (this.#merge) this.#merged.claim(this.#local.pathOf(names))
+    const isNew = await this.#local.makeFolder(names, { isPrivate: attributes !== undefined })
+    // In a new folder, only a twin of this name can be there.
+    if (!isNew && !this.#merge) throw new DpsError('ALREADY_EXISTS', NAME_TAKEN)
+    return isNew
   }
 
   async #startFile(entry: FolderEntry, names: readonly string[]): Promise<void> {
@@ -277,7 +256,7 @@ class FolderWriter {
       })
     }
     if (this.#failure !== undefined) throw this.#failure.error
-    const work = this.#file(entry, join(this.#root, ...names))
+    const work = this.#file(entry, names)
       .catch((error) => this.#fail(names, error))
       .catch((error) => {
         this.#failure ??= { error }
@@ -289,8 +268,9 @@ class FolderWriter {
     this.#running.add(work)
   }
 
-  async #file(entry: FolderEntry, path: string): Promise<void> {
+  async #file(entry: FolderEntry, names: readonly string[]): Promise<void> {
     await entry.check?.()
+    const path = this.#local.pathOf(names)
     const { cid, sizeBytes, attributes } = entry
     const onBytes = (bytes: number) => {
       this.#doneBytes += bytes
@@ -307,11 +287,10 @@ class FolderWriter {
       const bytes = isBatched ? await this.#small?.read(cid) : undefined
       if (bytes !== undefined) writeBytes(bytes, init)
       else await this.#downloads.run(() => this.#download(entry, init))
-      if (attributes !== undefined) restoreAttributes(place, attributes)
-      if (this.#merge) {
-        this.#merged.claim(path)
-        renameSync(localPath(place), localPath(path))
-      }
+      await this.#local.commit(place, names, {
+        attributes,
+        beforeRename: () => this.#merged.claim(path),
+      })
     } catch (error) {
       // If the name was taken, the file belongs to another entry.
       if (this.#merge || !isNameTaken(error)) await rm(localPath(place)).catch(() => {})
@@ -340,28 +319,9 @@ class FolderWriter {
   }
 
   async #makeLink(link: FetchedSymlink): Promise<void> {
-    const { path: names, target } = link
-    if (!(await staysInside(this.#root, link))) {
-      this.#refuse(names, `the symlink may lead out of the folder: ${target}`)
-      return
-    }
-    const path = join(this.#root, ...names)
-    if (this.#merge) {
-      const stats = await lstat(localPath(path)).catch(() => undefined)
-      if (stats?.isDirectory()) {
-        this.#refuse(names, 'a folder is in the way of the symlink')
-        return
-      }
-      this.#merged.claim(path)
-      await rm(localPath(path), { force: true })
-    }
-    try {
-      await symlink(localPath(target), localPath(path))
-    } catch (error) {
-      // Windows requires a privilege for symlinks.
-      if (!isUnsupported(error)) throw error
-      this.#refuse(names, 'this system refuses to make symlinks')
-    }
+    if (this.#merge) this.#merged.claim(this.#local.pathOf(link.path))
+    const reason = await this.#local.makeLink(link, { replaces: this.#merge })
+    if (reason !== undefined) this.#refuse(link.path, reason)
   }
 
   /** Leaves an entry out. @throws if the whole command must end */

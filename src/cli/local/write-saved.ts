@@ -1,19 +1,10 @@
 /** Writes the files of a cluster that doesn't run into a folder, for `salvage` and `vault restore`. */
 
 import { hash } from 'node:crypto'
-import {
-  closeSync,
-  constants,
-  existsSync,
-  lstatSync,
-  openSync,
-  renameSync,
-  type Stats,
-  writeFileSync,
-} from 'node:fs'
-import { mkdir, open, rm, symlink } from 'node:fs/promises'
+import { closeSync, constants, existsSync, openSync, type Stats, writeFileSync } from 'node:fs'
+import { mkdir, open, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { DpsError, readAhead, toDpsError, turnsOf } from '../../base/index.js'
+import { DpsError, readAhead, syncFolder, toDpsError, turnsOf } from '../../base/index.js'
 import { fileNameProblem, localPath, readableName } from '../../content/index.js'
 import { readTarget } from '../../ingest/index.js'
 import { isUploadPath, nameOfS3Bucket, namesOfPath } from '../../metadata/index.js'
@@ -22,9 +13,15 @@ import type { CommandContext } from '../api/context.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 import { displayPath } from './get-place.js'
+import {
+  inTheWay,
+  LocalWriter,
+  localError,
+  NEW_FILE_MODE,
+  NEW_FOLDER_MODE,
+  statOf,
+} from './local-writer.js'
 import { WrittenNames } from './names.js'
-import { staysInside } from './symlinks.js'
-import { isUnsupported, localError, NEW_FOLDER_MODE, restoreAttributes } from './write-file.js'
 
 /** An entry, with its path in the cluster and its names below the local folder. */
 interface Item {
@@ -33,7 +30,6 @@ interface Item {
   names: readonly string[]
 }
 
-const IN_THE_WAY = 'something else with this name is in the way'
 /** The folder for buckets like `s3://photos`, which have no path below the root. */
 const BUCKETS_FOLDER = 's3-buckets'
 /** Files up to this size are loaded ahead and written synchronously, which takes a fraction of the time. */
@@ -48,8 +44,7 @@ export class SavedFilesWriter {
   readonly #source: SavedFiles
   readonly #out: string
   readonly #links: Item[] = []
-  /** They get their times and modes last, the deepest first, because new entries change the time. */
-  readonly #folders: Item[] = []
+  readonly #local: LocalWriter
   readonly #turn = turnsOf(FILES_AHEAD)
   readonly #incomplete: string[] = []
   readonly #leftOut: string[] = []
@@ -63,6 +58,7 @@ export class SavedFilesWriter {
     this.#context = context
     this.#source = source
     this.#out = out
+    this.#local = new LocalWriter(out)
   }
 
   /**
@@ -84,13 +80,16 @@ export class SavedFilesWriter {
       await this.#guarded(item, async () => {
         if (path === '/') await this.#children(item)
         else if (await this.#makeParents(item.names)) await this.#entry(item, written)
-        else this.#leaveOut(item, IN_THE_WAY)
+        else throw inTheWay()
       })
     }
     // Links come last, so that nothing is written through them.
     for (const link of this.#links) await this.#guarded(link, () => this.#link(link, allowsAnyLink))
-    for (const folder of this.#folders)
-      restoreAttributes(this.#place(folder.names), folder.entry.attributes)
+    this.#local.endFolder([])
+    await this.#local.finish().catch((error) => {
+      throw localError(this.#out, error)
+    })
+    await syncFolder(dirname(this.#out))
   }
 
   /** Files before folders: in this order a vault has packed them. */
@@ -107,7 +106,7 @@ export class SavedFilesWriter {
       const isWanted =
         entry.fileId &&
         entry.sizeBytes <= SMALL_BYTES &&
-        !existsSync(localPath(this.#place(item.names)))
+        !existsSync(localPath(this.#local.pathOf(item.names)))
       return {
         item,
         hasParents: !isTop && !isBucket,
@@ -145,7 +144,7 @@ export class SavedFilesWriter {
     } catch (error) {
       signal.throwIfAborted()
       if (!concernsOneEntry(error))
-        throw error instanceof DpsError ? error : localError(this.#place(item.names), error)
+        throw error instanceof DpsError ? error : localError(this.#local.pathOf(item.names), error)
       this.#leaveOut(item, toDpsError(error).message)
     }
   }
@@ -154,34 +153,33 @@ export class SavedFilesWriter {
     const { entry, names } = item
     const problem = fileNameProblem(names.at(-1)!)
     if (problem !== undefined) return this.#leaveOut(item, problem)
-    written.claim(this.#place(names))
+    written.claim(this.#local.pathOf(names))
     if (entry.kind === 'symlink') this.#links.push(item)
     else if (entry.kind === 'file') await this.#file(item, written, bytes)
-    else if (await this.#makeFolder(names)) {
+    else {
+      await this.#local.makeFolder(names, { isPrivate: true })
       await this.#children(item)
-      this.#folders.push(item)
-    } else this.#leaveOut(item, IN_THE_WAY)
+      this.#local.endFolder(names, entry.attributes)
+    }
   }
 
+  /** @returns false if a parent has an impossible name, or something else is in its way */
   async #makeParents(names: readonly string[]): Promise<boolean> {
     for (let depth = 1; depth < names.length; depth++) {
-      if (fileNameProblem(names[depth - 1]!) || !(await this.#makeFolder(names.slice(0, depth))))
+      const parent = names.slice(0, depth)
+      if (
+        fileNameProblem(parent.at(-1)!) ||
+        statOf(this.#local.pathOf(parent))?.isDirectory() === false
+      )
         return false
+      if (await this.#local.makeFolder(parent, { isPrivate: true })) this.#local.endFolder(parent)
     }
     return true
   }
 
-  /** @returns false if something else is in the way */
-  async #makeFolder(names: readonly string[]): Promise<boolean> {
-    const path = this.#place(names)
-    const stats = statOf(path)
-    if (stats === undefined) await mkdir(localPath(path), { mode: NEW_FOLDER_MODE })
-    return stats?.isDirectory() ?? true
-  }
-
   async #file(item: Item, written: WrittenNames, bytes: Uint8Array | undefined): Promise<void> {
     const { sizeBytes, attributes } = item.entry
-    const path = this.#place(item.names)
+    const path = this.#local.pathOf(item.names)
     const stats = statOf(path)
     if (stats !== undefined) return this.#compare(item, stats)
     const unfinished = unfinishedPath(path)
@@ -190,7 +188,11 @@ export class SavedFilesWriter {
       const missing = await this.#copy(item.entry, unfinished)
       if (missing !== undefined) return this.#keepIncomplete(item, missing)
     } else {
-      const file = openSync(localPath(unfinished), UNFINISHED_FLAGS | constants.O_TRUNC, 0o600)
+      const file = openSync(
+        localPath(unfinished),
+        UNFINISHED_FLAGS | constants.O_TRUNC,
+        NEW_FILE_MODE,
+      )
       try {
         writeFileSync(file, bytes)
       } finally {
@@ -198,14 +200,13 @@ export class SavedFilesWriter {
       }
       this.#showBytes(sizeBytes)
     }
-    restoreAttributes(unfinished, attributes)
-    renameSync(localPath(unfinished), localPath(path))
+    await this.#local.commit(unfinished, item.names, { attributes })
     this.#files++
     this.#writtenBytes += sizeBytes
   }
 
   async #copy({ fileId, sizeBytes }: SavedEntry, path: string): Promise<MissingParts | undefined> {
-    const file = await open(localPath(path), UNFINISHED_FLAGS, 0o600)
+    const file = await open(localPath(path), UNFINISHED_FLAGS, NEW_FILE_MODE)
     const options = { signal: this.#context.signal, onBytes: this.#showBytes }
     return this.#source
       .copy({ fileId: fileId!, sizeBytes }, file, options)
@@ -217,11 +218,11 @@ export class SavedFilesWriter {
     const { fileId, sizeBytes } = item.entry
     const isAlike = stats.isFile() && stats.size === sizeBytes
     const file = isAlike
-      ? await open(localPath(this.#place(item.names))).catch(() => undefined)
+      ? await open(localPath(this.#local.pathOf(item.names))).catch(() => undefined)
       : undefined
     const isSame =
       file && (await this.#source.isIn(fileId!, file, this.#context).finally(() => file.close()))
-    if (!isSame) return this.#leaveOut(item, IN_THE_WAY)
+    if (!isSame) throw inTheWay()
     this.#resumedFiles++
     this.#files++
     this.#showBytes(sizeBytes)
@@ -232,7 +233,7 @@ export class SavedFilesWriter {
     missing: MissingParts,
   ): Promise<void> {
     const { missingBytes, nodes = [], reason } = missing
-    if (missingBytes === sizeBytes) await rm(localPath(unfinishedPath(this.#place(names))))
+    if (missingBytes === sizeBytes) await rm(localPath(unfinishedPath(this.#local.pathOf(names))))
     if (this.#context.json)
       this.#context.value({ event: 'incomplete', path, sizeBytes, ...missing })
     const parts = [
@@ -243,30 +244,17 @@ export class SavedFilesWriter {
     this.#incomplete.push(parts.filter(Boolean).join('; '))
   }
 
-  async #link(item: Item, isAllowed: boolean): Promise<void> {
+  async #link(item: Item, mayLeadOut: boolean): Promise<void> {
     const target = item.entry.target!
-    const path = this.#place(item.names)
-    const stats = statOf(path)
-    if (stats?.isSymbolicLink() && (await readTarget(path)) === target) return
-    if (stats !== undefined) this.#leaveOut(item, IN_THE_WAY)
-    else if (!isAllowed && !(await staysInside(this.#out, { path: item.names, target }))) {
-      this.#leaveOut(item, `the symlink may lead out of the folder: ${target}`)
-    } else {
-      await symlink(localPath(target), localPath(path)).catch((error) => {
-        // Windows requires a privilege for symlinks.
-        if (!isUnsupported(error)) throw error
-        this.#leaveOut(item, 'this system refuses to make symlinks')
-      })
-    }
+    const path = this.#local.pathOf(item.names)
+    if (statOf(path)?.isSymbolicLink() && (await readTarget(path)) === target) return
+    const reason = await this.#local.makeLink({ path: item.names, target }, { mayLeadOut })
+    if (reason !== undefined) this.#leaveOut(item, reason)
   }
 
   #leaveOut({ path }: Item, reason: string): void {
     if (this.#context.json) this.#context.value({ event: 'leftOut', path, reason })
     this.#leftOut.push(shown(`${readableName(path)}: ${reason}`))
-  }
-
-  #place(names: readonly string[]): string {
-    return join(this.#out, ...names)
   }
 
   readonly #showBytes = (bytes: number): void => {
@@ -341,8 +329,4 @@ function concernsOneEntry(error: unknown): boolean {
     'EEXIST',
     'ALREADY_EXISTS',
   ].includes(code)
-}
-
-function statOf(path: string): Stats | undefined {
-  return lstatSync(localPath(path), { throwIfNoEntry: false })
 }

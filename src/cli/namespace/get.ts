@@ -3,8 +3,9 @@
 import type { ApiClient } from '../../client/index.js'
 import type { CommandContext } from '../api/context.js'
 import { checkKept, ownFolders, type ReadMoment } from '../api/paths.js'
+import type { Downloader } from '../local/download.js'
 import { refuseOverwrite } from '../local/get-place.js'
-import type { Downloader, FileAttributes } from '../local/write-file.js'
+import type { FileAttributes } from '../local/local-writer.js'
 import { type Folder, reportSaved, writeFolder } from '../local/write-folder.js'
 
 export interface PathFolder {

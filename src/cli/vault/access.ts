@@ -5,7 +5,7 @@ import { resolve } from 'node:path'
 import { toDpsError } from '../../base/index.js'
 import type { VaultLogin } from '../../vault/index.js'
 import type { CommandContext, Options } from '../api/context.js'
-import { localError } from '../local/write-file.js'
+import { localError } from '../local/local-writer.js'
 import { usageError } from '../output/errors.js'
 import { answerTo, isAsked } from '../questions.js'
 

@@ -66,7 +66,7 @@ const STEPWISE = new Set([
 ])
 
 /** `put` and `get` try these first, and send the bytes themselves if the node refuses. */
-const TRIED_FIRST = new Set(['NamespaceService/PutPath', 'ContentService/FetchInto'])
+const TRIED_FIRST = new Set(['NamespaceService/PutPath'])
 
 const LOGINS = ['Http/login', 'Http/openIdLogin']
 

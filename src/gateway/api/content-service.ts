@@ -5,7 +5,6 @@ import type { CID } from 'multiformats/cid'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
 import type { ContentService, FetchEvent, FetchRequest } from '../../contract/index.js'
-import type { PublishSource } from '../../ingest/index.js'
 import type {
   CallOptions,
   ContentFiles,
@@ -79,12 +78,6 @@ export function contentService({
       return map(files.publishDirectory(entries, options, call.options), publishEventToWire)
     },
     fetch: (request, call) => fetch(files, request, call),
-    fetchInto({ fetch: request, into }, call) {
-      if (request === undefined || into === undefined) {
-        throw new DpsError('INVALID_ARGUMENT', 'fetch and into are needed')
-      }
-      return fetch(files, request, call, into)
-    },
     async readSmallFiles({ cids, timeoutMs }, call) {
       if (cids.length > SMALL_FILES_MAX) {
         throw new DpsError(
@@ -197,16 +190,11 @@ async function* fetch(
   files: ContentFiles,
   { cid, timeoutMs, progressHz, maxEntries }: FetchRequest,
   call: ApiCall,
-  into?: PublishSource,
 ): AsyncGenerator<FetchEvent> {
   const options = { ...timeoutFromWire(timeoutMs), ...call.options }
   const { target, root } = await targetOf(files, cid, options)
   const limits = maxEntriesFromWire(maxEntries)
-  const events = files.fetch(
-    target,
-    { ...options, ...limits, root, ...(into && { into }) },
-    options,
-  )
+  const events = files.fetch(target, { ...options, ...limits, root }, options)
   yield* map(throttleProgress(events, progressHz), fetchEventToWire)
 }
 

@@ -51,7 +51,6 @@ export const CONTENT_RIGHTS: ServiceRights<typeof ContentService> = {
   publishPaths: 'local',
   publishDirectory: 'manage',
   fetch: 'read',
-  fetchInto: 'local',
   readSmallFiles: 'read',
   list: 'read',
   stat: 'read',

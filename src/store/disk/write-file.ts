@@ -1,5 +1,6 @@
 import { open, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { syncFolder } from '../../base/index.js'
 
 /**
  * Writes a file completely or not at all, even at a power loss: to a temporary file, synced, then
@@ -24,11 +25,4 @@ export async function writeFileDurably(
   }
   await rename(aside, path)
   await syncFolder(dirname(path))
-}
-
-/** Makes the names in a folder durable. Some systems can't open folders, which is ignored. */
-export async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path).catch(() => undefined)
-  await folder?.sync().catch(() => {})
-  await folder?.close()
 }

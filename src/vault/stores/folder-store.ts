@@ -8,9 +8,10 @@ import {
   BandwidthLimit,
   DpsError,
   raceSignal,
+  syncFolder,
   toDpsError,
 } from '../../base/index.js'
-import { syncFolder, writeFileDurably } from '../../store/index.js'
+import { writeFileDurably } from '../../store/index.js'
 import {
   type NewObject,
   type ObjectPutOptions,
