@@ -82,10 +82,30 @@ export class RunningOperations {
     return this.#stopping.signal
   }
 
-  /** @param work must never reject. */
-  add(work: Promise<void>): void {
-    this.#works.add(work)
-    void work.then(() => this.#works.delete(work))
+  /** Lets {@link stop} wait for `work`. @returns `work` */
+  track<T>(work: Promise<T>): Promise<T> {
+    const ended = () => void this.#works.delete(settled)
+    const settled = work.then(ended, ended)
+    this.#works.add(settled)
+    return work
+  }
+
+  /** Runs and tracks `work` with a signal that aborts with `signal`, or when this part stops. */
+  async run<T>(
+    signal: AbortSignal | undefined,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const stops = childController(this.signal)
+    const either = childController(signal)
+    const onStop = () => either.abort(stops.signal.reason)
+    stops.signal.addEventListener('abort', onStop, { once: true })
+    if (stops.signal.aborted) onStop()
+    try {
+      return await this.track(work(either.signal))
+    } finally {
+      either.dispose()
+      stops.dispose()
+    }
   }
 
   async stop(): Promise<void> {
@@ -106,29 +126,27 @@ export async function* streamEvents<T>(
   signal: AbortSignal | undefined,
   running: RunningOperations,
 ): AsyncGenerator<T> {
-  const stops = childController(running.signal)
   const controller = childController(signal)
   const queue = new EventQueue<T>(() =>
     controller.abort(new DOMException('the consumer stopped', 'AbortError')),
   )
-  const onStop = () => controller.abort(stops.signal.reason)
-  stops.signal.addEventListener('abort', onStop, { once: true })
-  // The work may be waiting for a consumer that doesn't read. It must continue to notice its
-  // signal.
-  controller.signal.addEventListener('abort', () => queue.stopWaiting(), { once: true })
-  if (stops.signal.aborted) onStop()
-  const working = work((event) => queue.push(event), controller.signal).then(
-    () => queue.end(),
-    (error) => queue.fail(error),
-  )
-  running.add(working)
+  const working = running
+    .run(controller.signal, (signal) => {
+      // The work may be waiting for a consumer that doesn't read. It must continue to notice its signal.
+      if (signal.aborted) queue.stopWaiting()
+      else signal.addEventListener('abort', () => queue.stopWaiting(), { once: true })
+      return work((event) => queue.push(event), signal)
+    })
+    .then(
+      () => queue.end(),
+      (error) => queue.fail(error),
+    )
   try {
     yield* queue
   } finally {
     // When the generator has returned, the work has ended as well.
     await working
     controller.dispose()
-    stops.dispose()
   }
 }
 

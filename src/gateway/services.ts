@@ -82,6 +82,7 @@ export type IpfsControl = Pick<
 export type NamespaceFiles = Pick<
   Namespace,
   | 'putPath'
+  | 'putFile'
   | 'putStream'
   | 'putContent'
   | 'mkdir'

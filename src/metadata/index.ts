@@ -13,7 +13,7 @@
  * const bytes = view.get(keyOf(PREFIX.meta, 'cluster'))?.bytes
  * for await (const rows of view.range({ ...rangeOf(PREFIX.entries, folder), limit: 1000 })) show(rows)
  */
-export type { NodeKind, NodeRecord } from '../wire/state/types.js'
+export type { NodeKind, NodeRecord, PosixAttributes } from '../wire/state/types.js'
 export { AccessDirectory, AuthorityStore, S3Keys, type S3KeyWithSecret } from './access/index.js'
 export type { AuditRecord } from './audit/index.js'
 export {

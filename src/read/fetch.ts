@@ -196,7 +196,7 @@ export class Fetcher {
       this.#arrivingBytes -= bytes.length
     }
     // A failing store reports its own errors. The bytes that were read are correct.
-    running.add(
+    running.track(
       store.put([{ digest, kind: kindOf(cid), bytes }], { isCache: true }).then(arrived, arrived),
     )
   }

@@ -251,7 +251,7 @@ export class ContentHandle {
     })
     this.#share.set(offset, loading, sizeBytes)
     const keep = (bytes?: Uint8Array) => this.#share.replace(offset, loading, bytes)
-    this.#components.running.add(loading.then(keep, () => keep()))
+    this.#components.running.track(loading.then(keep, () => keep()))
     return loading
   }
 
@@ -292,7 +292,7 @@ export class ContentHandle {
       }
     }
     // The read that needs these bytes reports the error.
-    this.#components.running.add(load().catch(() => {}))
+    this.#components.running.track(load().catch(() => {}))
   }
 }
 

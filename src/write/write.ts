@@ -13,12 +13,20 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { DpsError, memoryFor, type Random, systemRandom, toDpsError } from '../base/index.js'
+import {
+  DpsError,
+  Gathering,
+  memoryFor,
+  type Random,
+  systemRandom,
+  toDpsError,
+} from '../base/index.js'
 import { type ErasureCode, eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
 import { blocksOf, type SmallTree } from '../ingest/index.js'
 import {
   type Caller,
   type CommandOf,
+  callerKey,
   contentOf,
   holdersOf,
   isVaultSound,
@@ -49,6 +57,9 @@ import {
   WriteTransactions,
 } from './transaction.js'
 import type { WantedCopies } from './wanted-copies.js'
+
+/** The most small files of different calls in one write. */
+const SHARED_FILES_MAX = 256
 
 /** Each attempt sees the current segments, so more than two are rarely needed. */
 const GONE_ATTEMPTS = 3
@@ -103,9 +114,36 @@ export async function repeatIfGone<T>(attempt: () => Promise<T>): Promise<T> {
   }
 }
 
+/** A file that waits for a shared write. */
+interface SmallFile {
+  tree: SmallTree
+  item: PutItem
+  init: Omit<WriteInit, 'change'>
+  /** Equal for files that can share a write. */
+  kind: string
+  done(committed: Committed): void
+  failed(error: unknown): void
+}
+
+function likeTheFirst(waiting: readonly SmallFile[]): SmallFile[] {
+  const batch = new Map<string, SmallFile>()
+  for (const each of waiting) {
+    // Two files with the same path would get the same version, which is the log index of their command.
+    const { directoryId, names } = each.item.place
+    const path = `${directoryId}/${names.join('/')}`
+    if (batch.has(path) || each.kind !== waiting[0]!.kind) continue
+    if (batch.set(path, each).size === SHARED_FILES_MAX) break
+  }
+  return [...batch.values()]
+}
+
 /** Begins the writes of one node. They share their memory, and what is known about slow holders. */
 export class Writes {
   readonly #components: WriteComponents
+  readonly #small = new Gathering<SmallFile>({
+    choose: likeTheFirst,
+    handle: (batch) => this.#commitTogether(batch),
+  })
 
   constructor(components: WritesComponents) {
     const holderChoice = new HolderChoice({ nodes: () => components.nodes() }, components)
@@ -132,6 +170,33 @@ export class Writes {
       init,
       await this.#components.transactions.open(purpose, init.signal),
     )
+  }
+
+  /**
+   * Stores and commits a file of one chunk. Files that arrive while others are being committed share a write, a message
+   * to each holder, a command, and so a change for `undo`.
+   *
+   * @param init.signal ends the write of the other files too
+   */
+  commitSmall(tree: SmallTree, item: PutItem, init: SmallFile['init']): Promise<Committed> {
+    const kind = JSON.stringify(init.wanted) + callerKey(init.caller)
+    return new Promise((done, failed) => this.#small.add({ tree, item, init, kind, done, failed }))
+  }
+
+  /** Whether many callers commit small files at the same time. */
+  get isBusy(): boolean {
+    return this.#small.isBusy
+  }
+
+  async #commitTogether(batch: readonly SmallFile[]): Promise<void> {
+    const write = await this.begin(batch[0]!.init)
+    try {
+      const files = await write.addSmall(batch.map(({ tree }) => tree))
+      const outcomes = await write.finish(batch.map(({ item }, i) => ({ item, file: files[i]! })))
+      for (const [i, { done, failed }] of batch.entries()) outcomes[i]!.then(done, failed)
+    } finally {
+      write.close()
+    }
   }
 }
 

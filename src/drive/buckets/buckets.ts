@@ -18,7 +18,6 @@ import {
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
-import { readSmall } from '../namespace/small-puts.js'
 import type { OpenPath } from '../namespace/types.js'
 import { encodeDetails, type ObjectDetails } from './codec.js'
 import {
@@ -44,7 +43,7 @@ import { ObjectVersions, type ObjectVersionsComponents } from './versions.js'
 
 export interface BucketsComponents extends ObjectVersionsComponents {
   metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
-  namespace: Pick<Namespace, 'putStream' | 'smallPuts' | 'open' | 'mkdir' | 'join'>
+  namespace: Pick<Namespace, 'putFile' | 'isBusy' | 'open' | 'mkdir' | 'join'>
 }
 
 /** Which version the object must have for a change to be made; 0: there must be none. */
@@ -106,7 +105,7 @@ export class Buckets {
     const { metadata, namespace } = this.#components
     const view = await metadata.read()
     for (const { done } of batch) done(view)
-    if (namespace.smallPuts.isBusy) await delay(READ_PAUSE_MS)
+    if (namespace.isBusy) await delay(READ_PAUSE_MS)
   }
 
   /** @throws NOT_FOUND */
@@ -210,25 +209,9 @@ export class Buckets {
       )
       return undefined
     }
-    const path = pathOfNames(names)
-    const expected = version !== undefined && { version }
-    const body = await readSmall(source)
-    if (body instanceof Uint8Array) {
-      const put = { parents: isFile, details: encodeDetails(details()), ...expected, ...options }
-      return namespace.smallPuts.put(body, path, put)
-    }
-    const put = {
-      parents: isFile,
-      exactly: true,
-      hasRead: true,
-      details: () => encodeDetails(details()),
-      ...expected,
-    }
-    let made: number | undefined
-    for await (const event of namespace.putStream(body, path, put, options)) {
-      if (event.type === 'added') made = event.version
-    }
-    return made
+    const put = { version, parents: isFile, exactly: true, hasRead: true, sharesChange: true }
+    const described = { ...put, details: () => encodeDetails(details()) }
+    return (await namespace.putFile(source, pathOfNames(names), described, options)).version
   }
 
   async #placeOfNew(bucket: string, key: string, options: CallOptions) {

@@ -38,7 +38,7 @@ const WITH_CHECKSUMS_BYTES_MAX = 8 * 1024
 
 export interface MultipartComponents {
   metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
-  namespace: Pick<Namespace, 'putStream' | 'join' | 'mkdir'>
+  namespace: Pick<Namespace, 'putFile' | 'join' | 'mkdir'>
 }
 
 export interface MultipartUpload {
@@ -155,7 +155,7 @@ export class MultipartUploads {
       ...how,
     }
     const path = `${folderOf(id)}/${name}`
-    for await (const _ of this.#components.namespace.putStream(source, path, put, options));
+    await this.#components.namespace.putFile(source, path, put, options)
   }
 
   /** The parts in the order of their numbers, beginning after one. */

@@ -2,6 +2,7 @@
  * Uploads whose sender names the upload and its chunks, and may name the file only at the end. The chunks are stored
  * like the parts of S3, so every node can continue an upload, and joining them copies no bytes.
  */
+
 import { createHash } from 'node:crypto'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { cidOfBytes, type WholeFile } from '../../content/index.js'
@@ -26,7 +27,7 @@ import {
   policyOfParts,
 } from './part-folders.js'
 import { checkRoom, roomAt } from './quotas.js'
-import type { ExpectedVersion, PutOptions } from './types.js'
+import type { ExpectedVersion, PutFileOptions } from './types.js'
 
 /** As in S3 and Nextcloud. Limits the memory for the list of an upload. */
 const CHUNKS_MAX = 10_000
@@ -34,12 +35,12 @@ const CHUNKS_MAX = 10_000
 export interface ChunkedUploadsComponents extends PartFolderComponents {
   files: Pick<FilesService, 'open'>
   namespace: PartFolderComponents['namespace'] & {
-    putStream(
+    putFile(
       source: AsyncIterable<Uint8Array>,
       path: string,
-      options: PutOptions,
+      options: PutFileOptions,
       call: CallOptions,
-    ): AsyncIterable<unknown>
+    ): Promise<unknown>
     join(item: JoinedItem, files: readonly WholeFile[], call: CallOptions): Promise<JoinedFile>
   }
 }
@@ -177,7 +178,7 @@ export class ChunkedUploads {
     const path = `${folderOf(idOf(upload))}/${name}`
     const put = { exactly: true, policy }
     try {
-      for await (const _ of namespace.putStream(source, path, put, unscoped(call)));
+      await namespace.putFile(source, path, put, unscoped(call))
     } catch (cause) {
       const { code, reason } = toDpsError(cause)
       if (reason !== 'QUOTA_EXCEEDED') throw cause

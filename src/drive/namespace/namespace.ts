@@ -1,4 +1,5 @@
 /** The namespace, which the API calls: maps paths to contents. */
+
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
@@ -63,9 +64,11 @@ import { isLargeFolder } from './large-folder.js'
 import { type NamedContent, nameContent } from './named-content.js'
 import { PastVersions } from './past-versions.js'
 import { copiesOf, pathInfo, putAuthorOf, statInScope } from './paths.js'
-import { Putter } from './put.js'
+import type { PutComponents } from './put.js'
+import { putPath, putStream } from './put.js'
+import type { PutFileResult } from './put-file.js'
+import { putFile } from './put-file.js'
 import { type Intake, RunningPuts } from './quotas.js'
-import { SmallPuts } from './small-puts.js'
 import { Stars } from './stars.js'
 import { Sync } from './sync.js'
 import { entryAt } from './sync-plan.js'
@@ -76,6 +79,7 @@ import type {
   PathInfo,
   PathStat,
   PutEvent,
+  PutFileOptions,
   PutOptions,
   ReadPathOptions,
 } from './types.js'
@@ -89,7 +93,7 @@ export interface NamespaceComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
   clock?: Pick<Clock, 'now'>
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
-  writes: Pick<Writes, 'begin' | 'nodes' | 'loader'>
+  writes: Pick<Writes, 'begin' | 'commitSmall' | 'isBusy' | 'nodes' | 'loader'>
   files: Pick<FilesService, 'open' | 'complete'>
   store: Pick<ChunkStore, 'put' | 'get'>
   known: KnownFiles
@@ -113,12 +117,10 @@ export interface NamespaceComponents {
 export class Namespace {
   readonly serviceId = 'namespace'
   readonly #components: NamespaceComponents
-  readonly #putter: Putter
+  readonly #putComponents: PutComponents
   /** Lists and restores replaced and removed entries. */
   readonly past: PastVersions
   readonly stars: Stars
-  /** Puts the small objects of S3. */
-  readonly smallPuts: SmallPuts
   /** Serves clients that keep a local folder equal to one of the cluster. */
   readonly sync: Sync
   /** Receives files in chunks that their sender names. */
@@ -131,8 +133,7 @@ export class Namespace {
     const [slabs, running] = [this.#slabs, this.#running]
     const shared = { ...components, slabs, running, puts: new RunningPuts() }
     this.sync = new Sync(shared)
-    this.#putter = new Putter(shared)
-    this.smallPuts = new SmallPuts(shared)
+    this.#putComponents = shared
     this.past = new PastVersions(components)
     this.stars = new Stars(components.metadata)
     const { metadata, files } = components
@@ -145,13 +146,19 @@ export class Namespace {
     this.#slabs.close()
   }
 
+  /** Whether many callers put small files at the same time. */
+  get isBusy(): boolean {
+    return this.#components.writes.isBusy
+  }
+
+  /** See {@link putPath}. */
   putPath(
     source: PublishSource,
     path: string,
     options: PutOptions & { recursive?: boolean } = {},
     call: CallOptions = {},
   ): AsyncIterable<PutEvent> {
-    return this.#putter.path(source, path, options, call)
+    return putPath(this.#putComponents, source, path, options, call)
   }
 
   /** See {@link joinFiles}. */
@@ -160,12 +167,9 @@ export class Namespace {
     files: readonly WholeFile[],
     { signal, caller }: CallOptions = {},
   ): Promise<JoinedFile> {
-    return joinFiles(this.#components, item, files, { caller, signal: this.#signalWith(signal) })
-  }
-
-  /** Also aborts when this part stops. */
-  #signalWith(signal: AbortSignal | undefined): AbortSignal {
-    return AbortSignal.any([this.#running.signal, ...(signal ? [signal] : [])])
+    return this.#running.run(signal, (signal) =>
+      joinFiles(this.#components, item, files, { caller, signal }),
+    )
   }
 
   /** Gives a published file or folder a path. See {@link nameContent}. */
@@ -175,23 +179,29 @@ export class Namespace {
     options: { policy?: string; ttlMs?: number } & ExpectedVersion = {},
     { signal, caller }: CallOptions = {},
   ): Promise<NamedContent> {
-    const putting = nameContent(this.#components, cid, path, {
-      ...options,
-      caller,
-      signal: this.#signalWith(signal),
-    })
-    const ended = () => {}
-    this.#running.add(putting.then(ended, ended))
-    return putting
+    return this.#running.run(signal, (signal) =>
+      nameContent(this.#components, cid, path, { ...options, caller, signal }),
+    )
   }
 
+  /** See {@link putFile}. */
+  putFile(
+    source: AsyncIterable<Uint8Array>,
+    path: string,
+    options: PutFileOptions = {},
+    call: CallOptions = {},
+  ): Promise<PutFileResult> {
+    return putFile(this.#putComponents, source, path, options, call)
+  }
+
+  /** See {@link putStream}. */
   putStream(
     source: AsyncIterable<Uint8Array>,
     path: string,
-    options: PutOptions = {},
+    options: PutFileOptions = {},
     call: CallOptions = {},
   ): AsyncIterable<PutEvent> {
-    return this.#putter.stream(source, path, options, call)
+    return putStream(this.#putComponents, source, path, options, call)
   }
 
   /**

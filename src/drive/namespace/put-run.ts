@@ -1,6 +1,6 @@
-/** The state of one running put. */
+/** Puts a file or a folder of this machine, and reports each entry. */
 
-import { type Clock, type EventQueue, nowNs, toDpsError } from '../../base/index.js'
+import { type EventQueue, toDpsError } from '../../base/index.js'
 import {
   type Chunking,
   formatCid,
@@ -12,9 +12,7 @@ import {
 } from '../../content/index.js'
 import {
   attributesOf,
-  type ByteReader,
   FileLimit,
-  Ingest,
   type Ingested,
   type KnownFiles,
   type LocalEntry,
@@ -25,22 +23,20 @@ import {
   ProgressReporter,
   readTarget,
 } from '../../ingest/index.js'
+import type { EntryChange } from '../../metadata/index.js'
 import {
-  type Attributes,
   type Caller,
-  DEFAULT_POLICY,
   joinPath,
   type MetadataClient,
-  OWNER_IF_NEW,
   type Place,
   type PutItem,
   pathAt,
-  unsetAttributes,
 } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { WantedCopies, Write, Writes, WrittenFile } from '../../write/index.js'
 import type { Destination } from './paths.js'
-import type { PutAdded, PutEvent, PutOptions } from './types.js'
+import { attributesOfPut, fileItem, ingestOf } from './put-file.js'
+import type { PutAdded, PutEvent, PutOptions, PutSummary } from './types.js'
 
 /** Largest number of a folder's children that are processed at the same time. */
 const CHILDREN_AHEAD = 256
@@ -50,8 +46,6 @@ const REPORTS_AHEAD_MAX = 8192
 export interface PutRunComponents {
   writes: Pick<Writes, 'begin' | 'nodes'>
   metadata: Pick<MetadataClient, 'read'>
-  /** The cluster's time, for the times of new files. @default this machine's */
-  clock?: Pick<Clock, 'now'>
   store: Pick<ChunkStore, 'put'>
   known: KnownFiles
   hashes: HashPool
@@ -77,7 +71,6 @@ export class PutRun {
   readonly progress: ProgressReporter
   readonly #init: PutRunInit
   readonly #write: Write
-  readonly #ingest: Ingest
   readonly #limit = new FileLimit()
   readonly #reporting = new Set<Promise<void>>()
   readonly #files: LocalFiles
@@ -95,25 +88,18 @@ export class PutRun {
   /** The number of copies of the file that has the fewest. */
   #fewestCopies: number | undefined
 
-  static async begin(components: PutRunComponents, init: PutRunInit): Promise<PutRun> {
-    return new PutRun(components, init, await components.writes.begin(init))
-  }
-
-  private constructor(components: PutRunComponents, init: PutRunInit, write: Write) {
+  constructor(components: PutRunComponents, init: PutRunInit, write: Write) {
     const { chunking, push, options } = init
     this.#init = init
     this.#metadata = components.metadata
     this.#components = components
     this.#write = write
     this.progress = new ProgressReporter(push)
-    // The write decides which blocks this node stores.
-    this.#ingest = new Ingest(components, {
-      chunking,
-      onlyHash: true,
-      onRead: (bytes) => this.progress.read(bytes),
-    })
     this.#files = new LocalFiles(
-      { ingest: this.#ingest, known: components.known },
+      {
+        ingest: ingestOf(components, chunking, (bytes) => this.progress.read(bytes)),
+        known: components.known,
+      },
       {
         chunking,
         lease: write.lease,
@@ -124,47 +110,18 @@ export class PutRun {
     )
   }
 
-  async onlyFile(file: LocalFile, at: Destination): Promise<void> {
-    await this.#only(await this.#store(file), at, attributesOf(file.stats))
-  }
-
-  async onlyStream(reader: ByteReader, at: Destination): Promise<void> {
-    const { signal } = this.#init
-    const sink = this.#write.beginFile()
-    const ingested = await this.#ingest.stream(reader, { signal, sink })
-    const written = await sink.finish(ingested.cid, ingested.sizeBytes)
-    const mtimeNs = nowNs(this.#components.clock)
-    const attributes = unsetAttributes('file', mtimeNs)
-    await this.#only({ ...ingested, ...written }, at, attributes)
-  }
-
-  async #only(file: Stored, at: Destination, attributes: Attributes): Promise<void> {
-    const { version: expected, parents = false, details, ttlMs } = this.#init.options
-    const plain = this.#fileItem(file, at.place, attributes)
-    const item = {
-      ...plain,
-      parents,
-      content: details === undefined ? plain.content : { ...plain.content, details: details() },
-      ...(expected !== undefined && { expected }),
-      ...(ttlMs !== undefined && { ttlMs }),
-    }
+  async onlyFile(local: LocalFile, at: Destination): Promise<void> {
+    const file = await this.#store(local)
+    const item = fileItem(file, at.place, attributesOf(local.stats), this.#init.options)
     this.#isFinished = true
     const committed = await this.#write.commit(item, file)
-    const {
-      version,
-      replaced,
-      unchanged = false,
-      updated = false,
-      path = at.path,
-      copies,
-    } = committed
-    this.#path = path
-    this.#countCopies(copies)
-    await this.#added({ ...fileReport(file, path), version, replaced, unchanged, updated })
+    this.#path = committed.path ?? at.path
+    this.#countCopies(committed.copies)
+    await this.#added(addedFile({ ...file, ...committed, path: this.#path }))
   }
 
   async folder({ path: local, stats }: LocalFile, at: Destination): Promise<void> {
-    const attributes = this.#attributes(attributesOf(stats))
+    const attributes = attributesOfPut(attributesOf(stats), this.#init.options)
     const { version: expected, ttlMs } = this.#init.options
     const made = await this.#write.add({
       place: at.place,
@@ -185,7 +142,7 @@ export class PutRun {
   async #subfolder({ path: local, stats }: LocalEntry, place: Place, path: string): Promise<void> {
     const children = await this.#files.list(local).catch((error) => this.#leftOut(local, error))
     if (children === undefined) return
-    const attributes = this.#attributes(attributesOf(stats))
+    const attributes = attributesOfPut(attributesOf(stats), this.#init.options)
     const item = { place, content: FOLDER, attributes }
     const { outcome } = await this.#write.add(item)
     const made = outcome.then(
@@ -258,11 +215,16 @@ export class PutRun {
           return
         }
         const content = { kind: 'symlink' as const, target }
-        const item: PutItem = { place, content, attributes: this.#attributes(attributes) }
+        const item: PutItem = {
+          place,
+          content,
+          attributes: attributesOfPut(attributes, this.#init.options),
+        }
         await this.#add(item, { ...EMPTY_REPORT, path, kind: 'symlink' })
       } else if (stats.isFile()) {
         const file = await this.#store(child)
-        const item = this.#fileItem(file, place, attributes)
+        const { policy, attributes: given } = this.#init.options
+        const item = fileItem(file, place, attributes, { policy, attributes: given })
         await this.#add(item, fileReport(file, path), file)
       } else {
         this.#notice('SKIPPED', `${local} is neither file, folder nor symlink`, local)
@@ -309,9 +271,6 @@ export class PutRun {
       this.#path = pathAt(view, this.#folder) ?? this.#path
     }
     const { file: files, directory: directories, symlink: symlinks } = this.#counts
-    const members = this.#components.writes.nodes().filter(({ isCounted }) => isCounted).length
-    const { code } = this.#init.wanted
-    const isCoded = code !== undefined && members >= sliceCount(code)
     await this.#init.push({
       type: 'summary',
       path: this.#path,
@@ -322,10 +281,7 @@ export class PutRun {
       sizeBytes: this.#sizeBytes,
       newBytes: this.#newBytes,
       failed: this.#failed,
-      copies: this.#fewestCopies ?? 1,
-      copiesWanted: isCoded ? code.parity + 1 : Math.min(this.#init.wanted.copies, members),
-      ...(isCoded && { erasureCode: `${code.data}+${code.parity}` }),
-      members,
+      ...copiesSummary(this.#components.writes, this.#init.wanted, this.#fewestCopies),
     })
   }
 
@@ -351,40 +307,14 @@ export class PutRun {
     return { ...ingested, ...written, ...(isKnown && { newBytes: 0 }) }
   }
 
-  #fileItem({ cid, sizeBytes, sha256 }: Ingested, place: Place, attributes: Attributes) {
-    const { policy = DEFAULT_POLICY } = this.#init.options
-    const content = { kind: 'file' as const, fileId: cid.bytes, sizeBytes, sha256, policy }
-    return { place, content, attributes: this.#attributes(attributes) }
-  }
-
-  #attributes(own: Attributes): Attributes {
-    const given = this.#init.options.attributes
-    const all = { ...own, ...given }
-    // The owner of a local file must not take a file of the drive away from somebody else.
-    if (given?.uid === undefined && given?.gid === undefined) all.mode |= OWNER_IF_NEW
-    return all
-  }
-
-  async #added({
-    path,
-    kind,
-    cid,
-    sizeBytes,
-    chunks,
-    newBytes,
-    version,
-    replaced,
-    unchanged,
-    updated,
-  }: Omit<PutAdded, 'type'>) {
-    this.#counts[kind]++
-    if (kind === 'file') this.progress.files++
-    this.#sizeBytes += sizeBytes
-    this.#newBytes += newBytes
-    const said = { path, kind, cid, sizeBytes, chunks, newBytes, version, replaced }
+  async #added({ unchanged, updated, ...entry }: Omit<PutAdded, 'type'>): Promise<void> {
+    this.#counts[entry.kind]++
+    if (entry.kind === 'file') this.progress.files++
+    this.#sizeBytes += entry.sizeBytes
+    this.#newBytes += entry.newBytes
     await this.#init.push({
       type: 'added',
-      ...said,
+      ...entry,
       ...(unchanged && { unchanged }),
       ...(updated && { updated }),
     })
@@ -427,7 +357,33 @@ const FOLDER = { kind: 'directory' as const }
 const RESTORED = { kind: 'directory' as const, restore: true }
 const EMPTY_REPORT = { cid: '', sizeBytes: 0, chunks: 0, newBytes: 0 }
 
-function fileReport({ cid, sizeBytes, chunks, newBytes }: Ingested, path: string): EntryReport {
+type FileFacts = Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks' | 'newBytes'>
+
+export function addedFile(file: FileFacts & EntryChange & { path: string }): PutAdded {
+  const { path, version, replaced, unchanged, updated } = file
+  const flags = { ...(unchanged && { unchanged }), ...(updated && { updated }) }
+  return { type: 'added', ...fileReport(file, path), version, replaced, ...flags }
+}
+
+/** What a summary says about redundancy. @param copies those of the file that has the fewest */
+export function copiesSummary(
+  writes: Pick<Writes, 'nodes'>,
+  { code, copies: wanted }: WantedCopies,
+  copies = 1,
+): Pick<PutSummary, 'copies' | 'copiesWanted' | 'erasureCode' | 'members'> {
+  const members = writes.nodes().filter(({ isCounted }) => isCounted).length
+  if (code === undefined || members < sliceCount(code)) {
+    return { copies, copiesWanted: Math.min(wanted, members), members }
+  }
+  return {
+    copies,
+    copiesWanted: code.parity + 1,
+    erasureCode: `${code.data}+${code.parity}`,
+    members,
+  }
+}
+
+function fileReport({ cid, sizeBytes, chunks, newBytes }: FileFacts, path: string): EntryReport {
   return { path, kind: 'file', cid: formatCid(cid), sizeBytes, chunks, newBytes }
 }
 

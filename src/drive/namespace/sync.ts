@@ -246,7 +246,7 @@ export class Sync {
     const begun = begin({ view, clusterId, change, caller, signal })
     const all = Promise.all(begun.outcomes.map((outcome) => outcome.catch(toDpsError)))
     const ended = Promise.all([all, begun.ended]).then(() => {})
-    this.#components.running.add(ended)
+    this.#components.running.track(ended)
     await ended
     const outcomes = await all
     signal.throwIfAborted()

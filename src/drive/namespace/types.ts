@@ -106,6 +106,15 @@ export interface PutOptions
   attributes?: Partial<Attributes>
   /** Milliseconds after which the new entry expires. A folder that exists already stays as it is. */
   ttlMs?: number
+}
+
+export interface LinkLimit {
+  id: string
+  /** 0: no limit. */
+  limitBytes: number
+}
+
+export interface PutFileOptions extends PutOptions {
   /** True if the path is that of the file itself, even if it ends with a slash or names a folder. */
   exactly?: boolean
   /** True if the caller has just read the cluster's state, so that the copy of this node is new enough. */
@@ -116,12 +125,13 @@ export interface PutOptions
   details?: () => Uint8Array
   /** The link through which a guest sends the file. */
   link?: LinkLimit
-}
-
-export interface LinkLimit {
-  id: string
-  /** 0: no limit. */
-  limitBytes: number
+  /**
+   * Lets a small file share its write and its command with those of other calls, which costs far less. They are then one
+   * change for `undo`, so this is for the objects of programs, and not for files that people put.
+   */
+  sharesChange?: boolean
+  /** Called with the number of bytes that were just read. */
+  onRead?: (sizeBytes: number) => void
 }
 
 export type PutEvent = PublishProgress | PutAdded | PutSummary | Notice

@@ -289,9 +289,7 @@ export class Uploads implements Part {
         return stateOf(id, upload.record)
       }, options),
     )
-    const ended = () => {}
-    this.#running.add(working.then(ended, ended))
-    return working
+    return this.#running.track(working)
   }
 
   /** @throws NOT_FOUND when it has expired, or never existed */

@@ -15,7 +15,7 @@ import { versionFromWire } from './namespace-codec.js'
 const SILENCE_MS = 60_000
 
 export function bytesService(
-  namespace: Pick<NamespaceFiles, 'open' | 'putStream'>,
+  namespace: Pick<NamespaceFiles, 'open' | 'putFile'>,
 ): ServiceMethods<typeof BytesService> {
   return {
     async *readBytes({ path, ...request }, call) {
@@ -44,21 +44,9 @@ export function bytesService(
       }
       call.usePaths([first.path])
       const source = dataOf(first, messages, call)
-      let added: { path: string; cid: string; sizeBytes: number; version: number } | undefined
-      let replaced = false
-      for await (const event of namespace.putStream(
-        source,
-        first.path,
-        putOptions(first),
-        options,
-      )) {
-        if (event.type !== 'added') continue
-        added = event
-        replaced = event.replaced
-      }
-      if (added === undefined) throw new DpsError('INTERNAL', `${first.path} was not stored`)
-      const { path, cid, sizeBytes, version } = added
-      return { path, cid, sizeBytes, version, replaced }
+      const file = await namespace.putFile(source, first.path, putOptions(first), options)
+      const { path, cid, sizeBytes, version, replaced } = file
+      return { path, cid: formatCid(cid), sizeBytes, version, replaced }
     },
   }
 }

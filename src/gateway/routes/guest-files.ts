@@ -14,7 +14,7 @@ const REFUSALS: ReadonlySet<string> = new Set([
 
 export interface GuestFilesComponents {
   people: Pick<PeopleControl, 'token' | 'change'>
-  namespace: Pick<NamespaceFiles, 'putStream'>
+  namespace: Pick<NamespaceFiles, 'putFile'>
 }
 
 export class GuestFiles {
@@ -56,7 +56,7 @@ export class GuestFiles {
     const link = { id: own.id, limitBytes: linkQuota(people.token(own.id) ?? {}).limitBytes }
     arriving.add(own)
     try {
-      for await (const _ of namespace.putStream(counted(), path, { version: 0, link }, options));
+      await namespace.putFile(counted(), path, { version: 0, link }, options)
     } catch (error) {
       if (isCounted && REFUSALS.has(toDpsError(error).code)) {
         await people.change({ type: 'countGuestFile', ...own, isTakenBack: true }).catch(() => {})

@@ -35,7 +35,7 @@ export interface GuestRoutesComponents {
   people: Pick<PeopleControl, 'token' | 'change'>
   passwords: LinkPasswords
   staleReads: Pick<StaleReads, 'confirmForStranger'> | undefined
-  namespace: Pick<NamespaceFiles, 'stat' | 'list' | 'putStream'>
+  namespace: Pick<NamespaceFiles, 'stat' | 'list' | 'putFile'>
   transfer: ByteTransfer
   /** Sends a file or a folder of the namespace, as for people who have logged in. */
   sendPath: Route['handler']

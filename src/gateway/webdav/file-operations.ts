@@ -1,4 +1,5 @@
 /** GET, PUT, MKCOL, DELETE, COPY and MOVE. */
+import { formatCid } from '../../content/index.js'
 import { keptAttributes } from '../../metadata/index.js'
 import type { PathInfo } from '../services.js'
 import { checksumOf, verified } from './checksums.js'
@@ -42,9 +43,8 @@ export async function put(request: DavRequest): Promise<void> {
   await writeFile(request, (options) =>
     withFileBody(request, async (source) => {
       const put = { ...options, exactly: true }
-      for await (const event of namespace.putStream(source, path, put, call.options)) {
-        if (event.type === 'added') http.response.setHeader('etag', `"${event.cid}"`)
-      }
+      const { cid } = await namespace.putFile(source, path, put, call.options)
+      http.response.setHeader('etag', `"${formatCid(cid)}"`)
     }),
   )
 }

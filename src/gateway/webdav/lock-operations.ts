@@ -57,7 +57,7 @@ async function createEmpty(request: DavRequest): Promise<void> {
   await checkParent(request, path)
   await checkLocks(request, [path], { isMember: true })
   const put = { exactly: true, version: 0 }
-  for await (const _ of namespace.putStream(nothing(), path, put, call.options));
+  await namespace.putFile(nothing(), path, put, call.options)
 }
 
 async function* nothing(): AsyncGenerator<Uint8Array> {}
