@@ -9,6 +9,7 @@
  */
 export * from './abort.js'
 export * from './bandwidth.js'
+export { Batcher } from './batcher.js'
 export { batches, runs } from './batches.js'
 export * from './clock.js'
 export * from './command-form.js'
@@ -20,7 +21,6 @@ export { EventQueue, everyMs, RunningOperations, streamEvents } from './events.j
 export * from './fair-limit.js'
 export * from './format.js'
 export * from './free-memory.js'
-export { Gathering } from './gathering.js'
 export * from './human-bytes.js'
 export * from './lifecycle.js'
 export * from './limit.js'

@@ -5,7 +5,7 @@
  * of calls. A file that hasn't changed is not read again.
  * Non-goals: other nodes (write), keeping the chunks for longer than a lease (sharing, drive).
  */
-export { Backlog } from './backlog.js'
+export { ConcurrencyLimit } from './concurrency-limit.js'
 export { FileLimit } from './file-limit.js'
 export {
   blocksOf,

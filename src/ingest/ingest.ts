@@ -23,7 +23,7 @@ import {
   type SlabPool,
 } from '../content/index.js'
 import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
-import { Backlog } from './backlog.js'
+import { ConcurrencyLimit } from './concurrency-limit.js'
 import type { ByteReader } from './reader.js'
 
 /** Size of a slab: it holds at least one chunk of the largest size. */
@@ -123,10 +123,10 @@ export class Ingest {
     let hashedBefore: Promise<unknown> = Promise.resolve()
     let onlyDigest: Digest | undefined
     let runs = 0
-    const backlog = new Backlog()
+    const backlog = new ConcurrencyLimit()
     try {
       while (true) {
-        await backlog.room()
+        await backlog.acquire()
         // Waits before taking a slab, so that a slow source doesn't block other callers.
         await cutter.gather({ signal })
         const slab = await slabs.acquire({ signal })

@@ -6,7 +6,7 @@ import { DpsError, freeMemory, nowNs, raceSignal, SerialQueue, toDpsError } from
 import type { ApiClient } from '../client/index.js'
 import type { FileState, OpenedFile } from '../contract/index.js'
 import type { JournalWriting } from './journal.js'
-import { type CallAttempt, type NodeLink, PATIENCE_MS } from './node-link.js'
+import { type CallAttempt, NODE_TIMEOUT_MS, type NodeLink } from './node-link.js'
 
 /** As much as the kernel writes at once. */
 const CALL_BYTES_MAX = 1024 * 1024
@@ -197,7 +197,7 @@ export class EditedContent {
   async closed(): Promise<void> {
     await this.closing?.catch((error) => {
       if (this.savingAgain === undefined) throw error
-      return raceSignal(this.savingAgain, AbortSignal.timeout(PATIENCE_MS))
+      return raceSignal(this.savingAgain, AbortSignal.timeout(NODE_TIMEOUT_MS))
     })
   }
 

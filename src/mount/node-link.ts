@@ -4,7 +4,7 @@ import type { ApiClient } from '../client/index.js'
 import { Refusal } from './errors.js'
 
 /** Calls fail after this time without a node. Programs then get EIO. */
-export const PATIENCE_MS = 30_000
+export const NODE_TIMEOUT_MS = 30_000
 const RETRY_MS = 100
 /** One attempt. A node without a majority answers after about 10 seconds. */
 const CALL_MS = 60_000
@@ -49,7 +49,7 @@ export class NodeLink {
     work: (client: ApiClient, attempt: CallAttempt) => Promise<T>,
     options: AbortOptions = {},
   ): Promise<T> {
-    const deadline = performance.now() + (this.#init.patienceMs ?? PATIENCE_MS)
+    const deadline = performance.now() + (this.#init.patienceMs ?? NODE_TIMEOUT_MS)
     const controller = childController(this.#stopped.signal)
     const { signal } = controller
     try {

@@ -11,9 +11,10 @@ import { FileSystem } from './file-system.js'
 import { HistoryFolder } from './history-folder.js'
 import type { Inode } from './inodes.js'
 import { MountJournal } from './journal.js'
+import { LazyMount } from './lazy-mount.js'
 import { MountLocks } from './locks.js'
 import { MountedFiles } from './mounted-files.js'
-import { NodeLink, type NodeLinkInit, PATIENCE_MS } from './node-link.js'
+import { NODE_TIMEOUT_MS, NodeLink, type NodeLinkInit } from './node-link.js'
 import { Notifier } from './notifier.js'
 import { encodeInit } from './protocol/answers.js'
 import { type ErrnoName, FEATURES, MINOR } from './protocol/numbers.js'
@@ -21,7 +22,6 @@ import type { FuseRequest, Operation } from './protocol/request.js'
 import { StrandedFiles } from './save-again.js'
 import { SpaceReport } from './space-report.js'
 import { SpanCache } from './span-cache.js'
-import { Starting } from './starting.js'
 import { HISTORY_NAME, Tree } from './tree.js'
 
 const INTERRUPT_MS = 1_000
@@ -66,7 +66,7 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   // Programs should find the files of the last mount.
   if (!isSuccessor) await stranded.settled()
   const notifier = new Notifier(fd)
-  const starting = new Starting(() => start(init, { link, journal, notifier, stranded }), journal)
+  const starting = new LazyMount(() => start(init, { link, journal, notifier, stranded }), journal)
   const running = starting.run({ retries: isSuccessor })
   // The first server reports why a folder can't be mounted.
   if (!isSuccessor) await running
@@ -86,7 +86,7 @@ export async function serveMount(init: MountServerInit, onReady: () => void): Pr
   })
   // Without a node, closed files stay in the journal.
   const settled = starting.started?.files.settled() ?? Promise.resolve()
-  await raceSignal(settled, AbortSignal.timeout(PATIENCE_MS)).catch(() => {})
+  await raceSignal(settled, AbortSignal.timeout(NODE_TIMEOUT_MS)).catch(() => {})
   link.stop()
   await stranded.stop()
   journal.flush()

@@ -16,8 +16,8 @@ import {
   BucketLifecycle,
   Buckets,
   ContentHasher,
+  GarbageBudget,
   hashOf,
-  Intake,
   Namespace,
   OpenFiles,
   PathLocks,
@@ -154,9 +154,9 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     log,
     placementSync,
   })
-  const intake = new Intake(references.uncollected)
+  const garbageBudget = new GarbageBudget(references.uncollected)
   const namespace = new Namespace({
-    intake,
+    garbageBudget,
     clock,
     metadata,
     files,
@@ -170,7 +170,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     hasher,
   })
   const uploads = new Uploads({
-    intake,
+    garbageBudget,
     references,
     log,
     store,
@@ -182,7 +182,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     table: init.uploadTable,
   })
   const editing = new OpenFiles({
-    intake,
+    garbageBudget,
     metadata,
     clock,
     peerId,

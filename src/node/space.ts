@@ -84,7 +84,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     parts: [meter],
     /** Call it when a write was refused. Adds to its error what takes the space, and how to free it. */
     explain: async (error: DiskFullError, { isLimited }: { isLimited: boolean }) => {
-      collector.hurry()
+      collector.collectSoon()
       if (isLimited) {
         const hint = 'ask an admin to free space'
         return new DiskFullError('the disk of the node is full', { hint, cause: error })

@@ -17,7 +17,7 @@ import {
   treeBlocks,
 } from '../content/index.js'
 import type { Unsynced } from '../exchange/index.js'
-import { Backlog } from '../ingest/index.js'
+import { ConcurrencyLimit } from '../ingest/index.js'
 import { copiesOn, type PlacedHolder } from '../metadata/index.js'
 import type { Log } from '../observability/index.js'
 import type { FilesNetwork } from '../read/index.js'
@@ -32,17 +32,17 @@ import type { WantedCopies } from './wanted-copies.js'
  * Slow holders may delay a put by this time, and by a tenth of its duration, before they are left
  * behind.
  */
-const PATIENCE_MS = 250
+const STRAGGLER_TIMEOUT_MS = 250
 const PATIENCE_SHARE = 0.1
 /** The same for a put that has filled the window. A holder may pause for this long while its disk takes earlier files. */
-const LARGE_PATIENCE_MS = 1000
+const LARGE_STRAGGLER_TIMEOUT_MS = 1000
 /**
  * The same under an erasure code, also for a put that is in a hurry. A holder that is only busy must not be left behind:
  * fewer nodes could fail when the put returns, and the holder would read all other slices to calculate its own.
  */
-const CODED_PATIENCE_MS = 5000
+const CODED_STRAGGLER_TIMEOUT_MS = 5000
 /** A small extent waits this long for a holder that it needs, and that answers nothing. Then a spare node gets it, if there is one. */
-const NEEDED_PATIENCE_MS = 5000
+const NEEDED_STRAGGLER_TIMEOUT_MS = 5000
 /** Interval at which the put checks whether a slow holder delays it. */
 const TICK_MS = 50
 /** Beyond this part of a file, holders sync their disks once at its end instead of after each message. */
@@ -166,7 +166,7 @@ export class Copies {
     const network = peerId === self ? this.#ownDisk() : this.components.network
     const link = new HolderLink({ holderChoice, network, log }, { lease: this.init.name }, peerId)
     if (isUsed) this.#links.set(peerId, link)
-    else link.leaveBehind()
+    else link.dropReplica()
     return link
   }
 
@@ -250,11 +250,11 @@ export class Copies {
   close(): void {
     this.#isClosed = true
     clearInterval(this.#timer)
-    for (const link of this.#links.values()) link.leaveBehind()
+    for (const link of this.#links.values()) link.dropReplica()
   }
 
   /** However long the write has taken, slow holders may delay whole copies only for a moment from now on. */
-  hurry(): void {
+  shortenTimeout(): void {
     this.#hurriedAtMs = performance.now()
   }
 
@@ -262,14 +262,18 @@ export class Copies {
     const nowMs = performance.now()
     this.#isLarge ||= this.#waitingForRoom.size > 0
     const isCoded = this.init.wanted.code !== undefined
-    const leastMs = isCoded ? CODED_PATIENCE_MS : this.#isLarge ? LARGE_PATIENCE_MS : PATIENCE_MS
+    const leastMs = isCoded
+      ? CODED_STRAGGLER_TIMEOUT_MS
+      : this.#isLarge
+        ? LARGE_STRAGGLER_TIMEOUT_MS
+        : STRAGGLER_TIMEOUT_MS
     const patienceMs = leastMs + PATIENCE_SHARE * (nowMs - this.#startedMs)
-    const isLate = !isCoded && nowMs - (this.#hurriedAtMs ?? nowMs) > PATIENCE_MS
+    const isLate = !isCoded && nowMs - (this.#hurriedAtMs ?? nowMs) > STRAGGLER_TIMEOUT_MS
     for (const link of this.#delaying()) {
       if (this.#isNeededElsewhere(link)) continue
       link.delayMs += TICK_MS
       if (link.delayMs <= patienceMs) {
-        if (isLate) link.leaveBehind()
+        if (isLate) link.dropReplica()
         continue
       }
       this.#leaveSlow(link, link.delayMs)
@@ -280,7 +284,7 @@ export class Copies {
 
   #leaveSlow(link: HolderLink, delayMs: number): void {
     this.components.log.info({ peer: link.peerId, delay_ms: delayMs }, 'a holder is too slow')
-    link.leaveBehind()
+    link.dropReplica()
     this.components.holderChoice.avoid(link.peerId)
   }
 
@@ -288,7 +292,8 @@ export class Copies {
   #replaceSilent(extent: ExtentCopies): void {
     if (!extent.isWaiting) this.#watched.delete(extent)
     for (const link of extent.waiting()) {
-      if (link.silentMs <= NEEDED_PATIENCE_MS || !extent.isSmall || !extent.needs(link)) continue
+      if (link.silentMs <= NEEDED_STRAGGLER_TIMEOUT_MS || !extent.isSmall || !extent.needs(link))
+        continue
       const spare = this.components.holderChoice.spare(this.#unfit(extent.holders))
       if (spare !== undefined && !this.#isNeededElsewhere(link))
         this.#leaveSlow(link, link.silentMs)
@@ -349,7 +354,7 @@ export class ExtentCopies {
   readonly #unsynced: Map<HolderLink, Unsynced>
   #addedBytes = 0
   /** Chunks that are still on their way to nodes that the write waits for. */
-  readonly #backlog = new Backlog()
+  readonly #backlog = new ConcurrencyLimit()
 
   constructor(write: Copies, links: readonly HolderLink[], init: ExtentCopiesInit) {
     const { isOwn, isSelfCounted = isOwn, code, onBytes } = init
@@ -505,7 +510,7 @@ export class ExtentCopies {
     this.#sending.add(sending)
     this.#backlog.add(enough(answers, this.linksNeeded))
     // A write that was cancelled doesn't wait for holders that no longer answer.
-    await raceSignal(this.#backlog.room(), signal).catch(() => {})
+    await raceSignal(this.#backlog.acquire(), signal).catch(() => {})
   }
 
   #checkReadable(): void {

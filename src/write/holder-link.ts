@@ -39,7 +39,7 @@ export class HolderLink {
   }
 
   /** Sends nothing more to this holder. */
-  leaveBehind(): void {
+  dropReplica(): void {
     this.#leaving.abort()
   }
 
@@ -76,7 +76,7 @@ export class HolderLink {
         const err = toDpsError(error)
         this.failure = err
         log.info({ peer: this.peerId, err }, 'a holder takes no more chunks')
-        this.leaveBehind()
+        this.dropReplica()
         holderChoice.avoid(this.peerId)
       }
       return false

@@ -14,8 +14,8 @@
 
 import type { CID } from 'multiformats/cid'
 import {
+  Batcher,
   DpsError,
-  Gathering,
   memoryFor,
   type Random,
   systemRandom,
@@ -140,7 +140,7 @@ function likeTheFirst(waiting: readonly SmallFile[]): SmallFile[] {
 /** Begins the writes of one node. They share their memory, and what is known about slow holders. */
 export class Writes {
   readonly #components: WriteComponents
-  readonly #small = new Gathering<SmallFile>({
+  readonly #small = new Batcher<SmallFile>({
     choose: likeTheFirst,
     handle: (batch) => this.#commitTogether(batch),
   })
@@ -372,8 +372,8 @@ export class Write {
   }
 
   /** Call it after the last chunk if somebody waits for the end. Slow holders may then delay it only for a moment. */
-  hurry(): void {
-    this.#copies.hurry()
+  shortenTimeout(): void {
+    this.#copies.shortenTimeout()
   }
 
   /**

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { formatCid } from '../../src/content/index.js'
-import { Arrival, SILENCE_MS } from '../../src/drive/uploads/arrival.js'
+import { InterruptibleBody, SILENCE_MS } from '../../src/drive/uploads/interruptible-body.js'
 import { transactions } from '../../src/metadata/index.js'
 import { missingOf } from '../../src/read/missing.js'
 import { collect } from '../support/files.js'
@@ -150,11 +150,11 @@ test('a client that vanished is given up after a minute', async () => {
     yield Buffer.from('x')
     await new Promise(() => {})
   })()
-  const arrival = new Arrival(hanging, 10, signal)
-  const pieces = collect(arrival)
+  const body = new InterruptibleBody(hanging, 10, signal)
+  const pieces = collect(body)
   await vi.advanceTimersByTimeAsync(SILENCE_MS)
   expect(await pieces).toHaveLength(1)
-  expect(arrival.failure).toMatchObject({ error: { code: 'DEADLINE_EXCEEDED' } })
+  expect(body.failure).toMatchObject({ error: { code: 'DEADLINE_EXCEEDED' } })
 })
 
 test('slow clients keep no memory from others', async () => {

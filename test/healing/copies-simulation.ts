@@ -4,8 +4,8 @@
  */
 
 import { type FilesHealth, filesHealth } from '../../src/healing/copies/health.js'
-import { nextPlacements } from '../../src/healing/copies/look.js'
 import { type CopyMember, copyMembers } from '../../src/healing/copies/members.js'
+import { nextPlacements } from '../../src/healing/copies/next-extents.js'
 import {
   copiesWanted,
   ExtentIndex,

@@ -1,7 +1,7 @@
 /** Members for the tests of copies, and a cluster of them. */
 
-import { nextPlacements } from '../../src/healing/copies/look.js'
 import type { CopyMember } from '../../src/healing/copies/members.js'
+import { nextPlacements } from '../../src/healing/copies/next-extents.js'
 import {
   contentOf,
   EXTENT_BYTES,

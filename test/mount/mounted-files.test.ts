@@ -6,11 +6,11 @@ import { DpsError } from '../../src/base/index.js'
 import { ChangeFollower } from '../../src/mount/changes.js'
 import { EntryEdits } from '../../src/mount/entry-edits.js'
 import { MountJournal } from '../../src/mount/journal.js'
+import { LazyMount } from '../../src/mount/lazy-mount.js'
 import { MountedFiles } from '../../src/mount/mounted-files.js'
 import { OPEN } from '../../src/mount/protocol/numbers.js'
 import { StrandedFiles } from '../../src/mount/save-again.js'
 import { SpaceReport } from '../../src/mount/space-report.js'
-import { Starting } from '../../src/mount/starting.js'
 import { Tree } from '../../src/mount/tree.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
@@ -212,7 +212,7 @@ test('mount: after a crash, requests are answered without a node', async () => {
   }
   let isRunning = false
   const system = { answer: () => [Buffer.from('done')] }
-  const starting = new Starting(async () => {
+  const starting = new LazyMount(async () => {
     if (isRunning) return { system }
     throw new DpsError('UNAVAILABLE', 'no node is running')
   }, journal)

@@ -6,8 +6,8 @@ import { DpsError, raceSignal, systemClock } from '../../src/base/index.js'
 import { digestOf, HashPool } from '../../src/content/index.js'
 import {
   ContentHasher,
+  GarbageBudget,
   hashOf,
-  Intake,
   Namespace,
   OpenFiles,
   type PutOptions,
@@ -282,7 +282,7 @@ export class NamespaceWorld {
     const base = { placementSync, files, store, references, network, hashes, hasher }
     const common = { ...base, metadata: metadata as never, peerId: SELF, log: silentLog }
     const writes = new Writes({ ...common, nodes: () => [onlineNode(SELF), ...this.others] })
-    const shared = { ...common, writes, intake: new Intake(references.uncollected) }
+    const shared = { ...common, writes, garbageBudget: new GarbageBudget(references.uncollected) }
     const namespace = new Namespace({
       ...shared,
       known,

@@ -3,7 +3,7 @@
  * Each folder at the top of the namespace is a bucket too.
  */
 
-import { DpsError, delay, Gathering, raceSignal, toDpsError } from '../../base/index.js'
+import { Batcher, DpsError, delay, raceSignal, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   listEntries,
@@ -65,7 +65,7 @@ export class Buckets {
   readonly locks: ObjectLocks
   readonly public: PublicBuckets
   readonly #components: BucketsComponents
-  readonly #reads = new Gathering<WaitingRead>({
+  readonly #reads = new Batcher<WaitingRead>({
     choose: (waiting) => [...waiting],
     handle: (batch) => this.#readTogether(batch),
   })

@@ -210,5 +210,5 @@ function folderIn(view: View, upload: UploadName) {
 
 /** The chunks are outside of the caller's folders. Each commit still checks that the caller exists and may write. */
 function unscoped({ caller, ...call }: CallOptions): CallOptions {
-  return { ...call, caller: caller && { ...caller, isPublic: true } }
+  return { ...call, caller: caller && { ...caller, skipsPathCheck: true } }
 }

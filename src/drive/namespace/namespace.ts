@@ -68,7 +68,7 @@ import type { PutComponents } from './put.js'
 import { putPath, putStream } from './put.js'
 import type { PutFileResult } from './put-file.js'
 import { putFile } from './put-file.js'
-import { type Intake, RunningPuts } from './quotas.js'
+import { type GarbageBudget, RunningPuts } from './quotas.js'
 import { Stars } from './stars.js'
 import { Sync } from './sync.js'
 import { entryAt } from './sync-plan.js'
@@ -97,7 +97,7 @@ export interface NamespaceComponents {
   files: Pick<FilesService, 'open' | 'complete'>
   store: Pick<ChunkStore, 'put' | 'get'>
   known: KnownFiles
-  intake: Intake
+  garbageBudget: GarbageBudget
   hasher: Pick<ContentHasher, 'add'>
   feed: Pick<ChangeFeed, 'read'>
   history: Pick<History, 'stateAt' | 'sealBefore'>

@@ -22,7 +22,7 @@ import type { CallOptions } from '../../read/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { type Committed, copiesOfPut, type WantedCopies, type Writes } from '../../write/index.js'
 import { destinationOf } from './paths.js'
-import { checkRoom, type Intake, type RunningPuts, roomAt, within } from './quotas.js'
+import { checkRoom, type GarbageBudget, type RunningPuts, roomAt, within } from './quotas.js'
 import type { PutFileOptions, PutOptions } from './types.js'
 
 /** For a file up to this size, its write and its command cost far more than its bytes. */
@@ -37,7 +37,7 @@ export interface PutFileComponents {
   hashes: HashPool
   slabs: SlabPool
   running: RunningOperations
-  intake: Intake
+  garbageBudget: GarbageBudget
   puts: RunningPuts
 }
 
@@ -66,7 +66,7 @@ export async function putFile(
   options: PutFileOptions,
   { signal, caller }: CallOptions,
 ): Promise<PutFileResult> {
-  const { metadata, writes, intake, hashes, running, clock } = components
+  const { metadata, writes, garbageBudget, hashes, running, clock } = components
   const { version, link, hasRead = false } = options
   const chunking = chunkingOf(options)
 
@@ -79,7 +79,7 @@ export async function putFile(
   if (version !== undefined && !hasRead) checkVersion(view, at.place, version)
   const room = roomAt(view, at.place, { isPart: isUploadPath(at.path), caller })
   const limits = { ...room, link }
-  intake.takeWrite(limits)
+  garbageBudget.takeWrite(limits)
   const wanted = copiesOfPut(view, policyOfNew(view, at.place, options.policy))
   const itemOf = (file: FileIdentity) =>
     fileItem(file, at.place, unsetAttributes('file', nowNs(clock)), options)
@@ -90,7 +90,7 @@ export async function putFile(
     if (isOver) return
     checkRoom(room, sizeBytes)
     count(room, sizeBytes)
-    intake.take(limits, moreBytes)
+    garbageBudget.take(limits, moreBytes)
   })
   try {
     const body = options.sharesChange ? await readIfSmall(counted) : counted

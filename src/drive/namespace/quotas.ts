@@ -221,9 +221,9 @@ export async function* within(
 }
 
 /** Far above ordinary use, because garbage collection runs every few minutes while files change. */
-const INTAKE_FACTOR = 10
+const GARBAGE_FACTOR = 10
 /** A smaller limit counts as this one. */
-const INTAKE_LIMIT_BYTES_MIN = 1024 * 1024
+const GARBAGE_LIMIT_BYTES_MIN = 1024 * 1024
 /** For the manifest and the records of even the smallest write. */
 const WRITE_BYTES_MIN = 1024
 
@@ -231,7 +231,7 @@ const WRITE_BYTES_MIN = 1024
  * Bounds the garbage of a folder with a quota, and of a link. The state doesn't count refused and aborted writes, nor
  * dropped versions, but their chunks stay until garbage collection. So each node accepts only a multiple of the limit until then.
  */
-export class Intake {
+export class GarbageBudget {
   readonly #uncollected: Pick<Uncollected, 'add' | 'bytesOf'>
 
   constructor(uncollected: Pick<Uncollected, 'add' | 'bytesOf'>) {
@@ -243,14 +243,14 @@ export class Intake {
    *
    * @throws RESOURCE_EXHAUSTED, and counts nothing then
    */
-  take({ quotas = [], link }: IntakeLimits, sizeBytes: number): void {
+  take({ quotas = [], link }: GarbageBudgetLimits, sizeBytes: number): void {
     const accounts = quotas.map(({ directoryId, limitBytes }) => ({
       name: `folder ${directoryId}`,
       limitBytes,
     }))
     if (link?.limitBytes) accounts.push({ name: `link ${link.id}`, limitBytes: link.limitBytes })
     for (const { name, limitBytes } of accounts) {
-      const bytesMax = INTAKE_FACTOR * Math.max(limitBytes, INTAKE_LIMIT_BYTES_MIN)
+      const bytesMax = GARBAGE_FACTOR * Math.max(limitBytes, GARBAGE_LIMIT_BYTES_MIN)
       if (this.#uncollected.bytesOf(name) + sizeBytes <= bytesMax) continue
       const message = 'too much was written here since the last garbage collection'
       throw new DpsError('RESOURCE_EXHAUSTED', `${message}, including failed uploads`, {
@@ -261,17 +261,20 @@ export class Intake {
   }
 
   /** Like {@link take}, for a whole write. */
-  takeWrite(limits: IntakeLimits, sizeBytes = 0): void {
+  takeWrite(limits: GarbageBudgetLimits, sizeBytes = 0): void {
     this.take(limits, Math.max(sizeBytes, WRITE_BYTES_MIN))
   }
 
   /** Ends a stream with an error as soon as {@link take} refuses its bytes. */
-  within(limits: IntakeLimits, source: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  within(
+    limits: GarbageBudgetLimits,
+    source: AsyncIterable<Uint8Array>,
+  ): AsyncIterable<Uint8Array> {
     return within(source, (_, moreBytes) => this.take(limits, moreBytes))
   }
 }
 
-interface IntakeLimits extends Pick<Room, 'quotas'> {
+interface GarbageBudgetLimits extends Pick<Room, 'quotas'> {
   link?: LinkLimit | undefined
 }
 

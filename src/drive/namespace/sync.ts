@@ -37,7 +37,7 @@ import type { FilesService } from '../../sharing/index.js'
 import { copiesOfPut, SharedChange, type Write, type Writes } from '../../write/index.js'
 import { type ContentHasher, knownHash } from './content-hasher.js'
 import { pathInfo } from './paths.js'
-import { checkRoom, type Intake, type RunningPuts, roomAt } from './quotas.js'
+import { checkRoom, type GarbageBudget, type RunningPuts, roomAt } from './quotas.js'
 import { type StoredParts, type SyncContentComponents, storeParts } from './sync-content.js'
 import { entryAt, exactFile, placeIn, planEdit, planPut } from './sync-plan.js'
 import type {
@@ -72,7 +72,7 @@ export interface SyncComponents extends SyncContentComponents {
   writes: Pick<Writes, 'begin' | 'loader'>
   files: Pick<FilesService, 'open'>
   hasher: Pick<ContentHasher, 'add'>
-  intake: Intake
+  garbageBudget: GarbageBudget
   puts: RunningPuts
   running: RunningOperations
   /** Peer id of this node, which makes the changes. */
@@ -142,7 +142,7 @@ export class Sync {
         if (kind === 'file') {
           const room = roomAt(call.view, item.place, call)
           checkRoom(room, data.length)
-          this.#components.intake.takeWrite(room, data.length)
+          this.#components.garbageBudget.takeWrite(room, data.length)
         }
         const policy = kind === 'file' ? policyOf(call.view, item, replaced) : undefined
         const content = kind === 'file' ? data : kind === 'mkdir' ? FOLDER : { kind, target }
@@ -341,13 +341,13 @@ export class Sync {
     announcedBytes: number,
     call: SyncCall,
   ): Promise<SyncOutcome> {
-    const { intake, puts, hasher, peerId } = this.#components
+    const { garbageBudget, puts, hasher, peerId } = this.#components
     const { view, signal } = call
     const { replaced, ...item } = planPut(view, { ...change, kind: 'file' }, this.#clock)
     const base = replaced?.fileId && exactFile(view, { ...change, id: replaced.id })
     const room = roomAt(view, item.place, call)
     checkRoom(room, announcedBytes)
-    intake.takeWrite(room)
+    garbageBudget.takeWrite(room)
     const write = await this.#begin(policyOf(view, item, replaced), call)
     const count = puts.counter()
     let isOver = false
@@ -361,7 +361,7 @@ export class Sync {
         if (part instanceof Uint8Array) {
           newBytes += part.length
           count(room, newBytes)
-          intake.take(room, part.length)
+          garbageBudget.take(room, part.length)
         } else if (base !== undefined && !isBaseKept) {
           isBaseKept = await write.isKept(base.cid)
           if (!isBaseKept) throw unreadableBase(change.path)

@@ -46,7 +46,7 @@ import {
 import type { Log } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
-import { checkRoom, type Intake, roomAt } from '../namespace/quotas.js'
+import { checkRoom, type GarbageBudget, roomAt } from '../namespace/quotas.js'
 import type { ExpectedVersion } from '../namespace/types.js'
 import { type Client, type Handle, type HandleOwner, Handles } from './handles.js'
 import { MappingClaims } from './mapping-claims.js'
@@ -92,7 +92,7 @@ export interface OpenFilesComponents
   peerId: string
   namespace: Pick<Namespace, 'move' | 'remove'>
   feed: Pick<ChangeFeed, 'read'>
-  intake: Intake
+  garbageBudget: GarbageBudget
   log: Log
 }
 
@@ -232,7 +232,10 @@ export class OpenFiles implements Part {
       checkRoom(room, sizeBytes + this.#files.growthOf(quotaFolder, named))
     }
     if (sizeBytes > 0)
-      this.#components.intake.takeWrite({ quotas: quotasAbove(view, quotaFolder) }, writtenBytes)
+      this.#components.garbageBudget.takeWrite(
+        { quotas: quotasAbove(view, quotaFolder) },
+        writtenBytes,
+      )
   }
 
   /** Without this, a client could fill the node by overwriting, or by writing to removed files. @throws RESOURCE_EXHAUSTED */

@@ -1,6 +1,6 @@
 /** Stores small files together: one write and one lease for all that arrive while the ones before are stored. */
 import type { CID } from 'multiformats/cid'
-import { Gathering } from '../../base/index.js'
+import { Batcher } from '../../base/index.js'
 import type { Digest, HashPool } from '../../content/index.js'
 import { blocksOf, smallTree } from '../../ingest/index.js'
 import type { ChunkStore, NewChunk, References } from '../../store/index.js'
@@ -35,7 +35,7 @@ interface Waiting {
 
 export class SmallFiles {
   readonly #components: SmallFilesComponents
-  readonly #gathering = new Gathering<Waiting>({
+  readonly #batcher = new Batcher<Waiting>({
     choose: firstOf,
     handle: (batch) => this.#storeTogether(batch),
   })
@@ -47,7 +47,7 @@ export class SmallFiles {
   /** Stores a file that fits into one chunk. It gets the file_id that a put of the same bytes would have. */
   store(bytes: Uint8Array): Promise<StoredSmallFile> {
     return new Promise((done, failed) => {
-      this.#gathering.add({ bytes, done, failed })
+      this.#batcher.add({ bytes, done, failed })
     })
   }
 

@@ -23,7 +23,7 @@ import { composeStoreOf } from '../../read/index.js'
 import type { ChunkStore, Lease } from '../../store/index.js'
 import { copiesOfPut, type FileWriter, type Write, type Writes } from '../../write/index.js'
 import { type ContentHasher, knownHash } from '../namespace/content-hasher.js'
-import { Arrival } from './arrival.js'
+import { InterruptibleBody } from './interruptible-body.js'
 import type { SavedUpload } from './record.js'
 
 /** After a crash, at most this much must be sent again. */
@@ -152,10 +152,10 @@ export class ResumableUpload {
     const either = AbortSignal.any([signal, interrupt.signal])
     try {
       await this.#sendAhead(either)
-      const arrival = new Arrival(source, sizeBytes - storedBytes, either)
-      if (stored === undefined) await this.#first(arrival)
-      else await this.#next(stored, arrival)
-      if (arrival.failure !== undefined) throw arrival.failure.error
+      const body = new InterruptibleBody(source, sizeBytes - storedBytes, either)
+      if (stored === undefined) await this.#first(body)
+      else await this.#next(stored, body)
+      if (body.failure !== undefined) throw body.failure.error
     } finally {
       this.#interrupt = undefined
       interrupt.dispose()
@@ -208,7 +208,7 @@ export class ResumableUpload {
   }
 
   /** Stores the beginning of the file. If it is the whole file, it gets the file_id of a put. */
-  async #first(arrival: Arrival): Promise<void> {
+  async #first(body: InterruptibleBody): Promise<void> {
     let chunks: { digest: Digest; sizeBytes: number }[] = []
     let bytes = 0
     const onStored = (digests: readonly Digest[], sizesBytes: readonly number[]) => {
@@ -229,7 +229,7 @@ export class ResumableUpload {
     try {
       const ahead = this.#ahead
       const { cid, sizeBytes } = await ingest.stream(
-        new StreamReader(arrival),
+        new StreamReader(body),
         ahead && { sink: ahead.sink },
       )
       await this.#saves.settled()
@@ -250,8 +250,8 @@ export class ResumableUpload {
     await this.#save(composed.cid, composed.sizeBytes)
   }
 
-  async #next(stored: CID, arrival: Arrival): Promise<void> {
-    const pieces = arrival[Symbol.asyncIterator]()
+  async #next(stored: CID, body: InterruptibleBody): Promise<void> {
+    const pieces = body[Symbol.asyncIterator]()
     let before = stored
     let isEnd = false
     while (!isEnd) {
@@ -315,7 +315,7 @@ export class ResumableUpload {
     const write = ahead?.write ?? (await this.#beginWrite())
     try {
       const hash = await knownHash(this.#components.hasher, cid, this.#store.load)
-      if (ahead !== undefined) write.hurry()
+      if (ahead !== undefined) write.shortenTimeout()
       const written = await write.addStored(cid, sizeBytes, { file: ahead?.file })
       const content = { kind: 'file' as const, fileId: cid.bytes, sizeBytes, policy, ...hash }
       const item = { place, content, attributes, ...(expected !== undefined && { expected }) }

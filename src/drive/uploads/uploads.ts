@@ -31,7 +31,7 @@ import type { Log } from '../../observability/index.js'
 import { type CallOptions, missingOf } from '../../read/index.js'
 import type { Lease, References } from '../../store/index.js'
 import { destinationOf } from '../namespace/paths.js'
-import { checkRoom, folderOfPlace, type Intake, roomAt } from '../namespace/quotas.js'
+import { checkRoom, folderOfPlace, type GarbageBudget, roomAt } from '../namespace/quotas.js'
 import type { ExpectedVersion } from '../namespace/types.js'
 import { decodeRecord, encodeRecord, type SavedUpload } from './record.js'
 import {
@@ -60,7 +60,7 @@ const SLABS = 8
 export interface UploadsComponents extends Omit<ResumableUploadComponents, 'slabs'> {
   references: Pick<References, 'openLease' | 'suspendedLeases'>
   metadata: Pick<MetadataClient, 'read' | 'execute'>
-  intake: Intake
+  garbageBudget: GarbageBudget
   log: Log
   store: ResumableUploadComponents['store'] & Parameters<typeof missingOf>[1]
   table: {
@@ -248,11 +248,11 @@ export class Uploads implements Part {
         throw new DpsError('ABORTED', `the upload continues at byte ${storedBytes}, not ${offset}`)
       }
       if (upload.record.put !== undefined) return
-      const { metadata, intake } = this.#components
+      const { metadata, garbageBudget } = this.#components
       const view = await metadata.read({ stale: true })
       const limits = { quotas: quotasAbove(view, folderOfPlace(view, upload.record.place)) }
-      intake.takeWrite(limits)
-      await upload.append(intake.within(limits, source), options)
+      garbageBudget.takeWrite(limits)
+      await upload.append(garbageBudget.within(limits, source), options)
     })
   }
 

@@ -198,7 +198,7 @@ export function callerOf(
   { verb, isPublic = false }: Action,
 ): Caller | undefined {
   const needs = verb === 'manage' ? verb : verb === 'write' || verb === 'drop' ? 'write' : 'read'
-  return credential && { needs, isPublic, ...credential }
+  return credential && { needs, skipsPathCheck: isPublic, ...credential }
 }
 
 /** Whether a path is one of the principal's folders, or below it. */

@@ -11,17 +11,17 @@ import {
 import { BUCKET_TAG_OPERATIONS } from './bucket-tags.js'
 import { completeMultipartUpload } from './complete-upload.js'
 import { deleteBucketCors, getBucketCors, preflight, putBucketCors } from './cors.js'
-import { errorWith, invalidArgument, S3Error } from './errors.js'
-import { LIFECYCLE_OPERATIONS } from './lifecycle-operations.js'
-import { listObjects, listObjectsV2 } from './list-operations.js'
-import { LOCK_OPERATIONS } from './lock-table.js'
 import {
   deleteObjects,
   deleteObjectTagging,
   getObjectAttributes,
   getObjectTagging,
   putObjectTagging,
-} from './more-operations.js'
+} from './delete-and-tag-operations.js'
+import { errorWith, invalidArgument, S3Error } from './errors.js'
+import { LIFECYCLE_OPERATIONS } from './lifecycle-operations.js'
+import { listObjects, listObjectsV2 } from './list-operations.js'
+import { LOCK_OPERATIONS } from './lock-table.js'
 import { listMultipartUploads, listParts } from './multipart-listing.js'
 import {
   abortMultipartUpload,

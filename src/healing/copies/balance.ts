@@ -15,8 +15,8 @@ import {
   groupHolder,
   hasRepeatedNode,
 } from '../../metadata/index.js'
-import type { LookInput } from './look.js'
 import { type CopyMember, countedMembers } from './members.js'
+import type { LookInput } from './next-extents.js'
 
 /** Nodes may differ by this share of their space before files move by themselves. */
 export const TOLERANCE = 0.1

@@ -15,8 +15,8 @@ import {
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import { nextMoves } from './balance.js'
-import { nextPlacements } from './look.js'
 import type { CopyMember } from './members.js'
+import { nextPlacements } from './next-extents.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface CopiesWorkerComponents {

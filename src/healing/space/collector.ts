@@ -180,7 +180,7 @@ export class Collector implements Part {
   }
 
   /** Call it when a write was refused. The next background run then comes within seconds, and keeps no cache. */
-  hurry(): void {
+  collectSoon(): void {
     // Without background runs, nothing would end the hurry.
     this.#wasRefused = this.#intervalMs > 0
   }

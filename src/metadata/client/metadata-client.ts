@@ -47,7 +47,7 @@ import {
 import { type ClientSession, CurrentSession } from './client-session.js'
 import { type Deadline, Deadlines } from './deadline.js'
 import type { Peers, ProposalReceiver, ProposeRoute } from './peers.js'
-import { failureOf, isSurelyNot, leftBehind, Sent, unknown } from './sent.js'
+import { failureOf, isSurelyNot, leftBehind, PendingCommand, unknown } from './pending-command.js'
 
 /** The parts of a replica that the metadata client uses. */
 export interface ClientReplica {
@@ -281,7 +281,7 @@ export class MetadataClient implements Part, ProposalReceiver {
         const taken = this.#take(session, deadline)
         const seq = typeof taken === 'number' ? taken : await taken
         try {
-          const sent = new Sent(encoded, session.id, seq)
+          const sent = new PendingCommand(encoded, session.id, seq)
           sent.clusterId = clusterId
           sent.ids = options
           sent.caller = options.caller && encodeCaller(options.caller)
@@ -357,7 +357,7 @@ export class MetadataClient implements Part, ProposalReceiver {
 
   async #open(): Promise<number> {
     const deadline = this.#deadline({})
-    const sent = new Sent(encodeCommand({ type: 'openSession' }), 0, 0)
+    const sent = new PendingCommand(encodeCommand({ type: 'openSession' }), 0, 0)
     try {
       const answer = await this.#attempt(sent, deadline).catch((error) =>
         this.#retry(error, sent, deadline),
@@ -371,7 +371,7 @@ export class MetadataClient implements Part, ProposalReceiver {
   }
 
   /** Repeats a failed attempt until there is an outcome or a retry can't help. */
-  async #retry(failed: unknown, sent: Sent, deadline: Deadline): Promise<Answer> {
+  async #retry(failed: unknown, sent: PendingCommand, deadline: Deadline): Promise<Answer> {
     let last = failed
     for (let attempt = 0; ; attempt++) {
       if (sent.proposed && !isSurelyNot(last)) sent.uncertain = true
@@ -395,7 +395,7 @@ export class MetadataClient implements Part, ProposalReceiver {
    * Sends the command once. Not an async function, which saves a promise on the successful path. Errors still
    * reject.
    */
-  #attempt(sent: Sent, deadline: Deadline): Promise<Answer> {
+  #attempt(sent: PendingCommand, deadline: Deadline): Promise<Answer> {
     sent.proposed = false
     try {
       deadline.check()
@@ -415,7 +415,7 @@ export class MetadataClient implements Part, ProposalReceiver {
     }
   }
 
-  async #forward(target: ProposeTarget, sent: Sent, deadline: Deadline): Promise<Answer> {
+  async #forward(target: ProposeTarget, sent: PendingCommand, deadline: Deadline): Promise<Answer> {
     const forwarded = { to: target.to, abort: new AbortController() }
     this.#forwarded.add(forwarded)
     sent.proposed = true

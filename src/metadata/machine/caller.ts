@@ -28,8 +28,8 @@ export interface CallerRights {
 /** Equal for equal callers. Only their changes can share a command. */
 export function callerKey(caller: Caller | undefined): string {
   if (caller === undefined) return ''
-  const { kind, version, needs, isPublic, id } = caller
-  return `${kind} ${version} ${needs} ${isPublic} ${id}`
+  const { kind, version, needs, skipsPathCheck, id } = caller
+  return `${kind} ${version} ${needs} ${skipsPathCheck} ${id}`
 }
 
 export function encodeCaller(caller: Caller): Uint8Array {

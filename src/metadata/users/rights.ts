@@ -40,7 +40,7 @@ export function checkedRights(state: Getter, caller: Caller, nowMs: number): Cal
   const author = authorOf(state, caller)
   const actor = actorOf(state, caller)
   return {
-    paths: caller.isPublic ? ['/'] : paths,
+    paths: caller.skipsPathCheck ? ['/'] : paths,
     isAdmin: role === 'admin',
     isDevice: caller.kind === 'token' && isOfDevice(state, caller.id),
     author,
@@ -106,7 +106,7 @@ export function loginVersion({ id, passwordIndex }: Pick<User, 'id' | 'passwordI
 
 /** The folders that a caller may use in this state. Undefined: all. */
 export function scopeOfCaller(state: Getter, caller: Caller | undefined): Scope | undefined {
-  if (caller === undefined || caller.isPublic) return undefined
+  if (caller === undefined || caller.skipsPathCheck) return undefined
   return rightsOf(state, caller, 0)?.paths ?? []
 }
 

@@ -50,7 +50,7 @@ const read = async (path: string) =>
   (await send(peer.node.api.token, 'GET', `/v1/files${path}`)).text()
 
 function callerWith(token: string): Caller {
-  return { kind: 'token', id: token, version: 0, needs: 'write', isPublic: false }
+  return { kind: 'token', id: token, version: 0, needs: 'write', skipsPathCheck: false }
 }
 
 /** A user who may write in `own`, which has the folder `in` with a file, and not in `theirs`. */

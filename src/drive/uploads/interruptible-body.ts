@@ -10,7 +10,7 @@ export const SILENCE_MS = 60_000
  * The bytes of one request. If the request breaks off, the stream ends without an error, so that all bytes
  * before are stored.
  */
-export class Arrival implements AsyncIterable<Uint8Array> {
+export class InterruptibleBody implements AsyncIterable<Uint8Array> {
   /** The error that ended the request early. */
   failure: { error: unknown } | undefined
   readonly #source: AsyncIterable<Uint8Array>

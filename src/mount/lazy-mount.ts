@@ -10,7 +10,7 @@ import type { FuseRequest } from './protocol/request.js'
 
 const RETRY_MS = 250
 
-export class Starting<T extends { system: Pick<FileSystem, 'answer'> }> {
+export class LazyMount<T extends { system: Pick<FileSystem, 'answer'> }> {
   /** Undefined until the node has answered. */
   started: T | undefined
   readonly #start: () => Promise<T>

@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest'
-import { Backlog } from '../../src/ingest/backlog.js'
+import { ConcurrencyLimit } from '../../src/ingest/concurrency-limit.js'
 
 test('a source waits while two pieces of its bytes are being worked on', async () => {
-  const backlog = new Backlog()
+  const limit = new ConcurrencyLimit()
   let fail = (_: Error) => {}
-  backlog.add(new Promise(() => {}))
-  backlog.add(
+  limit.add(new Promise(() => {}))
+  limit.add(
     new Promise((_, reject) => {
       fail = reject
     }),
   )
   let hasRoom = false
-  const waiting = backlog.room().then(() => {
+  const waiting = limit.acquire().then(() => {
     hasRoom = true
   })
   await new Promise((resolve) => setImmediate(resolve))

@@ -1,6 +1,6 @@
 /** Group commit: handles items together that arrive at the same time, or while earlier ones are handled. */
 
-export interface GatheringInit<T> {
+export interface BatcherInit<T> {
   /** Chooses the items of the next batch. At least one waits. */
   choose(waiting: readonly T[]): T[]
   /** If this rejects, all items of the batch have failed. */
@@ -10,14 +10,14 @@ export interface GatheringInit<T> {
 /** From this number of callers on, the node counts as busy. */
 const CALLERS_MIN = 8
 
-export class Gathering<T extends { failed(error: unknown): void }> {
-  readonly #init: GatheringInit<T>
+export class Batcher<T extends { failed(error: unknown): void }> {
+  readonly #init: BatcherInit<T>
   #waiting: T[] = []
   #isRunning = false
   /** The number of items in the last batch, and of those that waited at its end. */
   #callers = 0
 
-  constructor(init: GatheringInit<T>) {
+  constructor(init: BatcherInit<T>) {
     this.#init = init
   }
 

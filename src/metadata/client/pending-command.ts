@@ -7,7 +7,7 @@ import type { WireCommand } from '../commands/index.js'
 import { type Outcome, type Proposal, type Proposer, refusal } from '../machine/index.js'
 
 /** A command with its sequence number and what is known about its attempts. */
-export class Sent implements Proposal {
+export class PendingCommand implements Proposal {
   readonly session: number
   readonly seq: number
   lowest: number

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { Gathering } from '../../src/base/gathering.js'
+import { Batcher } from '../../src/base/batcher.js'
 
 test('items of one turn share a batch, and so do those that arrive while it is handled', async () => {
   const sizes: number[] = []
   const ends: (() => void)[] = []
-  const items = new Gathering<{ done(): void; failed(error: unknown): void }>({
+  const items = new Batcher<{ done(): void; failed(error: unknown): void }>({
     choose: (waiting) => [...waiting],
     handle: async (batch) => {
       if (sizes.push(batch.length) === 1) await new Promise<void>((end) => ends.push(end))

@@ -9,7 +9,7 @@ const RUNNING_MIN = 2
  * The running work on the bytes of one source. The number of pieces that may be worked on follows the speed of the
  * disks and peers: the same bytes take a fast node a moment, and a busy one many seconds.
  */
-export class Backlog {
+export class ConcurrencyLimit {
   readonly #running = new Set<Promise<void>>()
   #runningMax = RUNNING_MIN
 
@@ -26,7 +26,7 @@ export class Backlog {
   }
 
   /** Waits until the next piece may begin. */
-  async room(): Promise<void> {
+  async acquire(): Promise<void> {
     while (this.#running.size >= this.#runningMax) await Promise.race(this.#running)
   }
 }
