@@ -377,12 +377,8 @@ describe('client: leaders', () => {
     const group = await new Group().open()
     const metadata = group.metadata('m1:1')
     const there = { from: 'm2', clusterId: 'test', to: 'm1:1' }
-    const proposal = (tag: number) => {
-      const bytes = new Uint8Array(28)
-      bytes[25] = tag
-      bytes[27] = 1
-      return bytes
-    }
+    const proposal = (tag: number) =>
+      encodeProposal({ session: 0, seq: 0, lowest: 0, tag, version: 1, body: new Uint8Array(0) })
     await expect(
       metadata.receiveProposal({ ...there, to: 'm1:2' }, proposal(1)),
     ).rejects.toMatchObject({ code: 'UNAVAILABLE' })

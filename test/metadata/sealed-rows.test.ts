@@ -1,4 +1,5 @@
 /** Every record that a command accepts can be sealed. Otherwise one large record would stop the history. */
+
 import { expect, test } from 'vitest'
 import { checkRow } from '../../src/chain/tree/build.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
@@ -11,17 +12,20 @@ import {
   POLICY_BYTES_MAX,
   TARGET_BYTES_MAX,
   USER_ATTRIBUTES_BYTES_MAX,
+  USER_ATTRIBUTES_MAX,
 } from '../../src/metadata/namespace/limits.js'
 import { startPeer } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
 
 test('the largest entry fits into a row', () => {
   // Short names take the most space, because each one has a length.
-  const names = Array.from(
-    { length: USER_ATTRIBUTES_BYTES_MAX / 7 },
-    (_, at) => `user.${at.toString(36)}`,
+  const names = Array.from({ length: USER_ATTRIBUTES_MAX }, (_, at) => `user.${at.toString(36)}`)
+  const user = new Map(
+    names.map((name) => [
+      name,
+      new Uint8Array(USER_ATTRIBUTES_BYTES_MAX / names.length - name.length),
+    ]),
   )
-  const user = new Map(names.map((name) => [name, new Uint8Array(0)]))
   const value = ENTRIES.encode({
     kind: 'file',
     id: 1,

@@ -1,6 +1,9 @@
 /** The `user.*` attributes of entries. */
+
 import { expect, test } from 'vitest'
-import { statEntry } from '../../src/metadata/index.js'
+import { statEntry, withUserAttribute } from '../../src/metadata/index.js'
+import { USER_ATTRIBUTES_MAX } from '../../src/metadata/namespace/limits.js'
+import type { Attributes } from '../../src/wire/state/types.js'
 import { ATTRIBUTES, fileId, NamespaceState, place } from './namespace-support.js'
 
 const value = new Uint8Array([7])
@@ -56,4 +59,12 @@ test('user attributes: names, sizes and conditions are checked', () => {
   expect(state.refusal(set('/a', 'user.x', { exists: false }))).toBe('ALREADY_EXISTS')
   const large = { value: new Uint8Array(4090) }
   expect(state.refusal(set('/a', 'user.y', large))).toBe('RESOURCE_EXHAUSTED')
+})
+
+test('user attributes: an entry has a limited number of them', () => {
+  const add = (attributes: Attributes, at: number) =>
+    withUserAttribute(attributes, { name: `user.${at}`, value: new Uint8Array(0) }, '/a')
+  let attributes: Attributes = { mode: 0, uid: 0, gid: 0, mtimeNs: 0n }
+  for (let at = 0; at < USER_ATTRIBUTES_MAX; at++) attributes = add(attributes, at)
+  expect(() => add(attributes, USER_ATTRIBUTES_MAX)).toThrow('more than 256 attributes')
 })

@@ -1,7 +1,9 @@
 /** Counts what a small put and a small get cost in a cluster of three. docs/architecture.md has the same numbers. */
+
 import { randomBytes } from 'node:crypto'
 import { ClassicLevel } from 'classic-level'
 import { afterEach, expect, test, vi } from 'vitest'
+import { PlacementSync } from '../../src/healing/index.js'
 import { CallClient } from '../../src/network/index.js'
 import { RaftRunner } from '../../src/raft/index.js'
 import { type LocalPeer, startPeers } from '../support/nodes.js'
@@ -15,10 +17,15 @@ const NONE = { reads: 0, entries: 0, calls: 0, syncs: 0, otherWrites: 0, readsIn
 type Steps = typeof NONE
 type Request = () => Promise<unknown>
 
-const REQUESTS = 31
+const REQUESTS = 9
 
-/** @returns a function that repeats a request and compares the median of each count, because work in the background adds steps to a few requests */
-function countSteps(): (request: Request, wanted: Partial<Steps>) => Promise<void> {
+/**
+ * @param settled resolves when the work that earlier requests have left for later is done
+ * @returns a function that repeats a request and compares the median of each count, because work in the background adds steps to a few requests
+ */
+function countSteps(
+  settled: () => Promise<unknown>,
+): (request: Request, wanted: Partial<Steps>) => Promise<void> {
   let steps = { ...NONE }
   const watch = (object: object, method: string, step: (...args: never[]) => keyof Steps) => {
     const methods = object as Record<string, (...args: never[]) => unknown>
@@ -45,6 +52,7 @@ function countSteps(): (request: Request, wanted: Partial<Steps>) => Promise<voi
   return async (request, wanted) => {
     const counts: Steps[] = []
     while (counts.length < REQUESTS) {
+      await settled()
       steps = { ...NONE }
       await request()
       counts.push({ ...steps })
@@ -57,6 +65,7 @@ function countSteps(): (request: Request, wanted: Partial<Steps>) => Promise<voi
 }
 
 test('a small put takes one round to the holders and one entry, and a small get no thread', async () => {
+  const placementSyncs = vi.spyOn(PlacementSync.prototype, 'start').mock.contexts as PlacementSync[]
   const peers = await startPeers(3)
   await eventually('all vote', async () => {
     const { members } = await peers[0]!.client.cluster.clusterStatus({})
@@ -65,7 +74,11 @@ test('a small put takes one round to the holders and one entry, and a small get 
   const key = await peers[0]!.client.s3.createKey({})
   const s3At = ({ node }: LocalPeer) => new S3Client({ ...key, endpoint: node.api.url })
   await s3At(peers[0]!).send('PUT', '/bucket')
-  const expectSteps = countSteps()
+  const expectSteps = countSteps(async () => {
+    // After a read through the quorum, each node has applied all commands.
+    await Promise.all(peers.map(({ client }) => client.namespace.statPath({ path: '/' })))
+    await Promise.all(placementSyncs.map((each) => each.settled()))
+  })
   let objects = 0
 
   for (const [at, peer] of peers.slice(0, 2).entries()) {

@@ -105,35 +105,43 @@ test('the largest version of an object fits into a sealed row, with its newest d
   const name = 'n'.repeat(KEY_BYTES_MAX)
   const by = 'b'.repeat(limits.AUTHOR_BYTES_MAX)
   const names = Array.from(
-    { length: limits.USER_ATTRIBUTES_BYTES_MAX / 7 },
+    { length: limits.USER_ATTRIBUTES_MAX },
     (_, at) => `user.${(at + 36).toString(36)}`,
   )
-  const user = new Map(names.map((each) => [each, new Uint8Array(0)]))
+  const user = new Map(
+    names.map((each) => [
+      each,
+      new Uint8Array(limits.USER_ATTRIBUTES_BYTES_MAX / names.length - each.length),
+    ]),
+  )
+  const large = Number.MAX_SAFE_INTEGER
   const laterMarkers = Array.from({ length: limits.LATER_MARKERS_MAX }, (_, index) => ({
     index,
-    timeMs: 0,
+    timeMs: large,
   }))
   const past: PastVersion = {
     entry: {
       kind: 'file',
-      id: 1,
+      id: large,
       fileId: fileId('a'),
-      sizeBytes: 1,
+      sizeBytes: large,
       policy: 'p'.repeat(limits.POLICY_BYTES_MAX),
-      origin: { by, actor: by + by, index: 1, timeMs: 0 },
+      origin: { by, actor: by + by, index: large, timeMs: large },
       details: new Uint8Array(limits.DETAILS_BYTES_MAX),
-      attributes: { mode: 0, uid: 0, gid: 0, mtimeNs: 0n, user },
-      ctimeNs: 0n,
-      version: 1,
+      attributes: { mode: 0o7777, uid: 2 ** 31, gid: 2 ** 31, mtimeNs: 1n, user },
+      ctimeNs: 1n,
+      sha256: new Uint8Array(32),
+      expiresAtMs: large,
+      version: large,
     },
-    directoryId: 1,
+    directoryId: large,
     name,
     path: `s3://bucket/${name}`,
     isReplaced: false,
     isUndone: false,
-    change: 2,
-    untilIndex: 2,
-    endedAtMs: 0,
+    change: large,
+    untilIndex: large,
+    endedAtMs: large,
     endedBy: by,
     endedActor: by + by,
     laterMarkers,

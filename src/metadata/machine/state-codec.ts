@@ -15,7 +15,7 @@ const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 function exact(value: number, min: number): number {
   if (value >= min && value <= Number.MAX_SAFE_INTEGER) return value
-  throw new RangeError(`${value} is out of range`)
+  throw new DpsError('INVALID_ARGUMENT', `${value} is out of range`)
 }
 
 /** Fields of bytes are views of the input. */
@@ -69,7 +69,7 @@ export function encodeState<T>(message: Message<T>, value: NoInfer<T>): Uint8Arr
 
 function read<T>(message: Message<T>, from: Reader): T {
   const value = message.read(from, from.len)
-  if (from.pos !== from.len) throw new RangeError('it is cut off')
+  if (from.pos !== from.len) throw new DpsError('INVALID_ARGUMENT', 'it is cut off')
   return value
 }
 

@@ -104,7 +104,6 @@ export {
   historyUntilMs,
   isOnlyForHistory,
   mayDropEarly,
-  type NumberedVersion,
   type PastSpace,
   pastNames,
   pastSpace,
@@ -190,6 +189,7 @@ export {
   type ScopeOptions,
 } from './scope.js'
 export { entriesInScope, filesWith, fileWithId, newestFiles, searchEntries } from './search.js'
+export type { NumberedVersion } from './types.js'
 export {
   type DirectoryId,
   type Expected,

@@ -47,6 +47,8 @@ export const CLOSE_TRANSACTIONS_MAX = 1024
 export const TRANSACTION_TTL_MS_MAX = 7 * 24 * 3600 * 1000
 /** The limit for all `user.*` attributes of an entry together, as ext4 has it. They are read with each entry. */
 export const USER_ATTRIBUTES_BYTES_MAX = 4096
+/** Of one entry, more than ext4 has room for. Each takes some bytes besides its name and value, and the entry must fit into a sealed row. */
+export const USER_ATTRIBUTES_MAX = 256
 /** Linux's XATTR_NAME_MAX. */
 export const ATTRIBUTE_NAME_BYTES_MAX = 255
 

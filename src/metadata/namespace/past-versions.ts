@@ -26,15 +26,10 @@ import {
 import { isLockedEntry } from './object-lock.js'
 import { namespaceTree } from './reads.js'
 import { idOf, pastVersionOf } from './records.js'
-import type { DirectoryId } from './types.js'
+import type { DirectoryId, NumberedVersion } from './types.js'
 import { undoWindows } from './undo-windows.js'
 import { isKeptVersion, isOnlyMarker, versioningOf } from './versioning.js'
 import { spotAt } from './walk.js'
-
-export interface NumberedVersion extends PastVersion {
-  /** Restores and drops name a past version by this number. */
-  number: number
-}
 
 /** All past versions in pages, in the order in which they ended. Includes those that only the history keeps. */
 export async function* pastVersions(

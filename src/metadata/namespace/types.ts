@@ -4,7 +4,7 @@
  * Sizes are in bytes. Times of files are nanoseconds since the epoch, as in POSIX. Times of leases are
  * milliseconds of the leader's clock.
  */
-import type { NamespaceEntry, PutContent } from '../../wire/state/types.js'
+import type { NamespaceEntry, PastVersion, PutContent } from '../../wire/state/types.js'
 
 /**
  * Names a file, symlink or directory for its whole life: through renames, new contents, and the trash. A cluster never
@@ -48,3 +48,8 @@ export type Author = string | undefined
 export type Expected = number | undefined
 
 export type PutFile = Extract<PutContent, { kind: 'file' }>
+
+export interface NumberedVersion extends PastVersion {
+  /** Restores and drops name a past version by this number. */
+  number: number
+}

@@ -4,7 +4,11 @@ import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { Attributes, SetUserAttribute } from '../../../wire/state/types.js'
 import { S3_LOCK_ATTRIBUTE, S3_VERSIONS_ATTRIBUTE } from '../bucket-names.js'
-import { ATTRIBUTE_NAME_BYTES_MAX, USER_ATTRIBUTES_BYTES_MAX } from '../limits.js'
+import {
+  ATTRIBUTE_NAME_BYTES_MAX,
+  USER_ATTRIBUTES_BYTES_MAX,
+  USER_ATTRIBUTES_MAX,
+} from '../limits.js'
 import { lockedObject } from '../object-lock.js'
 import type { UserAttributes } from '../types.js'
 import { checkAttached, checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
@@ -69,6 +73,12 @@ export function withUserAttribute(
   if (sizeOf(user) > USER_ATTRIBUTES_BYTES_MAX) {
     const message = `the attributes of ${path} would take more than ${USER_ATTRIBUTES_BYTES_MAX} bytes`
     throw new DpsError('RESOURCE_EXHAUSTED', message)
+  }
+  if (user.size > USER_ATTRIBUTES_MAX) {
+    throw new DpsError(
+      'RESOURCE_EXHAUSTED',
+      `${path} would have more than ${USER_ATTRIBUTES_MAX} attributes`,
+    )
   }
   return user.size === 0 ? attributes : { ...attributes, user }
 }
