@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { ClassicLevel } from 'classic-level'
 import { afterEach, expect, test, vi } from 'vitest'
 import { PlacementSync } from '../../src/healing/index.js'
+import { MetadataMachine } from '../../src/metadata/index.js'
 import { CallClient } from '../../src/network/index.js'
 import { RaftRunner } from '../../src/raft/index.js'
 import { type LocalPeer, startPeers } from '../support/nodes.js'
@@ -66,6 +67,7 @@ function countSteps(
 
 test('a small put takes one round to the holders and one entry, and a small get no thread', async () => {
   const placementSyncs = vi.spyOn(PlacementSync.prototype, 'start').mock.contexts as PlacementSync[]
+  const applying = vi.spyOn(MetadataMachine.prototype, 'apply').mock.contexts as MetadataMachine[]
   const peers = await startPeers(3)
   await eventually('all vote', async () => {
     const { members } = await peers[0]!.client.cluster.clusterStatus({})
@@ -78,6 +80,8 @@ test('a small put takes one round to the holders and one entry, and a small get 
     // After a read through the quorum, each node has applied all commands.
     await Promise.all(peers.map(({ client }) => client.namespace.statPath({ path: '/' })))
     await Promise.all(placementSyncs.map((each) => each.settled()))
+    // A snapshot writes the state to the disk, which a timer would do during a later request.
+    for (const machine of new Set(applying)) await (await machine.snapshot()).close()
   })
   let objects = 0
 
