@@ -15,6 +15,7 @@ export {
 } from './call-frames.js'
 export * from './codec.js'
 export * from './device-codec.js'
+export { REPORT_BYTES_MAX } from './device-codec.js'
 export { decodeParts, encodeParts, type UploadPart } from './file-parts.js'
 export {
   ACCEPT_ERROR_HEADER,

@@ -29,7 +29,7 @@ export { type LocalEntry, LocalFiles } from './local-files.js'
 export { checkSource, chunkingOf, leftOut } from './paths.js'
 export { ProgressReporter } from './progress.js'
 
-export { type ByteReader, StreamReader } from './reader.js'
+export { StreamReader } from './reader.js'
 export { SmallReads } from './small-reads.js'
 export type {
   AddedEvent,

@@ -133,24 +133,24 @@ test('open files: a write fails if a folder above has no room, and the file keep
   const service = editService(editing)
   const openWrite = async (path = '/q/a') => {
     const request = { path, client: 'test', create: true } as never
-    return (await service.openWrite(request, call)) as { handle: number; file: object }
+    return (await service.openWrite.run(request, call)) as { handle: number; file: object }
   }
   const { handle, file } = await openWrite()
   expect(file).toMatchObject({ hasQuota: true })
   const rangesOf = (text: string) => [{ offset: 0, data: Buffer.from(text) }]
-  await service.closeFile({ handle, ranges: rangesOf('12345') } as never, call)
+  await service.closeFile.run({ handle, ranges: rangesOf('12345') } as never, call)
   const full = { code: 'RESOURCE_EXHAUSTED' }
   const again = await openWrite()
   const tooMuch = { handle: again.handle, ranges: rangesOf('123456') } as never
-  await expect(service.writeFile(tooMuch, call)).rejects.toMatchObject(full)
-  await expect(service.closeFile(tooMuch, call)).rejects.toMatchObject(full)
+  await expect(service.writeFile.run(tooMuch, call)).rejects.toMatchObject(full)
+  await expect(service.closeFile.run(tooMuch, call)).rejects.toMatchObject(full)
   expect(await namespace.stat('/q/a')).toMatchObject({ sizeBytes: 5 })
   // A file that isn't committed yet also needs room.
   await new Quotas(world.metadata as never).set('/q', 7)
   const [b, c] = [await openWrite('/q/b'), await openWrite('/q/c')]
-  await service.writeFile({ handle: b.handle, ranges: rangesOf('12') } as never, call)
+  await service.writeFile.run({ handle: b.handle, ranges: rangesOf('12') } as never, call)
   const one = { handle: c.handle, ranges: rangesOf('1') } as never
-  await expect(service.writeFile(one, call)).rejects.toMatchObject(full)
+  await expect(service.writeFile.run(one, call)).rejects.toMatchObject(full)
   expect(() => editing.handle(again.handle, OWNER.name)).toThrow('no file is open')
 })
 

@@ -3,14 +3,11 @@
 import { once } from 'node:events'
 import { type ClientHttp2Stream, connect as connectHttp2 } from 'node:http2'
 import { connect } from 'node:net'
-import type { DescService } from '@bufbuild/protobuf'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { MEMORY_BYTES_MIN, setMemoryBudget } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
-import * as contract from '../../src/contract/index.js'
 import { Handles } from '../../src/drive/open/handles.js'
 import { newToken } from '../../src/gateway/access/principals.js'
-import { METHOD_SIZES } from '../../src/gateway/api/sizes.js'
 import {
   CallMemory,
   LISTING_BYTES,
@@ -257,14 +254,6 @@ describe('memory', () => {
 })
 
 describe('the size of messages', () => {
-  test('each listed method exists', () => {
-    const names = Object.values(contract).flatMap((one) => {
-      const { kind, name, methods } = one as DescService
-      return kind === 'service' ? methods.map((method) => `${name}/${method.name}`) : []
-    })
-    expect(names).toEqual(expect.arrayContaining(Object.keys(METHOD_SIZES)))
-  })
-
   test('a method takes only small messages, and few items, unless it is listed', async () => {
     const { url, client } = await startApi()
     const refused = { code: 'RESOURCE_EXHAUSTED' }

@@ -2,6 +2,7 @@
  * Random calls of every method, route and operation of S3. The lists come from the node itself, so a new one is called
  * without a change here. It only needs a line if it can't succeed with the arguments that its names suggest.
  */
+
 import { createHash, generateKeyPairSync } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
@@ -18,7 +19,7 @@ import { cidOf, sha256 } from '../../src/content/index.js'
 import * as contract from '../../src/contract/codec.js'
 import { encodeParts, PAIR_STATES } from '../../src/contract/index.js'
 import { SYNC_KINDS } from '../../src/drive/index.js'
-import { ACCESS_RIGHTS } from '../../src/gateway/api/rights.js'
+import { accessService } from '../../src/gateway/api/access-service.js'
 import type { Route } from '../../src/gateway/routes/routes.js'
 import { OPERATIONS } from '../../src/gateway/s3/operations.js'
 import type { S3Operation } from '../../src/gateway/s3/request.js'
@@ -81,11 +82,13 @@ export function methodTargets(): Target[] {
   )
 }
 
+/** Only for their verbs: none of them runs. */
+const ACCESS_METHODS: Record<string, { verb: string }> = accessService({} as never, {} as never)
+
 /** These may need a session or a device. The file of rights only says what other tokens may call. */
 function isForOneself({ parent, localName }: DescMethod): boolean {
   if (parent === contract.DeviceService) return true
-  const rights = ACCESS_RIGHTS[localName as keyof typeof ACCESS_RIGHTS]
-  return parent === contract.AccessService && typeof rights === 'object' && rights.verb === 'self'
+  return parent === contract.AccessService && ACCESS_METHODS[localName]?.verb === 'self'
 }
 
 function callsOf(name: string, wanted: string): number {

@@ -1,4 +1,5 @@
 /** The API methods that log browsers in, and manage people and tokens. */
+
 import type { MessageInitShape } from '@bufbuild/protobuf'
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import type { AccessService, TokenSchema, UserSchema } from '../../contract/index.js'
@@ -22,7 +23,9 @@ import { type AccountMethodsComponents, accountMethods } from './account-methods
 import type { ServiceOptions } from './api-call.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { noPaths } from './methods.js'
 import { endTokensOf, ownTokens, withDescendants } from './own-tokens.js'
+import { LISTING_SIZE, SCRYPT_SIZE } from './sizes.js'
 
 export interface AccessServiceComponents extends AccountMethodsComponents {
   clock?: Clock
@@ -46,165 +49,206 @@ export function accessService(
 ): ServiceMethods<typeof AccessService> {
   return {
     ...accountMethods({ sessions, people, limits }),
-    async *webLogin(_, { options }) {
-      for await (const { code, expires } of sessions.login(options)) {
-        yield { url: loginUrl(web(), code), expires: expires.toISOString() }
-      }
-      yield { isUsed: true }
+    webLogin: {
+      verb: 'login',
+      async *run(_, { options }) {
+        for await (const { code, expires } of sessions.login(options)) {
+          yield { url: loginUrl(web(), code), expires: expires.toISOString() }
+        }
+        yield { isUsed: true }
+      },
     },
-    whoAmI: (_, { principal }) => ({
-      user: principal.user ?? '',
-      role: roleOf(principal),
-      paths: [...principal.paths],
-    }),
-    listUsers: async (_, { options }) => ({ users: (await people.users(options)).map(userToWire) }),
-    async setUser(request, call) {
-      const { options } = call
-      const { name, isNew, paths } = request
-      call.subject = name
-      const password = request.newPassword ? newPassword() : request.password
-      const change = {
-        ...({ type: 'setUser', name, isNew } as const),
-        ...(request.role !== '' && { role: roleFromWire(request.role) }),
-        ...(paths.length > 0 && { paths }),
-        ...(password !== '' && {
-          password: await hashPassword(password),
-          keptLogin: call.principal.login,
-        }),
-      }
-      // Admins can change their own rights, and must get the password that the node has chosen.
-      call.outlivesRights = true
-      await people.change(change, options)
-      const endedTokens = request.endTokens ? await endTokensOf(name, people, call) : 0
-      const user = (await people.users(options)).find((user) => user.name === name)
-      return {
-        ...(user && { user: userToWire(user) }),
-        ...(request.newPassword && { password }),
-        endedTokens,
-        ...remote(),
-      }
+    whoAmI: {
+      verb: 'read',
+      paths: noPaths,
+      run: (_, { principal }) => ({
+        user: principal.user ?? '',
+        role: roleOf(principal),
+        paths: [...principal.paths],
+      }),
     },
-    async removeUser({ name }, call) {
-      call.outlivesRights = true
-      await people.change({ type: 'removeUser', name }, call.options)
-      // They no longer work, but would still be listed and counted.
-      await endTokensOf(name, people, call)
-      return {}
+    listUsers: {
+      verb: 'manage',
+      run: async (_, { options }) => ({ users: (await people.users(options)).map(userToWire) }),
     },
-    async listTokens(_, call) {
-      const listed = (token: AccessToken) => ({
-        ...tokenToWire(token),
-        isBroken:
-          token.share !== undefined && people.hasEnded({ kind: 'token', id: token.id, version: 0 }),
-      })
-      return { tokens: (await ownTokens(people, call)).map(listed) }
+    setUser: {
+      verb: 'manage',
+      async run(request, call) {
+        const { options } = call
+        const { name, isNew, paths } = request
+        call.subject = name
+        const password = request.newPassword ? newPassword() : request.password
+        const change = {
+          ...({ type: 'setUser', name, isNew } as const),
+          ...(request.role !== '' && { role: roleFromWire(request.role) }),
+          ...(paths.length > 0 && { paths }),
+          ...(password !== '' && {
+            password: await hashPassword(password),
+            keptLogin: call.principal.login,
+          }),
+        }
+        // Admins can change their own rights, and must get the password that the node has chosen.
+        call.outlivesRights = true
+        await people.change(change, options)
+        const endedTokens = request.endTokens ? await endTokensOf(name, people, call) : 0
+        const user = (await people.users(options)).find((user) => user.name === name)
+        return {
+          ...(user && { user: userToWire(user) }),
+          ...(request.newPassword && { password }),
+          endedTokens,
+          ...remote(),
+        }
+      },
     },
-    async createToken(request, call) {
-      const { label, paths, ttlMs, share: kind } = request
-      const { principal, options } = call
-      const share = SHARE_KINDS.find((known) => known === kind)
-      if (kind !== '' && (share === undefined || paths.length !== 1)) {
-        throw new DpsError('INVALID_ARGUMENT', 'a link is for one path, and "view" or "drop"')
-      }
-      const rights = {
-        role: roleFor(share, request, principal),
-        paths: paths.length > 0 ? paths : principal.paths,
-      }
-      checkMayGive(principal, rights)
-      await checkCount(principal, people, options)
-      const { id, secretHash, text } = newToken()
-      const user = principal.user ?? ''
-      const parent = principal.token ?? ''
-      const password = share !== undefined && request.newPassword ? newPassword() : ''
-      const hash = password === '' ? undefined : await hashPassword(password)
-      const token = {
-        ...(share && limitsFromWire(request)),
-        id,
-        secretHash,
-        user,
-        label,
-        share,
-        parent,
-        password: hash,
-        ...rights,
-      }
-      const created = await people.change(
-        {
-          type: 'createToken',
-          ...token,
-          ttlMs: lifetimeFor(principal, sizeFromWire(ttlMs, 'ttl_ms'), clock),
-        },
-        options,
-      )
-      return { secret: text, token: tokenToWire({ ...token, ...created }), password, ...remote() }
+    removeUser: {
+      verb: 'manage',
+      async run({ name }, call) {
+        call.outlivesRights = true
+        await people.change({ type: 'removeUser', name }, call.options)
+        // They no longer work, but would still be listed and counted.
+        await endTokensOf(name, people, call)
+        return {}
+      },
     },
-    async setLink({ id, ttlMs, share: kind, password, ...limits }, call) {
-      const { principal, options } = call
-      const link = (await ownTokens(people, call)).find((token) => token.id === id)
-      const share = SHARE_KINDS.find((known) => known === kind)
-      if (link?.share === undefined) {
-        throw new DpsError('NOT_FOUND', `there is no link '${id}'`, {
-          hint: 'list the links with: dps-node share ls',
+    listTokens: {
+      // Everybody has their own tokens. The methods limit them to those of the caller.
+      verb: 'read',
+      paths: noPaths,
+      size: LISTING_SIZE,
+      async run(_, call) {
+        const listed = (token: AccessToken) => ({
+          ...tokenToWire(token),
+          isBroken:
+            token.share !== undefined &&
+            people.hasEnded({ kind: 'token', id: token.id, version: 0 }),
         })
-      }
-      // A token can't prolong or open a link to what it may not use itself.
-      checkMayGive(principal, {
-        role: roleFor(share ?? link.share, { readOnly: false, role: '' }, principal),
-        paths: link.paths,
-      })
-      await people.change(
-        {
-          type: 'setLink',
-          ...limitsFromWire(limits),
+        return { tokens: (await ownTokens(people, call)).map(listed) }
+      },
+    },
+    createToken: {
+      verb: 'self',
+      paths: noPaths,
+      size: SCRYPT_SIZE,
+      async run(request, call) {
+        const { label, paths, ttlMs, share: kind } = request
+        const { principal, options } = call
+        const share = SHARE_KINDS.find((known) => known === kind)
+        if (kind !== '' && (share === undefined || paths.length !== 1)) {
+          throw new DpsError('INVALID_ARGUMENT', 'a link is for one path, and "view" or "drop"')
+        }
+        const rights = {
+          role: roleFor(share, request, principal),
+          paths: paths.length > 0 ? paths : principal.paths,
+        }
+        checkMayGive(principal, rights)
+        await checkCount(principal, people, options)
+        const { id, secretHash, text } = newToken()
+        const user = principal.user ?? ''
+        const parent = principal.token ?? ''
+        const password = share !== undefined && request.newPassword ? newPassword() : ''
+        const hash = password === '' ? undefined : await hashPassword(password)
+        const token = {
+          ...(share && limitsFromWire(request)),
           id,
+          secretHash,
+          user,
+          label,
           share,
-          ...(ttlMs !== undefined && {
+          parent,
+          password: hash,
+          ...rights,
+        }
+        const created = await people.change(
+          {
+            type: 'createToken',
+            ...token,
             ttlMs: lifetimeFor(principal, sizeFromWire(ttlMs, 'ttl_ms'), clock),
-          }),
-          ...(password !== undefined && {
-            password: password === '' ? 'none' : await hashPassword(password),
-          }),
-        },
-        options,
-      )
-      const changed = (await people.tokens(options)).find((token) => token.id === id)
-      return { ...(changed && { token: tokenToWire(changed) }) }
+          },
+          options,
+        )
+        return { secret: text, token: tokenToWire({ ...token, ...created }), password, ...remote() }
+      },
     },
-    async removeToken({ id }, call) {
-      const tokens = await ownTokens(people, call)
-      if (!tokens.some((token) => token.id === id)) {
-        throw new DpsError('NOT_FOUND', `there is no token '${id}'`, {
-          hint: 'list the tokens with: dps-node token ls',
+    setLink: {
+      verb: 'self',
+      paths: noPaths,
+      size: SCRYPT_SIZE,
+      async run({ id, ttlMs, share: kind, password, ...limits }, call) {
+        const { principal, options } = call
+        const link = (await ownTokens(people, call)).find((token) => token.id === id)
+        const share = SHARE_KINDS.find((known) => known === kind)
+        if (link?.share === undefined) {
+          throw new DpsError('NOT_FOUND', `there is no link '${id}'`, {
+            hint: 'list the links with: dps-node share ls',
+          })
+        }
+        // A token can't prolong or open a link to what it may not use itself.
+        checkMayGive(principal, {
+          role: roleFor(share ?? link.share, { readOnly: false, role: '' }, principal),
+          paths: link.paths,
         })
-      }
-      // Those beyond the limit of a command don't work either without their ancestor.
-      const ids = withDescendants(id, tokens).slice(0, TOKENS_REMOVED_MAX)
-      call.outlivesRights = true
-      await people.change({ type: 'removeTokens', ids }, call.options)
-      return {}
+        await people.change(
+          {
+            type: 'setLink',
+            ...limitsFromWire(limits),
+            id,
+            share,
+            ...(ttlMs !== undefined && {
+              ttlMs: lifetimeFor(principal, sizeFromWire(ttlMs, 'ttl_ms'), clock),
+            }),
+            ...(password !== undefined && {
+              password: password === '' ? 'none' : await hashPassword(password),
+            }),
+          },
+          options,
+        )
+        const changed = (await people.tokens(options)).find((token) => token.id === id)
+        return { ...(changed && { token: tokenToWire(changed) }) }
+      },
     },
-    async listAudit({ beforeUs, sinceMs, who, path, refusedOnly, limit }, { options }) {
-      if (audit === undefined) throw new DpsError('UNIMPLEMENTED', 'this node has no audit log')
-      const filter = {
-        ...(beforeUs > 0 && { beforeUs }),
-        ...(sinceMs > 0 && { sinceMs }),
-        ...(who !== '' && { who }),
-        ...(path !== '' && { path }),
-        isRefused: refusedOnly,
-        limit,
-      }
-      const entries = await audit.list(
-        filter,
-        refusedOnly ? [] : await people.auditRecords(options),
-      )
-      return {
-        entries: entries.map(({ node, ...entry }) => ({
-          ...entry,
-          paths: [...entry.paths],
-          nodeName: node?.name ?? '',
-          peerId: node?.peerId ?? '',
-        })),
-      }
+    removeToken: {
+      verb: 'self',
+      paths: noPaths,
+      async run({ id }, call) {
+        const tokens = await ownTokens(people, call)
+        if (!tokens.some((token) => token.id === id)) {
+          throw new DpsError('NOT_FOUND', `there is no token '${id}'`, {
+            hint: 'list the tokens with: dps-node token ls',
+          })
+        }
+        // Those beyond the limit of a command don't work either without their ancestor.
+        const ids = withDescendants(id, tokens).slice(0, TOKENS_REMOVED_MAX)
+        call.outlivesRights = true
+        await people.change({ type: 'removeTokens', ids }, call.options)
+        return {}
+      },
+    },
+    listAudit: {
+      verb: 'manage',
+      size: LISTING_SIZE,
+      async run({ beforeUs, sinceMs, who, path, refusedOnly, limit }, { options }) {
+        if (audit === undefined) throw new DpsError('UNIMPLEMENTED', 'this node has no audit log')
+        const filter = {
+          ...(beforeUs > 0 && { beforeUs }),
+          ...(sinceMs > 0 && { sinceMs }),
+          ...(who !== '' && { who }),
+          ...(path !== '' && { path }),
+          isRefused: refusedOnly,
+          limit,
+        }
+        const entries = await audit.list(
+          filter,
+          refusedOnly ? [] : await people.auditRecords(options),
+        )
+        return {
+          entries: entries.map(({ node, ...entry }) => ({
+            ...entry,
+            paths: [...entry.paths],
+            nodeName: node?.name ?? '',
+            peerId: node?.peerId ?? '',
+          })),
+        }
+      },
     },
   }
 }

@@ -1,4 +1,5 @@
 /** The API methods with which people manage their own password, passkeys and logins. */
+
 import { DpsError } from '../../base/index.js'
 import type { AccessService } from '../../contract/index.js'
 import type { User } from '../../metadata/index.js'
@@ -9,7 +10,9 @@ import { hashPassword, isPassword } from '../access/passwords.js'
 import type { PeopleControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import type { ServiceMethods } from './methods.js'
+import { noPaths } from './methods.js'
 import { endTokensOf } from './own-tokens.js'
+import { SCRYPT_SIZE } from './sizes.js'
 
 export interface AccountMethodsComponents {
   sessions: Pick<BrowserSessions, 'list' | 'end'>
@@ -45,63 +48,84 @@ export function accountMethods({
     })
   }
   return {
-    async showAccount(_, call) {
-      const user = await personOf(call)
-      return {
-        logins: sessions
-          .list(user?.name)
-          .map((login) => ({ ...login, isCurrent: login.id === call.principal.login })),
-        passkeys: (user?.passkeys ?? []).map(({ id, name, createdAtMs }) => ({
-          id,
-          name,
-          createdAtMs,
-        })),
-        hasPassword: user?.password !== undefined,
-      }
+    showAccount: {
+      verb: 'self',
+      paths: noPaths,
+      async run(_, call) {
+        const user = await personOf(call)
+        return {
+          logins: sessions
+            .list(user?.name)
+            .map((login) => ({ ...login, isCurrent: login.id === call.principal.login })),
+          passkeys: (user?.passkeys ?? []).map(({ id, name, createdAtMs }) => ({
+            id,
+            name,
+            createdAtMs,
+          })),
+          hasPassword: user?.password !== undefined,
+        }
+      },
     },
-    async changePassword({ oldPassword, newPassword, endTokens }, call) {
-      const { name, password: old } = await userOf(call)
-      // All logins of the user share one limit, which the guesses of strangers don't use up.
-      const attempt = limits.attempt(name, call.from, 'logged-in')
-      if (!(await isPassword(oldPassword, old, attempt))) {
-        throw new DpsError('PERMISSION_DENIED', 'the old password is wrong', {
-          hint: 'an admin can set a new password: dps-node user set NAME --new-password',
-        })
-      }
-      attempt.succeeded()
-      const password = await hashPassword(newPassword)
-      const keptLogin = call.principal.login
-      call.outlivesRights = true
-      await people.change(
-        { type: 'setUser', name, isNew: false, password, keptLogin },
-        call.options,
-      )
-      return { endedTokens: endTokens ? await endTokensOf(name, people, call) : 0 }
+    changePassword: {
+      verb: 'self',
+      paths: noPaths,
+      size: SCRYPT_SIZE,
+      async run({ oldPassword, newPassword, endTokens }, call) {
+        const { name, password: old } = await userOf(call)
+        // All logins of the user share one limit, which the guesses of strangers don't use up.
+        const attempt = limits.attempt(name, call.from, 'logged-in')
+        if (!(await isPassword(oldPassword, old, attempt))) {
+          throw new DpsError('PERMISSION_DENIED', 'the old password is wrong', {
+            hint: 'an admin can set a new password: dps-node user set NAME --new-password',
+          })
+        }
+        attempt.succeeded()
+        const password = await hashPassword(newPassword)
+        const keptLogin = call.principal.login
+        call.outlivesRights = true
+        await people.change(
+          { type: 'setUser', name, isNew: false, password, keptLogin },
+          call.options,
+        )
+        return { endedTokens: endTokens ? await endTokensOf(name, people, call) : 0 }
+      },
     },
-    async addPasskey({ id, publicKey }, call) {
-      const { name } = await userOf(call)
-      readPublicKey(publicKey)
-      const browser = sessions.list(name).find((login) => login.id === call.principal.login)
-      const passkey = { id, publicKey, name: browser?.name ?? '' }
-      await people.change({ type: 'setUser', name, isNew: false, passkey }, call.options)
-      return {}
+    addPasskey: {
+      verb: 'self',
+      paths: noPaths,
+      async run({ id, publicKey }, call) {
+        const { name } = await userOf(call)
+        readPublicKey(publicKey)
+        const browser = sessions.list(name).find((login) => login.id === call.principal.login)
+        const passkey = { id, publicKey, name: browser?.name ?? '' }
+        await people.change({ type: 'setUser', name, isNew: false, passkey }, call.options)
+        return {}
+      },
     },
-    async removePasskey({ id: removedPasskey }, call) {
-      const { name, passkeys } = await userOf(call)
-      if (!passkeys.some(({ id }) => Buffer.compare(id, removedPasskey) === 0)) {
-        throw new DpsError('NOT_FOUND', 'you have no such passkey')
-      }
-      await people.change({ type: 'setUser', name, isNew: false, removedPasskey }, call.options)
-      return {}
+    removePasskey: {
+      verb: 'self',
+      paths: noPaths,
+      async run({ id: removedPasskey }, call) {
+        const { name, passkeys } = await userOf(call)
+        if (!passkeys.some(({ id }) => Buffer.compare(id, removedPasskey) === 0)) {
+          throw new DpsError('NOT_FOUND', 'you have no such passkey')
+        }
+        await people.change({ type: 'setUser', name, isNew: false, removedPasskey }, call.options)
+        return {}
+      },
     },
-    async endLogin({ id }, call) {
-      const name = (await personOf(call))?.name
-      if (!sessions.list(name).some((login) => login.id === id)) {
-        throw new DpsError('NOT_FOUND', 'you have no such login')
-      }
-      call.outlivesRights = true
-      await sessions.end(name, id, call.options)
-      return {}
+    endLogin: {
+      verb: 'self',
+      paths: noPaths,
+      async run({ id }, call) {
+        const name = (await personOf(call))?.name
+        if (!sessions.list(name).some((login) => login.id === id)) {
+          throw new DpsError('NOT_FOUND', 'you have no such login')
+        }
+        call.outlivesRights = true
+        await sessions.end(name, id, call.options)
+        return {}
+      },
     },
   }
 }

@@ -22,6 +22,15 @@ import {
 } from '../access/principal.js'
 import { type AwaitedClient, CallMemory, MemoryBudget } from '../limits/budget.js'
 
+/**
+ * How the audit log treats a call, if not as usual.
+ *
+ * - `continued`: it continues another call, which is in the log: that one has opened the file, or begun the upload
+ * - `private`: it concerns nobody but the caller. Admins read the log
+ * - `stepwise`: it changes many entries one after another, so each of its errors may follow changes
+ */
+export type AuditKind = 'continued' | 'private' | 'stepwise'
+
 export interface ApiCallInit {
   /** Name for metrics and log lines, for example `NodeService/Status` or `Http/get`. */
   name: string
@@ -46,6 +55,7 @@ export interface ApiCallInit {
   from: string
   /** Whether the call certainly changes nothing, although its verb allows it. @default false */
   isSafe?: boolean | undefined
+  audit?: AuditKind | undefined
   /**
    * Set if the client accepts an answer from this node's replica while there is no quorum. Tells the client that changes
    * after `sinceMs` (since the epoch) may be missing. Ignored for calls that may change something.
@@ -86,6 +96,7 @@ export class ApiCall implements Action {
   readonly admission: NonNullable<ApiCallInit['admission']>
   readonly from: string
   readonly isSafe: boolean
+  readonly audit: AuditKind | undefined
   /** Undefined if the call must not get a stale answer. */
   readonly reportStale: ApiCallInit['reportStale']
   /** For the audit log: the name of a changed user, node or other thing without a path. Must not contain secrets. */
@@ -127,6 +138,7 @@ export class ApiCall implements Action {
     this.arrivingBytes = init.arrivingBytes ?? 0
     this.admission = init.admission ?? 'once'
     this.from = init.from
+    this.audit = init.audit
     this.isSafe = init.isSafe ?? false
     this.reportStale = this.isSafe || READING.has(verb) ? init.reportStale : undefined
     this.authenticate = init.authenticate

@@ -14,23 +14,6 @@ const CHANGING: ReadonlySet<Verb> = new Set<Verb>([
   'drop',
 ])
 
-/** Calls that continue another one, which is in the log: it has opened the file, or begun the upload. */
-const CONTINUED = new Set([
-  'Http/uploadAppend',
-  'S3/UploadPart',
-  'Nextcloud/putChunk',
-  'EditService/WriteFile',
-  'EditService/ResizeFile',
-  'EditService/ZeroRange',
-  'EditService/CopyRange',
-  'EditService/SetFileAttributes',
-  'EditService/SyncFile',
-  'EditService/LockFile',
-])
-
-/** Changes that concern nobody but the caller. Admins read the log. */
-const PRIVATE = new Set(['NamespaceService/SetStars'])
-
 const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'UNAUTHENTICATED',
   'PERMISSION_DENIED',
@@ -45,28 +28,6 @@ const ORDINARY: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'FAILED_PRECONDITION',
   'INVALID_ARGUMENT',
 ])
-
-/** Calls that change many entries one after another. Each of their errors may follow changes. */
-const STEPWISE = new Set([
-  'NamespaceService/PutPath',
-  'NamespaceService/PutContent',
-  'NamespaceService/Copy',
-  'NamespaceService/CancelUploads',
-  'EditService/SaveFiles',
-  'VersionsService/Undo',
-  'VersionsService/EmptyTrash',
-  'HistoryService/RestoreHistory',
-  'HistoryService/ImportHistory',
-  'HistoryService/Purge',
-  'S3/DeleteObjects',
-  'WebDav/copy',
-  'WebDav/move',
-  'Nextcloud/copy',
-  'Nextcloud/move',
-])
-
-/** `put` and `get` try these first, and send the bytes themselves if the node refuses. */
-const TRIED_FIRST = new Set(['NamespaceService/PutPath'])
 
 const LOGINS = ['Http/login', 'Http/openIdLogin']
 
@@ -86,13 +47,14 @@ export function audit(
   else if (isLogin || isChange(call)) log.change(audited(call, error?.code ?? 'OK'))
 }
 
-function isOrdinary({ name }: ApiCall, { code, reason }: DpsError): boolean {
-  if (reason === 'NEEDS_UPLOAD' && TRIED_FIRST.has(name)) return true
-  return ORDINARY.has(code) && !STEPWISE.has(name)
+function isOrdinary({ audit }: ApiCall, { code, reason }: DpsError): boolean {
+  // `put` asks the node to read a file, and sends the bytes itself if the node can't.
+  if (reason === 'NEEDS_UPLOAD' && audit === 'stepwise') return true
+  return ORDINARY.has(code) && audit !== 'stepwise'
 }
 
-function isChange({ verb, isSafe, name }: ApiCall): boolean {
-  return CHANGING.has(verb) && !isSafe && !CONTINUED.has(name) && !PRIVATE.has(name)
+function isChange({ verb, isSafe, audit }: ApiCall): boolean {
+  return CHANGING.has(verb) && !isSafe && audit !== 'continued' && audit !== 'private'
 }
 
 function audited(call: ApiCall, code: AuditedCall['code']): AuditedCall {

@@ -3,13 +3,17 @@
 import { DpsError, raceSignal } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { BytesService, WriteBytesRequest } from '../../contract/index.js'
+import { CALL_BYTES_MAX } from '../../contract/index.js'
 import type { PutOptions } from '../../drive/index.js'
 import { withRoom } from '../http/body.js'
+import { UPLOAD_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { itsPath, noPaths } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
+import { WRITTEN_SIZE } from './sizes.js'
 
 /** A client that sends nothing for this long has probably vanished. */
 const SILENCE_MS = 60_000
@@ -18,35 +22,49 @@ export function bytesService(
   namespace: Pick<NamespaceFiles, 'open' | 'putFile'>,
 ): ServiceMethods<typeof BytesService> {
   return {
-    async *readBytes({ path, ...request }, call) {
-      const { options } = call
-      const at = sizeFromWire(request.at, 'at')
-      const content = await namespace.open(path, { ...options, at })
-      try {
-        const { sizeBytes, info } = content
-        const offset = Math.min(sizeBytes, sizeFromWire(request.offset, 'offset'))
-        const wanted = sizeFromWire(request.length, 'length') || sizeBytes
-        const length = Math.min(sizeBytes - offset, wanted)
-        yield { cid: formatCid(info.cid), sizeBytes, version: info.version }
-        if (length === 0) return
-        const pieces = () => content.stream({ ...options, offset, length })
-        for await (const data of withRoom(pieces, content, call)) yield { data }
-      } finally {
-        content.close()
-      }
+    readBytes: {
+      verb: 'read',
+      paths: itsPath,
+      async *run({ path, ...request }, call) {
+        const { options } = call
+        const at = sizeFromWire(request.at, 'at')
+        const content = await namespace.open(path, { ...options, at })
+        try {
+          const { sizeBytes, info } = content
+          const offset = Math.min(sizeBytes, sizeFromWire(request.offset, 'offset'))
+          const wanted = sizeFromWire(request.length, 'length') || sizeBytes
+          const length = Math.min(sizeBytes - offset, wanted)
+          yield { cid: formatCid(info.cid), sizeBytes, version: info.version }
+          if (length === 0) return
+          const pieces = () => content.stream({ ...options, offset, length })
+          for await (const data of withRoom(pieces, content, call)) yield { data }
+        } finally {
+          content.close()
+        }
+      },
     },
-    async writeBytes(requests, call) {
-      const { options } = call
-      const messages = requests[Symbol.asyncIterator]()
-      const first = (await withinSilence(messages, call)).value
-      if (first === undefined || first.path === '') {
-        throw new DpsError('INVALID_ARGUMENT', 'api: the first message of WriteBytes needs a path')
-      }
-      call.usePaths([first.path])
-      const source = dataOf(first, messages, call)
-      const file = await namespace.putFile(source, first.path, putOptions(first), options)
-      const { path, cid, sizeBytes, version, replaced } = file
-      return { path, cid: formatCid(cid), sizeBytes, version, replaced }
+    writeBytes: {
+      // The path is in the first message of the stream. The method checks it before it stores anything.
+      verb: 'write',
+      paths: noPaths,
+      // Each message is as large as gRPC allows by default, and the next one arrives meanwhile.
+      size: { ...WRITTEN_SIZE, workBytes: UPLOAD_BYTES + 2 * CALL_BYTES_MAX },
+      async run(requests, call) {
+        const { options } = call
+        const messages = requests[Symbol.asyncIterator]()
+        const first = (await withinSilence(messages, call)).value
+        if (first === undefined || first.path === '') {
+          throw new DpsError(
+            'INVALID_ARGUMENT',
+            'api: the first message of WriteBytes needs a path',
+          )
+        }
+        call.usePaths([first.path])
+        const source = dataOf(first, messages, call)
+        const file = await namespace.putFile(source, first.path, putOptions(first), options)
+        const { path, cid, sizeBytes, version, replaced } = file
+        return { path, cid: formatCid(cid), sizeBytes, version, replaced }
+      },
     },
   }
 }

@@ -219,6 +219,7 @@ export class CallConnection {
       admission: this.#frameBytes ? 'always' : 'once',
       from: this.#from,
       isSafe: method?.isSafe,
+      audit: method?.audit,
       reportStale: this.#acceptsStale ? (sinceMs) => this.#writeStale(id, sinceMs) : undefined,
       requestId,
       traceparent,

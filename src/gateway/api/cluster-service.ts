@@ -8,6 +8,7 @@ import { newAuthority } from '../tls/certificates.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { noPaths } from './methods.js'
 
 export interface ClusterServiceComponents {
   cluster: ClusterControl
@@ -25,85 +26,116 @@ export function clusterService(
   const createAuthority = (hosts: readonly string[]) =>
     newAuthority([...hosts, ...ownHosts()], clock.now())
   return {
-    async clusterStatus(_, { options }) {
-      const status = await cluster.status(options)
-      return {
-        ...status,
-        members: status.members.map((member) => ({ ...member, addrs: [...member.addrs] })),
-        warnings: status.warnings.map(({ message, hint }) => ({ message, hint })),
-      }
+    clusterStatus: {
+      verb: 'read',
+      paths: noPaths,
+      async run(_, { options }) {
+        const status = await cluster.status(options)
+        return {
+          ...status,
+          members: status.members.map((member) => ({ ...member, addrs: [...member.addrs] })),
+          warnings: status.warnings.map(({ message, hint }) => ({ message, hint })),
+        }
+      },
     },
-    async invite({ ttlMs, uses }, call) {
-      const ttl = sizeFromWire(ttlMs, 'ttl_ms')
-      const options = { ...(ttl > 0 && { ttlMs: ttl }), ...(uses > 0 && { uses }) }
-      const invitation = await cluster.invite(options, call.options)
-      return { ...invitation, expires: new Date(invitation.expiresAtMs).toISOString() }
+    invite: {
+      verb: 'manage',
+      async run({ ttlMs, uses }, call) {
+        const ttl = sizeFromWire(ttlMs, 'ttl_ms')
+        const options = { ...(ttl > 0 && { ttlMs: ttl }), ...(uses > 0 && { uses }) }
+        const invitation = await cluster.invite(options, call.options)
+        return { ...invitation, expires: new Date(invitation.expiresAtMs).toISOString() }
+      },
     },
-    async listInvitations(_, { options }) {
-      const all = await cluster.invitations(options)
-      return {
-        invitations: all.map(({ id, expiresAtMs, usesMax, usedBy, createdBy }) => ({
-          id,
-          expires: new Date(expiresAtMs).toISOString(),
-          usesLeft: usesMax - usedBy.length,
-          createdBy,
-          usedBy: [...usedBy],
-        })),
-      }
+    listInvitations: {
+      verb: 'manage',
+      async run(_, { options }) {
+        const all = await cluster.invitations(options)
+        return {
+          invitations: all.map(({ id, expiresAtMs, usesMax, usedBy, createdBy }) => ({
+            id,
+            expires: new Date(expiresAtMs).toISOString(),
+            usesLeft: usesMax - usedBy.length,
+            createdBy,
+            usedBy: [...usedBy],
+          })),
+        }
+      },
     },
-    async removeInvitation({ id }, { options }) {
-      await cluster.endInvitation(id, options)
-      return {}
+    removeInvitation: {
+      verb: 'manage',
+      async run({ id }, { options }) {
+        await cluster.endInvitation(id, options)
+        return {}
+      },
     },
-    async join({ token, importUnder, kind, capacityBytes }, call) {
-      const { options } = outliving(call)
-      const outcome = await cluster.join(token, {
-        ...options,
-        kind: kindOf(kind),
-        capacityBytes: sizeFromWire(capacityBytes, 'capacity_bytes'),
-        ...(importUnder !== '' && { importUnder }),
-      })
-      // The node has joined, whether this is known or not.
-      const usableBytes = await addedSpace(options).catch(() => undefined)
-      return { ...outcome, ...(usableBytes !== undefined && { usableBytes }) }
+    join: {
+      verb: 'manage',
+      async run({ token, importUnder, kind, capacityBytes }, call) {
+        const { options } = outliving(call)
+        const outcome = await cluster.join(token, {
+          ...options,
+          kind: kindOf(kind),
+          capacityBytes: sizeFromWire(capacityBytes, 'capacity_bytes'),
+          ...(importUnder !== '' && { importUnder }),
+        })
+        // The node has joined, whether this is known or not.
+        const usableBytes = await addedSpace(options).catch(() => undefined)
+        return { ...outcome, ...(usableBytes !== undefined && { usableBytes }) }
+      },
     },
-    async leave({ force }, call) {
-      const { options } = outliving(call)
-      const outcome = await cluster.leave({ force, ...options })
-      return { ...outcome, examples: [...outcome.examples] }
+    leave: {
+      verb: 'manage',
+      async run({ force }, call) {
+        const { options } = outliving(call)
+        const outcome = await cluster.leave({ force, ...options })
+        return { ...outcome, examples: [...outcome.examples] }
+      },
     },
-    onlyCopies: (_, { options }) => cluster.onlyCopies(options),
-    promote: ({ peer }, { options }) => cluster.promote(peer, options),
-    demote: ({ peer }, { options }) => cluster.demote(peer, options),
-    async remove({ peer, force, dryRun, lost, keepAccess }, call) {
-      const { options } = dryRun ? call : outliving(call)
-      if (lost && keepAccess) {
-        throw new DpsError('INVALID_ARGUMENT', "a lost node can't keep its access")
-      }
-      const revocation = lost ? 'everything' : keepAccess ? 'invitations' : 'owner'
-      const removal = await cluster.remove(peer, { force, dryRun, revocation, ...options })
-      if (!lost || dryRun) return removal
-      // Without the caller's credential, which the removal has checked, and may have ended.
-      const { caller: _, ...unchecked } = options
-      // The authority is retired. Its successor is created now, so that the caller can tell people of it.
-      const { current, former } = await authorities.names(unchecked)
-      if (!current && former.length > 0) await authorities.open(createAuthority, unchecked)
-      return { ...removal, authorities: await authorities.names(unchecked) }
+    onlyCopies: { verb: 'read', run: (_, { options }) => cluster.onlyCopies(options) },
+    promote: { verb: 'manage', run: ({ peer }, { options }) => cluster.promote(peer, options) },
+    demote: { verb: 'manage', run: ({ peer }, { options }) => cluster.demote(peer, options) },
+    remove: {
+      verb: 'manage',
+      async run({ peer, force, dryRun, lost, keepAccess }, call) {
+        const { options } = dryRun ? call : outliving(call)
+        if (lost && keepAccess) {
+          throw new DpsError('INVALID_ARGUMENT', "a lost node can't keep its access")
+        }
+        const revocation = lost ? 'everything' : keepAccess ? 'invitations' : 'owner'
+        const removal = await cluster.remove(peer, { force, dryRun, revocation, ...options })
+        if (!lost || dryRun) return removal
+        // Without the caller's credential, which the removal has checked, and may have ended.
+        const { caller: _, ...unchecked } = options
+        // The authority is retired. Its successor is created now, so that the caller can tell people of it.
+        const { current, former } = await authorities.names(unchecked)
+        if (!current && former.length > 0) await authorities.open(createAuthority, unchecked)
+        return { ...removal, authorities: await authorities.names(unchecked) }
+      },
     },
-    showAuthority: (_, { options }) => authorities.names(options),
-    async replaceAuthority(_, { options }) {
-      await authorities.replace(createAuthority, options)
-      return authorities.names(options)
+    showAuthority: { verb: 'manage', run: (_, { options }) => authorities.names(options) },
+    replaceAuthority: {
+      verb: 'manage',
+      async run(_, { options }) {
+        await authorities.replace(createAuthority, options)
+        return authorities.names(options)
+      },
     },
-    transfer: ({ peer }, { options }) => cluster.transfer(peer, options),
-    async markRestored(_, { options }) {
-      await setBacks.record(options)
-      return {}
+    transfer: { verb: 'manage', run: ({ peer }, { options }) => cluster.transfer(peer, options) },
+    markRestored: {
+      verb: 'manage',
+      async run(_, { options }) {
+        await setBacks.record(options)
+        return {}
+      },
     },
-    async recover({ force }, call) {
-      const { options } = outliving(call)
-      const outcome = await cluster.recover({ force, ...options })
-      return { ...outcome, lost: [...outcome.lost], warnings: [...outcome.warnings] }
+    recover: {
+      verb: 'manage',
+      async run({ force }, call) {
+        const { options } = outliving(call)
+        const outcome = await cluster.recover({ force, ...options })
+        return { ...outcome, lost: [...outcome.lost], warnings: [...outcome.warnings] }
+      },
     },
   }
 }

@@ -5,6 +5,7 @@ import type { CID } from 'multiformats/cid'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
 import type { ContentService, FetchEvent, FetchRequest } from '../../contract/index.js'
+import { DIRECTORY_BYTES_MAX, DIRECTORY_ENTRIES_MAX } from '../../contract/index.js'
 import type {
   CallOptions,
   ContentFiles,
@@ -33,6 +34,7 @@ import {
 } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 import { map, throttleProgress } from './progress.js'
+import { LISTING_SIZE, MIB } from './sizes.js'
 
 const SMALL_FILES_MAX = 64
 const SMALL_FILE_BYTES_MAX = 32 * 1024
@@ -58,112 +60,169 @@ export function contentService({
   ipfs,
 }: ContentServiceComponents): ServiceMethods<typeof ContentService> {
   return {
-    publishPaths(request, call) {
-      const options = publishOptionsFromWire(request.options)
-      const events = files.publishPaths(
-        sourcesFromWire(request),
-        {
-          ...options,
-          recursive: request.recursive,
-          ...(request.progressHz > 0 && { total: true }),
-        },
-        call.options,
-      )
-      const throttled = throttleProgress(events, request.progressHz)
-      return request.batches ? publishBatches(throttled) : map(throttled, publishEventToWire)
-    },
-    publishDirectory(request, call) {
-      const entries = request.entries.map(entryFromWire)
-      const options = publishOptionsFromWire(request.options)
-      return map(files.publishDirectory(entries, options, call.options), publishEventToWire)
-    },
-    fetch: (request, call) => fetch(files, request, call),
-    async readSmallFiles({ cids, timeoutMs }, call) {
-      if (cids.length > SMALL_FILES_MAX) {
-        throw new DpsError(
-          'INVALID_ARGUMENT',
-          `${cids.length} files: the limit is ${SMALL_FILES_MAX}`,
+    publishPaths: {
+      verb: 'local',
+      // Only the owner can call it.
+      size: { requestBytesMax: 16 * MIB, itemsMax: 1_000_000 },
+      run(request, call) {
+        const options = publishOptionsFromWire(request.options)
+        const events = files.publishPaths(
+          sourcesFromWire(request),
+          {
+            ...options,
+            recursive: request.recursive,
+            ...(request.progressHz > 0 && { total: true }),
+          },
+          call.options,
         )
-      }
-      const options = { ...timeoutFromWire(timeoutMs), ...call.options }
-      setMaxListeners(0, options.signal)
-      const read = async (cid: CID) => ({ data: await readSmallFile(files, cid, options) })
-      return { files: await Promise.all(cids.map((cid) => parseCid(cid)).map(read)) }
+        const throttled = throttleProgress(events, request.progressHz)
+        return request.batches ? publishBatches(throttled) : map(throttled, publishEventToWire)
+      },
     },
-    async *list({ cid, timeoutMs }, call) {
-      const options = { ...timeoutFromWire(timeoutMs), ...call.options }
-      const { target, root } = await targetOf(files, cid, options)
-      yield* map(files.list(target, { ...options, root }), entryToWire)
+    publishDirectory: {
+      verb: 'manage',
+      // The options are one more item.
+      size: {
+        requestBytesMax: DIRECTORY_BYTES_MAX,
+        itemsMax: DIRECTORY_ENTRIES_MAX + 1,
+      },
+      run(request, call) {
+        const entries = request.entries.map(entryFromWire)
+        const options = publishOptionsFromWire(request.options)
+        return map(files.publishDirectory(entries, options, call.options), publishEventToWire)
+      },
     },
-    async stat({ cid, timeoutMs }, call) {
-      const options = { ...timeoutFromWire(timeoutMs), ...call.options }
-      const { target, root } = await targetOf(files, cid, options)
-      const stat = await files.stat(target, { ...options, root })
-      const policy = await pins.policyOf(target, call.options)
-      if (policy === undefined) return stat
-      const failuresTolerated = await copies.failuresToleratedBy(target, call.options)
-      return { ...stat, policy, ...(failuresTolerated !== undefined && { failuresTolerated }) }
+    fetch: { verb: 'read', run: (request, call) => fetch(files, request, call) },
+    readSmallFiles: {
+      verb: 'read',
+      size: { answerBytes: 4 * MIB },
+      async run({ cids, timeoutMs }, call) {
+        if (cids.length > SMALL_FILES_MAX) {
+          throw new DpsError(
+            'INVALID_ARGUMENT',
+            `${cids.length} files: the limit is ${SMALL_FILES_MAX}`,
+          )
+        }
+        const options = { ...timeoutFromWire(timeoutMs), ...call.options }
+        setMaxListeners(0, options.signal)
+        const read = async (cid: CID) => ({ data: await readSmallFile(files, cid, options) })
+        return { files: await Promise.all(cids.map((cid) => parseCid(cid)).map(read)) }
+      },
     },
-    async *listChunks({ cid, timeoutMs }, call) {
-      const options = { ...timeoutFromWire(timeoutMs), ...call.options }
-      const { target, root } = await targetOf(files, cid, options)
-      yield* map(files.chunks(target, { ...options, root }), (chunks) => ({ chunks }))
+    list: {
+      verb: 'read',
+      size: LISTING_SIZE,
+      async *run({ cid, timeoutMs }, call) {
+        const options = { ...timeoutFromWire(timeoutMs), ...call.options }
+        const { target, root } = await targetOf(files, cid, options)
+        yield* map(files.list(target, { ...options, root }), entryToWire)
+      },
     },
-    async offerToIpfs({ cid }, call) {
-      if (ipfs === undefined) {
-        throw new DpsError('FAILED_PRECONDITION', 'this node offers nothing to others', {
-          hint: 'choose another mode, then start the node again: dps-node config set node.mode hybrid',
+    stat: {
+      verb: 'read',
+      async run({ cid, timeoutMs }, call) {
+        const options = { ...timeoutFromWire(timeoutMs), ...call.options }
+        const { target, root } = await targetOf(files, cid, options)
+        const stat = await files.stat(target, { ...options, root })
+        const policy = await pins.policyOf(target, call.options)
+        if (policy === undefined) return stat
+        const failuresTolerated = await copies.failuresToleratedBy(target, call.options)
+        return { ...stat, policy, ...(failuresTolerated !== undefined && { failuresTolerated }) }
+      },
+    },
+    listChunks: {
+      verb: 'read',
+      size: LISTING_SIZE,
+      async *run({ cid, timeoutMs }, call) {
+        const options = { ...timeoutFromWire(timeoutMs), ...call.options }
+        const { target, root } = await targetOf(files, cid, options)
+        yield* map(files.chunks(target, { ...options, root }), (chunks) => ({ chunks }))
+      },
+    },
+    offerToIpfs: {
+      verb: 'manage',
+      async run({ cid }, call) {
+        if (ipfs === undefined) {
+          throw new DpsError('FAILED_PRECONDITION', 'this node offers nothing to others', {
+            hint: 'choose another mode, then start the node again: dps-node config set node.mode hybrid',
+          })
+        }
+        const offered = await ipfs.publish(parseCid(cid), call.options)
+        return { cid: offered.toString(), hasGateway: ipfs.isReachable }
+      },
+    },
+    pinAdd: {
+      // Everybody may read a pinned content, also if it has a private path.
+      verb: 'manage',
+      run({ cid, name, ttlMs, timeoutMs, progressHz, maxEntries, policy }, call) {
+        const ttl = sizeFromWire(ttlMs, 'ttl_ms')
+        if (policy !== '' && ttl > 0) {
+          throw new DpsError('INVALID_ARGUMENT', 'a pin with a policy has no end')
+        }
+        const pin = {
+          ...(name !== '' && { name }),
+          ...(ttl > 0 && { ttlMs: ttl }),
+          ...timeoutFromWire(timeoutMs),
+          ...maxEntriesFromWire(maxEntries),
+        }
+        const root = parseCid(cid)
+        const events =
+          policy === ''
+            ? files.pinAdd(root, pin, call.options)
+            : pins.add(root, { ...pin, policy }, call.options)
+        return map(throttleProgress(events, progressHz), fetchEventToWire)
+      },
+    },
+    pinRemove: {
+      verb: 'manage',
+      async run({ cid }, call) {
+        const root = parseCid(cid)
+        const wasClusters = await pins.remove(root, call.options)
+        try {
+          await files.pinRemove(root, call.options)
+        } catch (error) {
+          if (!wasClusters || toDpsError(error).code !== 'NOT_FOUND') throw error
+        }
+        return {}
+      },
+    },
+    pinList: {
+      verb: 'read',
+      size: LISTING_SIZE,
+      async *run(_, call) {
+        yield* map(files.pins(call.options), pinToWire)
+        yield* map(pins.list(call.options), pinToWire)
+      },
+    },
+    keepFolder: {
+      verb: 'write',
+      run: ({ path }, call) => map(keptFolders.add(path, call.options), (folder) => folder),
+    },
+    releaseFolder: {
+      verb: 'write',
+      async run({ path }, call) {
+        if (await keptFolders.remove(path, call.options)) return {}
+        throw new DpsError('NOT_FOUND', `this node doesn't keep ${path}`, {
+          hint: 'see what it keeps: dps-node pin ls',
         })
-      }
-      const offered = await ipfs.publish(parseCid(cid), call.options)
-      return { cid: offered.toString(), hasGateway: ipfs.isReachable }
+      },
     },
-    pinAdd({ cid, name, ttlMs, timeoutMs, progressHz, maxEntries, policy }, call) {
-      const ttl = sizeFromWire(ttlMs, 'ttl_ms')
-      if (policy !== '' && ttl > 0) {
-        throw new DpsError('INVALID_ARGUMENT', 'a pin with a policy has no end')
-      }
-      const pin = {
-        ...(name !== '' && { name }),
-        ...(ttl > 0 && { ttlMs: ttl }),
-        ...timeoutFromWire(timeoutMs),
-        ...maxEntriesFromWire(maxEntries),
-      }
-      const root = parseCid(cid)
-      const events =
-        policy === ''
-          ? files.pinAdd(root, pin, call.options)
-          : pins.add(root, { ...pin, policy }, call.options)
-      return map(throttleProgress(events, progressHz), fetchEventToWire)
+    keptFolders: {
+      verb: 'read',
+      run: async (_, call) => ({ folders: await keptFolders.list(call.options) }),
     },
-    async pinRemove({ cid }, call) {
-      const root = parseCid(cid)
-      const wasClusters = await pins.remove(root, call.options)
-      try {
-        await files.pinRemove(root, call.options)
-      } catch (error) {
-        if (!wasClusters || toDpsError(error).code !== 'NOT_FOUND') throw error
-      }
-      return {}
+    collect: {
+      verb: 'manage',
+      run: ({ dryRun, former, all }, call) =>
+        map(collector.collect({ dryRun, former, all, ...call.options }), collectEventToWire),
     },
-    async *pinList(_, call) {
-      yield* map(files.pins(call.options), pinToWire)
-      yield* map(pins.list(call.options), pinToWire)
-    },
-    keepFolder: ({ path }, call) => map(keptFolders.add(path, call.options), (folder) => folder),
-    async releaseFolder({ path }, call) {
-      if (await keptFolders.remove(path, call.options)) return {}
-      throw new DpsError('NOT_FOUND', `this node doesn't keep ${path}`, {
-        hint: 'see what it keeps: dps-node pin ls',
-      })
-    },
-    keptFolders: async (_, call) => ({ folders: await keptFolders.list(call.options) }),
-    collect: ({ dryRun, former, all }, call) =>
-      map(collector.collect({ dryRun, former, all, ...call.options }), collectEventToWire),
-    verify({ cid, repair, progressHz }, call) {
-      const root = cid === '' ? {} : { cid: parseCid(cid) }
-      const events = verifier.verify({ ...root, repair, ...call.options })
-      return map(throttleProgress(events, progressHz), verifyEventToWire)
+    verify: {
+      verb: 'manage',
+      run({ cid, repair, progressHz }, call) {
+        const root = cid === '' ? {} : { cid: parseCid(cid) }
+        const events = verifier.verify({ ...root, repair, ...call.options })
+        return map(throttleProgress(events, progressHz), verifyEventToWire)
+      },
     },
   }
 }

@@ -1,4 +1,5 @@
 /** The API methods that invite and list devices, and take their reports. */
+
 import type { MessageInitShape } from '@bufbuild/protobuf'
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import {
@@ -7,6 +8,7 @@ import {
   type KnownNode,
   PAIR_STATES,
   type PairReport,
+  REPORT_BYTES_MAX,
 } from '../../contract/index.js'
 import {
   type AccessToken,
@@ -25,7 +27,9 @@ import { checkCount, lifetimeFor, type NodeAddresses } from './access-service.js
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { noPaths } from './methods.js'
 import { ownTokens } from './own-tokens.js'
+import { LISTING_SIZE } from './sizes.js'
 
 export interface DeviceServiceComponents {
   people: PeopleControl
@@ -68,54 +72,77 @@ export function deviceService(
   }
 
   return {
-    async inviteDevice(request, call) {
-      const ttlMs = sizeFromWire(request.ttlMs, 'ttl_ms') || CODE_TTL_MS
-      if (ttlMs > CODE_TTL_MS_MAX) {
-        throw new DpsError('INVALID_ARGUMENT', 'the code for a device works for at most 30 days')
-      }
-      const addrs = addrsForCode(devices.nodes())
-      const { token, secret } = await createToken(request, { device: 'invited', ttlMs }, call)
-      const { id, expiresAtMs } = token
-      const invitation = { clusterId: devices.clusterId(), invitationId: id, secret, expiresAtMs }
-      return {
-        code: encodeDeviceCode({ ...invitation, addrs }),
-        device: deviceToWire(token, undefined),
-        isLocalOnly: addrs.every(isLoopbackAddr),
-      }
+    inviteDevice: {
+      verb: 'self',
+      paths: noPaths,
+      async run(request, call) {
+        const ttlMs = sizeFromWire(request.ttlMs, 'ttl_ms') || CODE_TTL_MS
+        if (ttlMs > CODE_TTL_MS_MAX) {
+          throw new DpsError('INVALID_ARGUMENT', 'the code for a device works for at most 30 days')
+        }
+        const addrs = addrsForCode(devices.nodes())
+        const { token, secret } = await createToken(request, { device: 'invited', ttlMs }, call)
+        const { id, expiresAtMs } = token
+        const invitation = { clusterId: devices.clusterId(), invitationId: id, secret, expiresAtMs }
+        return {
+          code: encodeDeviceCode({ ...invitation, addrs }),
+          device: deviceToWire(token, undefined),
+          isLocalOnly: addrs.every(isLoopbackAddr),
+        }
+      },
     },
-    async addAppDevice(request, call) {
-      const wanted = { ...request, name: request.name || 'app' }
-      if (request.ticket === '') {
-        const { token, text } = await createToken(wanted, { device: 'joined', ttlMs: 0 }, call)
-        const login = { loginName: loginNameOf(token.user), secret: text }
-        return { device: deviceToWire(token, undefined), ...login, ...remote() }
-      }
-      // An invitation, so that no token is left if the app has stopped waiting.
-      const invited = { device: 'invited', ttlMs: APP_LOGIN_MS } as const
-      const invite = async () => (await createToken(wanted, invited, call)).token
-      return { device: deviceToWire(await appLogins.grant(request.ticket, invite), undefined) }
+    addAppDevice: {
+      verb: 'self',
+      paths: noPaths,
+      async run(request, call) {
+        const wanted = { ...request, name: request.name || 'app' }
+        if (request.ticket === '') {
+          const { token, text } = await createToken(wanted, { device: 'joined', ttlMs: 0 }, call)
+          const login = { loginName: loginNameOf(token.user), secret: text }
+          return { device: deviceToWire(token, undefined), ...login, ...remote() }
+        }
+        // An invitation, so that no token is left if the app has stopped waiting.
+        const invited = { device: 'invited', ttlMs: APP_LOGIN_MS } as const
+        const invite = async () => (await createToken(wanted, invited, call)).token
+        return { device: deviceToWire(await appLogins.grant(request.ticket, invite), undefined) }
+      },
     },
-    showAppLogin({ ticket }, { from }) {
-      const asker = appLogins.find(ticket)
-      return asker ? { ...asker, isOpen: true, isSameAddress: asker.address === from } : {}
+    showAppLogin: {
+      verb: 'self',
+      paths: noPaths,
+      run({ ticket }, { from }) {
+        const asker = appLogins.find(ticket)
+        return asker ? { ...asker, isOpen: true, isSameAddress: asker.address === from } : {}
+      },
     },
-    async listDevices(_, call) {
-      const nowMs = clock.now()
-      const tokens = (await ownTokens(people, call))
-        .filter(({ device }) => device !== undefined)
-        .filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs)
-        .filter(({ id }) => !people.hasEnded({ kind: 'token', id, version: 0 }))
-        .sort((a, b) => a.createdAtMs - b.createdAtMs)
-      const ids = tokens.filter(({ device }) => device === 'joined').map(({ id }) => id)
-      const contacts = ids.length > 0 ? await devices.contacts(ids, call.options) : undefined
-      return { devices: tokens.map((token) => deviceToWire(token, contacts?.get(token.id))) }
+    listDevices: {
+      verb: 'read',
+      paths: noPaths,
+      size: LISTING_SIZE,
+      async run(_, call) {
+        const nowMs = clock.now()
+        const tokens = (await ownTokens(people, call))
+          .filter(({ device }) => device !== undefined)
+          .filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs)
+          .filter(({ id }) => !people.hasEnded({ kind: 'token', id, version: 0 }))
+          .sort((a, b) => a.createdAtMs - b.createdAtMs)
+        const ids = tokens.filter(({ device }) => device === 'joined').map(({ id }) => id)
+        const contacts = ids.length > 0 ? await devices.contacts(ids, call.options) : undefined
+        return { devices: tokens.map((token) => deviceToWire(token, contacts?.get(token.id))) }
+      },
     },
-    reportDevice({ pairs }, { principal: { token = '', name } }) {
-      if (people.token(token)?.device !== 'joined') {
-        throw new DpsError('PERMISSION_DENIED', `${name} is no device`)
-      }
-      devices.reported(token, pairs.map(pairFromWire))
-      return {}
+    reportDevice: {
+      // Also for read-only devices. It changes nothing but what the lists say about the caller.
+      verb: 'read',
+      paths: noPaths,
+      size: { requestBytesMax: REPORT_BYTES_MAX },
+      run({ pairs }, { principal: { token = '', name } }) {
+        if (people.token(token)?.device !== 'joined') {
+          throw new DpsError('PERMISSION_DENIED', `${name} is no device`)
+        }
+        devices.reported(token, pairs.map(pairFromWire))
+        return {}
+      },
     },
   }
 }

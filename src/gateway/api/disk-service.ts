@@ -6,9 +6,14 @@ import type { ServiceMethods } from './methods.js'
 
 export function diskService(disks: DiskControl): ServiceMethods<typeof DiskService> {
   return {
-    listDisks: async (_, { options }) => ({ disks: await disks.list(options) }),
-    addDisk: ({ path, capacityBytes }, { options }) =>
-      disks.add(path, { ...options, capacityBytes }),
-    retireDisk: ({ disk }, { options }) => disks.retire(disk, options),
+    listDisks: {
+      verb: 'read',
+      run: async (_, { options }) => ({ disks: await disks.list(options) }),
+    },
+    addDisk: {
+      verb: 'local',
+      run: ({ path, capacityBytes }, { options }) => disks.add(path, { ...options, capacityBytes }),
+    },
+    retireDisk: { verb: 'manage', run: ({ disk }, { options }) => disks.retire(disk, options) },
   }
 }

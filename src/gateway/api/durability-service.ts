@@ -1,4 +1,5 @@
 /** The API methods that report missing copies, and that list and drain nodes. */
+
 import { DpsError } from '../../base/index.js'
 import type { DurabilityService } from '../../contract/index.js'
 import { kindOf } from '../../metadata/index.js'
@@ -14,8 +15,10 @@ import type {
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire, verifyEventToWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { itsPath, noPaths } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { map, throttleProgress } from './progress.js'
+import { LISTING_SIZE } from './sizes.js'
 
 export interface DurabilityServiceComponents {
   copies: CopiesControl
@@ -37,71 +40,118 @@ export function durabilityService({
   copiesCheck,
 }: DurabilityServiceComponents): ServiceMethods<typeof DurabilityService> {
   return {
-    async repairStatus(_, { options }) {
-      await copies.noteIfStale(options)
-      const health = copies.health()
-      if (health !== undefined) return health
-      throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
+    repairStatus: {
+      verb: 'read',
+      async run(_, { options }) {
+        await copies.noteIfStale(options)
+        const health = copies.health()
+        if (health !== undefined) return health
+        throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
+      },
     },
-    listEndangeredFiles: ({ path }, { options, scope }) =>
-      copies.endangered(path || '/', { ...options, scope }),
-    async balanceStatus(_, { options }) {
-      const status = await balancer.status(options)
-      if (status !== undefined) return status
-      throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
+    listEndangeredFiles: {
+      verb: 'read',
+      paths: ({ path }) => [path || '/'],
+      isScoped: true,
+      size: LISTING_SIZE,
+      run: ({ path }, { options, scope }) => copies.endangered(path || '/', { ...options, scope }),
     },
-    balance: (_, { options }) => balancer.run(options),
-    async listNodes(_, { options }) {
-      await copies.noteIfStale(options)
-      return { nodes: copies.nodes() }
+    balanceStatus: {
+      verb: 'read',
+      async run(_, { options }) {
+        const status = await balancer.status(options)
+        if (status !== undefined) return status
+        throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
+      },
     },
-    drainNode: ({ node }, { options }) => drains.drain(node, options),
-    listPolicies: async (_, call) => ({
-      policies: (await policies.list(call.options)).map((policy) => policyFor(call, policy)),
-    }),
-    showPolicy: async ({ name }, call) => policyFor(call, await policies.show(name, call.options)),
-    estimateRoom: async ({ peerId, sizeBytes }, { options }) => ({
-      usableBytes: await policies.additionalBytes(
-        peerId,
-        sizeFromWire(sizeBytes, 'size_bytes'),
-        options,
-      ),
-    }),
-    setPolicy: ({ name, ...policy }, { options }) => policies.set(name, policy, options),
-    applyPolicy: async ({ path, policy, version }, call) => {
-      const { options } = call
-      const applied = await policies.apply(path, policy, {
-        ...versionFromWire(version),
-        ...options,
-      })
-      // It would tell that somebody else has the same bytes.
-      if (call.scope !== undefined) return policyFor(call, applied)
-      const heldBack = await policies.heldBack(path, options)
-      return { ...applied, ...(heldBack && { heldBack }) }
+    balance: { verb: 'manage', run: (_, { options }) => balancer.run(options) },
+    listNodes: {
+      verb: 'read',
+      async run(_, { options }) {
+        await copies.noteIfStale(options)
+        return { nodes: copies.nodes() }
+      },
     },
-    removePolicy: async ({ name }, { options }) => {
-      await policies.remove(name, options)
-      return {}
+    drainNode: { verb: 'manage', run: ({ node }, { options }) => drains.drain(node, options) },
+    listPolicies: {
+      verb: 'read',
+      paths: noPaths,
+      run: async (_, call) => ({
+        policies: (await policies.list(call.options)).map((policy) => policyFor(call, policy)),
+      }),
     },
-    undrainNode: ({ node }, { options }) => drains.undrain(node, options),
-    checkCopies: async (_, { options }) => ({ nodes: await copiesCheck.run(options) }),
-    scrubStatus: async () => scrubber.status(),
-    runScrub: ({ progressHz }, { options }) =>
-      map(throttleProgress(scrubber.run(options), progressHz), verifyEventToWire),
-    async pauseScrub({ paused }) {
-      await scrubber.setPaused(paused)
-      return scrubber.status()
+    showPolicy: {
+      verb: 'read',
+      paths: noPaths,
+      run: async ({ name }, call) => policyFor(call, await policies.show(name, call.options)),
     },
-    setNode({ node, kind, capacityBytes, name, zone }, { options }) {
-      const changes = {
-        ...(kind !== undefined && { kind: kindOf(kind) }),
-        ...(capacityBytes !== undefined && {
-          capacityBytes: sizeFromWire(capacityBytes, 'capacity_bytes'),
-        }),
-        ...(name !== undefined && { name }),
-        ...(zone !== undefined && { zone }),
-      }
-      return cluster.setNode(node, changes, options)
+    estimateRoom: {
+      verb: 'read',
+      run: async ({ peerId, sizeBytes }, { options }) => ({
+        usableBytes: await policies.additionalBytes(
+          peerId,
+          sizeFromWire(sizeBytes, 'size_bytes'),
+          options,
+        ),
+      }),
+    },
+    setPolicy: {
+      verb: 'manage',
+      run: ({ name, ...policy }, { options }) => policies.set(name, policy, options),
+    },
+    applyPolicy: {
+      verb: 'write',
+      paths: itsPath,
+      run: async ({ path, policy, version }, call) => {
+        const { options } = call
+        const applied = await policies.apply(path, policy, {
+          ...versionFromWire(version),
+          ...options,
+        })
+        // It would tell that somebody else has the same bytes.
+        if (call.scope !== undefined) return policyFor(call, applied)
+        const heldBack = await policies.heldBack(path, options)
+        return { ...applied, ...(heldBack && { heldBack }) }
+      },
+    },
+    removePolicy: {
+      verb: 'manage',
+      run: async ({ name }, { options }) => {
+        await policies.remove(name, options)
+        return {}
+      },
+    },
+    undrainNode: { verb: 'manage', run: ({ node }, { options }) => drains.undrain(node, options) },
+    checkCopies: {
+      verb: 'manage',
+      run: async (_, { options }) => ({ nodes: await copiesCheck.run(options) }),
+    },
+    scrubStatus: { verb: 'read', run: async () => scrubber.status() },
+    runScrub: {
+      verb: 'manage',
+      run: ({ progressHz }, { options }) =>
+        map(throttleProgress(scrubber.run(options), progressHz), verifyEventToWire),
+    },
+    pauseScrub: {
+      verb: 'manage',
+      async run({ paused }) {
+        await scrubber.setPaused(paused)
+        return scrubber.status()
+      },
+    },
+    setNode: {
+      verb: 'manage',
+      run({ node, kind, capacityBytes, name, zone }, { options }) {
+        const changes = {
+          ...(kind !== undefined && { kind: kindOf(kind) }),
+          ...(capacityBytes !== undefined && {
+            capacityBytes: sizeFromWire(capacityBytes, 'capacity_bytes'),
+          }),
+          ...(name !== undefined && { name }),
+          ...(zone !== undefined && { zone }),
+        }
+        return cluster.setNode(node, changes, options)
+      },
     },
   }
 }

@@ -1,4 +1,5 @@
 /** The methods of the API that read and change open files. */
+
 import { setMaxListeners } from 'node:events'
 import type { MessageInitShape, MessageShape } from '@bufbuild/protobuf'
 import { formatCid } from '../../content/index.js'
@@ -10,6 +11,7 @@ import type {
   SavedFileSchema,
   WrittenRangeSchema,
 } from '../../contract/index.js'
+import { CALL_BYTES_MAX } from '../../contract/index.js'
 import type { Handle } from '../../drive/index.js'
 import {
   type Caller,
@@ -23,12 +25,14 @@ import type { FileEditing } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { itsPath, noPaths } from './methods.js'
 import {
   attributesFromWire,
   versionFromWire,
   versionsFromWire,
   type WireAttributes,
 } from './namespace-codec.js'
+import { KIB, MIB, WRITTEN_SIZE } from './sizes.js'
 
 type State = MessageInitShape<typeof FileStateSchema>
 type Opened = MessageInitShape<typeof OpenedFileSchema>
@@ -36,6 +40,10 @@ type SavedFile = MessageShape<typeof SavedFileSchema>
 type LastChanges = WireAttributes & { ranges: readonly WrittenRange[] }
 type WrittenRange = Pick<MessageShape<typeof WrittenRangeSchema>, 'offset' | 'data'>
 
+/**
+ * A handle can be used only by the principal that opened it. The methods check the path of the open file, except when
+ * it is closed or unlocked.
+ */
 export function editService(editing: FileEditing): ServiceMethods<typeof EditService> {
   const opened = (
     { handle, created }: { handle: Handle; created: boolean },
@@ -94,138 +102,239 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     return await close(handle, { ranges, ...given }, call)
   }
   return {
-    openRead: async ({ client, path }, call) =>
-      opened(await editing.open(path, { client, ...ownerOf(call) }, call.options), call),
-    async openWrite({ path, mode, uid, gid, version, ...options }, call) {
-      const attributes = attributesFromWire({ mode, uid, gid })
-      const all = {
-        ...options,
-        ...versionFromWire(version),
-        attributes,
-        ...ownerOf(call),
-        canWrite: true,
-      }
-      return opened(await editing.open(path, all, call.options), call)
+    openRead: {
+      verb: 'read',
+      paths: itsPath,
+      run: async ({ client, path }, call) =>
+        opened(await editing.open(path, { client, ...ownerOf(call) }, call.options), call),
     },
-    async readFile({ handle, offset, length }, call) {
-      const { file } = reads(handle, call).named
-      return { data: await file.read(sizeFromWire(offset, 'offset'), length, call.options) }
+    openWrite: {
+      verb: 'write',
+      paths: itsPath,
+      async run({ path, mode, uid, gid, version, ...options }, call) {
+        const attributes = attributesFromWire({ mode, uid, gid })
+        const all = {
+          ...options,
+          ...versionFromWire(version),
+          attributes,
+          ...ownerOf(call),
+          canWrite: true,
+        }
+        return opened(await editing.open(path, all, call.options), call)
+      },
     },
-    async seekFile({ handle, offset, hole }, call) {
-      const { file } = reads(handle, call).named
-      return { offset: await file.seek(sizeFromWire(offset, 'offset'), hole ? 'hole' : 'data') }
+    readFile: {
+      verb: 'read',
+      paths: noPaths,
+      // The bytes, and the message that contains them.
+      size: {
+        answerBytes: ({ length }) => 2 * Math.min(length, 8 * MIB),
+      },
+      async run({ handle, offset, length }, call) {
+        const { file } = reads(handle, call).named
+        return { data: await file.read(sizeFromWire(offset, 'offset'), length, call.options) }
+      },
     },
-    async writeFile({ handle: id, ranges }, call) {
-      const handle = writes(id, call)
-      const offset = await write(handle, ranges, editing)
-      return { ...stateOf(handle, call), offset }
+    seekFile: {
+      verb: 'read',
+      paths: noPaths,
+      async run({ handle, offset, hole }, call) {
+        const { file } = reads(handle, call).named
+        return { offset: await file.seek(sizeFromWire(offset, 'offset'), hole ? 'hole' : 'data') }
+      },
     },
-    async resizeFile({ handle: id, sizeBytes, growOnly }, call) {
-      const handle = writes(id, call)
-      const { file } = handle.named
-      const size = sizeFromWire(sizeBytes, 'size_bytes')
-      await editing.checkRoom(handle, size)
-      if (!growOnly || size > file.sizeBytes) file.resize(size)
-      return stateOf(handle, call)
+    writeFile: {
+      verb: 'write',
+      paths: noPaths,
+      size: WRITTEN_SIZE,
+      audit: 'continued',
+      async run({ handle: id, ranges }, call) {
+        const handle = writes(id, call)
+        const offset = await write(handle, ranges, editing)
+        return { ...stateOf(handle, call), offset }
+      },
     },
-    async zeroRange({ handle: id, keepSize, ...range }, call) {
-      const handle = writes(id, call)
-      const { file } = handle.named
-      const offset = sizeFromWire(range.offset, 'offset')
-      const wanted = sizeFromWire(range.length, 'length')
-      const length = keepSize ? Math.min(wanted, file.sizeBytes - offset) : wanted
-      await editing.checkRoom(handle, offset + length)
-      if (length > 0) await file.write(offset, [{ length }])
-      return stateOf(handle, call)
+    resizeFile: {
+      verb: 'write',
+      paths: noPaths,
+      audit: 'continued',
+      async run({ handle: id, sizeBytes, growOnly }, call) {
+        const handle = writes(id, call)
+        const { file } = handle.named
+        const size = sizeFromWire(sizeBytes, 'size_bytes')
+        await editing.checkRoom(handle, size)
+        if (!growOnly || size > file.sizeBytes) file.resize(size)
+        return stateOf(handle, call)
+      },
     },
-    async copyRange({ fromHandle, handle: id, ...range }, call) {
-      const handle = writes(id, call)
-      const source = reads(fromHandle, call).named.file
-      const from = sizeFromWire(range.fromOffset, 'from_offset')
-      const offset = sizeFromWire(range.offset, 'offset')
-      const length = sizeFromWire(range.length, 'length')
-      await editing.checkRoom(handle, offset + length)
-      await handle.named.file.copyFrom(source, from, offset, length)
-      return stateOf(handle, call)
+    zeroRange: {
+      verb: 'write',
+      paths: noPaths,
+      audit: 'continued',
+      async run({ handle: id, keepSize, ...range }, call) {
+        const handle = writes(id, call)
+        const { file } = handle.named
+        const offset = sizeFromWire(range.offset, 'offset')
+        const wanted = sizeFromWire(range.length, 'length')
+        const length = keepSize ? Math.min(wanted, file.sizeBytes - offset) : wanted
+        await editing.checkRoom(handle, offset + length)
+        if (length > 0) await file.write(offset, [{ length }])
+        return stateOf(handle, call)
+      },
     },
-    setFileAttributes({ handle: id, ...given }, call) {
-      const handle = writes(id, call)
-      setAttributes(id, given, call)
-      return stateOf(handle, call)
+    copyRange: {
+      verb: 'write',
+      paths: noPaths,
+      audit: 'continued',
+      async run({ fromHandle, handle: id, ...range }, call) {
+        const handle = writes(id, call)
+        const source = reads(fromHandle, call).named.file
+        const from = sizeFromWire(range.fromOffset, 'from_offset')
+        const offset = sizeFromWire(range.offset, 'offset')
+        const length = sizeFromWire(range.length, 'length')
+        await editing.checkRoom(handle, offset + length)
+        await handle.named.file.copyFrom(source, from, offset, length)
+        return stateOf(handle, call)
+      },
     },
-    statFile: ({ handle }, call) => stateOf(reads(handle, call), call),
-    async syncFile({ handle: id, ...given }, call) {
-      const handle = reads(id, call)
-      setAttributes(id, given, call)
-      await editing.sync(handle)
-      return stateOf(handle, call)
+    setFileAttributes: {
+      verb: 'write',
+      paths: noPaths,
+      audit: 'continued',
+      run({ handle: id, ...given }, call) {
+        const handle = writes(id, call)
+        setAttributes(id, given, call)
+        return stateOf(handle, call)
+      },
     },
-    async closeFile({ handle: id, discard, ...changes }, call) {
-      const handle = own(id, call)
-      if (!discard) return await close(handle, changes, call)
-      await editing.close(handle, { discard })
-      return stateOf(handle, call)
+    statFile: {
+      verb: 'read',
+      paths: noPaths,
+      run: ({ handle }, call) => stateOf(reads(handle, call), call),
     },
-    async saveFiles({ client, saved }, call) {
-      // Each file listens while it is opened.
-      setMaxListeners(0, call.options.signal)
-      const outcomes = await Promise.allSettled(saved.map((file) => save(client, file, call)))
-      return {
-        files: outcomes.map((each) => {
-          if (each.status === 'rejected') throw each.reason
-          return each.value
-        }),
-      }
+    syncFile: {
+      verb: 'write',
+      paths: noPaths,
+      audit: 'continued',
+      async run({ handle: id, ...given }, call) {
+        const handle = reads(id, call)
+        setAttributes(id, given, call)
+        await editing.sync(handle)
+        return stateOf(handle, call)
+      },
     },
-    async lockFile({ wait: waits, ...request }, call) {
-      const handle = reads(request.handle, call)
-      const options = { ...call.options, waits }
-      const { state, conflict } = await editing.lock(
-        handle,
-        kindOf(request),
-        wantedLock(request, call),
-        options,
-      )
-      return {
-        state,
-        file: stateOf(handle, call),
-        ...(conflict && { conflict: lockToWire(conflict) }),
-      }
+    closeFile: {
+      verb: 'read',
+      paths: noPaths,
+      size: WRITTEN_SIZE,
+      async run({ handle: id, discard, ...changes }, call) {
+        const handle = own(id, call)
+        if (!discard) return await close(handle, changes, call)
+        await editing.close(handle, { discard })
+        return stateOf(handle, call)
+      },
     },
-    async unlockFile(request, call) {
-      const handle = own(request.handle, call)
-      await editing.unlock(handle, kindOf(request), wantedLock(request, call))
-      return stateOf(handle, call)
+    saveFiles: {
+      verb: 'write',
+      paths: ({ saved }) => saved.map((file) => file.path),
+      size: { requestBytesMax: CALL_BYTES_MAX, workBytes: 8 * MIB },
+      audit: 'stepwise',
+      async run({ client, saved }, call) {
+        // Each file listens while it is opened.
+        setMaxListeners(0, call.options.signal)
+        const outcomes = await Promise.allSettled(saved.map((file) => save(client, file, call)))
+        return {
+          files: outcomes.map((each) => {
+            if (each.status === 'rejected') throw each.reason
+            return each.value
+          }),
+        }
+      },
     },
-    async testLock(request, call) {
-      const handle = reads(request.handle, call)
-      const conflict = await editing.conflict(handle, kindOf(request), wantedLock(request, call))
-      if (conflict === undefined) return { state: 'held' }
-      return { state: 'refused', conflict: lockToWire(conflict) }
+    lockFile: {
+      // Even a shared lock keeps others from writing.
+      verb: 'write',
+      paths: noPaths,
+      audit: 'continued',
+      async run({ wait: waits, ...request }, call) {
+        const handle = reads(request.handle, call)
+        const options = { ...call.options, waits }
+        const { state, conflict } = await editing.lock(
+          handle,
+          kindOf(request),
+          wantedLock(request, call),
+          options,
+        )
+        return {
+          state,
+          file: stateOf(handle, call),
+          ...(conflict && { conflict: lockToWire(conflict) }),
+        }
+      },
     },
-    async claimMapping({ handle: id }, call) {
-      const handle = reads(id, call)
-      return {
-        isGranted: await editing.claimMapping(handle, call.options),
-        file: stateOf(handle, call),
-      }
+    unlockFile: {
+      verb: 'read',
+      paths: noPaths,
+      async run(request, call) {
+        const handle = own(request.handle, call)
+        await editing.unlock(handle, kindOf(request), wantedLock(request, call))
+        return stateOf(handle, call)
+      },
     },
-    renamePath: ({ from, to, noReplace, ...versions }, call) =>
-      editing.rename(from, to, { noReplace, ...versionsFromWire(versions) }, call.options),
-    async unlinkPath({ path, version }, call) {
-      await editing.unlink(path, { ...versionFromWire(version), ...call.options })
-      return {}
+    testLock: {
+      verb: 'read',
+      paths: noPaths,
+      async run(request, call) {
+        const handle = reads(request.handle, call)
+        const conflict = await editing.conflict(handle, kindOf(request), wantedLock(request, call))
+        if (conflict === undefined) return { state: 'held' }
+        return { state: 'refused', conflict: lockToWire(conflict) }
+      },
     },
-    setUserAttribute({ path, name, value, remove, exists, version }, call) {
-      const attribute = {
-        expected: versionFromWire(version).version,
-        name,
-        ...(!remove && { value: new Uint8Array(value) }),
-        ...(exists !== undefined && { exists }),
-      }
-      return editing.setUserAttribute(path, attribute, call.options)
+    claimMapping: {
+      verb: 'write',
+      paths: noPaths,
+      async run({ handle: id }, call) {
+        const handle = reads(id, call)
+        return {
+          isGranted: await editing.claimMapping(handle, call.options),
+          file: stateOf(handle, call),
+        }
+      },
     },
-    keepOpen: ({ client }, call) => editing.keepOpen(client, ownerOf(call)),
+    renamePath: {
+      verb: 'write',
+      paths: ({ from, to }) => [from, to],
+      run: ({ from, to, noReplace, ...versions }, call) =>
+        editing.rename(from, to, { noReplace, ...versionsFromWire(versions) }, call.options),
+    },
+    unlinkPath: {
+      verb: 'write',
+      paths: itsPath,
+      async run({ path, version }, call) {
+        await editing.unlink(path, { ...versionFromWire(version), ...call.options })
+        return {}
+      },
+    },
+    setUserAttribute: {
+      verb: 'write',
+      paths: itsPath,
+      size: { requestBytesMax: 128 * KIB },
+      run({ path, name, value, remove, exists, version }, call) {
+        const attribute = {
+          expected: versionFromWire(version).version,
+          name,
+          ...(!remove && { value: new Uint8Array(value) }),
+          ...(exists !== undefined && { exists }),
+        }
+        return editing.setUserAttribute(path, attribute, call.options)
+      },
+    },
+    keepOpen: {
+      verb: 'read',
+      paths: noPaths,
+      run: ({ client }, call) => editing.keepOpen(client, ownerOf(call)),
+    },
   }
 }
 

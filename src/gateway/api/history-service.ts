@@ -1,4 +1,5 @@
 /** The methods of the API that list, make and check the blocks of the history. */
+
 import { DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'
 import type { HistoryService } from '../../contract/index.js'
@@ -6,7 +7,9 @@ import type { ContentUse, SignedBlock } from '../../metadata/index.js'
 import type { ArchiveControl, HistoryControl } from '../services.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { topFolder } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
+import { LISTING_SIZE } from './sizes.js'
 
 /** Keeps the answer to a purge below the limit of a message. */
 const LISTED_MAX = 10_000
@@ -18,94 +21,168 @@ export function historyService(
   archive: ArchiveControl,
 ): ServiceMethods<typeof HistoryService> {
   return {
-    async *listBlocks(request, { options, scope }) {
-      const before = sizeFromWire(request.before, 'before')
-      const limit = sizeFromWire(request.limit, 'limit')
-      const range = { ...(before > 0 && { before }), ...(limit > 0 && { limit }) }
-      for await (const page of history.list({ ...range, ...options })) {
-        yield { blocks: page.map((block) => ({ ...blockToWire(block), ...(scope && NO_TOTALS) })) }
-      }
+    listBlocks: {
+      verb: 'read',
+      paths: topFolder,
+      isScoped: true,
+      size: LISTING_SIZE,
+      async *run(request, { options, scope }) {
+        const before = sizeFromWire(request.before, 'before')
+        const limit = sizeFromWire(request.limit, 'limit')
+        const range = { ...(before > 0 && { before }), ...(limit > 0 && { limit }) }
+        for await (const page of history.list({ ...range, ...options })) {
+          yield {
+            blocks: page.map((block) => ({ ...blockToWire(block), ...(scope && NO_TOTALS) })),
+          }
+        }
+      },
     },
-    async showBlock(request, { options, scope }) {
-      const block = await history.show(request.block, options)
-      if (scope !== undefined) return { block: { ...blockToWire(block), ...NO_TOTALS } }
-      return { block: blockToWire(block), note: block.note }
+    showBlock: {
+      verb: 'read',
+      paths: topFolder,
+      isScoped: true,
+      async run(request, { options, scope }) {
+        const block = await history.show(request.block, options)
+        if (scope !== undefined) return { block: { ...blockToWire(block), ...NO_TOTALS } }
+        return { block: blockToWire(block), note: block.note }
+      },
     },
-    async *diffBlocks(request, { options, scope }) {
-      const before = sizeFromWire(request.before, 'before')
-      const after = sizeFromWire(request.after, 'after')
-      for await (const changes of history.diff(before, after, { ...options, scope })) {
-        yield { changes: changes.map((change) => ({ from: '', ...change })) }
-      }
+    diffBlocks: {
+      verb: 'read',
+      paths: topFolder,
+      isScoped: true,
+      size: LISTING_SIZE,
+      async *run(request, { options, scope }) {
+        const before = sizeFromWire(request.before, 'before')
+        const after = sizeFromWire(request.after, 'after')
+        for await (const changes of history.diff(before, after, { ...options, scope })) {
+          yield { changes: changes.map((change) => ({ from: '', ...change })) }
+        }
+      },
     },
-    restoreHistory({ height, path, target, version }, call) {
-      const options = { ...versionFromWire(version), ...call.options }
-      const to = target === '' ? {} : { to: target }
-      return history.restore(sizeFromWire(height, 'height'), path, { ...to, ...options })
+    restoreHistory: {
+      verb: 'write',
+      paths: ({ path, target }) => (target === '' ? [path] : [path, target]),
+      audit: 'stepwise',
+      run({ height, path, target, version }, call) {
+        const options = { ...versionFromWire(version), ...call.options }
+        const to = target === '' ? {} : { to: target }
+        return history.restore(sizeFromWire(height, 'height'), path, { ...to, ...options })
+      },
     },
-    seal: async (_, { options }) => ({ block: blockToWire(await history.seal(options)) }),
-    async *exportHistory(_, { options }) {
-      for await (const lines of archive.export(options)) yield { lines }
+    seal: {
+      verb: 'write',
+      paths: topFolder,
+      run: async (_, { options }) => ({ block: blockToWire(await history.seal(options)) }),
     },
-    async importHistory({ path, target }, { options }) {
-      const imported = await archive.import(path, target, options)
-      return { ...imported, time: new Date(imported.timeMs).toISOString() }
+    exportHistory: {
+      verb: 'read',
+      paths: topFolder,
+      size: LISTING_SIZE,
+      async *run(_, { options }) {
+        for await (const lines of archive.export(options)) yield { lines }
+      },
     },
-    showHistoryKey: async (_, { options }) => (await archive.key(options)) ?? {},
-    createHistoryKey: (_, { options }) => archive.createKey(options),
-    addHistoryKey: ({ words }, { options }) => archive.addKey(words, options),
-    async rebuild({ path }, { options }) {
-      const outcome = await archive.rebuild(path, options)
-      return { ...outcome, time: new Date(outcome.timeMs).toISOString() }
+    importHistory: {
+      verb: 'local',
+      paths: ({ target }) => [target],
+      audit: 'stepwise',
+      async run({ path, target }, { options }) {
+        const imported = await archive.import(path, target, options)
+        return { ...imported, time: new Date(imported.timeMs).toISOString() }
+      },
     },
-    async findInHistory({ path, cid }, { options }) {
-      const target = cid === '' ? { path } : { fileId: parseCid(cid).bytes }
-      const found = await history.find(target, options)
-      return {
-        found: found.map(({ path, fileId, first, last }) => ({
-          path,
-          cid: formatCid(cidOfBytes(fileId)),
-          firstHeight: first.height,
-          firstTimeMs: first.timeMs,
-          lastHeight: last.height,
-          lastTimeMs: last.timeMs,
-        })),
-      }
+    showHistoryKey: {
+      // Not for browsers, because the key must not be on any web page.
+      verb: 'local',
+      run: async (_, { options }) => (await archive.key(options)) ?? {},
     },
-    async purge({ path, cid, dryRun, planId }, { options }) {
-      if ((path === '') === (cid === '')) {
-        throw new DpsError('INVALID_ARGUMENT', 'a purge needs either a path or a CID')
-      }
-      const target = cid === '' ? { path } : { fileId: parseCid(cid).bytes }
-      const request = { ...target, dryRun, ...(planId !== '' && { planId }) }
-      const { items, others, dropped, ...purged } = await history.purge(request, options)
-      return {
-        items: items.slice(0, LISTED_MAX).map(purgeItemToWire),
-        itemCount: items.length,
-        fileCount: items.filter(({ kind }) => kind === 'file').length,
-        sealedCount: items.filter(({ isSealed }) => isSealed).length,
-        dropped: dropped.slice(0, LISTED_MAX),
-        others: others.slice(0, LISTED_MAX).map(purgeItemToWire),
-        planId: purged.planId,
-      }
+    createHistoryKey: { verb: 'local', run: (_, { options }) => archive.createKey(options) },
+    addHistoryKey: {
+      verb: 'local',
+      run: ({ words }, { options }) => archive.addKey(words, options),
     },
-    checkSealedContents: (_, { options }) => history.contents(options),
-    showRetention: (_, { options }) => history.retention(options),
-    async setRetention(request, { options }) {
-      const { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs, lockMs } = request
-      const given = { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs, lockMs }
-      for (const [name, ms] of Object.entries(given)) sizeFromWire(ms, name)
-      const { force, dryRun } = request
-      return { endingStates: await history.setRetention(given, { force, dryRun, ...options }) }
+    rebuild: {
+      verb: 'local',
+      async run({ path }, { options }) {
+        const outcome = await archive.rebuild(path, options)
+        return { ...outcome, time: new Date(outcome.timeMs).toISOString() }
+      },
     },
-    async *verifyHistory(_, { options }) {
-      for await (const event of history.verify(options)) {
-        if (event.type === 'purged') {
-          const cid = formatCid(cidOfBytes(event.fileId))
-          yield { event: { case: 'purged', value: { ...event, cid } } }
-        } else if (event.type === 'damaged') yield { event: { case: 'damaged', value: event } }
-        else yield { event: { case: 'summary', value: event } }
-      }
+    findInHistory: {
+      verb: 'read',
+      paths: topFolder,
+      size: LISTING_SIZE,
+      async run({ path, cid }, { options }) {
+        const target = cid === '' ? { path } : { fileId: parseCid(cid).bytes }
+        const found = await history.find(target, options)
+        return {
+          found: found.map(({ path, fileId, first, last }) => ({
+            path,
+            cid: formatCid(cidOfBytes(fileId)),
+            firstHeight: first.height,
+            firstTimeMs: first.timeMs,
+            lastHeight: last.height,
+            lastTimeMs: last.timeMs,
+          })),
+        }
+      },
+    },
+    purge: {
+      // Also destroys the versions that a file had at other paths.
+      verb: 'manage',
+      paths: topFolder,
+      audit: 'stepwise',
+      async run({ path, cid, dryRun, planId }, { options }) {
+        if ((path === '') === (cid === '')) {
+          throw new DpsError('INVALID_ARGUMENT', 'a purge needs either a path or a CID')
+        }
+        const target = cid === '' ? { path } : { fileId: parseCid(cid).bytes }
+        const request = { ...target, dryRun, ...(planId !== '' && { planId }) }
+        const { items, others, dropped, ...purged } = await history.purge(request, options)
+        return {
+          items: items.slice(0, LISTED_MAX).map(purgeItemToWire),
+          itemCount: items.length,
+          fileCount: items.filter(({ kind }) => kind === 'file').length,
+          sealedCount: items.filter(({ isSealed }) => isSealed).length,
+          dropped: dropped.slice(0, LISTED_MAX),
+          others: others.slice(0, LISTED_MAX).map(purgeItemToWire),
+          planId: purged.planId,
+        }
+      },
+    },
+    checkSealedContents: {
+      verb: 'read',
+      paths: topFolder,
+      size: LISTING_SIZE,
+      run: (_, { options }) => history.contents(options),
+    },
+    showRetention: {
+      verb: 'read',
+      paths: topFolder,
+      run: (_, { options }) => history.retention(options),
+    },
+    setRetention: {
+      verb: 'manage',
+      async run(request, { options }) {
+        const { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs, lockMs } = request
+        const given = { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs, lockMs }
+        for (const [name, ms] of Object.entries(given)) sizeFromWire(ms, name)
+        const { force, dryRun } = request
+        return { endingStates: await history.setRetention(given, { force, dryRun, ...options }) }
+      },
+    },
+    verifyHistory: {
+      verb: 'manage',
+      async *run(_, { options }) {
+        for await (const event of history.verify(options)) {
+          if (event.type === 'purged') {
+            const cid = formatCid(cidOfBytes(event.fileId))
+            yield { event: { case: 'purged', value: { ...event, cid } } }
+          } else if (event.type === 'damaged') yield { event: { case: 'damaged', value: event } }
+          else yield { event: { case: 'summary', value: event } }
+        }
+      },
     },
   }
 }

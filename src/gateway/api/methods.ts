@@ -17,15 +17,37 @@ import {
 import { MethodOptions_IdempotencyLevel } from '@bufbuild/protobuf/wkt'
 import { DpsError } from '../../base/index.js'
 import { EVERYTHING, type Verb } from '../access/principal.js'
-import type { ApiCall } from './api-call.js'
-import { checkItems, type MethodSize, sizeOf } from './sizes.js'
+import type { ApiCall, AuditKind } from './api-call.js'
+import { checkItems, DEFAULT_SIZE, type MethodSize } from './sizes.js'
 
-/** The implementation of a service. Each method gets the decoded request and the call. */
+/** A service: one record for each of its methods. A new method doesn't compile without its record. */
 export type ServiceMethods<S extends DescService> = {
-  [M in keyof S['method']]: MethodOf<S['method'][M]>
+  [M in keyof S['method']]: MethodRecord<S['method'][M]>
 }
 
-type MethodOf<M extends DescMethod> =
+interface MethodRecord<M extends DescMethod> {
+  /** The right that the caller needs. */
+  readonly verb: Verb
+  /** The paths of the namespace that a call uses. Without them it concerns everything, so people who may use only some folders can't make it. */
+  readonly paths?: (request: MessageShape<M['input']>) => readonly string[]
+  /**
+   * True if the method reads only within `call.scope`. Then people who may use only some folders may also ask for the
+   * folders that lead to theirs.
+   */
+  readonly isScoped?: true
+  /** @default {@link DEFAULT_SIZE} */
+  readonly size?: Partial<MethodSize<MessageShape<M['input']>>>
+  readonly audit?: AuditKind
+  /** Does the work. It passes `call.options` on, and throws a `DpsError` when it fails. */
+  readonly run: RunOf<M>
+}
+
+/** For methods that show nothing of the files, or check their paths themselves. */
+export const noPaths = () => []
+export const topFolder = () => ['/']
+export const itsPath = ({ path }: { path: string }) => [path]
+
+type RunOf<M extends DescMethod> =
   M extends DescMethodUnary<infer I, infer O>
     ? (
         request: MessageShape<I>,
@@ -45,26 +67,10 @@ type MethodOf<M extends DescMethod> =
             ) => Promise<MessageInitShape<O>>
           : never
 
-/**
- * The verb of each method, and the paths of the namespace that it uses. A method without paths concerns
- * everything, so people who may use only some folders can't call it.
- */
-export type ServiceRights<S extends DescService> = {
-  readonly [M in keyof S['method']]: Verb | MethodRights<S['method'][M]['input']>
-}
-
-interface MethodRights<I extends DescMessage> {
-  readonly verb: Verb
-  paths(request: MessageShape<I>): readonly string[]
-  /**
-   * True if the method reads only within `call.scope`. Then people who may use only some folders may also ask for the
-   * folders that lead to theirs.
-   */
-  readonly isScoped?: true
-}
-
 type AnyMessage = MessageShape<DescMessage>
-type Run = (request: AnyMessage, call: ApiCall) => unknown
+type AnyRecord = Omit<MethodRecord<DescMethod>, 'run'> & {
+  run(request: AnyMessage, call: ApiCall): unknown
+}
 
 /** Unknown fields would take a hundred times their size. */
 export const BINARY_OPTIONS = { readUnknownFields: false }
@@ -75,16 +81,16 @@ export class ApiMethod {
   readonly desc: DescMethod
   readonly verb: Verb
   readonly size: MethodSize
-  readonly #rights: MethodRights<DescMessage> | undefined
-  readonly #run: Run
+  readonly audit: AuditKind | undefined
+  readonly #record: AnyRecord
 
-  constructor(desc: DescMethod, rights: Verb | MethodRights<DescMessage>, run: Run) {
+  constructor(desc: DescMethod, record: AnyRecord) {
     this.name = `${desc.parent.name}/${desc.name}`
     this.desc = desc
-    this.size = sizeOf(this.name)
-    this.verb = typeof rights === 'string' ? rights : rights.verb
-    this.#rights = typeof rights === 'string' ? undefined : rights
-    this.#run = run
+    this.size = { ...DEFAULT_SIZE, ...record.size }
+    this.verb = record.verb
+    this.audit = record.audit
+    this.#record = record
   }
 
   get isUnary(): boolean {
@@ -98,7 +104,7 @@ export class ApiMethod {
 
   /** The paths of a call before its request is decoded. */
   get firstPaths(): readonly string[] {
-    return this.#rights === undefined ? EVERYTHING : []
+    return this.#record.paths === undefined ? EVERYTHING : []
   }
 
   /** Whether the method changes nothing. */
@@ -108,7 +114,7 @@ export class ApiMethod {
 
   /** Returns a message or a promise of it; for a stream an async iterable. */
   invoke(request: AnyMessage, call: ApiCall): unknown {
-    const { paths, isScoped } = this.#rights ?? {}
+    const { paths, isScoped } = this.#record
     if (!this.isSafe) call.subject = subjectOf(request)
     if (paths !== undefined) call.usePaths(paths(request), isScoped)
     return this.#runWithRoom(request, call)
@@ -130,8 +136,8 @@ export class ApiMethod {
     const { answerBytes } = this.size
     const bytes = typeof answerBytes === 'number' ? answerBytes : answerBytes(request as never)
     const waiting = call.memory.reserveAnswer(bytes, call.options)
-    if (waiting === undefined) return this.#run(request, call)
-    const answer = waiting.then(() => this.#run(request, call))
+    if (waiting === undefined) return this.#record.run(request, call)
+    const answer = waiting.then(() => this.#record.run(request, call))
     if (this.isUnary) return answer
     // The stream may be closed before it is read.
     answer.catch(() => {})
@@ -164,11 +170,7 @@ async function* laterStream(answers: Promise<unknown>) {
 
 export function methodsOf<S extends DescService>(
   service: S,
-  rights: ServiceRights<S>,
-  implementation: ServiceMethods<S>,
+  records: ServiceMethods<S>,
 ): ApiMethod[] {
-  return service.methods.map((desc) => {
-    const name = desc.localName as keyof S['method']
-    return new ApiMethod(desc, rights[name] as Verb, implementation[name] as Run)
-  })
+  return service.methods.map((desc) => new ApiMethod(desc, records[desc.localName] as AnyRecord))
 }

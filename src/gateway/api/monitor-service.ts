@@ -4,13 +4,24 @@ import type { MonitorService } from '../../contract/index.js'
 import type { ClusterMonitor } from '../services.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { LISTING_SIZE } from './sizes.js'
 
 export function monitorService(monitor: ClusterMonitor): ServiceMethods<typeof MonitorService> {
   return {
-    watchCluster: (_, { options }) => monitor.watch(options),
-    whatIf: ({ nodes, zone, disk }, { options }) => monitor.whatIf({ nodes, zone, disk }, options),
-    runDrill: ({ node, durationMs }, { options }) =>
-      monitor.drill(node, sizeFromWire(durationMs, 'duration_ms'), options),
-    readSamples: ({ rangeMs }) => monitor.samples(sizeFromWire(rangeMs, 'range_ms')),
+    watchCluster: { verb: 'read', run: (_, { options }) => monitor.watch(options) },
+    whatIf: {
+      verb: 'read',
+      run: ({ nodes, zone, disk }, { options }) => monitor.whatIf({ nodes, zone, disk }, options),
+    },
+    runDrill: {
+      verb: 'manage',
+      run: ({ node, durationMs }, { options }) =>
+        monitor.drill(node, sizeFromWire(durationMs, 'duration_ms'), options),
+    },
+    readSamples: {
+      verb: 'read',
+      size: LISTING_SIZE,
+      run: ({ rangeMs }) => monitor.samples(sizeFromWire(rangeMs, 'range_ms')),
+    },
   }
 }

@@ -1,10 +1,12 @@
 /** The methods of the API that read and change files and folders by path. */
+
 import { parseCid } from '../../content/index.js'
 import type { NamespaceService } from '../../contract/index.js'
 import { isInScope } from '../../metadata/index.js'
 import type { CopiesControl, NamespaceFiles, QuotaControl } from '../services.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { itsPath, topFolder } from './methods.js'
 import {
   attributesFromWire,
   listedToWire,
@@ -15,6 +17,7 @@ import {
   versionsFromWire,
 } from './namespace-codec.js'
 import { throttleProgress } from './progress.js'
+import { KIB, LISTING_SIZE } from './sizes.js'
 
 /** Default number of results. Nobody reads longer lists. */
 const SEARCH_RESULTS = 1000
@@ -31,129 +34,220 @@ export function namespaceService({
   copies,
 }: NamespaceServiceComponents): ServiceMethods<typeof NamespaceService> {
   return {
-    async *putPath(request, call) {
-      const { path, dev = '', ino = '' } = request.source ?? { path: '' }
-      const options = putOptionsFromWire(request)
-      const source = { path, dev, ino }
-      const events = namespace.putPath(source, request.path, options, call.options)
-      for await (const event of throttleProgress(events, request.progressHz)) {
-        yield putEventToWire(event)
-      }
+    putPath: {
+      verb: 'local',
+      paths: itsPath,
+      audit: 'stepwise',
+      async *run(request, call) {
+        const { path, dev = '', ino = '' } = request.source ?? { path: '' }
+        const options = putOptionsFromWire(request)
+        const source = { path, dev, ino }
+        const events = namespace.putPath(source, request.path, options, call.options)
+        for await (const event of throttleProgress(events, request.progressHz)) {
+          yield putEventToWire(event)
+        }
+      },
     },
-    mkdir({ path, parents, ttlMs, ...given }, call) {
-      const options = {
-        parents,
-        attributes: attributesFromWire(given),
-        ...(ttlMs !== 0 && { ttlMs: sizeFromWire(ttlMs, 'ttl_ms') }),
-      }
-      return namespace.mkdir(path, options, call.options)
+    mkdir: {
+      verb: 'write',
+      paths: itsPath,
+      run({ path, parents, ttlMs, ...given }, call) {
+        const options = {
+          parents,
+          attributes: attributesFromWire(given),
+          ...(ttlMs !== 0 && { ttlMs: sizeFromWire(ttlMs, 'ttl_ms') }),
+        }
+        return namespace.mkdir(path, options, call.options)
+      },
     },
-    symlink({ path, target, version, ...given }, call) {
-      const options = { attributes: attributesFromWire(given), ...versionFromWire(version) }
-      return namespace.symlink(target, path, options, call.options)
+    symlink: {
+      verb: 'write',
+      paths: itsPath,
+      run({ path, target, version, ...given }, call) {
+        const options = { attributes: attributesFromWire(given), ...versionFromWire(version) }
+        return namespace.symlink(target, path, options, call.options)
+      },
     },
-    move: ({ from, to, exactly, ...versions }, call) =>
-      namespace.move(from, to, { exactly, ...versionsFromWire(versions) }, call.options),
-    async setQuota({ path, limitBytes, version }, call) {
-      const options = { ...versionFromWire(version), ...call.options }
-      await quotas.set(path, sizeFromWire(limitBytes, 'limit_bytes'), options)
-      return {}
+    move: {
+      verb: 'write',
+      paths: ({ from, to }) => [from, to],
+      run: ({ from, to, exactly, ...versions }, call) =>
+        namespace.move(from, to, { exactly, ...versionsFromWire(versions) }, call.options),
     },
-    cancelUploads: async ({ path }, { options }) => ({
-      uploads: await quotas.cancelUploads(path, options),
-    }),
-    listQuotas: async (_, { options, scope }) => ({
-      quotas: (await quotas.list(options)).filter(({ path }) => isInScope(scope, path)),
-    }),
-    putContent({ cid, path, policy, ttlMs, version }, call) {
-      const options = {
-        ...versionFromWire(version),
-        ...(policy !== '' && { policy }),
-        ...(ttlMs !== 0 && { ttlMs: sizeFromWire(ttlMs, 'ttl_ms') }),
-      }
-      return namespace.putContent(parseCid(cid), path, options, call.options)
+    setQuota: {
+      verb: 'manage',
+      paths: itsPath,
+      async run({ path, limitBytes, version }, call) {
+        const options = { ...versionFromWire(version), ...call.options }
+        await quotas.set(path, sizeFromWire(limitBytes, 'limit_bytes'), options)
+        return {}
+      },
     },
-    copy: ({ from, to, exactly, ...versions }, call) =>
-      namespace.copy(from, to, { exactly, ...versionsFromWire(versions) }, call.options),
-    removePath({ path, recursive, version }, call) {
-      const options = { recursive, ...versionFromWire(version) }
-      return namespace.remove(path, options, call.options)
-    },
-    setExpiry: ({ path, ttlMs, version }, call) =>
-      namespace.setExpiry(path, sizeFromWire(ttlMs, 'ttl_ms'), {
-        ...versionFromWire(version),
-        ...call.options,
+    cancelUploads: {
+      verb: 'write',
+      paths: itsPath,
+      audit: 'stepwise',
+      run: async ({ path }, { options }) => ({
+        uploads: await quotas.cancelUploads(path, options),
       }),
-    setAttributes({ path, version, ...given }, call) {
-      const options = { ...attributesFromWire(given), ...versionFromWire(version) }
-      return namespace.setAttributes(path, options, call.options)
     },
-    async statPath({ path, stale, ...request }, call) {
-      const at = sizeFromWire(request.at, 'at')
-      const { scope } = call
-      const stat = await namespace.stat(path, { ...call.options, stale, at, scope })
-      const tolerated = stat.cid && (await copies.failuresToleratedBy(stat.cid, call.options))
-      // Spare copies may be those of somebody else who has the same bytes.
-      const failuresTolerated = scope === undefined || tolerated === -1 ? tolerated : undefined
-      const { policy, policyFrom, holders, pendingHolders, notKept, vault } = stat
-      return {
-        entry: pathEntryToWire(stat),
-        policy,
-        holders,
-        pendingHolders,
-        putBy: stat.putBy ?? '',
-        putActor: stat.putActor ?? '',
-        ...(policyFrom !== undefined && { policyFrom }),
-        ...(failuresTolerated !== undefined && { failuresTolerated }),
-        ...(notKept !== undefined && { notKept }),
-        ...(vault !== undefined && { vault }),
-      }
+    listQuotas: {
+      verb: 'read',
+      paths: topFolder,
+      isScoped: true,
+      run: async (_, { options, scope }) => ({
+        quotas: (await quotas.list(options)).filter(({ path }) => isInScope(scope, path)),
+      }),
     },
-    async *listPath(
-      { path, stale, after, limit, folderSizes, copies, at, changedSince, id },
-      call,
-    ) {
-      const options = {
-        stale,
-        at: sizeFromWire(at, 'at'),
-        changedSince: sizeFromWire(changedSince, 'changed_since'),
-        folderSizes,
-        copies,
-        scope: call.scope,
-        ...(id !== undefined && { id: sizeFromWire(id, 'id') }),
-        ...(after !== '' && { after }),
-        ...(sizeFromWire(limit, 'limit') > 0 && { limit }),
-        ...call.options,
-      }
-      for await (const page of namespace.list(path, options)) yield listedToWire(page)
+    putContent: {
+      // Whoever gives a content a path can read it, also if it was private to another folder.
+      verb: 'write',
+      paths: topFolder,
+      audit: 'stepwise',
+      run({ cid, path, policy, ttlMs, version }, call) {
+        const options = {
+          ...versionFromWire(version),
+          ...(policy !== '' && { policy }),
+          ...(ttlMs !== 0 && { ttlMs: sizeFromWire(ttlMs, 'ttl_ms') }),
+        }
+        return namespace.putContent(parseCid(cid), path, options, call.options)
+      },
     },
-    async *searchPaths({ text, path, limit, stale, newest, cid }, call) {
-      const content = cid === '' ? {} : { cid: parseCid(cid) }
-      const options = { stale, newest, ...content, limit: limit || SEARCH_RESULTS, ...call.options }
-      for await (const page of namespace.search(text, path || '/', {
-        ...options,
-        scope: call.scope,
-      })) {
-        yield { entries: page.map(pathEntryToWire) }
-      }
+    copy: {
+      verb: 'write',
+      paths: ({ from, to }) => [from, to],
+      audit: 'stepwise',
+      run: ({ from, to, exactly, ...versions }, call) =>
+        namespace.copy(from, to, { exactly, ...versionsFromWire(versions) }, call.options),
     },
-    async *listStars(_, { options, scope }) {
-      for await (const page of namespace.stars.list({ ...options, scope }))
-        yield { entries: page.map(pathEntryToWire) }
+    removePath: {
+      verb: 'write',
+      paths: itsPath,
+      run({ path, recursive, version }, call) {
+        const options = { recursive, ...versionFromWire(version) }
+        return namespace.remove(path, options, call.options)
+      },
     },
-    async setStars({ paths, remove }, { options }) {
-      await namespace.stars.set(paths, !remove, options)
-      return {}
+    setExpiry: {
+      verb: 'write',
+      paths: itsPath,
+      run: ({ path, ttlMs, version }, call) =>
+        namespace.setExpiry(path, sizeFromWire(ttlMs, 'ttl_ms'), {
+          ...versionFromWire(version),
+          ...call.options,
+        }),
     },
-    async *followChanges({ since }, call) {
-      const position = since && {
-        clusterId: since.clusterId,
-        index: sizeFromWire(since.index, 'since.index'),
-      }
-      const options = { ...(position && { since: position }), scope: call.scope, ...call.options }
-      for await (const { changes, ...page } of namespace.follow(options)) {
-        yield { ...page, changes: changes.map((change) => ({ from: '', ...change })) }
-      }
+    setAttributes: {
+      verb: 'write',
+      paths: itsPath,
+      run({ path, version, ...given }, call) {
+        const options = { ...attributesFromWire(given), ...versionFromWire(version) }
+        return namespace.setAttributes(path, options, call.options)
+      },
+    },
+    statPath: {
+      verb: 'read',
+      paths: itsPath,
+      isScoped: true,
+      async run({ path, stale, ...request }, call) {
+        const at = sizeFromWire(request.at, 'at')
+        const { scope } = call
+        const stat = await namespace.stat(path, { ...call.options, stale, at, scope })
+        const tolerated = stat.cid && (await copies.failuresToleratedBy(stat.cid, call.options))
+        // Spare copies may be those of somebody else who has the same bytes.
+        const failuresTolerated = scope === undefined || tolerated === -1 ? tolerated : undefined
+        const { policy, policyFrom, holders, pendingHolders, notKept, vault } = stat
+        return {
+          entry: pathEntryToWire(stat),
+          policy,
+          holders,
+          pendingHolders,
+          putBy: stat.putBy ?? '',
+          putActor: stat.putActor ?? '',
+          ...(policyFrom !== undefined && { policyFrom }),
+          ...(failuresTolerated !== undefined && { failuresTolerated }),
+          ...(notKept !== undefined && { notKept }),
+          ...(vault !== undefined && { vault }),
+        }
+      },
+    },
+    listPath: {
+      verb: 'read',
+      paths: itsPath,
+      isScoped: true,
+      size: LISTING_SIZE,
+      async *run({ path, stale, after, limit, folderSizes, copies, at, changedSince, id }, call) {
+        const options = {
+          stale,
+          at: sizeFromWire(at, 'at'),
+          changedSince: sizeFromWire(changedSince, 'changed_since'),
+          folderSizes,
+          copies,
+          scope: call.scope,
+          ...(id !== undefined && { id: sizeFromWire(id, 'id') }),
+          ...(after !== '' && { after }),
+          ...(sizeFromWire(limit, 'limit') > 0 && { limit }),
+          ...call.options,
+        }
+        for await (const page of namespace.list(path, options)) yield listedToWire(page)
+      },
+    },
+    searchPaths: {
+      verb: 'read',
+      paths: ({ path }) => [path || '/'],
+      isScoped: true,
+      size: LISTING_SIZE,
+      async *run({ text, path, limit, stale, newest, cid }, call) {
+        const content = cid === '' ? {} : { cid: parseCid(cid) }
+        const options = {
+          stale,
+          newest,
+          ...content,
+          limit: limit || SEARCH_RESULTS,
+          ...call.options,
+        }
+        for await (const page of namespace.search(text, path || '/', {
+          ...options,
+          scope: call.scope,
+        })) {
+          yield { entries: page.map(pathEntryToWire) }
+        }
+      },
+    },
+    listStars: {
+      verb: 'read',
+      paths: topFolder,
+      isScoped: true,
+      size: LISTING_SIZE,
+      async *run(_, { options, scope }) {
+        for await (const page of namespace.stars.list({ ...options, scope }))
+          yield { entries: page.map(pathEntryToWire) }
+      },
+    },
+    setStars: {
+      verb: 'self',
+      paths: ({ paths }) => paths,
+      size: { requestBytesMax: 512 * KIB },
+      audit: 'private',
+      async run({ paths, remove }, { options }) {
+        await namespace.stars.set(paths, !remove, options)
+        return {}
+      },
+    },
+    followChanges: {
+      verb: 'read',
+      paths: topFolder,
+      isScoped: true,
+      async *run({ since }, call) {
+        const position = since && {
+          clusterId: since.clusterId,
+          index: sizeFromWire(since.index, 'since.index'),
+        }
+        const options = { ...(position && { since: position }), scope: call.scope, ...call.options }
+        for await (const { changes, ...page } of namespace.follow(options)) {
+          yield { ...page, changes: changes.map((change) => ({ from: '', ...change })) }
+        }
+      },
     },
   }
 }

@@ -1,41 +1,80 @@
 /** The methods of the API that are about the node itself and its peers. */
+
 import { parseCid } from '../../content/index.js'
 import type { NodeService } from '../../contract/index.js'
 import type { NodeControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
+import { noPaths } from './methods.js'
 
 /** Delay before the node stops, so that the answer to `stop` can still be sent. */
 const STOP_DELAY_MS = 50
 
 export function nodeService(node: NodeControl): ServiceMethods<typeof NodeService> {
   return {
-    id: (_, { options }) => node.id(options),
-    status: (_, { options, scope }) => node.status({ ...options, scope }),
-    stop() {
-      setTimeout(() => node.stop(), STOP_DELAY_MS)
-      return {}
+    id: { verb: 'read', paths: noPaths, run: (_, { options }) => node.id(options) },
+    status: {
+      verb: 'read',
+      paths: noPaths,
+      run: (_, { options, scope }) => node.status({ ...options, scope }),
     },
-    async swarmPeers(_, { options }) {
-      return { peers: await node.swarmPeers(options) }
+    stop: {
+      verb: 'manage',
+      run() {
+        setTimeout(() => node.stop(), STOP_DELAY_MS)
+        return {}
+      },
     },
-    async swarmAddrs(_, { options }) {
-      return { known: await node.swarmAddrs(options) }
+    swarmPeers: {
+      verb: 'read',
+      async run(_, { options }) {
+        return { peers: await node.swarmPeers(options) }
+      },
     },
-    async swarmConnect({ addr }, { options }) {
-      return { peerId: await node.swarmConnect(addr, options) }
+    swarmAddrs: {
+      verb: 'read',
+      async run(_, { options }) {
+        return { known: await node.swarmAddrs(options) }
+      },
     },
-    async swarmDisconnect({ peer }, { options }) {
-      return { peerId: await node.swarmDisconnect(peer, options) }
+    swarmConnect: {
+      verb: 'manage',
+      async run({ addr }, { options }) {
+        return { peerId: await node.swarmConnect(addr, options) }
+      },
     },
-    findProviders: ({ cid, limit }, { options }) =>
-      node.findProviders(parseCid(cid), { limit, ...options }),
-    provide: ({ cid }, { options }) => node.provide(parseCid(cid), options),
-    ping: ({ peer, count }, { options }) => node.ping(peer, { count, ...options }),
-    async diagnose(_, { options }) {
-      return { json: JSON.stringify(await node.diagnose(options)) }
+    swarmDisconnect: {
+      verb: 'manage',
+      async run({ peer }, { options }) {
+        return { peerId: await node.swarmDisconnect(peer, options) }
+      },
     },
-    async listWorkers(_, { options }) {
-      return { workers: await node.workers(options) }
+    findProviders: {
+      verb: 'read',
+      run: ({ cid, limit }, { options }) =>
+        node.findProviders(parseCid(cid), { limit, ...options }),
+    },
+    provide: {
+      // Lets everybody read the content.
+      verb: 'manage',
+      run: ({ cid }, { options }) => node.provide(parseCid(cid), options),
+    },
+    ping: {
+      // The node would dial any address for the caller.
+      verb: 'manage',
+      run: ({ peer, count }, { options }) => node.ping(peer, { count, ...options }),
+    },
+    diagnose: {
+      verb: 'manage',
+      async run(_, { options }) {
+        return { json: JSON.stringify(await node.diagnose(options)) }
+      },
+    },
+    listWorkers: {
+      // Errors can name any path.
+      verb: 'manage',
+      async run(_, { options }) {
+        return { workers: await node.workers(options) }
+      },
     },
   }
 }

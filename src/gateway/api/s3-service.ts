@@ -15,33 +15,51 @@ export function s3Service(
   endpoint: () => string,
 ): ServiceMethods<typeof S3Service> {
   return {
-    async createKey({ path, readOnly }, { options }) {
-      const { id, secret } = await keys.create({ path: path || '/', readOnly }, options)
-      return { id, secret, endpoint: endpoint(), region: S3_REGION }
+    createKey: {
+      verb: 'login',
+      async run({ path, readOnly }, { options }) {
+        const { id, secret } = await keys.create({ path: path || '/', readOnly }, options)
+        return { id, secret, endpoint: endpoint(), region: S3_REGION }
+      },
     },
-    async listKeys(_, { options }) {
-      const all = await keys.list(options)
-      return {
-        keys: all.map(({ id, path, readOnly, createdAtMs }) => ({
-          id,
-          path,
-          readOnly,
-          created: createdAtMs === 0 ? '' : new Date(createdAtMs).toISOString(),
-        })),
-      }
+    listKeys: {
+      verb: 'manage',
+      async run(_, { options }) {
+        const all = await keys.list(options)
+        return {
+          keys: all.map(({ id, path, readOnly, createdAtMs }) => ({
+            id,
+            path,
+            readOnly,
+            created: createdAtMs === 0 ? '' : new Date(createdAtMs).toISOString(),
+          })),
+        }
+      },
     },
-    async removeKey({ id }, { options }) {
-      await keys.remove(id, options)
-      return {}
+    removeKey: {
+      verb: 'manage',
+      async run({ id }, { options }) {
+        await keys.remove(id, options)
+        return {}
+      },
     },
-    async listPublic({ path }, { options, scope }) {
-      const isOwn = path !== '' && isInScope(scope, path)
-      const isReadable = isOwn && (await buckets.public.isReadable(path, options))
-      return { buckets: await buckets.public.list({ ...options, scope }), isReadable }
+    listPublic: {
+      verb: 'read',
+      paths: ({ path }) => [path || '/'],
+      isScoped: true,
+      async run({ path }, { options, scope }) {
+        const isOwn = path !== '' && isInScope(scope, path)
+        const isReadable = isOwn && (await buckets.public.isReadable(path, options))
+        return { buckets: await buckets.public.list({ ...options, scope }), isReadable }
+      },
     },
-    async withdrawPublic({ bucket }, { options }) {
-      await buckets.public.withdraw(bucket, options)
-      return {}
+    withdrawPublic: {
+      verb: 'manage',
+      paths: ({ bucket }) => [`/${bucket}`],
+      async run({ bucket }, { options }) {
+        await buckets.public.withdraw(bucket, options)
+        return {}
+      },
     },
   }
 }

@@ -68,26 +68,6 @@ import { type ApiMethod, methodsOf } from './methods.js'
 import { monitorService } from './monitor-service.js'
 import { namespaceService } from './namespace-service.js'
 import { nodeService } from './node-service.js'
-import {
-  ACCESS_RIGHTS,
-  BYTES_RIGHTS,
-  CLUSTER_RIGHTS,
-  CONTENT_RIGHTS,
-  DEVICE_RIGHTS,
-  DISK_RIGHTS,
-  DURABILITY_RIGHTS,
-  EDIT_RIGHTS,
-  HEALTH_RIGHTS,
-  HISTORY_RIGHTS,
-  MONITOR_RIGHTS,
-  NAMESPACE_RIGHTS,
-  NODE_RIGHTS,
-  REFLECTION_RIGHTS,
-  S3_RIGHTS,
-  SYNC_RIGHTS,
-  VAULT_RIGHTS,
-  VERSIONS_RIGHTS,
-} from './rights.js'
 import { s3Service } from './s3-service.js'
 import { syncService } from './sync-service.js'
 import { vaultService } from './vault-service.js'
@@ -133,41 +113,28 @@ export function apiMethods(
   addresses: NodeAddresses,
 ): ApiMethod[] {
   const methods = [
-    ...methodsOf(NodeService, NODE_RIGHTS, nodeService(services.node)),
-    ...methodsOf(ContentService, CONTENT_RIGHTS, contentService(services)),
-    ...methodsOf(BytesService, BYTES_RIGHTS, bytesService(services.namespace)),
-    ...methodsOf(
-      ClusterService,
-      CLUSTER_RIGHTS,
-      clusterService(services, addresses.authorityHosts),
-    ),
-    ...methodsOf(NamespaceService, NAMESPACE_RIGHTS, namespaceService(services)),
-    ...methodsOf(DurabilityService, DURABILITY_RIGHTS, durabilityService(services)),
-    ...methodsOf(EditService, EDIT_RIGHTS, editService(services.editing)),
-    ...methodsOf(MonitorService, MONITOR_RIGHTS, monitorService(services.monitor)),
-    ...methodsOf(DeviceService, DEVICE_RIGHTS, deviceService(services, addresses)),
-    ...methodsOf(DiskService, DISK_RIGHTS, diskService(services.disks)),
-    ...methodsOf(VaultService, VAULT_RIGHTS, vaultService(services.vaults, services.vaultSetup)),
-    ...methodsOf(
-      HistoryService,
-      HISTORY_RIGHTS,
-      historyService(services.history, services.archive),
-    ),
-    ...methodsOf(
-      VersionsService,
-      VERSIONS_RIGHTS,
-      versionsService(services.namespace.past, services.clock),
-    ),
-    ...methodsOf(SyncService, SYNC_RIGHTS, syncService(services)),
-    ...methodsOf(S3Service, S3_RIGHTS, s3Service(services, addresses.s3)),
-    ...methodsOf(AccessService, ACCESS_RIGHTS, accessService(services, addresses)),
+    ...methodsOf(NodeService, nodeService(services.node)),
+    ...methodsOf(ContentService, contentService(services)),
+    ...methodsOf(BytesService, bytesService(services.namespace)),
+    ...methodsOf(ClusterService, clusterService(services, addresses.authorityHosts)),
+    ...methodsOf(NamespaceService, namespaceService(services)),
+    ...methodsOf(DurabilityService, durabilityService(services)),
+    ...methodsOf(EditService, editService(services.editing)),
+    ...methodsOf(MonitorService, monitorService(services.monitor)),
+    ...methodsOf(DeviceService, deviceService(services, addresses)),
+    ...methodsOf(DiskService, diskService(services.disks)),
+    ...methodsOf(VaultService, vaultService(services.vaults, services.vaultSetup)),
+    ...methodsOf(HistoryService, historyService(services.history, services.archive)),
+    ...methodsOf(VersionsService, versionsService(services.namespace.past, services.clock)),
+    ...methodsOf(SyncService, syncService(services)),
+    ...methodsOf(S3Service, s3Service(services, addresses.s3)),
+    ...methodsOf(AccessService, accessService(services, addresses)),
   ]
   const has = (name: string) => methods.some(({ desc }) => desc.parent.typeName === name)
   methods.push(
-    ...methodsOf(Health, HEALTH_RIGHTS, healthService(services.node, has)),
+    ...methodsOf(Health, healthService(services.node, has)),
     ...methodsOf(
       ServerReflection,
-      REFLECTION_RIGHTS,
       reflectionService(() => methods),
     ),
   )

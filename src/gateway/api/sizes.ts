@@ -1,18 +1,13 @@
-/** The size of each method's request, and the memory that it needs. Methods that aren't listed get small ones. */
+/** The size of a method's request, and the memory that it needs. */
 import { BinaryReader } from '@bufbuild/protobuf/wire'
 import { DpsError } from '../../base/index.js'
-import {
-  CALL_BYTES_MAX,
-  DIRECTORY_BYTES_MAX,
-  DIRECTORY_ENTRIES_MAX,
-  REPORT_BYTES_MAX,
-} from '../../contract/index.js'
-import { CALL_BYTES, LISTING_BYTES, UPLOAD_BYTES } from '../limits/budget.js'
+import { CALL_BYTES_MAX } from '../../contract/index.js'
+import { CALL_BYTES, LISTING_BYTES } from '../limits/budget.js'
 
-const KIB = 1024
-const MIB = 1024 * KIB
+export const KIB = 1024
+export const MIB = 1024 * KIB
 
-export interface MethodSize {
+export interface MethodSize<Request = never> {
   /** Largest size of a request message. As JSON, it may be half as large again. */
   readonly requestBytesMax: number
   /** Largest number of fields and list items in it. Two bytes can make an object, so its size is no bound. */
@@ -20,76 +15,20 @@ export interface MethodSize {
   /** Memory for the work, without that for the request. */
   readonly workBytes: number
   /** Memory for the answer, or for one message of a stream. */
-  readonly answerBytes: number | ((request: never) => number)
+  readonly answerBytes: number | ((request: Request) => number)
 }
 
-const SMALL: MethodSize = {
+/** For methods that name no other sizes. */
+export const DEFAULT_SIZE: MethodSize = {
   requestBytesMax: CALL_BYTES,
   itemsMax: 1024,
   workBytes: 0,
   answerBytes: 0,
 }
-const LISTING = { answerBytes: LISTING_BYTES }
+export const LISTING_SIZE = { answerBytes: LISTING_BYTES }
 /** For hashing a password. */
-const SCRYPT = { workBytes: 32 * MIB }
-const WRITTEN = { requestBytesMax: CALL_BYTES_MAX }
-
-export const METHOD_SIZES: Readonly<Record<string, Partial<MethodSize>>> = {
-  'AccessService/ChangePassword': SCRYPT,
-  'AccessService/CreateToken': SCRYPT,
-  'AccessService/ListAudit': LISTING,
-  'AccessService/ListTokens': LISTING,
-  'AccessService/SetLink': SCRYPT,
-  // Each message is as large as gRPC allows by default, and the next one arrives meanwhile.
-  'BytesService/WriteBytes': { ...WRITTEN, workBytes: UPLOAD_BYTES + 2 * CALL_BYTES_MAX },
-  'ContentService/List': LISTING,
-  'ContentService/ListChunks': LISTING,
-  'ContentService/PinList': LISTING,
-  // The options are one more item.
-  'ContentService/PublishDirectory': {
-    requestBytesMax: DIRECTORY_BYTES_MAX,
-    itemsMax: DIRECTORY_ENTRIES_MAX + 1,
-  },
-  // Only the owner can call it.
-  'ContentService/PublishPaths': { requestBytesMax: 16 * MIB, itemsMax: 1_000_000 },
-  'ContentService/ReadSmallFiles': { answerBytes: 4 * MIB },
-  'DeviceService/ListDevices': LISTING,
-  'DeviceService/ReportDevice': { requestBytesMax: REPORT_BYTES_MAX },
-  'DurabilityService/ListEndangeredFiles': LISTING,
-  'EditService/CloseFile': WRITTEN,
-  // The bytes, and the message that contains them.
-  'EditService/ReadFile': {
-    answerBytes: ({ length }: { length: number }) => 2 * Math.min(length, 8 * MIB),
-  },
-  'EditService/SaveFiles': { requestBytesMax: CALL_BYTES_MAX, workBytes: 8 * MIB },
-  'EditService/SetUserAttribute': { requestBytesMax: 128 * KIB },
-  'EditService/WriteFile': WRITTEN,
-  'HistoryService/CheckSealedContents': LISTING,
-  'HistoryService/DiffBlocks': LISTING,
-  'HistoryService/ExportHistory': LISTING,
-  'HistoryService/FindInHistory': LISTING,
-  'HistoryService/ListBlocks': LISTING,
-  'MonitorService/ReadSamples': LISTING,
-  'NamespaceService/ListPath': LISTING,
-  'NamespaceService/ListStars': LISTING,
-  'NamespaceService/SearchPaths': LISTING,
-  'NamespaceService/SetStars': { requestBytesMax: 512 * KIB },
-  // 4 MiB of data, and the paths of 1,000 changes.
-  'SyncService/ApplyChanges': { requestBytesMax: 6 * MIB, workBytes: UPLOAD_BYTES },
-  'SyncService/HashFile': { workBytes: 4 * MIB },
-  'SyncService/ListChunks': LISTING,
-  'SyncService/ListLostFiles': LISTING,
-  // The bytes, and the message that contains them.
-  'SyncService/ReadFiles': { requestBytesMax: 2 * MIB, answerBytes: 8 * MIB },
-  'VersionsService/ListTrash': LISTING,
-  'VersionsService/ListVersions': LISTING,
-  'VersionsService/Undo': LISTING,
-}
-
-/** @param name for example `NodeService/Status` */
-export function sizeOf(name: string): MethodSize {
-  return { ...SMALL, ...METHOD_SIZES[name] }
-}
+export const SCRYPT_SIZE = { workBytes: 32 * MIB }
+export const WRITTEN_SIZE = { requestBytesMax: CALL_BYTES_MAX }
 
 /**
  * Counts the fields of a binary message without decoding them. No request has lists within lists.

@@ -1,4 +1,5 @@
 /** The methods of the API for clients that keep a local folder and a folder of the cluster equal. */
+
 import type { MessageInitShape } from '@bufbuild/protobuf'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
@@ -17,12 +18,15 @@ import {
 } from '../../drive/index.js'
 import { mayUse } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'
+import { UPLOAD_BYTES } from '../limits/budget.js'
 import type { CopiesControl, NamespaceFiles, SetBackControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { audit } from './audited-calls.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { itsPath, noPaths } from './methods.js'
 import { pathEntryToWire } from './namespace-codec.js'
+import { LISTING_SIZE, MIB } from './sizes.js'
 
 export interface SyncServiceComponents {
   namespace: Pick<NamespaceFiles, 'sync'>
@@ -38,55 +42,88 @@ export function syncService({
   audit: log,
 }: SyncServiceComponents): ServiceMethods<typeof SyncService> {
   return {
-    async checkFolder({ path, seen }, { options, scope, principal }) {
-      const checking = { ...options, scope, seen: positionFromWire(seen) }
-      const { folder, ...rest } = await namespace.sync.checkFolder(path, checking)
-      // A set-back makes the apps of all people merge, so the caller must have the right to change all files.
-      const isTrusted = principal.verbs.has('write') && mayUse(principal, '/')
-      const sharedIndex = rest.isInPast
-        ? 0
-        : await setBacks.noteLostPosition(checking.seen!, { ...options, isTrusted })
-      return { ...rest, sharedIndex, ...(folder && { folder: pathEntryToWire(folder) }) }
+    checkFolder: {
+      verb: 'read',
+      paths: itsPath,
+      async run({ path, seen }, { options, scope, principal }) {
+        const checking = { ...options, scope, seen: positionFromWire(seen) }
+        const { folder, ...rest } = await namespace.sync.checkFolder(path, checking)
+        // A set-back makes the apps of all people merge, so the caller must have the right to change all files.
+        const isTrusted = principal.verbs.has('write') && mayUse(principal, '/')
+        const sharedIndex = rest.isInPast
+          ? 0
+          : await setBacks.noteLostPosition(checking.seen!, { ...options, isTrusted })
+        return { ...rest, sharedIndex, ...(folder && { folder: pathEntryToWire(folder) }) }
+      },
     },
-    async applyChanges({ pass, seen, changes }, call) {
-      const { allowed, merge } = checkEach(changes, changeFromWire, call, log)
-      const options = { ...call.options, pass, seen: positionFromWire(seen) }
-      const applied = await namespace.sync.apply(allowed, options)
-      return appliedToWire({ ...applied, outcomes: merge(applied.outcomes) }, call)
+    applyChanges: {
+      // It checks the paths of each change or file, so that one that is refused fails alone.
+      verb: 'write',
+      paths: noPaths,
+      // 4 MiB of data, and the paths of 1,000 changes.
+      size: { requestBytesMax: 6 * MIB, workBytes: UPLOAD_BYTES },
+      async run({ pass, seen, changes }, call) {
+        const { allowed, merge } = checkEach(changes, changeFromWire, call, log)
+        const options = { ...call.options, pass, seen: positionFromWire(seen) }
+        const applied = await namespace.sync.apply(allowed, options)
+        return appliedToWire({ ...applied, outcomes: merge(applied.outcomes) }, call)
+      },
     },
-    async readFiles({ files }, call) {
-      const { allowed, merge } = checkEach(files, fileFromWire, call, log)
-      const results = merge(await namespace.sync.readFiles(allowed, call.options))
-      const failureOf = failuresToWire(call)
-      const outcomes = results.map(async (data) =>
-        data instanceof DpsError ? { failure: await failureOf(data) } : { data },
-      )
-      return { outcomes: await Promise.all(outcomes) }
+    readFiles: {
+      // See applyChanges.
+      verb: 'read',
+      paths: noPaths,
+      // The bytes, and the message that contains them.
+      size: { requestBytesMax: 2 * MIB, answerBytes: 8 * MIB },
+      async run({ files }, call) {
+        const { allowed, merge } = checkEach(files, fileFromWire, call, log)
+        const results = merge(await namespace.sync.readFiles(allowed, call.options))
+        const failureOf = failuresToWire(call)
+        const outcomes = results.map(async (data) =>
+          data instanceof DpsError ? { failure: await failureOf(data) } : { data },
+        )
+        return { outcomes: await Promise.all(outcomes) }
+      },
     },
-    async *listChunks(file, { options }) {
-      let isFirst = true
-      for await (const { cid, chunks } of namespace.sync.chunks(fileFromWire(file), options)) {
-        yield {
-          cid: isFirst ? formatCid(cid) : '',
-          digests: Buffer.concat(chunks.map(({ digest }) => digest)),
-          sizes: chunks.map(({ sizeBytes }) => sizeBytes),
+    listChunks: {
+      verb: 'read',
+      paths: itsPath,
+      size: LISTING_SIZE,
+      async *run(file, { options }) {
+        let isFirst = true
+        for await (const { cid, chunks } of namespace.sync.chunks(fileFromWire(file), options)) {
+          yield {
+            cid: isFirst ? formatCid(cid) : '',
+            digests: Buffer.concat(chunks.map(({ digest }) => digest)),
+            sizes: chunks.map(({ sizeBytes }) => sizeBytes),
+          }
+          isFirst = false
         }
-        isFirst = false
-      }
+      },
     },
-    async *hashFile({ sizeBytes: given, ...file }, { options }) {
-      const sizeBytes = given === undefined ? undefined : sizeFromWire(given, 'size_bytes')
-      const { cid, sha256 } = await namespace.sync.hash(fileFromWire(file), {
-        ...options,
-        sizeBytes,
-      })
-      // The bytes may have come from this node's cache, which can drop them at any time.
-      const unreadable = await copies.whyUnreadable(cid)
-      if (unreadable) throw unreadable.error
-      yield { sha256 }
+    hashFile: {
+      verb: 'read',
+      paths: itsPath,
+      size: { workBytes: 4 * MIB },
+      async *run({ sizeBytes: given, ...file }, { options }) {
+        const sizeBytes = given === undefined ? undefined : sizeFromWire(given, 'size_bytes')
+        const { cid, sha256 } = await namespace.sync.hash(fileFromWire(file), {
+          ...options,
+          sizeBytes,
+        })
+        // The bytes may have come from this node's cache, which can drop them at any time.
+        const unreadable = await copies.whyUnreadable(cid)
+        if (unreadable) throw unreadable.error
+        yield { sha256 }
+      },
     },
-    async *listLostFiles({ path }, { options, scope }) {
-      for await (const files of copies.lost(path, { ...options, scope })) yield { files }
+    listLostFiles: {
+      verb: 'read',
+      paths: itsPath,
+      size: LISTING_SIZE,
+      async *run({ path }, { options, scope }) {
+        for await (const files of copies.lost(path, { ...options, scope })) yield { files }
+      },
     },
   }
 }

@@ -14,25 +14,50 @@ export function vaultService(
 ): ServiceMethods<typeof VaultService> {
   const nothing = () => ({})
   return {
-    listVaults: async (_, { options }) => ({ vaults: await vaults.list(options) }),
-    addVault: ({ name, recipient, options, dryRun }, call) =>
-      setup.add(name, recipient, changesOf(options), { ...call.options, dryRun }).then(nothing),
-    setVault: ({ name, options }, call) =>
-      setup.set(name, changesOf(options), call.options).then(nothing),
-    removeVault: ({ name }, call) => setup.remove(name, call.options).then(nothing),
-    takeOverVault: ({ name, words, options, force }, call) =>
-      setup.takeOver(name, words, changesOf(options), { ...call.options, force }).then(nothing),
-    rebuildFromVault: ({ words, options, snapshotId, atMs }, call) =>
-      setup.rebuild(words, changesOf(options), { snapshotId, atMs }, call.options),
-    async *runVaultTask({ name, task, all, force, abandoned, confirmation }, { options }) {
-      const request = { name, task: task as VaultTask, all, force, abandoned, confirmation }
-      const running = vaults.run(request, options)
-      for (;;) {
-        const report = await Promise.race([running, delay(PROGRESS_EVERY_MS, options)])
-        if (report) return yield { report }
-        const listed = await vaults.list({ ...options, stale: true })
-        yield { progress: listed.find(({ summary }) => summary.name === name)?.activity }
-      }
+    listVaults: {
+      verb: 'read',
+      run: async (_, { options }) => ({ vaults: await vaults.list(options) }),
+    },
+    addVault: {
+      // It lets the node use a folder of its machine, or any address that it can reach.
+      verb: 'local',
+      run: ({ name, recipient, options, dryRun }, call) =>
+        setup.add(name, recipient, changesOf(options), { ...call.options, dryRun }).then(nothing),
+    },
+    setVault: {
+      // See addVault.
+      verb: 'local',
+      run: ({ name, options }, call) =>
+        setup.set(name, changesOf(options), call.options).then(nothing),
+    },
+    removeVault: {
+      verb: 'manage',
+      run: ({ name }, call) => setup.remove(name, call.options).then(nothing),
+    },
+    takeOverVault: {
+      // See addVault.
+      verb: 'local',
+      run: ({ name, words, options, force }, call) =>
+        setup.takeOver(name, words, changesOf(options), { ...call.options, force }).then(nothing),
+    },
+    rebuildFromVault: {
+      // See addVault.
+      verb: 'local',
+      run: ({ words, options, snapshotId, atMs }, call) =>
+        setup.rebuild(words, changesOf(options), { snapshotId, atMs }, call.options),
+    },
+    runVaultTask: {
+      verb: 'manage',
+      async *run({ name, task, all, force, abandoned, confirmation }, { options }) {
+        const request = { name, task: task as VaultTask, all, force, abandoned, confirmation }
+        const running = vaults.run(request, options)
+        for (;;) {
+          const report = await Promise.race([running, delay(PROGRESS_EVERY_MS, options)])
+          if (report) return yield { report }
+          const listed = await vaults.list({ ...options, stale: true })
+          yield { progress: listed.find(({ summary }) => summary.name === name)?.activity }
+        }
+      },
     },
   }
 }

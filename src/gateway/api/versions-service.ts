@@ -10,80 +10,116 @@ import type { VersionFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
+import { itsPath, topFolder } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
+import { LISTING_SIZE } from './sizes.js'
 
 export function versionsService(
   past: VersionFiles,
   clock: Clock = systemClock,
 ): ServiceMethods<typeof VersionsService> {
   return {
-    async listVersions({ path }, call) {
-      return { versions: (await past.versions(path, optionsOf(call))).map(versionToWire) }
+    listVersions: {
+      verb: 'read',
+      paths: itsPath,
+      size: LISTING_SIZE,
+      async run({ path }, call) {
+        return { versions: (await past.versions(path, optionsOf(call))).map(versionToWire) }
+      },
     },
-    async *listTrash({ all }, call) {
-      for await (const page of past.trash({ all, ...optionsOf(call) })) {
-        yield { versions: page.map(versionToWire) }
-      }
+    listTrash: {
+      verb: 'read',
+      paths: topFolder,
+      isScoped: true,
+      size: LISTING_SIZE,
+      async *run({ all }, call) {
+        for await (const page of past.trash({ all, ...optionsOf(call) })) {
+          yield { versions: page.map(versionToWire) }
+        }
+      },
     },
-    restore({ path, number, to, version }, call) {
-      const wanted = sizeFromWire(number, 'number')
-      const options = { ...(wanted > 0 && { number: wanted }), ...(to !== '' && { to }) }
-      return past.restore(path, { ...options, ...versionFromWire(version), ...optionsOf(call) })
+    restore: {
+      verb: 'write',
+      paths: ({ path, to }) => (to === '' ? [path] : [path, to]),
+      run({ path, number, to, version }, call) {
+        const wanted = sizeFromWire(number, 'number')
+        const options = { ...(wanted > 0 && { number: wanted }), ...(to !== '' && { to }) }
+        return past.restore(path, { ...options, ...versionFromWire(version), ...optionsOf(call) })
+      },
     },
-    async *undo({ path, sinceMs, agoMs, change: number }, call) {
-      const since =
-        agoMs === undefined
-          ? sizeFromWire(sinceMs, 'since_ms')
-          : Math.max(1, clock.now() - sizeFromWire(agoMs, 'ago_ms'))
-      const change = sizeFromWire(number, 'change')
-      const options = {
-        ...(since > 0 && { sinceMs: since }),
-        ...(change > 0 && { change }),
-        ...(path !== '' && { path }),
-        mayChange: (each: string) => mayUse(call.principal, each),
-      }
-      for await (const page of past.undo({ ...options, ...call.options })) {
-        const entries = page.map(({ error, changedAtMs: endedAtMs, ...entry }) => {
-          const wasReplaced = entry.change === 'replaced'
-          const failure = { error: error?.message ?? '', hint: error?.hint ?? '' }
-          return { ...entry, wasReplaced, endedAtMs, ...failure }
-        })
-        yield { entries }
-      }
+    undo: {
+      verb: 'write',
+      paths: ({ path }) => [path === '' ? '/' : path],
+      size: LISTING_SIZE,
+      audit: 'stepwise',
+      async *run({ path, sinceMs, agoMs, change: number }, call) {
+        const since =
+          agoMs === undefined
+            ? sizeFromWire(sinceMs, 'since_ms')
+            : Math.max(1, clock.now() - sizeFromWire(agoMs, 'ago_ms'))
+        const change = sizeFromWire(number, 'change')
+        const options = {
+          ...(since > 0 && { sinceMs: since }),
+          ...(change > 0 && { change }),
+          ...(path !== '' && { path }),
+          mayChange: (each: string) => mayUse(call.principal, each),
+        }
+        for await (const page of past.undo({ ...options, ...call.options })) {
+          const entries = page.map(({ error, changedAtMs: endedAtMs, ...entry }) => {
+            const wasReplaced = entry.change === 'replaced'
+            const failure = { error: error?.message ?? '', hint: error?.hint ?? '' }
+            return { ...entry, wasReplaced, endedAtMs, ...failure }
+          })
+          yield { entries }
+        }
+      },
     },
-    async emptyTrash({ all, path, force, keepHistory, dryRun, untilIndex }, call) {
-      const { principal, options } = call
-      const isLimited = !seesEverything(principal)
-      // Otherwise the stolen token of one folder could empty its trash. Under a quota, people must be able to make room.
-      if (isLimited && !(await past.hasQuota(path, options))) {
-        authorise(principal, { verb: 'write', paths: EVERYTHING })
-      }
-      if (force) authorise(principal, { verb: 'manage', paths: EVERYTHING })
-      if (force && keepHistory) {
-        throw new DpsError('INVALID_ARGUMENT', 'force and keep_history exclude each other')
-      }
-      const mayForce = principal.verbs.has('manage')
-      const selection = {
-        all,
-        untilIndex,
-        path: path || '/',
-        ...(isLimited ? optionsOf(call) : options),
-      }
-      const keepsSealed = keepHistory || !mayForce
-      if (dryRun) {
-        const plan = { mayForce, ...(await past.planEmpty({ ...selection, keepsSealed })) }
-        // What sealed states would lose depends on whether other folders have the same contents.
-        return isLimited ? plan : { ...plan, sealed: await past.sealedInTrash(selection) }
-      }
-      const sealed = force ? 'drop' : keepsSealed ? 'keep' : undefined
-      return { mayForce, dropped: await past.empty({ ...selection, ...(sealed && { sealed }) }) }
+    emptyTrash: {
+      // The method lets only admins take files out of sealed states, and people with a few folders only make room under a quota.
+      verb: 'write',
+      paths: ({ path }) => [path || '/'],
+      audit: 'stepwise',
+      async run({ all, path, force, keepHistory, dryRun, untilIndex }, call) {
+        const { principal, options } = call
+        const isLimited = !seesEverything(principal)
+        // Otherwise the stolen token of one folder could empty its trash. Under a quota, people must be able to make room.
+        if (isLimited && !(await past.hasQuota(path, options))) {
+          authorise(principal, { verb: 'write', paths: EVERYTHING })
+        }
+        if (force) authorise(principal, { verb: 'manage', paths: EVERYTHING })
+        if (force && keepHistory) {
+          throw new DpsError('INVALID_ARGUMENT', 'force and keep_history exclude each other')
+        }
+        const mayForce = principal.verbs.has('manage')
+        const selection = {
+          all,
+          untilIndex,
+          path: path || '/',
+          ...(isLimited ? optionsOf(call) : options),
+        }
+        const keepsSealed = keepHistory || !mayForce
+        if (dryRun) {
+          const plan = { mayForce, ...(await past.planEmpty({ ...selection, keepsSealed })) }
+          // What sealed states would lose depends on whether other folders have the same contents.
+          return isLimited ? plan : { ...plan, sealed: await past.sealedInTrash(selection) }
+        }
+        const sealed = force ? 'drop' : keepsSealed ? 'keep' : undefined
+        return { mayForce, dropped: await past.empty({ ...selection, ...(sealed && { sealed }) }) }
+      },
     },
-    async setUndoWindow({ windowMs, path, inherit, force, dryRun, version }, call) {
-      const wanted = inherit ? undefined : sizeFromWire(windowMs, 'window_ms')
-      const options = { ...versionFromWire(version), ...call.options }
-      return past.setWindow(wanted, { path: path || '/', force, dryRun, ...options })
+    setUndoWindow: {
+      verb: 'manage',
+      async run({ windowMs, path, inherit, force, dryRun, version }, call) {
+        const wanted = inherit ? undefined : sizeFromWire(windowMs, 'window_ms')
+        const options = { ...versionFromWire(version), ...call.options }
+        return past.setWindow(wanted, { path: path || '/', force, dryRun, ...options })
+      },
     },
-    listUndoWindows: async (_, { options }) => ({ windows: await past.windows(options) }),
+    listUndoWindows: {
+      verb: 'read',
+      paths: topFolder,
+      run: async (_, { options }) => ({ windows: await past.windows(options) }),
+    },
   }
 }
 

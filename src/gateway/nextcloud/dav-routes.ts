@@ -1,4 +1,5 @@
 /** The operations of WebDAV at Nextcloud's addresses, and those of chunked uploads. */
+
 import type { Verb } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { HttpCall } from '../http/http.js'
@@ -14,7 +15,7 @@ import {
   sendStatus,
   statOf,
 } from '../webdav/request.js'
-import { type DavOperation, davRoute } from '../webdav/routes.js'
+import { auditOf, type DavOperation, davRoute } from '../webdav/routes.js'
 import {
   beginUpload,
   joinChunks,
@@ -68,6 +69,7 @@ export function nextcloudDavRoutes(components: DavComponents & DialectComponents
       ...davRoute(method, ofFile, run),
       name: `Nextcloud/${method.toLowerCase()}`,
       verb,
+      audit: auditOf(method),
     }
     // The Android app checks its login at the first two.
     const paths = method === 'HEAD' ? ['/remote.php/dav', '/remote.php/dav/', ...FILES] : FILES
@@ -79,6 +81,7 @@ export function nextcloudDavRoutes(components: DavComponents & DialectComponents
       path: `${UPLOADS}/*`,
       name: `Nextcloud/${name}`,
       verb: 'write',
+      audit: method === 'PUT' ? 'continued' : undefined,
       isSafe: method === 'PROPFIND',
     }),
   )

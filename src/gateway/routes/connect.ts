@@ -50,7 +50,7 @@ const CONNECT_CALL = createContextKey<ConnectCall | undefined>(undefined)
 
 export function connectRoutes(methods: readonly ApiMethod[], init: ConnectInit): Route[] {
   return methods.flatMap((method) => {
-    const { name, desc, verb, isUnary, isSafe, firstPaths, size } = method
+    const { name, desc, verb, isUnary, isSafe, audit, firstPaths, size } = method
     const isSmall = size.requestBytesMax <= CALL_BYTES
     // Created for the first call, because creating all of them would delay each start of a node.
     let handler: UniversalHandler | undefined
@@ -58,6 +58,7 @@ export function connectRoutes(methods: readonly ApiMethod[], init: ConnectInit):
       name,
       verb,
       isSafe,
+      audit,
       paths: () => firstPaths,
       hasDeadline: isUnary,
       readsBodyAtOnce: isSmall && size.workBytes === 0 && hasOneRequest(method),

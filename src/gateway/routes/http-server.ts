@@ -72,6 +72,7 @@ export class HttpServer {
       arrivingBytes: 'stream' in request ? Math.min(bodyBytes, H2_WINDOW_BYTES) : 0,
       admission: route.admission,
       from: sender.address,
+      audit: route.audit,
       isSafe: route.isSafe ?? ['GET', 'HEAD'].includes(request.method ?? ''),
       reportStale: acceptsStale(route, request)
         ? (sinceMs) => markStale(response, sinceMs)

@@ -2,7 +2,7 @@
 
 import { DpsError } from '../../base/index.js'
 import type { Principal, Verb } from '../access/principal.js'
-import type { ApiCall, ApiCallInit } from '../api/api-call.js'
+import type { ApiCall, ApiCallInit, AuditKind } from '../api/api-call.js'
 import { type HttpCall, sendError } from '../http/http.js'
 
 export interface Route {
@@ -35,6 +35,7 @@ export interface Route {
   readonly hasDeadline?: boolean
   /** Whether the request changes nothing. @default for `GET` */
   readonly isSafe?: boolean
+  readonly audit?: AuditKind | undefined
   /**
    * Whether a read may be answered from this node's replica while there is no quorum. `default`: unless the request refuses
    * it with a header. `on-request`: if it asks for it. @default 'default'

@@ -110,6 +110,7 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
     }),
     route('PATCH', one, {
       name: 'Http/uploadAppend',
+      audit: 'continued',
       ...begun,
       handler: patch,
       sendError: (http, error) =>

@@ -172,6 +172,7 @@ export const OPERATIONS: readonly S3Operation[] = [
   },
   {
     name: 'DeleteObjects',
+    audit: 'stepwise',
     method: 'POST',
     on: 'bucket',
     selector: 'delete',
@@ -250,6 +251,7 @@ export const OPERATIONS: readonly S3Operation[] = [
   },
   {
     name: 'UploadPart',
+    audit: 'continued',
     method: 'PUT',
     on: 'object',
     selector: 'uploadId',

@@ -1,9 +1,10 @@
 /** One request of S3: its bucket, key and parameters, and the forms of its answers. */
+
 import type { Clock } from '../../base/index.js'
 import type { Buckets } from '../../drive/index.js'
 import type { PublicAction } from '../../metadata/index.js'
 import type { Verb } from '../access/principal.js'
-import type { ApiCall } from '../api/api-call.js'
+import type { ApiCall, AuditKind } from '../api/api-call.js'
 import { endEarly, type HttpCall, send } from '../http/http.js'
 import { parseXml, type XmlElement, type XmlFields, xmlDocument } from '../http/xml.js'
 import type { ByteTransfer } from '../routes/byte-transfer.js'
@@ -47,6 +48,7 @@ export interface S3Operation {
   /** The parameter or header that selects this operation among those with the same method. */
   readonly selector?: string
   readonly verb: Verb
+  readonly audit?: AuditKind
   /** What a policy must grant so that anybody may send it. Undefined: it is never public. */
   readonly action?: PublicAction
   /** Further parameters of a PUT, POST or DELETE. Others are refused: see `unsupported.ts`. */

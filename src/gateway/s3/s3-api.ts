@@ -133,13 +133,14 @@ export class S3Api {
   }
 
   #route(signed: SignedRequest, target: ObjectAddress, operation: S3Operation): Route {
-    const { name, verb, run, method } = operation
+    const { name, verb, audit, run, method } = operation
     let signing: BodySigning | undefined
     return {
       method,
       path: '*',
       name: `S3/${name}`,
       verb,
+      audit,
       asksForBody: true,
       ...memoryOf(name),
       staleReads: this.#allowsStaleReads ? 'default' : 'never',

@@ -5,7 +5,7 @@
 
 import { type DpsError, toDpsError } from '../../base/index.js'
 import type { Verb } from '../access/principal.js'
-import type { ApiCall } from '../api/api-call.js'
+import type { ApiCall, AuditKind } from '../api/api-call.js'
 import type { HttpCall } from '../http/http.js'
 import { xmlBytes } from '../limits/budget.js'
 import type { Route } from '../routes/routes.js'
@@ -55,6 +55,7 @@ export function davRoutes(components: DavComponents & { logins: BasicLogins }): 
     ),
     name: `WebDav/${method.toLowerCase()}`,
     verb,
+    audit: auditOf(method),
     authenticate: (http: HttpCall) => logins.principalOf(http),
     paths: pathsOf,
   }))
@@ -119,4 +120,9 @@ const OPTIONS: Omit<Route, 'path'> = {
     response.setHeader('content-length', 0)
     response.end()
   },
+}
+
+/** Folders are copied and moved entry by entry. */
+export function auditOf(method: string): AuditKind | undefined {
+  return method === 'COPY' || method === 'MOVE' ? 'stepwise' : undefined
 }

@@ -19,28 +19,34 @@ export function healthService(
   }
   let watchers = 0
   return {
-    check({ service }) {
-      const status = statusOf(service)
-      if (status !== Status.SERVICE_UNKNOWN) return { status }
-      throw new DpsError('NOT_FOUND', `api: there is no service ${service.slice(0, 200)}`)
+    check: {
+      verb: 'probe',
+      run({ service }) {
+        const status = statusOf(service)
+        if (status !== Status.SERVICE_UNKNOWN) return { status }
+        throw new DpsError('NOT_FOUND', `api: there is no service ${service.slice(0, 200)}`)
+      },
     },
-    async *watch({ service }, { options }) {
-      if (watchers === WATCHERS_MAX) {
-        throw new DpsError(
-          'RESOURCE_EXHAUSTED',
-          `api: ${WATCHERS_MAX} clients watch the health already`,
-        )
-      }
-      watchers++
-      try {
-        for (let last: Status | undefined; ; await delay(WATCH_MS, options)) {
-          const status = statusOf(service)
-          if (status !== last) yield { status }
-          last = status
+    watch: {
+      verb: 'probe',
+      async *run({ service }, { options }) {
+        if (watchers === WATCHERS_MAX) {
+          throw new DpsError(
+            'RESOURCE_EXHAUSTED',
+            `api: ${WATCHERS_MAX} clients watch the health already`,
+          )
         }
-      } finally {
-        watchers--
-      }
+        watchers++
+        try {
+          for (let last: Status | undefined; ; await delay(WATCH_MS, options)) {
+            const status = statusOf(service)
+            if (status !== last) yield { status }
+            last = status
+          }
+        } finally {
+          watchers--
+        }
+      },
     },
   }
 }

@@ -11,12 +11,15 @@ export function reflectionService(
 ): ServiceMethods<typeof ServerReflection> {
   let found: Directory | undefined
   return {
-    async *serverReflectionInfo(requests) {
-      found ??= directoryOf(methods())
-      for await (const request of requests) {
-        const messageResponse = answer(request, found)
-        yield { validHost: request.host, originalRequest: request, messageResponse }
-      }
+    serverReflectionInfo: {
+      verb: 'probe',
+      async *run(requests) {
+        found ??= directoryOf(methods())
+        for await (const request of requests) {
+          const messageResponse = answer(request, found)
+          yield { validHost: request.host, originalRequest: request, messageResponse }
+        }
+      },
     },
   }
 }
