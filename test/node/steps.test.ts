@@ -76,12 +76,13 @@ test('a small put takes one round to the holders and one entry, and a small get 
   const key = await peers[0]!.client.s3.createKey({})
   const s3At = ({ node }: LocalPeer) => new S3Client({ ...key, endpoint: node.api.url })
   await s3At(peers[0]!).send('PUT', '/bucket')
+  applying.length = 0
   const expectSteps = countSteps(async () => {
     // After a read through the quorum, each node has applied all commands.
     await Promise.all(peers.map(({ client }) => client.namespace.statPath({ path: '/' })))
     await Promise.all(placementSyncs.map((each) => each.settled()))
     // A snapshot writes the state to the disk, which a timer would do during a later request.
-    for (const machine of new Set(applying)) await (await machine.snapshot()).close()
+    for (const machine of new Set(applying.splice(0))) await (await machine.snapshot()).close()
   })
   let objects = 0
 
