@@ -1,6 +1,5 @@
 /**
- * Builds the web app into `dist/web`, if a file in `web/` or the lock file has changed since the last
- * time.
+ * Builds the web app into `dist/web`, if one of its sources or the lock file has changed since the last time.
  */
 import { createHash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,10 +9,15 @@ import { gzipSync } from 'node:zlib'
 /** Beside `dist/web`: what it was built from, and the packages that it contains. */
 export const WEB_STAMP = '.web.json'
 
+/** The app computes CIDs with the node's own code. */
+const SOURCES = ['web', 'src/base', 'src/content']
+
 function hashOf(root) {
   const hash = createHash('sha256')
   const add = (path) => hash.update(`${relative(root, path)}\0`).update(readFileSync(path))
-  const files = readdirSync(join(root, 'web'), { recursive: true, withFileTypes: true })
+  const files = SOURCES.flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true, withFileTypes: true }),
+  )
     .filter((entry) => entry.isFile())
     .map((entry) => join(entry.parentPath, entry.name))
   for (const path of files.sort()) add(path)

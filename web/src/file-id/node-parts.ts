@@ -22,3 +22,8 @@ export function createRequire(): never {
 
 /** Only imported, for the memory budget of a node. */
 export const totalmem = () => 0
+
+/** Only imported, for syncing folders. */
+export function open(): never {
+  throw new TypeError('files cannot be opened in a browser')
+}
