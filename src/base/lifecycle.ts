@@ -7,7 +7,7 @@
 import { withDeadline } from './abort.js'
 
 export interface Startable {
-  start(): Promise<void>
+  start(): Promise<void> | void
   stop(): Promise<void>
 }
 

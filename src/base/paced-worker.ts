@@ -37,6 +37,10 @@ export interface PacedWorkerInit {
    * without one, it takes a step only every 15 seconds, together with the other such workers. @default false
    */
   slowsWhenIdle?: boolean
+  /** Milliseconds between `start` and the first step, unless `wake` is called earlier. @default 0 */
+  delayMs?: number
+  /** Subscribes to what wakes the worker, at each `start`. `stop` calls the functions that it returns. */
+  follow?(worker: PacedWorker): (() => void)[]
   /** Reports a failed step, except one that failed because the worker stops. */
   onError?(error: unknown, info: { failures: number; retryMs: number }): void
 }
@@ -49,10 +53,12 @@ const IDLE_STEP_MS = 15_000
  * never overlap. Between `start` and `stop`, the worker is in the registry of its node.
  */
 export class PacedWorker {
+  readonly serviceId: string
   readonly #components: PacedWorkerComponents
   readonly #step: Step
   readonly #init: PacedWorkerInit
   #cancel: () => void = () => {}
+  #subscriptions: (() => void)[] = []
   /** Undefined while stopped. */
   #stopping: AbortController | undefined
   #running: Promise<void> | undefined
@@ -74,23 +80,26 @@ export class PacedWorker {
   #lastError: { error: DpsError; atMs: number } | undefined
 
   constructor(components: PacedWorkerComponents, step: Step, init: PacedWorkerInit) {
+    this.serviceId = init.name
     this.#components = components
     this.#step = step
     this.#init = init
   }
 
   /** Takes the first step now, or after `delayMs` unless `wake` is called earlier. Idempotent. */
-  start(delayMs = 0): void {
+  start(delayMs = this.#init.delayMs ?? 0): void {
     if (this.#stopping !== undefined) return
     this.#stopping = new AbortController()
     this.#changedMs = this.#components.clock.monotonicMs()
     this.#components.log.workers?.add(this)
+    this.#subscriptions = this.#init.follow?.(this) ?? []
     if (delayMs === 0) this.wake()
     else this.#wakeAfter(delayMs)
   }
 
   /** Aborts the signal of the current step and resolves when the step has ended. */
   async stop(): Promise<void> {
+    for (const end of this.#subscriptions.splice(0)) end()
     this.#cancel()
     this.#stopping?.abort(new DpsError('CANCELLED', 'the node is stopping'))
     await this.#running

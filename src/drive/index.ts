@@ -20,7 +20,7 @@ export {
   type StoredObject,
 } from './buckets/entries.js'
 export { compareKeys } from './buckets/folder-keys.js'
-export { BucketLifecycle } from './buckets/lifecycle.js'
+export { bucketLifecycle } from './buckets/lifecycle.js'
 export type { BucketLock } from './buckets/locks.js'
 export type { MultipartUpload, UploadedPart } from './buckets/multipart.js'
 export { type PublicBucket, PublicRights } from './buckets/public-buckets.js'

@@ -37,7 +37,7 @@ export {
   DeviceContacts,
   Drills,
   isNearlyFull,
-  MembershipWorker,
+  membershipWorker,
   NodeReports,
   NoTransport,
   type OwnReport,
@@ -150,9 +150,9 @@ export {
   PageCalls,
   PastView,
   type SealedFiles,
-  SealSchedule,
   sealedAmong,
   sealedBelow,
+  sealSchedule,
   secretOfWords,
   wordsOfKey,
 } from './history/index.js'
@@ -425,9 +425,11 @@ export {
   vaultInTurn,
   vaultNamed,
 } from './vaults/index.js'
+export type { LeaderWorkerComponents } from './workers/index.js'
 export {
-  FolderPolicyWorker,
-  NamespaceJanitor,
-  SessionSweeper,
-  TokenSweeper,
+  folderPolicyWorker,
+  leaderWorker,
+  namespaceJanitor,
+  sessionSweeper,
+  tokenSweeper,
 } from './workers/index.js'

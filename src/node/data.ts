@@ -12,9 +12,9 @@ import { offlineNetwork, type SessionWrapper, SwarmNetwork } from '../read/index
 import {
   BitswapServer,
   FilesService,
-  IpfsAnnouncer,
   IpfsContents,
-  PinAnnouncer,
+  ipfsAnnouncer,
+  pinAnnouncer,
 } from '../sharing/index.js'
 import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
@@ -99,7 +99,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   /** Started after the API, because it may take long. */
   const background: Part[] = [...ipfs.background]
   if (swarm !== undefined && settings.provide.strategy !== 'none') {
-    background.push(new PinAnnouncer({ references, discovery: swarm.discovery, log }))
+    background.push(pinAnnouncer({ references, discovery: swarm.discovery, log }))
   }
   return {
     files,
@@ -133,7 +133,7 @@ function ipfsOf(environment: Environment, { storage, host }: DataPlaneInit) {
   if (host !== undefined && bootstrap.length > 0) {
     const connect = (options: AbortOptions) =>
       IpfsDht.connect({ identity, bootstrap, addrs: host.addrs() }, options)
-    background.push(new IpfsAnnouncer({ ...systemTime, contents, connect, log }))
+    background.push(ipfsAnnouncer({ ...systemTime, contents, connect, log }))
   }
   return { contents, parts, background }
 }

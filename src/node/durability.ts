@@ -21,7 +21,7 @@ import {
   Collector,
   CopiesCheck,
   CopiesService,
-  CopiesWorker,
+  copiesWorker,
   copyMembers,
   Drains,
   ExtentOverview,
@@ -39,7 +39,7 @@ import type { Host } from '../network/index.js'
 import { peerOf } from '../raft/index.js'
 import { missingOf } from '../read/index.js'
 import { TIGHT_BYTES } from '../store/index.js'
-import { Rewriter } from '../write/index.js'
+import { rewriter } from '../write/index.js'
 import type { DataPlane } from './data.js'
 import { type Environment, tableOf } from './environment.js'
 import { mailReceiver } from './mail.js'
@@ -179,7 +179,7 @@ export function durabilityPlane(
   const table = tableOf(environment, 'durability')
   const scrubber = new Scrubber({ store, verifier, table, log, ...systemTime }, settings.scrub)
   const overview = new ExtentOverview({ metadata, log, ...systemTime })
-  const worker = new CopiesWorker({ metadata, overview, members, log, ...systemTime })
+  const worker = copiesWorker({ metadata, overview, members, log, ...systemTime })
   const copies = new CopiesService({
     metadata,
     state: metadataParts.state,
@@ -270,7 +270,7 @@ export function durabilityPlane(
     },
     { peerId },
   )
-  const rewriter = new Rewriter(
+  const rewriting = rewriter(
     { writes: paths.writes, metadata, overview, log, ...systemTime },
     { peerId },
   )
@@ -280,7 +280,7 @@ export function durabilityPlane(
     ...space.parts,
     ...(settings.offline
       ? []
-      : [scrubber, reports, overview, worker, rewriter, copiesCheck, monitor]),
+      : [scrubber, reports, overview, worker, rewriting, copiesCheck, monitor]),
     ...(settings.offline ? [] : [purged, lastCopies]),
     ...offSite.parts,
     ...alertSenders,

@@ -1,4 +1,5 @@
 /** The metadata plane of a node: its replica of the cluster's state, and its membership. */
+
 import { DpsError, type Part, systemClock, systemRandom, systemTimers } from '../base/index.js'
 import {
   AccessDirectory,
@@ -24,11 +25,11 @@ import {
   QuorumContact,
   Replica,
   S3Keys,
-  SealSchedule,
-  SessionSweeper,
   SetBackDetector,
+  sealSchedule,
+  sessionSweeper,
   TimeKeeper,
-  TokenSweeper,
+  tokenSweeper,
   usableFeatureLevel,
 } from '../metadata/index.js'
 import { type Host, ownMacs } from '../network/index.js'
@@ -176,8 +177,8 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     new TimeKeeper({ clock, timers, log, metadata: direct, table: tableOf(environment, 'time') }),
     quorumContact,
     setBacks,
-    new SessionSweeper({ clock, timers, log, metadata }),
-    new TokenSweeper({ clock, timers, log, metadata }),
+    sessionSweeper({ clock, timers, log, metadata }),
+    tokenSweeper({ clock, timers, log, metadata }),
   ]
   const drills = new Drills({
     cluster,
@@ -194,7 +195,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   const isJoining = () => automaticJoin?.isPending ?? false
   const s3Keys = new S3Keys({ clock, timers, log, metadata, memberKeys, isJoining }, settings.s3)
   if (!settings.offline) {
-    parts.push(s3Keys, new SealSchedule({ clock, timers, log, metadata }, settings.history))
+    parts.push(s3Keys, sealSchedule({ clock, timers, log, metadata }, settings.history))
   }
   /** Started last, because joining replaces the state that the other parts use. */
   const { join } = settings.cluster

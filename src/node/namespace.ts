@@ -2,6 +2,7 @@
  * Creates the parts of a node that belong to the namespace: its paths, and the files that this
  * node keeps for the cluster.
  */
+
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
@@ -13,8 +14,8 @@ import {
 } from '../base/index.js'
 import type { Digest, HashPool } from '../content/index.js'
 import {
-  BucketLifecycle,
   Buckets,
+  bucketLifecycle,
   ContentHasher,
   GarbageBudget,
   hashOf,
@@ -30,14 +31,14 @@ import {
   type ChangeFeed,
   type Cluster,
   type ClusterMembers,
-  FolderPolicyWorker,
+  folderPolicyWorker,
   type History,
   holdersOf,
   isPrivate,
   type MemberKeys,
   type Metadata,
-  NamespaceJanitor,
   type NodeReports,
+  namespaceJanitor,
   pathsOf,
   type Restoring,
   UNKNOWN_SPACE,
@@ -140,8 +141,8 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     { metadata, references, store, hashes, network, log, placementSync },
     { peerId },
   )
-  const janitor = new NamespaceJanitor({ metadata, clock, timers: systemTimers, log })
-  const folderPolicies = new FolderPolicyWorker({ metadata, clock, timers: systemTimers, log })
+  const janitor = namespaceJanitor({ metadata, clock, timers: systemTimers, log })
+  const folderPolicies = folderPolicyWorker({ metadata, clock, timers: systemTimers, log })
   const hasher = new ContentHasher({ meta: init.meta, files, hashes, metadata, log })
   const writes = new Writes({
     metadata,
@@ -209,10 +210,10 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     table: init.keptTable,
   })
   const buckets = new Buckets({ metadata, namespace, files, peerId })
-  const lifecycle = new BucketLifecycle({ metadata, buckets, clock, timers: systemTimers, log })
+  const lifecycle = bucketLifecycle({ metadata, buckets, clock, timers: systemTimers, log })
   const settle = async (signal: AbortSignal) => {
     await metadata.read({ signal })
-    await janitor.settled({ signal })
+    await janitor.pruning.settled({ signal })
     await placementSync.settled({ signal })
   }
   const settled = async (options: AbortOptions) => {
@@ -248,7 +249,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     // A command without a running node has nobody to ask, and no time for work in the background.
     parts: [
       placementSync,
-      janitor,
+      ...Object.values(janitor),
       folderPolicies,
       namespace,
       ...(lazy ? [] : [uploads, editing, pathLocks, holderFetch, formerSlices, keptFolders]),

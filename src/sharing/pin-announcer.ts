@@ -1,6 +1,6 @@
 /** Announces, at the start of a node, contents that became public while no node was running. */
 
-import { batches, PacedWorker, type Part, systemTime } from '../base/index.js'
+import { batches, PacedWorker, systemTime } from '../base/index.js'
 import type { Discovery } from '../network/index.js'
 import type { Log } from '../observability/index.js'
 import type { References } from '../store/index.js'
@@ -17,32 +17,19 @@ export interface PinAnnouncerComponents {
 }
 
 /** Runs in the background, because a hundred thousand pins must not delay the start. */
-export class PinAnnouncer implements Part {
-  readonly serviceId = 'announce-pins'
-  readonly #worker: PacedWorker
-
-  constructor({ references, discovery, log }: PinAnnouncerComponents) {
-    const announceAll = async (signal: AbortSignal) => {
-      for await (const roots of batches(references.keptRoots({ signal }), ROOTS_PER_BATCH)) {
-        const publicOnes = roots.filter(({ isPublic }) => isPublic)
-        await discovery.provideLater(publicOnes.map(({ cid }) => cid))
-      }
-      return undefined
+export function pinAnnouncer({ references, discovery, log }: PinAnnouncerComponents): PacedWorker {
+  const announceAll = async (signal: AbortSignal) => {
+    for await (const roots of batches(references.keptRoots({ signal }), ROOTS_PER_BATCH)) {
+      const publicOnes = roots.filter(({ isPublic }) => isPublic)
+      await discovery.provideLater(publicOnes.map(({ cid }) => cid))
     }
-    const context = { ...systemTime, log }
-    this.#worker = new PacedWorker(context, announceAll, {
-      name: 'pin-announcements',
-      retryMinMs: RETRY_MS,
-      onError: (err) =>
-        log.warn({ component: 'files', err }, 'could not read the contents to announce'),
-    })
+    return undefined
   }
-
-  async start(): Promise<void> {
-    this.#worker.start()
-  }
-
-  stop(): Promise<void> {
-    return this.#worker.stop()
-  }
+  const context = { ...systemTime, log }
+  return new PacedWorker(context, announceAll, {
+    name: 'pin-announcements',
+    retryMinMs: RETRY_MS,
+    onError: (err) =>
+      log.warn({ component: 'files', err }, 'could not read the contents to announce'),
+  })
 }

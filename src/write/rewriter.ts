@@ -7,14 +7,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import {
-  type Clock,
-  DpsError,
-  PacedWorker,
-  type Part,
-  type Timers,
-  toDpsError,
-} from '../base/index.js'
+import { type Clock, DpsError, PacedWorker, type Timers, toDpsError } from '../base/index.js'
 import {
   cidOfBytes,
   digestKey,
@@ -97,74 +90,61 @@ interface Job {
 /** When each job that was seen is due, and how long it waits after its next failure. */
 type Schedule = Map<string, { dueMs: number; retryMs: number }>
 
-export class Rewriter implements Part {
-  readonly serviceId = 'rewriter'
-  readonly #components: RewriterComponents
-  readonly #peerId: string
-  readonly #log: Log
-  readonly #worker: PacedWorker
-  #extents: Schedule = new Map()
-  #contents: Schedule = new Map()
-  #scanAtMs = 0
+export function rewriter(
+  components: RewriterComponents,
+  { peerId: self }: { peerId: string },
+): PacedWorker {
+  const log = components.log.child({ component: 'files', service_id: 'rewriter' })
+  let extents: Schedule = new Map()
+  let contents: Schedule = new Map()
+  let scanAtMs = 0
   /** The applied index and the online nodes at the last scan. */
-  #scanned = ''
-  #failure: DpsError | undefined
+  let scanned = ''
+  let failure: DpsError | undefined
   /** The number of extents that a look passes over, because earlier looks found nothing to do with them. */
-  #skipped = 0
-  #unhook = () => {}
-
-  constructor(components: RewriterComponents, { peerId }: { peerId: string }) {
-    this.#components = components
-    this.#peerId = peerId
-    this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
-    this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
-      name: 'rewriter',
-      slowsWhenIdle: true,
-      retryMinMs: LOOK_MS,
-      onError: (err) => this.#log.debug({ err }, 'could not rewrite; trying again'),
-    })
-  }
-
-  async start(): Promise<void> {
-    this.#unhook = this.#components.metadata.onApplied(() => this.#worker.noteChange())
-    this.#worker.start()
-  }
-
-  stop(): Promise<void> {
-    this.#unhook()
-    return this.#worker.stop()
-  }
+  let skipped = 0
+  return new PacedWorker(components, (signal) => step(signal), {
+    name: 'rewriter',
+    follow: (worker) => [components.metadata.onApplied(() => worker.noteChange())],
+    slowsWhenIdle: true,
+    retryMinMs: LOOK_MS,
+    onError: (err) => log.debug({ err }, 'could not rewrite; trying again'),
+  })
 
   /** @throws the last error of a job, so that `diag workers` shows it */
-  async #step(signal: AbortSignal): Promise<number> {
-    await this.#look(signal)
-    const failure = this.#failure
-    this.#failure = undefined
-    if (failure !== undefined) throw failure
+  async function step(signal: AbortSignal): Promise<number> {
+    await look(signal)
+    const last = failure
+    failure = undefined
+    if (last !== undefined) throw last
     return LOOK_MS
   }
 
-  async #look(signal: AbortSignal): Promise<void> {
-    const { overview, metadata, clock } = this.#components
+  async function look(signal: AbortSignal): Promise<void> {
+    const { overview, metadata, clock } = components
     const { index } = overview
     if (index === undefined) return
     const view = await metadata.read({ stale: true, signal })
-    this.#extents = await this.#runDue(this.#extentJobs(view, index), this.#extents, signal)
+    extents = await runDue(extentJobs(view, index), extents, signal)
     const startMs = clock.monotonicMs()
-    if (startMs < this.#scanAtMs) return
-    const facts = [view.appliedIndex, ...this.#online()].join()
-    const isDue = [...this.#contents.values()].some(({ dueMs }) => dueMs <= startMs)
-    if (facts === this.#scanned && !isDue) return
-    const jobs = await this.#contentJobs(view, index, signal)
+    if (startMs < scanAtMs) return
+    const facts = [view.appliedIndex, ...onlineNodes()].join()
+    const isDue = [...contents.values()].some(({ dueMs }) => dueMs <= startMs)
+    if (facts === scanned && !isDue) return
+    const jobs = await contentJobs(view, index, signal)
     const restMs = Math.max(SCAN_MS, (clock.monotonicMs() - startMs) / SCAN_SHARE)
-    this.#contents = await this.#runDue(jobs, this.#contents, signal)
-    this.#scanAtMs = clock.monotonicMs() + restMs
-    this.#scanned = facts
+    contents = await runDue(jobs, contents, signal)
+    scanAtMs = clock.monotonicMs() + restMs
+    scanned = facts
   }
 
   /** One job that fails must not hold up the others. */
-  async #runDue(jobs: readonly Job[], before: Schedule, signal: AbortSignal): Promise<Schedule> {
-    const { clock } = this.#components
+  async function runDue(
+    jobs: readonly Job[],
+    before: Schedule,
+    signal: AbortSignal,
+  ): Promise<Schedule> {
+    const { clock } = components
     const nowMs = clock.monotonicMs()
     const schedule: Schedule = new Map()
     for (const { key, waitMs, run } of jobs) {
@@ -179,42 +159,42 @@ export class Rewriter implements Part {
         const isUnsuitable = toDpsError(err).code === 'INVALID_ARGUMENT'
         time.dueMs = isUnsuitable ? Number.POSITIVE_INFINITY : clock.monotonicMs() + time.retryMs
         time.retryMs = Math.min(RETRY_MS_MAX, 2 * time.retryMs)
-        if (!isUnsuitable) this.#failure = toDpsError(err)
+        if (!isUnsuitable) failure = toDpsError(err)
       }
     }
     return schedule
   }
 
-  #extentJobs(view: View, index: Extents): Job[] {
+  function extentJobs(view: View, index: Extents): Job[] {
     const policyOf = policiesOf(view)
-    const nodes = this.#takers()
+    const nodes = takers()
     const groups = new Set(index.groups().filter((group) => needsRewrite(group, policyOf, nodes)))
     const limit = groups.size * LOOKED_AT_MAX
-    const extents = index.extentsIn(groups, limit, this.#skipped)
-    const online = this.#online()
-    const jobs = extents.flatMap((extent): Job | never[] => {
+    const numbers = index.extentsIn(groups, limit, skipped)
+    const online = onlineNodes()
+    const jobs = numbers.flatMap((extent): Job | never[] => {
       const record = extentOf(view, extent)
-      if (record === undefined || !this.#isTurn(record, extent, online)) return []
+      if (record === undefined || !isTurn(record, extent, online)) return []
       const { version, coding, sizeBytes } = record
       const waitMs = coding === undefined && sizeBytes < EXTENT_BYTES ? QUIET_MS : 0
-      const run = (signal: AbortSignal) => this.#rewriteExtent(view, extent, version, signal)
+      const run = (signal: AbortSignal) => rewriteExtent(view, extent, version, signal)
       // The code that a policy names may change, too.
       const code = possibleCode(policyNamesOf(record), policyOf, nodes)
       return { key: `extent ${extent} ${version} ${code?.data} ${code?.parity}`, waitMs, run }
     })
-    const isIdle = jobs.every(({ key }) => this.#extents.get(key)?.dueMs === Infinity)
-    if (isIdle) this.#skipped = extents.length === limit ? this.#skipped + limit : 0
+    const isIdle = jobs.every(({ key }) => extents.get(key)?.dueMs === Infinity)
+    if (isIdle) skipped = numbers.length === limit ? skipped + limit : 0
     return jobs
   }
 
-  async #contentJobs(view: View, index: Extents, signal: AbortSignal): Promise<Job[]> {
+  async function contentJobs(view: View, index: Extents, signal: AbortSignal): Promise<Job[]> {
     const jobs: Job[] = []
-    const online = this.#online()
+    const online = onlineNodes()
     const add = (fileId: FileId, first: FileId, without: readonly Segment[], waitMs: number) => {
       const record = extentWith(view, first)
-      if (record === undefined || !this.#isTurn(record, fileId.at(-1)!, online)) return
+      if (record === undefined || !isTurn(record, fileId.at(-1)!, online)) return
       const cid = cidOfBytes(fileId)
-      const run = (signal: AbortSignal) => this.#rewriteContent(view, cid, without, signal)
+      const run = (signal: AbortSignal) => rewriteFile(view, cid, without, signal)
       jobs.push({ key: `${cid} ${cidOfBytes(first)} ${without.length} ${waitMs}`, waitMs, run })
     }
     for await (const { fileId, segments } of segmentedFiles(view, { signal })) {
@@ -230,24 +210,24 @@ export class Rewriter implements Part {
     return jobs
   }
 
-  #online(): Set<string> {
-    const nodes = this.#components.writes.nodes()
+  function onlineNodes(): Set<string> {
+    const nodes = components.writes.nodes()
     return new Set(nodes.flatMap(({ peerId, isOnline }) => (isOnline ? peerId : [])))
   }
 
   /** The number of nodes that can take a slice now. */
-  #takers(): number {
-    const nodes = this.#components.writes.nodes()
+  function takers(): number {
+    const nodes = components.writes.nodes()
     return nodes.filter((node) => node.isCounted && node.isOnline && node.freeBytes > 0).length
   }
 
   /** Whether this node is the one that acts, among the holders that it can reach. */
-  #isTurn({ holders }: ExtentRecord, number: number, online: ReadonlySet<string>): boolean {
+  function isTurn({ holders }: ExtentRecord, number: number, online: ReadonlySet<string>): boolean {
     const able = holders.filter(({ peerId, state }) => state !== 'pending' && online.has(peerId))
-    return able[number % able.length]?.peerId === this.#peerId
+    return able[number % able.length]?.peerId === self
   }
 
-  async #rewriteExtent(
+  async function rewriteExtent(
     view: View,
     extent: ExtentNumber,
     version: number,
@@ -264,20 +244,20 @@ export class Rewriter implements Part {
     if (record.sizeBytes > EXTENT_BYTES && cids.some(({ bytes }) => needsSegments(view, bytes))) {
       return true
     }
-    const code = possibleCode(policies, policiesOf(view), this.#takers())
-    const counted = this.#components.writes.nodes().filter(({ isCounted }) => isCounted).length
+    const code = possibleCode(policies, policiesOf(view), takers())
+    const counted = components.writes.nodes().filter(({ isCounted }) => isCounted).length
     const isPurged = record.coding?.slices.some((fileId) => purgeOf(view, fileId) !== undefined)
     // Whole copies would take twice the space until a node that is away or full can take its slice.
     if (code === undefined && !isPurged && possibleCode(policies, policiesOf(view), counted)) {
       throw new DpsError('UNAVAILABLE', 'too few nodes can take a slice now')
     }
-    const blocks = await this.#blocksOf(cids, signal)
+    const blocks = await blocksOf(cids, signal)
     const isCoded = code !== undefined && isWorthCoding(blocks, code)
     if (!isCoded && record.coding === undefined) return code === undefined
     const members = record.holders.filter(({ peerId }) => isMember(view, peerId))
     const copies = copiesOfRewrite(view, policies, copiesOn(record, members))
     const wanted = isCoded ? { ...copies, copiesMin: code.parity + 1 } : copies
-    await this.#writing({ wanted, signal }, async (write) => {
+    await writing({ wanted, signal }, async (write) => {
       const writer = write.beginExtent({ isCoded })
       for await (const run of loadedRuns(blocks)) await writer.add(run)
       const { written, copies, problem } = await writer.end(cids)
@@ -290,15 +270,15 @@ export class Rewriter implements Part {
         written,
       })
     })
-    this.#log.debug({ extent, coded: isCoded }, 'rewrote an extent')
+    log.debug({ extent, coded: isCoded }, 'rewrote an extent')
     return true
   }
 
   /** The manifests and chunks of these contents, each once. */
-  async #blocksOf(cids: readonly CID[], signal: AbortSignal): Promise<UnloadedBlock[]> {
+  async function blocksOf(cids: readonly CID[], signal: AbortSignal): Promise<UnloadedBlock[]> {
     const blocks = new Map<string, UnloadedBlock>()
     for (const cid of cids) {
-      const load = this.#components.writes.loader(cid, signal)
+      const load = components.writes.loader(cid, signal)
       const skip = (digest: Uint8Array) => blocks.has(`manifest ${digestKey(digest)}`)
       for await (const { digest, kind, sizeBytes } of treeBlocks(cid, load, { signal, skip })) {
         blocks.set(`${kind} ${digestKey(digest)}`, {
@@ -312,7 +292,7 @@ export class Rewriter implements Part {
     return [...blocks.values()]
   }
 
-  async #rewriteContent(
+  async function rewriteFile(
     view: View,
     cid: CID,
     without: readonly Segment[],
@@ -323,26 +303,26 @@ export class Rewriter implements Part {
     if (content === undefined || content.vault !== undefined) return true
     const copiesNow = copiesCount(view, fileId, (peerId) => isMember(view, peerId))
     const wanted = copiesOfContent(view, cid, content, copiesNow)
-    if (wanted.isWhole) checkRoomToJoin(view, fileId, this.#components.writes.nodes(), wanted)
+    if (wanted.isWhole) checkRoomToJoin(view, fileId, components.writes.nodes(), wanted)
     const isDropped = (segment: { fileId: FileId }) =>
       content.extent !== undefined ||
       without.some((each) => isSameFile(each.fileId, segment.fileId))
-    return this.#writing({ wanted, signal }, async (write) => {
+    return writing({ wanted, signal }, async (write) => {
       await rewriteContent(write, cid, content, { sources: [cid], without: isDropped })
-      this.#log.debug({ cid: String(cid) }, 'rewrote a file')
+      log.debug({ cid: String(cid) }, 'rewrote a file')
       // If the segments are the same as before, another attempt would change nothing either.
       return false
     })
   }
 
-  async #writing<T>(
+  async function writing<T>(
     init: Omit<WriteInit, 'caller'>,
     work: (write: Write) => Promise<T>,
   ): Promise<T> {
-    if (this.#takers() < init.wanted.copiesMin) {
+    if (takers() < init.wanted.copiesMin) {
       throw new DpsError('UNAVAILABLE', 'too few nodes can take a copy now')
     }
-    const write = await this.#components.writes.begin({ ...init, caller: undefined })
+    const write = await components.writes.begin({ ...init, caller: undefined })
     try {
       return await work(write)
     } finally {

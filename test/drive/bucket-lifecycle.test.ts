@@ -1,8 +1,9 @@
 /** The leader removes old objects of S3, as the rules of their buckets say, and unfinished uploads count against quotas. */
+
 import { expect, test, vi } from 'vitest'
 import {
-  BucketLifecycle,
   Buckets,
+  bucketLifecycle,
   type LifecycleRule,
   type MultipartUpload,
   type ObjectDetails,
@@ -35,7 +36,7 @@ async function start() {
   })
   await buckets.create('logs')
   const due: (() => void)[] = []
-  const worker = new BucketLifecycle({
+  const worker = bucketLifecycle({
     metadata,
     buckets,
     clock: { now: () => state.timeMs, monotonicMs: () => 0 },

@@ -184,7 +184,7 @@ test('the log says which files guests have added', async () => {
   const people = { user: () => undefined, token: () => link, onChange: () => () => {} }
   const namespace = {
     stat: () => Promise.reject(new DpsError('NOT_FOUND', 'nothing is there')),
-    putFile: async () => ({}),
+    putFile: async () => ({}) as never,
   }
   const { url } = await startApi({ audit: log, namespace, people })
   const add = async (name: string) =>

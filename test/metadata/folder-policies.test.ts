@@ -1,7 +1,8 @@
 /** Policies of folders: files inherit them, also when they exist already, are moved or restored. */
+
 import { expect, onTestFinished, test } from 'vitest'
 import { systemTime } from '../../src/base/index.js'
-import { FolderPolicyWorker, pastVersions, policyAt, policyUses } from '../../src/metadata/index.js'
+import { folderPolicyWorker, pastVersions, policyAt, policyUses } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { SoloMetadata } from '../support/namespace.js'
 import { checkLedger, place, putText } from './namespace-support.js'
@@ -11,7 +12,7 @@ async function leader() {
   const metadata = new SoloMetadata()
   const { state } = metadata
   const leading = { status: () => ({ leading: true }), onChange: () => () => {} }
-  const worker = new FolderPolicyWorker({
+  const worker = folderPolicyWorker({
     ...systemTime,
     metadata: Object.assign(metadata, leading) as never,
     log: silentLog,

@@ -1,10 +1,10 @@
 /** What must not grow with the number of files, or must have time for all of them. */
+
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { systemTime } from '../../src/base/index.js'
 import { cidOfBytes } from '../../src/content/index.js'
 import { onlyCopiesOf } from '../../src/metadata/cluster/only-copies.js'
-import { SealSchedule } from '../../src/metadata/history/seal-schedule.js'
-import { type Command, pathsOf } from '../../src/metadata/index.js'
+import { type Command, pathsOf, sealSchedule } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { ATTRIBUTES, fileId, NamespaceState, place, putText } from './namespace-support.js'
 
@@ -68,7 +68,7 @@ test('the voters get twice the time for each further seal that they have not sig
   }
   const clock = { now: () => state.timeMs, monotonicMs: () => Date.now() }
   const parts = { timers: systemTime.timers, metadata: metadata as never, clock, log: silentLog }
-  const schedule = new SealSchedule(parts, { intervalMs: 3_600_000 })
+  const schedule = sealSchedule(parts, { intervalMs: 3_600_000 })
   await schedule.start()
   onApplied('all', state)
   await vi.advanceTimersByTimeAsync(120 * 60_000)

@@ -1,11 +1,11 @@
 import { beforeEach, expect, test } from 'vitest'
-import type { Timers } from '../../src/base/index.js'
+import type { PacedWorker, Timers } from '../../src/base/index.js'
 import { decodeResult } from '../../src/metadata/commands/table.js'
 import {
   type Command,
-  MembershipWorker,
   type MetadataClient,
   type MetadataMachine,
+  membershipWorker,
   readNode,
 } from '../../src/metadata/index.js'
 import { decodeOutcome } from '../../src/metadata/machine/codec.js'
@@ -38,7 +38,7 @@ class World {
   readonly changes: string[] = []
   /** Called when a change has taken effect. */
   onChange: (change: ConfigurationChange) => Promise<void> = async () => {}
-  readonly worker: MembershipWorker
+  readonly worker: PacedWorker
   #index = 0
   #due: { atMs: number; run: () => void }[] = []
 
@@ -59,7 +59,7 @@ class World {
       execute: (command: Command) => this.execute(command),
       read: async () => this.machine,
     } as unknown as MetadataClient
-    this.worker = new MembershipWorker({
+    this.worker = membershipWorker({
       metadata,
       runner: () => ({
         id: 'p1:1',

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { Lifecycle } from '../../src/base/lifecycle.js'
 import { isOnlyCopy, onlyCopiesOf } from '../../src/metadata/cluster/only-copies.js'
 import { encodeCommand } from '../../src/metadata/commands/table.js'
 import {
@@ -7,7 +8,7 @@ import {
   contentsPlacedOn,
   importNamespace,
   listEntries,
-  NamespaceJanitor,
+  namespaceJanitor,
   namespaceTotals,
   S3_VERSIONS_ATTRIBUTE,
   statEntry,
@@ -69,7 +70,10 @@ function janitor(metadata: FakeMetadata) {
   }
   const clock = { now: () => metadata.state.timeMs, monotonicMs: () => 0 }
   const parts = { metadata: metadata as never, clock, timers, log: silentLog }
-  return { janitor: new NamespaceJanitor(parts), due }
+  const workers = namespaceJanitor(parts)
+  const all = new Lifecycle(Object.values(workers))
+  const settled = () => workers.pruning.settled()
+  return { janitor: { start: () => all.start(), stop: () => all.stop(), settled }, due }
 }
 
 function fill(state: NamespaceState, path: string, files: number): void {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Clock, Timers } from '../../src/base/index.js'
-import { type Command, SessionSweeper } from '../../src/metadata/index.js'
+import { type Command, sessionSweeper } from '../../src/metadata/index.js'
 import { SESSION_TTL_MS, sessionKey } from '../../src/metadata/machine/session-rules.js'
 import { silentLog } from '../../src/observability/index.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
@@ -34,6 +34,8 @@ async function world() {
   const metadata = {
     status: () => state as never,
     read: async () => machine,
+    onChange: () => () => {},
+    onApplied: () => () => {},
     execute: async (command: Command) => {
       commands.push(command)
       const at = { timeMs: nowMs }
@@ -41,7 +43,7 @@ async function world() {
       return {} as never
     },
   }
-  const sweeper = new SessionSweeper({ metadata, clock, timers, log: silentLog })
+  const sweeper = sessionSweeper({ metadata, clock, timers, log: silentLog })
   await sweeper.start()
   return {
     machine,

@@ -1,12 +1,13 @@
 /** An idle node lets its disks sleep and wakes rarely. `npm run bench -- idle` measures the same with real nodes. */
+
 import { setImmediate as turn } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { EARLIEST_MS, HOUR_MS, MINUTE_MS, systemTimers } from '../../src/base/index.js'
-import { CopiesWorker, LastCopies, Monitor, Scrubber } from '../../src/healing/index.js'
+import { copiesWorker, LastCopies, Monitor, Scrubber } from '../../src/healing/index.js'
 import { ClusterClock, QuorumContact, TimeKeeper } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { memoryRelease } from '../../src/observability/memory-release.js'
-import { Rewriter } from '../../src/write/index.js'
+import { rewriter } from '../../src/write/index.js'
 import { newChunk } from '../support/chunk-store-suite.js'
 import { randomBytes } from '../support/data.js'
 import { ManualTime } from '../support/manual-time.js'
@@ -55,9 +56,9 @@ async function startParts() {
       changes: () => state.index,
     }),
     new Scrubber({ ...shared, store, verifier: undefined as never }, { periodMs: 720 * HOUR_MS }),
-    new CopiesWorker(healing),
+    copiesWorker(healing),
     new LastCopies(healing as never, { peerId: 'a' }),
-    new Rewriter(healing as never, { peerId: 'a' }),
+    rewriter(healing as never, { peerId: 'a' }),
   ]
   for (const part of parts) await part.start()
   const stop = async () => {

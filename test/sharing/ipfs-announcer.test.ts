@@ -2,7 +2,7 @@ import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
 import { cidOf, sha256 } from '../../src/content/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { IpfsAnnouncer, IpfsContents } from '../../src/sharing/index.js'
+import { IpfsContents, ipfsAnnouncer } from '../../src/sharing/index.js'
 import { ManualTime } from '../support/manual-time.js'
 import { cleanUp, eventually } from '../support/temp.js'
 
@@ -47,7 +47,7 @@ async function setUp() {
     }
     return { announce, close: async () => void state.openClients-- }
   }
-  const announcer = new IpfsAnnouncer({ ...time, contents, connect, log: silentLog })
+  const announcer = ipfsAnnouncer({ ...time, contents, connect, log: silentLog })
   cleanUp(() => announcer.stop())
   const publish = (name: string) => {
     const digest = sha256(Buffer.from(name))

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import type { AbortOptions } from '../../src/base/index.js'
 import { cidOf } from '../../src/content/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { PinAnnouncer } from '../../src/sharing/index.js'
+import { pinAnnouncer } from '../../src/sharing/index.js'
 import { eventually } from '../support/temp.js'
 
 const cids = Array.from({ length: 600 }, (_, i) => {
@@ -16,7 +16,7 @@ const secret = cidOf('chunk', new Uint8Array(32).fill(255))
 
 test('pins: announces everything public at the start, with few writes', async () => {
   const announced: (readonly CID[])[] = []
-  const announcer = new PinAnnouncer({
+  const announcer = pinAnnouncer({
     references: {
       async *keptRoots() {
         for (const cid of cids) {
@@ -37,7 +37,7 @@ test('pins: announces everything public at the start, with few writes', async ()
 
 test("pins: stopping doesn't wait for the remaining announcements", async () => {
   let read = 0
-  const announcer = new PinAnnouncer({
+  const announcer = pinAnnouncer({
     references: {
       async *keptRoots({ signal }: AbortOptions = {}) {
         for (;;) {

@@ -2,11 +2,12 @@
  * A simulated machine: a disk that survives crashes, and the process that currently runs on it, if
  * any.
  */
+
 import { DpsError, toDpsError } from '../../src/base/index.js'
 import { MetadataClient } from '../../src/metadata/client/metadata-client.js'
 import type { Peers } from '../../src/metadata/client/peers.js'
-import { MembershipWorker } from '../../src/metadata/cluster/membership-worker.js'
 import { handlerOf } from '../../src/metadata/commands/table.js'
+import { membershipWorker } from '../../src/metadata/index.js'
 import { touchesCluster } from '../../src/metadata/members/records.js'
 import type { Log } from '../../src/observability/index.js'
 import {
@@ -219,7 +220,7 @@ export class Host implements TransportEndpoint {
   /** Starts the worker that changes the members as the node records demand, ten times as fast as usual. */
   #startWorker(process: SimProcess, replaceAfterMs: number): void {
     const metadata = this.metadata!
-    const worker = new MembershipWorker(
+    const worker = membershipWorker(
       { metadata, runner: () => this.runner, clock: process, timers: process, log: SILENT },
       { checkMs: 100, suspectAfterMs: 1_500, offlineAfterMs: 2_500, replaceAfterMs },
     )

@@ -1,4 +1,5 @@
 /** The background job that writes extents and files anew, with manual time. */
+
 import type { CID } from 'multiformats/cid'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
@@ -12,7 +13,7 @@ import {
   segmentsOf,
 } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { Rewriter } from '../../src/write/index.js'
+import { rewriter } from '../../src/write/index.js'
 import { place } from '../metadata/namespace-support.js'
 import { CHUNK_BYTES, randomBytes } from '../support/data.js'
 import { edit, NamespaceWorld, putBytes, SELF, writeAt } from '../support/namespace.js'
@@ -31,7 +32,7 @@ async function cluster(others = 2) {
   const overview = { index: new ExtentIndex() }
   let ms = 0
   const looks = [SELF, ...it.others.map(({ peerId }) => peerId)].map((peerId) => {
-    let wake = () => rewriter.start()
+    let wake = () => worker.start()
     let onEnd = () => {}
     const after = (_: number, run: () => void) => {
       wake = async () => run()
@@ -48,8 +49,8 @@ async function cluster(others = 2) {
       timers: { after },
       log: silentLog,
     }
-    const rewriter = new Rewriter(components, { peerId })
-    onTestFinished(() => rewriter.stop())
+    const worker = rewriter(components, { peerId })
+    onTestFinished(() => worker.stop())
     return () =>
       new Promise<void>((resolve) => {
         onEnd = resolve

@@ -1,28 +1,21 @@
 /** Runs on the leader: removes objects, earlier versions and unfinished uploads when the rules of their bucket say so. */
+
 import {
   type AbortOptions,
-  type Clock,
   confirmedNow,
   DAY_MS,
-  PacedWorker,
-  type Part,
-  type Timers,
+  type PacedWorker,
   toDpsError,
 } from '../../base/index.js'
-import { isLeading, type MetadataClient } from '../../metadata/index.js'
-import type { Log } from '../../observability/index.js'
+import type { LeaderWorkerComponents } from '../../metadata/index.js'
+import { leaderWorker } from '../../metadata/index.js'
 import type { Buckets } from './buckets.js'
 import { objectOf } from './entries.js'
 import type { LifecycleRule } from './settings.js'
 import type { VersionPage } from './versions.js'
 
-export interface LifecycleComponents {
-  metadata: Pick<MetadataClient, 'status' | 'execute'>
+export interface LifecycleComponents extends LeaderWorkerComponents {
   buckets: Buckets
-  /** The cluster's clock. */
-  clock: Pick<Clock, 'now' | 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 const INTERVAL_MS = 3_600_000
@@ -32,47 +25,31 @@ const FIRST_MS = 60_000
 const SHARE = 0.5
 const PAGE = 256
 
-export class BucketLifecycle implements Part {
-  readonly serviceId = 'bucket-lifecycle'
-  readonly #components: LifecycleComponents
-  readonly #worker: PacedWorker
+export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
+  return leaderWorker(components, (signal) => look({ signal }), {
+    name: 's3-lifecycle',
+    task: 'expire objects',
+    everyMs: INTERVAL_MS,
+    delayMs: FIRST_MS,
+    retryMinMs: FIRST_MS,
+    share: SHARE,
+  })
 
-  constructor(components: LifecycleComponents) {
-    this.#components = components
-    // The next leader continues. Looking at the same objects twice is harmless.
-    this.#worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
-      name: 's3-lifecycle',
-      share: SHARE,
-      retryMinMs: FIRST_MS,
-      onError: (err) =>
-        components.log.debug({ component: 's3', err }, 'could not expire objects; trying again'),
-    })
-  }
-
-  async start(): Promise<void> {
-    this.#worker.start(FIRST_MS)
-  }
-
-  async stop(): Promise<void> {
-    await this.#worker.stop()
-  }
-
-  async #look(options: { signal: AbortSignal }): Promise<number> {
-    const { metadata, buckets } = this.#components
-    if (!isLeading(metadata)) return INTERVAL_MS
+  async function look(options: { signal: AbortSignal }): Promise<number> {
+    const { buckets } = components
     for (const { name } of await buckets.list(options)) {
       const { lifecycle = [] } = await buckets.settings(name, options)
-      for (const rule of lifecycle) if (rule.isEnabled) await this.#apply(name, rule, options)
+      for (const rule of lifecycle) if (rule.isEnabled) await apply(name, rule, options)
     }
     return INTERVAL_MS
   }
 
-  async #apply(bucket: string, rule: LifecycleRule, options: AbortOptions): Promise<void> {
-    const nowMs = confirmedNow(this.#components.clock)
-    await expireObjects(this.#components.buckets, bucket, rule, { nowMs, ...options })
-    await expireVersions(this.#components, bucket, rule, { nowMs, ...options })
-    await expireMarkers(this.#components.buckets, bucket, rule, options)
-    await expireUploads(this.#components.buckets, bucket, rule, { nowMs, ...options })
+  async function apply(bucket: string, rule: LifecycleRule, options: AbortOptions): Promise<void> {
+    const nowMs = confirmedNow(components.clock)
+    await expireObjects(components.buckets, bucket, rule, { nowMs, ...options })
+    await expireVersions(components, bucket, rule, { nowMs, ...options })
+    await expireMarkers(components.buckets, bucket, rule, options)
+    await expireUploads(components.buckets, bucket, rule, { nowMs, ...options })
   }
 }
 

@@ -7,6 +7,7 @@ import {
   type Clock,
   DpsError,
   delay,
+  type PacedWorker,
   type Part,
   type Timers,
   toDpsError,
@@ -50,12 +51,12 @@ import { mayManage } from '../users/index.js'
 import { checkMajorityWithout } from './majority.js'
 import { MemberServer } from './member-server.js'
 import { ClusterMembership, type ClusterMembershipComponents } from './membership.js'
-import { type MembershipInit, MembershipWorker } from './membership-worker.js'
+import { type MembershipInit, membershipWorker } from './membership-worker.js'
 import { measureCluster } from './metrics.js'
 import { ClusterMoves, type JoinOptions } from './moves.js'
 import { EXAMPLES, type OnlyCopies, onlyCopiesOf } from './only-copies.js'
 import { planRevocation, type RevocationPlan } from './revocation-plan.js'
-import { RevocationWorker } from './revocation-worker.js'
+import { revocationWorker } from './revocation-worker.js'
 import {
   clockWarnings,
   clusterStatus,
@@ -133,8 +134,8 @@ export class Cluster implements Part {
   readonly #init: ClusterInit
   readonly #membership: ClusterMembership
   readonly #client: MemberClient | undefined
-  readonly #worker: MembershipWorker
-  readonly #revocations: RevocationWorker
+  readonly #worker: PacedWorker
+  readonly #revocations: PacedWorker
   readonly #upkeep: ClusterUpkeep
   readonly #moves: ClusterMoves
   /** Handles requests on `/dps/cluster`; see `calls.ts`. */
@@ -167,12 +168,12 @@ export class Cluster implements Part {
     measureCluster(components.metrics, membership)
     this.#client = network === undefined ? undefined : new MemberClient(network)
     this.server = new MemberServer({ membership, metadata, clock, log })
-    this.#worker = new MembershipWorker(
+    this.#worker = membershipWorker(
       { metadata, runner: () => this.#membership.runner, clock, timers, log },
       init,
     )
     const { memberKeys } = components
-    this.#revocations = new RevocationWorker({
+    this.#revocations = revocationWorker({
       membership,
       metadata,
       memberKeys,

@@ -3,7 +3,7 @@ export { AutomaticJoin } from './automatic-join.js'
 export { Cluster } from './cluster.js'
 export { DeviceContacts } from './device-contacts.js'
 export { Drills } from './drills.js'
-export { MembershipWorker } from './membership-worker.js'
+export { membershipWorker } from './membership-worker.js'
 export { NoTransport } from './no-transport.js'
 export { recordsWithoutLeader } from './presence.js'
 export {

@@ -12,7 +12,6 @@ import {
   confirmedNow,
   DpsError,
   PacedWorker,
-  type Part,
   type Timers,
   toDpsError,
 } from '../../base/index.js'
@@ -61,79 +60,58 @@ const PRUNE_EVERY_MS = 10 * 60_000
  */
 const ARRIVAL_MS = 10 * 60_000
 
-export class MembershipWorker implements Part {
-  readonly serviceId = 'membership'
-  readonly #components: MembershipComponents
-  readonly #init: Required<MembershipInit>
-  readonly #log: Log
-  readonly #worker: PacedWorker
+export function membershipWorker(
+  components: MembershipComponents,
+  options: MembershipInit = {},
+): PacedWorker {
+  const log = components.log.child({ component: 'membership', service_id: 'membership' })
+  const init = {
+    checkMs: 1_000,
+    suspectAfterMs: 5_000,
+    offlineAfterMs: 25_000,
+    replaceAfterMs: 600_000,
+    ...options,
+  }
   /** Monotonic time since which this node is the leader and knows the member. */
-  readonly #sinceMs = new Map<NodeId, number>()
+  const sinceMs = new Map<NodeId, number>()
   /** The leader before this node became the leader. */
-  #formerLeader: NodeId | undefined
-  #prunedAtMs = 0
-
-  constructor(components: MembershipComponents, init: MembershipInit = {}) {
-    this.#components = components
-    this.#log = components.log.child({ component: 'membership', service_id: this.serviceId })
-    this.#init = {
-      checkMs: 1_000,
-      suspectAfterMs: 5_000,
-      offlineAfterMs: 25_000,
-      replaceAfterMs: 600_000,
-      ...init,
-    }
-    this.#worker = new PacedWorker(components, (signal) => this.#look(signal), {
-      name: 'membership',
-      retryMinMs: this.#init.checkMs,
-      onError: (err) =>
-        this.#log.debug({ err }, 'a check of the members failed and will be repeated'),
-    })
-  }
-
-  /** Idempotent. */
-  async start(): Promise<void> {
-    this.#worker.start()
-  }
-
-  stop(): Promise<void> {
-    return this.#worker.stop()
-  }
-
-  /** Checks now, because something has changed. Cheap if this node is not the leader. */
-  wake(): void {
-    this.#worker.wake()
-  }
+  let formerLeader: NodeId | undefined
+  let prunedAtMs = 0
+  return new PacedWorker(components, (signal) => look(signal), {
+    name: 'membership',
+    retryMinMs: init.checkMs,
+    onError: (err) => log.debug({ err }, 'a check of the members failed and will be repeated'),
+  })
 
   /** @returns milliseconds until the next check, or undefined to check only after `wake` */
-  async #look(signal: AbortSignal): Promise<number | undefined> {
-    const runner = this.#components.runner()
+  async function look(signal: AbortSignal): Promise<number | undefined> {
+    const runner = components.runner()
     const status = runner?.status()
     if (runner === undefined || status === undefined || status.role !== 'leader') {
-      this.#sinceMs.clear()
-      this.#formerLeader = status?.leader ?? this.#formerLeader
+      sinceMs.clear()
+      formerLeader = status?.leader ?? formerLeader
       return undefined
     }
-    const nowMs = this.#components.clock.monotonicMs()
+    const nowMs = components.clock.monotonicMs()
     const { voters, learners } = status.configuration
     const members = new Set([...voters, ...learners])
-    this.#keepSince(members, (id) => {
+    keepSince(members, (id) => {
       // A follower hears only from its leader, so only for the former leader does earlier silence count.
-      return id === this.#formerLeader ? nowMs - (status.heardMs.get(id) ?? 0) : nowMs
+      return id === formerLeader ? nowMs - (status.heardMs.get(id) ?? 0) : nowMs
     })
     // Silence counts only from the time when this node became the leader and the member had joined.
-    const knownMs = (id: NodeId) => nowMs - (this.#sinceMs.get(id) ?? nowMs)
+    const knownMs = (id: NodeId) => nowMs - (sinceMs.get(id) ?? nowMs)
     const silenceMs = (id: NodeId) =>
       id === runner.id
         ? 0
         : Math.min(status.heardMs.get(id) ?? Number.POSITIVE_INFINITY, knownMs(id))
-    const view = await this.#components.metadata.read({ stale: true, signal })
+    const view = await components.metadata.read({ stale: true, signal })
     const records = await listNodes(view, { signal })
     // The command that creates the cluster has not been applied yet.
-    if (records.length === 0) return this.#init.checkMs
+    if (records.length === 0) return init.checkMs
     // The state may contain a change of members slightly before the runner's status shows it.
     const isCurrent = status.applied >= view.appliedIndex
-    if (await this.#observe(records, { members, isCurrent, silenceMs, knownMs, signal })) {
+    if (await observe(records, { members, isCurrent, silenceMs, knownMs, signal })) {
       return 0
     }
     const facts = new Map<NodeId, MemberFacts>()
@@ -150,15 +128,15 @@ export class MembershipWorker implements Part {
       configuration: status.configuration,
       records,
       facts,
-      nowMs: this.#components.clock.now(),
-      replaceAfterMs: this.#init.replaceAfterMs,
+      nowMs: components.clock.now(),
+      replaceAfterMs: init.replaceAfterMs,
     })
     if (step !== undefined) {
-      await this.#take(step, runner, signal)
+      await take(step, runner, signal)
       return 0
     }
-    await this.#stay(records, signal)
-    await this.#prune(nowMs, signal)
+    await stay(records, signal)
+    await prune(nowMs, signal)
     // Without other members nobody can go offline.
     if (members.size === 1) return PRUNE_EVERY_MS
     const isComing = [...members].some((id) => {
@@ -166,7 +144,7 @@ export class MembershipWorker implements Part {
       // A new leader hears from the others within milliseconds, so check again soon.
       return online ? !caughtUp && learners.includes(id) : knownMs(id) < ALIVE_MS
     })
-    const { checkMs, suspectAfterMs } = this.#init
+    const { checkMs, suspectAfterMs } = init
     if (isComing) return Math.min(CATCHING_UP_MS, checkMs)
     const isCalm = records.every(
       ({ state, leaving }) => state === 'removed' || (state === 'online' && !leaving),
@@ -176,13 +154,13 @@ export class MembershipWorker implements Part {
     return Math.max(checkMs, suspectAfterMs - Math.max(...[...members].map(silenceMs)))
   }
 
-  #keepSince(members: ReadonlySet<NodeId>, begunMs: (id: NodeId) => number): void {
-    for (const id of this.#sinceMs.keys()) if (!members.has(id)) this.#sinceMs.delete(id)
-    for (const id of members) if (!this.#sinceMs.has(id)) this.#sinceMs.set(id, begunMs(id))
+  function keepSince(members: ReadonlySet<NodeId>, begunMs: (id: NodeId) => number): void {
+    for (const id of sinceMs.keys()) if (!members.has(id)) sinceMs.delete(id)
+    for (const id of members) if (!sinceMs.has(id)) sinceMs.set(id, begunMs(id))
   }
 
   /** @returns whether records changed, so that the caller must read them again */
-  async #observe(
+  async function observe(
     records: readonly NodeRecord[],
     facts: {
       members: ReadonlySet<NodeId>
@@ -193,7 +171,7 @@ export class MembershipWorker implements Part {
       signal: AbortSignal
     },
   ): Promise<boolean> {
-    const { suspectAfterMs, offlineAfterMs } = this.#init
+    const { suspectAfterMs, offlineAfterMs } = init
     const { members, signal } = facts
     let changed = false
     for (const record of records) {
@@ -206,23 +184,23 @@ export class MembershipWorker implements Part {
           // Its request to leave was cancelled after it had been removed from the configuration. The node may
           // have deleted its votes, so it can't return with this id and must join again.
           const member = { peerId, incarnation }
-          if (isUnseen(record)) await this.#execute({ type: 'awaitNode', ...member }, signal)
+          if (isUnseen(record)) await execute({ type: 'awaitNode', ...member }, signal)
           else if (facts.isCurrent) {
-            await this.#execute({ type: 'retireNode', ...member, revocation: 'owner' }, signal)
+            await execute({ type: 'retireNode', ...member, revocation: 'owner' }, signal)
           }
           changed = true
           continue
         }
-        await this.#execute({ type: 'forgetNode', peerId, incarnation }, signal)
-        this.#log.info({ peer: peerId }, 'the node is no longer a member')
+        await execute({ type: 'forgetNode', peerId, incarnation }, signal)
+        log.info({ peer: peerId }, 'the node is no longer a member')
         changed = true
         continue
       }
       const silenceMs = facts.silenceMs(id)
       if (record.state === 'joining' && facts.knownMs(id) <= silenceMs) {
         if (record.leaving || silenceMs < ARRIVAL_MS) continue
-        await this.#execute({ type: 'giveUpNode', peerId, incarnation }, signal)
-        this.#log.info({ peer: peerId }, 'removing a node that was admitted but never answered')
+        await execute({ type: 'giveUpNode', peerId, incarnation }, signal)
+        log.info({ peer: peerId }, 'removing a node that was admitted but never answered')
         changed = true
         continue
       }
@@ -234,30 +212,30 @@ export class MembershipWorker implements Part {
       // An offline member stays offline until it is heard again. A new leader would otherwise mark it as
       // suspect.
       if (record.state === 'offline' && state === 'suspect') continue
-      await this.#execute({ type: 'observeNode', peerId, incarnation, state }, signal)
-      this.#log.info({ peer: peerId, silence_ms: Math.round(silenceMs) }, `the node is ${state}`)
+      await execute({ type: 'observeNode', peerId, incarnation, state }, signal)
+      log.info({ peer: peerId, silence_ms: Math.round(silenceMs) }, `the node is ${state}`)
       changed = true
     }
     return changed
   }
 
-  async #take(
+  async function take(
     step: MembershipStep,
     runner: Pick<RaftRunner, 'proposeChange' | 'transfer'>,
     signal: AbortSignal,
   ): Promise<void> {
     const controller = childController(signal)
     const late = new DpsError('DEADLINE_EXCEEDED', 'the change was not committed in time')
-    const cancel = this.#components.timers.after(STEP_TIMEOUT_MS, () => controller.abort(late))
+    const cancel = components.timers.after(STEP_TIMEOUT_MS, () => controller.abort(late))
     try {
       if (step.kind === 'transfer') {
-        this.#log.info({ to: step.target }, 'transferring the leadership')
+        log.info({ to: step.target }, 'transferring the leadership')
         await runner.transfer(step.target, { signal: controller.signal })
         return
       }
       const change = { kind: CHANGES[step.kind], id: step.id, context: new Uint8Array(0) }
       await runner.proposeChange(change, { signal: controller.signal })
-      this.#log.info({ member: step.id }, CHANGE_MESSAGES[step.kind])
+      log.info({ member: step.id }, CHANGE_MESSAGES[step.kind])
     } finally {
       cancel()
       controller.dispose()
@@ -265,31 +243,31 @@ export class MembershipWorker implements Part {
   }
 
   /** If all members have asked to leave, the last one stays, so that other nodes can still join. */
-  async #stay(records: readonly NodeRecord[], signal: AbortSignal): Promise<void> {
+  async function stay(records: readonly NodeRecord[], signal: AbortSignal): Promise<void> {
     const [last, ...others] = records.filter(({ state }) => state !== 'removed')
     if (last === undefined || others.length > 0 || !last.leaving) return
     const { peerId, incarnation, wantedRole } = last
-    await this.#execute({ type: 'setWantedRole', peerId, incarnation, wantedRole }, signal)
+    await execute({ type: 'setWantedRole', peerId, incarnation, wantedRole }, signal)
   }
 
   /** Deletes expired invitations. */
-  async #prune(nowMs: number, signal: AbortSignal): Promise<void> {
-    if (nowMs - this.#prunedAtMs < PRUNE_EVERY_MS) return
-    this.#prunedAtMs = nowMs
-    const view = await this.#components.metadata.read({ stale: true, signal })
-    const wallMs = confirmedNow(this.#components.clock)
+  async function prune(nowMs: number, signal: AbortSignal): Promise<void> {
+    if (nowMs - prunedAtMs < PRUNE_EVERY_MS) return
+    prunedAtMs = nowMs
+    const view = await components.metadata.read({ stale: true, signal })
+    const wallMs = confirmedNow(components.clock)
     const all = await listInvitations(view, { signal })
     const ids = all.filter(({ expiresAtMs }) => expiresAtMs <= wallMs).map(({ id }) => id)
     if (ids.length === 0) return
-    await this.#execute({ type: 'pruneInvitations', ids: ids.slice(0, PRUNE_IDS_MAX) }, signal)
+    await execute({ type: 'pruneInvitations', ids: ids.slice(0, PRUNE_IDS_MAX) }, signal)
   }
 
-  async #execute(
+  async function execute(
     command: Parameters<MetadataClient['execute']>[0],
     signal: AbortSignal,
   ): Promise<void> {
     try {
-      await this.#components.metadata.execute(command, { signal, timeoutMs: STEP_TIMEOUT_MS })
+      await components.metadata.execute(command, { signal, timeoutMs: STEP_TIMEOUT_MS })
     } catch (error) {
       // Another command changed the member first. The next check sees the current state.
       if (toDpsError(error).code !== 'NOT_FOUND') throw error

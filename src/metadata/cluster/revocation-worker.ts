@@ -4,13 +4,7 @@
  * The record of the node says what is left to do, so a new leader continues after a crash. The worker begins only when
  * the node is out of Raft's configuration. From then on the node can issue nothing, and gets no new key.
  */
-import {
-  type AbortOptions,
-  type Clock,
-  PacedWorker,
-  type Part,
-  type Timers,
-} from '../../base/index.js'
+import { type AbortOptions, type Clock, PacedWorker, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import type { MetadataClient } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
@@ -33,37 +27,16 @@ export interface RevocationWorkerComponents {
 
 const RETRY_MS = 1_000
 
-export class RevocationWorker implements Part {
-  readonly serviceId = 'revocation'
-  readonly #components: RevocationWorkerComponents
-  readonly #worker: PacedWorker
+export function revocationWorker(components: RevocationWorkerComponents): PacedWorker {
+  return new PacedWorker(components, (signal) => step({ signal }), {
+    name: 'revocation',
+    retryMinMs: RETRY_MS,
+    onError: (err) =>
+      components.log.debug({ err }, 'could not revoke the credentials of a removed node yet'),
+  })
 
-  constructor(components: RevocationWorkerComponents) {
-    this.#components = components
-    this.#worker = new PacedWorker(components, (signal) => this.#step({ signal }), {
-      name: 'revocation',
-      retryMinMs: RETRY_MS,
-      onError: (err) =>
-        components.log.debug({ err }, 'could not revoke the credentials of a removed node yet'),
-    })
-  }
-
-  /** Idempotent. */
-  async start(): Promise<void> {
-    this.#worker.start()
-  }
-
-  stop(): Promise<void> {
-    return this.#worker.stop()
-  }
-
-  /** Checks now, because the leader or a node record has changed. */
-  wake(): void {
-    this.#worker.wake()
-  }
-
-  async #step(options: AbortOptions): Promise<number | undefined> {
-    const { membership, metadata, memberKeys, log } = this.#components
+  async function step(options: AbortOptions): Promise<number | undefined> {
+    const { membership, metadata, memberKeys, log } = components
     if (membership.status()?.role !== 'leader') return undefined
     const { peerId } =
       membership.members.records.find(
@@ -76,7 +49,7 @@ export class RevocationWorker implements Part {
     if (state !== 'removed' || revocation === undefined) return undefined
     const { revoked } = await planRevocation(view, { peerId, revocation }, options)
     if (revoked.length > 0) {
-      await this.#revoke(revoked, view, options)
+      await revoke(revoked, view, options)
       // Plans again, because one of these credentials may have created another one meanwhile.
       return 0
     }
@@ -91,12 +64,12 @@ export class RevocationWorker implements Part {
   }
 
   /** May leave some for the next step. */
-  async #revoke(
+  async function revoke(
     credentials: readonly ListedCredential[],
     view: View,
     options: AbortOptions,
   ): Promise<void> {
-    const { metadata } = this.#components
+    const { metadata } = components
     const idsOf = (...kinds: ListedCredential['kind'][]) =>
       credentials.filter(({ kind }) => kinds.includes(kind)).map(({ id }) => id)
     const invitations = idsOf('invitation').slice(0, PRUNE_IDS_MAX)

@@ -1,5 +1,5 @@
 /** Runs on the leader: seals the metadata some time after it has changed, and releases old states. */
-import { type Clock, confirmedNow, PacedWorker, type Part, type Timers } from '../../base/index.js'
+import { type Clock, confirmedNow, PacedWorker, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { isLeading, type Metadata } from '../client/index.js'
 import type { AppliedListener, Getter } from '../machine/index.js'
@@ -45,87 +45,72 @@ export const SIGNING_MS = 5 * 60_000
 /** The time doubles for each further unsigned seal, so that a very large state gets a block too. This is the most. */
 const SIGNING_MS_MAX = 32 * SIGNING_MS
 
-export class SealSchedule implements Part {
-  readonly serviceId = 'seal-schedule'
-  readonly #components: SealScheduleComponents
-  readonly #intervalMs: number
-  readonly #worker: PacedWorker
+export function sealSchedule(
+  components: SealScheduleComponents,
+  { intervalMs }: SealScheduleInit,
+): PacedWorker {
   /** The index of the seal that the changes below follow. */
-  #index: number | undefined
-  #changes = 0
+  let index: number | undefined
+  let changes = 0
   /** When the first of these changes was applied. */
-  #changedMs = 0
+  let changedMs = 0
   /** When the seal was applied. */
-  #sealedMs = 0
-  #signingMs = SIGNING_MS
+  let sealedMs = 0
+  let signingMs = SIGNING_MS
   /** When the running time was last reported. */
-  #countedMs = 0
-  #unfollow = () => {}
-
-  constructor(components: SealScheduleComponents, { intervalMs }: SealScheduleInit) {
-    this.#components = components
-    this.#intervalMs = intervalMs
-    this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
-      name: 'seal-schedule',
-      retryMinMs: RETRY_MS,
-      onError: (err) =>
-        components.log.debug({ component: 'history', err }, 'could not seal the metadata'),
-    })
-  }
-
-  async start(): Promise<void> {
-    this.#countedMs = this.#components.clock.monotonicMs()
-    this.#unfollow = this.#components.metadata.onApplied((...applied) => this.#count(...applied))
-    this.#worker.start()
-  }
-
-  async stop(): Promise<void> {
-    this.#unfollow()
-    await this.#worker.stop()
-  }
-
+  let countedMs = 0
   /** Every member counts the changes, so that a new leader knows how old they are. */
-  #count: AppliedListener = (keys, state) => {
+  const count: AppliedListener = (keys, state) => {
     const isSeal = keys === 'all' || keys.includes(SEAL_KEY)
-    const index = isSeal ? readSeal(state)?.block.index : this.#index
-    const changes = keys === 'all' ? unknownChanges(state) : keys.filter(isSealed).length
-    const nowMs = this.#components.clock.monotonicMs()
-    if (keys === 'all' || keys.includes(RETENTION_KEY)) this.#countedMs = nowMs
-    if (this.#changes === 0 && changes > 0) this.#changedMs = nowMs
-    this.#changes += changes
-    if (index === this.#index) return
-    this.#index = index
-    this.#sealedMs = nowMs
+    const newest = isSeal ? readSeal(state)?.block.index : index
+    const added = keys === 'all' ? unknownChanges(state) : keys.filter(isSealed).length
+    const nowMs = components.clock.monotonicMs()
+    if (keys === 'all' || keys.includes(RETENTION_KEY)) countedMs = nowMs
+    if (changes === 0 && added > 0) changedMs = nowMs
+    changes += added
+    if (newest === index) return
+    index = newest
+    sealedMs = nowMs
     // A seal is the last of the entries with which it is applied, so it contains their changes.
-    if (keys !== 'all') this.#changes = 0
+    if (keys !== 'all') changes = 0
   }
+  return new PacedWorker(components, (signal) => step(signal), {
+    name: 'seal-schedule',
+    follow() {
+      countedMs = components.clock.monotonicMs()
+      return [components.metadata.onApplied(count)]
+    },
+    retryMinMs: RETRY_MS,
+    onError: (err) =>
+      components.log.debug({ component: 'history', err }, 'could not seal the metadata'),
+  })
 
   /** Every member follows the reports, so a new leader continues after the last one. */
-  async #countRunning(state: Getter, signal: AbortSignal): Promise<void> {
-    const { metadata, clock } = this.#components
-    const ranMs = Math.floor(clock.monotonicMs() - this.#countedMs)
+  async function countRunning(state: Getter, signal: AbortSignal): Promise<void> {
+    const { metadata, clock } = components
+    const ranMs = Math.floor(clock.monotonicMs() - countedMs)
     if (retentionOf(state).lockMs === 0 || ranMs < REPORT_MS) return
     await metadata.execute({ type: 'countRunning', ranMs }, { signal })
   }
 
-  async #step(signal: AbortSignal): Promise<number> {
-    const { metadata, clock } = this.#components
-    const soonMs = this.#intervalMs === 0 ? RELEASE_MS : this.#intervalMs / SOONER
+  async function step(signal: AbortSignal): Promise<number> {
+    const { metadata, clock } = components
+    const soonMs = intervalMs === 0 ? RELEASE_MS : intervalMs / SOONER
     if (!isLeading(metadata)) return soonMs
     const state = await metadata.read({ stale: true })
-    await this.#countRunning(state, signal)
+    await countRunning(state, signal)
     const heights = releasedBlocks(retainedBlocks(state), confirmedNow(clock), retentionOf(state))
     if (heights.length > 0) await metadata.execute({ type: 'releaseBlocks', heights }, { signal })
-    if (this.#intervalMs === 0) return soonMs
+    if (intervalMs === 0) return soonMs
     const seal = readSeal(state)
     const isUnfinished = seal !== undefined && agreedRoot(seal) === undefined
-    if (!isUnfinished) this.#signingMs = SIGNING_MS
-    if (this.#changes === 0 && !isUnfinished) return soonMs
-    const waitMs = this.#changes >= CHANGES_MANY ? soonMs : this.#intervalMs
-    const dueMs = isUnfinished ? this.#sealedMs + this.#signingMs : this.#changedMs + waitMs
+    if (!isUnfinished) signingMs = SIGNING_MS
+    if (changes === 0 && !isUnfinished) return soonMs
+    const waitMs = changes >= CHANGES_MANY ? soonMs : intervalMs
+    const dueMs = isUnfinished ? sealedMs + signingMs : changedMs + waitMs
     if (clock.monotonicMs() < dueMs) return soonMs
     await metadata.execute(newSeal(), { signal })
-    if (isUnfinished) this.#signingMs = Math.min(SIGNING_MS_MAX, 2 * this.#signingMs)
+    if (isUnfinished) signingMs = Math.min(SIGNING_MS_MAX, 2 * signingMs)
     return soonMs
   }
 }

@@ -82,8 +82,6 @@ export {
   publicFileKey,
   readExpiryKey,
   TOTALS_KEY,
-  touchesFolderPolicies,
-  touchesTrash,
   transactionKey,
   trashKey,
 } from './keys.js'

@@ -125,11 +125,6 @@ export function changedFolderKey(id: DirectoryId): KeyText {
 
 export const CHANGED_FOLDERS_RANGE = rangeOf(PREFIX.changedFolders)
 
-/** Whether a command that wrote these keys changed the policy of a folder. */
-export function touchesFolderPolicies(keys: readonly KeyText[]): boolean {
-  return keys.some((key) => key.startsWith(PREFIX.changedFolders))
-}
-
 export function expiryKey(expiresAtMs: number, directory: DirectoryId, name: string): KeyText {
   return keyOf(PREFIX.expiries, expiresAtMs, directory, '/', name)
 }
@@ -157,11 +152,6 @@ export function trashKey(id: DirectoryId): KeyText {
 }
 
 export const TRASH_RANGE = rangeOf(PREFIX.detached)
-
-/** Whether a command that wrote these keys detached a directory, or removed a detached one. */
-export function touchesTrash(keys: readonly KeyText[]): boolean {
-  return keys.some((key) => key.startsWith(PREFIX.detached))
-}
 
 /** The id in a key made by {@link transactionKey}, {@link trashKey}, {@link changedFolderKey} or {@link pastVersionKey}. */
 export function numberOfKey(key: Uint8Array): number {

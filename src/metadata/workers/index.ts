@@ -1,5 +1,7 @@
 /** Background work of the leader on the state: expiry, pruning, inherited policies. */
-export { FolderPolicyWorker } from './folder-policy-worker.js'
-export { NamespaceJanitor } from './janitor.js'
-export { SessionSweeper } from './session-sweeper.js'
-export { TokenSweeper } from './token-sweeper.js'
+export { folderPolicyWorker } from './folder-policy-worker.js'
+export { namespaceJanitor } from './janitor.js'
+export type { LeaderWorkerComponents } from './leader-worker.js'
+export { leaderWorker } from './leader-worker.js'
+export { sessionSweeper } from './session-sweeper.js'
+export { tokenSweeper } from './token-sweeper.js'

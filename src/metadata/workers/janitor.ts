@@ -2,19 +2,10 @@
  * Runs on the leader: removes expired entries, deletes the entries of removed directories, closes expired
  * transactions, deletes locks of former nodes, and drops old past versions.
  */
-import {
-  type AbortOptions,
-  CLOCK_TOLERANCE_MS,
-  type Clock,
-  confirmedNow,
-  PacedWorker,
-  type Part,
-  type Timers,
-} from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
-import { isLeading, type MetadataClient } from '../client/index.js'
+
+import { CLOCK_TOLERANCE_MS, confirmedNow } from '../../base/index.js'
 import { abandonedLocks } from '../locks/index.js'
-import { bytesOfKey, type Getter, type KeyText } from '../machine/index.js'
+import { bytesOfKey, type Getter, type KeyText, PREFIX } from '../machine/index.js'
 import {
   CLOSE_TRANSACTIONS_MAX,
   detachedDirectories,
@@ -28,19 +19,13 @@ import {
   quotasAbove,
   readExpiryKey,
   spanOf,
-  touchesTrash,
   transactions,
   undoWindows,
   versioningOf,
 } from '../namespace/index.js'
 import { isRetained, retainedBlocks } from '../seals/index.js'
-
-export interface NamespaceJanitorComponents {
-  metadata: Pick<MetadataClient, 'status' | 'read' | 'execute' | 'onChange' | 'onApplied'>
-  clock: Clock
-  timers: Pick<Timers, 'after'>
-  log: Log
-}
+import type { LeaderWorkerComponents } from './leader-worker.js'
+import { leaderWorker } from './leader-worker.js'
 
 /** Time between two searches for expired transactions. */
 const INTERVAL_MS = 60_000
@@ -51,80 +36,40 @@ const DROPPED_AT_ONCE = 256
 /** Deleting a large folder takes long, so half of the time stays free for other commands. */
 const PRUNE_SHARE = 0.5
 
-export class NamespaceJanitor implements Part {
-  readonly serviceId = 'namespace-janitor'
-  readonly #components: NamespaceJanitorComponents
-  readonly #pruning: PacedWorker
-  readonly #sweeping: PacedWorker
-  readonly #dropping: PacedWorker
-  readonly #expiring: PacedWorker
+/** @returns the workers by their tasks. `pruning.settled()` resolves when a leader has no directory left to prune. */
+export function namespaceJanitor(components: LeaderWorkerComponents) {
   /** When the expiries were set that are younger than an unconfirmed jump of the clock, by their keys. */
-  readonly #expirySetMs = new Map<KeyText, number>()
-  #unhook: () => void = () => {}
-
-  constructor(components: NamespaceJanitorComponents) {
-    this.#components = components
-    const report = (what: string) => (err: unknown) =>
-      components.log.debug({ component: 'metadata', err }, `could not ${what}; trying again`)
-    // The next leader continues. Pruning the same names twice is harmless.
-    this.#pruning = new PacedWorker(components, (signal) => this.#prune({ signal }), {
+  const expirySetMs = new Map<KeyText, number>()
+  return {
+    pruning: leaderWorker(components, (signal) => prune({ signal }), {
       name: 'removed-folders',
+      task: 'delete the entries of removed folders',
+      wakeOn: [PREFIX.detached],
       share: PRUNE_SHARE,
-      onError: report('delete the entries of removed folders'),
-    })
-    this.#sweeping = new PacedWorker(components, (signal) => this.#sweep({ signal }), {
+    }),
+    sweeping: leaderWorker(components, (signal) => sweep({ signal }), {
       name: 'transaction-expiry',
-      retryMinMs: INTERVAL_MS,
-      onError: report('close expired transactions'),
-    })
-    this.#dropping = new PacedWorker(components, (signal) => this.#drop({ signal }), {
+      task: 'close expired transactions',
+      everyMs: INTERVAL_MS,
+    }),
+    dropping: leaderWorker(components, (signal) => dropVersions({ signal }), {
       name: 'version-expiry',
+      task: 'drop old past versions',
+      everyMs: INTERVAL_MS,
+      retryMinMs: 1_000,
       share: PRUNE_SHARE,
-      onError: report('drop old past versions'),
-    })
-    this.#expiring = new PacedWorker(components, (signal) => this.#expire({ signal }), {
+    }),
+    expiring: leaderWorker(components, (signal) => expire({ signal }), {
       name: 'entry-expiry',
+      task: 'remove expired entries',
+      wakeOn: [PREFIX.expiries],
+      follow: () => [components.metadata.onApplied(noteExpiries)],
       retryMinMs: INTERVAL_MS,
-      onError: report('remove expired entries'),
-    })
+    }),
   }
 
-  async start(): Promise<void> {
-    const { metadata } = this.#components
-    const offChange = metadata.onChange(() => {
-      this.#pruning.wake()
-      this.#expiring.wake()
-    })
-    const offApplied = metadata.onApplied((keys, state) => {
-      if (keys === 'all' || touchesTrash(keys)) this.#pruning.wake()
-      if (keys !== 'all' && !keys.some(isExpiryKey)) return
-      this.#noteExpiries(keys, state)
-      this.#expiring.wake()
-    })
-    this.#unhook = () => {
-      offChange()
-      offApplied()
-    }
-    this.#pruning.start()
-    this.#sweeping.start(INTERVAL_MS)
-    this.#dropping.start(INTERVAL_MS)
-    this.#expiring.start()
-  }
-
-  async stop(): Promise<void> {
-    this.#unhook()
-    const workers = [this.#pruning, this.#sweeping, this.#dropping, this.#expiring]
-    await Promise.all(workers.map((worker) => worker.stop()))
-  }
-
-  /** Resolves when this node, if it is the leader, has no directory left to prune. */
-  async settled(options: AbortOptions = {}): Promise<void> {
-    await this.#pruning.settled(options)
-  }
-
-  async #prune(options: { signal: AbortSignal }): Promise<number | undefined> {
-    const { metadata, log } = this.#components
-    if (!isLeading(metadata)) return undefined
+  async function prune(options: { signal: AbortSignal }): Promise<number | undefined> {
+    const { metadata, log } = components
     const view = await metadata.read({ stale: true })
     const directories = await detachedDirectories(view, DIRECTORIES_AT_ONCE, options)
     let done = false
@@ -149,9 +94,8 @@ export class NamespaceJanitor implements Part {
    * Drops expired past versions, the oldest first. Versions whose content a kept block needs stay longer. Under a quota they
    * leave the trash all the same, so that they take none of its room.
    */
-  async #drop(options: { signal: AbortSignal }): Promise<number> {
-    const { metadata, clock } = this.#components
-    if (!isLeading(metadata)) return INTERVAL_MS
+  async function dropVersions(options: { signal: AbortSignal }): Promise<number> {
+    const { metadata, clock } = components
     const view = await metadata.read({ stale: true })
     const nowMs = clock.now()
     const windows = undoWindows(view)
@@ -185,28 +129,28 @@ export class NamespaceJanitor implements Part {
     return isLeft ? 0 : INTERVAL_MS
   }
 
-  #noteExpiries(keys: readonly KeyText[] | 'all', state: Getter): void {
-    const { clock } = this.#components
+  function noteExpiries(keys: readonly KeyText[] | 'all', state: Getter): void {
+    if (keys !== 'all' && !keys.some(isExpiryKey)) return
+    const { clock } = components
     const nowMs = clock.now()
     if (keys === 'all' || confirmedNow(clock) >= nowMs) {
-      this.#expirySetMs.clear()
+      expirySetMs.clear()
       return
     }
     for (const key of keys.filter(isExpiryKey)) {
-      if (state.get(key) === undefined) this.#expirySetMs.delete(key)
+      if (state.get(key) === undefined) expirySetMs.delete(key)
       // An expiry that is over already was only moved.
       else if (readExpiryKey(bytesOfKey(key)).expiresAtMs > nowMs - CLOCK_TOLERANCE_MS)
-        this.#expirySetMs.set(key, nowMs)
+        expirySetMs.set(key, nowMs)
     }
   }
 
-  async #expire(options: { signal: AbortSignal }): Promise<number | undefined> {
-    const { metadata, clock } = this.#components
-    if (!isLeading(metadata)) return undefined
+  async function expire(options: { signal: AbortSignal }): Promise<number | undefined> {
+    const { metadata, clock } = components
     const view = await metadata.read({ stale: true })
     const nowMs = clock.now()
     const isDue = (key: KeyText, expiresAtMs: number) =>
-      expiresAtMs <= confirmedNow(clock, this.#expirySetMs.get(key))
+      expiresAtMs <= confirmedNow(clock, expirySetMs.get(key))
     const due = await expiredEntries(view, { nowMs, isDue, limit: EXPIRED_MAX, ...options })
     const { entries, nextMs } = due
     if (entries.length > 0) await metadata.execute({ type: 'expire', entries }, options)
@@ -214,9 +158,8 @@ export class NamespaceJanitor implements Part {
     return nextMs === undefined ? undefined : Math.min(INTERVAL_MS, nextMs - nowMs)
   }
 
-  async #sweep(options: { signal: AbortSignal }): Promise<number> {
-    const { metadata, clock } = this.#components
-    if (!isLeading(metadata)) return INTERVAL_MS
+  async function sweep(options: { signal: AbortSignal }): Promise<number> {
+    const { metadata, clock } = components
     let expired: number[] = []
     const close = async () => {
       const transactionIds = expired

@@ -6,7 +6,6 @@ import {
   HOUR_MS,
   PacedWorker,
   type PacedWorkerComponents,
-  type Part,
   toDpsError,
 } from '../../base/index.js'
 import type { IpfsDht } from '../../network/index.js'
@@ -27,50 +26,35 @@ export interface IpfsAnnouncerComponents extends PacedWorkerComponents {
 }
 
 /** It is connected to the DHT only while it has something to announce. */
-export class IpfsAnnouncer implements Part {
-  readonly serviceId = 'announce-ipfs'
-  readonly #components: IpfsAnnouncerComponents
-  readonly #log: Log
-  readonly #worker: PacedWorker
+export function ipfsAnnouncer(components: IpfsAnnouncerComponents): PacedWorker {
+  const log = components.log.child({ component: 'ipfs', service_id: 'announce-ipfs' })
   /** When each root must be announced again. It is not stored, because addresses may change with a restart. */
-  readonly #dueMs = new Map<string, number>()
+  const dueMs = new Map<string, number>()
+  const worker = new PacedWorker(components, (signal) => step(signal), {
+    name: 'ipfs-announcements',
+    retryMinMs: RETRY_MIN_MS,
+    retryMaxMs: HOUR_MS,
+    onError: (error) => {
+      const { message, hint } = toDpsError(error)
+      log.warn({ hint }, `could not announce in the DHT of IPFS: ${message}`)
+    },
+  })
+  components.contents.onPublish(() => worker.wake())
+  return worker
 
-  constructor(components: IpfsAnnouncerComponents) {
-    this.#components = components
-    this.#log = components.log.child({ component: 'ipfs', service_id: this.serviceId })
-    this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
-      name: 'ipfs-announcements',
-      retryMinMs: RETRY_MIN_MS,
-      retryMaxMs: HOUR_MS,
-      onError: (error) => {
-        const { message, hint } = toDpsError(error)
-        this.#log.warn({ hint }, `could not announce in the DHT of IPFS: ${message}`)
-      },
-    })
-    components.contents.onPublish(() => this.#worker.wake())
-  }
-
-  async start(): Promise<void> {
-    this.#worker.start()
-  }
-
-  stop(): Promise<void> {
-    return this.#worker.stop()
-  }
-
-  async #step(signal: AbortSignal): Promise<number | undefined> {
-    const { clock, connect } = this.#components
-    for (const [root, dueMs] of this.#dueMs) {
-      if (dueMs <= clock.monotonicMs()) this.#dueMs.delete(root)
+  async function step(signal: AbortSignal): Promise<number | undefined> {
+    const { clock, connect } = components
+    for (const [root, atMs] of dueMs) {
+      if (atMs <= clock.monotonicMs()) dueMs.delete(root)
     }
     let dht: Dht | undefined
     let failure: PromiseRejectedResult | undefined
     try {
-      for await (const roots of batches(this.#dueRoots(signal), ROOTS_AT_ONCE)) {
+      for await (const roots of batches(dueRoots(signal), ROOTS_AT_ONCE)) {
         const connected = dht ?? (await connect({ signal }))
         dht = connected
         const results = await Promise.allSettled(
-          roots.map((root) => this.#announce(connected, root, signal)),
+          roots.map((root) => announce(connected, root, signal)),
         )
         failure ??= results.find((result) => result.status === 'rejected')
       }
@@ -79,19 +63,19 @@ export class IpfsAnnouncer implements Part {
     }
     if (failure !== undefined) throw failure.reason
     // The map is in the order of the announcements.
-    const [nextMs] = this.#dueMs.values()
+    const [nextMs] = dueMs.values()
     return nextMs === undefined ? undefined : Math.max(0, nextMs - clock.monotonicMs())
   }
 
-  async *#dueRoots(signal: AbortSignal): AsyncGenerator<CID> {
-    for await (const root of this.#components.contents.roots({ signal })) {
-      if (!this.#dueMs.has(`${root}`)) yield root
+  async function* dueRoots(signal: AbortSignal): AsyncGenerator<CID> {
+    for await (const root of components.contents.roots({ signal })) {
+      if (!dueMs.has(`${root}`)) yield root
     }
   }
 
-  async #announce(dht: Dht, root: CID, signal: AbortSignal): Promise<void> {
+  async function announce(dht: Dht, root: CID, signal: AbortSignal): Promise<void> {
     const peers = await dht.announce(root.multihash.bytes, { signal })
-    this.#dueMs.set(`${root}`, this.#components.clock.monotonicMs() + RENEW_MS)
-    this.#log.info({ peers }, `announced ${root} in the DHT of IPFS`)
+    dueMs.set(`${root}`, components.clock.monotonicMs() + RENEW_MS)
+    log.info({ peers }, `announced ${root} in the DHT of IPFS`)
   }
 }
