@@ -1,5 +1,5 @@
 // Loads the bundles in `dist/`, with the code that V8 compiled for them in an earlier run. Compiling a node takes a third
-// of a second. See docs/decisions/0051-the-compiled-node-is-kept.md.
+// of a second. See docs/decisions/0066-compiled-code-is-kept.md.
 'use strict'
 
 const fs = require('node:fs')

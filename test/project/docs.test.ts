@@ -208,7 +208,9 @@ test('docs: a decision that is replaced says so, and so does the one that replac
   const saidByOld = all.flatMap(({ file, replacedBy }) =>
     replacedBy.map(({ other, inPart }) => `${other} replaces ${inPart}${file}`),
   )
-  expect(saidByOld).toContain('0090-stock-leveldb.md replaces 0067-our-own-build-of-leveldb.md')
+  expect(saidByOld).toContain(
+    '0027-unary-calls-share-a-connection.md replaces in part 0011-one-api-port.md',
+  )
   expect(saidByOld.sort()).toEqual(saidByNew.sort())
 })
 
