@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import os from 'node:os'
 import { bareStream } from './bare-stream.js'
-import { freshFetch, twoPeers } from './get.js'
+import { freshFetch, twoPeers } from './fetching.js'
 import {
   type BenchNode,
   BIN,
@@ -22,11 +22,9 @@ import {
   tempPath,
 } from './harness.js'
 import { type Kubo, kuboVersion, startKubo } from './kubo.js'
-import { findingProviders } from './lookups.js'
 import { makeFolder, SMALL_FILES } from './small-files.js'
 
 export { sink } from './bare-stream.js'
-export { serveSwarm } from './lookups.js'
 
 const SIZE = Number(process.env.BENCH_PEERS_BYTES ?? GIB)
 
@@ -152,5 +150,4 @@ export async function run(): Promise<void> {
   await intoTheStore(file)
   fs.rmSync(file)
   await twoPeers(SIZE, undefined, 1.3)
-  await findingProviders()
 }

@@ -7,6 +7,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import type { S3Access } from '../test/support/s3-client.js'
+import { bareServer } from './bare-server.js'
 import {
   GIB,
   MIB,
@@ -19,7 +20,6 @@ import {
   report,
   startNode,
 } from './harness.js'
-import { bareServer } from './http.js'
 import { firstText, LightClient } from './s3-client.js'
 import { type S3Server, serverOf, using } from './s3-servers.js'
 

@@ -1,4 +1,4 @@
-/** One limited user can't starve the owner. `npm run bench -- starving` measures how long the owner waits. */
+/** One limited user can't starve the owner. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'

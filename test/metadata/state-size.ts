@@ -1,4 +1,4 @@
-/** Measures how large the replicated state becomes. Used by a test and by `npm run bench -- spread`. */
+/** Measures how large the replicated state becomes. */
 import { EXTENT_BYTES, type PlacedHolder } from '../../src/metadata/index.js'
 import { ATTRIBUTES, addSegmentsOf, fileId, NamespaceState, place } from './namespace-support.js'
 
