@@ -18,7 +18,9 @@ import { startPeer } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
 
 test('the largest entry fits into a row', () => {
-  // Short names take the most space, because each one has a length.
+  const most = Number.MAX_SAFE_INTEGER
+  const latest = 2n ** 63n - 1n
+  const id = 2 ** 32 - 1
   const names = Array.from({ length: USER_ATTRIBUTES_MAX }, (_, at) => `user.${at.toString(36)}`)
   const user = new Map(
     names.map((name) => [
@@ -28,16 +30,16 @@ test('the largest entry fits into a row', () => {
   )
   const value = ENTRIES.encode({
     kind: 'file',
-    id: 1,
-    version: 1,
-    ctimeNs: 0n,
-    expiresAtMs: 1,
-    attributes: { mode: 0, uid: 0, gid: 0, mtimeNs: 0n, user },
+    id: most,
+    version: most,
+    ctimeNs: latest,
+    expiresAtMs: most,
+    attributes: { mode: 0o7777, uid: id, gid: id, mtimeNs: latest, user },
     fileId: new Uint8Array(36),
     sha256: new Uint8Array(32),
-    sizeBytes: 1,
+    sizeBytes: most,
     policy: 'p'.repeat(POLICY_BYTES_MAX),
-    origin: { by: 'a'.repeat(AUTHOR_BYTES_MAX), index: 1, timeMs: 1 },
+    origin: { by: 'a'.repeat(AUTHOR_BYTES_MAX), index: most, timeMs: most },
     details: new Uint8Array(DETAILS_BYTES_MAX),
   })
   expect(() => checkRow([bytesOfKey(entryKey(1, 'k'.repeat(KEY_BYTES_MAX))), value])).not.toThrow()

@@ -25,6 +25,8 @@ test.each(STATE_MESSAGES)(
       const bytes = encodeState(message, value)
       expect(decodeState(message, bytes)).toEqual(value)
       expect(bytes.length).toBeLessThanOrEqual(message.bytesMax(value))
+      if (bytes.length > 0)
+        expect(() => decodeState(message, bytes.subarray(0, -1))).toThrow(INVALID)
       // Another implementation of protobuf reads the same fields, and writes them in a way that we read.
       expect(decodeState(message, type.encode(type.decode(bytes)).finish())).toEqual(value)
     }

@@ -22,6 +22,8 @@ async function firstFailure(run: Run, from: number, to = from): Promise<RunResul
 const bundleName = (bug: string) => `bug-${bug.replace(/[^a-z]+/gi, '-')}`
 
 describe.concurrent('raft', () => {
+  let clean: Promise<string> | undefined
+
   test.for(BUGS)('finds $name', async (bug, { expect }) => {
     const { scenario, core = false, by, also = [] } = bug
     const worker = await bundleWorker(bug.patches, bundleName(bug.name))
@@ -39,6 +41,9 @@ describe.concurrent('raft', () => {
     }
     expect(found, `a seed up to ${seedsMax} in which only "${by}" finds it`).toBeDefined()
     console.log(`${bug.name}: seed ${found!.seed}`)
+    // A seed that also fails without the bug would prove nothing.
+    clean ??= bundleWorker()
+    expect(await firstFailure({ ...run, worker: await clean }, found!.seed)).toBeUndefined()
   })
 })
 
