@@ -79,35 +79,36 @@ export async function putFile(
   if (version !== undefined && !hasRead) checkVersion(view, at.place, version)
   const room = roomAt(view, at.place, { isPart: isUploadPath(at.path), caller })
   const limits = { ...room, link }
-  garbageBudget.takeWrite(limits)
   const wanted = copiesOfPut(view, policyOfNew(view, at.place, options.policy))
   const itemOf = (file: FileIdentity) =>
     fileItem(file, at.place, unsetAttributes('file', nowNs(clock)), options)
 
+  const body = options.sharesChange ? await readIfSmall(source) : source
+  if (body instanceof Uint8Array) {
+    checkRoom(room, body.length)
+    garbageBudget.takeWrite(limits, body.length)
+    const tree = await smallTree(body, hashes, chunking)
+    const { cid, sizeBytes, chunks } = tree
+    const item = itemOf({ cid, sizeBytes, sha256: tree.digest })
+    const committing = writes.commitSmall(tree, item, { wanted, caller, signal: running.signal })
+    const committed = await raceSignal(running.track(committing), signal)
+    const path = committed.path ?? at.path
+    return { ...committed, path, cid, sizeBytes, chunks, newBytes: 0, change: 0, wanted }
+  }
+
+  garbageBudget.takeWrite(limits)
   let isOver = false
   const count = components.puts.counter()
-  const counted = within(source, (sizeBytes, moreBytes) => {
+  const counted = within(body, (sizeBytes, moreBytes) => {
     if (isOver) return
     checkRoom(room, sizeBytes)
     count(room, sizeBytes)
     garbageBudget.take(limits, moreBytes)
   })
   try {
-    const body = options.sharesChange ? await readIfSmall(counted) : counted
-
-    if (body instanceof Uint8Array) {
-      const tree = await smallTree(body, hashes, chunking)
-      const { cid, sizeBytes, chunks } = tree
-      const item = itemOf({ cid, sizeBytes, sha256: tree.digest })
-      const committing = writes.commitSmall(tree, item, { wanted, caller, signal: running.signal })
-      const committed = await raceSignal(running.track(committing), signal)
-      const path = committed.path ?? at.path
-      return { ...committed, path, cid, sizeBytes, chunks, newBytes: 0, change: 0, wanted }
-    }
-
     return await running.run(signal, async (signal) => {
       const write = await writes.begin({ wanted, caller, signal })
-      const reader = new StreamReader(body)
+      const reader = new StreamReader(counted)
       try {
         const sink = write.beginFile()
         const ingested = await ingestOf(components, chunking, options.onRead).stream(reader, {
@@ -177,11 +178,12 @@ export function attributesOfPut(
 
 /** @returns all bytes of a small stream. Otherwise a stream that has all of them */
 async function readIfSmall(
-  source: AsyncGenerator<Uint8Array, void, void>,
+  source: AsyncIterable<Uint8Array>,
 ): Promise<Uint8Array | AsyncIterable<Uint8Array>> {
+  const rest = source[Symbol.asyncIterator]()
   const pieces: Uint8Array[] = []
   for (let bytes = 0; bytes <= SMALL_BYTES_MAX; ) {
-    const { done, value } = await source.next()
+    const { done, value } = await rest.next()
     if (done) return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces)
     pieces.push(value)
     bytes += value.length
@@ -189,9 +191,9 @@ async function readIfSmall(
   return (async function* () {
     try {
       yield* pieces
-      yield* source
+      yield* { [Symbol.asyncIterator]: () => rest }
     } finally {
-      await source.return()
+      await rest.return?.()
     }
   })()
 }
