@@ -1,6 +1,6 @@
 /**
- * The one way in which commands save files, folders and symlinks on this machine. An incomplete file never has its final
- * name, nothing is written through a symlink, and everything is on the disk before a command says "saved".
+ * The one way in which commands save files, folders and symlinks on this machine. A file gets its final name only when it
+ * is written, nothing is written through a symlink, and everything is on the disk before a command says "saved".
  */
 
 import { randomBytes } from 'node:crypto'
@@ -80,6 +80,7 @@ export class LocalWriter {
    * after the new one is on the disk.
    *
    * @param written its path now, in the same folder. It may be the final one
+   * @param syncsFirst also a new file gets its name only after it is on the disk. That is too slow for many files
    * @param beforeRename runs in the same turn as the rename, and may throw to prevent it
    */
   async commit(
@@ -87,8 +88,9 @@ export class LocalWriter {
     names: readonly string[],
     {
       attributes,
+      syncsFirst,
       beforeRename,
-    }: { attributes?: FileAttributes | undefined; beforeRename?(): void },
+    }: { attributes?: FileAttributes | undefined; syncsFirst?: boolean; beforeRename?(): void },
   ): Promise<void> {
     const path = this.pathOf(names)
     // Opened first, because the new mode may forbid it.
@@ -96,7 +98,7 @@ export class LocalWriter {
     try {
       if (attributes !== undefined) restoreAttributes(written, attributes)
       if (written !== path) {
-        if (statOf(path) !== undefined) await syncFile(file)
+        if (syncsFirst || statOf(path) !== undefined) await syncFile(file)
         beforeRename?.()
         renameSync(localPath(written), localPath(path))
       }
@@ -175,7 +177,7 @@ export async function saveFile(
   }
   try {
     await write(temporary)
-    await writer.commit(temporary, [basename(path)], { attributes, beforeRename })
+    await writer.commit(temporary, [basename(path)], { attributes, syncsFirst: true, beforeRename })
     writer.endFolder([])
     await writer.finish()
   } catch (error) {
