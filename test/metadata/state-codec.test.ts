@@ -73,7 +73,7 @@ test('decoded bytes are copies', () => {
   expect(secret).toEqual(new Uint8Array(8))
 })
 
-test.each([-1, Number.NaN, 2 ** 53])('the id %d is not encoded', (directoryId) => {
+test.each([-1, 1.5, Number.NaN, 2 ** 53])('the id %d is not encoded', (directoryId) => {
   expect(() => encodeState(wire.Place, { ...place, directoryId })).toThrow(INVALID)
 })
 
@@ -96,6 +96,8 @@ describe('decoding refuses', () => {
     ['an unknown member of a union', wire.PutContent, of('4a00')],
     ['an unknown value of an enum', wire.LockedFile, of('0809')],
     ['text that is no UTF-8', wire.EntryName, of('1201ff')],
+    ['an empty group', wire.Counter, of('7b7c')],
+    ['a key that is no string of bytes', ...encoded(wire.CorrectDates, { keys: ['\u0100'] })],
     ['a number beyond 2^53', wire.Counter, of('08 8080808080808010')],
     ['a message that is cut off', wire.FirstMarker, of('0a04 0801')],
     ['a field that reaches beyond its message', wire.FirstMarker, of('0a01 0801')],

@@ -11,10 +11,11 @@ import type { Message } from '../../wire/state/messages.js'
 const ProtonsReader = reader(new Uint8Array(0)).constructor as new (bytes: Uint8Array) => Reader
 const ProtonsWriter = writer().constructor as new () => Writer
 
+const START_GROUP = 3
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 function exact(value: number, min: number): number {
-  if (value >= min && value <= Number.MAX_SAFE_INTEGER) return value
+  if (Number.isSafeInteger(value) && value >= min) return value
   throw new DpsError('INVALID_ARGUMENT', `${value} is out of range`)
 }
 
@@ -22,6 +23,12 @@ function exact(value: number, min: number): number {
 class ViewingReader extends ProtonsReader {
   override string(): string {
     return UTF8.decode(super.bytes())
+  }
+
+  /** proto3 has no groups. protons skips them by recursion, so the outcome would depend on the stack of each replica. */
+  override skipType(wireType: number): void {
+    if (wireType === START_GROUP) throw new DpsError('INVALID_ARGUMENT', 'it contains a group')
+    super.skipType(wireType)
   }
 
   override uint64Number(): number {

@@ -7,7 +7,7 @@
  * rebuild the index. A key of 8 bytes (only a sequence) is the marker of a barrier.
  *
  * `index/` has three kinds of rows:
- * - sha2-256 → u64 sequence, u8 kind, u32 length, u32 CRC-32C of the bytes, checksums of its parts
+ * - sha2-256 → u64 sequence, u8 kind, u32 length, u32 CRC-32 of the bytes, checksums of its parts
  * - `q` ‖ sha2-256 → for a damaged chunk the same without the parts, then the reason (UTF-8)
  * - `state` → JSON
  */
