@@ -6,7 +6,7 @@
  * Non-goals: other nodes (write), keeping the chunks for longer than a lease (sharing, drive).
  */
 export { ConcurrencyLimit } from './concurrency-limit.js'
-export { FileLimit } from './file-limit.js'
+export { FolderWalker } from './folder-walker.js'
 export {
   blocksOf,
   type ChunkSink,
@@ -21,6 +21,7 @@ export { KnownFiles, type LocalFile } from './known-files.js'
 export {
   attributesOf,
   type FoundEntry,
+  folderEntries,
   type LostEntry,
   listFolder,
   readTarget,
@@ -28,7 +29,6 @@ export {
 export { type LocalEntry, LocalFiles } from './local-files.js'
 export { checkSource, chunkingOf, leftOut } from './paths.js'
 export { ProgressReporter } from './progress.js'
-
 export { StreamReader } from './reader.js'
 export { SmallReads } from './small-reads.js'
 export type {

@@ -45,6 +45,17 @@ export async function listFolder(
   return entriesOf(folder, raw.sort(Buffer.compare).map(nameOfBytes), options)
 }
 
+/** Like {@link listFolder}, one entry at a time. */
+export async function folderEntries(
+  folder: string,
+  options: AbortOptions,
+): Promise<AsyncIterable<FoundEntry | LostEntry>> {
+  const pages = await listFolder(folder, options)
+  return (async function* () {
+    for await (const page of pages) yield* page
+  })()
+}
+
 async function* entriesOf(
   folder: string,
   names: readonly string[],

@@ -23,24 +23,20 @@ import {
   type AddedEvent,
   type CopyResult,
   type EntryKind,
-  FileLimit,
+  FolderWalker,
   Ingest,
   type KnownFiles,
   type LocalEntry,
   type LocalFile,
   LocalFiles,
-  leftOut,
   ProgressReporter,
   type PublishEvent,
   type PublishOptions,
-  readTarget,
   SmallReads,
 } from '../ingest/index.js'
 import { type FilesNetwork, longerPinNotice, type NewDirectoryEntry } from '../read/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
 
-/** Largest number of children that are read ahead. They are added to the directory in order. */
-const CHILDREN_AHEAD = 256
 /**
  * A publish waits this long for its announcement. After that, the queue continues in the
  * background.
@@ -79,7 +75,7 @@ export class PublishRun {
   readonly #components: PublishRunComponents
   readonly #init: PublishRunInit
   readonly #files: LocalFiles
-  readonly #limit = new FileLimit()
+  readonly #walker: FolderWalker
   readonly #smallReads = new SmallReads()
   readonly #roots: CID[] = []
   readonly #unannounced: CID[] = []
@@ -91,12 +87,12 @@ export class PublishRun {
   #below: number[] = []
   #sizeBytes = 0
   #newBytes = 0
-  #failed = 0
 
   constructor(components: PublishRunComponents, init: PublishRunInit) {
     const { options, chunking, push, lease } = init
     this.#components = components
     this.#init = init
+    this.#walker = new FolderWalker({ signal: init.signal, notify: push })
     this.progress = new ProgressReporter(push)
     this.ingest = new Ingest(components, {
       chunking,
@@ -119,7 +115,8 @@ export class PublishRun {
     const { ingested, changed } = await this.#files.store(file, { signal: this.#init.signal })
     if (changed) {
       const path = readableName(file.path)
-      this.#notice('CHANGED', `${path} changed while it was read`, path)
+      const message = `${path} changed while it was read`
+      this.#init.push({ type: 'notice', code: 'CHANGED', message, path })
     }
     const { cid, sizeBytes, chunks, newBytes } = ingested
     return { kind: 'file', cid, sizeBytes, chunks, newBytes }
@@ -129,70 +126,23 @@ export class PublishRun {
   async directory(path: string, name: string): Promise<Item> {
     const { signal } = this.#init
     const builder = this.directoryBuilder()
-    const ahead: Promise<Child | undefined>[] = []
-    // Children are added in the order of their names, even if they were read in another order.
-    const addOldest = async () => {
-      const child = await ahead.shift()
-      if (child === undefined) return
-      if (child.item !== undefined) await this.#added(child.item, `${name}/${child.entry.name}`)
-      await builder.add(child.entry)
+    const childOf = (name: string, item: Item): Child => {
+      const { kind, cid, sizeBytes } = item
+      return { entry: { name, kind, cid, sizeBytes }, item }
     }
-    try {
-      for await (const child of await this.#files.list(path, { signal })) {
-        signal.throwIfAborted()
-        if ('error' in child) {
-          this.#leftOut(child.path, child.error)
-        } else if (child.stats.isDirectory()) {
-          // Only one subdirectory is read at a time. Its files are enough to keep the disk busy,
-          // and the memory depends only on the depth.
-          while (ahead.length > 0) await addOldest()
-          ahead.push(this.#subdirectory(child, `${name}/${child.name}`))
-          await addOldest()
-        } else {
-          const read = () => this.#child(child)
-          const entry = child.storing ? read() : this.#limit.run(child.stats, read)
-          entry.catch(() => {})
-          ahead.push(entry)
-        }
-        if (ahead.length >= CHILDREN_AHEAD) await addOldest()
-      }
-      while (ahead.length > 0) await addOldest()
-    } catch (error) {
-      await Promise.allSettled(ahead)
-      throw error
-    }
+    await this.#walker.walk<LocalEntry, Child>(await this.#files.list(path, { signal }), {
+      file: async (child) => childOf(child.name, await this.file(child)),
+      folder: async (child) =>
+        childOf(child.name, await this.directory(child.path, `${name}/${child.name}`)),
+      symlink: async ({ name }, target) => ({
+        entry: { name, kind: 'symlink', target, sizeBytes: 0 },
+      }),
+      add: async ({ entry, item }) => {
+        if (item !== undefined) await this.#added(item, `${name}/${entry.name}`)
+        await builder.add(entry)
+      },
+    })
     return builder.finish()
-  }
-
-  async #subdirectory({ path, name }: LocalEntry, fullName: string): Promise<Child | undefined> {
-    try {
-      const item = await this.directory(path, fullName)
-      const { cid, sizeBytes } = item
-      return { entry: { name, kind: 'directory', cid, sizeBytes }, item }
-    } catch (error) {
-      return this.#leftOut(path, error)
-    }
-  }
-
-  async #child(child: LocalEntry): Promise<Child | undefined> {
-    const { name, path, stats } = child
-    this.#init.signal.throwIfAborted()
-    try {
-      if (stats.isSymbolicLink()) {
-        const target = await readTarget(path)
-        return { entry: { name, kind: 'symlink', target, sizeBytes: 0 } }
-      }
-      if (!stats.isFile()) {
-        const readable = readableName(path)
-        this.#notice('SKIPPED', `${readable} is neither file, folder nor symlink`, readable)
-        return undefined
-      }
-      const item = await this.file(child)
-      const { cid, sizeBytes } = item
-      return { entry: { name, kind: 'file', cid, sizeBytes }, item }
-    } catch (error) {
-      return this.#leftOut(path, error)
-    }
   }
 
   /**
@@ -274,7 +224,7 @@ export class PublishRun {
       files: this.progress.files,
       sizeBytes: this.#sizeBytes,
       newBytes: this.#newBytes,
-      failed: this.#failed,
+      failed: this.#walker.failed,
       announced,
       copies,
       copiesWanted,
@@ -329,19 +279,6 @@ export class PublishRun {
   #storing(): { signal: AbortSignal; lease?: Lease } {
     const { signal, lease } = this.#init
     return { signal, ...(lease && { lease }) }
-  }
-
-  #leftOut(path: string, error: unknown): undefined {
-    this.#init.signal.throwIfAborted()
-    const notice = leftOut(path, error)
-    this.#init.push(notice)
-    // A file that was deleted meanwhile doesn't count as failed.
-    if (notice.code !== 'CHANGED') this.#failed++
-    return undefined
-  }
-
-  #notice(code: string, message: string, path: string): void {
-    this.#init.push({ type: 'notice', code, message, path })
   }
 }
 

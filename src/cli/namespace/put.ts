@@ -4,8 +4,9 @@ import { type BigIntStats, createReadStream } from 'node:fs'
 import { lstat } from 'node:fs/promises'
 import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
-import { isText, localPath, readableName } from '../../content/index.js'
-import { attributesOf, type FoundEntry, listFolder, readTarget } from '../../ingest/index.js'
+import { localPath, readableName } from '../../content/index.js'
+import type { Notice } from '../../ingest/index.js'
+import { attributesOf, FolderWalker, type FoundEntry, folderEntries } from '../../ingest/index.js'
 import type { CommandContext } from '../api/context.js'
 import { entryAt } from '../api/paths.js'
 import type { PutReport } from './report.js'
@@ -52,7 +53,20 @@ const OF_ONE_ENTRY: ReadonlySet<string> = new Set([
   'PERMISSION_DENIED',
 ])
 
+function noticeOf(local: string, error: unknown): Notice {
+  const { code, message } = toDpsError(error)
+  if (!OF_ONE_ENTRY.has(code)) throw error
+  const path = readableName(local)
+  return {
+    type: 'notice',
+    code,
+    path,
+    message: message.includes(path) ? message : `${path}: ${message}`,
+  }
+}
+
 class UploadTree {
+  readonly #walker: FolderWalker
   readonly #context: CommandContext
   readonly #client: ApiClient
   readonly #report: PutReport
@@ -63,6 +77,14 @@ class UploadTree {
     this.#client = client
     this.#report = report
     this.#init = init
+    this.#walker = new FolderWalker({
+      signal: context.signal,
+      notify: ({ code, message }) =>
+        code === 'SKIPPED' ? report.skipped(message) : report.failed(message),
+      noticeOf,
+      needsText: true,
+      isSerial: true,
+    })
   }
 
   async isDirectory(path: string): Promise<boolean> {
@@ -101,7 +123,7 @@ class UploadTree {
   ): Promise<void> {
     const { signal } = this.#context
     const { namespace } = this.#client
-    const pages = await listFolder(local, { signal })
+    const entries = await folderEntries(local, { signal })
     // This call changes no attribute, but fails if the folder has another version.
     if (top.version) await namespace.setAttributes({ path, version: top.version }, { signal })
     const isNew = top.version === 0 || !(await this.isDirectory(path))
@@ -110,40 +132,15 @@ class UploadTree {
       const { version } = await namespace.mkdir({ path, mode, ttlMs: top.ttlMs ?? 0 }, { signal })
       this.#report.made('directory', { path, version })
     }
-    for await (const page of pages) {
-      for (const child of page) {
-        try {
-          if ('error' in child) throw child.error
-          await this.#child(child, path)
-        } catch (error) {
-          signal.throwIfAborted()
-          const { code, message } = toDpsError(error)
-          if (!OF_ONE_ENTRY.has(code)) throw error
-          const at = readableName(child.path)
-          this.#report.failed(message.includes(at) ? message : `${at}: ${message}`)
-        }
-      }
-    }
+    await this.#walker.walk<FoundEntry, void>(entries, {
+      file: (child) => this.file(child.path, `${path}/${child.name}`, child.stats),
+      folder: (child) => this.folder(child.path, `${path}/${child.name}`, child.stats),
+      symlink: async (child, target) => {
+        const link = { path: `${path}/${child.name}`, target, ...attributesOf(child.stats) }
+        this.#report.made('symlink', await namespace.symlink(link, { signal }))
+      },
+    })
     // Set at the end, because each new entry changes the time of its folder.
     if (isNew) await namespace.setAttributes({ path, ...others }, { signal })
-  }
-
-  async #child({ name, path: local, stats }: FoundEntry, folder: string): Promise<void> {
-    const { signal } = this.#context
-    signal.throwIfAborted()
-    const path = `${folder}/${name}`
-    if (!isText(name)) return this.#notText(local, 'its name')
-    if (stats.isDirectory()) await this.folder(local, path, stats)
-    else if (stats.isFile()) await this.file(local, path, stats)
-    else if (stats.isSymbolicLink()) {
-      const target = await readTarget(local)
-      if (!isText(target)) return this.#notText(local, 'its target')
-      const link = { path, target, ...attributesOf(stats) }
-      this.#report.made('symlink', await this.#client.namespace.symlink(link, { signal }))
-    } else this.#report.skipped(`${readableName(local)} is neither file, folder nor symlink`)
-  }
-
-  #notText(local: string, what: string): void {
-    this.#report.failed(`${readableName(local)} left out: ${what} is not UTF-8`)
   }
 }

@@ -6,7 +6,13 @@
 import { createReadStream } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import { DpsError, toDpsError } from '../../base/index.js'
+import {
+  DpsError,
+  type EventQueue,
+  RunningOperations,
+  streamEvents,
+  toDpsError,
+} from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { bytesOfName, isText, localPath, nameOfBytes, readableName } from '../../content/index.js'
 import {
@@ -14,9 +20,14 @@ import {
   DIRECTORY_ENTRIES_MAX,
   type PublishEvent,
 } from '../../contract/index.js'
-import { type FoundEntry, listFolder, readTarget } from '../../ingest/index.js'
+import {
+  FolderWalker,
+  type FoundEntry,
+  folderEntries,
+  leftOut,
+  readTarget,
+} from '../../ingest/index.js'
 import type { CommandContext } from '../api/context.js'
-import { unfinished } from '../api/unfinished.js'
 import type { PathSource } from '../local/sources.js'
 import { grouped, humanBytes } from '../output/format.js'
 
@@ -47,25 +58,22 @@ interface NewEntry {
  * Publishes one path and yields the events. The `added` events of a folder's entries come at the end, because
  * nothing protects the entries before the folder is pinned.
  */
-export async function* uploadPath(
+export function uploadPath(
   context: CommandContext,
   client: ApiClient,
   source: PathSource,
   options: WireOptions,
 ): AsyncGenerator<PublishEvent> {
   const name = basename(source.path)
-  const upload = new PathUpload(context, client, options)
-  if (!source.isDirectory) {
-    yield* upload.file(source.path, name, true)
-    return
-  }
-  await checkFolders(source.path, context.signal)
-  const added: PublishEvent[] = []
-  for await (const event of upload.folder(source.path, name, true)) {
-    if (event.event.case === 'added') added.push(event)
-    else if (event.event.case === 'summary') yield* [...added, event]
-    else yield event
-  }
+  return streamEvents<PublishEvent>(
+    async (push) => {
+      const upload = new PathUpload(context, client, options, push)
+      if (source.isDirectory) await checkFolders(source.path, context.signal)
+      await upload[source.isDirectory ? 'folder' : 'file'](source.path, name, true)
+    },
+    context.signal,
+    new RunningOperations(),
+  )
 }
 
 /**
@@ -108,75 +116,57 @@ class PathUpload {
   readonly #context: CommandContext
   readonly #client: ApiClient
   readonly #options: WireOptions
-  #files = 0
-  #sizeBytes = 0
-  #newBytes = 0
-  #failed = 0
+  readonly #push: EventQueue<PublishEvent>['push']
+  readonly #walker: FolderWalker
+  readonly #added: PublishEvent[] = []
+  readonly #sums = { files: 0, sizeBytes: 0, newBytes: 0 }
 
-  constructor(context: CommandContext, client: ApiClient, options: WireOptions) {
+  constructor(
+    context: CommandContext,
+    client: ApiClient,
+    options: WireOptions,
+    push: EventQueue<PublishEvent>['push'],
+  ) {
     this.#context = context
     this.#client = client
     this.#options = options
+    this.#push = push
+    this.#walker = new FolderWalker({
+      signal: context.signal,
+      notify: ({ message }) => context.noteAsIs(`note: ${message}`),
+      noticeOf: (path, error) => {
+        if (!isUnreadable(error)) throw error
+        return leftOut(path, error)
+      },
+      isSerial: true,
+    })
   }
 
   /** @param isRoot true for the path that was given. Only this one is pinned, copied and named as requested */
-  async *file(path: string, name: string, isRoot: boolean): AsyncGenerator<PublishEvent> {
+  file(path: string, name: string, isRoot = false): Promise<NewEntry> {
     const { signal, progressHz } = this.#context
     const bytes = createReadStream(localPath(path), { highWaterMark: 1024 * 1024 })
     const options = { ...this.#optionsFor(name, isRoot), progressHz, signal }
-    const events = this.#client.upload(bytes, options)
-    yield* this.#named(events, name, isRoot)
+    return this.#follow(this.#client.upload(bytes, options), name, isRoot)
   }
 
-  async *folder(path: string, name: string, isRoot: boolean): AsyncGenerator<PublishEvent> {
+  async folder(path: string, name: string, isRoot = false): Promise<NewEntry> {
     const { signal } = this.#context
     const entries: NewEntry[] = []
-    for await (const page of await listFolder(path, { signal })) {
-      for (const child of page) {
-        signal.throwIfAborted()
-        try {
-          if ('error' in child) throw child.error
-          yield* this.#child(child, `${name}/${child.name}`, entries)
-        } catch (error) {
-          if (!isUnreadable(error)) throw error
-          this.#context.noteAsIs(`note: ${readableName(child.path)} left out: permission denied`)
-          this.#failed++
-        }
-      }
-    }
+    await this.#walker.walk<FoundEntry, NewEntry>(await folderEntries(path, { signal }), {
+      file: (child) => this.file(child.path, `${name}/${child.name}`),
+      folder: (child) => this.folder(child.path, `${name}/${child.name}`),
+      symlink: async ({ name }, target) => ({
+        name,
+        kind: 'symlink',
+        cid: '',
+        sizeBytes: 0,
+        target,
+      }),
+      add: (entry) => void entries.push(entry),
+    })
     const request = { entries: entries.map(entryToWire), options: this.#optionsFor(name, isRoot) }
-    const events = this.#client.content.publishDirectory(request, { signal })
-    yield* this.#named(events, name, isRoot)
-  }
-
-  async *#child(
-    { name: child, path, stats }: FoundEntry,
-    name: string,
-    entries: NewEntry[],
-  ): AsyncGenerator<PublishEvent> {
-    if (stats.isSymbolicLink()) {
-      const target = await readTarget(path)
-      entries.push({ name: child, kind: 'symlink', cid: '', sizeBytes: 0, target })
-      return
-    }
-    if (!stats.isDirectory() && !stats.isFile()) {
-      this.#context.noteAsIs(`note: ${readableName(path)} is neither file, folder nor symlink`)
-      return
-    }
-    const events = stats.isDirectory()
-      ? this.folder(path, name, false)
-      : this.file(path, name, false)
-    let found: NewEntry | undefined
-    for await (const event of events) {
-      // The last `added` event of a folder is that of the folder itself.
-      if (event.event.case === 'added') {
-        const { cid, kind, sizeBytes } = event.event.value
-        found = { name: child, kind, cid, sizeBytes, target: '' }
-      }
-      yield event
-    }
-    if (found === undefined) throw unfinished()
-    entries.push(found)
+    return this.#follow(this.#client.content.publishDirectory(request, { signal }), name, isRoot)
   }
 
   #optionsFor(name: string, isRoot: boolean): WireOptions {
@@ -187,30 +177,30 @@ class PathUpload {
   }
 
   /** Replaces names in events by those that the user knows. Only the root has a summary, with all sums. */
-  async *#named(
+  async #follow(
     events: AsyncIterable<PublishEvent>,
     name: string,
     isRoot: boolean,
-  ): AsyncGenerator<PublishEvent> {
-    let added = false
+  ): Promise<NewEntry> {
+    let entry: NewEntry | undefined
     for await (const event of events) {
-      const { event: inner } = event
-      if (inner.case === 'added') {
-        added = true
-        inner.value.name = readableName(name)
-      } else if (inner.case === 'summary') {
-        this.#files += inner.value.files
-        this.#sizeBytes += inner.value.sizeBytes
-        this.#newBytes += inner.value.newBytes
+      const { case: type, value } = event.event
+      if (type === 'added') {
+        const { cid, kind, sizeBytes } = value
+        entry = { name: name.slice(name.lastIndexOf('/') + 1), kind, cid, sizeBytes, target: '' }
+        value.name = readableName(name)
+        this.#added.push(event)
+      } else if (type === 'summary') {
+        for (const key of ['files', 'sizeBytes', 'newBytes'] as const) this.#sums[key] += value[key]
         if (!isRoot) continue
-        inner.value.files = this.#files
-        inner.value.sizeBytes = this.#sizeBytes
-        inner.value.newBytes = this.#newBytes
-        inner.value.failed = this.#failed
+        Object.assign(value, this.#sums, { failed: this.#walker.failed })
+        for (const each of [...this.#added, event]) await this.#push(each)
+      } else {
+        await this.#push(event)
       }
-      yield event
     }
-    if (!added) throw new DpsError('UNAVAILABLE', `the node did not confirm that it stored ${name}`)
+    if (entry !== undefined) return entry
+    throw new DpsError('UNAVAILABLE', `the node did not confirm that it stored ${name}`)
   }
 }
 

@@ -5,23 +5,19 @@ import {
   type Chunking,
   formatCid,
   type HashPool,
-  isText,
-  readableName,
   type SlabPool,
   sliceCount,
 } from '../../content/index.js'
 import {
   attributesOf,
-  FileLimit,
+  FolderWalker,
   type Ingested,
   type KnownFiles,
   type LocalEntry,
   type LocalFile,
   LocalFiles,
   type LostEntry,
-  leftOut,
   ProgressReporter,
-  readTarget,
 } from '../../ingest/index.js'
 import type { EntryChange } from '../../metadata/index.js'
 import {
@@ -38,8 +34,6 @@ import type { Destination } from './paths.js'
 import { attributesOfPut, fileItem, ingestOf } from './put-file.js'
 import type { PutAdded, PutEvent, PutOptions, PutSummary } from './types.js'
 
-/** Largest number of a folder's children that are processed at the same time. */
-const CHILDREN_AHEAD = 256
 /** Largest number of committed entries whose events wait for the consumer. */
 const REPORTS_AHEAD_MAX = 8192
 
@@ -71,7 +65,7 @@ export class PutRun {
   readonly progress: ProgressReporter
   readonly #init: PutRunInit
   readonly #write: Write
-  readonly #limit = new FileLimit()
+  readonly #walker: FolderWalker
   readonly #reporting = new Set<Promise<void>>()
   readonly #files: LocalFiles
   readonly #components: PutRunComponents
@@ -83,7 +77,8 @@ export class PutRun {
   readonly #counts = { file: 0, directory: 0, symlink: 0 }
   #sizeBytes = 0
   #newBytes = 0
-  #failed = 0
+  /** The number of entries that the cluster has refused. */
+  #refusals = 0
   #isFinished = false
   /** The number of copies of the file that has the fewest. */
   #fewestCopies: number | undefined
@@ -94,6 +89,8 @@ export class PutRun {
     this.#metadata = components.metadata
     this.#components = components
     this.#write = write
+    const { signal, stop } = init
+    this.#walker = new FolderWalker({ signal, notify: push, onFailure: stop, needsText: true })
     this.progress = new ProgressReporter(push)
     this.#files = new LocalFiles(
       {
@@ -140,8 +137,7 @@ export class PutRun {
   }
 
   async #subfolder({ path: local, stats }: LocalEntry, place: Place, path: string): Promise<void> {
-    const children = await this.#files.list(local).catch((error) => this.#leftOut(local, error))
-    if (children === undefined) return
+    const children = await this.#files.list(local)
     const attributes = attributesOfPut(attributesOf(stats), this.#init.options)
     const item = { place, content: FOLDER, attributes }
     const { outcome } = await this.#write.add(item)
@@ -163,75 +159,30 @@ export class PutRun {
     this.#track(restored)
   }
 
-  async #children(
+  #children(
     children: AsyncIterable<LocalEntry | LostEntry>,
-    above: Place,
-    path: string,
+    { directoryId, names }: Place,
+    folder: string,
   ): Promise<void> {
-    const { directoryId } = above
-    const running = new Set<Promise<void>>()
-    let failure: { error: unknown } | undefined
-    const fail = (error: unknown) => {
-      failure ??= { error }
-      // The remaining files would be read for nothing.
-      this.#init.stop(error)
-    }
-    try {
-      for await (const child of children) {
-        this.#init.signal.throwIfAborted()
-        const { name } = child
-        const place = { directoryId, names: [...above.names, name] }
-        if ('error' in child) {
-          this.#leftOut(child.path, child.error)
-        } else if (!isText(name)) {
-          this.#notText(child.path, 'its name')
-        } else if (child.stats.isDirectory()) {
-          await this.#subfolder(child, place, joinPath(path, name))
-        } else {
-          const work = this.#limit
-            .run(child.stats, () => this.#leaf(child, place, joinPath(path, name)))
-            .catch(fail)
-            .finally(() => running.delete(work))
-          running.add(work)
-          if (running.size >= CHILDREN_AHEAD) await Promise.race(running)
-        }
-      }
-    } catch (error) {
-      fail(error)
-    }
-    await Promise.all(running)
-    if (failure !== undefined) throw failure.error
-  }
-
-  async #leaf(child: LocalEntry, place: Place, path: string): Promise<void> {
-    this.#init.signal.throwIfAborted()
-    const { path: local, stats } = child
-    const attributes = attributesOf(stats)
-    try {
-      if (stats.isSymbolicLink()) {
-        const target = await readTarget(local)
-        if (!isText(target)) {
-          this.#notText(local, 'its target')
-          return
-        }
-        const content = { kind: 'symlink' as const, target }
-        const item: PutItem = {
-          place,
-          content,
-          attributes: attributesOfPut(attributes, this.#init.options),
-        }
-        await this.#add(item, { ...EMPTY_REPORT, path, kind: 'symlink' })
-      } else if (stats.isFile()) {
+    const { options } = this.#init
+    const placeOf = (name: string) => ({ directoryId, names: [...names, name] })
+    return this.#walker.walk<LocalEntry, void>(children, {
+      folder: (child) => this.#subfolder(child, placeOf(child.name), joinPath(folder, child.name)),
+      file: async (child) => {
+        const { name, stats } = child
         const file = await this.#store(child)
-        const { policy, attributes: given } = this.#init.options
-        const item = fileItem(file, place, attributes, { policy, attributes: given })
-        await this.#add(item, fileReport(file, path), file)
-      } else {
-        this.#notice('SKIPPED', `${local} is neither file, folder nor symlink`, local)
-      }
-    } catch (error) {
-      this.#leftOut(local, error)
-    }
+        const { policy, attributes } = options
+        const item = fileItem(file, placeOf(name), attributesOf(stats), { policy, attributes })
+        await this.#add(item, fileReport(file, joinPath(folder, name)), file)
+      },
+      symlink: ({ name, stats }, target) => {
+        const attributes = attributesOfPut(attributesOf(stats), options)
+        return this.#add(
+          { place: placeOf(name), content: { kind: 'symlink', target }, attributes },
+          { ...EMPTY_REPORT, path: joinPath(folder, name), kind: 'symlink' },
+        )
+      },
+    })
   }
 
   /** Reports the entry once it is committed, without making the caller wait. */
@@ -280,7 +231,7 @@ export class PutRun {
       symlinks,
       sizeBytes: this.#sizeBytes,
       newBytes: this.#newBytes,
-      failed: this.#failed,
+      failed: this.#walker.failed + this.#refusals,
       ...copiesSummary(this.#components.writes, this.#init.wanted, this.#fewestCopies),
     })
   }
@@ -324,28 +275,9 @@ export class PutRun {
   #refused(path: string, error: unknown): undefined {
     if (this.#init.signal.aborted) return undefined
     const { code, message } = toDpsError(error)
-    this.#failed++
+    this.#refusals++
     this.#notice(code, message, path)
     return undefined
-  }
-
-  #leftOut(local: string, error: unknown): undefined {
-    this.#init.signal.throwIfAborted()
-    const notice = leftOut(local, error)
-    this.#init.push(notice)
-    // A file that was deleted meanwhile doesn't count as failed.
-    if (notice.code !== 'CHANGED') this.#failed++
-    return undefined
-  }
-
-  /**
-   * Reports an entry that is not UTF-8: names in the namespace must be text, while published
-   * folders keep any bytes.
-   */
-  #notText(local: string, what: string): void {
-    const path = readableName(local)
-    this.#notice('INVALID_ARGUMENT', `${path} left out: ${what} is not UTF-8`, path)
-    this.#failed++
   }
 
   #notice(code: string, message: string, path: string): void {
