@@ -227,3 +227,16 @@ export class PacedWorker {
     this.#cancel = timers.after(waitMs, () => this.wake())
   }
 }
+
+/** A part with methods of its own, whose start and stop are those of its worker. */
+export abstract class WorkerPart {
+  protected abstract readonly worker: PacedWorker
+
+  async start(): Promise<void> {
+    this.worker.start()
+  }
+
+  stop(): Promise<void> {
+    return this.worker.stop()
+  }
+}

@@ -12,16 +12,7 @@
  * const root = builder.finish()
  * getRow(new TreeCursor(pages, root), key)
  */
-export {
-  type Block,
-  type BlockHash,
-  blockHash,
-  formatBlock,
-  linkProblem,
-  NO_BLOCK,
-  parseBlock,
-  signatureProblem,
-} from './blocks/block.js'
+export * from './blocks/block.js'
 export { HISTORY_KEY_BYTES, HistoryKey, HistoryKeys, keyIdOf } from './blocks/encryption.js'
 export {
   EXPORT_START,

@@ -96,21 +96,7 @@ export {
 } from './segments.js'
 export { SlabPool } from './slabs.js'
 export { eachOnce, treeBlocks } from './tree.js'
-export {
-  CODEC_DAG_PB,
-  isEmptyBlock,
-  type UnixfsBlock,
-  type UnixfsLink,
-  unixfsFile,
-  unixfsFolder,
-  unixfsSymlink,
-} from './unixfs.js'
-export {
-  type LoadBlock,
-  openUnixfs,
-  readUnixfs,
-  type UnixfsEntry,
-  unixfsEntries,
-} from './unixfs-reader.js'
+export * from './unixfs.js'
+export * from './unixfs-reader.js'
 export { directoryEntries, openRoot, rootInfo } from './walk.js'
 export { openEntry, walkFolder } from './walk-folder.js'

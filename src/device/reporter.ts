@@ -1,5 +1,5 @@
 /** Tells the cluster the state of a device: when it changes, and regularly. That also keeps the device connected. */
-import { PacedWorker, type Part, systemTime, toDpsError } from '../base/index.js'
+import { PacedWorker, type Part, systemTime, toDpsError, WorkerPart } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
 import { REPORT_BYTES_MAX, REPORT_EVERY_MS } from '../contract/index.js'
 import type { PairStatus } from '../metadata/index.js'
@@ -13,15 +13,16 @@ const MESSAGE_CHARS_MAX = 200
 /** More than the numbers and the heads of the fields of a pair. */
 const PAIR_BYTES = 80
 
-export class DeviceReporter implements Part {
+export class DeviceReporter extends WorkerPart implements Part {
   readonly serviceId = 'device-report'
   readonly #client: Pick<ApiClient, 'devices'>
-  readonly #worker: PacedWorker
+  protected readonly worker: PacedWorker
   #pairs: PairStatus[] = []
 
   constructor(client: Pick<ApiClient, 'devices'>, log: Log) {
+    super()
     this.#client = client
-    this.#worker = new PacedWorker({ ...systemTime, log }, (signal) => this.#send(signal), {
+    this.worker = new PacedWorker({ ...systemTime, log }, (signal) => this.#send(signal), {
       name: 'device-report',
       retryMaxMs: REPORT_EVERY_MS,
       onError: (err) => log.debug({ err }, 'could not report the state of this device'),
@@ -30,14 +31,6 @@ export class DeviceReporter implements Part {
 
   get pairs(): readonly PairStatus[] {
     return this.#pairs
-  }
-
-  async start(): Promise<void> {
-    this.#worker.start()
-  }
-
-  stop(): Promise<void> {
-    return this.#worker.stop()
   }
 
   /** Cheap, and never throws. Pairs for which a report has no room are left out. */
@@ -50,7 +43,7 @@ export class DeviceReporter implements Part {
 
   /** Sends the report again soon. A new node has not heard it yet. */
   repeat(): void {
-    this.#worker.wakeWithin(GATHER_MS)
+    this.worker.wakeWithin(GATHER_MS)
   }
 
   async #send(signal: AbortSignal): Promise<number> {

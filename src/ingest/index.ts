@@ -18,27 +18,10 @@ export {
   smallTree,
 } from './ingest.js'
 export { KnownFiles, type LocalFile } from './known-files.js'
-export {
-  attributesOf,
-  type FoundEntry,
-  folderEntries,
-  type LostEntry,
-  listFolder,
-  readTarget,
-} from './list-folder.js'
+export * from './list-folder.js'
 export { type LocalEntry, LocalFiles } from './local-files.js'
 export { checkSource, chunkingOf, leftOut } from './paths.js'
 export { ProgressReporter } from './progress.js'
 export { StreamReader } from './reader.js'
 export { SmallReads } from './small-reads.js'
-export type {
-  AddedEvent,
-  CopyResult,
-  EntryKind,
-  Notice,
-  PublishEvent,
-  PublishOptions,
-  PublishProgress,
-  PublishSource,
-  PublishSummary,
-} from './types.js'
+export type * from './types.js'

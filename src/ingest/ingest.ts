@@ -7,8 +7,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import type { AbortOptions } from '../base/index.js'
-import { childController, copyBytes } from '../base/index.js'
+import { type AbortOptions, childController, copyBytes } from '../base/index.js'
 import {
   AUTO_CHUNKING,
   type Chunking,

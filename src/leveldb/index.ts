@@ -8,17 +8,7 @@
  * @example
  * const db = await openLevel(() => reopeningLevel(path, encodings), path)
  */
-export {
-  isUnreadable,
-  type LevelDb,
-  type LevelDbInit,
-  levelCode,
-  levelDb,
-  levelError,
-  levelMessage,
-  openLevel,
-  repairLevel,
-} from './database.js'
+export * from './database.js'
 export { linkedCopy } from './linked-copy.js'
 export { PartReader } from './part-reader.js'
 export { type ReopeningLevel, reopeningLevel } from './reopening.js'

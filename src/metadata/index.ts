@@ -31,23 +31,7 @@ export {
   QuorumContact,
   type ReadOptions,
 } from './client/index.js'
-export {
-  AutomaticJoin,
-  Cluster,
-  DeviceContacts,
-  Drills,
-  isNearlyFull,
-  membershipWorker,
-  NodeReports,
-  NoTransport,
-  type OwnReport,
-  type Restoring,
-  readSavedMetadata,
-  recordsWithoutLeader,
-  type SavedMetadata,
-  SetBackDetector,
-  UNKNOWN_SPACE,
-} from './cluster/index.js'
+export * from './cluster/index.js'
 export type { Command, CommandOf, ResultOf } from './commands/index.js'
 export {
   allContents,

@@ -11,6 +11,8 @@
  * const scope = log.child({ component: 'exchange' })
  * scope.warn({ peer, request_id }, 'sent bytes that do not match their CID')
  */
+
+export type { WorkerComponents } from './log.js'
 export * from './log.js'
 export { processMemoryRelease } from './memory-release.js'
 export * from './metrics.js'

@@ -1,7 +1,14 @@
 /** Structured log lines with documented fields. */
+
 import { writeSync } from 'node:fs'
 import { pino } from 'pino'
-import { DpsError, toDpsError, type WorkerRegistry, withoutSecrets } from '../base/index.js'
+import {
+  DpsError,
+  type PacedWorkerComponents,
+  toDpsError,
+  type WorkerRegistry,
+  withoutSecrets,
+} from '../base/index.js'
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const
 export type LogLevel = (typeof LOG_LEVELS)[number]
@@ -176,4 +183,9 @@ export const silentLog: Log = {
   fatal: () => {},
   child: () => silentLog,
   isLevelEnabled: () => false,
+}
+
+/** What every part needs that works in the background. */
+export interface WorkerComponents extends PacedWorkerComponents {
+  log: Log
 }

@@ -39,13 +39,7 @@
  * - A node that lost its hard state must come back under another id. If only its log is damaged, it
  *   may start in the `healing` state.
  */
-export {
-  type Configuration,
-  type ConfigurationChange,
-  changeConfiguration,
-  configurationOf,
-  type NodeId,
-} from './core/configuration.js'
+export * from './core/configuration.js'
 export { NotLeaderError } from './core/errors.js'
 
 export { Raft, type SnapshotOutcome } from './core/raft.js'

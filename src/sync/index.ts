@@ -13,14 +13,4 @@
  */
 export type { Halt, PassProgress, PassReport, PlannedStep } from './engine/index.js'
 export { answerTo, isAboutPlan, isPattern } from './engine/index.js'
-export {
-  claimFolder,
-  haltMessage,
-  PairFiles,
-  PairSync,
-  PairsWatcher,
-  releaseFolder,
-  SyncDaemon,
-  type SyncPair,
-  type SyncStatus,
-} from './pairs/index.js'
+export * from './pairs/index.js'

@@ -7,7 +7,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { type Clock, DpsError, PacedWorker, type Timers, toDpsError } from '../base/index.js'
+import { DpsError, PacedWorker, toDpsError } from '../base/index.js'
 import {
   cidOfBytes,
   digestKey,
@@ -38,7 +38,7 @@ import {
   sliceNumber,
   type View,
 } from '../metadata/index.js'
-import type { Log } from '../observability/index.js'
+import type { WorkerComponents } from '../observability/index.js'
 import { loadedRuns, type UnloadedBlock } from './blocks.js'
 import { savesSpace } from './extent-writer.js'
 import { copiesOfContent, rewriteContent } from './rewrite-content.js'
@@ -68,14 +68,11 @@ const RETRY_MS_MAX = 10 * 60_000
 
 type Extents = Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan'>
 
-export interface RewriterComponents {
+export interface RewriterComponents extends WorkerComponents {
   writes: Pick<Writes, 'begin' | 'nodes' | 'loader'>
   metadata: Pick<Metadata, 'read' | 'onApplied'>
   /** `index` is undefined until the state was read. */
   overview: { readonly index: Extents | undefined }
-  clock: Pick<Clock, 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 interface Job {

@@ -6,8 +6,7 @@ import type { FetchEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { checkKept, entryAt, isSymlink, ownFolders, readStateOf } from '../api/paths.js'
 import type { Target } from '../api/target.js'
-import type { Downloader } from '../local/download.js'
-import { writeFile } from '../local/download.js'
+import { type Downloader, writeFile } from '../local/download.js'
 import {
   placeFor,
   refuseOverwrite,

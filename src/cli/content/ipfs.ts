@@ -5,8 +5,7 @@ import { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
 import type { IpfsReader } from '../../sharing/index.js'
 import type { CommandContext, Options } from '../api/context.js'
-import type { Downloader } from '../local/download.js'
-import { writeFile } from '../local/download.js'
+import { type Downloader, writeFile } from '../local/download.js'
 import {
   placeFor,
   refuseOverwrite,

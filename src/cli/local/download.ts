@@ -7,8 +7,7 @@ import type { ApiClient } from '../../client/index.js'
 import { localPath } from '../../content/index.js'
 import type { CommandContext } from '../api/context.js'
 import { count } from '../output/format.js'
-import type { FileAttributes } from './local-writer.js'
-import { NEW_FILE_MODE, saveFile } from './local-writer.js'
+import { type FileAttributes, NEW_FILE_MODE, saveFile } from './local-writer.js'
 
 /** The source of the bytes: a node, or programs of IPFS. */
 export type Downloader = Pick<ApiClient, 'download'> & Partial<Pick<ApiClient, 'content'>>

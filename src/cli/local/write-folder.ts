@@ -11,11 +11,15 @@ import { fileNameProblem, localPath, nameOfBytes, readableName } from '../../con
 import type { CommandContext } from '../api/context.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, humanBytes, shown } from '../output/format.js'
-import type { Downloader, DownloadInit } from './download.js'
-import { download, writeBytes } from './download.js'
+import { type Downloader, type DownloadInit, download, writeBytes } from './download.js'
 import { displayPath } from './get-place.js'
-import type { FileAttributes } from './local-writer.js'
-import { LocalWriter, localError, statOf, temporaryBeside } from './local-writer.js'
+import {
+  type FileAttributes,
+  LocalWriter,
+  localError,
+  statOf,
+  temporaryBeside,
+} from './local-writer.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
 import type { FetchedSymlink } from './symlinks.js'

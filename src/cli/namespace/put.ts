@@ -5,8 +5,13 @@ import { lstat } from 'node:fs/promises'
 import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { localPath, readableName } from '../../content/index.js'
-import type { Notice } from '../../ingest/index.js'
-import { attributesOf, FolderWalker, type FoundEntry, folderEntries } from '../../ingest/index.js'
+import {
+  attributesOf,
+  FolderWalker,
+  type FoundEntry,
+  folderEntries,
+  type Notice,
+} from '../../ingest/index.js'
 import type { CommandContext } from '../api/context.js'
 import { entryAt } from '../api/paths.js'
 import type { PutReport } from './report.js'

@@ -34,8 +34,12 @@ import {
 } from './entries.js'
 import { type KeyPage, type ListKeysOptions, pageOf, pageOfFolder } from './list-keys.js'
 import { ObjectLocks } from './locks.js'
-import type { UploadedPart } from './multipart.js'
-import { composeObject, type MultipartUpload, MultipartUploads } from './multipart.js'
+import {
+  composeObject,
+  type MultipartUpload,
+  MultipartUploads,
+  type UploadedPart,
+} from './multipart.js'
 import { objectKeys } from './object-keys.js'
 import { PublicBuckets } from './public-buckets.js'
 import { type BucketSettings, changeSettings, settingsIn } from './settings.js'

@@ -1,25 +1,16 @@
 /** Creates the buckets that the settings name, so that a new container needs no command. */
-import {
-  type Clock,
-  DpsError,
-  PacedWorker,
-  type Part,
-  type Timers,
-  withDeadline,
-} from '../../base/index.js'
+
+import { DpsError, PacedWorker, type Part, withDeadline } from '../../base/index.js'
 import type { Metadata } from '../../metadata/index.js'
-import type { Log } from '../../observability/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import type { Buckets } from './buckets.js'
 import { BUCKET_NAME, bucketIn } from './entries.js'
 
-export interface ConfiguredBucketsComponents {
+export interface ConfiguredBucketsComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read'>
   buckets: Pick<Buckets, 'create'>
   /** True while the node has not joined the cluster that its settings name. */
   isJoining(): boolean
-  clock: Pick<Clock, 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 /** Longest time for which the start waits. The cluster may have a quorum only after this node has started. */

@@ -7,8 +7,7 @@ import {
   type PacedWorker,
   toDpsError,
 } from '../../base/index.js'
-import type { LeaderWorkerComponents } from '../../metadata/index.js'
-import { leaderWorker } from '../../metadata/index.js'
+import { type LeaderWorkerComponents, leaderWorker } from '../../metadata/index.js'
 import type { Buckets } from './buckets.js'
 import { objectOf } from './entries.js'
 import type { LifecycleRule } from './settings.js'

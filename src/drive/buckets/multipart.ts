@@ -4,8 +4,7 @@
  */
 
 import { createHash, randomBytes } from 'node:crypto'
-import type { WholeFile } from '../../content/index.js'
-import { cidOfBytes } from '../../content/index.js'
+import { cidOfBytes, type WholeFile } from '../../content/index.js'
 import {
   listEntries,
   type Metadata,
@@ -26,8 +25,7 @@ import {
 } from '../namespace/part-folders.js'
 import { checkRoom, type Room, roomAt, sizeAt, within } from '../namespace/quotas.js'
 import { decodeDetails, encodeDetails, type ObjectDetails } from './codec.js'
-import type { ListedObject } from './entries.js'
-import { listedObject, lookUp, namesIn } from './entries.js'
+import { type ListedObject, listedObject, lookUp, namesIn } from './entries.js'
 
 const ID = /^[0-9a-f]{32}$/
 const PARTS_MAX = 10_000

@@ -2,8 +2,8 @@
 
 import { createHash } from 'node:crypto'
 import { DpsError, humanBytes, shellWord } from '../../base/index.js'
-import type { CommandOf } from '../../metadata/index.js'
 import {
+  type CommandOf,
   isGranted,
   isInScope,
   leadsToScope,

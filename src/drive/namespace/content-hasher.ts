@@ -4,8 +4,9 @@
  * A file that changes often would be read again and again. So it is read only after it has not
  * changed for a while; contents that were replaced meanwhile are skipped.
  */
+
 import type { CID } from 'multiformats/cid'
-import { PacedWorker, type Part, systemTime } from '../../base/index.js'
+import { PacedWorker, type Part, systemTime, WorkerPart } from '../../base/index.js'
 import {
   cidOfBytes,
   type Digest,
@@ -36,20 +37,21 @@ export interface ContentHasherComponents {
   log: Log
 }
 
-export class ContentHasher implements Part {
+export class ContentHasher extends WorkerPart implements Part {
   readonly serviceId = 'content-hasher'
   readonly #components: ContentHasherComponents
   readonly #restMs: number
   /** Contents by the time at which they were added. */
   readonly #queue: ReturnType<typeof queueOf>
-  readonly #worker: PacedWorker
+  protected readonly worker: PacedWorker
 
   constructor(components: ContentHasherComponents, { restMs = REST_MS } = {}) {
+    super()
     this.#components = components
     this.#restMs = restMs
     this.#queue = queueOf(components.meta)
     const context = { ...systemTime, log: components.log }
-    this.#worker = new PacedWorker(context, (signal) => this.#step(signal), {
+    this.worker = new PacedWorker(context, (signal) => this.#step(signal), {
       name: 'content-hashing',
       share: SHARE_OF_TIME,
       retryMinMs: RETRY_MS,
@@ -59,14 +61,6 @@ export class ContentHasher implements Part {
     })
   }
 
-  async start(): Promise<void> {
-    this.#worker.start()
-  }
-
-  stop(): Promise<void> {
-    return this.#worker.stop()
-  }
-
   /** Call this before the content is committed, so that it is hashed even after a crash. */
   async add(cid: CID): Promise<void> {
     const key = new Uint8Array(TIME_BYTES + cid.bytes.length)
@@ -74,7 +68,7 @@ export class ContentHasher implements Part {
     key.set(cid.bytes, TIME_BYTES)
     const options = { sublevel: this.#queue }
     await this.#components.meta.batch().put(key, new Uint8Array(0), options).write({ sync: true })
-    this.#worker.wake()
+    this.worker.wake()
   }
 
   async #step(signal: AbortSignal): Promise<number | undefined> {

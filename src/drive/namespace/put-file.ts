@@ -4,7 +4,6 @@ import type { CID } from 'multiformats/cid'
 import { type Clock, nowNs, type RunningOperations, raceSignal } from '../../base/index.js'
 import type { Chunking, HashPool, SlabPool } from '../../content/index.js'
 import { chunkingOf, Ingest, type Ingested, StreamReader, smallTree } from '../../ingest/index.js'
-import type { PosixAttributes } from '../../metadata/index.js'
 import {
   checkVersion,
   DEFAULT_POLICY,
@@ -12,6 +11,7 @@ import {
   type MetadataClient,
   OWNER_IF_NEW,
   type Place,
+  type PosixAttributes,
   type PutItem,
   placeOf,
   plainPath,

@@ -19,9 +19,9 @@ import {
   type LostEntry,
   ProgressReporter,
 } from '../../ingest/index.js'
-import type { EntryChange } from '../../metadata/index.js'
 import {
   type Caller,
+  type EntryChange,
   joinPath,
   type MetadataClient,
   type Place,

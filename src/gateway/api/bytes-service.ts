@@ -2,16 +2,14 @@
 
 import { DpsError, raceSignal } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import type { BytesService, WriteBytesRequest } from '../../contract/index.js'
-import { CALL_BYTES_MAX } from '../../contract/index.js'
+import { type BytesService, CALL_BYTES_MAX, type WriteBytesRequest } from '../../contract/index.js'
 import type { PutOptions } from '../../drive/index.js'
 import { withRoom } from '../http/body.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
-import type { ServiceMethods } from './methods.js'
-import { itsPath, noPaths } from './methods.js'
+import { itsPath, noPaths, type ServiceMethods } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { WRITTEN_SIZE } from './sizes.js'
 

@@ -7,8 +7,7 @@ import type { AddedSpace, AuthorityControl, ClusterControl, SetBackControl } fro
 import { newAuthority } from '../tls/certificates.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
-import type { ServiceMethods } from './methods.js'
-import { noPaths } from './methods.js'
+import { noPaths, type ServiceMethods } from './methods.js'
 
 export interface ClusterServiceComponents {
   cluster: ClusterControl

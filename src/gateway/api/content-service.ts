@@ -4,8 +4,13 @@ import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
-import type { ContentService, FetchEvent, FetchRequest } from '../../contract/index.js'
-import { DIRECTORY_BYTES_MAX, DIRECTORY_ENTRIES_MAX } from '../../contract/index.js'
+import {
+  type ContentService,
+  DIRECTORY_BYTES_MAX,
+  DIRECTORY_ENTRIES_MAX,
+  type FetchEvent,
+  type FetchRequest,
+} from '../../contract/index.js'
 import type {
   CallOptions,
   ContentFiles,

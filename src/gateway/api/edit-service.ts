@@ -3,15 +3,15 @@
 import { setMaxListeners } from 'node:events'
 import type { MessageInitShape, MessageShape } from '@bufbuild/protobuf'
 import { formatCid } from '../../content/index.js'
-import type {
-  EditService,
-  FileStateSchema,
-  LockFileRequestSchema,
-  OpenedFileSchema,
-  SavedFileSchema,
-  WrittenRangeSchema,
+import {
+  CALL_BYTES_MAX,
+  type EditService,
+  type FileStateSchema,
+  type LockFileRequestSchema,
+  type OpenedFileSchema,
+  type SavedFileSchema,
+  type WrittenRangeSchema,
 } from '../../contract/index.js'
-import { CALL_BYTES_MAX } from '../../contract/index.js'
 import type { Handle } from '../../drive/index.js'
 import {
   type Caller,
@@ -24,8 +24,7 @@ import { authorise, identityOf, mayUse, partyOf } from '../access/principal.js'
 import type { FileEditing } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
-import type { ServiceMethods } from './methods.js'
-import { itsPath, noPaths } from './methods.js'
+import { itsPath, noPaths, type ServiceMethods } from './methods.js'
 import {
   attributesFromWire,
   versionFromWire,

@@ -5,8 +5,7 @@ import type { NamespaceService } from '../../contract/index.js'
 import { isInScope } from '../../metadata/index.js'
 import type { CopiesControl, NamespaceFiles, QuotaControl } from '../services.js'
 import { sizeFromWire } from './codec.js'
-import type { ServiceMethods } from './methods.js'
-import { itsPath, topFolder } from './methods.js'
+import { itsPath, type ServiceMethods, topFolder } from './methods.js'
 import {
   attributesFromWire,
   listedToWire,

@@ -3,8 +3,7 @@
 import { parseCid } from '../../content/index.js'
 import type { NodeService } from '../../contract/index.js'
 import type { NodeControl } from '../services.js'
-import type { ServiceMethods } from './methods.js'
-import { noPaths } from './methods.js'
+import { noPaths, type ServiceMethods } from './methods.js'
 
 /** Delay before the node stops, so that the answer to `stop` can still be sent. */
 const STOP_DELAY_MS = 50

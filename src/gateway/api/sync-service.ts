@@ -23,8 +23,7 @@ import type { CopiesControl, NamespaceFiles, SetBackControl } from '../services.
 import type { ApiCall } from './api-call.js'
 import { audit } from './audited-calls.js'
 import { sizeFromWire } from './codec.js'
-import type { ServiceMethods } from './methods.js'
-import { itsPath, noPaths } from './methods.js'
+import { itsPath, noPaths, type ServiceMethods } from './methods.js'
 import { pathEntryToWire } from './namespace-codec.js'
 import { LISTING_SIZE, MIB } from './sizes.js'
 

@@ -9,8 +9,7 @@ import { authorise, EVERYTHING, mayUse, seesEverything } from '../access/princip
 import type { VersionFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { sizeFromWire } from './codec.js'
-import type { ServiceMethods } from './methods.js'
-import { itsPath, topFolder } from './methods.js'
+import { itsPath, type ServiceMethods, topFolder } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { LISTING_SIZE } from './sizes.js'
 

@@ -19,8 +19,12 @@ import {
 } from '../http/http.js'
 import { H2_WINDOW_BYTES } from '../http/listener.js'
 import type { Senders } from '../http/senders.js'
-import type { CallMemory } from '../limits/budget.js'
-import { type AwaitedClient, TooManyError, UPLOAD_BYTES } from '../limits/budget.js'
+import {
+  type AwaitedClient,
+  type CallMemory,
+  TooManyError,
+  UPLOAD_BYTES,
+} from '../limits/budget.js'
 import type { Route, Routes } from './routes.js'
 
 export interface HttpServerComponents {

@@ -2,6 +2,7 @@
  * The certificate with which the API answers other machines: one that the user has given, or one that this node signs
  * with the authority of its cluster and renews by itself.
  */
+
 import { createHash, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { isIPv4 } from 'node:net'
@@ -15,6 +16,7 @@ import {
   PacedWorker,
   systemClock,
   type Timers,
+  WorkerPart,
 } from '../../base/index.js'
 import type { AuthorityStore, CertificateAuthority } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
@@ -57,27 +59,28 @@ export interface CertificatesInit {
   onChange(context: SecureContextOptions): void
 }
 
-export class Certificates {
+export class Certificates extends WorkerPart {
   readonly #components: CertificatesComponents
   readonly #init: CertificatesInit
-  readonly #worker: PacedWorker
+  protected readonly worker: PacedWorker
   readonly #key: KeyObject
   readonly #publicKey: KeyObject
   #authority: CertificateAuthority | undefined
   readonly #machine: NonNullable<CertificatesComponents['machine']>
   /** Describes the current certificate, to see whether a new one would differ. */
   #current = { text: '', hosts: [] as string[], fromMs: 0, untilMs: 0 }
-  #unhook = () => {}
 
   constructor(components: CertificatesComponents, init: CertificatesInit) {
+    super()
     this.#components = components
     this.#init = init
     this.#machine = components.machine ?? { now: systemClock.now, hostname, addresses }
     const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
     this.#key = privateKey
     this.#publicKey = publicKey
-    this.#worker = new PacedWorker(components, (signal) => this.#renew({ signal }), {
+    this.worker = new PacedWorker(components, (signal) => this.#renew({ signal }), {
       name: 'tls-renewal',
+      follow: () => [components.authorities.onChange(() => this.worker.wake())],
       retryMinMs: RETRY_MS,
       onError: (err) =>
         components.log.warn(
@@ -85,16 +88,6 @@ export class Certificates {
           'the API has no certificate yet, so other machines can’t use it',
         ),
     })
-  }
-
-  start(): void {
-    this.#unhook = this.#components.authorities.onChange(() => this.#worker.wake())
-    this.#worker.start()
-  }
-
-  async stop(): Promise<void> {
-    this.#unhook()
-    await this.#worker.stop()
   }
 
   /** The certificate that people install on their devices, in PEM. Undefined with a given certificate. */
@@ -116,7 +109,7 @@ export class Certificates {
     const host =
       [...this.#init.hosts, ...addresses, name].find(isSigned) ?? `${name.split('.')[0]}.local`
     // The address may be newer than the certificate.
-    if (known !== undefined && !this.#current.hosts.includes(host)) this.#worker.wake()
+    if (known !== undefined && !this.#current.hosts.includes(host)) this.worker.wake()
     return { url: `https://${host}:${port}`, ca: this.authority?.fingerprint ?? '' }
   }
 

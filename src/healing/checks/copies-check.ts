@@ -5,6 +5,7 @@
  * with the same files ask each other to prove that random parts of them can be read. A copy that fails counts as
  * lost until its holder has confirmed it again. All of this also runs once a day.
  */
+
 import {
   type AbortOptions,
   CLOCK_TOLERANCE_MS,
@@ -14,12 +15,11 @@ import {
   PacedWorker,
   type Part,
   protocolId,
-  type Timers,
   toDpsError,
 } from '../../base/index.js'
 import type { Metadata } from '../../metadata/index.js'
 import { type Call, CallClient, CallServer, type StreamOpener } from '../../network/index.js'
-import type { Log } from '../../observability/index.js'
+import type { Log, WorkerComponents } from '../../observability/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { ExtentOverview } from '../copies/overview.js'
 import {
@@ -37,7 +37,7 @@ import { repairMissing, type Verifier } from './verifier.js'
 const DURABILITY_PROTOCOL = protocolId('durability')
 const METHOD = { check: 'check', prove: 'prove' } as const
 
-export interface CopiesCheckComponents {
+export interface CopiesCheckComponents extends WorkerComponents {
   verifier: Pick<Verifier, 'verify'>
   store: Pick<ChunkStore, 'get' | 'quarantine'>
   metadata: Pick<Metadata, 'read' | 'execute'>
@@ -53,8 +53,6 @@ export interface CopiesCheckComponents {
   /** Called with the number of ranges that this node has proven to another one. */
   onProven(ranges: number): void
   clock: Pick<Clock, 'now' | 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 export interface NodeCheck extends CheckCounts {

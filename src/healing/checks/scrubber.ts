@@ -12,16 +12,15 @@ import {
   DISK_REST_MS,
   PacedWorker,
   type Part,
-  type Timers,
   untilMultipleOf,
 } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
-import type { Log } from '../../observability/index.js'
+import type { Log, WorkerComponents } from '../../observability/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { readChunk } from './read-chunk.js'
 import { repairMissing, type Verifier, type VerifyEvent } from './verifier.js'
 
-export interface ScrubberComponents {
+export interface ScrubberComponents extends WorkerComponents {
   store: Pick<ChunkStore, 'list' | 'get' | 'quarantine'>
   verifier: Pick<Verifier, 'verify'>
   /** Stores the progress. */
@@ -30,8 +29,6 @@ export interface ScrubberComponents {
     put(key: string, value: Uint8Array): Promise<void>
   }
   clock: Pick<Clock, 'now' | 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 export interface ScrubberInit {

@@ -1,61 +1,46 @@
 /** Keeps an index of all extents up to date with this node's replica. */
-import {
-  type AbortOptions,
-  type Clock,
-  PacedWorker,
-  type Part,
-  type Timers,
-} from '../../base/index.js'
+
+import { type AbortOptions, PacedWorker, type Part, WorkerPart } from '../../base/index.js'
 import { ExtentIndex, type Getter, type KeyText, type Metadata } from '../../metadata/index.js'
-import type { Log } from '../../observability/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import { CopyRate } from './rate.js'
 
-export interface ExtentOverviewComponents {
+export interface ExtentOverviewComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'onApplied'>
-  clock: Pick<Clock, 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
-export class ExtentOverview implements Part {
+export class ExtentOverview extends WorkerPart implements Part {
   readonly serviceId = 'extent-overview'
   readonly #components: ExtentOverviewComponents
-  readonly #loading: PacedWorker
+  protected readonly worker: PacedWorker
   /** Undefined until all extents were read. */
   index: Pick<ExtentIndex, 'groups' | 'extentsIn' | 'extentsLargerThan' | 'policies'> | undefined
   /** The index that follows the state. */
   #followed: ExtentIndex | undefined
-  #unhook = () => {}
   /** Speed at which the members copy extents. */
   readonly rate: CopyRate
 
   constructor(components: ExtentOverviewComponents) {
+    super()
     this.#components = components
     this.rate = new CopyRate(components.clock)
     const log = components.log.child({ component: 'durability', service_id: this.serviceId })
-    this.#loading = new PacedWorker(components, (signal) => this.#load({ signal }), {
+    this.worker = new PacedWorker(components, (signal) => this.#load({ signal }), {
       name: 'extent-overview',
+      follow: () => [
+        components.metadata.onApplied((keys, state) => {
+          if (keys !== 'all') this.#update(keys, state)
+          else {
+            this.index = this.#followed = undefined
+            this.worker.wake()
+          }
+        }),
+      ],
       onError: (err) => log.debug({ err }, 'could not read the extents; trying again'),
     })
   }
 
   /** Reads the extents in the background. Takes about a second for each million. */
-  async start(): Promise<void> {
-    this.#unhook = this.#components.metadata.onApplied((keys, state) => {
-      if (keys !== 'all') this.#update(keys, state)
-      else {
-        this.index = this.#followed = undefined
-        this.#loading.wake()
-      }
-    })
-    this.#loading.start()
-  }
-
-  async stop(): Promise<void> {
-    this.#unhook()
-    await this.#loading.stop()
-  }
-
   #update(keys: readonly KeyText[], state: Getter): void {
     const index = this.#followed
     if (index === undefined) return

@@ -8,8 +8,12 @@
  */
 
 import type { PacedWorker } from '../../base/index.js'
-import type { LeaderWorkerComponents } from '../../metadata/index.js'
-import { CHANGED_EXTENTS_MAX, type ExtentPlacement, leaderWorker } from '../../metadata/index.js'
+import {
+  CHANGED_EXTENTS_MAX,
+  type ExtentPlacement,
+  type LeaderWorkerComponents,
+  leaderWorker,
+} from '../../metadata/index.js'
 import { nextMoves } from './balance.js'
 import type { CopyMember } from './members.js'
 import { nextPlacements } from './next-extents.js'

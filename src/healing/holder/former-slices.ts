@@ -97,7 +97,6 @@ export class FormerSlices implements Part {
   readonly #worker: PacedWorker
   /** Slices whose files the cluster has again. By the text of the CID. */
   readonly #done = new Set<string>()
-  #stopListening: (() => void)[] = []
   /** True if files are still missing because this node had no room at its last attempt. */
   lacksRoom = false
   /** True while this node may have slices whose files are still missing. */
@@ -119,6 +118,16 @@ export class FormerSlices implements Part {
     const context = { ...systemTime, log: this.#log }
     this.#worker = new PacedWorker(context, (signal) => this.#look(signal), {
       name: 'former-slices',
+      follow: () => [
+        // This node has joined another cluster.
+        components.metadata.onApplied((keys) => {
+          if (keys !== 'all') return
+          this.#done.clear()
+          this.isRestoring = true
+          this.#worker.wake()
+        }),
+        components.network.onMember(() => this.#worker.wake()),
+      ],
       retryMinMs: RETRY_MS_MIN,
       retryMaxMs: RETRY_MS_MAX,
       onError: (err) => this.#log.debug({ err }, 'some erasure coded files are not restored yet'),
@@ -126,23 +135,11 @@ export class FormerSlices implements Part {
   }
 
   async start(): Promise<void> {
-    const { metadata, network } = this.#components
-    this.#stopListening = [
-      // This node has joined another cluster.
-      metadata.onApplied((keys) => {
-        if (keys !== 'all') return
-        this.#done.clear()
-        this.isRestoring = true
-        this.#worker.wake()
-      }),
-      network.onMember(() => this.#worker.wake()),
-    ]
     this.isRestoring = true
     this.#worker.start()
   }
 
   async stop(): Promise<void> {
-    for (const stop of this.#stopListening) stop()
     await this.#worker.stop()
     await this.#running.stop()
     this.#slabs.close()

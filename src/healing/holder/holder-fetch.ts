@@ -125,7 +125,6 @@ export class HolderFetch implements Part {
   readonly #sliceCheck: SliceCheck
   /** When to look for damaged chunks next. */
   #damagedAtMs = Number.NEGATIVE_INFINITY
-  #stopListening: (() => void)[] = []
 
   constructor(given: HolderFetchComponents, { peerId }: { peerId: string }) {
     const components = { ...given, store: restingStore(given) }
@@ -146,6 +145,20 @@ export class HolderFetch implements Part {
     const context = { ...systemTime, log: this.#log }
     this.#worker = new PacedWorker(context, (signal) => this.#step(signal), {
       name: 'holder-fetch',
+      follow: () => [
+        components.metadata.onApplied((keys) => {
+          if (keys !== 'all' && this.#failures.size > 0) this.#retryChanged(keys)
+        }),
+        components.references.incomplete.onLoss(() => this.#worker.wake()),
+        components.placementSync.onAdded((view, complete, isAll) => {
+          this.#confirmations.add(view, complete)
+          if (!isAll || this.#confirmations.isWaiting) this.#worker.wake()
+        }),
+        components.network.onMember(() => {
+          for (const failure of this.#failures.values()) failure.againAtMs = 0
+          this.#worker.wake()
+        }),
+      ],
       retryMinMs: RETRY_MS_MIN,
       retryMaxMs: RETRY_MS_MAX,
       onError: (err) => this.#log.warn({ err }, 'could not look for incomplete files'),
@@ -153,26 +166,10 @@ export class HolderFetch implements Part {
   }
 
   async start(): Promise<void> {
-    const { metadata, placementSync, network, references } = this.#components
-    this.#stopListening = [
-      metadata.onApplied((keys) => {
-        if (keys !== 'all' && this.#failures.size > 0) this.#retryChanged(keys)
-      }),
-      references.incomplete.onLoss(() => this.#worker.wake()),
-      placementSync.onAdded((view, complete, isAll) => {
-        this.#confirmations.add(view, complete)
-        if (!isAll || this.#confirmations.isWaiting) this.#worker.wake()
-      }),
-      network.onMember(() => {
-        for (const failure of this.#failures.values()) failure.againAtMs = 0
-        this.#worker.wake()
-      }),
-    ]
     this.#worker.start()
   }
 
   async stop(): Promise<void> {
-    for (const stop of this.#stopListening) stop()
     await this.#worker.stop()
     await this.#running.stop()
     this.#slabs.close()

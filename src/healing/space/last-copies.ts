@@ -6,13 +6,13 @@
  * members, for example after `cluster recover`, and this node has all chunks, it becomes a holder. Then the file gets its
  * copies again like any other.
  */
+
 import {
   type AbortOptions,
-  type Clock,
   DpsError,
   PacedWorker,
   type Part,
-  type Timers,
+  WorkerPart,
 } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
@@ -26,11 +26,11 @@ import {
   unreadableExtents,
   type View,
 } from '../../metadata/index.js'
-import type { Log } from '../../observability/index.js'
+import type { Log, WorkerComponents } from '../../observability/index.js'
 import type { CopyMember } from '../copies/members.js'
 import type { CachedContents, IsCached } from './cached-contents.js'
 
-export interface LastCopiesComponents {
+export interface LastCopiesComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   members(): ReadonlyMap<string, CopyMember>
   cache: Pick<CachedContents, 'chunksOf'>
@@ -38,43 +38,32 @@ export interface LastCopiesComponents {
   isComplete(fileId: FileId, options: AbortOptions): Promise<boolean>
   /** Runs `work` while no collection runs, and until this node keeps what `work` has placed on it. */
   protecting(work: () => Promise<void>, options: AbortOptions): Promise<void>
-  clock: Pick<Clock, 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 const LOOK_MS = 2_000
 
-export class LastCopies implements Part {
+export class LastCopies extends WorkerPart implements Part {
   readonly serviceId = 'last-copies'
   readonly #components: LastCopiesComponents
   readonly #peerId: string
   readonly #log: Log
-  readonly #worker: PacedWorker
+  protected readonly worker: PacedWorker
   /** The peer ids of the members at the last complete look. */
   #looked = ''
-  #unhook = () => {}
 
   constructor(components: LastCopiesComponents, { peerId }: { peerId: string }) {
+    super()
     this.#components = components
     this.#peerId = peerId
     this.#log = components.log.child({ component: 'durability', service_id: this.serviceId })
-    this.#worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
+    this.worker = new PacedWorker(components, (signal) => this.#look({ signal }), {
       name: 'last-copies',
+      delayMs: LOOK_MS,
+      follow: () => [components.metadata.onApplied(() => this.worker.noteChange())],
       slowsWhenIdle: true,
       retryMinMs: LOOK_MS,
       onError: (err) => this.#log.debug({ err }, 'could not look for last copies; trying again'),
     })
-  }
-
-  async start(): Promise<void> {
-    this.#unhook = this.#components.metadata.onApplied(() => this.#worker.noteChange())
-    this.#worker.start(LOOK_MS)
-  }
-
-  async stop(): Promise<void> {
-    this.#unhook()
-    await this.#worker.stop()
   }
 
   /**

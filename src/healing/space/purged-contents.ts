@@ -2,6 +2,7 @@
  * Deletes the bytes of purged contents from this node. Without it, the collector would keep them as a cache for some
  * time.
  */
+
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
@@ -10,6 +11,7 @@ import {
   PacedWorker,
   type Part,
   type Timers,
+  WorkerPart,
 } from '../../base/index.js'
 import { cidOfBytes, digestOf, formatCid } from '../../content/index.js'
 import {
@@ -45,36 +47,29 @@ const RETRY_MS = 60 * 60_000
 const KEY = 'purge'
 const NO_PURGE = Buffer.alloc(0)
 
-export class PurgedContents implements Part {
+export class PurgedContents extends WorkerPart implements Part {
   readonly serviceId = 'purged-contents'
   readonly #components: PurgedContentsComponents
-  readonly #worker: PacedWorker
-  #unfollow = () => {}
+  protected readonly worker: PacedWorker
   /** Counts the purged contents that were released. */
   readonly #requests = { made: 0, done: 0 }
 
   constructor(components: PurgedContentsComponents) {
+    super()
     this.#components = components
-    this.#worker = new PacedWorker(components, (signal) => this.#delete({ signal }), {
+    this.worker = new PacedWorker(components, (signal) => this.#delete({ signal }), {
       name: 'purge',
+      follow: () => [
+        components.metadata.onApplied((keys, state) => {
+          // A segment or a slice with purged bytes is released later, when it has been rewritten.
+          const isReleased = keys !== 'all' && keys.some((key) => isPurgedAndGone(state, key))
+          if (isReleased) this.#requests.made++
+          if (isReleased || keys === 'all' || keys.some(isPurgeKey)) this.worker.wake()
+        }),
+      ],
       retryMinMs: 10_000,
       onError: (err) => components.log.warn({ err }, 'could not delete purged contents yet'),
     })
-  }
-
-  async start(): Promise<void> {
-    this.#unfollow = this.#components.metadata.onApplied((keys, state) => {
-      // A segment or a slice with purged bytes is released later, when it has been rewritten.
-      const isReleased = keys !== 'all' && keys.some((key) => isPurgedAndGone(state, key))
-      if (isReleased) this.#requests.made++
-      if (isReleased || keys === 'all' || keys.some(isPurgeKey)) this.#worker.wake()
-    })
-    this.#worker.start()
-  }
-
-  async stop(): Promise<void> {
-    this.#unfollow()
-    await this.#worker.stop()
   }
 
   /** @throws NOT_FOUND if the content was purged, and isn't stored here for another reason */

@@ -2,8 +2,9 @@
  * Sends alerts to a receiver that the user has chosen, when they begin and when they end. The leader does this. While
  * there is none, every node does, because nobody else could tell about it.
  */
-import { type Clock, PacedWorker, type Part, type Timers, toDpsError } from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
+
+import { type Clock, PacedWorker, type Part, toDpsError, WorkerPart } from '../../base/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import type { Alert, WatchedCluster } from './watched-cluster.js'
 
 export interface AlertMessage extends Alert {
@@ -24,12 +25,10 @@ export interface AlertReceiver {
   send(message: AlertMessage, signal: AbortSignal): Promise<void>
 }
 
-export interface AlertSenderComponents {
+export interface AlertSenderComponents extends WorkerComponents {
   cluster(): Pick<WatchedCluster, 'clusterId' | 'peerId' | 'leader' | 'alerts'>
   receiver: AlertReceiver
   clock: Pick<Clock, 'now' | 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 const LOOK_EVERY_MS = 10_000
@@ -43,19 +42,20 @@ interface Known {
   isSent: boolean
 }
 
-export class AlertSender implements Part {
+export class AlertSender extends WorkerPart implements Part {
   readonly serviceId = 'alert-sender'
   readonly #components: AlertSenderComponents
-  readonly #worker: PacedWorker
+  protected readonly worker: PacedWorker
   readonly #known = new Map<string, Known>()
   #isChecked = false
   #problem: { message: string; hint: string } | undefined
 
   constructor(components: AlertSenderComponents) {
+    super()
     this.#components = components
     const { setting } = components.receiver
     const log = components.log.child({ component: 'durability', service_id: this.serviceId })
-    this.#worker = new PacedWorker(components, (signal) => this.#look(signal), {
+    this.worker = new PacedWorker(components, (signal) => this.#look(signal), {
       name: setting.replace('.', '-'),
       retryMinMs: LOOK_EVERY_MS,
       retryMaxMs: RETRY_MS_MAX,
@@ -68,14 +68,6 @@ export class AlertSender implements Part {
         log.warn({ err, retry_ms: retryMs }, `alerts don't reach ${setting}`)
       },
     })
-  }
-
-  async start(): Promise<void> {
-    this.#worker.start()
-  }
-
-  stop(): Promise<void> {
-    return this.#worker.stop()
   }
 
   /** The reason why the last message could not be sent. */

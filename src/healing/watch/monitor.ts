@@ -2,22 +2,22 @@
  * Observes the cluster in the background: takes samples for charts, checks the history once a day, and reports
  * alerts.
  */
+
 import {
   type AbortOptions,
   type Clock,
   PacedWorker,
   type Part,
   SaveSchedule,
-  type Timers,
   untilMultipleOf,
 } from '../../base/index.js'
 import type { History } from '../../metadata/index.js'
-import type { Log } from '../../observability/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import type { ClusterWatch } from './cluster-watch.js'
 import { Moves } from './moves.js'
 import { type ClusterSample, SAMPLE_EVERY_MS, Samples } from './samples.js'
 
-export interface MonitorComponents {
+export interface MonitorComponents extends WorkerComponents {
   watch(): Pick<ClusterWatch, 'nodes'>
   history: Pick<History, 'verify'>
   /** Returns another number whenever this node has written something. */
@@ -27,8 +27,6 @@ export interface MonitorComponents {
     put(key: string, value: Uint8Array): Promise<void>
   }
   clock: Pick<Clock, 'now' | 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 const SAMPLES_KEY = 'samples'

@@ -7,15 +7,9 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import {
-  type AbortOptions,
-  type Clock,
-  DpsError,
-  PacedWorker,
-  type Timers,
-} from '../../base/index.js'
+import { type AbortOptions, DpsError, PacedWorker, WorkerPart } from '../../base/index.js'
 import { keyIdOf } from '../../chain/index.js'
-import type { Log } from '../../observability/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import type { Metadata } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
 import { type KeyText, PREFIX, type View } from '../machine/index.js'
@@ -28,12 +22,9 @@ import {
   s3KeyKey,
 } from '../users/index.js'
 
-export interface S3KeysComponents {
+export interface S3KeysComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
-  clock: Pick<Clock, 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
   /** True while the node has not joined the cluster that its settings name. */
   isJoining(): boolean
 }
@@ -60,17 +51,17 @@ const ID_CHARS = 20
 const SECRET_BYTES = 30
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'
 
-export class S3Keys {
+export class S3Keys extends WorkerPart {
   readonly serviceId = 's3-keys'
   readonly #components: S3KeysComponents
   /** Decrypted keys, by id. The record shows whether the key is still the same. */
   readonly #known = new Map<string, { sealed: string; key: S3KeyWithSecret }>()
   readonly #configured: S3KeyWithSecret | undefined
-  readonly #worker: PacedWorker
-  #unhook = () => {}
+  protected readonly worker: PacedWorker
 
   /** @throws INVALID_ARGUMENT if only one half of the key is set */
   constructor(components: S3KeysComponents, { accessKey: id, secretKey: secret }: S3KeysInit) {
+    super()
     if ((id === '') !== (secret === '')) {
       throw new DpsError('INVALID_ARGUMENT', 'only one of s3.access_key and s3.secret_key is set', {
         hint: 'set both or none; in the environment they are DPS_S3_ACCESS_KEY and DPS_S3_SECRET_KEY',
@@ -80,24 +71,17 @@ export class S3Keys {
     this.#components = components
     // The member that has created the encryption key may be lost, so all others get it soon. The same goes for the
     // key that encrypts the certificate authority.
-    this.#worker = new PacedWorker(components, (signal) => this.#learn({ signal }), {
+    this.worker = new PacedWorker(components, (signal) => this.#learn({ signal }), {
       name: 's3-keys',
+      follow: () => [
+        components.metadata.onApplied((keys) => {
+          if (keys === 'all' || keys.some(hasSealedSecret)) this.worker.wake()
+        }),
+      ],
       retryMinMs: RETRY_MS,
       onError: (err) =>
         components.log.debug({ component: 's3', err }, 'access keys are not readable yet'),
     })
-  }
-
-  async start(): Promise<void> {
-    this.#unhook = this.#components.metadata.onApplied((keys) => {
-      if (keys === 'all' || keys.some(hasSealedSecret)) this.#worker.wake()
-    })
-    this.#worker.start()
-  }
-
-  async stop(): Promise<void> {
-    this.#unhook()
-    await this.#worker.stop()
   }
 
   async create(

@@ -8,9 +8,9 @@
 import { type AbortOptions, DAY_MS, DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { AuditRecord } from '../../wire/state/types.js'
-import type { Deed } from '../machine/index.js'
 import {
   type ApplyContext,
+  type Deed,
   type Getter,
   type KeyText,
   keyOf,

@@ -1,11 +1,6 @@
 /** Executes commands and reads the state, on any member. */
 export { closeTransactions } from './close-transactions.js'
-export {
-  CLUSTER_METHOD,
-  type ClusterCall,
-  type ClusterNetwork,
-  MemberClient,
-} from './member-calls.js'
+export * from './member-calls.js'
 export {
   type ClientReplica,
   type ExecuteOptions,

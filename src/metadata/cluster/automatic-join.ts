@@ -1,41 +1,40 @@
 /** A new node joins the cluster that its settings name, without a command. */
-import { type Clock, type DpsError, PacedWorker, type Part, type Timers } from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
+
+import { type DpsError, PacedWorker, type Part, WorkerPart } from '../../base/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import { decodeToken, type Token } from '../members/index.js'
 import type { Cluster } from './cluster.js'
 
-export interface AutomaticJoinComponents {
+export interface AutomaticJoinComponents extends WorkerComponents {
   cluster: Pick<Cluster, 'brief' | 'join'>
   /** The invitations that this node has used. */
   table: {
     get(key: string): Promise<Uint8Array | undefined>
     put(key: string, value: Uint8Array): Promise<void>
   }
-  clock: Pick<Clock, 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 const RETRY_MS_MIN = 2_000
 /** Also after a refusal, because an administrator may be correcting its reason. */
 const RETRY_MS_MAX = 60_000
 
-export class AutomaticJoin implements Part {
+export class AutomaticJoin extends WorkerPart implements Part {
   readonly serviceId = 'automatic-join'
   readonly #components: AutomaticJoinComponents
   readonly #text: string
   readonly #token: Token
-  readonly #worker: PacedWorker
+  protected readonly worker: PacedWorker
   #failure: DpsError | undefined
   #isPending = true
 
   /** @throws INVALID_ARGUMENT if the token is damaged */
   constructor(components: AutomaticJoinComponents, { token }: { token: string }) {
+    super()
     this.#components = components
     this.#text = token
     this.#token = decodeToken(token)
     const log = components.log.child({ component: 'cluster', service_id: this.serviceId })
-    this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
+    this.worker = new PacedWorker(components, (signal) => this.#step(signal), {
       name: 'automatic-join',
       retryMinMs: RETRY_MS_MIN,
       retryMaxMs: RETRY_MS_MAX,
@@ -56,14 +55,6 @@ export class AutomaticJoin implements Part {
     const message = 'this node has not joined its cluster yet'
     if (this.#failure === undefined) return [{ message, hint: '' }]
     return [{ message: `${message}: ${this.#failure.message}`, hint: this.#failure.hint ?? '' }]
-  }
-
-  async start(): Promise<void> {
-    this.#worker.start()
-  }
-
-  stop(): Promise<void> {
-    return this.#worker.stop()
   }
 
   /**

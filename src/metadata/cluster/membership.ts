@@ -4,34 +4,26 @@
  * The membership can be replaced while the node is running. For the code that uses the metadata client, the replica
  * is then missing for a moment.
  */
+
 import { statfs } from 'node:fs/promises'
-import {
-  type Clock,
-  DpsError,
-  majorityOf,
-  SerialQueue,
-  type Timers,
-  toDpsError,
-} from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
+import { DpsError, majorityOf, SerialQueue, type Timers, toDpsError } from '../../base/index.js'
+import type { Log, WorkerComponents } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, type RaftRunner, type RunnerStatus } from '../../raft/index.js'
 import type { MetadataClient } from '../client/index.js'
 import { type ClusterMembers, listNodes, touchesCluster } from '../members/index.js'
 import type { CurrentReplica, Replica } from '../replica/index.js'
 import { MemberDir, type Membership } from './member-dir.js'
 
-export interface ClusterMembershipComponents {
+export interface ClusterMembershipComponents extends WorkerComponents {
   metadata: Pick<MetadataClient, 'onApplied' | 'replaceReplica'>
   /** Both are kept up to date here, for the parts that read them. */
   members: ClusterMembers
   current: CurrentReplica
-  clock: Pick<Clock, 'monotonicMs'>
   timers: Timers
   /** Creates a replica for the files in `path` without starting it. */
   makeReplica(membership: Membership, path: string): Replica
   /** Tries to have so many bytes free. Returns whether there is more now. */
   makeRoom?: ((neededBytes: number) => Promise<boolean>) | undefined
-  log: Log
 }
 
 /** The longest time to wait for the only voter to become the leader. It only has to write one record. */

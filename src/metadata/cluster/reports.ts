@@ -5,16 +5,16 @@
  *
  * Without a leader, members report to all voters. The age of a report then tells who still answers.
  */
+
 import {
   type AbortOptions,
   type Clock,
   DpsError,
   PacedWorker,
   type Part,
-  type Timers,
   withoutPauses,
 } from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import { peerOf } from '../../raft/index.js'
 import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from '../client/index.js'
 import {
@@ -30,7 +30,7 @@ export type OwnReport = Omit<NodeReport, 'peerId' | 'ageMs'>
 
 export type Restoring = Pick<NodeReport, 'isRestoring' | 'lacksRoomToRestore'>
 
-export interface NodeReportsComponents {
+export interface NodeReportsComponents extends WorkerComponents {
   /** The current cluster and the peer id of its leader. */
   cluster: { brief(): { id: string; leader: string | undefined } }
   members: Pick<ClusterMembers, 'isMember' | 'records' | 'configuration'>
@@ -40,9 +40,6 @@ export interface NodeReportsComponents {
   own(): Promise<OwnReport>
   /** True while a disk hangs, or is away and its files are not yet marked as incomplete. */
   hasDiskTrouble?(): boolean
-  clock: Pick<Clock, 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 /** Until a member has reported, it counts as nearly full, but may be chosen if there is no other. */

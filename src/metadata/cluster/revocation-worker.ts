@@ -4,8 +4,9 @@
  * The record of the node says what is left to do, so a new leader continues after a crash. The worker begins only when
  * the node is out of Raft's configuration. From then on the node can issue nothing, and gets no new key.
  */
-import { type AbortOptions, type Clock, PacedWorker, type Timers } from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
+
+import { type AbortOptions, PacedWorker } from '../../base/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import type { MetadataClient } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
 import type { View } from '../machine/index.js'
@@ -16,13 +17,10 @@ import { TOKENS_REMOVED_MAX } from '../users/index.js'
 import type { ClusterMembership } from './membership.js'
 import { planRevocation } from './revocation-plan.js'
 
-export interface RevocationWorkerComponents {
+export interface RevocationWorkerComponents extends WorkerComponents {
   membership: Pick<ClusterMembership, 'members' | 'status'>
   metadata: Pick<MetadataClient, 'execute' | 'read'>
   memberKeys: Pick<MemberKeys, 'createSecret'>
-  clock: Pick<Clock, 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 const RETRY_MS = 1_000

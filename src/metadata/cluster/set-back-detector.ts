@@ -1,14 +1,8 @@
 /** Notices and records that the cluster was restored from a backup, so that clients keep their newer files. */
+
 import { randomUUID } from 'node:crypto'
-import {
-  type AbortOptions,
-  type Clock,
-  DpsError,
-  PacedWorker,
-  type Part,
-  type Timers,
-} from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
+import { type AbortOptions, DpsError, PacedWorker, type Part } from '../../base/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import { isLeading, type Metadata } from '../client/index.js'
 import { type EpochPosition, generationOf, latestSetBack, type SetBack } from '../machine/index.js'
 import { readCluster } from '../members/index.js'
@@ -21,11 +15,8 @@ const LEADER_GRACE_MS = 5_000
 /** A backup may lack earlier set-backs. A client can make the cluster skip only so many, so the numbers never run out. */
 const SKIPPED_MAX = 100
 
-export interface SetBackDetectorComponents {
+export interface SetBackDetectorComponents extends WorkerComponents {
   metadata: Metadata
-  clock: Pick<Clock, 'monotonicMs'>
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 export interface SetBackDetectorInit {

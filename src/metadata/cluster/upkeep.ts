@@ -3,14 +3,15 @@
  * its own addresses up to date in the node records. A node that hears no leader asks whether it is still a
  * member.
  */
+
 import {
   type AbortOptions,
-  type Clock,
   PacedWorker,
   type Part,
   type Timers,
+  WorkerPart,
 } from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import { peerOf } from '../../raft/index.js'
 import type { ClusterNetwork, MemberClient, MetadataClient } from '../client/index.js'
 import { programLevel, readFeatureLevel } from '../machine/index.js'
@@ -18,7 +19,7 @@ import { readCluster } from '../members/index.js'
 import type { Replica } from '../replica/index.js'
 import type { ClusterMembership } from './membership.js'
 
-export interface UpkeepComponents {
+export interface UpkeepComponents extends WorkerComponents {
   membership: ClusterMembership
   metadata: Pick<MetadataClient, 'execute'>
   network: ClusterNetwork | undefined
@@ -27,9 +28,7 @@ export interface UpkeepComponents {
   resume(options: AbortOptions): Promise<void>
   /** True during a join, a leave or a recovery, which then controls the membership. */
   isMoving(): boolean
-  clock: Pick<Clock, 'monotonicMs'>
   timers: Timers
-  log: Log
 }
 
 export interface UpkeepInit {
@@ -53,11 +52,11 @@ const RETRY_MS = 2_000
 const LEADERLESS_MS = 10_000
 const COMMAND_TIMEOUT_MS = 10_000
 
-export class ClusterUpkeep implements Part {
+export class ClusterUpkeep extends WorkerPart implements Part {
   readonly serviceId = 'cluster-upkeep'
   readonly #components: UpkeepComponents
   readonly #init: UpkeepInit
-  readonly #worker: PacedWorker
+  protected readonly worker: PacedWorker
   /** When this node last asked others whether it was removed, by its monotonic clock. */
   #askedMs = Number.NEGATIVE_INFINITY
   /**
@@ -68,9 +67,10 @@ export class ClusterUpkeep implements Part {
   readonly #learnt = new Map<string, string>()
 
   constructor(components: UpkeepComponents, init: UpkeepInit) {
+    super()
     this.#components = components
     this.#init = init
-    this.#worker = new PacedWorker(components, (signal) => this.#runTasks(signal), {
+    this.worker = new PacedWorker(components, (signal) => this.#runTasks(signal), {
       name: 'member-upkeep',
       retryMinMs: RETRY_MS,
       onError: (err) =>
@@ -78,22 +78,14 @@ export class ClusterUpkeep implements Part {
     })
   }
 
-  async start(): Promise<void> {
-    this.#worker.start()
-  }
-
-  stop(): Promise<void> {
-    return this.#worker.stop()
-  }
-
   wake(): void {
-    this.#worker.wake()
+    this.worker.wake()
   }
 
   /** Runs the tasks now and resolves when they are done. */
   runNow(options: AbortOptions = {}): Promise<void> {
     this.wake()
-    return this.#worker.settled(options)
+    return this.worker.settled(options)
   }
 
   async #runTasks(signal: AbortSignal): Promise<number> {

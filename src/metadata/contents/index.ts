@@ -44,13 +44,7 @@ export {
   unrefer,
 } from './commands/refer.js'
 export { CONTENT_COMMANDS } from './commands/table.js'
-export {
-  type ExtentGroup,
-  ExtentIndex,
-  type GroupHolder,
-  groupHolder,
-  lackingOf,
-} from './extent-index.js'
+export * from './extent-index.js'
 export {
   copiesOn,
   hasBytes,
@@ -100,26 +94,5 @@ export {
   unknownPolicy,
 } from './policies.js'
 export { isPurgeKey, PURGES, purgeKey, purgeOf, purges } from './purges.js'
-export {
-  allContents,
-  coldVaultOf,
-  contentOf,
-  contentsPlacedOn,
-  copiesCount,
-  extentOf,
-  extentWith,
-  firstStoredAs,
-  holdersOf,
-  isPlacedOn,
-  isSlice,
-  pendingHoldersOf,
-  segmentedFiles,
-  segmentsOf,
-  sliceSourcesOf,
-  storedAs,
-  unreadableExtents,
-} from './reads.js'
-export type {
-  ExtentNumber,
-  FileId,
-} from './types.js'
+export * from './reads.js'
+export type * from './types.js'

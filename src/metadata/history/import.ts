@@ -10,8 +10,7 @@ import {
   segmentsOf,
   storedAs,
 } from '../contents/index.js'
-import type { View } from '../machine/index.js'
-import { refusal } from '../machine/index.js'
+import { refusal, type View } from '../machine/index.js'
 import {
   ADDED_SEGMENTS_MAX,
   clusterPins,

@@ -7,13 +7,7 @@ export type {
   SetBack,
 } from '../../wire/state/types.js'
 export { isRefusal, refusedBy } from './apply.js'
-export {
-  type CallerOptions,
-  type CallerRights,
-  type Credential,
-  callerKey,
-  encodeCaller,
-} from './caller.js'
+export * from './caller.js'
 export {
   decodeOutcome,
   decodeProposal,
@@ -65,12 +59,7 @@ export {
   textOfKey,
 } from './keys.js'
 export { LevelStateStore } from './level-state-store.js'
-export {
-  type AppliedListener,
-  type MachineComponents,
-  type MachineInit,
-  MetadataMachine,
-} from './machine.js'
+export * from './machine.js'
 export { MARK_KEY } from './mark.js'
 export { RecordDraft, type Slot } from './record-draft.js'
 export { outcomeKey, SESSION_TTL_MS, SESSION_WINDOW, sessionKey } from './session-rules.js'

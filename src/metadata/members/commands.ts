@@ -14,13 +14,13 @@ import {
   putSetBack,
   withValues,
 } from '../machine/index.js'
-import type { MemberId } from './records.js'
 import {
   CLUSTER_KEY,
   CLUSTER_RECORD,
   INVITATION_RECORDS,
   invitationKey,
   isUnseen,
+  type MemberId,
   NODE_RECORDS,
   newNode,
   nodeKey,

@@ -45,15 +45,7 @@ export {
   type Token,
 } from './calls-codec.js'
 export { CLUSTER_COMMANDS } from './commands.js'
-export {
-  CONTACT_IDS_MAX,
-  decodeContacts,
-  decodeContactsRequest,
-  encodeContacts,
-  encodeContactsRequest,
-  type LastContact,
-  type PairStatus,
-} from './device-codec.js'
+export * from './device-codec.js'
 export { ClusterMembers } from './members.js'
 export {
   CLUSTER_KEY,

@@ -98,28 +98,8 @@ export {
   UNDO_AUTHOR,
 } from './limits.js'
 export { isLockedEntry, LOCK_MODES, lockedObject } from './object-lock.js'
-export {
-  historyUntilMs,
-  isOnlyForHistory,
-  mayDropEarly,
-  type PastSpace,
-  pastNames,
-  pastSpace,
-  pastVersions,
-  versionsAround,
-  versionsAt,
-} from './past-versions.js'
-export {
-  hasPath,
-  hasPublicFiles,
-  isPrivate,
-  isPublic,
-  nearestFolder,
-  type PublicPaths,
-  policyOf,
-  policyOfNew,
-  publicPaths,
-} from './path-policies.js'
+export * from './past-versions.js'
+export * from './path-policies.js'
 export { joinPath, namesOfPath, pathsOf, placeOf, plainPath } from './paths.js'
 export { clusterPinOf, clusterPins } from './pins.js'
 export {

@@ -18,8 +18,12 @@ import {
   TOTALS_KEY,
   transactionKey,
 } from './keys.js'
-import type { NumberedVersion } from './types.js'
-import { type DirectoryId, type NamespaceId, ROOT_DIRECTORY } from './types.js'
+import {
+  type DirectoryId,
+  type NamespaceId,
+  type NumberedVersion,
+  ROOT_DIRECTORY,
+} from './types.js'
 
 /** The parent id of a detached directory. Everything below it is no longer part of the namespace. */
 export const DETACHED: DirectoryId = Number.MAX_SAFE_INTEGER

@@ -20,14 +20,4 @@ export {
   type Span,
   sealedStates,
 } from './retention.js'
-export {
-  agreedRoot,
-  blockText,
-  newSeal,
-  peersOf,
-  readSeal,
-  SEAL_KEY,
-  SEAL_TAG,
-  SEALS,
-  SECRET_BYTES,
-} from './seal.js'
+export * from './seal.js'

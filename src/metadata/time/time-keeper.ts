@@ -2,15 +2,15 @@
  * Saves what the cluster's clock must know after a restart. On the leader, it also corrects the dates that a wrong
  * clock has written, as soon as the time is right again.
  */
+
 import {
   type AbortOptions,
   MINUTE_MS,
   PacedWorker,
   type Part,
   SaveSchedule,
-  type Timers,
 } from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import { isLeading, type MetadataClient } from '../client/index.js'
 import {
   CORRECTED_MAX,
@@ -29,12 +29,10 @@ interface ClockTable {
   put(key: string, value: Uint8Array): Promise<void>
 }
 
-export interface TimeKeeperComponents {
+export interface TimeKeeperComponents extends WorkerComponents {
   metadata: Pick<MetadataClient, 'status' | 'read' | 'execute' | 'onChange' | 'onApplied'>
   clock: ClusterClock
-  timers: Pick<Timers, 'after'>
   table: ClockTable
-  log: Log
 }
 
 const KEY = 'clock'
@@ -59,43 +57,37 @@ export class TimeKeeper implements Part {
   readonly #correcting: PacedWorker
   readonly #saves: SaveSchedule
   #savedDoubts = ''
-  #unhook = () => {}
 
   constructor(components: TimeKeeperComponents) {
     this.#components = components
     this.#saves = new SaveSchedule(components.clock, SAVE_MS)
+    const { metadata } = components
     const report = (what: string) => (err: unknown) =>
       components.log.debug({ component: 'metadata', err }, `could not ${what}; trying again`)
     this.#saving = new PacedWorker(components, () => this.#saveIfChanged(), {
       name: 'clock-saving',
+      follow: (worker) => [metadata.onApplied(() => worker.noteChange())],
       slowsWhenIdle: true,
       retryMinMs: MINUTE_MS,
       onError: report('save the time'),
     })
     this.#correcting = new PacedWorker(components, (signal) => this.#correct({ signal }), {
       name: 'date-correction',
+      follow: (worker) => [
+        metadata.onChange(() => worker.wake()),
+        metadata.onApplied(() => worker.noteChange()),
+      ],
       slowsWhenIdle: true,
       onError: report('correct the dates of a wrong clock'),
     })
   }
 
   async start(): Promise<void> {
-    const { metadata } = this.#components
-    const offChange = metadata.onChange(() => this.#correcting.wake())
-    const offApplied = metadata.onApplied(() => {
-      this.#saving.noteChange()
-      this.#correcting.noteChange()
-    })
-    this.#unhook = () => {
-      offChange()
-      offApplied()
-    }
     this.#saving.start()
     this.#correcting.start()
   }
 
   async stop(): Promise<void> {
-    this.#unhook()
     await Promise.all([this.#saving.stop(), this.#correcting.stop()])
     // On a full disk, the next process knows less exactly how long the node was stopped.
     await this.#save(this.#components.clock.save()).catch(() => {})

@@ -36,22 +36,8 @@ export {
   TOKENS,
   withoutSecrets,
 } from './records.js'
-export {
-  authorName,
-  authorOf,
-  checkedRights,
-  commonPaths,
-  hasEnded,
-  loginVersion,
-  mayManage,
-  mayWrite,
-  scopeOfCaller,
-} from './rights.js'
+export * from './rights.js'
 export { S3_COMMANDS, s3KeyKey } from './s3-commands.js'
 export { secretHashOf, tokenFrom } from './secrets.js'
 export { checkStarsFit, personOf, readStars, setStars, starsFit } from './stars.js'
-export {
-  type CertificateAuthority,
-  ROLES,
-  SHARE_KINDS,
-} from './types.js'
+export * from './types.js'

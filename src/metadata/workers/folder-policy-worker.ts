@@ -9,8 +9,7 @@ import {
   listEntries,
   PRUNE_NAMES_MAX,
 } from '../namespace/index.js'
-import type { LeaderWorkerComponents } from './leader-worker.js'
-import { leaderWorker } from './leader-worker.js'
+import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 /** Half of the time stays free for other commands. */
 const SHARE = 0.5

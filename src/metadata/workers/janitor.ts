@@ -24,8 +24,7 @@ import {
   versioningOf,
 } from '../namespace/index.js'
 import { isRetained, retainedBlocks } from '../seals/index.js'
-import type { LeaderWorkerComponents } from './leader-worker.js'
-import { leaderWorker } from './leader-worker.js'
+import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 /** Time between two searches for expired transactions. */
 const INTERVAL_MS = 60_000

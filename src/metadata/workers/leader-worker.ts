@@ -1,19 +1,11 @@
-import {
-  type Clock,
-  PacedWorker,
-  type PacedWorkerInit,
-  type Step,
-  type Timers,
-} from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
+import { type Clock, PacedWorker, type PacedWorkerInit, type Step } from '../../base/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
 import { isLeading, type MetadataClient } from '../client/index.js'
 import type { KeyText } from '../machine/index.js'
 
-export interface LeaderWorkerComponents {
+export interface LeaderWorkerComponents extends WorkerComponents {
   metadata: Pick<MetadataClient, 'status' | 'read' | 'execute' | 'onChange' | 'onApplied'>
   clock: Clock
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 export interface LeaderWorkerInit extends Omit<PacedWorkerInit, 'onError'> {

@@ -2,8 +2,7 @@
 
 import { type AbortOptions, confirmedNow, type PacedWorker } from '../../base/index.js'
 import { PREFIX, rangeOf, readU64, SESSION_TTL_MS, SESSIONS } from '../machine/index.js'
-import type { LeaderWorkerComponents } from './leader-worker.js'
-import { leaderWorker } from './leader-worker.js'
+import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 const INTERVAL_MS = SESSION_TTL_MS / 12
 /** The number of sessions in one command. */

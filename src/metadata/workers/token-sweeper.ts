@@ -2,8 +2,7 @@
 
 import { confirmedNow, type PacedWorker } from '../../base/index.js'
 import { type AccessToken, listTokens, TOKENS_REMOVED_MAX } from '../users/index.js'
-import type { LeaderWorkerComponents } from './leader-worker.js'
-import { leaderWorker } from './leader-worker.js'
+import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 const INTERVAL_MS = 60 * 60_000
 /** For so long, lists show that a token has expired, and a link can be extended. */

@@ -129,7 +129,6 @@ export class Discovery implements Part {
    * Number of checks since the last event that found the routing table empty although peers are connected.
    */
   #emptyPolls = 0
-  #unlisten: (() => void) | undefined
 
   constructor(components: DiscoveryComponents, init: DiscoveryInit = {}) {
     this.#host = components.host
@@ -145,6 +144,7 @@ export class Discovery implements Part {
     const context = { clock: this.#clock, timers: systemTimers, log: this.#log }
     this.#worker = new PacedWorker(context, (signal) => this.#announceDue(signal), {
       name: 'dht-announcements',
+      follow: () => [this.#host.onConnect(() => this.#notifyWorker())],
       retryMinMs: RETRY_MIN_MS,
       retryMaxMs: RETRY_MAX_MS,
       onError: (err, { failures }) => {
@@ -159,12 +159,10 @@ export class Discovery implements Part {
 
   async start(): Promise<void> {
     this.#registerMetrics()
-    this.#unlisten = this.#host.onConnect(() => this.#notifyWorker())
     this.#worker.start()
   }
 
   async stop(): Promise<void> {
-    this.#unlisten?.()
     this.#stopping.abort(new DpsError('CANCELLED', 'this node is stopping'))
     await this.#worker.stop()
     await this.#queue.settled()

@@ -1,6 +1,14 @@
 /** Tells the cluster which contents were read on this node, so that they don't become cold. */
+
 import type { CID } from 'multiformats/cid'
-import { type Clock, DAY_MS, PacedWorker, type Part, systemTime } from '../../base/index.js'
+import {
+  type Clock,
+  DAY_MS,
+  PacedWorker,
+  type Part,
+  systemTime,
+  WorkerPart,
+} from '../../base/index.js'
 import {
   coldRuleOf,
   contentOf,
@@ -26,15 +34,16 @@ const GATHER_MS = 250
 /** Without a quorum, further reads are forgotten. Their files then become cold too early, which only costs time. */
 const WAITING_MAX = 10_000
 
-export class ReadTimes implements Part {
+export class ReadTimes extends WorkerPart implements Part {
   readonly serviceId = 'read-times'
   readonly #components: ReadTimesComponents
   readonly #waiting = new Map<string, FileId>()
-  readonly #worker: PacedWorker
+  protected readonly worker: PacedWorker
 
   constructor(components: ReadTimesComponents) {
+    super()
     this.#components = components
-    this.#worker = new PacedWorker(
+    this.worker = new PacedWorker(
       { ...systemTime, log: components.log },
       (signal) => this.#step(signal),
       {
@@ -42,14 +51,6 @@ export class ReadTimes implements Part {
         retryMaxMs: 60_000,
       },
     )
-  }
-
-  async start(): Promise<void> {
-    this.#worker.start()
-  }
-
-  stop(): Promise<void> {
-    return this.#worker.stop()
   }
 
   note(cid: CID): void {
@@ -63,7 +64,7 @@ export class ReadTimes implements Part {
     )
       return
     this.#waiting.set(cid.toString(), cid.bytes)
-    this.#worker.wakeWithin(GATHER_MS)
+    this.worker.wakeWithin(GATHER_MS)
   }
 
   async #step(signal: AbortSignal): Promise<number | undefined> {

@@ -72,7 +72,6 @@ export class Vaults implements Part {
   readonly #writers = new Map<string, VaultWriter>()
   /** The ids of the vaults at the last look. */
   #ids: string | undefined
-  #unhook: (() => void)[] = []
 
   constructor(components: VaultsComponents) {
     this.#components = components
@@ -81,6 +80,14 @@ export class Vaults implements Part {
       (signal) => this.#look({ signal }),
       {
         name: this.serviceId,
+        follow: () => [
+          components.metadata.onApplied((keys) => {
+            if (keys === 'all' || keys.includes(VAULTS_KEY)) this.#worker.wake()
+            this.#worker.noteChange()
+            for (const writer of this.#writers.values()) writer.noteChange()
+          }),
+          components.reads.onFailure(({ name }) => this.#writers.get(name)?.doubt()),
+        ],
         slowsWhenIdle: true,
         retryMaxMs: 15_000,
       },
@@ -88,20 +95,10 @@ export class Vaults implements Part {
   }
 
   async start(): Promise<void> {
-    const { metadata, reads } = this.#components
-    this.#unhook = [
-      metadata.onApplied((keys) => {
-        if (keys === 'all' || keys.includes(VAULTS_KEY)) this.#worker.wake()
-        this.#worker.noteChange()
-        for (const writer of this.#writers.values()) writer.noteChange()
-      }),
-      reads.onFailure(({ name }) => this.#writers.get(name)?.doubt()),
-    ]
     this.#worker.start()
   }
 
   async stop(): Promise<void> {
-    for (const unhook of this.#unhook) unhook()
     await this.#worker.stop()
     const reason = new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' })
     await Promise.all([...this.#writers.values()].map((writer) => writer.stop(reason)))

@@ -1,7 +1,7 @@
 import type { Nothing } from '../../../wire/state/types.js'
-import type { CommandDefinition } from '../../machine/index.js'
 import {
   type ApplyContext,
+  type CommandDefinition,
   type CommandHandler,
   defineCommand,
   RecordDraft,

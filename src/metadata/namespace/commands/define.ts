@@ -1,6 +1,10 @@
 import type { Nothing } from '../../../wire/state/types.js'
-import type { CommandDefinition } from '../../machine/index.js'
-import { type ApplyContext, type CommandHandler, defineCommand } from '../../machine/index.js'
+import {
+  type ApplyContext,
+  type CommandDefinition,
+  type CommandHandler,
+  defineCommand,
+} from '../../machine/index.js'
 import { UNDO_AUTHOR } from '../limits.js'
 import { changesOf } from './changes.js'
 import { NamespaceDraft } from './draft.js'
