@@ -361,7 +361,9 @@ export async function collected(
 /** Binds a service's methods, so that they can be called on another object. */
 export function bound<T extends object>(service: T): T {
   const names = Object.getOwnPropertyNames(Object.getPrototypeOf(service))
-  const methods = names.filter((name) => name !== 'constructor')
+  const methods = names.filter(
+    (name) => name !== 'constructor' && typeof Reflect.get(service, name) === 'function',
+  )
   const bind = (name: string) => (Reflect.get(service, name) as () => unknown).bind(service)
   return Object.fromEntries(methods.map((name) => [name, bind(name)])) as T
 }
