@@ -9,7 +9,10 @@ export interface PublishOptions {
    * content).
    */
   chunkSizeBytes?: number
-  /** @default 'fixed' */
+  /**
+   * How files are cut into chunks, which decides their CIDs. `fixed` cuts at offsets. `fastcdc` cuts by content (Xia et al.,
+   * 2016), so that an insertion changes only the chunks around it; it takes no `chunkSizeBytes`. @default 'fixed'
+   */
   chunker?: 'fixed' | 'fastcdc'
   /** Only computes CIDs and stores nothing. */
   onlyHash?: boolean

@@ -10,6 +10,7 @@ import {
   DpsError,
   type Part,
   systemTimers,
+  type Table,
   withDeadline,
 } from '../base/index.js'
 import type { Digest, HashPool } from '../content/index.js'
@@ -43,7 +44,7 @@ import {
   type Restoring,
   UNKNOWN_SPACE,
 } from '../metadata/index.js'
-import type { Host, Table } from '../network/index.js'
+import type { Host } from '../network/index.js'
 import type { Log, UserDelays } from '../observability/index.js'
 import { nodeIdOf } from '../raft/index.js'
 import type { FilesNetwork } from '../read/index.js'

@@ -1,10 +1,9 @@
 /** What takes the space of a node, what is freed by itself, and what may be dropped early. */
 import { describe, expect, test, vi } from 'vitest'
-import { DiskFullError } from '../../src/base/index.js'
+import { DiskFullError, type Table } from '../../src/base/index.js'
 import { cidOf, parseCid } from '../../src/content/index.js'
 import { CachedContents, Collector, SpaceMeter } from '../../src/healing/index.js'
 import { pastVersions } from '../../src/metadata/index.js'
-import type { Table } from '../../src/network/index.js'
 import { randomChunk } from '../support/chunk-store-suite.js'
 import { randomBytes } from '../support/data.js'
 import { collect, pieces } from '../support/files.js'

@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { Level } from 'level'
 import type { CID } from 'multiformats/cid'
+import type { Table } from '../../src/base/index.js'
 import {
   Discovery,
   type DiscoveryComponents,
@@ -11,7 +12,6 @@ import {
 import { loadIdentity } from '../../src/network/host/identity.js'
 import type { HostInit, HostMembers } from '../../src/network/host/init.js'
 import { Host } from '../../src/network/host.js'
-import type { Table } from '../../src/network/table.js'
 import { type Log, silentLog } from '../../src/observability/index.js'
 import { RawPeer } from '../support/raw-peer.js'
 import { cleanUp, PATIENCE_MS, tempDir } from '../support/temp.js'

@@ -2,6 +2,7 @@
  * Uploads that can be interrupted and continued, also after a restart of this node. They end like a
  * put: the file appears at its path, whole or not at all.
  */
+
 import { randomUUID } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
 import {
@@ -13,6 +14,7 @@ import {
   type Part,
   RunningOperations,
   systemTimers,
+  type Table,
   toDpsError,
 } from '../../base/index.js'
 import { MAX_CONTENT_BYTES, SlabPool } from '../../content/index.js'
@@ -63,12 +65,7 @@ export interface UploadsComponents extends Omit<ResumableUploadComponents, 'slab
   garbageBudget: GarbageBudget
   log: Log
   store: ResumableUploadComponents['store'] & Parameters<typeof missingOf>[1]
-  table: {
-    get(key: string): Promise<Uint8Array | undefined>
-    put(key: string, value: Uint8Array): Promise<void>
-    del(key: string): Promise<void>
-    iterator(range: object): AsyncIterable<[string, Uint8Array]>
-  }
+  table: Pick<Table, 'get' | 'put' | 'del' | 'iterator'>
   clock: Clock
 }
 

@@ -19,6 +19,7 @@ import {
   MINUTE_MS,
   raceSignal,
   SerialQueue,
+  type Table,
   toDpsError,
 } from '../../base/index.js'
 import {
@@ -52,10 +53,7 @@ export interface BrowserSessionsComponents {
   clock: Pick<Clock, 'now' | 'confirmedNow'>
   people: Pick<AccessDirectory, 'user' | 'logins' | 'change' | 'onChange'>
   nodeName(): string
-  table: {
-    get(key: string): Promise<Uint8Array | undefined>
-    put(key: string, value: Uint8Array): Promise<void>
-  }
+  table: Pick<Table, 'get' | 'put'>
 }
 
 export interface Login {

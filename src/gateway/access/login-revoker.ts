@@ -2,7 +2,7 @@
  * Ends all logins of browsers on this node when a member is reported as lost: its browser may have a cookie for any
  * node. A node that was offline does so when it learns of the report.
  */
-import { type Part, SerialQueue } from '../../base/index.js'
+import { type Part, SerialQueue, type Table } from '../../base/index.js'
 import type { AccessDirectory } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { BrowserSessions } from './browser-sessions.js'
@@ -10,10 +10,7 @@ import type { BrowserSessions } from './browser-sessions.js'
 export interface LoginRevokerComponents {
   people: Pick<AccessDirectory, 'lostNodes' | 'onChange'>
   sessions: Pick<BrowserSessions, 'closeAll'>
-  table: {
-    get(key: string): Promise<Uint8Array | undefined>
-    put(key: string, value: Uint8Array): Promise<void>
-  }
+  table: Pick<Table, 'get' | 'put'>
   log: Log
 }
 

@@ -2,7 +2,7 @@
  * Converts between the API's messages and the types of other modules, and validates what clients
  * send.
  */
-import { create, type MessageInitShape } from '@bufbuild/protobuf'
+import { create } from '@bufbuild/protobuf'
 import { DpsError } from '../../base/index.js'
 import {
   bytesOfName,
@@ -20,7 +20,6 @@ import {
   EntrySchema,
   type FetchEvent,
   FetchEventSchema,
-  LeasedSpaceSchema,
   type Pin,
   PinSchema,
   type PublishEvent,
@@ -43,22 +42,14 @@ import type {
 import type { FetchEvent as DomainFetchEvent, PinInfo } from '../../read/index.js'
 
 export function publishEventToWire(event: DomainPublishEvent): PublishEvent {
-  return create(PublishEventSchema, { event: publishEventCase(event) })
+  return create(PublishEventSchema, { event: eventCase(event) })
 }
 
-function publishEventCase(
-  event: DomainPublishEvent,
-): MessageInitShape<typeof PublishEventSchema>['event'] {
-  switch (event.type) {
-    case 'progress':
-      return { case: 'progress', value: event }
-    case 'added':
-      return { case: 'added', value: event }
-    case 'summary':
-      return { case: 'summary', value: event }
-    case 'notice':
-      return { case: 'notice', value: event }
-  }
+type EventCase<E> = E extends { type: infer Type } ? { case: Type; value: E } : never
+
+/** An event as the member of a `oneof` that is named like its type. */
+export function eventCase<E extends { type: string }>(event: E): EventCase<E> {
+  return { case: event.type, value: event } as EventCase<E>
 }
 
 const ADDED_TOGETHER = 256
@@ -83,36 +74,15 @@ export async function* publishBatches(
 }
 
 export function fetchEventToWire(event: DomainFetchEvent): FetchEvent {
-  switch (event.type) {
-    case 'progress':
-      return create(FetchEventSchema, { event: { case: 'progress', value: event } })
-    case 'summary':
-      return create(FetchEventSchema, { event: { case: 'summary', value: event } })
-    case 'notice':
-      return create(FetchEventSchema, { event: { case: 'notice', value: event } })
-  }
+  return create(FetchEventSchema, { event: eventCase(event) })
 }
 
 export function collectEventToWire(event: DomainCollectEvent): CollectEvent {
-  switch (event.type) {
-    case 'progress':
-      return create(CollectEventSchema, { event: { case: 'progress', value: event } })
-    case 'summary': {
-      const leased = event.leased.map((space) => create(LeasedSpaceSchema, space))
-      return create(CollectEventSchema, { event: { case: 'summary', value: { ...event, leased } } })
-    }
-  }
+  return create(CollectEventSchema, { event: eventCase(event) })
 }
 
 export function verifyEventToWire(event: DomainVerifyEvent): VerifyEvent {
-  switch (event.type) {
-    case 'progress':
-      return create(VerifyEventSchema, { event: { case: 'progress', value: event } })
-    case 'damaged':
-      return create(VerifyEventSchema, { event: { case: 'damaged', value: event } })
-    case 'summary':
-      return create(VerifyEventSchema, { event: { case: 'summary', value: event } })
-  }
+  return create(VerifyEventSchema, { event: eventCase(event) })
 }
 
 export function entryToWire(entry: DirectoryEntry): Entry {

@@ -2,10 +2,10 @@
 
 import { create, type MessageInitShape } from '@bufbuild/protobuf'
 import { formatCid } from '../../content/index.js'
-import type { PutEvent } from '../../contract/index.js'
 import {
   type ListPathResponseSchema,
   type PathEntry,
+  type PutEvent,
   PutEventSchema,
   type PutPathRequest,
 } from '../../contract/index.js'
@@ -15,7 +15,7 @@ import type {
   PathInfo,
   PutOptions,
 } from '../../drive/index.js'
-import { chunkerFromWire, sizeFromWire } from './codec.js'
+import { chunkerFromWire, eventCase, sizeFromWire } from './codec.js'
 
 /** POSIX attributes to set. Absent ones keep their value, or get the default for a new entry. */
 interface NewAttributes {
@@ -28,20 +28,7 @@ interface NewAttributes {
 export type WireAttributes = { [K in keyof NewAttributes]: NewAttributes[K] | undefined }
 
 export function putEventToWire(event: DomainPutEvent): PutEvent {
-  return create(PutEventSchema, { event: putEventCase(event) })
-}
-
-function putEventCase(event: DomainPutEvent): MessageInitShape<typeof PutEventSchema>['event'] {
-  switch (event.type) {
-    case 'progress':
-      return { case: 'progress', value: event }
-    case 'added':
-      return { case: 'added', value: event }
-    case 'summary':
-      return { case: 'summary', value: event }
-    case 'notice':
-      return { case: 'notice', value: event }
-  }
+  return create(PutEventSchema, { event: eventCase(event) })
 }
 
 export function putOptionsFromWire(request: PutPathRequest): PutOptions & { recursive: boolean } {

@@ -1,13 +1,9 @@
 /** Everything that a node derives from pictures and videos, by their CID. The node can make all of it again. */
-import { LRUCache } from 'lru-cache'
-import { HOUR_MS } from '../../base/index.js'
 
-export interface ThumbnailTable {
-  get(key: string): Promise<Uint8Array | undefined>
-  put(key: string, value: Uint8Array): Promise<void>
-  del(key: string): Promise<void>
-  iterator(range: object): AsyncIterable<[string, Uint8Array]>
-}
+import { LRUCache } from 'lru-cache'
+import { HOUR_MS, type Table } from '../../base/index.js'
+
+export type ThumbnailTable = Pick<Table, 'get' | 'put' | 'del' | 'iterator'>
 
 /** About 400 MB, 200 MB and 20 MB. Beyond this, the last ones by CID are removed; CIDs are random. */
 const KEPT_MAX = { thumbnail: 20_000, preview: 400, taken: 200_000 }

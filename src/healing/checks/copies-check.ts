@@ -15,6 +15,7 @@ import {
   PacedWorker,
   type Part,
   protocolId,
+  type Table,
   toDpsError,
 } from '../../base/index.js'
 import type { Metadata } from '../../metadata/index.js'
@@ -46,10 +47,7 @@ export interface CopiesCheckComponents extends WorkerComponents {
   /** Undefined without a network. */
   streams: StreamOpener | undefined
   /** Stores when the last daily check ended. */
-  table: {
-    get(key: string): Promise<Uint8Array | undefined>
-    put(key: string, value: Uint8Array): Promise<void>
-  }
+  table: Pick<Table, 'get' | 'put'>
   /** Called with the number of ranges that this node has proven to another one. */
   onProven(ranges: number): void
   clock: Pick<Clock, 'now' | 'monotonicMs'>

@@ -12,6 +12,7 @@ import {
   DISK_REST_MS,
   PacedWorker,
   type Part,
+  type Table,
   untilMultipleOf,
 } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
@@ -24,10 +25,7 @@ export interface ScrubberComponents extends WorkerComponents {
   store: Pick<ChunkStore, 'list' | 'get' | 'quarantine'>
   verifier: Pick<Verifier, 'verify'>
   /** Stores the progress. */
-  table: {
-    get(key: string): Promise<Uint8Array | undefined>
-    put(key: string, value: Uint8Array): Promise<void>
-  }
+  table: Pick<Table, 'get' | 'put'>
   clock: Pick<Clock, 'now' | 'monotonicMs'>
 }
 

@@ -106,15 +106,7 @@ export class FormerSlices implements Part {
     this.#components = components
     this.#peerId = peerId
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
-    const { store, references, network, hashes } = components
-    this.#fetcher = new Fetcher({
-      store,
-      references,
-      network,
-      hashes,
-      slabs: this.#slabs,
-      running: this.#running,
-    })
+    this.#fetcher = new Fetcher({ ...components, slabs: this.#slabs, running: this.#running })
     const context = { ...systemTime, log: this.#log }
     this.#worker = new PacedWorker(context, (signal) => this.#look(signal), {
       name: 'former-slices',

@@ -133,15 +133,7 @@ export class HolderFetch implements Part {
     this.#confirmations = new Confirmations(components, peerId)
     this.#sliceCheck = new SliceCheck(components, peerId)
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
-    const { store, references, network, hashes } = components
-    this.#fetcher = new Fetcher({
-      store,
-      references,
-      network,
-      hashes,
-      slabs: this.#slabs,
-      running: this.#running,
-    })
+    this.#fetcher = new Fetcher({ ...components, slabs: this.#slabs, running: this.#running })
     const context = { ...systemTime, log: this.#log }
     this.#worker = new PacedWorker(context, (signal) => this.#step(signal), {
       name: 'holder-fetch',

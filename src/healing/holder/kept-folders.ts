@@ -4,6 +4,7 @@
  * A person chooses the folders. This worker follows the changes of the namespace: it fetches new files, and releases
  * files that are no longer in such a folder. These copies don't count for the health of the cluster.
  */
+
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
@@ -15,6 +16,7 @@ import {
   RunningOperations,
   raceSignal,
   systemTime,
+  type Table,
 } from '../../base/index.js'
 import { cidOfBytes, digestOf, formatCid, type HashPool, SlabPool } from '../../content/index.js'
 import { SLAB_BYTES } from '../../ingest/index.js'
@@ -44,11 +46,7 @@ export interface KeptFoldersComponents {
   hashes: HashPool
   network: FilesNetwork
   /** Remembers the chosen folders by their paths. */
-  table: {
-    put(key: string, value: Uint8Array): Promise<void>
-    del(key: string): Promise<void>
-    iterator(range: object): AsyncIterable<[string, Uint8Array]>
-  }
+  table: Pick<Table, 'put' | 'del' | 'iterator'>
   log: Log
 }
 
@@ -97,15 +95,7 @@ export class KeptFolders implements Part {
   constructor(components: KeptFoldersComponents) {
     this.#components = components
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
-    const { store, references, network, hashes } = components
-    this.#fetcher = new Fetcher({
-      store,
-      references,
-      network,
-      hashes,
-      slabs: this.#slabs,
-      running: this.#running,
-    })
+    this.#fetcher = new Fetcher({ ...components, slabs: this.#slabs, running: this.#running })
     const context = { ...systemTime, log: this.#log }
     this.#worker = new PacedWorker(context, (signal) => this.#look(signal), {
       name: 'kept-folders',

@@ -6,7 +6,7 @@
  * person wants to add again.
  */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, type Part, toDpsError } from '../../base/index.js'
+import { type AbortOptions, type Part, type Table, toDpsError } from '../../base/index.js'
 import {
   type Digest,
   decodeManifest,
@@ -17,7 +17,6 @@ import {
   parseCid,
 } from '../../content/index.js'
 import { contentOf, type MetadataClient } from '../../metadata/index.js'
-import type { Table } from '../../network/index.js'
 import type { ChunkInfo, ChunkStore, References } from '../../store/index.js'
 
 export interface CachedContentsComponents {

@@ -10,6 +10,7 @@ import {
   DpsError,
   PacedWorker,
   type Part,
+  type Table,
   type Timers,
   WorkerPart,
 } from '../../base/index.js'
@@ -24,7 +25,6 @@ import {
   purgeOf,
   purges,
 } from '../../metadata/index.js'
-import type { Table } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { Collector } from './collector.js'

@@ -3,7 +3,7 @@
  * files. A power cut may have hit the other members too. Then this node may have the last copy of a file,
  * even if the file is not placed here any more.
  */
-import { type AbortOptions, DpsError, delay, type Part } from '../../base/index.js'
+import { type AbortOptions, DpsError, delay, type Part, type Table } from '../../base/index.js'
 
 export interface UncleanStartComponents {
   /** The peer ids of the other members. */
@@ -11,10 +11,7 @@ export interface UncleanStartComponents {
   /** Whether a member has reported, since this node started, that it has all its files. */
   wasComplete(peerId: string): boolean
   /** Stores that the stop was unclean, also over further restarts. */
-  table: {
-    get(key: string): Promise<Uint8Array | undefined>
-    put(key: string, value: Uint8Array): Promise<void>
-  }
+  table: Pick<Table, 'get' | 'put'>
 }
 
 export interface UncleanStartInit {

@@ -9,6 +9,7 @@ import {
   PacedWorker,
   type Part,
   SaveSchedule,
+  type Table,
   untilMultipleOf,
 } from '../../base/index.js'
 import type { History } from '../../metadata/index.js'
@@ -22,10 +23,7 @@ export interface MonitorComponents extends WorkerComponents {
   history: Pick<History, 'verify'>
   /** Returns another number whenever this node has written something. */
   changes(): number
-  table: {
-    get(key: string): Promise<Uint8Array | undefined>
-    put(key: string, value: Uint8Array): Promise<void>
-  }
+  table: Pick<Table, 'get' | 'put'>
   clock: Pick<Clock, 'now' | 'monotonicMs'>
 }
 

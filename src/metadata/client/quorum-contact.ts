@@ -12,6 +12,7 @@ import {
   PacedWorker,
   type Part,
   SaveSchedule,
+  type Table,
   type Timers,
   untilMultipleOf,
 } from '../../base/index.js'
@@ -22,10 +23,7 @@ export interface QuorumContactComponents {
   metadata: Pick<MetadataClient, 'read' | 'onChange'>
   /** Describes the open replica. `timeMs` is the time of its last command. */
   replica(): { clusterId: string; index: number; timeMs: number } | undefined
-  table: {
-    get(key: string): Promise<Uint8Array | undefined>
-    put(key: string, value: Uint8Array): Promise<void>
-  }
+  table: Pick<Table, 'get' | 'put'>
   /** The clock of this machine. */
   clock: Clock
   timers: Timers

@@ -1,6 +1,6 @@
 /** A new node joins the cluster that its settings name, without a command. */
 
-import { type DpsError, PacedWorker, type Part, WorkerPart } from '../../base/index.js'
+import { type DpsError, PacedWorker, type Part, type Table, WorkerPart } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import { decodeToken, type Token } from '../members/index.js'
 import type { Cluster } from './cluster.js'
@@ -8,10 +8,7 @@ import type { Cluster } from './cluster.js'
 export interface AutomaticJoinComponents extends WorkerComponents {
   cluster: Pick<Cluster, 'brief' | 'join'>
   /** The invitations that this node has used. */
-  table: {
-    get(key: string): Promise<Uint8Array | undefined>
-    put(key: string, value: Uint8Array): Promise<void>
-  }
+  table: Pick<Table, 'get' | 'put'>
 }
 
 const RETRY_MS_MIN = 2_000

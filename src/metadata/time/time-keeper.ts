@@ -9,6 +9,7 @@ import {
   PacedWorker,
   type Part,
   SaveSchedule,
+  type Table,
 } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import { isLeading, type MetadataClient } from '../client/index.js'
@@ -24,10 +25,7 @@ import { bytesOfKey, type KeyText, prefixEnd, textOfKey, type View } from '../ma
 import { readCluster } from '../members/index.js'
 import type { ClusterClock, SavedClock } from './cluster-clock.js'
 
-interface ClockTable {
-  get(key: string): Promise<Uint8Array | undefined>
-  put(key: string, value: Uint8Array): Promise<void>
-}
+type ClockTable = Pick<Table, 'get' | 'put'>
 
 export interface TimeKeeperComponents extends WorkerComponents {
   metadata: Pick<MetadataClient, 'status' | 'read' | 'execute' | 'onChange' | 'onApplied'>

@@ -16,13 +16,13 @@ import {
   systemClock,
   systemRandom,
   systemTimers,
+  type Table,
   turnsOf,
 } from '../../base/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import { boundedSignal } from '../host/signal.js'
 import { PROVIDERS_PER_ANSWER } from '../host/store.js'
 import type { Host } from '../host.js'
-import type { Table } from '../table.js'
 import { Announcer } from './announcer.js'
 import { type ProvideKey, provideKey, textOf } from './keys.js'
 import { ProvideQueue, type ScheduleInit } from './queue.js'

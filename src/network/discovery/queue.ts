@@ -5,8 +5,8 @@
  * Rows: `k<key>` → due time (8 bytes, big-endian milliseconds), and `t<due time, 16 hex
  * digits><key>` → empty, which sorts the keys by due time. `<key>` is the multihash in base32.
  */
-import { type Clock, HOUR_MS, SerialQueue } from '../../base/index.js'
-import type { Table, TableOp } from '../table.js'
+
+import { type Clock, HOUR_MS, SerialQueue, type Table, type TableOp } from '../../base/index.js'
 import { type ProvideKey, provideKey } from './keys.js'
 
 export interface DueKey extends ProvideKey {

@@ -1,7 +1,6 @@
 /** The components and settings of a host. */
-import type { Clock, Random } from '../../base/index.js'
+import type { Clock, Random, Table } from '../../base/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
-import type { Table } from '../table.js'
 import type { AdmissionInit } from './admission.js'
 import type { Identity } from './identity.js'
 import type { InboundLimiterInit } from './limits.js'

@@ -2,8 +2,8 @@
  * Peers that this node has met, with their addresses, kept across restarts. libp2p's own peer store
  * forgets addresses. With this list, a node can find its swarm again.
  */
-import { type Clock, confirmedNow } from '../../base/index.js'
-import type { Table, TableOp } from '../table.js'
+
+import { type Clock, confirmedNow, type Table, type TableOp } from '../../base/index.js'
 import { PEER_ADDRS_MAX } from './peer-store.js'
 
 export interface KnownPeer {

@@ -4,7 +4,7 @@
  */
 import { decode } from '@ipld/dag-pb'
 import { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, type Table } from '../../base/index.js'
 import {
   CODEC_DAG_PB,
   CODEC_RAW,
@@ -25,7 +25,6 @@ import {
   verifyChunk,
   walkFolder,
 } from '../../content/index.js'
-import type { Table } from '../../network/index.js'
 import type { ChunkStore, References } from '../../store/index.js'
 
 export interface IpfsContentsComponents {

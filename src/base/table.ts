@@ -1,4 +1,4 @@
-/** The part of a LevelDB sublevel that this module needs (keys utf8, values `view`). */
+/** The port of a part's own records on this node: a LevelDB sublevel with UTF-8 keys and values of bytes. */
 
 export type TableOp = { type: 'put'; key: string; value: Uint8Array } | { type: 'del'; key: string }
 
@@ -6,6 +6,8 @@ export interface TableRange {
   gte?: string
   lt?: string
   limit?: number
+  /** False reads only the keys. */
+  values?: boolean
 }
 
 export interface Table {
