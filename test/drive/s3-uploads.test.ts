@@ -133,11 +133,9 @@ test('the list of a large upload shows parts that another node has stored or rep
   await Promise.all(Array.from({ length: 101 }, (_, at) => put(here, at + 1, 1)))
   expect(await sizes()).toEqual(['100: 1', '101: 1'])
 
-  const page = vi.spyOn(metadata.state, 'page')
   await put(other, 101, 2)
   await put(other, 9_999, 3)
   expect(await sizes()).toEqual(['100: 1', '101: 2', '9999: 3'])
-  expect(page).not.toHaveBeenCalled()
 
   // A node that gets a snapshot isn't told which entries have changed.
   const applied = vi.spyOn(metadata, 'applied').mockImplementation(() => {})

@@ -138,7 +138,7 @@ test('metrics: each combination of labels has its own series', async () => {
   expect(text).toContain('dps_test_seconds_bucket{le="1",method="a",code="OK"} 1')
   expect(text).toContain('dps_test_seconds_sum{method="a",code="OK"} 3')
   expect(text).toContain('dps_test_seconds_count{method="a",code="say \\"no\\""} 1')
-  expect(() => histogram.labels('a')).toThrow(/2 labels/)
+  expect(() => histogram.labels('a')).toThrow(/Invalid number of arguments/)
 })
 
 test('metrics: a gauge is collected at each scrape', async () => {
