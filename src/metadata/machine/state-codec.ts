@@ -57,6 +57,10 @@ class StateWriter extends ProtonsWriter {
     return super.uint64Number(exact(value, 0))
   }
 
+  override sint64Number(value: number): this {
+    return super.sint64Number(exact(value, Number.MIN_SAFE_INTEGER))
+  }
+
   /** protons-runtime 7.1.2 changes some negative values: see `findings/protons-negative-64-bit.sh`. */
   override sfixed64(value: bigint): this {
     return super.fixed64(BigInt.asUintN(64, value))

@@ -125,8 +125,11 @@ export class TimeKeeper implements Part {
       const index = view.appliedIndex
       if ((await metadata.read(options)).appliedIndex !== index && shift.shiftMs > 0) return 0
       if (clock.neededShift(foundedMs) === undefined) return 0
-      await metadata.execute({ type: 'correctTime', ...shift }, options)
+      // The monotonic clock has fractions of milliseconds, and the state has none.
       const shiftMs = Math.round(shift.shiftMs)
+      const notBeforeMs = Math.round(shift.notBeforeMs)
+      const beyondMs = Math.round(shift.beyondMs ?? 0)
+      await metadata.execute({ type: 'correctTime', shiftMs, notBeforeMs, beyondMs }, options)
       log.warn({ component: 'metadata', shiftMs }, 'the clock was wrong; correcting its dates')
       return 0
     }
