@@ -10,7 +10,7 @@
 
 export { Buckets, pathOfObject } from './buckets/buckets.js'
 export type { ObjectDetails } from './buckets/codec.js'
-export { ConfiguredBuckets } from './buckets/configured-buckets.js'
+export { bucketCreator } from './buckets/configured-buckets.js'
 export {
   BUCKET_NAME,
   type Bucket,

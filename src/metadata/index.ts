@@ -16,21 +16,7 @@
 export type { NodeKind, NodeRecord, PosixAttributes } from '../wire/state/types.js'
 export { AccessDirectory, AuthorityStore, S3Keys, type S3KeyWithSecret } from './access/index.js'
 export type { AuditRecord } from './audit/index.js'
-export {
-  CLUSTER_METHOD,
-  type ClientReplica,
-  ClusterClient,
-  ClusterServer,
-  closeTransactions,
-  type ExecuteOptions,
-  isLeading,
-  type Metadata,
-  MetadataClient,
-  type MetadataClientInit,
-  type Peers,
-  QuorumContact,
-  type ReadOptions,
-} from './client/index.js'
+export * from './client/index.js'
 export * from './cluster/index.js'
 export type { Command, CommandOf, ResultOf } from './commands/index.js'
 export {
@@ -118,28 +104,7 @@ export {
   type WrittenContent,
   type WrittenExtent,
 } from './contents/index.js'
-export {
-  applyKeepingRules,
-  type ContentUse,
-  CoveredFiles,
-  checkExported,
-  fileIdsOf,
-  History,
-  importNamespace,
-  KeptFiles,
-  keepingRulesOf,
-  keyOfWords,
-  lastSealed,
-  MemberKeys,
-  PageCalls,
-  PastView,
-  type SealedFiles,
-  sealedAmong,
-  sealedBelow,
-  sealSchedule,
-  secretOfWords,
-  wordsOfKey,
-} from './history/index.js'
+export * from './history/index.js'
 export {
   conflictOf,
   END_OF_FILE,
@@ -390,30 +355,6 @@ export {
   type User,
   type UserRole,
 } from './users/index.js'
-export {
-  type ColdHealth,
-  checkNewVault,
-  checkTakesColdFiles,
-  coldHealthOf,
-  coldStateOf,
-  emptyVaultState,
-  isVaultSound,
-  listVaults,
-  retiredObjects,
-  type SnapshotMark,
-  VAULTS_KEY,
-  type VaultKey,
-  type VaultRecord,
-  type VaultSettings,
-  type VaultState,
-  vaultInTurn,
-  vaultNamed,
-} from './vaults/index.js'
+export * from './vaults/index.js'
 export type { LeaderWorkerComponents } from './workers/index.js'
-export {
-  folderPolicyWorker,
-  leaderWorker,
-  namespaceJanitor,
-  sessionSweeper,
-  tokenSweeper,
-} from './workers/index.js'
+export * from './workers/index.js'

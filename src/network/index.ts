@@ -10,6 +10,8 @@
  * const client = new CallClient({ streams: host, log }, { protocol, maxBodyBytes })
  * const { payload, body } = await client.call(peerId, 'echo', { payload }, { signal, timeoutMs })
  */
+
+export type { CallComponents } from './calls/client.js'
 export * from './calls/client.js'
 export * from './calls/server.js'
 export * from './calls/types.js'

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { rename, rm, writeFile } from 'node:fs/promises'
 import { type Clock, type Part, systemTimers } from '../base/index.js'
 import { parseCid } from '../content/index.js'
-import { ConfiguredBuckets } from '../drive/index.js'
+import { bucketCreator } from '../drive/index.js'
 import {
   BrowserSessions,
   type CallOptions,
@@ -208,7 +208,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       allowedOrigins: settings.api.allowedOrigins,
     },
   )
-  const configuredBuckets = new ConfiguredBuckets(
+  const configuredBuckets = bucketCreator(
     {
       metadata: metadataParts.metadata,
       buckets,

@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { type Part, raceSignal, toDpsError } from '../../base/index.js'
 import type { Settings } from '../../config/index.js'
 import type { DevicePartInit } from '../../device/index.js'
-import { PairFiles, PairsWatcher } from '../../sync/index.js'
+import { PairFiles, pairsWatcher } from '../../sync/index.js'
 import type { CommandContext } from '../api/context.js'
 import { collectGarbageAtOnce } from '../local/garbage.js'
 import { machineName, pairFilesOf } from './select.js'
@@ -90,7 +90,7 @@ export function superviseSync(context: CommandContext, log: Settings['log']): ()
     if (files.ids().length === 0) await end()
     else if (!isRunning()) await start()
   }
-  const watcher = new PairsWatcher(files, step, warn)
+  const watcher = pairsWatcher(files, step, warn)
   watcher.start()
   return () => watcher.stop().then(end)
 }

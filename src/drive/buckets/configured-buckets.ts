@@ -18,46 +18,39 @@ const START_MS = 10_000
 const RETRY_MS_MIN = 1_000
 const RETRY_MS_MAX = 60_000
 
-export class ConfiguredBuckets implements Part {
-  readonly serviceId = 'configured-buckets'
-  readonly #components: ConfiguredBucketsComponents
-  readonly #names: readonly string[]
-  readonly #worker: PacedWorker
-
-  /** @throws INVALID_ARGUMENT if S3 doesn't allow a name */
-  constructor(components: ConfiguredBucketsComponents, names: readonly string[]) {
-    const wrong = names.find((name) => !BUCKET_NAME.test(name))
-    if (wrong !== undefined) {
-      throw new DpsError('INVALID_ARGUMENT', `s3.buckets: ${wrong} can't be the name of a bucket`)
-    }
-    this.#components = components
-    this.#names = names
-    const log = components.log.child({ component: 's3', service_id: this.serviceId })
-    this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
-      name: 's3-configured-buckets',
-      retryMinMs: RETRY_MS_MIN,
-      retryMaxMs: RETRY_MS_MAX,
-      onError: (err, { retryMs }) =>
-        log.warn({ err, retry_ms: retryMs }, 'could not create the buckets of s3.buckets'),
-    })
+/**
+ * Start it before the API, so that the first client finds the buckets. If that fails, it tries again later.
+ *
+ * @throws INVALID_ARGUMENT if S3 doesn't allow a name
+ */
+export function bucketCreator(
+  components: ConfiguredBucketsComponents,
+  names: readonly string[],
+): Part {
+  const wrong = names.find((name) => !BUCKET_NAME.test(name))
+  if (wrong !== undefined) {
+    throw new DpsError('INVALID_ARGUMENT', `s3.buckets: ${wrong} can't be the name of a bucket`)
   }
-
-  /** Start it before the API, so that the first client finds the buckets. If that fails, it tries again later. */
-  async start(): Promise<void> {
-    const first = withDeadline(START_MS, 'buckets', (signal) => this.#step(signal))
-    const nextMs = await first.catch(() => 0)
-    if (nextMs !== undefined) this.#worker.start(nextMs)
+  const serviceId = 'configured-buckets'
+  const log = components.log.child({ component: 's3', service_id: serviceId })
+  const worker = new PacedWorker(components, step, {
+    name: 's3-configured-buckets',
+    retryMinMs: RETRY_MS_MIN,
+    retryMaxMs: RETRY_MS_MAX,
+    onError: (err, { retryMs }) =>
+      log.warn({ err, retry_ms: retryMs }, 'could not create the buckets of s3.buckets'),
+  })
+  const start = async () => {
+    const nextMs = await withDeadline(START_MS, 'buckets', step).catch(() => 0)
+    if (nextMs !== undefined) worker.start(nextMs)
   }
+  return { serviceId, start, stop: () => worker.stop() }
 
-  stop(): Promise<void> {
-    return this.#worker.stop()
-  }
-
-  async #step(signal: AbortSignal): Promise<number | undefined> {
-    const { metadata, buckets, isJoining } = this.#components
+  async function step(signal: AbortSignal): Promise<number | undefined> {
+    const { metadata, buckets, isJoining } = components
     // Until then the node has a cluster of its own.
     if (isJoining()) return RETRY_MS_MIN
-    for (const name of this.#names) {
+    for (const name of names) {
       // A restart needs no quorum if the buckets exist.
       if (bucketIn(await metadata.read({ signal, stale: true }), name) !== undefined) continue
       await buckets.create(name, { signal }).catch((error) => {

@@ -15,15 +15,11 @@ import type {
   PathInfo,
   PutOptions,
 } from '../../drive/index.js'
+import type { PosixAttributes } from '../../metadata/index.js'
 import { chunkerFromWire, eventCase, sizeFromWire } from './codec.js'
 
 /** POSIX attributes to set. Absent ones keep their value, or get the default for a new entry. */
-interface NewAttributes {
-  mode?: number
-  uid?: number
-  gid?: number
-  mtimeNs?: bigint
-}
+type NewAttributes = Partial<PosixAttributes>
 
 export type WireAttributes = { [K in keyof NewAttributes]: NewAttributes[K] | undefined }
 

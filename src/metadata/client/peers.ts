@@ -2,17 +2,19 @@
  * Forwards proposals between members on `/dps/cluster`. Other methods of the cluster use the same
  * protocol.
  */
+
 import { type AbortOptions, DpsError, type Part, protocolId, toDpsError } from '../../base/index.js'
 import {
   type Call,
   CallClient,
+  type CallComponents,
   type CallHandler,
   CallServer,
   type IncomingCall,
   type Reply,
   type StreamOpener,
 } from '../../network/index.js'
-import type { Log, Metrics, RequestIds } from '../../observability/index.js'
+import type { RequestIds } from '../../observability/index.js'
 import { type NodeId, peerOf } from '../../raft/index.js'
 import { decodeProposeRequest, encodeProposeRequest, type ProposeTarget } from '../machine/index.js'
 
@@ -51,12 +53,6 @@ export interface ProposalReceiver {
   ): Promise<Uint8Array>
 }
 
-export interface ClusterCallsComponents {
-  streams: StreamOpener
-  log: Log
-  metrics?: Metrics
-}
-
 /**
  * The client side. Its errors are those of `CallClient`. A member that doesn't serve the protocol yet is
  * still starting, and counts as UNAVAILABLE.
@@ -66,7 +62,7 @@ export class ClusterClient implements Part, Peers {
   /** For the other methods of the protocol. */
   readonly calls: CallClient
 
-  constructor({ streams, ...components }: ClusterCallsComponents) {
+  constructor({ streams, ...components }: CallComponents) {
     this.calls = new CallClient(
       { ...components, streams: startingIsUnavailable(streams) },
       {
@@ -126,7 +122,7 @@ export class ClusterServer implements Part {
   readonly #calls: CallServer
 
   constructor(
-    { receiver, ...components }: ClusterCallsComponents & { receiver: ProposalReceiver },
+    { receiver, ...components }: CallComponents & { receiver: ProposalReceiver },
     { handlers, admit }: ClusterServerInit,
   ) {
     this.#receiver = receiver

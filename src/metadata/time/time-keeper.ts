@@ -12,7 +12,7 @@ import {
   type Table,
 } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
-import { isLeading, type MetadataClient } from '../client/index.js'
+import type { MetadataClient } from '../client/index.js'
 import {
   CORRECTED_MAX,
   correctedRecord,
@@ -23,6 +23,7 @@ import {
 } from '../commands/index.js'
 import { bytesOfKey, type KeyText, prefixEnd, textOfKey, type View } from '../machine/index.js'
 import { readCluster } from '../members/index.js'
+import { leaderWorker } from '../workers/index.js'
 import type { ClusterClock, SavedClock } from './cluster-clock.js'
 
 type ClockTable = Pick<Table, 'get' | 'put'>
@@ -59,24 +60,18 @@ export class TimeKeeper implements Part {
   constructor(components: TimeKeeperComponents) {
     this.#components = components
     this.#saves = new SaveSchedule(components.clock, SAVE_MS)
-    const { metadata } = components
-    const report = (what: string) => (err: unknown) =>
-      components.log.debug({ component: 'metadata', err }, `could not ${what}; trying again`)
+    const { metadata, log } = components
     this.#saving = new PacedWorker(components, () => this.#saveIfChanged(), {
       name: 'clock-saving',
       follow: (worker) => [metadata.onApplied(() => worker.noteChange())],
       slowsWhenIdle: true,
       retryMinMs: MINUTE_MS,
-      onError: report('save the time'),
+      onError: (err) => log.debug({ component: 'metadata', err }, 'could not save the time'),
     })
-    this.#correcting = new PacedWorker(components, (signal) => this.#correct({ signal }), {
+    this.#correcting = leaderWorker(components, (signal) => this.#correct({ signal }), {
       name: 'date-correction',
-      follow: (worker) => [
-        metadata.onChange(() => worker.wake()),
-        metadata.onApplied(() => worker.noteChange()),
-      ],
+      task: 'correct the dates of a wrong clock',
       slowsWhenIdle: true,
-      onError: report('correct the dates of a wrong clock'),
     })
   }
 
@@ -114,7 +109,6 @@ export class TimeKeeper implements Part {
 
   async #correct(options: AbortOptions): Promise<number | undefined> {
     const { metadata, clock, log } = this.#components
-    if (!isLeading(metadata)) return undefined
     const view = await metadata.read({ stale: true })
     const foundedMs = readCluster(view)?.createdAtMs ?? Number.POSITIVE_INFINITY
     const correction = readCorrection(view)

@@ -3,8 +3,7 @@ import type { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError, type Part, toDpsError } from '../../base/index.js'
 import { type Log, type Metrics, newRequestId } from '../../observability/index.js'
 import type { BodySink } from '../frames/reader.js'
-import type { CallHeader } from './codec.js'
-import { TIMEOUT_MS_MAX } from './codec.js'
+import { type CallHeader, TIMEOUT_MS_MAX } from './codec.js'
 import { PeerLink } from './link.js'
 import { type CountCall, callMetrics } from './metrics.js'
 import { type PendingCallInit, PendingPeerCall } from './pending-call.js'
@@ -17,7 +16,7 @@ import {
   type StreamOpener,
 } from './types.js'
 
-export interface CallClientComponents {
+export interface CallComponents {
   streams: StreamOpener
   log: Log
   metrics?: Metrics
@@ -76,14 +75,14 @@ class StreamLostError extends DpsError {}
  */
 export class CallClient implements Part {
   readonly serviceId: string
-  readonly #components: CallClientComponents
+  readonly #components: CallComponents
   readonly #init: Required<CallClientInit>
   readonly #peers = new Map<string, PeerState>()
   readonly #count: CountCall
   #sweep: NodeJS.Timeout | undefined
   #stopped = false
 
-  constructor(components: CallClientComponents, init: CallClientInit) {
+  constructor(components: CallComponents, init: CallClientInit) {
     this.serviceId = `client ${init.protocol}`
     this.#components = components
     this.#init = {

@@ -1,19 +1,14 @@
 /** The server side of calls. */
+
 import type { Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError, type Part } from '../../base/index.js'
-import type { Log, Metrics } from '../../observability/index.js'
+import type { CallComponents } from './client.js'
 import type { CallHeader, RequestHeader } from './codec.js'
 import { PeerLink } from './link.js'
 import { type CountCall, callMetrics } from './metrics.js'
 import { RunningCall } from './running.js'
-import { type CallHandler, PeerViolationError, type StreamOpener } from './types.js'
-
-export interface CallServerComponents {
-  streams: StreamOpener
-  log: Log
-  metrics?: Metrics
-}
+import { type CallHandler, PeerViolationError } from './types.js'
 
 /** The data of a request that is known before its body is read. */
 export interface IncomingCall {
@@ -80,14 +75,14 @@ const OFFENCES_WINDOW_MS = 60_000
  */
 export class CallServer implements Part {
   readonly serviceId: string
-  readonly #components: CallServerComponents
+  readonly #components: CallComponents
   readonly #init: Required<CallServerInit>
   readonly #peers = new Map<string, PeerState>()
   readonly #count: CountCall
   #sweep: NodeJS.Timeout | undefined
   #stopped = true
 
-  constructor(components: CallServerComponents, init: CallServerInit) {
+  constructor(components: CallComponents, init: CallServerInit) {
     this.serviceId = `server ${init.protocol}`
     this.#components = components
     this.#init = {

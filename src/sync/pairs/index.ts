@@ -2,6 +2,6 @@
 export { claimFolder, releaseFolder } from './local-state.js'
 export { PairFiles, type SyncPair } from './pair-files.js'
 export { PairSync } from './pair-sync.js'
-export { PairsWatcher } from './pairs-watcher.js'
+export { pairsWatcher } from './pairs-watcher.js'
 export { haltMessage, type SyncStatus } from './status.js'
 export { SyncDaemon } from './sync-daemon.js'

@@ -9,7 +9,7 @@ import {
 import { LivePair } from './live-pair.js'
 import type { SyncPair } from './pair-files.js'
 import { isSamePair, type PairSyncComponents } from './pair-sync.js'
-import { PairsWatcher } from './pairs-watcher.js'
+import { pairsWatcher } from './pairs-watcher.js'
 import type { SyncStatus } from './status.js'
 
 const RECONNECT_MAX_MS = 15_000
@@ -24,7 +24,7 @@ export interface SyncDaemonComponents
 export class SyncDaemon implements Part {
   readonly serviceId = 'sync'
   readonly #components: SyncDaemonComponents
-  readonly #pairsWatcher: PairsWatcher
+  readonly #pairsWatcher: PacedWorker
   readonly #feed: PacedWorker
   readonly #memory: Required<Part> | undefined
   /** By id. A paused pair has no `live`. */
@@ -36,7 +36,7 @@ export class SyncDaemon implements Part {
     const { files, log } = components
     this.#components = components
     this.#memory = processMemoryRelease(log)
-    this.#pairsWatcher = new PairsWatcher(
+    this.#pairsWatcher = pairsWatcher(
       files,
       () => this.#update(),
       (err) => log.warn({ err }, 'could not use the files of the pairs'),
