@@ -56,7 +56,7 @@ test('a commit checks the right that its call has needed', () => {
     ['read', 'read', 'read', 'write', 'write', 'manage'].map((needs) => ({
       ...credential,
       needs,
-      isPublic: false,
+      skipsPathCheck: false,
     })),
   )
   expect(callerOf(OWNER, { verb: 'write', paths: [] })).toBeUndefined()
