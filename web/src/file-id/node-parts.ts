@@ -24,6 +24,4 @@ export function createRequire(): never {
 export const totalmem = () => 0
 
 /** Only imported, for syncing folders. */
-export function open(): never {
-  throw new TypeError('files cannot be opened in a browser')
-}
+export const promises = {}
