@@ -1,8 +1,8 @@
 /** The parts of a node for vaults. Reading comes first, because the data plane uses it. Writing uses the data plane. */
-
 import type { Part } from '../base/index.js'
 import type { CopiesService } from '../healing/index.js'
 import { listVaults } from '../metadata/index.js'
+import type { Host } from '../network/index.js'
 import {
   ReadTimes,
   Repositories,
@@ -16,12 +16,20 @@ import {
   writerServer,
 } from '../vault/index.js'
 import type { Writes } from '../write/index.js'
-import type { DataPlaneInit } from './data.js'
 import type { Environment } from './environment.js'
+import type { MetadataPlane } from './metadata.js'
+import type { Storage } from './storage.js'
+
+interface VaultReadingInit {
+  storage: Storage
+  /** Undefined without a network. */
+  host: Host | undefined
+  metadataParts: MetadataPlane
+}
 
 export function vaultReadingParts(
   environment: Environment,
-  { host, metadataParts }: DataPlaneInit,
+  { host, metadataParts }: VaultReadingInit,
 ) {
   const { settings, dir, peerId, clock } = environment
   const { metadata, memberKeys, state } = metadataParts
@@ -42,7 +50,7 @@ export function vaultReadingParts(
   return { repositories, client, reads, readTimes, isConnected, log, parts }
 }
 
-interface VaultWritingInit extends DataPlaneInit {
+interface VaultWritingInit extends VaultReadingInit {
   reading: ReturnType<typeof vaultReadingParts>
   writes: Writes
   copies: Pick<CopiesService, 'health'>
