@@ -180,11 +180,16 @@ test('transport: a new member answers a leader that it knows only from its invit
   const leader = await startMember()
   const newcomer = await startMember({ transport: { isMember: (id) => id === leader.id } })
   leader.transport.setMembers([newcomer.id])
-  leader.transport.send([heartbeat(leader, newcomer)])
-  await eventually('it has arrived', () => newcomer.received.length === 1)
+  // The transport drops what waits for a dial that fails. Raft then sends it again.
+  await eventually('it has arrived', () => {
+    leader.transport.send([heartbeat(leader, newcomer)])
+    return newcomer.received.length > 0
+  })
   const { from: to, to: from } = newcomer.received[0]!
-  newcomer.transport.send([{ type: 'heartbeatReply', from, to, term: 1, round: 0 }])
-  await eventually('the answer has arrived', () => leader.received.length === 1)
+  await eventually('the answer has arrived', () => {
+    newcomer.transport.send([{ type: 'heartbeatReply', from, to, term: 1, round: 0 }])
+    return leader.received.length > 0
+  })
 })
 
 test('transport: a restarted member is found again', async () => {
