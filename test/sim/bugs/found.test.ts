@@ -47,26 +47,30 @@ describe.concurrent('raft', () => {
   })
 })
 
-describe.concurrent.for([
+const OTHER_SIMULATORS = [
   { name: 'files', bugs: FILES_BUGS, bundle: bundleFilesWorker, seedsMax: 1_000 },
   { name: 'sync', bugs: SYNC_BUGS, bundle: bundleSyncWorker, seedsMax: 5_000 },
   { name: 'vaults', bugs: VAULTS_BUGS, bundle: bundleVaultsWorker, seedsMax: 400 },
-])('$name', ({ name: simulator, bugs, bundle, seedsMax }) => {
-  let clean: Promise<string> | undefined
+]
 
-  test.for(bugs)('finds: $name', async ({ name, patches }, { expect }) => {
-    const found = await firstFailure(
-      { worker: await bundle(patches, bundleName(name)) },
-      1,
-      seedsMax,
-    )
-    expect(found, `in ${seedsMax} seeds`).toBeDefined()
-    const { check, message } = found!.failure!
-    // A patch that only makes the code of vaults throw is no such bug.
-    if (simulator === 'vaults') expect(check, message).not.toBe('asserts')
-    console.log(`${name}: seed ${found!.seed}, ${check}`)
-    // A seed that also fails without the bug would prove nothing.
-    clean ??= bundle()
-    expect(await firstFailure({ worker: await clean }, found!.seed)).toBeUndefined()
+for (const { name: simulator, bugs, bundle, seedsMax } of OTHER_SIMULATORS) {
+  describe.concurrent(simulator, () => {
+    let clean: Promise<string> | undefined
+
+    test.for(bugs)('finds: $name', async ({ name, patches }, { expect }) => {
+      const found = await firstFailure(
+        { worker: await bundle(patches, bundleName(name)) },
+        1,
+        seedsMax,
+      )
+      expect(found, `in ${seedsMax} seeds`).toBeDefined()
+      const { check, message } = found!.failure!
+      // A patch that only makes the code of vaults throw is no such bug.
+      if (simulator === 'vaults') expect(check, message).not.toBe('asserts')
+      console.log(`${name}: seed ${found!.seed}, ${check}`)
+      // A seed that also fails without the bug would prove nothing.
+      clean ??= bundle()
+      expect(await firstFailure({ worker: await clean }, found!.seed)).toBeUndefined()
+    })
   })
-})
+}
