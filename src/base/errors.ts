@@ -197,3 +197,8 @@ export class AssertionError extends Error {
     this.name = 'AssertionError'
   }
 }
+
+/** Puts a path before a message, unless the system has named it there already. @param shown the path as it is printed */
+export function withPath(message: string, path: string, shown = path): string {
+  return message.includes(path) ? message : `${shown}: ${message}`
+}

@@ -1,7 +1,7 @@
 /** Checks local paths that are published, and describes errors of single files. */
 import type { BigIntStats } from 'node:fs'
 import { lstat } from 'node:fs/promises'
-import { DpsError, toDpsError } from '../base/index.js'
+import { DpsError, toDpsError, withPath } from '../base/index.js'
 import {
   AUTO_CHUNKING,
   type Chunking,
@@ -75,7 +75,7 @@ export function pathError(path: string, error: unknown): unknown {
   if (!(error instanceof Error) || !('syscall' in error)) return error
   const { code, message } = toDpsError(error)
   const readable = readableName(path)
-  return new DpsError(code, message.includes(path) ? message : `${readable}: ${message}`, {
+  return new DpsError(code, withPath(message, path, readable), {
     cause: error,
     exitCode: code === 'NOT_FOUND' ? 4 : 1,
   })

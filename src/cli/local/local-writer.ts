@@ -17,7 +17,7 @@ import {
 import { mkdir, rm, symlink } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { DpsError, syncFolder, toDpsError } from '../../base/index.js'
+import { DpsError, syncFolder, toDpsError, withPath } from '../../base/index.js'
 import { localPath } from '../../content/index.js'
 import { type FetchedSymlink, staysInside } from './symlinks.js'
 
@@ -238,7 +238,7 @@ export function temporaryBeside(path: string): string {
 export function localError(path: string, error: unknown): unknown {
   if (!(error instanceof Error) || !('syscall' in error)) return error
   const { code, message } = toDpsError(error)
-  return new DpsError(code, message.includes(path) ? message : `${path}: ${message}`, {
+  return new DpsError(code, withPath(message, path), {
     cause: error,
     exitCode: 1,
   })

@@ -2,7 +2,7 @@
 
 import { type BigIntStats, createReadStream } from 'node:fs'
 import { lstat } from 'node:fs/promises'
-import { toDpsError } from '../../base/index.js'
+import { toDpsError, withPath } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { localPath, readableName } from '../../content/index.js'
 import {
@@ -62,12 +62,7 @@ function noticeOf(local: string, error: unknown): Notice {
   const { code, message } = toDpsError(error)
   if (!OF_ONE_ENTRY.has(code)) throw error
   const path = readableName(local)
-  return {
-    type: 'notice',
-    code,
-    path,
-    message: message.includes(path) ? message : `${path}: ${message}`,
-  }
+  return { type: 'notice', code, path, message: withPath(message, path) }
 }
 
 class UploadTree {
