@@ -2,7 +2,7 @@
 import { DpsError, shellWord } from './errors.js'
 
 /** Rises with every incompatible change. Then add the last commit of the former format to {@link LAST_COMMITS}. */
-export const FORMAT = 3
+export const FORMAT = 4
 
 /** The last commit that reads each earlier format. Format 0 is that of the builds from before the number. */
 const LAST_COMMITS: Readonly<Record<number, string>> = {

@@ -1,8 +1,9 @@
 /** Joins whole files to one. Their manifests become its leaves, so neither chunks nor manifests are read. */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
-import { AUTO_CHUNKING, chunkCount, MAX_CONTENT_BYTES } from './chunking.js'
-import { digestOf, kindOf } from './cid.js'
+import { FileTreeBuilder } from './builders.js'
+import { AUTO_CHUNKING, chunkCount, type FixedChunking, MAX_CONTENT_BYTES } from './chunking.js'
+import { type Digest, digestOf, kindOf } from './cid.js'
 import { type Composed, type ComposeStore, composeFile } from './compose.js'
 import { ComposedTreeBuilder, openFile } from './composed-tree.js'
 import { MANIFEST_CHILDREN_MAX } from './manifest.js'
@@ -10,31 +11,41 @@ import { MANIFEST_CHILDREN_MAX } from './manifest.js'
 export interface WholeFile {
   cid: CID
   sizeBytes: number
+  /** @default the default chunking */
+  chunking?: FixedChunking
 }
 
 /**
  * Emits the manifests of a file that consists of these files. Other than with `composeFile`, its chunks
  * can differ from those of a file with the same bytes. A file alone stays that file.
  *
- * @param files if there are several, each must be an ordinary file with the default chunking. This isn't checked: the
+ * @param files if there are several, each must be an ordinary file with its `chunking`. This isn't checked: the
  * number of its chunks is calculated from its size
+ * @param options.sha256 of all bytes. With it, the result is the ordinary file with these bytes. The files must then have
+ * that file's chunks, at most {@link MANIFEST_CHILDREN_MAX} each
  * @throws INVALID_ARGUMENT if the file would be too large
  */
 export async function concatenate(
   files: readonly WholeFile[],
   store: ComposeStore,
-  { signal }: AbortOptions = {},
+  { signal, sha256 }: AbortOptions & { sha256?: Digest | undefined } = {},
 ): Promise<Composed> {
   const filled = files.filter(({ sizeBytes }) => sizeBytes > 0)
   if (filled.length === 1) return composeFile([{ cid: filled[0]!.cid }], store)
   const { load, emit } = store
+  if (sha256 !== undefined) {
+    const file = new FileTreeBuilder(AUTO_CHUNKING, emit)
+    for (const { cid } of filled)
+      for (const chunk of await openFile(cid, load)) await file.add(chunk.digest, chunk.sizeBytes)
+    return file.finish(sha256)
+  }
   const tree = new ComposedTreeBuilder(load, emit)
-  for (const { cid, sizeBytes } of filled) {
+  for (const { cid, sizeBytes, chunking = AUTO_CHUNKING } of filled) {
     signal?.throwIfAborted()
     if (tree.sizeBytes + sizeBytes > MAX_CONTENT_BYTES) {
       throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
     }
-    const chunks = chunkCount(AUTO_CHUNKING, sizeBytes)
+    const chunks = chunkCount(chunking, sizeBytes)
     if (kindOf(cid) === 'manifest' && chunks <= MANIFEST_CHILDREN_MAX) {
       const added = tree.addLeaf({ digest: digestOf(cid), level: 0, sizeBytes, chunks })
       if (added !== undefined) await added

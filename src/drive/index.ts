@@ -1,8 +1,8 @@
 /**
  * Files by their paths in the cluster's shared namespace.
  *
- * `namespace/` puts, lists, moves and restores them, `open/` changes them in place, `uploads/` receives
- * them in parts, and `buckets/` shows them as the objects of S3.
+ * `namespace/` puts, lists, moves and restores them, `open/` changes them in place,
+ * and `buckets/` shows them as the objects of S3.
  *
  * Goals: all protocols see the same files, with the same rules.
  * Non-goals: choosing holders (write), the protocols themselves (gateway).
@@ -26,13 +26,17 @@ export type { MultipartUpload, UploadedPart } from './buckets/multipart.js'
 export { type PublicBucket, PublicRights } from './buckets/public-buckets.js'
 export type { BucketSettings, LifecycleRule } from './buckets/settings.js'
 export type { ObjectVersion } from './buckets/version-list.js'
-export type { UploadedChunk } from './namespace/chunked-uploads.js'
 export { ContentHasher, hashOf } from './namespace/content-hasher.js'
 export { Namespace } from './namespace/namespace.js'
+export type { UploadedChunk } from './namespace/part-folders.js'
 export { checkRoom, GarbageBudget, Quotas, type Room } from './namespace/quotas.js'
+export type {
+  NewUpload,
+  ResumableUploads,
+  UploadChecksum,
+  UploadState,
+} from './namespace/resumable-uploads.js'
 export * from './namespace/types.js'
 export type { Handle } from './open/handles.js'
 export { OpenFiles } from './open/open-files.js'
 export { type PathLock, PathLocks } from './open/path-locks.js'
-export type { UploadChecksum } from './uploads/resumable-upload.js'
-export { type NewUpload, type UploadState, Uploads } from './uploads/uploads.js'

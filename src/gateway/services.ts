@@ -13,7 +13,6 @@ import type {
   PathInfo,
   PublicBucket,
   Quotas,
-  Uploads,
 } from '../drive/index.js'
 import type {
   Balancer,
@@ -145,8 +144,6 @@ export type FileEditing = Pick<
   | 'setUserAttribute'
   | 'keepOpen'
 >
-
-export type ResumableUploads = Pick<Uploads, 'create' | 'state' | 'append' | 'remove' | 'pathOf'>
 
 export type PeopleControl = Pick<
   AccessDirectory,

@@ -75,7 +75,6 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     lazy,
     userDelays,
     nodes: () => nodesOf(metadataParts, host, peerId),
-    uploadTable: tableOf(environment, 'uploads'),
     keptTable: tableOf(environment, 'kept-folders'),
   })
   const peerLeases = new PeerLeases({

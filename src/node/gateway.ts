@@ -64,8 +64,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   )
   const token = randomBytes(32).toString('base64url')
   const Server = await loadApiServer()
-  const { namespace, uploads, editing, pins, keptFolders, archive, buckets, quotas, pathLocks } =
-    paths
+  const { namespace, editing, pins, keptFolders, archive, buckets, quotas, pathLocks } = paths
   const table = tableOf(environment, 'browser-sessions')
   const clock: Clock = {
     now: () => metadataParts.clock.latestNow(),
@@ -88,7 +87,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     files,
     ipfs,
     namespace,
-    uploads,
+    uploads: namespace.resumable,
     editing,
     pins,
     keptFolders,

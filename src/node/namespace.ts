@@ -24,7 +24,6 @@ import {
   OpenFiles,
   PathLocks,
   Quotas,
-  Uploads,
 } from '../drive/index.js'
 import { FormerSlices, HolderFetch, KeptFolders, PlacementSync } from '../healing/index.js'
 import type { KnownFiles } from '../ingest/index.js'
@@ -56,8 +55,6 @@ import { type ClusterNode, isEnded, Writes } from '../write/index.js'
 export interface NamespacePartsInit {
   metadata: Metadata
   cluster: Cluster
-  /** The table that stores the records of uploads. */
-  uploadTable: Table
   /** The table that stores which folders are kept on this node. */
   keptTable: Table
   /** The cluster's clock. */
@@ -84,7 +81,6 @@ export interface NamespacePartsInit {
 export interface NamespaceParts {
   namespace: Namespace
   writes: Writes
-  uploads: Uploads
   editing: OpenFiles
   pins: ClusterPins
   keptFolders: KeptFolders
@@ -171,18 +167,6 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     writes,
     hasher,
   })
-  const uploads = new Uploads({
-    garbageBudget,
-    references,
-    log,
-    store,
-    clock,
-    hashes,
-    metadata,
-    writes,
-    hasher,
-    table: init.uploadTable,
-  })
   const editing = new OpenFiles({
     garbageBudget,
     metadata,
@@ -230,7 +214,6 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   return {
     namespace,
     writes,
-    uploads,
     editing,
     pins,
     keptFolders,
@@ -253,7 +236,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       ...Object.values(janitor),
       folderPolicies,
       namespace,
-      ...(lazy ? [] : [uploads, editing, pathLocks, holderFetch, formerSlices, keptFolders]),
+      ...(lazy ? [] : [editing, pathLocks, holderFetch, formerSlices, keptFolders]),
       ...(lazy ? [] : [hasher, lifecycle]),
     ],
     settled,

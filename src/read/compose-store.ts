@@ -7,7 +7,6 @@ import {
   type HashPool,
   type LoadManifest,
 } from '../content/index.js'
-import type { ChunkSink } from '../ingest/index.js'
 import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
 import { getOrDamaged } from './fetch-run.js'
 
@@ -23,22 +22,20 @@ export interface ComposeStoreComponents {
 
 interface ComposeStoreOptions extends AbortOptions {
   lease: Lease
-  sink?: ChunkSink | undefined
   load?: LoadManifest | undefined
 }
 
 /**
  * @param options.lease protects new chunks
- * @param options.sink also gets the new chunks and manifests
  * @param options.load loads existing chunks and manifests. By default they must be on this disk
  */
 export function composeStoreOf(
   { store, hashes }: ComposeStoreComponents,
-  { sink, load, ...options }: ComposeStoreOptions,
+  { load, ...options }: ComposeStoreOptions,
 ): ComposeStore {
   const { signal } = options
   const put = async (chunks: NewChunk[]) => {
-    await Promise.all([store.put(chunks, options), sink?.add(chunks)])
+    await store.put(chunks, options)
   }
   const writing = new Set<Promise<void>>()
   let gathered: NewChunk[] = []

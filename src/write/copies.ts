@@ -33,11 +33,11 @@ import type { WantedCopies } from './wanted-copies.js'
  * behind.
  */
 const STRAGGLER_TIMEOUT_MS = 250
-const PATIENCE_SHARE = 0.1
+const STRAGGLER_SHARE = 0.1
 /** The same for a put that has filled the window. A holder may pause for this long while its disk takes earlier files. */
 const LARGE_STRAGGLER_TIMEOUT_MS = 1000
 /**
- * The same under an erasure code, also for a put that is in a hurry. A holder that is only busy must not be left behind:
+ * The same under an erasure code. A holder that is only busy must not be left behind:
  * fewer nodes could fail when the put returns, and the holder would read all other slices to calculate its own.
  */
 const CODED_STRAGGLER_TIMEOUT_MS = 5000
@@ -103,7 +103,6 @@ export class Copies {
   #isLarge = false
   readonly #startedMs = performance.now()
   #timer: NodeJS.Timeout | undefined
-  #hurriedAtMs: number | undefined
   #isClosed = false
 
   constructor(components: CopiesComponents, init: CopiesInit) {
@@ -253,11 +252,6 @@ export class Copies {
     for (const link of this.#links.values()) link.dropReplica()
   }
 
-  /** However long the write has taken, slow holders may delay whole copies only for a moment from now on. */
-  shortenTimeout(): void {
-    this.#hurriedAtMs = performance.now()
-  }
-
   #tick(): void {
     const nowMs = performance.now()
     this.#isLarge ||= this.#waitingForRoom.size > 0
@@ -267,16 +261,11 @@ export class Copies {
       : this.#isLarge
         ? LARGE_STRAGGLER_TIMEOUT_MS
         : STRAGGLER_TIMEOUT_MS
-    const patienceMs = leastMs + PATIENCE_SHARE * (nowMs - this.#startedMs)
-    const isLate = !isCoded && nowMs - (this.#hurriedAtMs ?? nowMs) > STRAGGLER_TIMEOUT_MS
+    const timeoutMs = leastMs + STRAGGLER_SHARE * (nowMs - this.#startedMs)
     for (const link of this.#delaying()) {
       if (this.#isNeededElsewhere(link)) continue
       link.delayMs += TICK_MS
-      if (link.delayMs <= patienceMs) {
-        if (isLate) link.dropReplica()
-        continue
-      }
-      this.#leaveSlow(link, link.delayMs)
+      if (link.delayMs > timeoutMs) this.#leaveSlow(link, link.delayMs)
     }
     for (const link of this.#links.values()) if (link.waitingBytes > 0) link.silentMs += TICK_MS
     for (const extent of this.#watched) this.#replaceSilent(extent)

@@ -16,7 +16,6 @@ import {
   digestOf,
   encodeSegmentMap,
   FileDifference,
-  fileChunks,
   type LoadManifest,
   readSegmentIndex,
   SegmentRanges,
@@ -139,15 +138,6 @@ export class FileWriter implements ChunkSink {
     for (const result of await Promise.allSettled(adding)) {
       if (result.status === 'rejected') throw result.reason
     }
-  }
-
-  /** Sends the chunks of a file on this disk that is a part of this one. */
-  async addPart(part: CID): Promise<void> {
-    const load = this.#components.loader(part)
-    async function* chunks(): AsyncGenerator<UnloadedBlock> {
-      for await (const chunk of fileChunks(part, load)) yield { ...chunk, kind: 'chunk', load }
-    }
-    for await (const run of loadedRuns(chunks())) await this.add(run)
   }
 
   /** Call it when all blocks of the file were added, and no others. */

@@ -255,12 +255,16 @@ export class Write {
     return this.#commits.hasFailed || this.#hasFailed
   }
 
-  /** Begins a file whose blocks arrive one after the other. */
-  beginFile(): FileWriter {
+  /**
+   * Begins a file whose blocks arrive one after the other.
+   *
+   * @param options.isContinuation spreads its first extent like the later ones. Otherwise this node gets a copy
+   */
+  beginFile({ isContinuation = false } = {}): FileWriter {
     const { holderChoice } = this.#components
     return new FileWriter({
       wanted: this.wanted,
-      beginExtent: (isFirst) => this.#beginExtent(isFirst),
+      beginExtent: (isFirst) => this.#beginExtent(isFirst && !isContinuation),
       beginCopies: (near) => this.#copies.beginOwn(near),
       addSegments: (segments) => this.#addSegments(segments),
       loader: (root) => this.loader(root),
@@ -369,11 +373,6 @@ export class Write {
   /** Like {@link Writes.loader}. */
   loader(root: CID): LoadManifest {
     return blockLoader(this.#components, root, { signal: this.#signal })
-  }
-
-  /** Call it after the last chunk if somebody waits for the end. Slow holders may then delay it only for a moment. */
-  shortenTimeout(): void {
-    this.#copies.shortenTimeout()
   }
 
   /**

@@ -1,6 +1,7 @@
 /** What a person with a quota can make a cluster keep, and how this person gets room again. */
 import { randomBytes } from 'node:crypto'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Writes } from '../../src/write/index.js'
 import { type LocalPeer, startPeer, startPeers } from '../support/nodes.js'
 import { S3Client, valuesOf } from '../support/s3-client.js'
 
@@ -27,7 +28,7 @@ function through({ node }: Pick<LocalPeer, 'node'>, secret: string) {
       'upload-length': `${sizeBytes}`,
       'upload-metadata': `path ${btoa(path)}`,
     })
-  const append = async (upload: Response, text: string, offset = 0) => {
+  const append = async (upload: Response, text: RequestInit['body'], offset = 0) => {
     const headers = {
       'upload-offset': `${offset}`,
       'content-type': 'application/offset+octet-stream',
@@ -90,20 +91,28 @@ test('refused and aborted writes of all protocols leave a bounded amount of garb
   const collect = async () => {
     for await (const _ of client.content.collect({}));
   }
+  const began = vi.spyOn(Writes.prototype, 'begin')
+  onTestFinished(() => began.mockRestore())
   // A condition is checked before the body is stored.
   expect(await ann.put('/ann/f?version=7', randomBytes(MIB))).toBe(409)
   expect(await storedBytes()).toBe(0)
 
-  // Its lease protects all that is stored from now on, until the upload is removed.
-  const upload = await ann.begin('/ann/resumable', 2)
-  await ann.append(upload, '1')
+  // The lease of its running request protects all that is stored from now on, until the upload is removed.
+  const [running, upload] = [
+    await ann.begin('/ann/running', 2),
+    await ann.begin('/ann/resumable', 2),
+  ]
+  const unending = new ReadableStream({ start: (stream) => stream.enqueue(Buffer.from('1')) })
+  const interrupted = ann.append(running, unending).catch(() => {})
+  await vi.waitUntil(() => began.mock.calls.length === 3, 60_000)
+  await began.mock.results[2]!.value
   const wrongChecksum = async () => {
     const headers = { 'content-md5': randomBytes(16).toString('base64') }
     return (await s3.send('PUT', '/ann/f', { body: randomBytes(MIB - 1024), headers })).status
   }
   for (let count = 0; count < 9; count++) expect(await wrongChecksum()).toBe(400)
   // With the KiB that each write counts, this fills the 10 MiB exactly.
-  const rest = new Uint8Array(MIB - 2049)
+  const rest = new Uint8Array(MIB - 4097)
   expect(await ann.put('/ann/f', rest)).toBe(200)
   const opened = await ann.rpc('EditService/OpenWrite', { path: '/ann/f', client: 'c' })
   const ranges = [{ data: btoa('x') }]
@@ -114,12 +123,13 @@ test('refused and aborted writes of all protocols leave a bounded amount of garb
     (await ann.rpc('EditService/WriteFile', { handle: opened.handle, ranges })).message,
   ]
   expect(refusals).toEqual(refusals.map(() => expect.stringMatching(TOO_MUCH)))
-  expect(await ann.append(upload, '2', 1)).toBe(FULL)
+  expect(await ann.append(upload, '1')).toBe(FULL)
   expect(await storedBytes()).toBeLessThan(10 * MIB)
 
   await collect()
   expect(await ann.put('/ann/g', 'x')).toBe(FULL)
-  await ann.send('DELETE', upload.headers.get('location')!)
+  await ann.send('DELETE', running.headers.get('location')!)
+  await interrupted
   await collect()
   expect(await ann.put('/ann/g', 'x')).toBe(200)
   expect(await storedBytes()).toBeLessThan(2 * MIB)
@@ -170,6 +180,24 @@ test('unfinished uploads through all nodes and protocols share one limit, and ca
   ])
   expect(await ann.append(await ann.begin('/ann/3', 10), '0123456789')).toBe(204)
   await ann.send('DELETE', (await ann.begin('/ann/3', 10)).headers.get('location')!)
+  expect(await quota()).toMatchObject({ usedBytes: 10, uploadBytes: 0 })
+})
+
+test('any node continues an upload, and of two requests for the same bytes one is refused', async () => {
+  const [a, b] = (await startPeers(2)) as [LocalPeer, LocalPeer]
+  const { secret, quota, ann } = await withQuota(a)
+  await b.client.namespace.listQuotas({})
+  const there = through(b, secret)
+  const upload = await ann.begin('/ann/f', 10)
+  expect(await there.append(upload, 'abc')).toBe(204)
+  const both = await Promise.all([ann.append(upload, 'de', 3), there.append(upload, 'de', 3)])
+  expect(both.sort()).toEqual([204, 409])
+  expect(await quota()).toMatchObject({ usedBytes: 0, uploadBytes: 10 })
+  expect(await ann.append(upload, 'fghij', 5)).toBe(204)
+  const { headers } = await there.send('HEAD', upload.headers.get('location')!)
+  expect(await (await there.send('GET', headers.get('content-location')!)).text()).toBe(
+    'abcdefghij',
+  )
   expect(await quota()).toMatchObject({ usedBytes: 10, uploadBytes: 0 })
 })
 

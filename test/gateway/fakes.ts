@@ -5,7 +5,7 @@ import { onTestFinished } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { cidOf, formatCid, HashPool } from '../../src/content/index.js'
-import type { Buckets } from '../../src/drive/index.js'
+import type { Buckets, ResumableUploads } from '../../src/drive/index.js'
 import type { AuditLog } from '../../src/gateway/audit/audit-log.js'
 import {
   type AddedSpace,
@@ -31,7 +31,6 @@ import {
   type PinControl,
   type PolicyControl,
   type QuotaControl,
-  type ResumableUploads,
   type S3KeyControl,
   type ScrubControl,
   type SetBackControl,

@@ -156,17 +156,27 @@ test('entries without bytes, large attributes and delete markers count', () => {
 })
 
 test('reservations and the parts of uploads share one limit', () => {
-  const { state, run, put, mkdir, limit, usage, idOf, move } = start()
+  const { run, put, mkdir, limit, usage, idOf, move } = start()
   limit('/a', 10)
   const directoryId = idOf('/a')
-  const reserve = (sizeBytes: number) =>
-    run({ type: 'openTransaction', holder: by, ttlMs: 9, reserved: { directoryId, sizeBytes } })
-  expect(reserve(6)).toBe('OK')
-  const transactionId = state.appliedIndex
-  state.run({ type: 'renewTransaction', transactionId, ttlMs: 9 })
+  const reserve = (name: string, reservedBytes: number) => {
+    mkdir(`/.s3-uploads/${name}`)
+    return run({
+      type: 'countAsUpload',
+      place: place(`/.s3-uploads/${name}`),
+      directoryId,
+      reservedBytes,
+    })
+  }
+  expect(reserve('r', 6)).toBe('OK')
+  expect(usage('/a').uploads).toEqual({ bytes: 6, entries: 1 })
+  // Its parts count only beyond the reservation.
+  const parts = [put('/.s3-uploads/r/1', 5), put('/.s3-uploads/r/2', 6), put('/.s3-uploads/r/2', 2)]
+  expect([parts, usage('/a').uploads]).toEqual([['OK', FULL, 'OK'], { bytes: 7, entries: 2 }])
+  run({ type: 'remove', place: place('/.s3-uploads/r/2'), recursive: false })
   mkdir('/.s3-uploads/u')
   run({ type: 'countAsUpload', place: place('/.s3-uploads/u'), directoryId })
-  expect([put('/.s3-uploads/u/1', 5), put('/.s3-uploads/u/1', 4), reserve(1)]).toEqual([
+  expect([put('/.s3-uploads/u/1', 5), put('/.s3-uploads/u/1', 4), reserve('s', 1)]).toEqual([
     FULL,
     'OK',
     FULL,
@@ -180,7 +190,7 @@ test('reservations and the parts of uploads share one limit', () => {
   ])
   limit('/a', 10)
   run({ type: 'remove', place: place('/x/u'), recursive: true })
-  run({ type: 'closeTransactions', transactionIds: [transactionId], expiredOnly: false })
+  run({ type: 'remove', place: place('/x/r'), recursive: true })
   expect(usage('/a').uploads).toEqual({ bytes: 0, entries: 0 })
 })
 

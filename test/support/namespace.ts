@@ -2,7 +2,7 @@
 import path from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { onTestFinished } from 'vitest'
-import { DpsError, raceSignal, systemClock } from '../../src/base/index.js'
+import { DpsError, raceSignal } from '../../src/base/index.js'
 import { digestOf, HashPool } from '../../src/content/index.js'
 import {
   ContentHasher,
@@ -11,7 +11,6 @@ import {
   Namespace,
   OpenFiles,
   type PutOptions,
-  Uploads,
 } from '../../src/drive/index.js'
 import type { OpenFile } from '../../src/drive/open/open-file.js'
 import { Collector, HolderFetch, PlacementSync } from '../../src/healing/index.js'
@@ -99,7 +98,7 @@ export class SoloMetadata {
 export interface Process {
   namespace: Namespace
   writes: Writes
-  uploads: Uploads
+  uploads: Namespace['resumable']
   editing: OpenFiles
   pins: ClusterPins
   files: FilesService
@@ -126,11 +125,11 @@ export class NamespaceWorld {
   store = new MemoryChunkStore()
   readonly metadata: SoloMetadata
   importing = false
-  /** Added to the time of uploads. */
+  /** Added to the time of the namespace. */
   laterMs = 0
-  uploadLimits: { uploadsMax?: number } = {}
   /** The other nodes of the cluster, with their reaction to the chunks that a put sends them. */
   others: ClusterNode[] = []
+  self = onlineNode(SELF)
   onStore: FilesNetwork['store'] = async () => {}
   onSync: FilesNetwork['sync'] = async () => {}
   /** Called when healing pauses for the sake of users. */
@@ -281,21 +280,16 @@ export class NamespaceWorld {
     )
     const base = { placementSync, files, store, references, network, hashes, hasher }
     const common = { ...base, metadata: metadata as never, peerId: SELF, log: silentLog }
-    const writes = new Writes({ ...common, nodes: () => [onlineNode(SELF), ...this.others] })
+    const writes = new Writes({ ...common, nodes: () => [this.self, ...this.others] })
     const shared = { ...common, writes, garbageBudget: new GarbageBudget(references.uncollected) }
     const namespace = new Namespace({
       ...shared,
+      clock: { now: () => Date.now() + this.laterMs },
       known,
       feed: metadata.feed,
       history: { stateAt: async () => metadata.state, sealBefore: async () => {} },
     })
     const pins = new ClusterPins(shared)
-    const table = meta.sublevel<string, Uint8Array>('uploads', {
-      keyEncoding: 'utf8',
-      valueEncoding: 'view',
-    })
-    const clock = { ...systemClock, now: () => Date.now() + this.laterMs }
-    const uploads = new Uploads({ ...shared, log: silentLog, table, clock }, this.uploadLimits)
     const editing = new OpenFiles({
       ...shared,
       namespace,
@@ -315,7 +309,6 @@ export class NamespaceWorld {
       await collector.stop()
       await hasher.stop()
       await editing.stop()
-      await uploads.stop()
       await namespace.stop()
       await files.stop()
       await holderFetch.stop()
@@ -331,7 +324,7 @@ export class NamespaceWorld {
     return {
       namespace,
       writes,
-      uploads,
+      uploads: namespace.resumable,
       editing,
       pins,
       files,

@@ -17,11 +17,12 @@ import {
 import type { CallOptions } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
 import {
-  ABOUT,
   createPartFolder,
+  findPartFolder,
   folderOf,
-  nothing,
   policyOfParts,
+  putPart,
+  removePart,
 } from '../namespace/part-folders.js'
 import { checkRoom, type Room, roomAt, sizeAt, within } from '../namespace/quotas.js'
 import { decodeDetails, encodeDetails, type ObjectDetails } from './codec.js'
@@ -67,11 +68,10 @@ export class MultipartUploads {
     options: CallOptions = {},
   ): Promise<string> {
     const id = randomBytes(16).toString('hex')
-    const about = { ...details, upload: { bucket, key } }
+    const about = { details: () => encodeDetails({ ...details, upload: { bucket, key } }) }
     const view = await this.#components.metadata.read({ ...options, stale: true })
     const object = { directoryId: ROOT_DIRECTORY, names: namesIn(view, bucket, key) }
-    const describe = () => this.#put(id, ABOUT, nothing(), () => about, options)
-    await createPartFolder(this.#components, { id, view, file: object, describe }, options)
+    await createPartFolder(this.#components, { id, view, file: object, about }, options)
     return id
   }
 
@@ -99,7 +99,8 @@ export class MultipartUploads {
     const room = await this.#roomFor(upload, number, options)
     const limited = within(source, (sizeBytes) => checkRoom(room, sizeBytes))
     const policy = await this.#policyFor(upload, options)
-    await this.#put(upload.id, nameOf(number), limited, details, options, { policy })
+    const put = { policy, details: () => encodeDetails(details()) }
+    await putPart(this.#components, `${upload.id}/${nameOf(number)}`, limited, put, options)
   }
 
   async #policyFor({ bucket, key }: MultipartUpload, options: CallOptions): Promise<string> {
@@ -137,23 +138,6 @@ export class MultipartUploads {
       details: encodeDetails(details),
     }
     onlyChange(await this.#components.metadata.execute({ type: 'copy', items: [item] }, options))
-  }
-
-  async #put(
-    id: string,
-    name: string,
-    source: AsyncIterable<Uint8Array>,
-    details: () => ObjectDetails,
-    options: CallOptions,
-    how: { policy?: string } = {},
-  ): Promise<void> {
-    const put = {
-      exactly: true,
-      details: () => encodeDetails(details()),
-      ...how,
-    }
-    const path = `${folderOf(id)}/${name}`
-    await this.#components.namespace.putFile(source, path, put, options)
   }
 
   /** The parts in the order of their numbers, beginning after one. */
@@ -237,9 +221,7 @@ export class MultipartUploads {
 
   /** Removes an upload with its parts. They don't become past versions. */
   async abort({ id }: Pick<MultipartUpload, 'id'>, options: CallOptions = {}): Promise<void> {
-    const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id] }
-    const { metadata } = this.#components
-    await metadata.execute({ type: 'remove', place, recursive: true }, options)
+    await removePart(this.#components, id, options)
   }
 }
 
@@ -274,7 +256,7 @@ function nameOf(number: number): string {
 }
 
 function uploadIn(view: View, id: string): MultipartUpload | undefined {
-  const info = lookUp(view, [S3_UPLOADS_FOLDER, id, ABOUT])
+  const info = findPartFolder(view, id)?.about
   if (info?.details === undefined) return undefined
   const { upload, ...details } = decodeDetails(info.details)
   if (upload === undefined) return undefined

@@ -3,55 +3,37 @@
  * like the parts of S3, so every node can continue an upload, and joining them copies no bytes.
  */
 
-import { createHash } from 'node:crypto'
-import { DpsError, toDpsError } from '../../base/index.js'
-import { cidOfBytes, type WholeFile } from '../../content/index.js'
-import {
-  DEFAULT_POLICY,
-  entryIn,
-  listEntries,
-  placeOf,
-  ROOT_DIRECTORY,
-  S3_UPLOADS_FOLDER,
-  type View,
-} from '../../metadata/index.js'
+import { DpsError } from '../../base/index.js'
+import { entryIn, placeOf } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { JoinedFile, JoinedItem } from './joined-files.js'
 import {
-  ABOUT,
   createPartFolder,
-  folderOf,
-  nothing,
+  findPartFolder,
+  hashedId,
+  listParts,
   type PartFolderComponents,
   policyOfParts,
+  putPart,
+  removePart,
+  type UploadedChunk,
+  unscoped,
+  uploadGone,
 } from './part-folders.js'
 import { checkRoom, roomAt } from './quotas.js'
-import type { ExpectedVersion, PutFileOptions } from './types.js'
+import type { ExpectedVersion } from './types.js'
 
 /** As in S3 and Nextcloud. Limits the memory for the list of an upload. */
 const CHUNKS_MAX = 10_000
 
 export interface ChunkedUploadsComponents extends PartFolderComponents {
   files: Pick<FilesService, 'open'>
-  namespace: PartFolderComponents['namespace'] & {
-    putFile(
-      source: AsyncIterable<Uint8Array>,
-      path: string,
-      options: PutFileOptions,
-      call: CallOptions,
-    ): Promise<unknown>
-    join(item: JoinedItem, files: readonly WholeFile[], call: CallOptions): Promise<JoinedFile>
-  }
 }
 
 /** Equal names of different senders are different uploads. */
 export interface UploadName {
   sender: string
-  name: string
-}
-
-export interface UploadedChunk extends WholeFile {
   name: string
 }
 
@@ -74,14 +56,12 @@ export class ChunkedUploads {
     call: CallOptions,
   ): Promise<boolean> {
     const view = await this.#components.metadata.read(call)
-    if (folderIn(view, upload) !== undefined) return false
+    if (findPartFolder(view, idOf(upload)) !== undefined) return false
     const { file, room } = paths
       .map((path) => ({ file: placeOf(path), room: roomAt(view, placeOf(path), call) }))
       .reduce((best, each) => (each.room.bytes > best.room.bytes ? each : best))
     checkRoom(room, sizeBytes)
-    const policy = policyOfParts(view, file)
-    const describe = () => this.#put(upload, { name: ABOUT, policy }, nothing(), call)
-    const folder = { id: idOf(upload), view, file, describe }
+    const folder = { id: idOf(upload), view, file, about: { policy: policyOfParts(view, file) } }
     await createPartFolder(this.#components, folder, unscoped(call))
     return true
   }
@@ -93,23 +73,17 @@ export class ChunkedUploads {
     source: AsyncIterable<Uint8Array>,
     call: CallOptions,
   ): Promise<void> {
-    const { view, id, chunks, policy } = await this.#find(upload, call)
-    if (chunks >= CHUNKS_MAX && entryIn(view, id, name) === undefined) {
+    const { view, folder, parts, policy } = await this.#find(upload, call)
+    if (parts >= CHUNKS_MAX && entryIn(view, folder.id, name) === undefined) {
       throw new DpsError('INVALID_ARGUMENT', `an upload has at most ${CHUNKS_MAX} chunks`)
     }
-    await this.#put(upload, { name, policy }, source, call)
+    await putPart(this.#components, `${idOf(upload)}/${name}`, source, { policy }, unscoped(call))
   }
 
   /** The chunks that have arrived completely. */
   async chunks(upload: UploadName, call: CallOptions): Promise<UploadedChunk[]> {
-    const { view, id } = await this.#find(upload, call)
-    const chunks: UploadedChunk[] = []
-    for await (const page of listEntries(view, id, call)) {
-      for (const { name, fileId, sizeBytes } of page) {
-        if (fileId && name !== ABOUT) chunks.push({ name, cid: cidOfBytes(fileId), sizeBytes })
-      }
-    }
-    return chunks
+    const { view, folder } = await this.#find(upload, call)
+    return listParts(view, folder.id, call)
   }
 
   /** The bytes of the file that these chunks would become. */
@@ -152,63 +126,17 @@ export class ChunkedUploads {
   /** Removes one chunk, or the whole upload. Chunks don't become past versions. */
   async remove(upload: UploadName, chunk: string | undefined, call: CallOptions): Promise<void> {
     await this.#find(upload, call)
-    const place = placeOf(`${folderOf(idOf(upload))}/${chunk ?? ''}`)
-    await this.#components.metadata.execute(
-      { type: 'remove', place, recursive: true },
-      unscoped(call),
-    )
+    await removePart(this.#components, `${idOf(upload)}/${chunk ?? ''}`, unscoped(call))
   }
 
   async #find(upload: UploadName, call: CallOptions) {
     const view = await this.#components.metadata.read(call)
-    const folder = folderIn(view, upload)
-    if (folder !== undefined) return { view, ...folder }
-    throw new DpsError('NOT_FOUND', 'this upload does not exist, or has expired', {
-      hint: 'begin it again',
-    })
-  }
-
-  async #put(
-    upload: UploadName,
-    { name, policy }: { name: string; policy: string },
-    source: AsyncIterable<Uint8Array>,
-    call: CallOptions,
-  ): Promise<void> {
-    const { namespace } = this.#components
-    const path = `${folderOf(idOf(upload))}/${name}`
-    const put = { exactly: true, policy }
-    try {
-      await namespace.putFile(source, path, put, unscoped(call))
-    } catch (cause) {
-      const { code, reason } = toDpsError(cause)
-      if (reason !== 'QUOTA_EXCEEDED') throw cause
-      // The original may have the figures of a quota above the caller's folders.
-      const hint = 'wait until other uploads have ended, or ask an admin for more room'
-      throw new DpsError(code, 'no room for this upload: a quota is used up', { reason, hint })
-    }
+    const found = findPartFolder(view, idOf(upload))
+    if (found === undefined) throw uploadGone()
+    return { view, ...found }
   }
 }
 
-/** Longer than the ids of S3, whose clients therefore can't name it. */
 function idOf({ sender, name }: UploadName): string {
-  return createHash('sha256')
-    .update(JSON.stringify([sender, name]))
-    .digest('hex')
-}
-
-function folderIn(view: View, upload: UploadName) {
-  const all = entryIn(view, ROOT_DIRECTORY, S3_UPLOADS_FOLDER)
-  const folder = all && entryIn(view, all.id, idOf(upload))
-  const about = folder && entryIn(view, folder.id, ABOUT)
-  if (folder === undefined || about === undefined) return undefined
-  return {
-    id: folder.id,
-    chunks: (folder.entries ?? 1) - 1,
-    policy: about.policy ?? DEFAULT_POLICY,
-  }
-}
-
-/** The chunks are outside of the caller's folders. Each commit still checks that the caller exists and may write. */
-function unscoped({ caller, ...call }: CallOptions): CallOptions {
-  return { ...call, caller: caller && { ...caller, skipsPathCheck: true } }
+  return hashedId(sender, name)
 }

@@ -11,7 +11,13 @@ import {
 } from '../../metadata/index.js'
 import { composeStoreOf } from '../../read/index.js'
 import type { ChunkStore } from '../../store/index.js'
-import { copiesOfPut, repeatIfGone, type WriteInit, type Writes } from '../../write/index.js'
+import {
+  type Committed,
+  copiesOfPut,
+  repeatIfGone,
+  type WriteInit,
+  type Writes,
+} from '../../write/index.js'
 import { type ContentHasher, knownHash } from './content-hasher.js'
 
 export interface JoinFilesComponents {
@@ -29,11 +35,14 @@ export type JoinedItem = Pick<PutItem, 'place' | 'parents' | 'expected'> & {
   details?: Uint8Array
   attributes?: Partial<PutItem['attributes']>
   /** Of all bytes, if the caller has computed it. */
-  sha256?: Uint8Array
+  sha256?: Uint8Array | undefined
+  /** Gives the file the CID of a put. Needs `sha256`, and files whose chunks together are the default ones. */
+  isOrdinary?: boolean
+  /** @default 'default' */
+  policy?: string
 }
 
-export interface JoinedFile {
-  version: number
+export interface JoinedFile extends Pick<Committed, 'version' | 'path'> {
   cid: WholeFile['cid']
 }
 
@@ -61,32 +70,35 @@ export async function joinFiles(
 
 async function join(
   components: JoinFilesComponents,
-  { details, sha256, ...item }: JoinedItem,
+  { details, sha256, isOrdinary, policy = DEFAULT_POLICY, ...item }: JoinedItem,
   files: readonly WholeFile[],
   { caller, signal }: Omit<WriteInit, 'wanted'>,
 ): Promise<JoinedFile> {
   const { metadata, writes, hasher, clock } = components
   const view = await metadata.read({ signal })
-  const wanted = copiesOfPut(view, policyOfNew(view, item.place))
+  const wanted = copiesOfPut(view, policyOfNew(view, item.place, policy))
   const write = await writes.begin({ wanted, caller, signal })
   try {
     // Only the roots of the files are loaded.
     const load = (root: WholeFile['cid']) => write.loader(root)(root)
     const store = composeStoreOf(components, { lease: write.lease, load, signal })
-    const { cid, sizeBytes } = await concatenate(files, store, { signal })
+    const { cid, sizeBytes } = await concatenate(files, store, {
+      signal,
+      sha256: isOrdinary ? sha256 : undefined,
+    })
     const hash = sha256 ? { sha256 } : await knownHash(hasher, cid, store.load)
     const sources = files.map((file) => file.cid)
     const written = await write.addStored(cid, sizeBytes, { sources })
     const file = {
       fileId: cid.bytes,
       sizeBytes,
-      policy: DEFAULT_POLICY,
+      policy,
       ...(details && { details }),
       ...hash,
     }
     const attributes = { ...unsetAttributes('file', nowNs(clock)), ...item.attributes }
     const entry = { ...item, attributes, content: { kind: 'file' as const, ...file } }
-    return { version: (await write.commit(entry, written)).version, cid }
+    return { ...(await write.commit(entry, written)), cid }
   } finally {
     write.close()
   }

@@ -67,6 +67,7 @@ import { copiesOf, pathInfo, putAuthorOf, statInScope } from './paths.js'
 import { type PutComponents, putPath, putStream } from './put.js'
 import { type PutFileResult, putFile } from './put-file.js'
 import { type GarbageBudget, RunningPuts } from './quotas.js'
+import { ResumableUploads } from './resumable-uploads.js'
 import { Stars } from './stars.js'
 import { Sync } from './sync.js'
 import { entryAt } from './sync-plan.js'
@@ -123,6 +124,8 @@ export class Namespace {
   readonly sync: Sync
   /** Receives files in chunks that their sender names. */
   readonly chunked: ChunkedUploads
+  /** Receives files from the byte at which they were interrupted. */
+  readonly resumable: ResumableUploads
   readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
   readonly #running = new RunningOperations()
 
@@ -136,6 +139,7 @@ export class Namespace {
     this.stars = new Stars(components.metadata)
     const { metadata, files } = components
     this.chunked = new ChunkedUploads({ metadata, files, namespace: this })
+    this.resumable = new ResumableUploads({ metadata, namespace: this }, components.clock)
   }
 
   /** Cancels running calls (UNAVAILABLE) and waits for their end. */

@@ -1,22 +1,31 @@
 /** The hidden folders in which the parts of unfinished uploads are files. They count for quotas, and expire. */
+import { createHash } from 'node:crypto'
+import { DAY_MS, DpsError, toDpsError } from '../../base/index.js'
+import { cidOfBytes, type WholeFile } from '../../content/index.js'
 import {
   DEFAULT_POLICY,
+  type DirectoryId,
+  type EntryInfo,
+  entryIn,
+  listEntries,
   type MetadataClient,
   type Place,
   placeOf,
   policyOf,
   policyOfNew,
   quotasAbove,
+  ROOT_DIRECTORY,
   S3_UPLOADS_FOLDER,
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
+import type { JoinedFile, JoinedItem } from './joined-files.js'
+import type { PutFileResult } from './put-file.js'
 import { folderOfPlace } from './quotas.js'
+import type { PutFileOptions } from './types.js'
 
 /** The file that describes an upload. Without it, the upload doesn't exist. */
 export const ABOUT = 'about'
-/** Unfinished uploads are removed after this time. */
-const TTL_MS = 7 * 24 * 3_600_000
 
 export interface PartFolderComponents {
   metadata: Pick<MetadataClient, 'execute' | 'read'>
@@ -26,6 +35,13 @@ export interface PartFolderComponents {
       options: { parents: true; ttlMs: number },
       call: CallOptions,
     ): Promise<unknown>
+    putFile(
+      source: AsyncIterable<Uint8Array>,
+      path: string,
+      options: PutFileOptions,
+      call: CallOptions,
+    ): Promise<PutFileResult>
+    join(item: JoinedItem, files: readonly WholeFile[], call: CallOptions): Promise<JoinedFile>
   }
 }
 
@@ -34,41 +50,125 @@ interface NewPartFolder {
   view: View
   /** The parts count for the quotas of this place. */
   file: Place
-  /** Puts the file {@link ABOUT}. */
-  describe(): Promise<void>
+  /** The quotas count at least so many bytes from the start. */
+  reservedBytes?: number
+  /** The folder is removed after this time. @default a week */
+  ttlMs?: number
+  /** How the empty file {@link ABOUT} is put. */
+  about: Pick<PutFileOptions, 'policy' | 'details'>
 }
 
+export interface UploadedChunk extends WholeFile {
+  name: string
+}
+
+/** @throws RESOURCE_EXHAUSTED if a quota has no room for `reservedBytes` */
 export async function createPartFolder(
-  { metadata, namespace }: PartFolderComponents,
-  { id, view, file, describe }: NewPartFolder,
-  options: CallOptions,
+  components: PartFolderComponents,
+  { id, view, file, reservedBytes, ttlMs = 7 * DAY_MS, about }: NewPartFolder,
+  call: CallOptions,
 ): Promise<void> {
+  const { metadata, namespace } = components
   const [quota] = quotasAbove(view, folderOfPlace(view, file))
   const place = placeOf(folderOf(id))
-  await namespace.mkdir(folderOf(id), { parents: true, ttlMs: TTL_MS }, options)
+  await namespace.mkdir(folderOf(id), { parents: true, ttlMs }, call)
   try {
     if (quota !== undefined) {
-      await metadata.execute(
-        { type: 'countAsUpload', place, directoryId: quota.directoryId },
-        options,
-      )
+      const { directoryId } = quota
+      await metadata.execute({ type: 'countAsUpload', place, directoryId, reservedBytes }, call)
     }
-    await describe()
+    await putPart(components, `${id}/${ABOUT}`, nothing(), about, call)
   } catch (error) {
     // No quota counts the empty folder.
-    await metadata.execute({ type: 'remove', place, recursive: true }).catch(() => {})
-    throw error
+    await removePart(components, id, {}).catch(() => {})
+    throw withoutFigures(error, call)
   }
 }
 
+/** @param name the id of an upload, a slash, and the name of the part */
+export function putPart(
+  { namespace }: PartFolderComponents,
+  name: string,
+  source: AsyncIterable<Uint8Array>,
+  options: PutFileOptions,
+  call: CallOptions,
+): Promise<PutFileResult> {
+  return namespace
+    .putFile(source, folderOf(name), { ...options, exactly: true }, call)
+    .catch((error) => {
+      throw withoutFigures(error, call)
+    })
+}
+
+/** Removes one part, or with the bare id the whole upload. Parts don't become past versions. */
+export async function removePart(
+  { metadata }: PartFolderComponents,
+  name: string,
+  call: CallOptions,
+): Promise<void> {
+  await metadata.execute({ type: 'remove', place: placeOf(folderOf(name)), recursive: true }, call)
+}
+
+/** The entry with this name in the folder of all uploads. */
+export function uploadEntry(view: View, name: string): EntryInfo | undefined {
+  const all = entryIn(view, ROOT_DIRECTORY, S3_UPLOADS_FOLDER)
+  return all && entryIn(view, all.id, name)
+}
+
+/** Undefined if the upload has ended or expired. `policy` is that of its parts. */
+export function findPartFolder(view: View, id: string) {
+  const folder = uploadEntry(view, id)
+  const about = folder && entryIn(view, folder.id, ABOUT)
+  if (folder === undefined || about === undefined) return undefined
+  return { folder, about, parts: (folder.entries ?? 1) - 1, policy: about.policy ?? DEFAULT_POLICY }
+}
+
+/** The parts that have arrived completely, in the byte order of their names. */
+export async function listParts(
+  view: View,
+  folder: DirectoryId,
+  call: CallOptions,
+): Promise<UploadedChunk[]> {
+  const parts: UploadedChunk[] = []
+  for await (const page of listEntries(view, folder, call)) {
+    for (const { name, fileId, sizeBytes } of page) {
+      if (fileId && name !== ABOUT) parts.push({ name, cid: cidOfBytes(fileId), sizeBytes })
+    }
+  }
+  return parts
+}
+
 /** A file shares the extents of its parts, so they get its policy. Unfinished parts are never public. */
-export function policyOfParts(view: View, file: Place): string {
-  const policy = policyOfNew(view, file)
+export function policyOfParts(view: View, file: Place, chosen?: string): string {
+  const policy = policyOfNew(view, file, chosen)
   return policyOf(view, policy).announce ? DEFAULT_POLICY : policy
+}
+
+/** The id of a folder that reveals nothing of `names`. It is longer than the ids of S3, whose clients therefore can't name it. */
+export function hashedId(...names: string[]): string {
+  return createHash('sha256').update(JSON.stringify(names)).digest('hex')
 }
 
 export function folderOf(id: string): string {
   return `/${S3_UPLOADS_FOLDER}/${id}`
+}
+
+/** The parts are outside of the caller's folders. Each commit still checks that the caller exists and may write. */
+export function unscoped({ caller, ...call }: CallOptions): CallOptions {
+  return { ...call, caller: caller && { ...caller, skipsPathCheck: true } }
+}
+
+export function uploadGone(): DpsError {
+  const hint = 'begin it again'
+  return new DpsError('NOT_FOUND', 'this upload does not exist, or has expired', { hint })
+}
+
+/** Without the check of paths, an error may have the figures of a quota above the caller's folders. */
+function withoutFigures(error: unknown, { caller }: CallOptions): unknown {
+  const { code, reason } = toDpsError(error)
+  if (reason !== 'QUOTA_EXCEEDED' || !caller?.skipsPathCheck) return error
+  const hint = 'wait until other uploads have ended, or ask an admin for more room'
+  return new DpsError(code, 'no room for this upload: a quota is used up', { reason, hint })
 }
 
 export async function* nothing(): AsyncGenerator<Uint8Array> {}

@@ -110,7 +110,7 @@ export async function putFile(
       const write = await writes.begin({ wanted, caller, signal })
       const reader = new StreamReader(counted)
       try {
-        const sink = write.beginFile()
+        const sink = write.beginFile(options)
         const ingested = await ingestOf(components, chunking, options.onRead).stream(reader, {
           signal,
           sink,

@@ -4,7 +4,6 @@ import {
   BUDGETS,
   type CallerOptions,
   chargedFolders,
-  closeTransactions,
   type DirectoryId,
   FILES_BUDGET,
   folderFull,
@@ -24,7 +23,6 @@ import {
   type ScopeOptions,
   scopeOfCaller,
   statEntry,
-  transactions,
   UPLOADS_BUDGET,
   undoWindows,
   usageOf,
@@ -106,10 +104,6 @@ export class Quotas {
     if (folder === undefined) throw new DpsError('FAILED_PRECONDITION', `${path} is not a folder`)
     const isBelow = (id: DirectoryId) =>
       [...chargedFolders(view, id)].includes(folder) && quotasAbove(view, id).length > 0
-    const resumable: number[] = []
-    for await (const { transactionId, reserved } of transactions(view, options)) {
-      if (reserved !== undefined && isBelow(reserved.directoryId)) resumable.push(transactionId)
-    }
     const inParts: string[] = []
     const parts = readEntry(view, ROOT_DIRECTORY, S3_UPLOADS_FOLDER)
     for await (const page of parts?.kind === 'directory'
@@ -118,7 +112,6 @@ export class Quotas {
       for (const { name, directoryId } of page)
         if (directoryId !== undefined && isBelow(directoryId)) inParts.push(name)
     }
-    await closeTransactions(this.#metadata, resumable, options)
     // The parts aren't in the caller's folders.
     const asNode = { ...options, caller: undefined }
     for (const name of inParts) {
@@ -130,7 +123,7 @@ export class Quotas {
           if (!(error instanceof DpsError && error.code === 'NOT_FOUND')) throw error
         })
     }
-    return resumable.length + inParts.length
+    return inParts.length
   }
 }
 
@@ -175,6 +168,9 @@ export function roomAt(
   if (above.length === 0) return room
   const scope = scopeOfCaller(view, caller)
   const replacedBytes = sizeAt(view, place)
+  // The quota counts the announced size of an upload already.
+  const { files, reservedBytes = 0 } = usageOf(view, folder)
+  const ownBytes = isPart ? Math.max(0, reservedBytes - files.bytes) : 0
   const keepsPast = !isPart && undoWindows(view).windowMs(folder) > 0
   for (const quota of above) {
     for (const budget of BUDGETS) {
@@ -184,7 +180,8 @@ export function roomAt(
         0,
         limitOf(budget, quota.limitBytes).bytes - usedOf(budget, quota.usage).bytes,
       )
-      const bytes = leftBytes + (keepsPast && budget.kinds.includes('past') ? 0 : replacedBytes)
+      const bytes =
+        leftBytes + ownBytes + (keepsPast && budget.kinds.includes('past') ? 0 : replacedBytes)
       if (bytes < room.bytes)
         room = { bytes, problem: folderFull(quota, budget, { scope }), quotas: above, scope }
     }

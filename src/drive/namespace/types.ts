@@ -130,6 +130,8 @@ export interface PutFileOptions extends PutOptions {
    * change for `undo`, so this is for the objects of programs, and not for files that people put.
    */
   sharesChange?: boolean
+  /** True for a later part of a larger file. Like that file's later extents, it may go to any nodes, and not to this one. */
+  isContinuation?: boolean
   /** Called with the number of bytes that were just read. */
   onRead?: (sizeBytes: number) => void
 }

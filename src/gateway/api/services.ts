@@ -19,7 +19,7 @@ import {
   VaultService,
   VersionsService,
 } from '../../contract/index.js'
-import type { Buckets } from '../../drive/index.js'
+import type { Buckets, ResumableUploads } from '../../drive/index.js'
 import type { AppLogins } from '../access/app-logins.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
 import type { LoginLimits } from '../access/login-limits.js'
@@ -45,7 +45,6 @@ import type {
   PinControl,
   PolicyControl,
   QuotaControl,
-  ResumableUploads,
   S3KeyControl,
   ScrubControl,
   SetBackControl,

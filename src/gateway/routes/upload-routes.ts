@@ -15,11 +15,9 @@
 import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import { VERSION_HEADER } from '../../contract/index.js'
-import type { NewUpload, UploadChecksum, UploadState } from '../../drive/index.js'
-import { partyOf } from '../access/principal.js'
+import type { NewUpload, ResumableUploads, UploadChecksum, UploadState } from '../../drive/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { endEarly, type HttpCall, type HttpResponse, sendError } from '../http/http.js'
-import type { ResumableUploads } from '../services.js'
 import { type ByteTransfer, parseCount } from './byte-transfer.js'
 import { parseMtime } from './path-routes.js'
 import type { Route } from './routes.js'
@@ -44,14 +42,13 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
 
   /** Checks the path for each use of an upload, because the rights of its sender may have changed. */
   const authorisedId = async (http: HttpCall, call: ApiCall) => {
-    call.usePaths([await uploads.pathOf(idOf(http))])
+    call.usePaths([await uploads.pathOf(idOf(http), call.options)])
     return idOf(http)
   }
 
   const create = async (http: HttpCall, call: ApiCall) => {
     const { request, response } = http
-    const party = partyOf(call.principal, call.from).name
-    const created = await uploads.create({ ...newUpload(http), party }, call.options)
+    const created = await uploads.create(newUpload(http), call.options)
     response.setHeader('location', `${PREFIX}/${created.id}`)
     const hasBody = request.headers['content-type'] === BODY_TYPE
     // An empty file needs no further request.
@@ -119,8 +116,8 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
     route('DELETE', one, {
       name: 'Http/uploadRemove',
       ...begun,
-      handler: async (http) => {
-        await uploads.remove(idOf(http))
+      handler: async (http, call) => {
+        await uploads.remove(idOf(http), call.options)
         http.response.statusCode = 204
         http.response.end()
       },

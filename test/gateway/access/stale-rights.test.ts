@@ -2,7 +2,6 @@
 import { Readable } from 'node:stream'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'
-import { Uploads } from '../../../src/drive/index.js'
 import { newToken } from '../../../src/gateway/access/principals.js'
 import { type Caller, type Command, MetadataClient, placeOf } from '../../../src/metadata/index.js'
 import { type LocalPeer, startPeer } from '../../support/nodes.js'
@@ -92,12 +91,10 @@ const isCommit = (command: Command) => command.type === 'put' && command.items.l
 
 describe('a folder that is moved away', () => {
   test('gets nothing of an upload that began before, and the upload keeps its bytes', async () => {
-    const { name, own, theirs, secret, moveOut } = await writer()
-    const create = vi.spyOn(Uploads.prototype, 'create')
+    const { own, theirs, secret, moveOut } = await writer()
     const created = await send(secret, 'POST', '/v1/uploads', {
       headers: { 'upload-length': '4', 'upload-metadata': `path ${btoa(`${own}/in/file`)}` },
     })
-    expect(create.mock.calls[0]![0].party).toBe(`user ${name}`)
     const location = created.headers.get('location')!
     await moveOut()
     const headers = { 'upload-offset': '0', 'content-type': 'application/offset+octet-stream' }

@@ -279,7 +279,6 @@ export class SimNode {
       log,
       lazy: false,
       nodes: () => nodesOf({ members: members as never, reports }, host, peerId),
-      uploadTable: meta.sublevel('transactions', { keyEncoding: 'utf8', valueEncoding: 'view' }),
       keptTable: meta.sublevel('kept', { keyEncoding: 'utf8', valueEncoding: 'view' }),
       // Each change opens its file anew, so it needs no reports.
       feed: { read: async function* () {} } as never,

@@ -607,9 +607,6 @@ export class NamespaceDraft implements NamespaceTree {
 
   setTransaction(id: number, record: TransactionRecord | undefined): void {
     if (record === undefined) this.releaseSegments(id)
-    const before = this.transaction(id)?.reserved
-    if (record?.reserved) this.usage.reservationChanged(record.reserved, 1)
-    if (before) this.usage.reservationChanged(before, -1)
     this.#set(this.#transaction(id), record)
   }
 

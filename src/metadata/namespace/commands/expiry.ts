@@ -19,7 +19,7 @@ export const setExpiry = namespaceCommand({
   result: wire.Deadline,
   audit: null,
   apply: (draft, { place, ttlMs, expected }) => {
-    if (ttlMs > 0) checkMayExpire(draft)
+    if (ttlMs > 0 && draft.isDevice && !isUploadPath(pathOf(draft, place))) checkMayExpire(draft)
     return { expiresAtMs: expireAfter(draft, place, ttlMs, expected) }
   },
 })

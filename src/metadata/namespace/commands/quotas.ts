@@ -27,11 +27,11 @@ export const countAsUpload = namespaceCommand({
   tag: 180,
   request: wire.CountAsUpload,
   audit: null,
-  apply: (draft, { place, directoryId }) => {
+  apply: (draft, { place, directoryId, reservedBytes }) => {
     checkNames(draft, place)
     checkAttached(draft, directoryId)
     const id = expectedDirectory(draft, place, undefined)
-    draft.usage.countAsUpload(id, directoryId)
+    draft.usage.countAsUpload(id, directoryId, reservedBytes)
     return {}
   },
 })

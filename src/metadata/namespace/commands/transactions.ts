@@ -7,7 +7,6 @@ import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { OpenTransaction } from '../../../wire/state/types.js'
 import { TRANSACTION_TTL_MS_MAX } from '../limits.js'
-import { checkAttached } from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceDraft } from './draft.js'
 
@@ -25,7 +24,7 @@ export const openTransaction = namespaceCommand({
 /** Opens the transaction that has the index of the current command as its number. */
 export function open(
   draft: NamespaceDraft,
-  { holder, ttlMs, reserved }: Omit<OpenTransaction, 'type'>,
+  { holder, ttlMs }: Omit<OpenTransaction, 'type'>,
 ): { transactionId: number; expiresAtMs: number } {
   if (holder === '' || holder.length > HOLDER_CHARS_MAX || holder.includes('/')) {
     throw new DpsError('INVALID_ARGUMENT', 'a transaction needs the peer id of its holder')
@@ -33,9 +32,7 @@ export function open(
   const transactionId = draft.version
   const { nowMs } = draft
   const expiresAtMs = nowMs + checkTtl(ttlMs)
-  if (reserved !== undefined) checkAttached(draft, reserved.directoryId)
-  const transaction = { holder, startedAtMs: nowMs, expiresAtMs, ...(reserved && { reserved }) }
-  draft.setTransaction(transactionId, transaction)
+  draft.setTransaction(transactionId, { holder, startedAtMs: nowMs, expiresAtMs })
   return { transactionId, expiresAtMs }
 }
 

@@ -7,7 +7,6 @@ import type {
   DirectoryRecord,
   NamespaceEntry,
   PastVersion,
-  Reservation,
   UsageRecord,
 } from '../../../wire/state/types.js'
 import type { RecordDraft, Slot } from '../../machine/index.js'
@@ -85,9 +84,9 @@ export class UsageDraft {
   }
 
   /** Counts all that is below a folder as an upload for another folder. @throws INVALID_ARGUMENT */
-  countAsUpload(id: DirectoryId, parentId: DirectoryId): void {
+  countAsUpload(id: DirectoryId, parentId: DirectoryId, reservedBytes?: number): void {
     if (this.get(id).height > 0) throw folderInUpload()
-    this.move(id, { parentId, countedAs: 'uploads' })
+    this.move(id, { parentId, countedAs: 'uploads', reservedBytes })
     this.folderPlaced(id, parentId)
   }
 
@@ -114,16 +113,15 @@ export class UsageDraft {
     this.move(id, { countedAs: isUpload ? 'history' : kindOfPast(now) })
   }
 
-  reservationChanged({ directoryId, sizeBytes }: Reservation, by: 1 | -1): void {
-    this.#add(directoryId, 'uploads', { bytes: by * sizeBytes, entries: by })
-  }
-
   /**
    * Counts all that is below a folder for another parent, or as another kind.
    *
    * @throws INVALID_ARGUMENT if the folder would count for itself
    */
-  move(id: DirectoryId, to: Partial<Pick<UsageRecord, 'parentId' | 'countedAs'>>): void {
+  move(
+    id: DirectoryId,
+    to: Partial<Pick<UsageRecord, 'parentId' | 'countedAs' | 'reservedBytes'>>,
+  ): void {
     for (let at = to.parentId ?? DETACHED; at !== DETACHED; at = this.get(at).parentId) {
       if (at === id)
         throw new DpsError('INVALID_ARGUMENT', "a folder can't be in an upload for itself")
@@ -131,12 +129,13 @@ export class UsageDraft {
     const before = this.get(id)
     const now = { ...before, ...to }
     this.#set(id, now)
-    for (const kind of USAGE_KINDS) this.#add(now.parentId, above(now, kind), now[kind])
+    for (const kind of USAGE_KINDS) this.#add(now.parentId, above(now, kind), passedUp(now, kind))
     for (const kind of USAGE_KINDS)
-      this.#add(before.parentId, above(before, kind), negated(before[kind]))
+      this.#add(before.parentId, above(before, kind), negated(passedUp(before, kind)))
   }
 
-  #add(folder: DirectoryId, counted: CountedAs, { bytes, entries }: Amount): void {
+  #add(folder: DirectoryId, counted: CountedAs, amount: Amount): void {
+    let { bytes, entries } = amount
     if (bytes === 0 && entries === 0) return
     for (let id = folder, kind = counted; id !== DETACHED && kind !== 'nothing'; ) {
       const record = this.get(id)
@@ -145,7 +144,13 @@ export class UsageDraft {
         bytes: inRange(record[kind].bytes + bytes),
         entries: inRange(record[kind].entries + entries),
       }
-      this.#set(id, { ...record, [kind]: sum })
+      const changed = { ...record, [kind]: sum }
+      this.#set(id, changed)
+      if (record.reservedBytes) {
+        const [was, now] = [passedUp(record, kind), passedUp(changed, kind)]
+        bytes = now.bytes - was.bytes
+        entries = now.entries - was.entries
+      }
       kind = above(record, kind)
       id = record.parentId
     }
@@ -181,6 +186,14 @@ function folderInUpload(): DpsError {
 /** What a kind of a folder counts as in the folder above. */
 function above({ countedAs }: UsageRecord, kind: UsageKind): CountedAs {
   return kind === 'files' ? countedAs : kind
+}
+
+/** What a kind of a folder adds to the folder above. An upload counts with the size that it has announced. */
+function passedUp(record: UsageRecord, kind: UsageKind): Amount {
+  const { reservedBytes, [kind]: amount } = record
+  if (!reservedBytes || above(record, kind) !== 'uploads' || kind !== 'files') return amount
+  // A record without entries isn't kept.
+  return { bytes: Math.max(amount.bytes, reservedBytes), entries: Math.max(amount.entries, 1) }
 }
 
 function negated({ bytes, entries }: Amount): Amount {

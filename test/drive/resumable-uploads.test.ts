@@ -1,10 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
-import { formatCid } from '../../src/content/index.js'
-import { InterruptibleBody, SILENCE_MS } from '../../src/drive/uploads/interruptible-body.js'
-import { transactions } from '../../src/metadata/index.js'
-import { missingOf } from '../../src/read/missing.js'
+import { DpsError, HOUR_MS } from '../../src/base/index.js'
+import { fileChunks, formatCid } from '../../src/content/index.js'
+import { InterruptibleBody, SILENCE_MS } from '../../src/drive/namespace/interruptible-body.js'
+import { holdersOf } from '../../src/metadata/index.js'
 import { collect } from '../support/files.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { collected, NamespaceWorld, onlineNode, type Process, SELF } from '../support/namespace.js'
@@ -29,28 +28,34 @@ async function contentOf({ namespace }: Process, path: string): Promise<Buffer> 
 
 const lost = new DpsError('CANCELLED', 'the connection is lost')
 
-test('a file that arrives at once has the file_id of a put', async () => {
-  const it = await (await NamespaceWorld.create()).start()
-  const bytes = randomBytes(3 * MIB)
-  const { id } = await it.uploads.create({ path: '/', name: 'a.bin', sizeBytes: bytes.length })
-  await expect(it.namespace.stat('/a.bin')).rejects.toMatchObject({ code: 'NOT_FOUND' })
-  const { put, storedBytes } = await it.uploads.append(id, 0, sent(bytes), { signal })
-  expect(storedBytes).toBe(bytes.length)
-  const events = await collect(it.namespace.putStream(sent(bytes), '/b.bin'))
-  const added = events.find(({ type }) => type === 'added')
-  expect(put).toMatchObject({ path: '/a.bin' })
-  expect(formatCid(put!.cid)).toBe((added as { cid: string }).cid)
-  // A client that lost the answer asks again.
-  expect(await it.uploads.state(id)).toMatchObject({ put: { path: '/a.bin' } })
-})
+// Beyond 64 MiB there are several parts, and beyond 256 MiB the chunks are larger.
+test.each([0, 3, 258])(
+  'a file of %i MiB that arrives at once has the file_id of a put',
+  async (mib) => {
+    const it = await (await NamespaceWorld.create()).start()
+    const bytes = randomBytes(mib * MIB)
+    const { id } = await it.uploads.create({ path: '/', name: 'a.bin', sizeBytes: bytes.length })
+    await expect(it.namespace.stat('/a.bin')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+    const { put, storedBytes } = await it.uploads.append(id, 0, sent(bytes), { signal })
+    expect(storedBytes).toBe(bytes.length)
+    expect((await contentOf(it, '/a.bin')).equals(bytes)).toBe(true)
+    const added = await it.namespace.putFile(sent(bytes), '/b.bin')
+    expect(put).toMatchObject({ path: '/a.bin' })
+    expect(formatCid(put!.cid)).toBe(formatCid(added.cid))
+    // A client that lost the answer asks again.
+    expect(await it.uploads.state(id)).toMatchObject({ put })
+    const left = await it.namespace.stat('/.s3-uploads')
+    expect(left.entries, 'only the result stays').toBe(1)
+  },
+)
 
 test('an interrupted upload continues where it was, also after a restart', async () => {
   const world = await NamespaceWorld.create()
   let it = await world.start()
   // More than one saved part, and breaks in the middle of chunks.
-  const bytes = randomBytes(140 * MIB + 7)
+  const bytes = randomBytes(260 * MIB + 7)
   const { id } = await it.uploads.create({ path: '/large', sizeBytes: bytes.length })
-  const breaks = [70 * MIB + 1, 70 * MIB + 2, 139 * MIB + 3]
+  const breaks = [70 * MIB + 1, 70 * MIB + 2, 259 * MIB + 3]
   let offset = 0
   for (const to of breaks) {
     const piece = bytes.subarray(offset, to)
@@ -58,8 +63,7 @@ test('an interrupted upload continues where it was, also after a restart', async
     await it.stop()
     it = await world.start()
     await it.placementSync.settled()
-    // Frees only manifests of what was stored before the last break.
-    expect(await collected(it)).toBeLessThan(5)
+    expect(await collected(it)).toBe(0)
     offset = (await it.uploads.state(id)).storedBytes
     expect(offset).toBe(to)
   }
@@ -96,51 +100,57 @@ test('large uploads are sent to their holders while they arrive', async () => {
   }
   const { put } = await it.uploads.append(id, middle, rest(), { signal })
   expect(sentBytes - beforeLast).toBeLessThan(8 * MIB)
-  expect(await missingOf(put!.cid, holder)).toBeUndefined()
+  for await (const { digest } of fileChunks(put!.cid, it.writes.loader(put!.cid)))
+    expect(await holder.get(digest)).toBeDefined()
   expect((await it.namespace.stat('/large')).holders).toEqual([SELF, 'm0'])
 })
 
-test('a large upload goes on while the cluster has no majority', async () => {
-  const world = await NamespaceWorld.create()
-  const { uploads } = await world.start()
-  const { id } = await uploads.create({ path: '/x', sizeBytes: 65 * MIB })
-  world.metadata.quorum = () => new Promise(() => {})
-  const first = uploads.append(id, 0, sent(randomBytes(MIB), lost), { signal })
-  await expect(first).rejects.toBe(lost)
-  expect(await uploads.state(id)).toMatchObject({ storedBytes: MIB })
-})
-
-test('a large upload is put although the cluster has given it up meanwhile', async () => {
-  const world = await NamespaceWorld.create()
-  const { uploads } = await world.start()
-  const bytes = randomBytes(65 * MIB)
-  const { id } = await uploads.create({ path: '/x', sizeBytes: bytes.length })
-  const most = uploads.append(id, 0, sent(bytes.subarray(0, -1), lost), { signal })
-  await expect(most).rejects.toBe(lost)
-  const opened = world.metadata.commands.filter(({ type }) => type === 'openTransaction')
-  expect(opened).toHaveLength(1)
-  const transactionIds: number[] = []
-  for await (const { transactionId } of transactions(world.metadata.state))
-    transactionIds.push(transactionId)
-  await world.metadata.execute({ type: 'closeTransactions', transactionIds, expiredOnly: false })
-  const last = uploads.append(id, bytes.length - 1, sent(bytes.subarray(-1)), { signal })
-  expect(await last).toMatchObject({ put: { path: '/x' } })
-})
-
-test('what was freed meanwhile must be sent again', async () => {
+test('a crash loses only the part that was arriving', async () => {
   const world = await NamespaceWorld.create()
   let it = await world.start()
-  const bytes = randomBytes(2 * MIB)
+  const bytes = randomBytes(70 * MIB)
   const { id } = await it.uploads.create({ path: '/x', sizeBytes: bytes.length })
-  const half = sent(bytes.subarray(0, MIB), lost)
-  await expect(it.uploads.append(id, 0, half, { signal })).rejects.toBe(lost)
-  await it.stop()
+  let stopping: Promise<void> | undefined
+  const crashing = async function* () {
+    yield* sent(bytes.subarray(0, 69 * MIB))
+    stopping = it.stop()
+    await new Promise(() => {})
+  }
+  await expect(it.uploads.append(id, 0, crashing())).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  await stopping
   it = await world.start()
   await it.placementSync.settled()
-  expect(await collected(it, { all: true })).toBeGreaterThan(0)
-  expect(await it.uploads.state(id)).toMatchObject({ storedBytes: 0 })
-  await it.uploads.append(id, 0, sent(bytes), { signal })
+  await collected(it, { all: true })
+  expect(await it.uploads.state(id)).toMatchObject({ storedBytes: 64 * MIB })
+  await it.uploads.append(id, 64 * MIB, sent(bytes.subarray(64 * MIB)))
   expect((await contentOf(it, '/x')).equals(bytes)).toBe(true)
+})
+
+test('an upload keeps its parts while the cluster has no majority', async () => {
+  const world = await NamespaceWorld.create()
+  const it = await world.start()
+  const { id } = await it.uploads.create({ path: '/x', sizeBytes: 10 })
+  await it.uploads.append(id, 0, sent(Buffer.from('hello')))
+  const error = new DpsError('UNAVAILABLE', 'no quorum')
+  world.metadata.failure = () => ({ error, applied: false })
+  await expect(it.uploads.append(id, 5, sent(Buffer.from('world')))).rejects.toBe(error)
+  world.metadata.failure = () => undefined
+  expect(await it.uploads.state(id)).toMatchObject({ storedBytes: 5 })
+  await it.uploads.append(id, 5, sent(Buffer.from('world')))
+  expect(`${await contentOf(it, '/x')}`).toBe('helloworld')
+})
+
+test('the later parts of a file need no room on the node that receives them', async () => {
+  const world = await NamespaceWorld.create()
+  const it = await world.start()
+  world.others = ['m0', 'm1', 'm2'].map(onlineNode)
+  world.self.freeBytes = 0
+  const { id } = await it.uploads.create({ path: '/x', sizeBytes: 10 * MIB })
+  await it.uploads.append(id, 0, sent(randomBytes(MIB)))
+  await it.uploads.append(id, MIB, sent(randomBytes(8 * MIB)))
+  const [folder] = (await collect(it.namespace.list('/.s3-uploads'))).flat()
+  const { cid } = await it.namespace.stat(`${folder!.path}/${`${MIB}`.padStart(15, '0')}`)
+  expect(holdersOf(world.metadata.state, cid!.bytes).sort()).toEqual(['m0', 'm1', 'm2'])
 })
 
 test('a client that vanished is given up after a minute', async () => {
@@ -151,7 +161,7 @@ test('a client that vanished is given up after a minute', async () => {
     await new Promise(() => {})
   })()
   const body = new InterruptibleBody(hanging, 10, signal)
-  const pieces = collect(body)
+  const pieces = collect(body.take(10))
   await vi.advanceTimersByTimeAsync(SILENCE_MS)
   expect(await pieces).toHaveLength(1)
   expect(body.failure).toMatchObject({ error: { code: 'DEADLINE_EXCEEDED' } })
@@ -201,49 +211,41 @@ test('a file that could not be put is put when the client asks again', async () 
   const { uploads } = await world.start()
   const { id } = await uploads.create({ path: '/x', sizeBytes: 1, version: 0 })
   const error = new DpsError('UNAVAILABLE', 'no quorum')
-  world.metadata.failure = ({ type }) => (type === 'put' ? { error, applied: false } : undefined)
+  world.metadata.failure = (command) =>
+    command.type === 'put' && command.items[0]?.place.names[0] === 'x'
+      ? { error, applied: false }
+      : undefined
   await expect(uploads.append(id, 0, sent(Buffer.from('x')), { signal })).rejects.toBe(error)
   await expect(uploads.state(id)).rejects.toBe(error)
   world.metadata.failure = () => undefined
   expect(await uploads.state(id)).toMatchObject({ put: { path: '/x' } })
 })
 
-test('of too many uploads, the party with the most loses its oldest, also after a restart', async () => {
-  const world = await NamespaceWorld.create()
-  world.uploadLimits = { uploadsMax: 5 }
-  const before = await world.start()
-  const ids: string[] = []
-  for (const party of ['ann', 'bob', 'eve', 'eve', 'eve', 'eve', 'eve']) {
-    world.laterMs += 1000
-    ids.push((await before.uploads.create({ path: '/x', sizeBytes: 1, party })).id)
-  }
-  await before.stop()
-  const { uploads } = await world.start()
-  await uploads.tidy()
-  const found = await Promise.allSettled(ids.map((id) => uploads.pathOf(id)))
-  const kept = found.map(({ status }) => status === 'fulfilled')
-  expect(kept).toEqual([true, true, false, false, true, true, true])
-})
-
 test('an upload ends when it is removed, or was silent for a day', async () => {
   const world = await NamespaceWorld.create()
-  let it = await world.start()
-  const begin = async () => {
-    const { id } = await it.uploads.create({ path: '/x', sizeBytes: 2 })
-    const half = it.uploads.append(id, 0, sent(Buffer.from('x'), lost), { signal })
-    await expect(half).rejects.toBe(lost)
-    return id
+  const it = await world.start()
+  world.metadata.state.timeMs = Date.now()
+  const begin = async () => (await it.uploads.create({ path: '/x', sizeBytes: 3 })).id
+  const later = async (hours: number) => {
+    world.laterMs += hours * HOUR_MS
+    world.metadata.state.timeMs = Date.now() + world.laterMs
+    const { id: directoryId } = await it.namespace.stat('/.s3-uploads')
+    const pages = await collect(it.namespace.list('/.s3-uploads'))
+    const entries = pages.flat().map(({ name }) => ({ directoryId, name }))
+    await world.metadata.execute({ type: 'expire', entries })
   }
-  const removed = await begin()
+  const gone = { code: 'NOT_FOUND' }
+  const [removed, silent, ended] = [await begin(), await begin(), await begin()]
   await it.uploads.remove(removed)
-  await expect(it.uploads.state(removed)).rejects.toMatchObject({ code: 'NOT_FOUND' })
-  const silent = await begin()
-  await it.stop()
-  world.laterMs = 25 * 3_600_000
-  it = await world.start()
-  const leases = () => it.references.suspendedLeases().map(({ subject }) => subject)
-  expect(leases()).toEqual(['/x'])
-  await it.uploads.start()
-  await expect.poll(leases).toEqual([])
-  await expect(it.uploads.state(silent)).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  await expect(it.uploads.state(removed)).rejects.toMatchObject(gone)
+  await it.uploads.append(ended, 0, sent(Buffer.from('abc')))
+  for (const offset of [0, 1]) {
+    await later(23)
+    await it.uploads.append(silent, offset, sent(Buffer.from('x')))
+  }
+  await expect(it.uploads.state(ended)).rejects.toMatchObject(gone)
+  await later(26)
+  await expect(it.uploads.state(silent)).rejects.toMatchObject(gone)
+  expect(await it.namespace.stat('/.s3-uploads')).toMatchObject({ entries: 0 })
+  expect(`${await contentOf(it, '/x')}`).toBe('abc')
 })

@@ -1,0 +1,313 @@
+/**
+ * Uploads that continue at the byte where they were interrupted, as in tus 1.0 (https://tus.io/protocols/resumable-upload).
+ *
+ * The bytes become the parts of a part folder, each named by its offset. A part is committed only if that name is free.
+ * So the parts have no gaps and don't overlap, whichever nodes get the requests.
+ */
+
+import { createHash, type Hash, randomUUID } from 'node:crypto'
+import type { CID } from 'multiformats/cid'
+import { type Clock, DAY_MS, DpsError, HOUR_MS, systemClock, toDpsError } from '../../base/index.js'
+import {
+  AUTO_CHUNKING,
+  chunkSizeAt,
+  cidOfBytes,
+  fixedChunking,
+  MAX_CONTENT_BYTES,
+} from '../../content/index.js'
+import {
+  DEFAULT_POLICY,
+  type EntryInfo,
+  EXTENT_BYTES,
+  placeOf,
+  usageOf,
+  type View,
+} from '../../metadata/index.js'
+import type { CallOptions } from '../../read/index.js'
+import { ObjectDetails, type ResumableUpload } from '../../wire/metadata/buckets.js'
+import { InterruptibleBody } from './interruptible-body.js'
+import {
+  createPartFolder,
+  findPartFolder,
+  folderOf,
+  hashedId,
+  listParts,
+  nothing,
+  type PartFolderComponents,
+  policyOfParts,
+  putPart,
+  removePart,
+  unscoped,
+  uploadEntry,
+  uploadGone,
+} from './part-folders.js'
+import { destinationOf } from './paths.js'
+import { checkRoom, roomAt } from './quotas.js'
+import type { ExpectedVersion } from './types.js'
+
+/** After a crash, at most this much must be sent again. The default chunks change their size only at multiples of it. */
+const PART_BYTES = EXTENT_BYTES
+/** Limits the memory for joining them. */
+const PARTS_MAX = 100_000
+/** An upload can be continued for a day. With the hour more, few parts have to renew that time. */
+const TTL_MS = DAY_MS + HOUR_MS
+/** A file with this ending has the result of an upload for an hour, for a client that has lost the answer. */
+const ENDED = '.ended'
+
+export interface NewUpload extends ExpectedVersion {
+  path: string
+  /** Name of the file if the path is a directory. */
+  name?: string
+  sizeBytes: number
+  /** @default 'default' */
+  policy?: string
+  attributes?: { mode?: number; mtimeNs?: bigint }
+}
+
+export interface UploadState {
+  /** Random. Only the sender knows it. */
+  id: string
+  sizeBytes: number
+  /** Number of bytes that need not be sent again. */
+  storedBytes: number
+  expires: Date
+  /** The new entry, once the upload has ended. */
+  put?: { path: string; version: number; cid: CID }
+}
+
+export interface UploadChecksum {
+  algorithm: 'sha1' | 'sha256'
+  digest: Uint8Array
+}
+
+/** An upload in one view of the state. */
+interface Upload {
+  view: View
+  record: ResumableUpload
+  state: UploadState
+  /** Undefined once the upload has ended. */
+  unfinished: ReturnType<typeof findPartFolder>
+}
+
+/** All methods throw UNAVAILABLE without a quorum. Except for `create`, they throw NOT_FOUND for an unknown or expired id. */
+export class ResumableUploads {
+  readonly #components: PartFolderComponents
+  readonly #clock: Pick<Clock, 'now'>
+  /** The last request of each upload that runs on this node. */
+  readonly #requests = new Map<string, { interrupt: AbortController; ended: Promise<unknown> }>()
+
+  /** @param clock the cluster's time */
+  constructor(components: PartFolderComponents, clock: Pick<Clock, 'now'> = systemClock) {
+    this.#components = components
+    this.#clock = clock
+  }
+
+  /** @throws NOT_FOUND or FAILED_PRECONDITION when the directory doesn't exist, RESOURCE_EXHAUSTED if a quota has no room */
+  async create(init: NewUpload, call: CallOptions = {}): Promise<UploadState> {
+    const { sizeBytes, policy = DEFAULT_POLICY, version: expected, attributes } = init
+    if (!(sizeBytes <= MAX_CONTENT_BYTES)) {
+      throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
+    }
+    const view = await this.#components.metadata.read(call)
+    const { place: file, path } = destinationOf(view, init.path, init.name ?? '')
+    checkRoom(roomAt(view, file, call), sizeBytes)
+    const { directoryId, names } = file
+    const record = {
+      directoryId,
+      name: names[0]!,
+      path,
+      sizeBytes,
+      policy,
+      expected,
+      ...attributes,
+    }
+    const about = { policy: policyOfParts(view, file, policy), details: () => detailsOf(record) }
+    const id = randomUUID()
+    const folder = { id: hashedId(id), view, file, about, reservedBytes: sizeBytes, ttlMs: TTL_MS }
+    await createPartFolder(this.#components, folder, unscoped(call))
+    return (await this.#find(id, call)).state
+  }
+
+  /** Returns where the file will be. */
+  async pathOf(id: string, call: CallOptions = {}): Promise<string> {
+    return (await this.#find(id, call)).record.path
+  }
+
+  /** Returns how far an upload is. If all bytes are there and the file could not be put before, it tries that again. */
+  state(id: string, call: CallOptions = {}): Promise<UploadState> {
+    return this.#alone(id, () => this.#finishIfWhole(id, undefined, call))
+  }
+
+  /**
+   * Stores the next bytes. After the last one, the file is at its path. If the source fails or the signal aborts, the
+   * bytes until then are kept. A file that arrives with one call gets the CID that `put` would give it.
+   *
+   * @param options.checksum of all bytes of the source. With it, they are only kept if all have arrived unchanged
+   * @throws ABORTED if other bytes are next, or if the upload continues on another connection; DATA_LOSS if the bytes
+   * have another checksum; DEADLINE_EXCEEDED if the source is silent for a minute
+   */
+  append(
+    id: string,
+    offset: number,
+    source: AsyncIterable<Uint8Array>,
+    { checksum, ...call }: CallOptions & { checksum?: UploadChecksum | undefined } = {},
+  ): Promise<UploadState> {
+    return this.#alone(id, async (interrupt) => {
+      let upload = await this.#find(id, call)
+      const { sizeBytes, storedBytes, put } = upload.state
+      if (offset !== storedBytes) {
+        throw new DpsError('ABORTED', `the upload continues at byte ${storedBytes}, not ${offset}`)
+      }
+      if (put !== undefined) return upload.state
+      const signal = AbortSignal.any(call.signal ? [call.signal, interrupt] : [interrupt])
+      const body = new InterruptibleBody(source, sizeBytes - offset, signal)
+      const whole =
+        offset === 0 && sizeBytes > PART_BYTES && !checksum ? createHash('sha256') : undefined
+      // The parts are stored also when the client has gone.
+      const storing = unscoped({ caller: call.caller })
+      let at = offset
+      while (await body.hasMore()) {
+        if (at > offset) upload = await this.#find(id, storing)
+        const part = checksum ? checked(body, checksum) : body.take(PART_BYTES - (at % PART_BYTES))
+        at += await this.#putPart(upload, at, whole ? hashed(part, whole) : part, storing)
+      }
+      if (body.failure !== undefined) throw body.failure.error
+      return this.#finishIfWhole(id, at === sizeBytes ? whole?.digest() : undefined, call)
+    })
+  }
+
+  /** Forgets an upload. If it has ended, its file stays. */
+  remove(id: string, call: CallOptions = {}): Promise<void> {
+    return this.#alone(id, async () => {
+      const { unfinished } = await this.#find(id, call)
+      await removePart(this.#components, hashedId(id) + (unfinished ? '' : ENDED), unscoped(call))
+    })
+  }
+
+  /** Interrupts the request before: its client has lost that connection, perhaps without this node having noticed it. */
+  async #alone<T>(id: string, work: (interrupt: AbortSignal) => Promise<T>): Promise<T> {
+    const before = this.#requests.get(id)
+    before?.interrupt.abort(continuedElsewhere())
+    const interrupt = new AbortController()
+    const working = Promise.resolve(before?.ended).then(() => work(interrupt.signal))
+    const request = { interrupt, ended: working.catch(() => {}) }
+    this.#requests.set(id, request)
+    try {
+      return await working
+    } finally {
+      if (this.#requests.get(id) === request) this.#requests.delete(id)
+    }
+  }
+
+  /** @returns the size of the part in bytes */
+  async #putPart(
+    { state, unfinished }: Upload,
+    offset: number,
+    bytes: AsyncIterable<Uint8Array>,
+    call: CallOptions,
+  ): Promise<number> {
+    if (unfinished === undefined) throw continuedElsewhere()
+    if (unfinished.parts >= PARTS_MAX) {
+      const hint = 'begin it again, and send more bytes with each request'
+      throw new DpsError('INVALID_ARGUMENT', `an upload has at most ${PARTS_MAX} parts`, { hint })
+    }
+    const id = hashedId(state.id)
+    const later = { chunkSizeBytes: chunkSizeAt(AUTO_CHUNKING, offset), isContinuation: true }
+    const options = { policy: unfinished.policy, version: 0, ...(offset > 0 && later) }
+    try {
+      if (state.expires.getTime() - this.#clock.now() < DAY_MS) {
+        const renew = { type: 'setExpiry' as const, place: placeOf(folderOf(id)), ttlMs: TTL_MS }
+        await this.#components.metadata.execute(renew, call)
+      }
+      const name = `${id}/${String(offset).padStart(15, '0')}`
+      return (await putPart(this.#components, name, bytes, options, call)).sizeBytes
+    } catch (error) {
+      const { code } = toDpsError(error)
+      if (code === 'ALREADY_EXISTS') throw continuedElsewhere()
+      throw code === 'NOT_FOUND' ? uploadGone() : error
+    }
+  }
+
+  /** @param sha256 of the file, if one request has brought all of it in several parts */
+  async #finishIfWhole(
+    id: string,
+    sha256: Uint8Array | undefined,
+    call: CallOptions,
+  ): Promise<UploadState> {
+    const { view, record, state, unfinished } = await this.#find(id, call)
+    if (unfinished === undefined || state.storedBytes !== state.sizeBytes) return state
+    const { directoryId, name, policy, expected, mode, mtimeNs } = record
+    const parts = (await listParts(view, unfinished.folder.id, call)).map((part, at) => {
+      const chunking = fixedChunking(chunkSizeAt(AUTO_CHUNKING, Number(part.name)))
+      return at === 0 ? part : { ...part, chunking }
+    })
+    const attributes = {
+      ...(mode !== undefined && { mode }),
+      ...(mtimeNs !== undefined && { mtimeNs }),
+    }
+    const place = { directoryId, names: [name] }
+    const item = { place, policy, expected, attributes, sha256, isOrdinary: sha256 !== undefined }
+    const {
+      cid,
+      version,
+      path = record.path,
+    } = await this.#components.namespace.join(item, parts, call)
+    // The file exists now, so the client mustn't get an error. An upload that stays here expires later.
+    await this.#noteEnd(id, { ...record, path, version, fileId: cid.bytes }, call).catch(() => {})
+    return { ...state, expires: new Date(this.#clock.now() + HOUR_MS), put: { path, version, cid } }
+  }
+
+  async #noteEnd(id: string, record: ResumableUpload, { caller }: CallOptions): Promise<void> {
+    const call = unscoped({ caller })
+    const result = { details: () => detailsOf(record), ttlMs: HOUR_MS }
+    await putPart(this.#components, hashedId(id) + ENDED, nothing(), result, call)
+    await removePart(this.#components, hashedId(id), call)
+  }
+
+  async #find(id: string, { signal }: CallOptions): Promise<Upload> {
+    const view = await this.#components.metadata.read({ signal })
+    const ended = uploadEntry(view, hashedId(id) + ENDED)
+    const unfinished = ended ? undefined : findPartFolder(view, hashedId(id))
+    const record = recordOf(ended ?? unfinished?.about)
+    const { path, sizeBytes, version, fileId } = record
+    const storedBytes = unfinished ? usageOf(view, unfinished.folder.id).files.bytes : sizeBytes
+    const expires = new Date((ended ?? unfinished?.folder)?.expiresAtMs ?? 0)
+    const put = ended && { path, version, cid: cidOfBytes(fileId) }
+    return {
+      view,
+      record,
+      unfinished,
+      state: { id, sizeBytes, storedBytes, expires, ...(put && { put }) },
+    }
+  }
+}
+
+function detailsOf(resumable: Partial<ResumableUpload>): Uint8Array {
+  return ObjectDetails.encode({ resumable: resumable as ResumableUpload })
+}
+
+function recordOf(entry: EntryInfo | undefined): ResumableUpload {
+  const record = entry?.details && ObjectDetails.decode(entry.details).resumable
+  if (record === undefined) throw uploadGone()
+  return record
+}
+
+async function* hashed(source: AsyncIterable<Uint8Array>, hash: Hash): AsyncGenerator<Uint8Array> {
+  for await (const bytes of source) {
+    hash.update(bytes)
+    yield bytes
+  }
+}
+
+/** The whole body as one part, which fails unless all bytes have arrived unchanged. */
+async function* checked(body: InterruptibleBody, { algorithm, digest }: UploadChecksum) {
+  const hash = createHash(algorithm)
+  yield* hashed(body.take(Infinity), hash)
+  if (body.failure !== undefined) throw body.failure.error
+  if (hash.digest().equals(digest)) return
+  throw new DpsError('DATA_LOSS', 'the bytes have another checksum than Upload-Checksum')
+}
+
+function continuedElsewhere(): DpsError {
+  return new DpsError('ABORTED', 'the upload continues on another connection')
+}
