@@ -1,6 +1,5 @@
 /** Cancellation with AbortSignals. An aborted function throws `signal.reason` unchanged. */
 import { setMaxListeners } from 'node:events'
-import { DpsError } from './errors.js'
 
 export interface AbortOptions {
   signal?: AbortSignal
@@ -54,27 +53,4 @@ export function childController(parent?: AbortSignal): AbortController & { dispo
   else parent?.addEventListener('abort', onAbort, { once: true })
   controller.dispose = () => parent?.removeEventListener('abort', onAbort)
   return controller
-}
-
-/**
- * Runs `work` with a deadline. After `ms` milliseconds its signal aborts, and this rejects with
- * DEADLINE_EXCEEDED and a message that begins with `what`.
- */
-export async function withDeadline<T>(
-  ms: number,
-  what: string,
-  work: (signal: AbortSignal) => Promise<T>,
-  options: AbortOptions = {},
-): Promise<T> {
-  const controller = childController(options.signal)
-  const timer = setTimeout(
-    () => controller.abort(new DpsError('DEADLINE_EXCEEDED', `${what}: no answer in ${ms} ms`)),
-    ms,
-  )
-  try {
-    return await raceSignal(work(controller.signal), controller.signal)
-  } finally {
-    clearTimeout(timer)
-    controller.dispose()
-  }
 }

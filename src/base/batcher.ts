@@ -1,50 +1,94 @@
-/** Group commit: handles items together that arrive at the same time, or while earlier ones are handled. */
+/** Group commit: handles items together that arrive in the same turn of the event loop, or while earlier ones are handled. */
 
-export interface BatcherInit<T> {
-  /** Chooses the items of the next batch. At least one waits. */
-  choose(waiting: readonly T[]): T[]
-  /** If this rejects, all items of the batch have failed. */
-  handle(batch: readonly T[]): Promise<void>
+export interface BatcherInit<Item, Result> {
+  /** Returns the result of each item, in their order. If it rejects, all items of the batch have failed. */
+  handle(batch: readonly Item[]): Promise<readonly (Result | Promise<Result>)[]>
+  /** Chooses the next batch. If it is empty, the items wait until another one arrives or a batch ends. @default all */
+  choose?(waiting: readonly Item[]): readonly Item[]
+  /** For how many milliseconds the next batch should still wait for further items. @default 0 */
+  delayMs?(waiting: readonly Item[]): number
+  /** The most batches at the same time. @default 1 */
+  concurrency?: number
 }
 
 /** From this number of callers on, the node counts as busy. */
 const CALLERS_MIN = 8
 
-export class Batcher<T extends { failed(error: unknown): void }> {
-  readonly #init: BatcherInit<T>
-  #waiting: T[] = []
-  #isRunning = false
+export class Batcher<Item extends object, Result> {
+  readonly #init: BatcherInit<Item, Result>
+  readonly #waiting = new Map<Item, (result: Promise<Result>) => void>()
+  #freeSlots: number
+  #isScheduled = false
+  #timer: NodeJS.Timeout | undefined
   /** The number of items in the last batch, and of those that waited at its end. */
   #callers = 0
 
-  constructor(init: BatcherInit<T>) {
+  constructor(init: BatcherInit<Item, Result>) {
     this.#init = init
+    this.#freeSlots = init.concurrency ?? 1
   }
 
   /** Whether many callers have items now, or are expected back with their next ones. */
   get isBusy(): boolean {
-    return this.#isRunning && Math.max(this.#callers, this.#waiting.length) >= CALLERS_MIN
+    const isActive = this.#freeSlots === 0 || this.#waiting.size > 0
+    return isActive && Math.max(this.#callers, this.#waiting.size) >= CALLERS_MIN
   }
 
-  add(item: T): void {
-    this.#waiting.push(item)
-    if (!this.#isRunning) void this.#run()
+  /** @param item a new object for each call */
+  add(item: Item): Promise<Result> {
+    return new Promise((resolve) => {
+      this.#waiting.set(item, resolve)
+      this.wake()
+    })
   }
 
-  async #run(): Promise<void> {
-    this.#isRunning = true
-    while (this.#waiting.length > 0) {
-      // Items that come together arrive in the same turn of the event loop.
-      await new Promise(setImmediate)
-      const batch = this.#init.choose(this.#waiting)
-      const chosen = new Set(batch)
-      this.#waiting = this.#waiting.filter((each) => !chosen.has(each))
-      await this.#init.handle(batch).catch((error) => {
-        for (const { failed } of batch) failed(error)
-      })
-      this.#callers = batch.length + this.#waiting.length
+  /** Call it when `delayMs` may have become shorter. */
+  wake(): void {
+    if (this.#isScheduled || this.#waiting.size === 0 || this.#freeSlots === 0) return
+    this.#isScheduled = true
+    setImmediate(() => {
+      this.#isScheduled = false
+      this.#start()
+    })
+  }
+
+  #start(): void {
+    clearTimeout(this.#timer)
+    while (this.#waiting.size > 0 && this.#freeSlots > 0) {
+      const waiting = [...this.#waiting.keys()]
+      const delayMs = this.#init.delayMs?.(waiting) ?? 0
+      if (delayMs > 0) this.#timer = setTimeout(() => this.#start(), delayMs)
+      const batch = delayMs > 0 ? [] : (this.#init.choose?.(waiting) ?? waiting)
+      if (batch.length === 0) return
+      const results = this.#run(batch)
+      for (const [at, item] of batch.entries()) {
+        this.#waiting.get(item)!(results.then((all) => all[at]!))
+        this.#waiting.delete(item)
+      }
     }
-    // In the same turn as the last look at the queue, so that no item is left there.
-    this.#isRunning = false
   }
+
+  async #run(batch: readonly Item[]): Promise<readonly (Result | Promise<Result>)[]> {
+    this.#freeSlots--
+    try {
+      return await this.#init.handle(batch)
+    } finally {
+      this.#freeSlots++
+      this.#callers = batch.length + this.#waiting.size
+      this.wake()
+    }
+  }
+}
+
+/** The first items whose sizes add up to at most `bytesMax`, and at least one. */
+export function firstUpTo<Item extends { sizeBytes: number }>(
+  bytesMax: number,
+  items: readonly Item[],
+): Item[] {
+  let bytes = 0
+  const end = items.findIndex(({ sizeBytes }) => {
+    bytes += sizeBytes
+    return bytes > bytesMax
+  })
+  return items.slice(0, end === -1 ? items.length : Math.max(1, end))
 }

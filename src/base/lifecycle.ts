@@ -4,7 +4,7 @@
  * part fails to start, those already started are stopped. If a part fails to stop, the others are
  * stopped all the same.
  */
-import { withDeadline } from './abort.js'
+import { withDeadline } from './deadline.js'
 
 export interface Startable {
   start(): Promise<void> | void

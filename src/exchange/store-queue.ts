@@ -2,7 +2,7 @@
  * Sends chunks to the disk of one peer. Chunks that wait at the same time share messages, so that
  * many small ones cost few round trips.
  */
-import type { AbortOptions } from '../base/index.js'
+import { type AbortOptions, Batcher, firstUpTo } from '../base/index.js'
 import type { NewChunk } from '../store/index.js'
 import { STORE_CHUNKS_MAX } from './codec.js'
 
@@ -32,9 +32,8 @@ interface Waiting {
   lease: string
   unsynced: Unsynced | undefined
   chunk: NewChunk
+  sizeBytes: number
   signal: AbortSignal | undefined
-  resolve(stored: boolean): void
-  reject(error: unknown): void
 }
 
 /** Sends one message. Tells for each chunk whether it was new. */
@@ -46,87 +45,64 @@ export type SendChunks = (
 
 export class StoreQueue {
   readonly #send: SendChunks
-  #waiting: Waiting[] = []
-  #waitingBytes = 0
+  readonly #batcher = new Batcher<Waiting, boolean>({
+    concurrency: MESSAGES_MAX,
+    choose: (waiting) => this.#nextMessage(waiting),
+    handle: (batch) => this.#sendMessage(batch),
+  })
+  /** The chunks that wait or are not answered. */
+  #chunks = 0
+  /** The messages that are not answered, and their size. */
   #messages = 0
   #bytes = 0
-  #isFlushing = false
 
   constructor(send: SendChunks) {
     this.#send = send
   }
 
   get isIdle(): boolean {
-    return this.#messages === 0 && this.#waiting.length === 0
+    return this.#chunks === 0
   }
 
-  /**
-   * Resolves when the chunk is on the peer's disk: true if it was new there. Chunks that wait when
-   * `signal` aborts are not sent, and their promises stay pending.
-   */
+  /** Resolves when the chunk is on the peer's disk: true if it was new there. It isn't sent after `signal` has aborted. */
   add(lease: string, chunk: NewChunk, { signal, unsynced }: StoreOptions): Promise<boolean> {
-    if (!this.#isFlushing) {
-      this.#isFlushing = true
-      // Runs at the end of this event-loop turn, so that chunks of other callers join.
-      setImmediate(() => this.#flush())
-    }
-    return new Promise<boolean>((resolve, reject) => {
-      this.#waiting.push({ lease, unsynced, chunk, signal, resolve, reject })
-      this.#waitingBytes += chunk.bytes.byteLength
-    })
+    this.#chunks++
+    return this.#batcher.add({ lease, unsynced, chunk, signal, sizeBytes: chunk.bytes.byteLength })
   }
 
-  #flush(): void {
-    this.#isFlushing = false
-    while (this.#messages < (this.#fillsMessage() ? MESSAGES_MAX : SMALL_MESSAGES_MAX)) {
-      this.#keep(this.#waiting.filter(({ signal }) => !signal?.aborted))
-      const [first] = this.#waiting
-      if (first === undefined) return
-      if (this.#bytes > 0 && this.#bytes + first.chunk.bytes.byteLength > WINDOW_BYTES) return
-      this.#sendOne(first)
-    }
+  /** The first chunk, and the next ones that can share its message. */
+  #nextMessage(waiting: readonly Waiting[]): Waiting[] {
+    const aborted = waiting.filter(({ signal }) => signal?.aborted)
+    if (aborted.length > 0) return aborted
+    const { lease, unsynced, sizeBytes } = waiting[0]!
+    const isFull = waiting.length >= STORE_CHUNKS_MAX || bytesOf(waiting) >= MESSAGE_BYTES
+    if (!isFull && this.#messages >= SMALL_MESSAGES_MAX) return []
+    if (this.#bytes > 0 && this.#bytes + sizeBytes > WINDOW_BYTES) return []
+    const alike = waiting.filter((each) => each.lease === lease && each.unsynced === unsynced)
+    return firstUpTo(MESSAGE_BYTES, alike).slice(0, STORE_CHUNKS_MAX)
   }
 
-  #fillsMessage(): boolean {
-    return this.#waitingBytes >= MESSAGE_BYTES || this.#waiting.length >= STORE_CHUNKS_MAX
-  }
-
-  #keep(waiting: Waiting[]): void {
-    this.#waiting = waiting
-    this.#waitingBytes = waiting.reduce((sum, { chunk }) => sum + chunk.bytes.byteLength, 0)
-  }
-
-  /** Sends this chunk, and the next ones that can share its message. */
-  #sendOne({ lease, unsynced }: Waiting): void {
-    const taken: Waiting[] = []
-    const left: Waiting[] = []
-    let bytes = 0
-    for (const each of this.#waiting) {
-      const { byteLength } = each.chunk.bytes
-      const fits = taken.length < STORE_CHUNKS_MAX && bytes + byteLength <= MESSAGE_BYTES
-      const isAlike = each.lease === lease && each.unsynced === unsynced
-      if (isAlike && (taken.length === 0 || fits)) {
-        taken.push(each)
-        bytes += byteLength
-      } else left.push(each)
-    }
-    this.#keep(left)
+  async #sendMessage(batch: readonly Waiting[]): Promise<boolean[]> {
+    const { lease, unsynced, signal } = batch[0]!
+    const bytes = bytesOf(batch)
     this.#messages++
     this.#bytes += bytes
-    const chunks = taken.map(({ chunk }) => chunk)
-    this.#send(lease, chunks, unsynced)
-      .then(
-        (stored) => {
-          for (const [i, { resolve }] of taken.entries()) resolve(stored[i] === true)
-        },
-        (error) => {
-          for (const { reject } of taken) reject(error)
-        },
+    try {
+      signal?.throwIfAborted()
+      const stored = await this.#send(
+        lease,
+        batch.map(({ chunk }) => chunk),
+        unsynced,
       )
-      .finally(() => {
-        this.#messages--
-        this.#bytes -= bytes
-        this.#flush()
-      })
+      return batch.map((_, at) => stored[at] === true)
+    } finally {
+      this.#chunks -= batch.length
+      this.#messages--
+      this.#bytes -= bytes
+    }
   }
+}
+
+function bytesOf(waiting: readonly Waiting[]): number {
+  return waiting.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
 }

@@ -1,33 +1,19 @@
 /** Combines single lookups into one call of LevelDB, because each call wakes a thread, which costs 80 µs. */
+import { Batcher } from '../base/index.js'
 import type { Digest } from '../content/index.js'
 
-export class Lookups<T> {
-  readonly #findAll: (digests: readonly Digest[]) => Promise<T[]>
-  #next: { digests: Digest[]; found: Promise<T[]> } | undefined
-
-  constructor(findAll: (digests: readonly Digest[]) => Promise<T[]>) {
-    this.#findAll = findAll
-  }
-
-  async find(digest: Digest): Promise<T> {
-    return (await this.findAll([digest]))[0] as T
-  }
-
-  /** All lookups that are requested in the same event-loop turn share one call. */
-  async findAll(wanted: readonly Digest[]): Promise<T[]> {
-    this.#next ??= this.#begin()
-    const { digests, found } = this.#next
-    const from = digests.length
-    for (const digest of wanted) digests.push(digest)
-    return (await found).slice(from, from + wanted.length)
-  }
-
-  #begin(): { digests: Digest[]; found: Promise<T[]> } {
-    const digests: Digest[] = []
-    const found = new Promise<void>((resolve) => setImmediate(resolve)).then(() => {
-      this.#next = undefined
-      return this.#findAll(digests)
-    })
-    return { digests, found }
-  }
+/** @returns a function like `findAll`. All its calls in the same event-loop turn share one call of that */
+export function sharedLookups<T>(findAll: (digests: readonly Digest[]) => Promise<T[]>) {
+  const batcher = new Batcher<{ digests: readonly Digest[] }, T[]>({
+    concurrency: Infinity,
+    async handle(batch) {
+      const found = await findAll(batch.flatMap(({ digests }) => digests))
+      let end = 0
+      return batch.map(({ digests }) => {
+        end += digests.length
+        return found.slice(end - digests.length, end)
+      })
+    },
+  })
+  return (digests: readonly Digest[]) => batcher.add({ digests })
 }

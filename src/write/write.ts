@@ -121,8 +121,6 @@ interface SmallFile {
   init: Omit<WriteInit, 'change'>
   /** Equal for files that can share a write. */
   kind: string
-  done(committed: Committed): void
-  failed(error: unknown): void
 }
 
 function likeTheFirst(waiting: readonly SmallFile[]): SmallFile[] {
@@ -140,7 +138,7 @@ function likeTheFirst(waiting: readonly SmallFile[]): SmallFile[] {
 /** Begins the writes of one node. They share their memory, and what is known about slow holders. */
 export class Writes {
   readonly #components: WriteComponents
-  readonly #small = new Batcher<SmallFile>({
+  readonly #small = new Batcher<SmallFile, Committed>({
     choose: likeTheFirst,
     handle: (batch) => this.#commitTogether(batch),
   })
@@ -180,7 +178,7 @@ export class Writes {
    */
   commitSmall(tree: SmallTree, item: PutItem, init: SmallFile['init']): Promise<Committed> {
     const kind = JSON.stringify(init.wanted) + callerKey(init.caller)
-    return new Promise((done, failed) => this.#small.add({ tree, item, init, kind, done, failed }))
+    return this.#small.add({ tree, item, init, kind })
   }
 
   /** Whether many callers commit small files at the same time. */
@@ -188,12 +186,11 @@ export class Writes {
     return this.#small.isBusy
   }
 
-  async #commitTogether(batch: readonly SmallFile[]): Promise<void> {
+  async #commitTogether(batch: readonly SmallFile[]): Promise<Promise<Committed>[]> {
     const write = await this.begin(batch[0]!.init)
     try {
       const files = await write.addSmall(batch.map(({ tree }) => tree))
-      const outcomes = await write.finish(batch.map(({ item }, i) => ({ item, file: files[i]! })))
-      for (const [i, { done, failed }] of batch.entries()) outcomes[i]!.then(done, failed)
+      return await write.finish(batch.map(({ item }, i) => ({ item, file: files[i]! })))
     } finally {
       write.close()
     }

@@ -480,11 +480,11 @@ describe('client: leaders', () => {
     expect(other.proposals.filter(({ session }) => session !== 0)).toEqual([])
   })
 
-  test('client: calls share a timer, which ends with the client', async () => {
+  test('client: only a call that waits has a timer', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m1:1')
     await Promise.all(Array.from({ length: 100 }, () => metadata.execute(open)))
-    expect(group.pending).toBe(1)
+    expect(group.pending).toBe(0)
     group.fates = ['hangs']
     const abort = new AbortController()
     const hanging = metadata.execute(open, { signal: abort.signal })

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { GroupBarrier } from '../../src/store/chunks/group-barrier.js'
 
@@ -16,9 +17,10 @@ function harness() {
   return { state, gates, barrier }
 }
 
-test('group barrier: starts at once if there is only one writer', () => {
+test('group barrier: starts in the same turn if there is only one writer', async () => {
   const { state, barrier } = harness()
   barrier.wait()
+  await nextTurn()
   expect(state.runs).toBe(1)
 })
 
@@ -26,12 +28,14 @@ test('group barrier: callers that arrive during a sync share the next one', asyn
   const { state, gates, barrier } = harness()
   const done: number[] = []
   const first = barrier.wait().then(() => done.push(0))
+  await nextTurn()
   const rest = Array.from({ length: 2000 }, (_, i) => barrier.wait().then(() => done.push(i + 1)))
   expect(state.runs).toBe(1)
   gates[0]!.open()
   await first
   // Their chunks may have been put too late for the first barrier.
   expect(done).toEqual([0])
+  await nextTurn()
   gates[1]!.open()
   await Promise.all(rest)
   expect(state.runs).toBe(2)
@@ -51,28 +55,34 @@ test('group barrier: waits at most 20 ms for other writers', async () => {
   await Promise.all(waits)
 })
 
-test('group barrier: starts earlier after 64 MiB, or when all writers wait', () => {
+test('group barrier: starts earlier after 64 MiB, or when all writers wait', async () => {
   const { state, barrier } = harness()
   state.idle = false
   barrier.wait()
+  await nextTurn()
   expect(state.runs).toBe(0)
   state.bytes = 64 * 1024 * 1024
   barrier.startIfReady()
+  await nextTurn()
   expect(state.runs).toBe(1)
   const other = harness()
   other.state.idle = false
   other.barrier.wait()
+  await nextTurn()
   other.state.idle = true
   other.barrier.startIfReady()
+  await nextTurn()
   expect(other.state.runs).toBe(1)
 })
 
 test('group barrier: a failure is returned to all waiting callers, and the next sync is tried again', async () => {
   const { gates, barrier } = harness()
   const failed = barrier.wait()
+  await nextTurn()
   gates[0]!.fail(new Error('the disk'))
   await expect(failed).rejects.toThrow('the disk')
   const next = barrier.wait()
+  await nextTurn()
   gates[1]!.open()
   await next
 })
@@ -80,8 +90,10 @@ test('group barrier: a failure is returned to all waiting callers, and the next 
 test('group barrier: patient callers wait for others, until one of them has no patience', async () => {
   const { state, barrier, gates } = harness()
   const waits = [barrier.wait(60_000), barrier.wait(50_000)]
+  await nextTurn()
   expect(state.runs).toBe(0)
   waits.push(barrier.wait())
+  await nextTurn()
   expect(state.runs).toBe(1)
   gates[0]!.open()
   await Promise.all(waits)

@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest'
-import { SharedReads } from '../../src/store/chunks/shared-reads.js'
+import { sharedReads } from '../../src/store/chunks/shared-reads.js'
 
 const MIB = 1024 * 1024
 
 /** Returns each key as its value, and fails for a call with the key 9. */
 function reads() {
   const calls: number[][] = []
-  const shared = new SharedReads(async (keys) => {
+  const shared = sharedReads(async (keys) => {
     calls.push(keys.map(([first]) => first!))
     if (keys.some(([first]) => first === 9)) throw new Error('damaged')
     return keys.map((key) => (key[0] === 0 ? undefined : key))
   })
-  const read = (key: number, sizeBytes = 1) => shared.read(Uint8Array.of(key), sizeBytes)
+  const read = (key: number, sizeBytes = 1) => shared.add({ key: Uint8Array.of(key), sizeBytes })
   return { calls, read }
 }
 

@@ -3,7 +3,7 @@
  * Each folder at the top of the namespace is a bucket too.
  */
 
-import { Batcher, DpsError, delay, raceSignal, toDpsError } from '../../base/index.js'
+import { Batcher, DpsError, raceSignal, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   listEntries,
@@ -55,11 +55,6 @@ export interface ExpectedObject extends CallOptions {
   version?: number
 }
 
-interface WaitingRead {
-  done(view: View): void
-  failed(error: unknown): void
-}
-
 /** Each read of the cluster's state sends a message to all members. Without this pause, that is a tenth of the work of many puts. */
 const READ_PAUSE_MS = 5
 
@@ -69,10 +64,17 @@ export class Buckets {
   readonly locks: ObjectLocks
   readonly public: PublicBuckets
   readonly #components: BucketsComponents
-  readonly #reads = new Batcher<WaitingRead>({
-    choose: (waiting) => [...waiting],
-    handle: (batch) => this.#readTogether(batch),
+  readonly #reads = new Batcher<object, View>({
+    delayMs: () =>
+      this.#components.namespace.isBusy ? this.#readMs + READ_PAUSE_MS - performance.now() : 0,
+    handle: async (batch) => {
+      const view = await this.#components.metadata.read()
+      this.#readMs = performance.now()
+      return batch.map(() => view)
+    },
   })
+  /** When the last shared read ended. */
+  #readMs = 0
 
   constructor(components: BucketsComponents) {
     this.#components = components
@@ -101,15 +103,7 @@ export class Buckets {
 
   /** Like {@link find}, before an object is put. While many are put, their callers share the question to the cluster. */
   async findForPut(name: string, options: CallOptions = {}): Promise<Bucket | undefined> {
-    const view = new Promise<View>((done, failed) => this.#reads.add({ done, failed }))
-    return bucketNamed(await raceSignal(view, options.signal), name)
-  }
-
-  async #readTogether(batch: readonly WaitingRead[]): Promise<void> {
-    const { metadata, namespace } = this.#components
-    const view = await metadata.read()
-    for (const { done } of batch) done(view)
-    if (namespace.isBusy) await delay(READ_PAUSE_MS)
+    return bucketNamed(await raceSignal(this.#reads.add({}), options.signal), name)
   }
 
   /** @throws NOT_FOUND */

@@ -1,6 +1,6 @@
 /** Stores small files together: one write and one lease for all that arrive while the ones before are stored. */
 import type { CID } from 'multiformats/cid'
-import { Batcher } from '../../base/index.js'
+import { Batcher, firstUpTo } from '../../base/index.js'
 import type { Digest, HashPool } from '../../content/index.js'
 import { blocksOf, smallTree } from '../../ingest/index.js'
 import type { ChunkStore, NewChunk, References } from '../../store/index.js'
@@ -27,16 +27,10 @@ export interface StoredSmallFile {
   lease: SharedLease
 }
 
-interface Waiting {
-  bytes: Uint8Array
-  done(file: StoredSmallFile): void
-  failed(error: unknown): void
-}
-
 export class SmallFiles {
   readonly #components: SmallFilesComponents
-  readonly #batcher = new Batcher<Waiting>({
-    choose: firstOf,
+  readonly #batcher = new Batcher<{ bytes: Uint8Array; sizeBytes: number }, StoredSmallFile>({
+    choose: (waiting) => firstUpTo(BYTES_MAX, waiting),
     handle: (batch) => this.#storeTogether(batch),
   })
 
@@ -46,12 +40,10 @@ export class SmallFiles {
 
   /** Stores a file that fits into one chunk. It gets the file_id that a put of the same bytes would have. */
   store(bytes: Uint8Array): Promise<StoredSmallFile> {
-    return new Promise((done, failed) => {
-      this.#batcher.add({ bytes, done, failed })
-    })
+    return this.#batcher.add({ bytes, sizeBytes: bytes.length })
   }
 
-  async #storeTogether(batch: readonly Waiting[]): Promise<void> {
+  async #storeTogether(batch: readonly { bytes: Uint8Array }[]): Promise<StoredSmallFile[]> {
     const { store, references, hashes } = this.#components
     const trees = await Promise.all(batch.map(({ bytes }) => smallTree(bytes, hashes)))
     const lease = await references.openLease({
@@ -66,19 +58,11 @@ export class SmallFiles {
       throw error
     }
     const shared = new SharedLease(lease)
-    for (const [i, { done }] of batch.entries()) {
-      const { cid, blocks, digest } = trees[i]!
-      done({ cid, blocks, sha256: digest, lease: i === 0 ? shared : shared.share() })
-    }
+    return trees.map(({ cid, blocks, digest }, i) => ({
+      cid,
+      blocks,
+      sha256: digest,
+      lease: i === 0 ? shared : shared.share(),
+    }))
   }
-}
-
-/** The first files that fit into one write. */
-function firstOf(waiting: readonly Waiting[]): Waiting[] {
-  let bytes = 0
-  const end = waiting.findIndex((file) => {
-    bytes += file.bytes.length
-    return bytes > BYTES_MAX
-  })
-  return waiting.slice(0, end === -1 ? waiting.length : Math.max(1, end))
 }

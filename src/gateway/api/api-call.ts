@@ -1,6 +1,6 @@
 /** One call of a client, whatever its protocol. */
 
-import { DpsError, TIMER_MS_MAX } from '../../base/index.js'
+import { Deadline, DpsError } from '../../base/index.js'
 import type { Actor, CallerOptions, Scope } from '../../metadata/index.js'
 import {
   callersSpanOf,
@@ -104,10 +104,11 @@ export class ApiCall implements Action {
   /** Set when the call has proposed a command for the audit log of the cluster. Its entries there have this id. */
   auditId: string | undefined
   readonly options: ServiceOptions
-  /** These two are on the clock of `performance.now()`. */
+  /** On the clock of `performance.now()`. */
   readonly startedMs: number = performance.now()
   readonly authenticate: () => Principal | Promise<Principal>
-  deadlineMs: number
+  /** Undefined if the call may take any time. The runner clears it. */
+  deadline: Deadline | undefined
   /** `NOBODY` until the call runs. */
   principal: Principal = NOBODY
   /** Set by the runner. The protocol calls `endAnswer`. */
@@ -127,7 +128,6 @@ export class ApiCall implements Action {
   #paths: readonly string[]
   #isScoped = false
   #isPublic = false
-  #hasExpiringRights = false
 
   constructor(init: ApiCallInit) {
     const { name, verb, paths, connection, requestId, traceparent, timeoutMs } = init
@@ -151,10 +151,6 @@ export class ApiCall implements Action {
     this.callersSpan = callersSpanOf(traceparent)
     this.#paths = paths ?? EVERYTHING
     this.#timeoutMs = timeoutMs
-    this.deadlineMs =
-      timeoutMs === undefined
-        ? Number.POSITIVE_INFINITY
-        : this.startedMs + Math.min(timeoutMs, TIMER_MS_MAX)
   }
 
   #actor(): Actor {
@@ -220,20 +216,16 @@ export class ApiCall implements Action {
     this.#controller.abort(reason)
   }
 
-  /** Ends the call when the rights of its sender end, `leftMs` from now. */
-  limitTo(leftMs: number): void {
-    const endMs = performance.now() + leftMs
-    if (endMs >= this.deadlineMs) return
-    this.deadlineMs = endMs
-    this.#hasExpiringRights = true
-  }
-
-  expire(): void {
-    if (this.#hasExpiringRights) {
-      this.cancel(new DpsError('UNAUTHENTICATED', 'the token has expired'))
-      return
-    }
-    this.cancel(new DpsError('DEADLINE_EXCEEDED', `not done within ${this.#timeoutMs} ms`))
+  /** Cancels the call after its timeout, or when its rights end. @param rightsMs for how long they last */
+  beginDeadline(rightsMs: number): void {
+    const leftMs = this.startedMs + (this.#timeoutMs ?? Infinity) - performance.now()
+    if (Math.min(leftMs, rightsMs) === Infinity) return
+    this.deadline = new Deadline(Math.min(leftMs, rightsMs), () =>
+      rightsMs < leftMs
+        ? new DpsError('UNAUTHENTICATED', 'the token has expired')
+        : new DpsError('DEADLINE_EXCEEDED', `not done within ${this.#timeoutMs} ms`),
+    )
+    this.deadline.onPassed((reason) => this.cancel(reason as DpsError))
   }
 }
 

@@ -2,14 +2,7 @@
  * The one way that every call takes, whatever its protocol: authenticate, authorise, limit, run,
  * audit, and map the error.
  */
-import {
-  type Clock,
-  DiskFullError,
-  DpsError,
-  type Party,
-  systemClock,
-  TIMER_MS_MAX,
-} from '../../base/index.js'
+import { type Clock, DiskFullError, DpsError, type Party, systemClock } from '../../base/index.js'
 import { CALLS_MAX, fromConnectError } from '../../contract/index.js'
 import { NOBODY, type Principal, partyOf, seesEverything } from '../access/principal.js'
 import type { StaleReads } from '../access/stale-reads.js'
@@ -33,9 +26,6 @@ export class CallRunner {
   readonly #running = new Set<ApiCall>()
   /** Number of running calls by connection. */
   readonly #counts = new Map<object, number>()
-  /** One timer for all calls. It runs at the earliest deadline or before it. */
-  #deadlineTimer: NodeJS.Timeout | undefined
-  #deadlineMs = 0
   #stopReason: DpsError | undefined
 
   /**
@@ -71,9 +61,8 @@ export class CallRunner {
       // Without `await` if possible, which most calls would notice.
       call.principal = principal instanceof Promise ? await principal : principal
       call.authorise()
-      const { expiresAtMs } = call.principal
-      if (expiresAtMs !== undefined) call.limitTo(expiresAtMs - this.#clock.now())
       this.#admit(call)
+      call.beginDeadline((call.principal.expiresAtMs ?? Infinity) - this.#clock.now())
       const result = await this.#untilCancelled(call, () => this.#begin(call, work))
       this.#recorder.record(call)
       return result
@@ -127,7 +116,6 @@ export class CallRunner {
   stop(reason: DpsError): void {
     this.#stopReason = reason
     for (const call of [...this.#running]) call.cancel(reason)
-    clearTimeout(this.#deadlineTimer)
   }
 
   /** Ends the running calls of principals whose rights have ended or changed. */
@@ -159,7 +147,6 @@ export class CallRunner {
     call.memory = new CallMemory(this.#budget, party, call.client)
     this.#running.add(call)
     this.#counts.set(connection, ofConnection + 1)
-    if (call.deadlineMs < Number.POSITIVE_INFINITY) this.#scheduleDeadline(call.deadlineMs)
   }
 
   /** Calls are refused and don't wait, because a call that waits takes this memory too. */
@@ -173,6 +160,7 @@ export class CallRunner {
 
   #leave(call: ApiCall): void {
     if (!this.#running.delete(call)) return
+    call.deadline?.clear()
     const count = this.#counts.get(call.connection)! - 1
     if (count === 0) this.#counts.delete(call.connection)
     else this.#counts.set(call.connection, count)
@@ -192,27 +180,6 @@ export class CallRunner {
       working.then(endWork, endWork)
       working.then(resolve, reject)
     })
-  }
-
-  #scheduleDeadline(deadlineMs: number): void {
-    if (this.#deadlineTimer !== undefined && this.#deadlineMs <= deadlineMs) return
-    clearTimeout(this.#deadlineTimer)
-    this.#deadlineMs = deadlineMs
-    const leftMs = Math.min(Math.ceil(deadlineMs - performance.now()), TIMER_MS_MAX)
-    this.#deadlineTimer = setTimeout(() => this.#checkDeadlines(), Math.max(0, leftMs))
-    // The sockets of the running calls keep the process alive, if anything should.
-    this.#deadlineTimer.unref()
-  }
-
-  #checkDeadlines(): void {
-    this.#deadlineTimer = undefined
-    const nowMs = performance.now()
-    let nextMs = Number.POSITIVE_INFINITY
-    for (const call of [...this.#running]) {
-      if (call.deadlineMs > nowMs) nextMs = Math.min(nextMs, call.deadlineMs)
-      else call.expire()
-    }
-    if (nextMs < Number.POSITIVE_INFINITY) this.#scheduleDeadline(nextMs)
   }
 }
 

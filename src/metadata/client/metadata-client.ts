@@ -5,6 +5,7 @@ import {
   CLOCK_TOLERANCE_MS,
   type Clock,
   confirmedNow,
+  Deadline,
   DpsError,
   type Part,
   type Random,
@@ -45,7 +46,6 @@ import {
   type View,
 } from '../machine/index.js'
 import { type ClientSession, CurrentSession } from './client-session.js'
-import { type Deadline, Deadlines } from './deadline.js'
 import type { Peers, ProposalReceiver, ProposeRoute } from './peers.js'
 import { failureOf, isSurelyNot, leftBehind, PendingCommand, unknown } from './pending-command.js'
 
@@ -159,8 +159,6 @@ export class MetadataClient implements Part, ProposalReceiver {
   readonly #session: CurrentSession
   /** Forwarded proposals, with the leader to which each was sent. */
   readonly #forwarded = new Set<{ to: NodeId; abort: AbortController }>()
-  /** The deadlines of calls without a timeout of their own. */
-  readonly #deadlines: Deadlines
   #stopped = false
 
   constructor(components: MetadataClientComponents, init: MetadataClientInit = {}) {
@@ -172,7 +170,6 @@ export class MetadataClient implements Part, ProposalReceiver {
       staleAfterMs: 3_000,
       ...init,
     }
-    this.#deadlines = new Deadlines(components, this.#init.timeoutMs, true)
     this.#session = new CurrentSession(
       () => this.#open(),
       () => components.clock.monotonicMs(),
@@ -181,13 +178,11 @@ export class MetadataClient implements Part, ProposalReceiver {
 
   async start(): Promise<void> {
     this.#stopped = false
-    this.#deadlines.lingers = true
   }
 
   /** Running calls fail at their next retry. */
   async stop(): Promise<void> {
     this.#stopped = true
-    this.#deadlines.lingers = false
     this.replaceReplica(undefined)
   }
 
@@ -330,9 +325,18 @@ export class MetadataClient implements Part, ProposalReceiver {
     return encodeCommand(command, level())
   }
 
-  #deadline({ timeoutMs, signal }: ExecuteOptions): Deadline {
-    if (timeoutMs === undefined) return this.#deadlines.begin(signal)
-    return new Deadlines(this.#components, timeoutMs, false).begin(signal)
+  #deadline(
+    { timeoutMs = this.#init.timeoutMs, signal }: ExecuteOptions,
+    hint = 'it may still be done later',
+  ): Deadline {
+    const errorOf = (cause: unknown) => {
+      const why = cause === undefined ? '' : `: ${toDpsError(cause).message}`
+      return new DpsError('DEADLINE_EXCEEDED', `not done within ${timeoutMs} ms${why}`, {
+        cause,
+        hint,
+      })
+    }
+    return new Deadline(timeoutMs, errorOf, { signal, time: this.#components })
   }
 
   async #openSession(deadline: Deadline): Promise<ClientSession> {
@@ -528,8 +532,7 @@ export class MetadataClient implements Part, ProposalReceiver {
     if (onStale !== undefined && this.#isCutOff()) return this.#staleView(onStale)
     if (options.stale) return this.#here().machine
     if (options.index !== undefined) return this.#applied(options.index, options)
-    const deadline = this.#deadline(options)
-    deadline.hint = SEE_STATUS
+    const deadline = this.#deadline(options, SEE_STATUS)
     const endWatch = onStale && this.#watchQuorum(deadline)
     try {
       for (let attempt = 0; ; attempt++) {

@@ -1,7 +1,6 @@
 /** The client side of one call that waits for its answer. */
-import { setMaxListeners } from 'node:events'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { Deadline, DpsError, noAnswer, toDpsError } from '../../base/index.js'
 import type { BodySink } from '../frames/reader.js'
 import type { CallHeader } from './codec.js'
 import type { PeerLink } from './link.js'
@@ -31,8 +30,7 @@ export class PendingPeerCall {
   onSettled: (code: string, elapsedMs: number) => void = () => {}
   readonly #init: PendingCallInit
   readonly #startedMs = performance.now()
-  readonly #timer: NodeJS.Timeout
-  readonly #onAbort: () => void
+  readonly #deadline: Deadline
   #takeBack: (() => boolean) | undefined
 
   constructor(init: PendingCallInit) {
@@ -40,22 +38,16 @@ export class PendingPeerCall {
     this.#init = init
     const { signal, timeoutMs, replyInto } = init
     this.sink = replyInto === undefined ? undefined : { into: replyInto }
-    this.#timer = setTimeout(() => {
-      const what = `${init.method} at peer ${init.peerId}: no answer in ${timeoutMs} ms`
-      this.fail(new DpsError('DEADLINE_EXCEEDED', what))
-    }, timeoutMs)
-    this.#onAbort = () => this.fail(signal!.reason)
-    if (signal?.aborted) queueMicrotask(this.#onAbort)
-    else if (signal !== undefined) {
-      // Many calls often share one signal. Without this, Node.js warns about a leak.
-      setMaxListeners(0, signal)
-      signal.addEventListener('abort', this.#onAbort, { once: true })
-    }
+    const errorOf = () => noAnswer(`${init.method} at peer ${init.peerId}`, timeoutMs)
+    this.#deadline = new Deadline(timeoutMs, errorOf, { signal })
+    const fail = (reason: unknown) => this.fail(reason)
+    // The client registers its callbacks first.
+    if (signal?.aborted) queueMicrotask(() => fail(signal.reason))
+    else this.#deadline.onPassed(fail)
   }
 
   remainingMs(): number {
-    const spentMs = performance.now() - this.#startedMs
-    return Math.max(1, Math.ceil(this.#init.timeoutMs - spentMs))
+    return Math.ceil(this.#deadline.leftMs())
   }
 
   sent(link: PeerLink, callId: number, takeBack: () => boolean): void {
@@ -93,8 +85,7 @@ export class PendingPeerCall {
     if (this.settled) return false
     this.settled = true
     if (this.sink !== undefined) this.sink.into = undefined
-    clearTimeout(this.#timer)
-    this.#init.signal?.removeEventListener('abort', this.#onAbort)
+    this.#deadline.clear()
     this.onSettled(code, performance.now() - this.#startedMs)
     return true
   }

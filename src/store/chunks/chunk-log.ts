@@ -17,7 +17,7 @@ import {
   sequenceKey,
   sequenceOfKey,
 } from './keys.js'
-import { SharedReads } from './shared-reads.js'
+import { sharedReads } from './shared-reads.js'
 
 /**
  * Memory that one record costs in the memtable beside its bytes. Estimated high; see
@@ -99,7 +99,7 @@ export class ChunkLog {
   /** Sequence of the last record passed to LevelDB. */
   #lastWritten = 0
   #failure: DpsError | undefined
-  readonly #reads = new SharedReads(async (keys) => this.#db.getMany(keys, { fillCache: false }))
+  readonly #reads = sharedReads(async (keys) => this.#db.getMany(keys, { fillCache: false }))
   readonly #parts: PartReader
   readonly #shared: SharedSequence
 
@@ -327,7 +327,7 @@ export class ChunkLog {
 
   /** Returns the bytes without checking them. The buffer belongs to the caller. */
   read(digest: Digest, at: Location): Promise<Uint8Array | undefined> {
-    return this.#reads.read(chunkKey(digest, at), at.sizeBytes)
+    return this.#reads.add({ key: chunkKey(digest, at), sizeBytes: at.sizeBytes })
   }
 
   /** Like {@link read}, but blocks the event loop. */

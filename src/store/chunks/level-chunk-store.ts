@@ -14,7 +14,7 @@ import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES, sha256 } from '../.
 import { type Log, type Metrics, silentLog } from '../../observability/index.js'
 import { BALLAST_BYTES, DiskSpace, RESERVE_BYTES } from '../disk/disk-space.js'
 import { StallWatch } from '../disk/stall-watch.js'
-import { Lookups } from '../lookups.js'
+import { sharedLookups } from '../lookups.js'
 import { checksums } from './checksums.js'
 import type { IndexEntry } from './chunk-index.js'
 import type { NewRecord, SharedSequence } from './chunk-log.js'
@@ -96,7 +96,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   readonly #space: DiskSpace
   readonly #databases: Databases
   readonly #barrier: GroupBarrier
-  readonly #lookups = new Lookups((digests) => this.#stalls.track(this.#locateAll(digests)))
+  readonly #lookUp = sharedLookups((digests) => this.#stalls.track(this.#locateAll(digests)))
   readonly #quick: QuickReads
   readonly #stalls: StallWatch
   readonly #reads: RecordReader
@@ -148,7 +148,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     this.#ownWrites = new OwnWrites(components.clock ?? systemClock, init.trustMs ?? TRUST_MS)
     this.#quick = new QuickReads(init.isOwn ?? false)
     this.#reads = new RecordReader(this.#databases, this.#quick, (digest) =>
-      this.#lookups.find(digest),
+      this.#lookUp([digest]).then(([at]) => at),
     )
     if (components.metrics !== undefined) storeMetrics(components.metrics, this)
   }
@@ -200,7 +200,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     lease?.protect(digests)
     const isDeleting = keys.map((key) => this.#deleting.has(key))
     await this.#databases.writable()
-    const found = this.#locateNow(digests) ?? (await this.#lookups.findAll(digests))
+    const found = this.#locateNow(digests) ?? (await this.#lookUp(digests))
     const hits = await Promise.all(
       chunks.map(async ({ digest }, i) => {
         const at = found[i]
@@ -340,7 +340,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     signal?.throwIfAborted()
     lease?.protect(digests)
     const isDeleting = digests.map((digest) => this.#deleting.has(digestKey(digest)))
-    const found = this.#locateNow(digests) ?? (await this.#lookups.findAll(digests))
+    const found = this.#locateNow(digests) ?? (await this.#lookUp(digests))
     const present = found.map((at, i) => at !== undefined && !isDeleting[i])
     if (lease !== undefined) lease.unprotect(digests.filter((_, i) => !present[i]))
     return present
@@ -357,7 +357,7 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   async get(digest: Digest, options: AbortOptions = {}): Promise<StoredChunk | undefined> {
     options.signal?.throwIfAborted()
-    const [at] = this.#locateNow([digest]) ?? (await this.#lookups.findAll([digest]))
+    const [at] = this.#locateNow([digest]) ?? (await this.#lookUp([digest]))
     if (at === undefined) return this.#retryQuarantined(digest)
     const read = await this.#stalls.track(this.#reads.read(digest, at))
     if (read === undefined) return undefined
@@ -383,7 +383,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   }
 
   async getPart(digest: Digest, range: PartOfChunk): Promise<Uint8Array | undefined> {
-    const at = await this.#lookups.find(digest)
+    const [at] = await this.#lookUp([digest])
     return at && this.#stalls.track(this.#reads.readPart(digest, at, range))
   }
 
@@ -404,7 +404,7 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   async quarantine(digest: Digest, reason: string, options: AbortOptions = {}): Promise<void> {
     await this.#settle(options)
-    const at = await this.#lookups.find(digest)
+    const [at] = await this.#lookUp([digest])
     if (at === undefined) return
     const done = await this.#databases.index.quarantine(digest, at, reason)
     if (done) this.#reportDamage(digest, at, reason)

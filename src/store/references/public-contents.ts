@@ -14,7 +14,7 @@ import {
 } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import type { Log } from '../../observability/index.js'
-import { Lookups } from '../lookups.js'
+import { sharedLookups } from '../lookups.js'
 import type { MetaDb } from './meta.js'
 import {
   type CountsStore,
@@ -39,7 +39,7 @@ export class PublicContents {
   readonly #meta: MetaDb
   readonly #init: PublicContentsInit
   readonly #counts: ReferenceCounts
-  readonly #lookups = new Lookups((digests) => this.#counts.areReferenced(digests))
+  readonly #lookUp = sharedLookups((digests) => this.#counts.areReferenced(digests))
   readonly #flags: ReturnType<typeof flagsOf>
   readonly #stopping = new AbortController()
   /**
@@ -117,7 +117,7 @@ export class PublicContents {
       const round = isSettled
         ? undefined
         : new Promise<void>((resolve) => this.#waiting.push(resolve))
-      const found = await this.#lookups.findAll(digests)
+      const found = await this.#lookUp(digests)
       const leftMs = deadline - performance.now()
       if (round === undefined || leftMs <= 0 || found.every(Boolean)) return found
       await raceSignal(round, AbortSignal.timeout(Math.ceil(leftMs))).catch(() => {})

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
-import { Deadlines } from '../../src/metadata/client/deadline.js'
+import { Deadline, DpsError, TIMER_MS_MAX } from '../../src/base/index.js'
 import { ManualTime } from '../support/manual-time.js'
+
+const late = (cause: unknown) => new DpsError('DEADLINE_EXCEEDED', 'late', { cause })
 
 function codeOf(deadline: { check(): void }): string | undefined {
   try {
@@ -12,17 +13,17 @@ function codeOf(deadline: { check(): void }): string | undefined {
   }
 }
 
-test('deadlines: one timer ends all waits in time, even those that began later', () => {
+test('deadlines: each wait ends in time, and leaves no timer', () => {
   const time = new ManualTime()
-  const deadlines = new Deadlines(time, 100, true)
-  const first = deadlines.begin()
+  const begin = () => new Deadline(100, late, { time })
+  const first = begin()
   time.goTo(40)
-  const second = deadlines.begin()
-  const cleared = deadlines.begin()
+  const second = begin()
+  const cleared = begin()
   time.goTo(60)
-  const third = deadlines.begin()
+  const third = begin()
   cleared.clear()
-  expect(time.pending).toBe(1)
+  expect(time.pending).toBe(3)
   time.goTo(99)
   expect([first, second, third].map(codeOf)).toEqual([undefined, undefined, undefined])
   time.goTo(100)
@@ -32,36 +33,25 @@ test('deadlines: one timer ends all waits in time, even those that began later',
   time.goTo(160)
   expect([third, cleared].map(codeOf)).toEqual(['DEADLINE_EXCEEDED', undefined])
   expect(time.pending).toBe(0)
-  const again = deadlines.begin()
+  const again = begin()
   time.goTo(260)
   expect(codeOf(again)).toBe('DEADLINE_EXCEEDED')
 })
 
-test('deadlines: the timer ends with the last wait, or shortly after it', () => {
+test('deadlines: one may be longer than a timer can be', () => {
   const time = new ManualTime()
-  const once = new Deadlines(time, 100, false)
-  once.begin().clear()
-  expect(time.pending).toBe(0)
-  const shared = new Deadlines(time, 100, true)
-  const waiting = shared.begin()
-  shared.begin().clear()
-  expect(time.pending).toBe(1)
-  shared.lingers = false
-  expect(time.pending).toBe(1)
-  waiting.clear()
-  expect(time.pending).toBe(0)
-  shared.lingers = true
-  shared.begin().clear()
-  expect(time.pending).toBe(1)
-  shared.lingers = false
-  expect(time.pending).toBe(0)
+  const deadline = new Deadline(TIMER_MS_MAX + 5, late, { time })
+  time.goTo(TIMER_MS_MAX)
+  expect([codeOf(deadline), time.pending]).toEqual([undefined, 1])
+  time.goTo(TIMER_MS_MAX + 5)
+  expect(codeOf(deadline)).toBe('DEADLINE_EXCEEDED')
 })
 
 test('deadlines: a wait ends with the reason of the deadline or the abort', () => {
   const time = new ManualTime()
   const reasons: unknown[] = []
   const abort = new AbortController()
-  const deadline = new Deadlines(time, 100, false).begin(abort.signal)
+  const deadline = new Deadline(100, late, { time, signal: abort.signal })
   deadline.onPassed((reason) => reasons.push(reason))
   expect(reasons).toEqual([])
   const reason = new DpsError('CANCELLED', 'enough')
@@ -71,9 +61,9 @@ test('deadlines: a wait ends with the reason of the deadline or the abort', () =
   deadline.onPassed((other) => reasons.push(other))
   expect(reasons).toEqual([reason, reason])
   deadline.clear()
-  const lost = new Deadlines(time, 100, false).begin()
+  const lost = new Deadline(100, late, { time })
   lost.lastError = new DpsError('UNAVAILABLE', 'nobody is there')
-  lost.onPassed((late) => reasons.push(late))
+  lost.onPassed((error) => reasons.push(error))
   time.goTo(300)
   expect(reasons.at(-1)).toMatchObject({ code: 'DEADLINE_EXCEEDED', cause: lost.lastError })
 })
