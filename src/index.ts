@@ -4,6 +4,9 @@
  * Goals: a node inside another program, and a client for a node that runs elsewhere.
  * Non-goals: the command line's output and exit codes (see cli).
  *
+ * Errors are {@link DpsError}s: compare their `code` and `reason`, not their message. A call whose `signal` aborts
+ * rejects with the signal's reason. The name of a number ends with its unit: `sizeBytes`, `timeoutMs`, `mtimeNs`.
+ *
  * @example
  * const node = await createNode(await loadSettings({ dataDir: '/srv/dps' }))
  * await node.start()

@@ -3,6 +3,7 @@ import { setMaxListeners } from 'node:events'
 import { DpsError } from './errors.js'
 
 export interface AbortOptions {
+  /** Cancels the call, which then rejects with `signal.reason`. */
   signal?: AbortSignal
 }
 

@@ -3,7 +3,7 @@ import { type AbortOptions, delay } from './abort.js'
 /** After a pause, the bytes of this much time may pass at once. */
 const BURST_MS = 250
 
-/** Keeps the average rate of all transfers that share it below a limit. */
+/** A rate limit (token bucket): keeps the average rate of all transfers that share it below a limit. */
 export class BandwidthLimit {
   readonly #bytesPerMs: number
   /** When the bytes that were taken so far are paid for. */

@@ -1,5 +1,6 @@
 /** Groups the items of a stream, so that they are looked up or stored together. */
 
+/** Groups the items of a stream into arrays of `max` items. Only the last one may be shorter, and none is empty. */
 export async function* batches<T>(
   items: AsyncIterable<T> | Iterable<T>,
   max: number,
@@ -14,7 +15,7 @@ export async function* batches<T>(
   if (batch.length > 0) yield batch
 }
 
-/** Groups consecutive chunks that fit into `bytesMax` together. */
+/** Groups consecutive chunks that fit into `bytesMax` together. A larger chunk gets a group of its own. */
 export async function* runs<T extends { sizeBytes: number }>(
   refs: AsyncIterable<T> | Iterable<T>,
   bytesMax: number,

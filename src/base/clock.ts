@@ -4,17 +4,17 @@ export interface Clock {
   now(): number
   /** Milliseconds since an arbitrary start. Never goes back. */
   monotonicMs(): number
-  /** See {@link confirmedNow}. Missing if the clock believes every jump. */
+  /** See {@link confirmedNow}. Missing if the clock accepts every jump at once. */
   confirmedNow?(sinceMs: number): number
-  /** True while `now` is counted on without a clock. It then lacks the time for which the machine was off. */
+  /** True while `now` is an estimate without a wall clock. It then lacks the time for which the machine was off. */
   isEstimated?(): boolean
 }
 
 /**
- * The time that has certainly come: `now` without the jumps ahead that are not confirmed yet. Whatever deletes by a
- * date compares it with this time, because a wrong clock must not delete anything.
+ * Returns `now` without the forward jumps that are not confirmed yet, in milliseconds since the epoch. Code that
+ * deletes by a date must use this time, because a wrong clock must not delete anything.
  *
- * @param sinceMs when the period began whose end is in question. Earlier jumps don't shorten it. 0 if it is not known
+ * @param sinceMs the start of the period whose expiry is checked. Earlier jumps don't shorten it. 0 if it is not known
  */
 export function confirmedNow(clock: Pick<Clock, 'now' | 'confirmedNow'>, sinceMs = 0): number {
   return clock.confirmedNow?.(sinceMs) ?? clock.now()
@@ -36,7 +36,7 @@ export const DAY_MS = 24 * HOUR_MS
 
 /** Larger than the differences between correctly set clocks. */
 export const CLOCK_TOLERANCE_MS = MINUTE_MS
-/** This program is younger, so a clock that shows an earlier date is wrong. */
+/** Milliseconds since the epoch. This program was written later, so a clock that shows an earlier date is wrong. */
 export const EARLIEST_MS = Date.UTC(2026, 0, 1)
 
 /** Whether the date of a past event must be from a wrong clock: it is in the future, or before {@link EARLIEST_MS}. */

@@ -35,7 +35,11 @@ export function commandsIn(text: string): string[] {
   return [...text.matchAll(COMMAND_OR_NAME)].flatMap(([, words]) => words?.trim() ?? [])
 }
 
-/** Returns a command for the same node. @param words as in `cluster invite` */
+/**
+ * Returns a complete command for the same node.
+ *
+ * @param words the arguments, like `cluster invite`
+ */
 export function commandIn({ program, nodeFlag }: CommandForm, words: string): string {
   const isComplete = /(^| )--(data-dir|node|help)( |=|$)|^help\b/.test(words)
   return `${program}${words === '' ? '' : ' '}${words}${isComplete ? '' : nodeFlag}`

@@ -3,7 +3,7 @@
  * the positions aren't aligned. Node's `fill` is ten times as fast.
  */
 
-/** Like `into.set(from, offset)`. */
+/** Like `into.set(from, offset)`, but faster for shared memory. @throws RangeError if the bytes don't fit */
 export function copyBytes(into: Uint8Array, from: Uint8Array, offset = 0): void {
   const end = offset + from.byteLength
   if (end > into.byteLength) throw new RangeError('the bytes do not fit')

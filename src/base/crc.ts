@@ -15,11 +15,17 @@ interface Crcs {
 /** Loaded at the first call, because most commands need no checksum and start faster without. */
 let crcs: Crcs | undefined
 
+/**
+ * CRC-32 as in zlib and gzip (RFC 1952), as an unsigned 32-bit number.
+ *
+ * @param before the result for the preceding bytes
+ */
 export function crc32(bytes: Uint8Array, before?: number): number {
   crcs ??= loadCrcs()
   return crcs.crc32(bytes, before)
 }
 
+/** Like {@link crc32}, with the Castagnoli polynomial: CRC-32C (RFC 3720, B.4). */
 export function crc32c(bytes: Uint8Array, before?: number): number {
   crcs ??= loadCrcs()
   return crcs.crc32c(bytes, before)

@@ -4,7 +4,9 @@
  */
 import { type Clock, HOUR_MS } from './clock.js'
 
-/** Drives bear some 50,000 starts in their life. Four a day stay far below that. */
+/**
+ * Time between two wake-ups of an idle disk. Drives are rated for some 50,000 starts; four a day stay far below that.
+ */
 export const DISK_REST_MS = 6 * HOUR_MS
 
 /** Milliseconds until the monotonic clock reaches the next multiple of `everyMs`. Timers that use this fire together. */

@@ -4,7 +4,10 @@
  * little, programs look at its `reason`. The message is for people, and may change.
  */
 
-/** gRPC canonical codes, each with its status number, HTTP status, errno, code in S3 and exit code. */
+/**
+ * All error codes: the canonical status codes of gRPC (https://grpc.io/docs/guides/status-codes/), without OK, UNKNOWN
+ * and OUT_OF_RANGE. Each has its gRPC status number, HTTP status, errno name, S3 error code and exit code.
+ */
 export const ERROR_CODES = {
   CANCELLED: { grpc: 1, http: 499, errno: 'ECANCELED', s3: 'RequestTimeout', exit: 130 },
   INVALID_ARGUMENT: { grpc: 3, http: 400, errno: 'EINVAL', s3: 'InvalidArgument', exit: 2 },
@@ -22,12 +25,12 @@ export const ERROR_CODES = {
   UNAUTHENTICATED: { grpc: 16, http: 401, errno: 'EACCES', s3: 'AccessDenied', exit: 12 },
 } as const
 
+/** The kind of a failure, as the name of a gRPC status code. See {@link ERROR_CODES}. */
 export type ErrorCode = keyof typeof ERROR_CODES
 
 /**
- * What exactly went wrong, for programs that must tell errors of the same code apart. The API passes
- * every reason on. Those that are `local` speak of the node that the caller uses, so they are not taken
- * from a peer: a peer that stops is no reason to wait for this node.
+ * All reasons. The API passes every reason on. A `local` reason describes the node that the caller uses, so it is not
+ * accepted from a peer: if a peer stops, the caller need not wait for this node.
  */
 const ERROR_REASONS = {
   /** The command needs a running node, and the data directory has none. */
@@ -50,6 +53,18 @@ const ERROR_REASONS = {
   READ_REFUSED: 'any node',
 } as const
 
+/**
+ * The exact cause of an error, for programs that must tell errors of the same code apart.
+ *
+ * - NODE_NOT_RUNNING: the command needs a running node, and the data directory has none
+ * - NODE_UNREACHABLE: the node refused or closed the connection. The call may have taken effect
+ * - NODE_STOPPING: the node ended the call because it stops
+ * - NEEDS_UPLOAD: the node can't read this local path. Send the bytes instead
+ * - OTHER_FORMAT: data or a peer has another format version. Nothing was changed
+ * - DISK_FULL, QUOTA_EXCEEDED: a disk, or the quota of a folder, has no room
+ * - CONTENT_GONE: stored bytes that a write needed were removed meanwhile. Repeat the write
+ * - READ_REFUSED: the store of a vault withholds an object or a part of a listing
+ */
 export type ErrorReason = keyof typeof ERROR_REASONS
 
 /** Reads a reason from a message. Undefined if it is empty, or unknown because the sender is newer. */
@@ -65,6 +80,7 @@ export function peerReasonOf(value: unknown): ErrorReason | undefined {
 }
 
 export interface DpsErrorOptions {
+  /** The original error. It becomes `Error.cause`. */
   cause?: unknown
   reason?: ErrorReason | undefined
   /**
@@ -72,16 +88,21 @@ export interface DpsErrorOptions {
    * colon. An option alone (": --force") belongs to the command that failed.
    */
   hint?: string
-  /**
-   * Exit code if it differs from the table's (10: no data directory, 11: data directory in use).
-   */
+  /** Exit code, if it differs from that in {@link ERROR_CODES} (10: no data directory, 11: data directory in use). */
   exitCode?: number
 }
 
+/**
+ * The error of nodes, clients and commands. Programs should compare `code` and `reason`. The message is for people, and
+ * may change.
+ */
 export class DpsError extends Error {
   readonly code: ErrorCode
+  /** Set only where the code says too little. */
   readonly reason?: ErrorReason
+  /** Tells the user how to go on, for example "start one with: dps-node". */
   readonly hint?: string
+  /** The exit code of a command that fails with this error. */
   readonly exitCode: number
 
   constructor(code: ErrorCode, message: string, options: DpsErrorOptions = {}) {
@@ -198,7 +219,11 @@ export class AssertionError extends Error {
   }
 }
 
-/** Puts a path before a message, unless the system has named it there already. @param shown the path as it is printed */
+/**
+ * Puts a path before a message, unless the message contains it already.
+ *
+ * @param shown the path as it is printed
+ */
 export function withPath(message: string, path: string, shown = path): string {
   return message.includes(path) ? message : `${shown}: ${message}`
 }

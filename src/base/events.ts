@@ -2,6 +2,7 @@
 import { childController } from './abort.js'
 import { DpsError } from './errors.js'
 
+/** A queue with back-pressure between a running operation (`push`) and one consumer (`for await`). */
 export class EventQueue<T> implements AsyncIterable<T> {
   readonly #waiting: T[] = []
   readonly #abandon: () => void
@@ -40,11 +41,13 @@ export class EventQueue<T> implements AsyncIterable<T> {
     for (const resolve of this.#waitingProducers.splice(0)) resolve()
   }
 
+  /** Ends the iteration after the events that are queued. Later events are dropped. */
   end(): void {
     this.#done = true
     this.#wake?.()
   }
 
+  /** Like {@link end}, but the iteration then throws the error. Only the first error counts. */
   fail(error: unknown): void {
     this.#failure ??= { error }
     this.end()
@@ -78,6 +81,7 @@ export class RunningOperations {
   readonly #stopping = new AbortController()
   readonly #works = new Set<Promise<unknown>>()
 
+  /** Aborted by {@link stop}. */
   get signal(): AbortSignal {
     return this.#stopping.signal
   }
@@ -108,6 +112,7 @@ export class RunningOperations {
     }
   }
 
+  /** Aborts the signal with UNAVAILABLE (reason NODE_STOPPING), and resolves when all tracked work has settled. */
   async stop(): Promise<void> {
     this.#stopping.abort(
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
@@ -150,10 +155,7 @@ export async function* streamEvents<T>(
   }
 }
 
-/**
- * Returns a function that calls `call` at most once in `intervalMs`, which keeps progress reports
- * cheap.
- */
+/** Throttles `call`: the returned function calls it at most once in `intervalMs`, and drops the other calls. */
 export function everyMs(intervalMs: number, call: () => void): () => void {
   let last = Number.NEGATIVE_INFINITY
   return () => {

@@ -4,11 +4,11 @@
  */
 import type { AbortOptions } from './abort.js'
 
-/** Who uses a resource. Parties are compared by their texts. */
+/** A user of a resource. Two parties are the same if their strings are equal. */
 export interface Party {
   /** A person, a program with a key of its own, or all strangers together. */
   readonly name: string
-  /** One of several who divide the share of `name` by the same rule: a link, or an address. Unique among all parties. */
+  /** A link or an address. The members of one `name` divide its share by the same rule. Unique among all parties. */
   readonly member?: string
   /** True for strangers and guests. All such parties together divide half of the resource by the same rule. */
   readonly isVisitor?: boolean
@@ -23,6 +23,10 @@ interface Waiter {
   enter(): void
 }
 
+/**
+ * Shares `total` units of a resource, for example bytes of memory, so that no party can use it up. All amounts have the
+ * unit of `total`.
+ */
 export class FairLimit {
   readonly total: number
   #used = 0
@@ -45,6 +49,7 @@ export class FairLimit {
     return [...this.#queues.values()].map(([first]) => first!.party)
   }
 
+  /** The amount that the party's member has, or without a member that of its whole name. */
   usedBy({ name, member }: Party): number {
     return (member === undefined ? this.#byName.get(name) : this.#byMember.get(member)) ?? 0
   }

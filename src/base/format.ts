@@ -1,7 +1,10 @@
 /** The one number of all that dps-node stores and sends. See docs/formats.md#the-number-of-the-format. */
 import { DpsError, shellWord } from './errors.js'
 
-/** Rises with every incompatible change. Then add the last commit of the former format to {@link LAST_COMMITS}. */
+/**
+ * The format version of all stored and sent data. Raise it with every incompatible change, and add the last commit of
+ * the former format to {@link LAST_COMMITS}.
+ */
 export const FORMAT = 3
 
 /** The last commit that reads each earlier format. Format 0 is that of the builds from before the number. */
@@ -21,6 +24,7 @@ export interface FormatStamp {
   commit?: string
 }
 
+/** The stamp that this build writes. */
 export const OWN_STAMP: Readonly<FormatStamp> = {
   format: FORMAT,
   ...(typeof DPS_COMMIT === 'string' && { commit: DPS_COMMIT }),
@@ -43,7 +47,9 @@ export function parseStamp(json: string, field = 'format'): FormatStamp | undefi
   }
 }
 
-/** The id of a protocol of libp2p that only peers of the same format may use with each other. */
+/**
+ * The id of a libp2p protocol, like `/dps/raft/3.0.0`. It contains the format, so only peers of one format share it.
+ */
 export function protocolId(name: string, format = FORMAT): string {
   return `/dps/${name}/${format}.0.0`
 }

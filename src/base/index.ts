@@ -1,7 +1,6 @@
 /**
- * The basis of all other modules: errors, lifecycle, abort, clock, random, queues, batches, a limit of tasks, streams, workers and
- * their registry, turns of the event loop, decoding of messages, copies of shared memory, commands in hints, the size of a majority,
- * the times at which disks wake, the number of the format.
+ * The basis of all other modules: errors, lifecycle, cancellation, clocks, randomness, queues, batches, concurrency and
+ * rate limits, streams, background workers, the memory budget, checksums, commands in hints, and the format version.
  *
  * Goals: one error type with one table of codes; cancellation through all layers; time and
  * randomness that can be replaced in tests.

@@ -11,11 +11,13 @@ export interface Startable {
   stop(): Promise<void>
 }
 
+/** A component of a node that a {@link Lifecycle} starts and stops. */
 export interface Part extends Partial<Startable> {
   /** The part's `service_id` in logs, status and errors. */
   readonly serviceId: string
 }
 
+/** Starts parts in order, and stops them in reverse order. The parts of an inner array start at the same time. */
 export class Lifecycle {
   readonly #parts: readonly (Part | readonly Part[])[]
   readonly #stopTimeoutMs: number

@@ -6,6 +6,7 @@ import { totalmem } from 'node:os'
 
 const MIB = 2 ** 20
 
+/** The smallest memory budget. A lower one is raised to this. */
 export const MEMORY_BYTES_MIN = 256_000_000
 /** From this budget on, caches and buffers have their full size. Only the shares of the API grow further. */
 const AMPLE_BYTES = 1536 * MIB

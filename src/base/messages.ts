@@ -1,12 +1,17 @@
 /** Helps codecs with the classes that are generated from `protos/`. */
 import { DpsError } from './errors.js'
 
-/** The generated classes accept only arrays that are not on shared memory. */
+/** Casts bytes for the generated classes, whose types don't accept shared memory. Doesn't copy them. */
 export function wireBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return bytes as Uint8Array<ArrayBuffer>
 }
 
-/** @throws INVALID_ARGUMENT with the kind of message if `decode` fails */
+/**
+ * Decodes a message from another program.
+ *
+ * @param what the kind of message, for the error
+ * @throws INVALID_ARGUMENT if `decode` fails
+ */
 export function decodeMessage<T>(what: string, decode: () => T): T {
   try {
     return decode()

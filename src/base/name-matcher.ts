@@ -5,7 +5,7 @@
  * once (Thompson's simulation), so its time is at most proportional to the two lengths multiplied.
  */
 
-/** Enough for the longest name of a file. It bounds the work for each name. */
+/** Largest length of a search text. It is enough for the longest file name, and bounds the work for each name. */
 export const SEARCH_CHARACTERS_MAX = 255
 
 /** Maps the positions at which a part of a pattern may begin to those at which it may end. Neither has duplicates. */
@@ -17,8 +17,9 @@ const GLOB = /[*?[{]/
 const PARTS = /\*+|\[[^\]]+\]|\{[^{}]*\}|[^*?[{]+|./gs
 
 /**
- * Each word must be part of the name, or a glob pattern for the whole name: `*`, `?`, `[a-z]`, `[!a]`, `{jpg,png}`. The
- * whole text may also be one pattern with spaces. Case and accents don't matter.
+ * Returns a function that tests names against a search text. Each word must be part of the name, or a glob pattern for
+ * the whole name: `*`, `?`, `[a-z]`, `[!a]`, `{jpg,png}`. The whole text may also be one pattern with spaces. Case and
+ * accents don't matter.
  */
 export function nameMatcher(text: string): (name: string) => boolean {
   // A search looks at every depth anyway.

@@ -1,6 +1,6 @@
 /**
- * The history of the metadata. Each version is a tree, and versions share the pages that didn't change. A
- * chain of signed blocks names the roots of the trees.
+ * The history of the metadata. Each version is a Merkle tree with content-defined pages (a prolly tree), and versions
+ * share the pages that didn't change. A chain of signed blocks names the roots of the trees.
  *
  * Goals: equal rows have the same root on every node, in whatever order they were written; a new version
  * writes only pages that changed; this program and others detect every changed byte. Non-goals: databases,

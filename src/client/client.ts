@@ -58,80 +58,100 @@ import { UploadRequest } from './upload-request.js'
 export interface ApiClientInit {
   /** URL from `api.json`, for example `http://127.0.0.1:4180`. */
   url: string
+  /** Bearer token: the one in `api.json`, or one from `dps-node token create`. */
   token: string
   /** How to check the certificate of the node, if its URL begins with `https`. */
   tls?: ConnectionOptions | undefined
   /** Opens a connection to the node in place of TCP. Errors of the socket that are `DpsError`s reach the caller. */
   connect?: (() => Duplex) | undefined
-  /** Sent with each call, so that the call can be found in the logs. */
+  /** Sent with each call, so that the call can be found in the logs. 1 to 64 letters, digits, `.`, `_` and `-`. */
   requestId?: string
   /**
-   * Accepts answers from the node's own replica while it has no quorum, and is called before each of them. Changes after
-   * `since` (ISO 8601) may be missing. @default reads are linearizable, and fail without a quorum
+   * Allows stale reads: answers from the node's own replica while it has no quorum. Called before each such answer.
+   * Changes after `since` (ISO 8601) may be missing in it.
+   *
+   * @default reads are linearizable, and fail without a quorum
    */
   onStale?: ((since: string) => void) | undefined
 }
 
 export interface DownloadOptions extends AbortOptions {
-  /**
-   * First byte to read. Past the end of the file nothing is read, which is not an error. @default
-   * 0
-   */
+  /** First byte to read. Past the end of the file nothing is read, which is not an error. @default 0 */
   offset?: number
   /** Largest number of bytes to read. @default all */
   length?: number
-  /** The download fails when no peer answers for this long. */
+  /** The download fails when no peer answers for this long. @default 30_000 */
   timeoutMs?: number
-  /** Path below the CID, when the CID is a directory. */
+  /** Path below the CID, when the CID is a directory: one name for each level, like `['docs', 'a.txt']`. */
   path?: readonly string[]
 }
 
+/** A download that has begun. Iterate over `body`, or stop early, to free its connection. */
 export interface Download {
   /** Size of the whole file. */
   sizeBytes: number
   /** Size of `body`. */
   lengthBytes: number
   /**
-   * Rejects with the node's own error when the download can't continue. Stopping early closes it.
+   * The requested bytes in order, in pieces of any size. It can be read once. Rejects with the node's own error if the
+   * download can't continue, and with UNAVAILABLE if the connection breaks. Stopping early closes it.
    */
   body: AsyncIterable<Uint8Array>
 }
 
-/** Like `PublishOptions` of files. With `progressHz` 0 there are no progress events. */
+/** Options of {@link ApiClient.upload}. */
 export interface UploadOptions extends AbortOptions {
+  /** Name of the pin, and of the file in the `added` event. */
   name?: string
+  /** Size of all chunks, from 64 KiB to 4 MiB. It can change the CID. @default 256 KiB, more in large files */
   chunkSizeBytes?: number
+  /**
+   * `fixed` cuts at offsets. `fastcdc` cuts by content (Xia et al., USENIX ATC 2016), and takes no `chunkSizeBytes`.
+   * Changes the CID. @default 'fixed'
+   */
   chunker?: string
+  /** Only computes the CID, and stores nothing. */
   onlyHash?: boolean
+  /** Stores the file without a pin, so garbage collection may free it. */
   noPin?: boolean
+  /** Number of copies to create on other peers. @default 0 */
   replicate?: number
+  /** The pin expires after this time. @default never */
   ttlMs?: number
+  /** Largest number of progress events per second. @default 0: none */
   progressHz?: number
 }
 
-/** Like `PutOptions` of files. `version` 0 stores the file only when the path doesn't exist. */
+/** Options of {@link ApiClient.put}. For `chunkSizeBytes`, `chunker` and `progressHz` see {@link UploadOptions}. */
 export interface PutUploadOptions extends AbortOptions {
+  /** Name of a policy, like `2-copies` or `4+2`. */
   policy?: string
   chunkSizeBytes?: number
   chunker?: string
+  /** POSIX permission bits, like `0o644`. */
   mode?: number
   uid?: number
   gid?: number
+  /** Modification time in nanoseconds since the epoch. */
   mtimeNs?: bigint
   /** Milliseconds after which the file expires. */
   ttlMs?: number
   /** Name of the file when the path is a directory. */
   name?: string
+  /** The version that the entry must have (compare-and-swap). 0: the path must not exist. @default any */
   version?: number
   progressHz?: number
 }
 
 /** Like `ApplyChangesRequest`, for one file. */
 export interface UploadChangeRequest {
+  /** A random text of up to 128 characters. Changes with the same text are one change for `undo`. */
   pass?: string | undefined
+  /** A log position from an earlier answer. The call fails with ABORTED unless it is in the cluster's past. */
   seen?: { clusterId: string; index: number; epoch: string } | undefined
-  /** Of the whole file. With it, a quota refuses the file before its bytes are sent. */
+  /** Size of the whole file. With it, a quota refuses the file before its bytes are sent. */
   sizeBytes?: number | undefined
+  /** See `SyncChange` in `protos/dps/api/v1/sync.proto`. `kind` is not sent: the change is always a file. */
   change: {
     kind?: string
     path: string
@@ -146,22 +166,49 @@ export interface UploadChangeRequest {
 /** A node allows 128 connections for all devices of a person. */
 const CARRIED_SOCKETS = { keepAlive: true, maxSockets: 32, maxFreeSockets: 8 }
 
+/**
+ * The client of a node's API. It connects at the first call. Call {@link close} at the end.
+ *
+ * Each service has the methods of its definition in `protos/dps/api/v1/` (see docs/api.md). A method takes the request
+ * and, optionally, `{ signal, timeoutMs }`. It returns a promise, or an async iterable if it streams.
+ *
+ * Every call rejects with the reason of its signal, or with a `DpsError`. That is the node's own error, or:
+ * - UNAVAILABLE with the reason NODE_UNREACHABLE if the node refuses or closes the connection
+ * - UNAUTHENTICATED if the node refuses the token, or its certificate is not trusted
+ * - DEADLINE_EXCEEDED after the `timeoutMs` of a service's method
+ */
 export class ApiClient {
+  /** The node's URL, without a slash at the end. */
   readonly url: string
+  /** The node itself: its id, status, peers and diagnostics. */
   readonly node: Client<typeof NodeService>
+  /** Contents by their CIDs: publishing, fetching, pins, garbage collection and verification. */
   readonly content: Client<typeof ContentService>
+  /** Shows and changes the cluster. */
   readonly cluster: Client<typeof ClusterService>
+  /** Files and folders by their paths. */
   readonly namespace: Client<typeof NamespaceService>
+  /** The history of the metadata: its signed blocks. */
   readonly history: Client<typeof HistoryService>
+  /** People, tokens and browser logins. */
   readonly access: Client<typeof AccessService>
+  /** Computers that use the drive without being members. */
   readonly devices: Client<typeof DeviceService>
+  /** Lists, adds and retires the disks of the node. */
   readonly disks: Client<typeof DiskService>
+  /** Encrypted copies of the cluster in an S3 store or a folder. */
   readonly vaults: Client<typeof VaultService>
+  /** Fault tolerance: reports how many nodes may fail, and lists and drains nodes. */
   readonly durability: Client<typeof DurabilityService>
+  /** An overview of the whole cluster, for dashboards. */
   readonly monitor: Client<typeof MonitorService>
+  /** Lists and restores past versions. */
   readonly versions: Client<typeof VersionsService>
+  /** Open files: reads and writes at any offset. */
   readonly edit: Client<typeof EditService>
+  /** Access keys for S3 clients. */
   readonly s3: Client<typeof S3Service>
+  /** The calls that keep a local folder and a folder of the cluster equal. */
   readonly sync: Client<typeof SyncService>
   readonly #headers: Record<string, string>
   readonly #unary: UnaryClient
@@ -267,7 +314,13 @@ export class ApiClient {
     }
   }
 
-  /** Resolves when the node has found the content and knows its size. */
+  /**
+   * Downloads a file by its CID. Resolves when the node has found the content and knows its size.
+   *
+   * @param cid as text: bare, `/ipfs/<cid>` or `ipfs://<cid>`
+   * @throws INVALID_ARGUMENT for a malformed CID or a directory, NOT_FOUND if no peer has the content or `options.path`
+   * doesn't exist, UNAVAILABLE if the peers that have it can't be reached
+   */
   download(cid: string, options: DownloadOptions = {}): Promise<Download> {
     const { timeoutMs, path = [] } = options
     const names = [cid.replace(/^(?:\/ipfs\/|ipfs:\/\/)/, ''), ...path].map(encodeURIComponent)
@@ -277,7 +330,11 @@ export class ApiClient {
   /**
    * Like {@link download}, for a file of the namespace.
    *
-   * @param options.cid the content that the file must have. Otherwise the call fails with FAILED_PRECONDITION
+   * @param path in the cluster, like `/photos/a.jpg`
+   * @param options.stale reads the node's own replica, in which the latest changes may be missing
+   * @param options.at the height of a history block: reads the file as it was in this block
+   * @param options.cid the content that the file must have, in the form of `formatCid`
+   * @throws NOT_FOUND if the path doesn't exist, FAILED_PRECONDITION if the file has another content than `options.cid`
    */
   downloadPath(
     path: string,
@@ -333,8 +390,14 @@ export class ApiClient {
   }
 
   /**
-   * Publishes the bytes of `source`. Nothing is published when `source` throws, `signal` aborts,
-   * or the iteration stops early.
+   * Publishes the bytes of `source` as one file. The upload begins with the iteration. Its `added` event has the CID,
+   * and comes when the bytes are durable.
+   *
+   * Nothing is published if `source` throws, `signal` aborts, or the iteration stops before all bytes are sent. An
+   * error of `source` is converted to a `DpsError`.
+   *
+   * @param source its pieces must not change after they were yielded
+   * @throws INVALID_ARGUMENT for a wrong option, RESOURCE_EXHAUSTED if the node's disk is full
    */
   upload(
     source: AsyncIterable<Uint8Array>,
@@ -345,7 +408,12 @@ export class ApiClient {
     return this.#upload<PublishEvent>(request, source, 'PublishEvent')
   }
 
-  /** Stores the bytes of `source` at a path of the namespace. Fails like {@link upload}. */
+  /**
+   * Stores the bytes of `source` at a path of the namespace. Runs and fails like {@link upload}.
+   *
+   * @param path in the cluster, like `/photos/a.jpg`
+   * @throws ALREADY_EXISTS if `options.version` is 0 and the path exists, ABORTED if the entry has another version
+   */
   put(
     source: AsyncIterable<Uint8Array>,
     path: string,
@@ -428,7 +496,10 @@ export class ApiClient {
     }
   }
 
-  /** Closes idle connections. Running calls continue. */
+  /**
+   * Closes the connections. Unary calls on the shared connection finish first. Calls over HTTP, such as streams,
+   * uploads and downloads, are broken off.
+   */
   close(): void {
     this.#unary.close()
     this.#agent?.destroy()

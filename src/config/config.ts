@@ -25,8 +25,9 @@ export type { Setting, Settings } from './table.js'
 export { settingsTable } from './table.js'
 
 /**
- * Returns the setting with this key. @throws INVALID_ARGUMENT for an unknown key, suggesting the
- * nearest one.
+ * Returns the setting with this key, like `network.max_connections`.
+ *
+ * @throws INVALID_ARGUMENT for an unknown key. The hint suggests the nearest one
  */
 export function settingOf(key: string): Setting {
   const row = BY_KEY.get(key)
@@ -34,28 +35,37 @@ export function settingOf(key: string): Setting {
   return row
 }
 
+/** The environment variable of a setting: `DPS_NODE_NAME` for `node.name`. */
 export function envNameOf(key: string): string {
   return `DPS_${key.toUpperCase().replace('.', '_')}`
 }
 
+/** Where the value of a setting comes from. Each source overrides those before it. */
 export type Source = 'default' | 'file' | 'env' | 'flag'
 
 export interface LoadOptions {
-  /** The data directory. @default DPS_PATH, else ~/.dps */
+  /** The data directory. It may be relative, or begin with `~`. @default DPS_PATH, else ~/.dps */
   dataDir?: string
-  /** Values by key, already parsed with {@link parseSetting}. */
+  /**
+   * Values that override the file and the environment, by key: `{ 'api.listen': '127.0.0.1:0' }`. The values are not
+   * parsed or validated. Each must have the type that it has in {@link Settings}: sizes are numbers of bytes, and
+   * durations numbers of milliseconds.
+   */
   flags?: Readonly<Record<string, unknown>>
-  /** @default process.env */
+  /** The variables `DPS_PATH` and `DPS_<SECTION>_<KEY>` are read from here. @default process.env */
   env?: Readonly<Record<string, string | undefined>>
 }
 
 export interface LoadedSettings {
   settings: Settings
+  /** By the key of each setting. */
   sources: ReadonlyMap<string, Source>
 }
 
 /**
  * Returns the absolute path of the data directory that these options and the environment select.
+ *
+ * @throws INVALID_ARGUMENT if the path is empty
  */
 export function dataDirOf(options: Pick<LoadOptions, 'dataDir' | 'env'> = {}): string {
   const env = options.env ?? process.env
@@ -71,8 +81,11 @@ export function configPathOf(dataDir: string): string {
 }
 
 /**
- * Loads the settings of a data directory, which need not exist. @throws INVALID_ARGUMENT naming
- * the wrong key.
+ * Loads the settings of a data directory, which need not exist. Flags override the environment, which overrides
+ * `config.toml`, which overrides the defaults. docs/settings.md lists all keys.
+ *
+ * @throws INVALID_ARGUMENT for an unknown key, or a wrong value in the file or the environment; PERMISSION_DENIED if
+ * `config.toml` exists and can't be read
  */
 export async function loadSettings(options: LoadOptions = {}): Promise<Settings> {
   return (await loadSettingsWithSources(options)).settings
@@ -163,8 +176,10 @@ function fail(problem: DpsError): never {
 }
 
 /**
- * Reads the values of a `config.toml`, by key. @throws INVALID_ARGUMENT naming the file, the key,
- * the value and what is accepted.
+ * Reads the values of a `config.toml`, by key.
+ *
+ * @param path only for messages
+ * @throws INVALID_ARGUMENT naming the file, the key, the value and what is accepted, unless `onProblem` is given
  */
 export async function parseConfigFile(
   content: string,
@@ -209,6 +224,8 @@ export async function parseConfigFile(
 
 /**
  * Reads values from variables `DPS_<SECTION>_<KEY>`. Ignores variables that resemble no setting.
+ *
+ * @throws INVALID_ARGUMENT for a wrong value or a misspelled variable, unless `onProblem` is given
  */
 export function parseEnvironment(
   env: Readonly<Record<string, string | undefined>>,
@@ -236,8 +253,10 @@ export function parseEnvironment(
 }
 
 /**
- * Parses a value that was given as text (a flag, or `config set`). `origin` is what the user
- * typed (`--listen`). @throws INVALID_ARGUMENT naming the origin, the value and what is accepted.
+ * Parses a value that was given as text (a flag, or `config set`).
+ *
+ * @param origin what the user typed, like `--listen`
+ * @throws INVALID_ARGUMENT naming the origin, the value and what is accepted
  */
 export function parseSetting(key: string, value: string, origin = key): unknown {
   const row = settingOf(key)
@@ -286,6 +305,7 @@ export function shownValue(settings: Settings, key: string): unknown {
   return hideIfSecret(key, settingValue(settings, key))
 }
 
+/** Returns {@link HIDDEN} if the setting is a secret and is not empty, and otherwise the value. */
 export function hideIfSecret(key: string, value: unknown): unknown {
   return settingOf(key).shape.isSecret && value !== '' ? HIDDEN : value
 }
@@ -358,6 +378,7 @@ function packageDir(): string {
   return directory
 }
 
+/** The `version` in this package's `package.json`. */
 export function packageVersion(): string {
   if (version !== undefined) return version
   const manifest = JSON.parse(readFileSync(join(packageDir(), 'package.json'), 'utf8'))

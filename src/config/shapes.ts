@@ -43,6 +43,7 @@ const BOOLEANS: Record<string, boolean | undefined> = Object.assign(Object.creat
   off: false,
 })
 
+/** A whole number from `min` to `max`, both included. */
 export function integer(min: number, max: number): Shape<number> {
   const check = (value: number) =>
     Number.isInteger(value) && value >= min && value <= max ? value : undefined
@@ -296,7 +297,7 @@ function scaled(whole: string, fraction: string | undefined, unit: number): numb
   return Number.isSafeInteger(result) ? result : undefined
 }
 
-/** Returns the shortest text that {@link parseSize} reads back exactly. */
+/** Returns a text that {@link parseSize} reads back exactly, with the largest unit that divides the size: `256KiB`. */
 export function formatSize(bytes: number): string {
   for (const unit of ['PiB', 'PB', 'TiB', 'TB', 'GiB', 'GB', 'MiB', 'MB', 'KiB', 'KB']) {
     const factor = SIZE_UNITS[unit.toLowerCase()]!

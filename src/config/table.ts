@@ -7,18 +7,29 @@ import { HOUR_MS, MEMORY_BYTES_MIN, MINUTE_MS } from '../base/index.js'
 import type { NodeSettings } from '../node/index.js'
 import { boolean, choice, duration, integer, list, type Shape, size, text } from './shapes.js'
 
-/** All settings of a node and its commands. Sizes are in bytes, durations in milliseconds. */
+/**
+ * All settings of a node and its commands. Sizes are in bytes, durations in milliseconds. Get them from `loadSettings`.
+ * docs/settings.md describes each one under its key, like `publish.chunk_size`.
+ */
 export interface Settings extends NodeSettings {
+  /** Defaults of the command `publish`. */
   publish: {
     /** 0: automatic, grows with the offset in the file. */
     chunkSizeBytes: number
+    /** Cuts files at offsets, or by their content. Changes the CID. */
     chunker: 'fixed' | 'fastcdc'
+    /** Number of copies to create on other peers. */
     replicate: number
-    /** 0: for ever. */
+    /** How long published files stay pinned. 0: for ever. */
     ttlMs: number
     pin: boolean
   }
+  /**
+   * Defaults of the commands that read. They fail when no peer answers for `timeoutMs`, and fetch no folder with more
+   * than `maxEntries`. `ipfsGateways` are origins like `https://ipfs.example.org`.
+   */
   get: { timeoutMs: number; maxEntries: number; ipfsGateways: string[] }
+  /** Whether commands print JSON, and whether they show progress bars on a terminal. */
   output: { json: boolean; progress: boolean }
 }
 
@@ -37,7 +48,9 @@ export type SectionName = Exclude<
 /** One setting. `key` is its name in the file and in commands (`network.max_connections`). */
 export interface Setting<T = unknown> {
   key: string
+  /** The description for users, in `config.toml` and docs/settings.md. */
   doc: string
+  /** The default value. */
   fallback: T
   shape: Shape<T>
 }

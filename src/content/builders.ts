@@ -85,6 +85,7 @@ export class FileTreeBuilder {
   /**
    * @param chunking the parameters that the chunks were cut with. The manifest records only those
    * that had an effect on this content.
+   * @throws INVALID_ARGUMENT if the chunking is not allowed in a manifest
    */
   constructor(chunking: Chunking, emit: EmitManifest) {
     this.#chunking = checkChunking(chunking)
@@ -250,7 +251,9 @@ export class DirectoryTreeBuilder {
     return block.digest
   }
 
-  /** Emits the remaining manifests, the root last. */
+  /**
+   * Emits the remaining manifests, the root last. `sizeBytes` is the content below, `entries` counts direct entries.
+   */
   async finish(): Promise<{ cid: CID; sizeBytes: number; entries: number }> {
     const totals = { sizeBytes: this.#sizeBytes, entries: this.#entries }
     if (this.#indexes.length === 0) {

@@ -5,6 +5,7 @@
  */
 import { AssertionError, DpsError } from '../base/index.js'
 
+/** Fixed-size chunking. The size may change at some offsets, so that large files have fewer chunks. */
 export interface FixedChunking {
   kind: 'fixed'
   /**
@@ -14,33 +15,33 @@ export interface FixedChunking {
   steps: { fromOffset: number; sizeBytes: number }[]
 }
 
+/** Content-defined chunking with FastCDC (Xia et al., USENIX ATC 2016). Needs `minBytes < avgBytes < maxBytes`. */
 export interface FastCdcChunking {
   kind: 'fastcdc'
   minBytes: number
   /** Must be a power of two. */
   avgBytes: number
   maxBytes: number
-  /**
-   * Normalisation level of the paper: by how many bits the two masks differ from log2(avgBytes).
-   */
+  /** Normalisation level of the paper, from 0 to 3: by how many bits the two masks differ from log2(avgBytes). */
   normalization: number
 }
 
+/** How a file is cut into chunks. It is part of the manifest, so it decides the file's CID. */
 export type Chunking = FixedChunking | FastCdcChunking
 
 const KIB = 1024
 const MIB = 1024 * KIB
 const GIB = 1024 * MIB
 
-// Below 64 KiB, the overhead of records and manifests becomes noticeable. Slabs, frames and
-// database values are designed for up to 4 MiB.
+/** Smallest chunk size of a chunking. Below it, the overhead of records and manifests becomes noticeable. */
 export const MIN_CHUNK_BYTES = 64 * KIB
+/** Largest size of a chunk. Slabs, frames and database values are designed for it. */
 export const MAX_CHUNK_BYTES = 4 * MIB
 
 /** Largest content of a file or of a manifest's tree: 256 TiB. */
 export const MAX_CONTENT_BYTES = 2 ** 48
 
-// The largest number of steps that a manifest may have. The default uses three.
+/** Largest number of steps in a {@link FixedChunking}. The default uses three. */
 export const STEPS_MAX = 16
 
 /**

@@ -10,13 +10,16 @@ import { CID } from 'multiformats/cid'
 import * as MultihashDigest from 'multiformats/hashes/digest'
 import { DpsError } from '../base/index.js'
 
-/** A sha2-256 hash, 32 bytes long. */
+/** A sha2-256 hash (SHA-256, FIPS 180-4), 32 bytes long. */
 export type Digest = Uint8Array
 export type ChunkKind = 'chunk' | 'manifest'
 
 export const DIGEST_BYTES = 32
+/** The multicodec `raw`: the `code` of a chunk's CID. See https://github.com/multiformats/multicodec. */
 export const CODEC_RAW = 0x55
+/** The multicodec `protobuf`: the `code` of a manifest's CID, and so of a published file or folder. */
 export const CODEC_MANIFEST = 0x50
+/** The multihash code of sha2-256. */
 export const CODE_SHA256 = 0x12
 /**
  * Length of every binary CID here: version, codec, hash and length (one byte each), then the
@@ -30,8 +33,11 @@ const CID_TEXT_MAX = 320
 const ACCEPTED = 'a CIDv1 with codec raw (0x55) or protobuf (0x50) and a sha2-256 hash'
 
 /**
- * Parses a CID in any multibase. Accepts the bare CID, `/ipfs/<cid>` and `ipfs://<cid>`.
- * @throws INVALID_ARGUMENT if it is not a valid CID of a chunk or a manifest
+ * Parses a CID (https://github.com/multiformats/cid) in any multibase. Accepts the bare CID, `/ipfs/<cid>` and
+ * `ipfs://<cid>`.
+ *
+ * @throws INVALID_ARGUMENT unless it is a CIDv1 with a sha2-256 hash and the codec of a chunk or a manifest. So the
+ * CIDs of IPFS's UnixFS nodes (`Qm…`, `bafybei…`) are refused
  */
 export function parseCid(text: string): CID {
   const bare = text.replace(/^(?:\/ipfs\/|ipfs:\/\/)/, '')
@@ -74,7 +80,7 @@ function badCid(text: string, why: string, cause?: unknown): DpsError {
   })
 }
 
-/** Formats a CID as CIDv1 in base58btc: `z…`. */
+/** Formats a CIDv1 in the multibase base58btc: `z…`. Commands and the API show CIDs in this form. */
 export function formatCid(cid: CID): string {
   return `z${base58(cid.bytes)}`
 }
@@ -111,7 +117,7 @@ function base58(bytes: Uint8Array): string {
   return String.fromCharCode(...codes.reverse())
 }
 
-/** @param digest kept, not copied */
+/** Returns the CID of a chunk or a manifest. @param digest of its bytes */
 export function cidOf(kind: ChunkKind, digest: Digest): CID {
   return CID.createV1(codecOf(kind), MultihashDigest.create(CODE_SHA256, digest))
 }
@@ -162,10 +168,12 @@ export function kindOf(cid: CID): ChunkKind {
   throw badCid(cid.toString(), `its codec is 0x${cid.code.toString(16)}`)
 }
 
+/** The hash in a CID, without a copy. For a manifest's CID it is the hash of the manifest, not of the file's bytes. */
 export function digestOf(cid: CID): Digest {
   return cid.multihash.digest
 }
 
+/** 64 lower-case hexadecimal digits. */
 export function digestHex(digest: Digest): string {
   return bufferOver(digest).toString('hex')
 }
@@ -194,7 +202,9 @@ export function sha256(bytes: Uint8Array): Digest {
 }
 
 /**
- * Checks the bytes of a chunk. Hashes in this thread.
+ * Checks that the bytes of one chunk or manifest have this sha2-256. Hashes synchronously, in this thread. To check a
+ * whole file, this is not enough: the file's CID is the hash of its manifest.
+ *
  * @throws DATA_LOSS if the bytes don't match the CID or digest
  */
 export function verifyChunk(name: CID | Digest, bytes: Uint8Array): void {

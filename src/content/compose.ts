@@ -20,12 +20,13 @@ const SHORT_BYTES = 32 * 1024
  */
 const DIVIDED_BYTES = chunkSizeAt(AUTO_CHUNKING, 0)
 
-/** A range of an existing file, new bytes, or a number of zeros. */
+/** A range of an existing file, new bytes, or a run of zeros. All numbers are bytes. */
 export type FilePart =
   | { cid: CID /** @default 0 */; offset?: number /** @default to the end */; length?: number }
   | { bytes: Uint8Array }
   | { zeros: number }
 
+/** The storage that {@link composeFile} reads from and writes to. */
 export interface ComposeStore {
   /** Loads manifests, and the chunks that are cut. */
   load: LoadManifest

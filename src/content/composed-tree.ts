@@ -58,6 +58,7 @@ export async function openSubtree(subtree: Subtree, load: LoadManifest): Promise
   return subtreesOf(fileChild(decodeManifest(bytes), subtree, undefined), offset)
 }
 
+/** Builds the manifests of a composed file from chunks and subtrees, in the order of the file. */
 export class ComposedTreeBuilder {
   readonly #load: LoadManifest
   readonly #emit: EmitManifest

@@ -9,7 +9,7 @@ import {
 } from './chunking.js'
 import { FastCdc } from './fastcdc.js'
 
-/** @throws INVALID_ARGUMENT if the parameters are not allowed in a manifest */
+/** Returns a new cutter for one content. @throws INVALID_ARGUMENT if the parameters are not allowed in a manifest */
 export function cutterFor(chunking: Chunking): Cutter {
   return chunking.kind === 'fixed' ? new FixedCutter(chunking) : new FastCdc(chunking)
 }

@@ -36,6 +36,7 @@ function maskOf(bits: number): number {
   return (2 ** bits - 1) << (31 - bits)
 }
 
+/** Content-defined chunking with FastCDC (Xia et al., USENIX ATC 2016). One instance cuts one content. */
 export class FastCdc implements Cutter {
   readonly maxBytes: number
   readonly #minBytes: number

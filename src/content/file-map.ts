@@ -24,9 +24,11 @@ export interface FileChunk {
  * decoded manifest takes about 200.
  */
 export class MapNode {
+  /** 0 if its children are chunks. */
   readonly level: number
   /** Offset of the first byte in the file. */
   readonly start: number
+  /** Offset after its last byte. */
   readonly end: number
   /** The position that the node's children must match; undefined if they may have any length. */
   readonly position: FilePosition | undefined
@@ -73,6 +75,7 @@ export class MapNode {
     return low
   }
 
+  /** A chunk on level 0. On higher levels it is a manifest, with the size and offset of the content below it. */
   child(index: number): FileChunk {
     const offset = index === 0 ? this.start : this.#ends[index - 1]!
     const digest = this.#digests.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES)
@@ -115,6 +118,10 @@ export interface FileMapOptions {
   rawSizeBytes?: number | undefined
 }
 
+/**
+ * Finds the chunks of a file by offset, and loads manifests as it needs them. Its methods throw the errors of `load`,
+ * and INVALID_ARGUMENT if a manifest is malformed or contradicts its parent.
+ */
 export class FileMap {
   readonly #cid: CID
   readonly #load: LoadManifest
@@ -169,7 +176,7 @@ export class FileMap {
     return this.#keepRoot(onlyChunk(digestOf(this.#cid), sizeBytes))
   }
 
-  /** Gives it the root that the caller has loaded. @throws INVALID_ARGUMENT for a directory */
+  /** Sets the root, if the caller has loaded it already. @throws INVALID_ARGUMENT for a directory */
   setRoot(manifest: Manifest): MapNode {
     return this.#keepRoot(fileRoot(manifest, this.#cid))
   }

@@ -32,6 +32,10 @@ export interface StreamHash {
   close(): void
 }
 
+/**
+ * A pool of worker threads that hash. Jobs fail with CANCELLED after {@link close}, and with INTERNAL if their worker
+ * crashes.
+ */
 export class HashPool {
   readonly #threads: HashThread[]
   #waiting: Task[] = []
@@ -102,7 +106,9 @@ export class HashPool {
     await Promise.all(this.#threads.map((thread) => thread.close()))
   }
 
-  /** A worker keeps each shared buffer that it has read alive until it collects its garbage. Needs `--expose-gc`. */
+  /**
+   * Runs the garbage collector in each worker, which frees the shared buffers that it has read. Needs `--expose-gc`.
+   */
   async collectGarbage(): Promise<void> {
     await Promise.all(this.#threads.map((thread) => thread.collectGarbage()))
   }

@@ -13,9 +13,9 @@ const UNIT_BYTES = chunkSizeAt(AUTO_CHUNKING, 0)
 const zeroDigests = new Map<number, Digest>()
 
 /**
- * A hole consists of whole chunks of zeros. Other zeros count as data.
+ * Like `lseek` with SEEK_DATA or SEEK_HOLE. A hole consists of whole chunks of zeros. Other zeros count as data.
  *
- * @returns the first offset in the range that is data, or is in a hole. Undefined if there is none
+ * @returns the first byte offset in the range that is data, or is in a hole. Undefined if there is none
  */
 export async function seekInFile(
   cid: CID,

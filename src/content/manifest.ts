@@ -7,10 +7,7 @@ import type { AbortOptions } from '../base/index.js'
 import type { Chunking } from './chunking.js'
 import { type ChunkKind, type Digest, digestOf, kindOf } from './cid.js'
 
-/**
- * Largest number of children in one manifest. 16,384 chunk CIDs with their lengths take about 0.7
- * MB.
- */
+/** Largest number of children in one manifest. 16,384 chunk CIDs with their lengths take about 0.7 MB. */
 export const MANIFEST_CHILDREN_MAX = 16_384
 
 /**
@@ -84,6 +81,10 @@ export interface ComposedNode {
   root?: undefined
 }
 
+/**
+ * `name` is one name, without a slash; see `nameOfBytes` for bytes that are not UTF-8. The `sizeBytes` of a directory
+ * is that of all content below it.
+ */
 export type DirectoryEntry =
   | { name: string; kind: 'file' | 'directory'; cid: CID; sizeBytes: number }
   | { name: string; kind: 'symlink'; target: string; sizeBytes: 0 }

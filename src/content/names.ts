@@ -71,6 +71,7 @@ export function isText(name: string): boolean {
   return !LONE_SURROGATE.test(name)
 }
 
+/** The bytes of a name on disk. The reverse of {@link nameOfBytes}. */
 export function bytesOfName(name: string): Buffer {
   if (isText(name)) return Buffer.from(name)
   const parts: Buffer[] = []
@@ -83,6 +84,10 @@ export function bytesOfName(name: string): Buffer {
   return Buffer.concat([...parts, Buffer.from(name.slice(at))])
 }
 
+/**
+ * Decodes UTF-8 without loss. Each invalid byte becomes a lone surrogate from U+DC80 to U+DCFF, as with Python's
+ * "surrogateescape" (PEP 383).
+ */
 export function nameOfBytes(bytes: Uint8Array): string {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   if (isUtf8(buffer)) return buffer.toString()

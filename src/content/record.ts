@@ -23,10 +23,15 @@ export interface RecordHeader {
   digest: Digest
   /** Length of the bytes after the header. */
   sizeBytes: number
+  /** CRC-32 of the bytes after the header. The header's own checksum is a CRC-32C. */
   dataCrc: number
 }
 
-/** @throws INVALID_ARGUMENT above 4 MiB, or if the digest doesn't have 32 bytes */
+/**
+ * Returns the 48 bytes before a stored chunk. See docs/formats.md#chunk-records.
+ *
+ * @throws INVALID_ARGUMENT above 4 MiB, or if the digest doesn't have 32 bytes
+ */
 export function encodeRecordHeader({ kind, digest, sizeBytes, dataCrc }: RecordHeader): Uint8Array {
   if (sizeBytes > MAX_CHUNK_BYTES) {
     throw new DpsError('INVALID_ARGUMENT', `chunk of ${sizeBytes} bytes: the limit is 4 MiB`)
@@ -46,7 +51,11 @@ export function encodeRecordHeader({ kind, digest, sizeBytes, dataCrc }: RecordH
   return header
 }
 
-/** @throws DATA_LOSS on damage, FAILED_PRECONDITION for an undamaged header of a newer version */
+/**
+ * Checks the CRC of the header, but not that of the chunk. The returned digest is a view on `header`.
+ *
+ * @throws DATA_LOSS on damage, FAILED_PRECONDITION for an undamaged header of a newer version
+ */
 export function decodeRecordHeader(header: Uint8Array): RecordHeader {
   if (header.length < RECORD_HEADER_BYTES) {
     throw damaged(`${header.length} bytes are too few for a header`)

@@ -49,7 +49,7 @@ export class SegmentRanges<S> {
     return this.#segments[this.#indexAt(offset)]
   }
 
-  /** The ranges with these bytes, cut at the ends. */
+  /** The ranges that cover `sizeBytes` from `offset`, in order. The first and the last one are cut to fit. */
   slice(offset = 0, sizeBytes = this.sizeBytes): { segment: S; sizeBytes: number }[] {
     const found: { segment: S; sizeBytes: number }[] = []
     const end = Math.min(offset + sizeBytes, this.sizeBytes)
@@ -100,7 +100,11 @@ const RANGE_BYTES = 2 + SIZE_BYTES
 /** Leaves room for the header and the sizes of all segments. */
 const RANGES_MAX = (MAX_CHUNK_BYTES - 2 ** 16 * SIZE_BYTES) / RANGE_BYTES
 
-/** @param fileIds of the segments after the index. Their hash makes the index another one whenever they change */
+/**
+ * Encodes the first chunk of an index. See docs/formats.md#segments.
+ *
+ * @param fileIds of the segments after the index. Their hash is included, so the index changes whenever they do
+ */
 export function encodeSegmentMap(
   { ranges, usedBytes }: SegmentMap,
   fileIds: readonly Uint8Array[],
@@ -209,7 +213,11 @@ export class FileDifference<S> {
   /** How often the sources have a block, if more than once. */
   readonly #times = new Map<string, number>()
 
-  /** @param load is called several times for the same manifest */
+  /**
+   * Loads the manifests that are needed to compare the file `cid` with the sources.
+   *
+   * @param load is called several times for the same manifest
+   */
   static async of<S>(
     cid: CID,
     load: LoadManifest,
@@ -251,7 +259,11 @@ export class FileDifference<S> {
     this.#load = load
   }
 
-  /** The manifests of the file, each once, the root first. @param isHeld leaves out a manifest and those below it */
+  /**
+   * The manifests of the file, each once, the root first.
+   *
+   * @param isHeld true leaves out a manifest and those below it
+   */
   async manifests(
     isHeld: (digest: Digest) => boolean = () => false,
   ): Promise<{ digest: Digest; offset: number }[]> {

@@ -14,6 +14,7 @@ export interface SlabPoolInit {
   slabs: number
 }
 
+/** A buffer pool in shared memory. It allocates all its slabs at the first {@link acquire}. */
 export class SlabPool {
   /** The pools that have their memory. */
   static readonly #allocated = new Set<SlabPool>()
@@ -39,6 +40,8 @@ export class SlabPool {
   /**
    * Waits until a slab is free, in the order of the calls. The pool's size provides the
    * back-pressure.
+   *
+   * @throws CANCELLED if the pool is closed
    */
   acquire(options: AbortOptions = {}): Promise<Slab> {
     const { signal } = options

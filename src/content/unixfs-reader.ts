@@ -43,7 +43,11 @@ function describe(cid: CID, bytes: Uint8Array): UnixfsEntry {
   return { cid, kind: 'file', sizeBytes: Number(unixfs.fileSize()), target: '' }
 }
 
-/** Lists a folder. Large folders of IPFS are trees of blocks (HAMT), in which names have a prefix. */
+/**
+ * Lists a folder. Large folders of IPFS are trees of blocks (HAMT), in which names have a prefix.
+ *
+ * @throws FAILED_PRECONDITION if it is not a folder, or a block is malformed
+ */
 export async function* unixfsEntries(
   cid: CID,
   load: LoadBlock,
@@ -71,7 +75,11 @@ async function* folderLinks(
   }
 }
 
-/** Reads a file from `offset`, at most `length` bytes. Loads only the blocks that are needed. */
+/**
+ * Reads a file from `offset`, at most `length` bytes. Loads only the blocks that are needed.
+ *
+ * @throws FAILED_PRECONDITION if it is not a file, or a block is malformed or contradicts its parent
+ */
 export async function* readUnixfs(
   cid: CID,
   load: LoadBlock,

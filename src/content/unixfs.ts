@@ -12,6 +12,7 @@ import { DpsError } from '../base/index.js'
 import { CODE_SHA256, cidOf, type Digest, sha256 } from './cid.js'
 import { isText } from './names.js'
 
+/** The multicodec `dag-pb`, which the nodes of UnixFS have. */
 export const CODEC_DAG_PB = 0x70
 /** Programs for IPFS refuse larger blocks. */
 const IPFS_BLOCK_BYTES_MAX = 2 * 1024 * 1024
@@ -94,7 +95,11 @@ function fileNode(children: readonly UnixfsLink[], save: Save): Promise<UnixfsLi
   return saveNode(file, links, children, save)
 }
 
-/** @throws FAILED_PRECONDITION if the folder has too many entries for one block */
+/**
+ * Builds the node of a folder. It is always one block, and never a HAMT.
+ *
+ * @throws FAILED_PRECONDITION if a name is not UTF-8, or if the block would be larger than 2 MiB
+ */
 export function unixfsFolder(
   entries: readonly (UnixfsLink & { name: string })[],
   save: Save,

@@ -123,7 +123,7 @@ export async function* walkFolder(
   }
 }
 
-/** @throws DATA_LOSS when the directory of the entry claims another kind or size */
+/** Like `openRoot`, for an entry of a directory. @throws DATA_LOSS if its kind or size differs from the entry's */
 export async function openEntry(
   entry: DirectoryEntry & { cid: CID },
   load: LoadManifest,

@@ -45,7 +45,11 @@ export interface RootOptions extends AbortOptions {
   rawSizeBytes?: number
 }
 
-/** Returns the properties of a file or directory. Loads one manifest. */
+/**
+ * Returns the properties of a file or directory. Loads one manifest.
+ *
+ * @throws INVALID_ARGUMENT if the manifest is malformed or is not a root, and the errors of `load`
+ */
 export async function openRoot(
   cid: CID,
   load: LoadManifest,
@@ -63,6 +67,7 @@ async function rawSize(cid: CID, load: LoadManifest, options: RootOptions): Prom
   return options.rawSizeBytes ?? (await load(cid, { signal: options.signal })).length
 }
 
+/** Like {@link openRoot}, for a decoded manifest. @throws INVALID_ARGUMENT if it is not a root */
 export function rootInfo(node: Manifest, cid: CID): RootInfo {
   switch (node.type) {
     case 'directory-leaf':

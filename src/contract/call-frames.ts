@@ -67,6 +67,12 @@ export class CallFrameWriter {
     this.#init = init
   }
 
+  /**
+   * Queues a frame. The pieces of its body are not copied here, so they must not change until they are written.
+   *
+   * @param kind one of {@link KIND}
+   * @param id of the call: an unsigned 32-bit number
+   */
   write(kind: number, id: number, ...body: readonly Uint8Array[]): void {
     let length = 0
     for (const piece of body) length += piece.byteLength
@@ -79,6 +85,7 @@ export class CallFrameWriter {
     this.#bytes += FRAME_HEAD_BYTES + length
   }
 
+  /** Writes the queued frames now. They are dropped if the sink is not writable any more. */
   flush(): void {
     if (this.#bytes === 0) return
     const pieces = this.#pieces
@@ -203,8 +210,8 @@ export interface CallHead {
 const TIMEOUT_MS_MAX = 0xffff_ffff
 
 /**
- * Encodes a call without its message: u32 timeout in ms, three u8 lengths, request id,
- * traceparent, method.
+ * Encodes a call without its message: u32 timeout in ms (big-endian), three u8 lengths, request id, traceparent,
+ * method. Each text must be Latin-1 and have at most 255 characters, which is not checked.
  */
 export function callHead({ timeoutMs, requestId, traceparent, method }: CallHead): Buffer {
   const texts = requestId + traceparent + method

@@ -6,16 +6,18 @@ import { DeviceNotice, DeviceRequest } from '../wire/device/device.js'
 export const DEVICE_PROTOCOL = protocolId('device')
 /** Each stream carries one connection of the API. */
 export const DEVICE_API_PROTOCOL = protocolId('device-api')
-/** Time between two notices. By them, a device tells a node that is silent from one that has nothing to say. */
+/** Time between two notices. They are heartbeats: a device that gets none knows that the node doesn't answer. */
 export const NOTICE_EVERY_MS = 3_000
 /** Time between two reports of a running device. Less than the API keeps an idle connection open. */
 export const REPORT_EVERY_MS = 30_000
+/** Largest size of the request in which a device reports the state of its pairs. */
 export const REPORT_BYTES_MAX = 16 * 1024
-/** The nodes that a device knows. More don't help to find one that answers. */
+/** Largest number of nodes in a notice. More don't help a device to find one that answers. */
 export const DEVICE_NODES_MAX = 64
+/** Largest number of addresses of one node in a notice. */
 export const DEVICE_ADDRS_MAX = 16
 
-/** The most urgent first. */
+/** The states that a device reports for a sync pair, the most urgent first. */
 export const PAIR_STATES = [
   'asking',
   'stopped',
@@ -26,9 +28,13 @@ export const PAIR_STATES = [
   'synced',
 ] as const
 
+/** The only message that a device sends on a stream of {@link DEVICE_PROTOCOL}. */
 export interface DeviceHello {
+  /** The token of the device, or that of its invitation. */
   token: string
+  /** The cluster that the device expects. */
   clusterId: string
+  /** Exchanges an invitation for a token. `secretHash` is the SHA-256 of the secret that the device has chosen. */
   join?: { secretHash: Uint8Array; name: string } | undefined
   leave?: boolean
 }
@@ -43,14 +49,16 @@ export interface KnownNode {
 
 const VERDICTS = ['accepted', 'unknown', 'otherCluster', 'failed'] as const
 
+/** A node's answer to a {@link DeviceHello}, and its heartbeat afterwards. */
 export interface NodeNotice {
   /** `unknown`: the cluster has no such device or invitation. */
   verdict: (typeof VERDICTS)[number]
+  /** The reason of a failure. */
   message: string
   clusterId: string
   hasQuorum: boolean
   isWitness: boolean
-  /** Of the device. */
+  /** The name of the device. */
   name: string
   /** Empty if they have not changed. */
   nodes: KnownNode[]
@@ -63,7 +71,7 @@ export function encodeHello({ join, ...hello }: DeviceHello): Uint8Array {
   })
 }
 
-/** @throws INVALID_ARGUMENT */
+/** @throws INVALID_ARGUMENT if the bytes are malformed */
 export function decodeHello(bytes: Uint8Array): DeviceHello {
   return decodeMessage('request of a device', () => DeviceRequest.decode(bytes))
 }
@@ -72,7 +80,7 @@ export function encodeNotice(notice: Partial<NodeNotice> & Pick<NodeNotice, 'ver
   return DeviceNotice.encode({ ...notice, verdict: VERDICTS.indexOf(notice.verdict) + 1 })
 }
 
-/** The verdict of a newer node counts as `failed`. @throws INVALID_ARGUMENT */
+/** An unknown verdict, as a newer node may send it, becomes `failed`. @throws INVALID_ARGUMENT if it is malformed */
 export function decodeNotice(bytes: Uint8Array): NodeNotice {
   const limits = { nodes: DEVICE_NODES_MAX, nodes$: { addrs: DEVICE_ADDRS_MAX } }
   const notice = decodeMessage('notice of a node', () => DeviceNotice.decode(bytes, { limits }))

@@ -1,14 +1,18 @@
 /** The body of `PUT /v1/sync/<path>`: the parts of a file, each with a head. docs/formats.md describes it. */
 import { DpsError } from '../base/index.js'
 
-/** New bytes, or a range of the version that is replaced. */
+/** New bytes, or a range of the version that is replaced. `offset` and `length` are bytes. */
 export type UploadPart = Uint8Array | { offset: number; length: number }
 
 const HEAD_BYTES = 17
 const BYTES = 1
 const RANGE = 2
 
-/** @throws INVALID_ARGUMENT for a range whose numbers are negative or not whole */
+/**
+ * Encodes each part as u8 kind, u64 length and u64 offset (big-endian). New bytes follow their head.
+ *
+ * @throws INVALID_ARGUMENT for a range whose numbers are negative or not whole
+ */
 export async function* encodeParts(parts: AsyncIterable<UploadPart>): AsyncGenerator<Uint8Array> {
   for await (const part of parts) {
     const isBytes = part instanceof Uint8Array
@@ -22,7 +26,11 @@ export async function* encodeParts(parts: AsyncIterable<UploadPart>): AsyncGener
   }
 }
 
-/** Yields new bytes as they arrive, without copying them. Leaves out empty parts. @throws INVALID_ARGUMENT */
+/**
+ * The reverse of {@link encodeParts}. Yields new bytes as they arrive, without copying them. Leaves out empty parts.
+ *
+ * @throws INVALID_ARGUMENT if a part is malformed or cut off
+ */
 export async function* decodeParts(body: AsyncIterable<Uint8Array>): AsyncGenerator<UploadPart> {
   const head = Buffer.alloc(HEAD_BYTES)
   let filled = 0

@@ -31,6 +31,7 @@ export interface ErrorJson {
   exitCode?: number
 }
 
+/** Leaves out the cause, and an exit code that follows from the code. */
 export function errorToJson(error: DpsError): ErrorJson {
   const { code, reason, message, hint, exitCode } = error
   const json: ErrorJson = { code, message }
@@ -53,10 +54,12 @@ export function errorFromJson(json: unknown): DpsError {
   })
 }
 
+/** Returns the value of the {@link ERROR_TRAILER}. */
 export function errorToTrailer(error: DpsError): string {
   return Buffer.from(JSON.stringify(errorToJson(error))).toString('base64url')
 }
 
+/** The reverse of {@link errorToTrailer}. Returns an INTERNAL error if the trailer is malformed. */
 export function errorFromTrailer(trailer: string): DpsError {
   try {
     return errorFromJson(JSON.parse(Buffer.from(trailer, 'base64url').toString()))

@@ -50,7 +50,11 @@ export class DeviceDaemon {
     this.#lifecycle = lifecycle
   }
 
-  /** Needs no network. @throws FAILED_PRECONDITION, exit 11, if another process uses the data directory */
+  /**
+   * Starts the device and its parts. Needs no network.
+   *
+   * @throws FAILED_PRECONDITION, exit 11, if another process uses the data directory; the errors of `DeviceLink.open`
+   */
   static async start(init: DeviceDaemonInit): Promise<DeviceDaemon> {
     const { dataDir, addrs } = init
     const instanceId = randomUUID()

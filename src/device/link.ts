@@ -36,6 +36,7 @@ const BETTER_EVERY_MS = 5 * 60_000
 /** A node that works is left only after this long without traffic, because running calls end. */
 const QUIET_MS = 10_000
 
+/** The connection of a device to its cluster. It uses one node at a time. Call `close` at the end. */
 export class DeviceLink {
   /** Runs when a node has been chosen, and when its connection has ended. */
   onChange: (() => void) | undefined
@@ -66,14 +67,19 @@ export class DeviceLink {
     this.#improver.start(BETTER_EVERY_MS)
   }
 
-  /** Connects only when a call needs it. @throws like {@link readDeviceFile} */
+  /**
+   * Reads the device's token and its list of nodes. Connects only when a call needs it.
+   *
+   * @throws FAILED_PRECONDITION if the directory is not that of a device, DATA_LOSS if its file is damaged
+   */
   static open(dataDir: string, init: DeviceLinkInit = {}): DeviceLink {
     return new DeviceLink(dataDir, init)
   }
 
   /**
-   * Besides their own errors, its calls fail with UNAVAILABLE and the reason NODE_UNREACHABLE if no node answers or the
-   * node was lost, and with UNAUTHENTICATED if the device was removed. The next call searches for a node again.
+   * Returns a client that calls through this link. Besides their own errors, its calls fail with UNAVAILABLE and the
+   * reason NODE_UNREACHABLE if no node answers or the node was lost, and with UNAUTHENTICATED if the device was
+   * removed. The next call searches for a node again.
    */
   client({ onStale }: Pick<ApiClientInit, 'onStale'> = {}): ApiClient {
     const { token } = this.#file

@@ -25,16 +25,22 @@ export interface DeviceJoinOptions extends PairingOptions {
 /** Longer than the node works on a request. */
 const REQUEST_TIMEOUT_MS = 25_000
 
-/** @throws INVALID_ARGUMENT for a text that is no code, or an invalid name */
+/**
+ * Checks the form of a code from `device invite`, and of a device's name. Needs no network.
+ *
+ * @throws INVALID_ARGUMENT for a text that is no code, or an invalid name
+ */
 export function checkCode(code: string, name: string | undefined): void {
   decodeDeviceCode(code)
   if (name !== undefined) checkDeviceName(name)
 }
 
 /**
- * Exchanges the code for a token, whose secret never leaves this computer before it is valid. The folder must exist.
+ * Exchanges a code from `device invite` for a token, and saves it in `dataDir`, which must exist. The secret of the
+ * token is made on this computer, and the request contains only its hash.
  *
- * @throws INVALID_ARGUMENT for a text that is no code, NOT_FOUND for a code that no longer works, UNAVAILABLE
+ * @throws INVALID_ARGUMENT for a text that is no code, NOT_FOUND for a code that no longer works, UNAVAILABLE if no
+ * node answers
  */
 export async function joinCluster(
   dataDir: string,
@@ -63,7 +69,11 @@ export async function joinCluster(
   }
 }
 
-/** Ends the token of the device, unless it has ended already. @throws UNAVAILABLE */
+/**
+ * Revokes the token of the device, unless it has ended already. {@link forgetCluster} deletes it here.
+ *
+ * @throws UNAVAILABLE if no node answers; the errors of {@link readDeviceFile}
+ */
 export async function leaveCluster(dataDir: string, options: PairingOptions = {}): Promise<void> {
   const { token, clusterId, nodes } = readDeviceFile(dataDir)
   const hello = { token, clusterId }

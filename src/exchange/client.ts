@@ -95,6 +95,8 @@ export class ChunkClient implements Part {
    *
    * @param options.expectedBytes a guess of the size. Both sides reserve memory for the largest reply that a request
    * allows, so only two requests for up to 4 MiB run at once. A small block is therefore asked for with a small limit first
+   * @throws NOT_FOUND if the peer lacks the chunk or may not send it, RESOURCE_EXHAUSTED if the chunk is larger than
+   * `sizeMaxBytes`, DATA_LOSS if the peer's copy is damaged
    */
   async retrieve(
     peer: string,
@@ -166,6 +168,8 @@ export class ChunkClient implements Part {
    * The bytes may be reused once this settles. After an abort that is only true for shared memory.
    *
    * @param lease the transaction to which the chunks belong. The peer keeps them until it has ended.
+   * @throws INVALID_ARGUMENT if a chunk is too large, PERMISSION_DENIED if this node may not store there,
+   * RESOURCE_EXHAUSTED if the peer has no room, DATA_LOSS if bytes don't match their digest
    */
   async store(
     peer: string,
@@ -232,6 +236,8 @@ export class ChunkClient implements Part {
   /**
    * Asks the peer to fetch the CID and everything below it from another peer. Resolves when the
    * copy is complete.
+   *
+   * @throws PERMISSION_DENIED if the peer doesn't allow it for this node
    */
   async replicate(
     peer: string,

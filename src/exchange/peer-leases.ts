@@ -47,6 +47,7 @@ interface PeerTransaction {
   expiresAtMs: number
 }
 
+/** One lease for each transaction in which a peer stores chunks on this node. */
 export class PeerLeases {
   readonly #components: PeerLeasesComponents
   readonly #clock: Clock

@@ -37,7 +37,7 @@ export interface PeerRecord {
   reliability: number
 }
 
-/** Shared by all fetch sessions of a node. Points halve every ten minutes. */
+/** Rates peers by their speed, reliability and offences. Shared by all fetch sessions of a node, by peer id. */
 export class Reputation {
   readonly #clock: Clock
   // Read with `peek`, so that only a new request or offence makes a peer recent.
@@ -78,12 +78,13 @@ export class Reputation {
     return record
   }
 
+  /** Adds penalty points: 100 for wrong bytes, 50 for a protocol violation. */
   report(peer: string, offence: Offence): void {
     const points = this.points(peer) + POINTS[offence]
     this.#peers.set(peer, { points, atMs: this.#clock.monotonicMs() })
   }
 
-  /** 0 for a peer without offences. */
+  /** The peer's penalty points. They halve every ten minutes. 0 for a peer without offences. */
   points(peer: string): number {
     const known = this.#peers.peek(peer)
     if (known === undefined) return 0
@@ -93,6 +94,7 @@ export class Reputation {
     return 0
   }
 
+  /** Whether the peer has fewer than 50 points, and so may be asked for chunks. */
   trusted(peer: string): boolean {
     return this.points(peer) < UNTRUSTED_POINTS
   }

@@ -133,6 +133,8 @@ export class FetchSession {
    * Returns the verified bytes of a chunk. If `into` is given, they are written to its start, and
    * the returned array is a view on it. `into` must not be reused before this settles. If it is
    * shared memory, worker threads compute the hash.
+   *
+   * @throws INVALID_ARGUMENT if `into` is too small, CANCELLED after {@link close}, and the errors named above
    */
   fetch(ref: ChunkRef, into?: Uint8Array, options: AbortOptions = {}): Promise<Uint8Array> {
     const { signal } = options
@@ -169,7 +171,7 @@ export class FetchSession {
     })
   }
 
-  /** The peers that sent verified chunks. */
+  /** The ids of the peers that sent verified chunks. */
   peers(): string[] {
     return [...this.#used]
   }

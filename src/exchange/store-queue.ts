@@ -19,7 +19,7 @@ const MESSAGE_BYTES = 1024 * 1024
 
 /** Chunks that one peer has taken, and that may not be on its disk yet. */
 export interface Unsynced {
-  /** The runs of the peer's program that took them. A restart begins a new run. */
+  /** The ids of the peer's processes that took the chunks. Each restart has a new id. */
   readonly runIds: Set<string>
 }
 

@@ -64,14 +64,14 @@ import { davRoutes } from './webdav/routes.js'
 export interface ApiServerComponents extends Services {
   /** Keeps thumbnails of pictures. @default none are made */
   thumbnails?: ThumbnailTable
-  /** No thumbnail of such a content is kept. @default none is purged */
+  /** Whether a content was purged. No thumbnail of such a content is kept. @default none is purged */
   isPurged?: (cid: string) => Promise<boolean>
   /** Tells when all logins of browsers have ended. @default they never do */
   logins?: Pick<LoginRevoker, 'onEnded'>
   /** @default the node is never cut off from a quorum */
   quorumContact?: QuorumFacts
   buckets: Buckets
-  /** As this node's replica knows it, without waiting. @default none is */
+  /** Whether a bucket has public rights, by a stale read. @default no bucket is public */
   isPublicBucket?: (name: string) => boolean
   /** Hashes large objects of S3. */
   hashes: BodyHashes
@@ -93,7 +93,7 @@ export interface ApiServerInit extends SendersInit {
   host?: string
   /** 0 takes a free port. @default 4180 */
   port?: number
-  /** Where to listen for S3 programs only. @default they use the port of the API */
+  /** A separate address for S3 clients only. @default they use the port of the API */
   s3Address?: { host: string; port: number } | undefined
   /** Domains of virtual-hosted addresses of S3. @default none */
   s3Domains?: readonly string[]
@@ -367,7 +367,7 @@ export class ApiServer implements Part {
     }
   }
 
-  /** @throws FAILED_PRECONDITION when the address is in use. */
+  /** @throws FAILED_PRECONDITION if an address is in use */
   async start(): Promise<void> {
     await this.#s3?.start()
     if (this.#sharedKey !== undefined) {
@@ -402,7 +402,7 @@ export class ApiServer implements Part {
     return this.#port ?? this.#wantedPort
   }
 
-  /** URL for clients on this machine. */
+  /** The URL for clients on this machine, like `http://127.0.0.1:4180`. */
   get url(): string {
     return urlOf(this.#host, this.port)
   }

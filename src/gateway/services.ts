@@ -227,7 +227,7 @@ export interface DiskControl {
     path: string,
     options: CallOptions & { capacityBytes: number },
   ): Promise<{ disk: DiskStatus; usableBytes?: number | undefined }>
-  /** Yields until nothing is left on the disk. */
+  /** Moves all chunks off a disk. Yields the progress until the disk is empty. */
   retire(
     disk: string,
     call?: CallOptions,
@@ -244,6 +244,7 @@ export interface ClusterMonitor
   files(call?: CallOptions): Promise<number>
   /** Files that nodes fetch from others, or have fetched lately. */
   moves(): Move[]
+  /** The samples of the last `rangeMs`. */
   samples(rangeMs: number): ReturnType<Monitor['readSamples']>
   whatIf(failure: ImaginedFailure, options?: CallOptions): Promise<ReturnType<Failures['imagine']>>
   /** Lets a node act as if it had failed. @param durationMs 0 is the default */
@@ -267,9 +268,11 @@ export type ScrubControl = Pick<Scrubber, 'status' | 'setPaused' | 'run'>
 export interface NodeIdentity {
   peerId: string
   name: string
+  /** Multiaddrs. */
   addrs: string[]
   version: string
   protocols: string[]
+  /** Changes with each start of the node. */
   instanceId: string
   /** Version of Node.js. */
   nodeVersion: string
@@ -281,6 +284,7 @@ export interface NodeStatus {
   version: string
   mode: string
   cluster: { id: string; leader?: string | undefined; role: string }
+  /** Number of connected peers. */
   peers: number
   disks: DiskStatus[]
   /** Undefined while the disks hang or fail. */
@@ -317,6 +321,7 @@ export interface DiskStatus {
   /** Bytes that can still be stored on the disk. */
   leftBytes: number
   capacityBytes: number
+  /** `ok`, `full`, `failing`, `missing` or `retiring`. */
   state: string
 }
 
@@ -334,10 +339,13 @@ export interface NodeHealth {
 
 export interface SwarmPeer {
   peerId: string
+  /** A multiaddr. */
   addr: string
+  /** `inbound` or `outbound`. */
   direction: string
   latencyMs?: number | undefined
   agent: string
+  /** For how long the peer has been connected. */
   connectedMs: number
   /** Speed at which the peer has sent chunks. Undefined until it has sent some. */
   bytesPerSecond?: number | undefined
@@ -347,6 +355,7 @@ export interface SwarmPeer {
 
 export interface PeerAddrs {
   peerId: string
+  /** Multiaddrs. */
   addrs: string[]
 }
 
@@ -374,11 +383,12 @@ export interface NodeControl {
   stop(): void
   swarmPeers(call?: CallOptions): Promise<SwarmPeer[]>
   swarmAddrs(call?: CallOptions): Promise<PeerAddrs[]>
-  /** Returns the id of the connected peer. */
+  /** Connects to a multiaddr. Returns the id of the connected peer. */
   swarmConnect(addr: string, call?: CallOptions): Promise<string>
   swarmDisconnect(peer: string, call?: CallOptions): Promise<string>
   /** Ends after `limit` providers; 0: no limit. */
   findProviders(cid: CID, options?: CallOptions & { limit?: number }): AsyncIterable<PeerAddrs>
+  /** Announces in the DHT that this node has the CID. */
   provide(cid: CID, call?: CallOptions): Promise<{ peers: number }>
   ping(peer: string, options?: CallOptions & { count?: number }): AsyncIterable<PingResult>
   /** Returns the data for a bug report, without secrets, ready for JSON. */

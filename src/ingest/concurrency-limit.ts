@@ -6,14 +6,14 @@ const WORK_MS = 150
 const RUNNING_MIN = 2
 
 /**
- * The running work on the bytes of one source. The number of pieces that may be worked on follows the speed of the
- * disks and peers: the same bytes take a fast node a moment, and a busy one many seconds.
+ * An adaptive limit for the pieces of one source that are processed at the same time. It grows by one when a piece ends
+ * within 150 ms, and otherwise shrinks by one, down to two. So it follows the speed of the disks and peers.
  */
 export class ConcurrencyLimit {
   readonly #running = new Set<Promise<void>>()
   #runningMax = RUNNING_MIN
 
-  /** @param work may reject: the caller handles that */
+  /** Counts the work as running until it settles. @param work may reject: the caller handles that */
   add(work: Promise<unknown>): void {
     const sinceMs = performance.now()
     const end = () => {

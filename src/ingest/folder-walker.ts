@@ -34,6 +34,9 @@ export interface FolderWalkerInit {
   isSerial?: boolean
 }
 
+/**
+ * Passes the entries of local folders to a sink, several files at a time. Entries that can't be read become notices.
+ */
 export class FolderWalker {
   /** The number of entries that were left out because of an error. One that was deleted meanwhile doesn't count. */
   failed = 0
@@ -44,7 +47,7 @@ export class FolderWalker {
     this.#init = init
   }
 
-  /** Resolves, and also rejects, only when no entry is in work anymore. */
+  /** Walks one folder. The sink calls it again for each subfolder. Settles only when all started entries have ended. */
   async walk<E extends Entry, T>(
     entries: AsyncIterable<E | LostEntry>,
     sink: FolderSink<E, T>,

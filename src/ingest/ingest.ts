@@ -55,7 +55,9 @@ export interface IngestOptions extends AbortOptions {
   sink?: ChunkSink
 }
 
+/** The result of storing one file. */
 export interface Ingested {
+  /** The CID of the file's manifest. */
   cid: CID
   sizeBytes: number
   chunks: number
@@ -65,6 +67,7 @@ export interface Ingested {
   sha256: Digest
 }
 
+/** Cuts files into chunks, and stores these with their manifests. Its methods throw the errors of `ChunkStore.put`. */
 export class Ingest {
   readonly #components: IngestComponents
   readonly #init: IngestInit
@@ -208,6 +211,7 @@ export class Ingest {
 }
 
 export interface SmallTree extends Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks'> {
+  /** The sha2-256 of the file's bytes. */
   digest: Digest
   /** The chunk and its manifest. One call stores both, which is faster for small files. */
   blocks: readonly NewChunk[]

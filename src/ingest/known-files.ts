@@ -52,6 +52,7 @@ interface FindOptions extends AbortOptions {
   isKept?: ((cid: Ingested['cid']) => Promise<boolean>) | undefined
 }
 
+/** A cache of the CIDs of local files, so that an unchanged file is not read again. */
 export class KnownFiles {
   readonly #store: KnownFilesComponents['store']
   readonly #table: ReturnType<typeof tableOf>
@@ -102,8 +103,10 @@ export class KnownFiles {
   }
 
   /**
-   * @param readAtMs time when reading began. The file must have matched `stats` before and after
-   * it.
+   * Remembers the result of reading a file, unless the file had changed in the 3 seconds before. See {@link flush}.
+   *
+   * @param readAtMs when reading began, in milliseconds since the epoch. The file must have matched `stats` before and
+   * after it
    */
   add(
     { path, stats }: LocalFile,

@@ -13,6 +13,7 @@ const PERMISSIONS = 0o7777n
 /** The namespace has 64 bits for nanoseconds: from 1677 to 2262. Some file systems have more. */
 const TIME_NS_MAX = 2n ** 63n - 1n
 
+/** An entry of a local folder. `path` is the folder joined with `name`, and `stats` are those of `lstat`. */
 export interface FoundEntry {
   name: string
   path: string

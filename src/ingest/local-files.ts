@@ -39,6 +39,7 @@ export interface LocalFilesInit {
   onKnown(bytes: number): void
 }
 
+/** Lists and stores local files, and skips those that `KnownFiles` has as unchanged. */
 export class LocalFiles {
   readonly #components: LocalFilesComponents
   readonly #init: LocalFilesInit

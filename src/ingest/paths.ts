@@ -12,8 +12,11 @@ import {
 import type { Notice, PublishOptions, PublishSource } from './types.js'
 
 /**
- * Checks a source and returns its attributes. Refuses paths that the caller probably did not
- * intend.
+ * Checks a path that the caller wants to store, and returns its attributes.
+ *
+ * @param verb the command, for hints
+ * @throws NOT_FOUND or PERMISSION_DENIED from the file system; INVALID_ARGUMENT for a symlink, a special file, or a
+ * folder without `recursive`; FAILED_PRECONDITION (reason NEEDS_UPLOAD) if the node sees another file at this path
  */
 export async function checkSource(
   source: PublishSource,
@@ -81,6 +84,11 @@ export function pathError(path: string, error: unknown): unknown {
   })
 }
 
+/**
+ * Returns the chunking that the options select.
+ *
+ * @throws INVALID_ARGUMENT for a chunk size outside of 64 KiB to 4 MiB, or together with `fastcdc`
+ */
 export function chunkingOf(options: Pick<PublishOptions, 'chunker' | 'chunkSizeBytes'>): Chunking {
   if (options.chunker === 'fastcdc') {
     if (!options.chunkSizeBytes) return fastCdcChunking()

@@ -9,6 +9,7 @@ import type { PublishProgress } from './types.js'
 
 const EVERY_MS = 100
 
+/** Counts the bytes of a publish or put, and pushes a progress event at most every 100 ms. */
 export class ProgressReporter {
   readonly #push: (event: PublishProgress) => void
   readonly #ended = new AbortController()
@@ -16,6 +17,7 @@ export class ProgressReporter {
   #doneBytes = 0
   #unreadBytes = 0
   #totalBytes = 0
+  /** The number of files so far. The caller counts them. */
   files = 0
 
   constructor(push: (event: PublishProgress) => void) {
@@ -43,6 +45,7 @@ export class ProgressReporter {
     this.read(bytes)
   }
 
+  /** Stops counting the total. */
   end(): void {
     this.#ended.abort()
   }

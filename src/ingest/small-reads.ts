@@ -47,13 +47,16 @@ interface Answer {
   offsets: (number | undefined)[]
 }
 
-/** Call `close` at the end. */
+/** Reads many small files at once in a worker thread. Call `close` at the end. */
 export class SmallReads {
   readonly #queue = new SerialQueue()
   #worker: Worker | undefined
   #isClosed = false
 
-  /** Returns the bytes of each file. Undefined for one that can't be read, or that differs from its `stats`: read it alone to learn why. */
+  /**
+   * Returns the bytes of each file. They are undefined if the file can't be read or differs from its `stats`: read it
+   * alone to learn why. The array is empty if the worker has failed or was closed.
+   */
   read(files: readonly LocalFile[]): Promise<(Uint8Array | undefined)[]> {
     return this.#queue.run(() => this.#read(files))
   }

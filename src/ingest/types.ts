@@ -4,18 +4,18 @@ import type { ErrorCode } from '../base/index.js'
 export type EntryKind = 'file' | 'directory'
 
 export interface PublishOptions {
-  /**
-   * Size of all chunks; 0 or absent: automatic, grows with the offset (see AUTO_CHUNKING in
-   * content).
-   */
+  /** Size of all chunks, from 64 KiB to 4 MiB. 0 or absent: it grows with the offset, see `AUTO_CHUNKING`. */
   chunkSizeBytes?: number
   /**
-   * How files are cut into chunks, which decides their CIDs. `fixed` cuts at offsets. `fastcdc` cuts by content (Xia et al.,
-   * 2016), so that an insertion changes only the chunks around it; it takes no `chunkSizeBytes`. @default 'fixed'
+   * How files are cut into chunks, which decides their CIDs. `fixed` cuts at offsets. `fastcdc` cuts by content (Xia et
+   * al., 2016), so that an insertion changes only the chunks around it; it takes no `chunkSizeBytes`.
+   *
+   * @default 'fixed'
    */
   chunker?: 'fixed' | 'fastcdc'
   /** Only computes CIDs and stores nothing. */
   onlyHash?: boolean
+  /** Stores the content without a pin, so garbage collection may free it. */
   noPin?: boolean
   /** Number of copies to create on other peers. */
   replicate?: number
@@ -69,19 +69,24 @@ export interface AddedEvent {
 
 export interface PublishSummary {
   type: 'summary'
+  /** The CID of the last source. Empty if there was none. */
   root: string
   files: number
   sizeBytes: number
   newBytes: number
   /** Number of entries that were left out. Each one was reported by a notice. */
   failed: number
+  /** Whether the announcement has reached a peer already. */
   announced: boolean
+  /** One result for each attempt to create a copy on another peer. */
   copies: CopyResult[]
   copiesWanted: number
 }
 
+/** A peer that has a copy of a content, or that was asked to make one. */
 export interface CopyResult {
   peerId: string
+  /** An address of the peer, or `this node`. Empty if none is known. */
   where: string
   /** Empty when the copy was made. */
   error: string

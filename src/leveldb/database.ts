@@ -5,18 +5,22 @@ import { DiskFullError, DpsError } from '../base/index.js'
 
 const EXIT_IN_USE = 11
 
-/** `level` declares only the methods that also exist in browsers. */
+/**
+ * A database with byte keys and values. It adds two methods that `level` doesn't declare, because browsers lack them.
+ */
 export type LevelDb = Level<Uint8Array, Uint8Array> & {
   compactRange(start: Uint8Array, end: Uint8Array): Promise<void>
   approximateSize(start: Uint8Array, end: Uint8Array): Promise<number>
 }
 
+/** LevelDB's options of the same names. All are bytes. */
 export interface LevelDbInit {
   writeBufferSize: number
   maxFileSize: number
   cacheSize: number
 }
 
+/** Creates a database without compression. It opens itself one turn later, so create it through {@link openLevel}. */
 export function levelDb(path: string, init: LevelDbInit): LevelDb {
   return new Level<Uint8Array, Uint8Array>(path, {
     keyEncoding: 'view',
@@ -30,6 +34,8 @@ export function levelDb(path: string, init: LevelDbInit): LevelDb {
 /**
  * Rebuilds the MANIFEST of a closed database from its tables and logs. The content of damaged
  * blocks is lost. Flipped bits inside values are kept; the CRC of the records detects them later.
+ *
+ * @throws the errors of {@link levelError}
  */
 export async function repairLevel(path: string): Promise<void> {
   const { repair } = Level as unknown as { repair(path: string): Promise<void> }
@@ -69,8 +75,11 @@ function isDiskFull(error: unknown): boolean {
 }
 
 /**
- * Converts a failure of LevelDB to the error that this module throws. If opening fails because a
- * file is missing or unreadable, that is DATA_LOSS: LevelDB has no error code for a lost table.
+ * Converts a failure of LevelDB: FAILED_PRECONDITION (exit 11) if the database is in use, RESOURCE_EXHAUSTED if the
+ * disk is full, DATA_LOSS if a file is damaged or missing, and otherwise UNAVAILABLE. A `DpsError` stays as it is.
+ *
+ * @param what names the database in the message
+ * @param hint only for DATA_LOSS
  */
 export function levelError(error: unknown, what: string, hint?: string): DpsError {
   if (error instanceof DpsError) return error

@@ -32,6 +32,10 @@ interface OpenTable {
   index: BlockEntry[]
 }
 
+/**
+ * Reads a byte range of a large value directly from LevelDB's table files. The caller must verify the bytes. For the
+ * format see `doc/table_format.md` in LevelDB's sources.
+ */
 export class PartReader {
   readonly #path: string
   /** Sorted by their keys. */

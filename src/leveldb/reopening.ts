@@ -35,6 +35,10 @@ type Range = AbstractIteratorOptions<Format, Format> & Encodings
 
 type FilesIterator = AbstractIterator<Files, Format, Format>
 
+/**
+ * A database that refuses writes after a failed one, and opens its files again when the disk has space. Until then,
+ * writes throw the error of `levelError`, for example RESOURCE_EXHAUSTED.
+ */
 export type ReopeningLevel<K, V> = Level<K, V> & {
   /**
    * The reason why writes fail at the moment. Calling this also starts a new attempt to recover.

@@ -33,7 +33,12 @@ export interface LevelDamage {
   tables: string[]
 }
 
-/** Reads and checks every file in this directory that LevelDB would replay or use. */
+/**
+ * Reads and checks every file in this directory that LevelDB would replay or use. Call it before the database is
+ * opened. For the formats see `doc/log_format.md` and `doc/table_format.md` in LevelDB's sources.
+ *
+ * @returns descriptions of the damaged files. Both lists are empty if there is no database
+ */
 export async function damagedLevelFiles(path: string): Promise<LevelDamage> {
   const damage: LevelDamage = { logs: [], tables: [] }
   const manifest = (await readFile(join(path, 'CURRENT'), 'utf8').catch(() => '')).trim()

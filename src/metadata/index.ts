@@ -10,7 +10,7 @@
  * @example
  * const { session } = await metadata.execute({ type: 'openSession' })
  * const view = await metadata.read()
- * const bytes = view.get(keyOf(PREFIX.meta, 'cluster'))?.bytes
+ * const cluster = readCluster(view)
  * for await (const rows of view.range({ ...rangeOf(PREFIX.entries, folder), limit: 1000 })) show(rows)
  */
 export type { NodeKind, NodeRecord, PosixAttributes } from '../wire/state/types.js'

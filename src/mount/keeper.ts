@@ -22,8 +22,9 @@ export interface KeeperInit {
   logPath: string
 }
 
-/** The descriptor on which the server reports that it answers. */
+/** The descriptor to which the server writes once it answers requests. */
 export const READY_FD = 4
+/** The descriptor on which the server gets the mounted `/dev/fuse`. */
 export const FUSE_FD = 3
 /** A duplicate of `FUSE_FD`. Node.js can't make one itself. */
 export const FUSE_READ_FD = 5
@@ -83,9 +84,10 @@ exec('/bin/sh', '-c', $keeper, 'dps-mount', $dir, @server);
 `
 
 /**
- * Mounts the folder and starts its server. The keeper goes on when this process has ended.
+ * Mounts the folder, starts its server, and resolves when that answers. The keeper outlives this process.
  *
  * @returns the process id of the keeper
+ * @throws INTERNAL if mounting fails or the server doesn't start. The message has their output
  */
 export async function startKeeper(init: KeeperInit): Promise<number> {
   const log = openSync(init.logPath, 'w', 0o600)

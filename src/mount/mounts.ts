@@ -13,7 +13,7 @@ export interface MountedFolder {
 /** The beginning of the first column of `df`. The path of the cluster follows. */
 export const SOURCE_PREFIX = 'dps:'
 
-/** Lists the clusters that are mounted, from the kernel's own table. */
+/** Lists the clusters that are mounted. @param table in the format of `/proc/self/mountinfo`, see proc(5) */
 export function listMounts(table = readFileSync('/proc/self/mountinfo', 'utf8')): MountedFolder[] {
   return table.split('\n').flatMap((line) => {
     const [own = '', others = ''] = line.split(' - ')
@@ -38,7 +38,7 @@ export interface UnmountOptions {
   isLazy?: boolean
 }
 
-/** @throws FAILED_PRECONDITION while programs use the folder */
+/** @throws FAILED_PRECONDITION while programs use the folder, INTERNAL for any other failure */
 export async function unmount(
   folder: string,
   { isLazy = false }: UnmountOptions = {},

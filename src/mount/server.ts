@@ -52,7 +52,12 @@ export interface MountServerInit {
   isSuccessor: boolean
 }
 
-/** Resolves when the folder was unmounted. `onReady` is called once requests are answered. */
+/**
+ * Answers the kernel's FUSE requests (`include/uapi/linux/fuse.h`), and resolves when the folder was unmounted.
+ *
+ * @param onReady called once requests are answered
+ * @throws FAILED_PRECONDITION if `init.path` is no folder. The first server of a mount also fails without a node
+ */
 export async function serveMount(init: MountServerInit, onReady: () => void): Promise<void> {
   const { fd, isSuccessor, onFailure } = init
   const link = new NodeLink(init)

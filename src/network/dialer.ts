@@ -32,7 +32,7 @@ export class PeerLine {
     this.#received = received
   }
 
-  /** Counted before the decryption, so it also grows while a large frame arrives on a slow link. */
+  /** Bytes received on the connection. Counted before decryption, so it also grows while a large frame is arriving. */
   get receivedBytes(): number {
     return this.#received.bytes
   }
@@ -102,7 +102,7 @@ export class Dialer {
     }
   }
 
-  /** Connects to a member through another one. */
+  /** Connects to a member through another one, which acts as a relay. */
   dialThrough(relay: PeerLine, peerId: string, signal: AbortSignal): Promise<PeerLine> {
     return this.#open(peerId, (upgrader) => dialThrough(relay.connection, peerId, upgrader, signal))
   }

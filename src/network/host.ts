@@ -216,7 +216,7 @@ export class Host implements Part, StreamOpener {
     }
   }
 
-  /** Only for code in this module. Other modules use the methods. */
+  /** Only for code in this module. Other modules use the methods. @throws FAILED_PRECONDITION before the start */
   get libp2p(): DpsLibp2p {
     if (this.#node === undefined)
       throw new DpsError('FAILED_PRECONDITION', 'the host is not running')
@@ -229,6 +229,7 @@ export class Host implements Part, StreamOpener {
     return this.#store
   }
 
+  /** The protocol id of the Kademlia DHT that this node uses. */
   get kadProtocol(): string {
     return kadProtocolOf(this.#init)
   }
@@ -238,7 +239,7 @@ export class Host implements Part, StreamOpener {
     return this.#init.membersOnly !== true || this.#members.isMember(peerId)
   }
 
-  /** Addresses of this node for other peers, with its peer id. Empty before the start. */
+  /** Multiaddrs of this node for other peers, with its peer id. Empty before the start. */
   addrs(): string[] {
     return this.#node?.getMultiaddrs().map((addr) => addr.toString()) ?? []
   }
@@ -296,7 +297,11 @@ export class Host implements Part, StreamOpener {
     return peerId
   }
 
-  /** Closes all connections to the peer. It is not redialled until either side connects again. */
+  /**
+   * Closes all connections to the peer. It is not redialled until either side connects again.
+   *
+   * @throws INVALID_ARGUMENT if `peer` is not a peer id, NOT_FOUND if the peer is not connected
+   */
   async disconnect(peer: string, options: AbortOptions = {}): Promise<void> {
     const peerId = parsePeerId(peer)
     if (!this.isConnected(peer)) {
@@ -307,17 +312,21 @@ export class Host implements Part, StreamOpener {
     await this.libp2p.hangUp(peerId, options)
   }
 
-  /** Adds addresses from another source, so that the peer can be dialled by its id. */
+  /** Adds multiaddrs from another source, so that the peer can be dialled by its id. */
   learn(peerId: string, addrs: readonly string[], options: AbortOptions = {}): Promise<void> {
     return this.#addresses.learn(peerId, addrs, options)
   }
 
-  /** Returns the known addresses of the peer, without its id. */
+  /** Returns the known multiaddrs of the peer, without its id. */
   addrsOf(peerId: string, options: AbortOptions = {}): Promise<string[]> {
     return this.#addresses.of(peerId, options)
   }
 
-  /** Measures one round trip in milliseconds, on a new stream. Connects first if necessary. */
+  /**
+   * Measures one round trip in milliseconds, on a new stream. Connects first if necessary.
+   *
+   * @throws UNAVAILABLE if the peer can't be reached, DEADLINE_EXCEEDED if it doesn't answer in time
+   */
   async ping(peer: string, options: AbortOptions = {}): Promise<number> {
     const stream = await this.openStream(peer, PING_PROTOCOL, options)
     const latencyMs = await pingOn(stream, this.#clock, peer, options)
@@ -341,7 +350,11 @@ export class Host implements Part, StreamOpener {
     return matchPeer(prefixOrName, names, (peerId) => this.#members.isMember(peerId))
   }
 
-  /** Connects if necessary. Fails with UNIMPLEMENTED if the peer doesn't speak the protocol. */
+  /**
+   * Connects if necessary.
+   *
+   * @throws UNAVAILABLE if the peer can't be reached, UNIMPLEMENTED if it doesn't support the protocol
+   */
   openStream(peerId: string, protocol: string, options: AbortOptions = {}): Promise<Stream> {
     return this.#streams.open(peerId, protocol, options)
   }
@@ -372,7 +385,11 @@ export class Host implements Part, StreamOpener {
     if (!this.#stopping.signal.aborted) await this.#node?.unhandle(protocol)
   }
 
-  /** Lets a peer that has shown the token of a device use this node as a relay. @returns ends that */
+  /**
+   * Lets a peer that has shown the token of a device use this node as a relay.
+   *
+   * @returns a function that ends this permission. Call it only once
+   */
   admitDevice(peerId: string): () => void {
     const count = (by: number) => {
       const now = (this.#devices.get(peerId) ?? 0) + by

@@ -41,8 +41,13 @@ import { metadataPlane } from './metadata.js'
 import type { NodeSettings } from './settings.js'
 import { type Storage, storageOf } from './storage.js'
 
-/** A complete peer. Start it only once; a stopped node can't be started again. */
+/**
+ * A complete peer. Start it only once; a stopped node can't be started again.
+ *
+ * Until `start` has resolved, `peerId`, `api`, `createLogin` and `addrs` throw FAILED_PRECONDITION.
+ */
 export class DpsNode {
+  /** A random UUID that tells this run of the node from earlier and later ones. */
   readonly instanceId = randomUUID()
   /** Resolves when a client has asked the node to stop, or when the node was stopped. */
   readonly stopped: Promise<void>
@@ -59,22 +64,23 @@ export class DpsNode {
     })
   }
 
+  /** The libp2p peer id in base58btc, like `12D3KooW…`. It stays the same as long as the identity key does. */
   get peerId(): string {
     return this.#parts().peerId
   }
 
-  /** URL of the API, and the token that it requires. */
+  /** URL of the API, and the token that it requires. The token must not be logged. */
   get api(): { url: string; token: string } {
     const { api, token } = this.#parts()
     return { url: api.url, token }
   }
 
-  /** Returns an address that opens the web app, logged in. It works once and must not be logged. */
+  /** Returns a URL that opens the web app, logged in. It works once and must not be logged. */
   createLogin(): string {
     return this.#parts().api.createLogin()
   }
 
-  /** Addresses that the node listens on, each with the peer id. Empty without a network. */
+  /** The multiaddrs at which peers can reach this node, each with `/p2p/<peer id>`. Empty without a network. */
   addrs(): string[] {
     return this.#parts().host?.addrs() ?? []
   }
@@ -82,8 +88,9 @@ export class DpsNode {
   /**
    * Starts all parts. If one fails, those that had started are stopped again.
    *
-   * @throws FAILED_PRECONDITION (exit 10 without a data directory, 11 when it is in use; also
-   * when a port is taken), DATA_LOSS, RESOURCE_EXHAUSTED.
+   * @throws FAILED_PRECONDITION if the node was started or stopped before, a port is taken, or the data directory is in
+   * use (`exitCode` 11). With `offline`, also if there is no data directory (`exitCode` 10)
+   * @throws DATA_LOSS if stored data is damaged, RESOURCE_EXHAUSTED if the disk is full
    */
   async start(): Promise<void> {
     if (this.#starting !== undefined || this.#stopping !== undefined) {

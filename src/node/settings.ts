@@ -30,6 +30,7 @@ export interface NodeSettings {
   /** With `isHostName`, no name was chosen: see {@link nodeNameOf}. `memoryBytes` 0: automatic. */
   node: { name: string; isHostName?: boolean; zone: string; mode: Mode; memoryBytes: number }
   network: {
+    /** Multiaddrs, like `/ip4/0.0.0.0/tcp/4101`. So are `announce` and `bootstrap`. */
     listen: string[]
     announce: string[]
     bootstrap: string[]
@@ -65,7 +66,7 @@ export interface NodeSettings {
     guestStaleReadsMs: number
   }
   s3: {
-    /** HOST:PORT for S3 programs only. Empty: they use the port of the API. */
+    /** HOST:PORT for S3 clients only. Empty: they use the port of the API. */
     listen: string
     /** Domains of virtual-hosted addresses. */
     domains: readonly string[]
@@ -172,7 +173,7 @@ export function withoutSecretSettings(settings: NodeSettings): unknown {
   return copy
 }
 
-/** The name of a node for which none was chosen. */
+/** The default name of a node: the host name up to its first dot, as at most 63 letters, digits, `_` and `-`. */
 export function hostNameAsName(): string {
   const name = (hostname().split('.')[0] ?? '').replace(/[^A-Za-z0-9_-]+/g, '-').slice(0, 63)
   return name.replace(/^[-_]+/, '') || 'node'

@@ -6,8 +6,7 @@
  * Non-goals: deciding what is logged; sending logs anywhere (they go to stderr).
  *
  * @example
- * const log = await createLog({ level: 'info', format: 'json', bindings: { node_id, instance_id }
- * })
+ * const log = await createLog({ level: 'info', format: 'json', bindings: { node_id, instance_id } })
  * const scope = log.child({ component: 'exchange' })
  * scope.warn({ peer, request_id }, 'sent bytes that do not match their CID')
  */

@@ -17,7 +17,7 @@ export const LOG_FORMATS = ['pretty', 'json'] as const
 export type LogFormat = (typeof LOG_FORMATS)[number]
 
 /**
- * Fields of a log line. The named ones are documented and stable (docs/architecture). Others may be
+ * Fields of a log line. The named ones are stable (docs/formats.md#logs). Others may be
  * added where a line needs them, in snake_case. `err` accepts any thrown value.
  */
 export interface LogFields {
@@ -41,6 +41,7 @@ export interface LogFn {
   (fields: LogFields, message: string): void
 }
 
+/** A structured logger with the interface of pino. */
 export interface Log {
   trace: LogFn
   debug: LogFn
@@ -185,7 +186,7 @@ export const silentLog: Log = {
   isLevelEnabled: () => false,
 }
 
-/** What every part needs that works in the background. */
+/** The dependencies of every part that has a background worker. */
 export interface WorkerComponents extends PacedWorkerComponents {
   log: Log
 }

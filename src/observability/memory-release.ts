@@ -28,9 +28,10 @@ const GROWTH_BYTES_MIN = 32 * 2 ** 20
 const COLLECT_AGAIN_MS = 100
 
 /**
- * For this process. Undefined unless it may collect its garbage (`--expose-gc`), as `bin/dps-node.cjs` allows it.
+ * Returns a part that runs V8's garbage collector when the process is idle after a load. Undefined without
+ * `--expose-gc`, which `bin/dps-node.cjs` sets.
  *
- * @param before frees what the collector can't
+ * @param before called before each collection, to free memory that the collector can't
  */
 export function processMemoryRelease(
   log: Log,

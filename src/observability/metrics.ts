@@ -42,6 +42,7 @@ export class Metrics {
   /** Runs before the first scrape. */
   #prepare: (() => void) | undefined
 
+  /** The HTTP `content-type` of {@link text}: the Prometheus text format. */
   get contentType(): string {
     return this.#registry.contentType
   }

@@ -16,6 +16,7 @@ const TRACEPARENT_PATTERN =
 
 /** Identifies a request in the logs of every node that works on it. */
 export interface RequestIds {
+  /** 1 to 64 letters, digits, `.`, `_` and `-`. */
   requestId?: string
   /** The trace that the request belongs to (W3C Trace Context): 32 hex digits. */
   traceId?: string
@@ -43,6 +44,7 @@ export function newRequestId(): string {
   return randomHex(REQUEST_ID_BYTES)
 }
 
+/** Returns a random trace id of 32 hex digits (W3C Trace Context). */
 export function newTraceId(): string {
   return randomHex(TRACE_ID_BYTES)
 }
@@ -57,7 +59,7 @@ export function traceIdOf(traceparent: unknown): string | undefined {
   return parseTraceparent(traceparent)?.traceId
 }
 
-/** Returns the id of the span in which the caller has sent this header. */
+/** Returns the parent id of a `traceparent` header: the caller's span, 16 hex digits. Undefined if it is invalid. */
 export function callersSpanOf(traceparent: unknown): string | undefined {
   return parseTraceparent(traceparent)?.spanId
 }
@@ -76,7 +78,7 @@ export function requestIdsOf({ requestId, traceId }: RequestIds): RequestIds {
   return ids
 }
 
-/** The same as fields of a log line, without those that are empty. */
+/** Returns the ids as the log fields `request_id` and `trace_id`, without those that are empty. */
 export function idFieldsOf({ requestId, traceId }: RequestIds): LogFields {
   const fields: LogFields = {}
   if (requestId) fields.request_id = requestId

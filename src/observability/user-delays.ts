@@ -21,6 +21,7 @@ export interface UserDelaysComponents {
   timers: Pick<Timers, 'after'>
 }
 
+/** Throttles background work while the latency of users' requests is higher than usual. */
 export class UserDelays {
   readonly #components: UserDelaysComponents
   readonly #usualMs = new Map<string, number>()
@@ -33,7 +34,11 @@ export class UserDelays {
     this.#components = components
   }
 
-  /** @param kind one of a fixed list of names. Requests of one kind usually take a similar time */
+  /**
+   * Records the latency of a user's request.
+   *
+   * @param kind one of a fixed list of names. Requests of one kind usually take a similar time
+   */
   observe(kind: string, durationMs: number): void {
     const usualMs = this.#usualMs.get(kind) ?? Math.min(durationMs, NOTICED_MS)
     if (durationMs > Math.max(NOTICED_MS, SLOW_FACTOR * usualMs)) {
@@ -54,7 +59,10 @@ export class UserDelays {
     this.#slowAnywhereAtMs = this.#components.clock.monotonicMs()
   }
 
-  /** Background work calls this after each small step. All callers rest together. */
+  /**
+   * Background work calls this after each small step. For a second after a slow request, it pauses so that the work
+   * gets a fifth of the time. All callers pause together.
+   */
   async rest({ signal }: AbortOptions = {}): Promise<void> {
     this.#resting ??= this.#beginRest()
     if (this.#resting !== undefined) await raceSignal(this.#resting, signal)

@@ -1,7 +1,7 @@
 /**
- * Reads the formats in which strangers write to several modules: XML and IP addresses.
+ * Parses untrusted input that several modules receive: XML and IP addresses.
  *
- * Goals: one reader for each format, which is a kept library with our limits around it.
+ * Goals: one parser for each format: a maintained library, with our limits around it.
  * Non-goals: formats that only one module reads, and the messages of `protos/`.
  */
 export { isLoopback, networkOf, parseIp } from './ip.js'

@@ -3,15 +3,15 @@ import { isIP } from 'node:net'
 import ipaddr from 'ipaddr.js'
 
 /**
- * Reads an address without its zone. An IPv4 address in the form of IPv6, as sockets for both give it, becomes IPv4.
- * Returns undefined for names and other text.
+ * Parses an address and drops its zone (`%eth0`). An IPv4-mapped IPv6 address (RFC 4291, 2.5.5.2), as dual-stack
+ * sockets report it, becomes IPv4. Returns undefined for names and other text.
  */
 export function parseIp(text: string): ipaddr.IPv4 | ipaddr.IPv6 | undefined {
   const [address = ''] = text.split('%')
   return isIP(address) === 0 ? undefined : ipaddr.process(address)
 }
 
-/** Whether this is an address that only reaches this machine. No name is, not even `localhost`. */
+/** Whether this is a loopback address: in 127.0.0.0/8, or `::1`. False for all names, even `localhost`. */
 export function isLoopback(address: string): boolean {
   return parseIp(address)?.range() === 'loopback'
 }

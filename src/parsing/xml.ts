@@ -19,10 +19,12 @@ const PIECE_CHARACTERS = 32 * 1024
 const longDocuments = new SerialQueue()
 
 /**
- * Returns the root element. Document types are refused, so no document can define entities. The caller limits the length.
+ * Parses an XML 1.0 document, and returns its root element. Document types are refused, so no document can define
+ * entities. The caller limits the length.
  *
  * @param isLenient also read documents that aren't well-formed, as far as that is possible
- * @throws INVALID_ARGUMENT
+ * @throws INVALID_ARGUMENT if it is malformed, has a document type, is nested 32 elements deep, or has more than
+ * 100,000 elements and attributes
  */
 export function parseXmlTree(text: string, { isLenient = false } = {}): Promise<XmlTag> {
   // XML 1.0, 2.11.

@@ -4,6 +4,7 @@ import { type Disk, grouped, type Limits, limitsOf, type Scheme, sum } from './l
 /** A disk, or parts that stay next to each other: the nodes of a zone, or the disks of a node. */
 export type Section = { readonly disk: Disk; readonly share: number } | readonly Section[]
 
+/** The average number of an extent's shards that each disk gets, grouped by zone and node. */
 export interface Layout {
   readonly scheme: Scheme
   /** The shards of a new extent. May be less than the scheme says: there are never two copies on one node. */

@@ -15,6 +15,7 @@ export interface Disk {
  * `needed` 1.
  */
 export interface Scheme {
+  /** The number of copies, or of data and parity shards together. */
   shards: number
   /** The number of shards from which the extent can be read. */
   needed: number

@@ -1,7 +1,8 @@
 /**
- * Chooses disks with a ruler: all disks lie on a line in random order, each as long as its share. A ruler with marks
- * at equal distances is put down at a random place, and the disks under its marks get the shards. So each disk gets
- * its share on average, and no limit can be exceeded, because no part is longer than its limit times the distance.
+ * Chooses disks by systematic sampling with unequal probabilities (Madow, "On the Theory of Systematic Sampling, II",
+ * 1949). All disks lie on a line in random order, each as long as its share. A ruler with marks at equal distances
+ * is put down at a random place, and the disks under its marks get the shards. So each disk gets its share on
+ * average, and no limit can be exceeded, because no part is longer than its limit times the distance.
  */
 import type { Layout, Section } from './layout.js'
 import type { Disk, Limits } from './limits.js'
@@ -16,7 +17,7 @@ interface Length {
  * Chooses the disks for a new extent, one for each shard. Call it only once for an extent: after a change of the
  * cluster it would choose others, and moving everything there would be useless.
  *
- * @param key an integer, for example the number of the extent
+ * @param key the seed of the random choice: an integer, for example the number of the extent
  */
 export function place({ shards, parts }: Layout, key: number): Disk[] {
   const random = randomOf(key)

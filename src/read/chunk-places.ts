@@ -21,6 +21,7 @@ export interface ChunkPlace {
   /** The first chunk of a file is number 0. */
   index: number
   cid: string
+  /** Offset of the chunk's first byte in the file. */
   offset: number
   sizeBytes: number
   /** Peer ids of this node and of connected members, if they have the chunk now. */
@@ -33,7 +34,11 @@ export interface ChunkPlacesComponents {
   peerId: string
 }
 
-/** Yields pages in the order of the file. @throws INVALID_ARGUMENT for a folder */
+/**
+ * Lists the chunks of a file with the nodes that have them, in pages of up to 512.
+ *
+ * @throws INVALID_ARGUMENT for a folder
+ */
 export async function* chunkPlaces(
   { store, network, peerId }: ChunkPlacesComponents,
   file: CID,

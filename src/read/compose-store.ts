@@ -28,9 +28,11 @@ interface ComposeStoreOptions extends AbortOptions {
 }
 
 /**
+ * Returns the storage for `composeFile`. New chunks go to this disk.
+ *
  * @param options.lease protects new chunks
  * @param options.sink also gets the new chunks and manifests
- * @param options.load loads existing chunks and manifests. By default they must be on this disk
+ * @param options.load loads existing chunks and manifests. By default they must be on this disk (UNAVAILABLE)
  */
 export function composeStoreOf(
   { store, hashes }: ComposeStoreComponents,

@@ -58,6 +58,10 @@ interface Layout {
   index?: Promise<SegmentIndex> | undefined
 }
 
+/**
+ * Wraps a session, so that it can also read segmented and erasure coded files. `fetch` then also throws DATA_LOSS if
+ * too few shards can be reached.
+ */
 export class ExtentSession implements ContentSession {
   readonly #components: ExtentSessionComponents
   readonly #root: CID

@@ -22,6 +22,7 @@ import type { FetchEvent, FetchOptions } from './types.js'
 const ARRIVING_BYTES_MAX = 4 * 1024 * 1024
 /** The chunks of an interrupted get stay for this long, so that the get can continue. */
 const LEASE_TTL_MS = 3600 * 1000
+/** By default, a fetch fails when no peer answers for this long. */
 export const FETCH_TIMEOUT_MS = 30_000
 
 export interface FetcherComponents extends FetchRunComponents {
@@ -42,6 +43,7 @@ export interface BlockOptions extends AbortOptions, Omit<BlockRef, 'cid'> {
   isTransient?: boolean
 }
 
+/** Loads blocks from this disk or from peers, and stores those that are new. Throws the errors of `ContentSession`. */
 export class Fetcher {
   readonly #components: FetcherComponents
   /** Chunks and manifests that are being written to the store, by digest. */
@@ -53,8 +55,12 @@ export class Fetcher {
   }
 
   /**
-   * Stores everything below `cid`: durable (and pinned if requested) when the summary comes. Without a pin, a full
-   * disk is no error: `into` gets the bytes all the same, and a notice says that they were not stored.
+   * Stores everything below `cid`: durable (and pinned if requested) when the summary comes. Without a pin, a disk that
+   * becomes full is no error: a notice says that the content was not stored.
+   *
+   * @param options.from the id of a peer that has the content
+   * @throws RESOURCE_EXHAUSTED if the content can't fit on the disk or a folder has too many entries, DATA_LOSS if a
+   * file doesn't match its sha2-256
    */
   fetch(
     cid: CID,
@@ -138,7 +144,10 @@ export class Fetcher {
     ).root(cid, signal)
   }
 
-  /** Returns a function that loads manifests from the store or from peers, and stores them: without a lease only if there is room. */
+  /**
+   * Returns a function that loads blocks from the store or from peers, and stores them. Without a lease, it stores them
+   * only if there is room.
+   */
   loader(session: ContentSession, lease?: Lease): LoadManifest {
     const cache = lease === undefined ? new CacheWrites(this.#components.store) : undefined
     return (cid, options) => this.loadBlock(cid, session, lease, { ...options, cache })
@@ -149,7 +158,11 @@ export class Fetcher {
     return (cid, options) => this.loadBlock(cid, session, undefined, { ...options, ahead: true })
   }
 
-  /** Loads one manifest or chunk from the store or from peers. */
+  /**
+   * Loads one manifest or chunk from the store or from peers.
+   *
+   * @throws INVALID_ARGUMENT if a peer's manifest is malformed
+   */
   async loadBlock(
     cid: CID,
     session: Pick<ContentSession, 'fetch'>,

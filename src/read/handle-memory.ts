@@ -20,6 +20,7 @@ export interface HandleMemoryInit {
   idleMs?: number
 }
 
+/** Limits the cache of all open handles together. It evicts from the least recently used handle first. */
 export class HandleMemory {
   readonly #init: Required<HandleMemoryInit>
   /** The shares that hold something, the least recently used first. */

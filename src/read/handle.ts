@@ -103,6 +103,7 @@ export class ContentHandle {
     return this.#kind
   }
 
+  /** Size of the file, or of all content below the folder. */
   get sizeBytes(): number {
     return this.#sizeBytes
   }
@@ -136,6 +137,7 @@ export class ContentHandle {
    * them: they may be a view on memory that other reads use. Reads that follow each other load
    * ahead, others load only what they need.
    * @param length at most 8 MiB
+   * @throws INVALID_ARGUMENT for a folder, a negative number or a larger length; CANCELLED after {@link close}
    */
   async read(offset: number, length: number, { signal }: AbortOptions = {}): Promise<Uint8Array> {
     if (length > READ_BYTES_MAX) {
@@ -165,7 +167,7 @@ export class ContentHandle {
     return piece.length <= COPIED_BYTES_MAX ? new Uint8Array(piece) : piece
   }
 
-  /** Yields the bytes in order, chunk by chunk. The same limits and failures as {@link read}. */
+  /** Yields the bytes in order, chunk by chunk. Fails like {@link read}, but the length has no limit. */
   async *stream(
     options: AbortOptions & { offset?: number; length?: number } = {},
   ): AsyncGenerator<Uint8Array> {

@@ -1,5 +1,5 @@
 /**
- * The one way out: reads a content by its CID, wherever its chunks are.
+ * The read path: reads a content by its CID, wherever its chunks are.
  *
  * Goals: every byte is verified. A range costs only its own chunks. An interrupted get can be resumed.
  * Callers don't notice whether chunks come from this disk, from a holder or from erasure coded slices.

@@ -7,6 +7,7 @@ import { getOrDamaged } from './fetch-run.js'
 
 const LOOKUP_CHUNKS = 512
 
+/** The chunks of a content that are not on this disk: their number and their total size. */
 export interface Missing {
   chunks: number
   sizeBytes: number

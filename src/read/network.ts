@@ -1,5 +1,5 @@
 /**
- * The functions of other peers that the files service uses. Without a network (`offlineNetwork`), content
+ * The interface through which reads and writes reach other peers. Without a network (`offlineNetwork`), content
  * that is not stored here can't be found, and announcements wait for the next start of the node.
  */
 
@@ -23,9 +23,10 @@ export interface BlockRef {
 /** The peers that may have the chunks of one root, for one fetch. */
 export interface ContentSession {
   /**
-   * Fetches a chunk or manifest and verifies it. With `into`, the bytes are written there; it
-   * must have exactly the right length. @throws NOT_FOUND when no peer has it, UNAVAILABLE when
-   * those that have it can't be reached.
+   * Fetches a chunk or manifest and verifies it.
+   *
+   * @param into receives the bytes. It must have exactly the right length
+   * @throws NOT_FOUND if no peer has it, UNAVAILABLE if those that have it can't be reached
    */
   fetch(ref: BlockRef, into?: Uint8Array, options?: AbortOptions): Promise<Uint8Array>
   /** Ids of the peers that sent data. */
@@ -46,7 +47,9 @@ export type SessionWrapper = (root: CID, open: () => ContentSession) => ContentS
 
 export const ONLY_PEERS: SessionWrapper = (_, open) => open()
 
+/** Fetches, announces and copies contents between peers. See `SwarmNetwork` and {@link offlineNetwork}. */
 export interface FilesNetwork {
+  /** Opens a session for the blocks below `root`. The caller must close it. */
   openSession(root: CID, options: SessionOptions): ContentSession
   /** Announces now. Returns false when it took longer than `waitMs` or no peer was connected. */
   announce(roots: readonly CID[], waitMs: number, signal?: AbortSignal): Promise<boolean>
@@ -86,6 +89,7 @@ export interface FilesNetwork {
 /**
  * The network of a command without a running node. It stores no announcements, because every
  * start of a node announces the pins.
+ * Calls that need a peer throw UNAVAILABLE with the reason NODE_NOT_RUNNING.
  */
 export function offlineNetwork(dataDir: string, wrapSession = ONLY_PEERS): FilesNetwork {
   const offline = async () => {

@@ -25,6 +25,7 @@ interface SharedExtent {
   closing: AbortController
 }
 
+/** A cache of open erasure coded extents: the last four, each for ten seconds. */
 export class OpenExtents {
   readonly #components: SlicedExtentComponents
   /** By the file_id of the first slice. */
@@ -40,7 +41,7 @@ export class OpenExtents {
     this.#components = components
   }
 
-  /** Close the result once. */
+  /** Opens an extent, or shares one that is open already. Close the result exactly once. */
   open(coding: Pick<ExtentCoding, 'slices'>): OpenExtent {
     const key = Buffer.from(coding.slices[0]!).toString('latin1')
     const shared = this.#kept.get(key) ?? this.#keep(key, coding)

@@ -41,6 +41,7 @@ const RECENT_BYTES_MAX = 16 * 1024 * 1024
 /** Chunks that are loading or were loaded last, by digest. All extents of a file share them. */
 export type SharedChunks = LRUCache<string, Promise<Uint8Array | undefined>>
 
+/** Creates an empty LRU cache of 16 MiB for {@link SlicedExtent.open}. */
 export function sharedChunks(): SharedChunks {
   return new LRUCache({ maxSize: RECENT_BYTES_MAX })
 }
@@ -50,10 +51,12 @@ export interface SlicedExtentComponents {
   network: Pick<FilesNetwork, 'openSession' | 'membersWith'>
 }
 
+/** An open erasure coded extent. It reads chunks from their holders, and rebuilds missing ones from the parity. */
 export class SlicedExtent {
   /** The name of the slice from which the map was read. */
   readonly name: SliceHead['name']
   readonly map: StripeMap
+  /** The chunk that contains the map. */
   readonly encoded: StripedChunk
   readonly #components: SlicedExtentComponents
   readonly #session: ContentSession
@@ -152,12 +155,13 @@ export class SlicedExtent {
     return keys.map((key) => cidOf('manifest', digestOfKey(key)))
   }
 
+  /** Whether a block belongs to this extent. It may still be unreadable. */
   has(digest: Digest): boolean {
     const key = digestKey(digest)
     return this.#chunks.has(key) || this.#blocks.has(key)
   }
 
-  /** @throws DATA_LOSS if too few chunks of the stripe are left */
+  /** @throws NOT_FOUND if the block is not in this extent, DATA_LOSS if too few shards of its stripe are left */
   async get(digest: Digest, options: AbortOptions): Promise<Uint8Array> {
     const load = (chunk: Pick<StripedChunk, 'digest'>) => {
       return raceSignal(this.#load(chunk.digest), options.signal)

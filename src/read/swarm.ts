@@ -79,6 +79,7 @@ export interface SwarmNetworkInit {
   strategy: 'roots' | 'all' | 'none'
 }
 
+/** The network of a running node. It searches the providers of private contents only among the cluster's members. */
 export class SwarmNetwork implements FilesNetwork {
   /** Says why the cluster can't read a content now. Set by the part that knows. */
   whyUnreadable: (root: CID) => Promise<Unreadable | undefined> = async () => undefined

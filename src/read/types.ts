@@ -37,8 +37,11 @@ export interface StatResult {
   chunkSizeBytes: number
   /** Hexadecimal; `pending` for a composed file whose hash is not known yet; empty for a directory. */
   sha256: string
+  /** `fixed`, `fastcdc` or `composed`. Empty for a directory, an empty file, or the CID of a chunk. */
   chunking: string
+  /** This node if it has the whole content, and the providers that were found within a second. */
   copies: CopyResult[]
+  /** The part of `sizeBytes` that is on this node's disk. */
   localBytes: number
   /** `recursive`, or empty when it is not pinned. */
   pinned: string
@@ -77,6 +80,6 @@ export interface PinInfo {
   sizeBytes: number
   /** Milliseconds since the epoch. */
   createdAt: number
-  /** Undefined when the pin never expires. */
+  /** Milliseconds since the epoch. Undefined when the pin never expires. */
   expiresAt: number | undefined
 }

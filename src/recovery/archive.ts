@@ -57,6 +57,7 @@ const FAILURES_MAX = 100
 const LEASE_TTL_MS = 24 * 3600 * 1000
 const BATCH = 256
 
+/** Exports and imports the history, and manages the key with which it is encrypted. */
 export class HistoryArchive {
   readonly #components: HistoryArchiveComponents
 
@@ -118,7 +119,12 @@ export class HistoryArchive {
     return writtenKey(await memberKeys.create(metadata, options))
   }
 
-  /** Gives this node a key, to read an encrypted file of another cluster. */
+  /**
+   * Gives this node a key, to read an encrypted file of another cluster.
+   *
+   * @param words the 24 words of the key
+   * @throws INVALID_ARGUMENT if they are not a key
+   */
   async addKey(words: string, { signal }: AbortOptions = {}): Promise<WrittenKey> {
     const key = keyOfWords(words)
     signal?.throwIfAborted()

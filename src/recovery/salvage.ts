@@ -42,6 +42,7 @@ interface Opened {
   others: { id: string; path: string }[]
 }
 
+/** The files of a cluster, read from the disks of nodes that don't run. The caller must close it. */
 export class Salvage {
   /** Parts of the directories that can't be read, and why. */
   readonly problems: readonly string[]
@@ -78,7 +79,8 @@ export class Salvage {
   /**
    * Opens all disks, and the newest metadata that can be read.
    *
-   * @throws FAILED_PRECONDITION if a node uses one of the directories, or if none of them has metadata
+   * @throws FAILED_PRECONDITION if a directory is in use or has another format, or if none of them has metadata;
+   * INVALID_ARGUMENT if one is neither a data directory nor a disk
    */
   static async open({ directories, scratch }: SalvageInit): Promise<Salvage> {
     const opened: Opened = { closers: [], disks: [], metadata: [], problems: [], others: [] }

@@ -31,16 +31,19 @@ export interface SavedBlocks {
   explain(fileId: FileId): Omit<MissingParts, 'missingBytes'>
 }
 
+/** Describes a file that could not be restored completely. */
 export interface MissingParts {
   missingBytes: number
   /** Names of other nodes that have copies of the file, or had them. */
   nodes?: string[]
+  /** Why the bytes are missing, for people. */
   reason?: string
 }
 
 const AHEAD_BYTES = 8 * 2 ** 20
 const BATCH_BYTES = 2 * 2 ** 20
 
+/** A read-only namespace with the contents of its files, from salvaged disks or a vault snapshot. */
 export class SavedFiles {
   readonly #view: View
   readonly #blocks: SavedBlocks
@@ -55,7 +58,10 @@ export class SavedFiles {
     return namespaceTotals(this.#view).sizeBytes
   }
 
-  /** @throws NOT_FOUND */
+  /**
+   * @param path in the cluster, like `/photos/a.jpg`
+   * @throws NOT_FOUND if it doesn't exist
+   */
   stat(path: string): SavedEntry {
     return statEntry(this.#view, placeOf(path))
   }
@@ -74,7 +80,7 @@ export class SavedFiles {
     }).catch(unlessLost)
   }
 
-  /** Whether an open file of the right size has the bytes of this one. Loads only manifests. */
+  /** Whether a local file of the right size has the bytes of this content. Compares it with the manifests' digests. */
   async isIn(fileId: FileId, file: FileHandle, { signal }: AbortOptions): Promise<boolean> {
     const compare = async (cid: CID, load: LoadManifest) => {
       for await (const chunk of fileChunks(cid, load)) {
@@ -87,7 +93,7 @@ export class SavedFiles {
   }
 
   /**
-   * Writes a file to an open one, and checks every chunk. Chunks that are there already,
+   * Writes a content to an open local file, and checks every chunk. Chunks that are there already,
    * from an interrupted attempt, are not written again. Chunks that are lost are left out.
    *
    * @returns what is missing, or undefined if the file is complete

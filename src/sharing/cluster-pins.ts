@@ -46,6 +46,7 @@ export interface ClusterPinInfo extends PinInfo {
   policy: string
 }
 
+/** Adds, removes and lists the pins of the whole cluster. */
 export class ClusterPins {
   readonly #components: ClusterPinsComponents
 
@@ -57,7 +58,8 @@ export class ClusterPins {
    * Fetches a content and pins it for the cluster. This replaces a pin of this node. If it fails, the pins stay as they
    * were.
    *
-   * @throws NOT_FOUND if there is no such policy, or if no peer has the content
+   * @throws NOT_FOUND if there is no such policy, or if no peer has the content; FAILED_PRECONDITION for a folder
+   * with an erasure code
    */
   async *add(
     cid: CID,

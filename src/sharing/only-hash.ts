@@ -13,6 +13,7 @@ import { Publisher } from './publish.js'
 
 const SLABS = 8
 
+/** Yields the events of a publish, with the CIDs, but stores nothing. Call `close` to stop its threads. */
 export class OnlyHash {
   readonly #hashes = new HashPool()
   readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })

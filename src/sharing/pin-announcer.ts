@@ -16,7 +16,10 @@ export interface PinAnnouncerComponents {
   log: Log
 }
 
-/** Runs in the background, because a hundred thousand pins must not delay the start. */
+/**
+ * Returns the worker that queues all public kept roots for announcement, once. It runs in the background, because a
+ * hundred thousand pins must not delay the start.
+ */
 export function pinAnnouncer({ references, discovery, log }: PinAnnouncerComponents): PacedWorker {
   const announceAll = async (signal: AbortSignal) => {
     for await (const roots of batches(references.keptRoots({ signal }), ROOTS_PER_BATCH)) {

@@ -92,6 +92,10 @@ export interface FilesComponents {
   peerId: string
 }
 
+/**
+ * Publishes, fetches, reads and pins contents by their CIDs. A method that needs a block from peers throws NOT_FOUND if
+ * none has it, and UNAVAILABLE if those that have it can't be reached.
+ */
 export class FilesService {
   readonly serviceId = 'files'
   readonly #components: FilesComponents
@@ -122,6 +126,7 @@ export class FilesService {
     for (const slabs of this.#slabs) slabs.close()
   }
 
+  /** Publishes files and folders of this machine. @throws the errors of `checkSource`, `chunkingOf` and the store */
   publishPaths(
     sources: readonly PublishSource[],
     options: PublishOptions & { recursive?: boolean },
@@ -130,6 +135,7 @@ export class FilesService {
     return this.#publisher.paths(sources, options, signal)
   }
 
+  /** Publishes a stream of unknown length as one file. @throws the errors of `source`, `chunkingOf` and the store */
   publishStream(
     source: AsyncIterable<Uint8Array>,
     options: PublishOptions,
@@ -138,6 +144,11 @@ export class FilesService {
     return this.#publisher.stream(source, options, signal)
   }
 
+  /**
+   * Publishes a directory of contents that are stored already. The entries may have any order.
+   *
+   * @throws FAILED_PRECONDITION if a content is not stored here, INVALID_ARGUMENT for an invalid or repeated name
+   */
   publishDirectory(
     entries: readonly NewDirectoryEntry[],
     options: PublishOptions,
@@ -146,7 +157,11 @@ export class FilesService {
     return this.#publisher.directory(entries, options, signal)
   }
 
-  /** @param options.from a peer that has the content, so that no search is needed. */
+  /**
+   * Stores a content on this node as cache, without a pin. See `Fetcher.fetch`.
+   *
+   * @param options.from the id of a peer that has the content, so that no search is needed
+   */
   fetch(
     cid: CID,
     options: FetchOptions & { from?: string } = {},
@@ -171,8 +186,10 @@ export class FilesService {
   }
 
   /**
-   * Returns the CID at a path below a directory. @throws NOT_FOUND naming the part that doesn't
-   * exist.
+   * Returns the CID at a path below a directory.
+   *
+   * @param path one name for each level
+   * @throws NOT_FOUND naming the part that doesn't exist, INVALID_ARGUMENT at a symlink or below a file
    */
   async resolve(root: CID, path: readonly string[], options: FetchOptions = {}): Promise<CID> {
     let cid = root
@@ -217,6 +234,9 @@ export class FilesService {
     }
   }
 
+  /**
+   * Describes a content, and searches for its copies for up to a second. Fetches the manifests that are missing here.
+   */
   stat(cid: CID, options: FetchOptions = {}): Promise<StatResult> {
     return this.#withSession(cid, options, (session) => this.#stat(cid, session, options))
   }
@@ -290,10 +310,7 @@ export class FilesService {
     await this.#components.store.barrier(options)
   }
 
-  /**
-   * Removes a pin. The chunks stay on disk until the next collection. @throws NOT_FOUND when it
-   * was not pinned.
-   */
+  /** Removes a pin. The chunks stay on disk until the next collection. @throws NOT_FOUND if it was not pinned */
   async pinRemove(cid: CID, options: AbortOptions = {}): Promise<void> {
     options.signal?.throwIfAborted()
     const { references, network } = this.#components

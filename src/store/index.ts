@@ -4,10 +4,10 @@
  * Goals: a chunk is durable once its barrier resolves. A crash, a full disk or a second process
  * loses nothing. A damaged record is found, reported and stored again. Garbage collection never
  * blocks readers or writers, and gives the space back to the disk.
- * Non-goals: deciding what to keep (see files and durability), talking to peers.
+ * Non-goals: deciding what to keep (see sharing and healing), talking to peers.
  *
  * @example
- * const dir = await DataDir.open('~/.dps', { create: true })
+ * const dir = await DataDir.open('/srv/dps', { create: true })
  * const disks = new Disks({ log }, { paths: dir.paths, ...limits })
  * await disks.start()
  * await disks.chunks.put([{ digest, kind: 'chunk', bytes }])

@@ -6,10 +6,14 @@
  */
 import type { Digest } from '../content/index.js'
 
+/** Protects the chunks of a running operation from garbage collection, until it is released or expires. */
 export interface Lease {
   readonly id: string
+  /** The kind of operation, like `get` or `upload`. */
   readonly purpose: string
-  /** CID of a get, path of a publish. Empty when the operation cannot be resumed. */
+  /**
+   * What the operation works on, so that a later one can find the lease: a CID, a path or a transaction. May be empty.
+   */
   readonly subject: string
   /** Milliseconds since the epoch. Each use of the lease moves this time forward. */
   readonly expiresAt: number
@@ -21,6 +25,7 @@ export interface Lease {
   protect(digests: readonly Digest[]): void
   /** Removes digests that the start sequence covers anyway, to save memory. */
   unprotect(digests: readonly Digest[]): void
+  /** Whether the lease protects a chunk. @param sequence its `ChunkInfo.sequence` */
   covers(digest: Digest, sequence: number): boolean
   /**
    * Saves the protected digests, so that they stay protected after a crash until the lease

@@ -326,7 +326,11 @@ function withPlacements(
   return { items, placements: [...placements.values()].map(({ holders }) => holders) }
 }
 
-/** Puts one entry that needs no transaction: a folder, a symlink, or a file that is stored already. */
+/**
+ * Puts one entry that needs no transaction: a folder, a symlink, or a file that is stored already.
+ *
+ * @throws the reason why the entry was refused, for example ABORTED if it has another version than expected
+ */
 export async function putOne(
   {
     metadata,

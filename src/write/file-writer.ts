@@ -89,6 +89,7 @@ interface Source extends SegmentSource<SharedSegment> {
   manifests?: ReadonlyMap<string, number>
 }
 
+/** Receives the blocks of one file. `Write.beginFile` creates it. End it with `finish` or `complete`. */
 export class FileWriter implements ChunkSink {
   readonly #components: FileWriterComponents
   /** The extent that gets the next chunks. */
@@ -150,15 +151,16 @@ export class FileWriter implements ChunkSink {
     for await (const run of loadedRuns(chunks())) await this.add(run)
   }
 
-  /** Call it when all blocks of the file were added, and no others. */
+  /** Ends the file. Call it when all of its blocks were added, and no others. @throws like {@link complete} */
   finish(cid: CID, sizeBytes: number): Promise<WrittenFile> {
     return this.#fitsOneExtent(sizeBytes) ? this.#alone(cid) : this.complete(cid, sizeBytes)
   }
 
   /**
-   * Sends the blocks that were not added and that no source has.
+   * Ends the file. Sends the blocks that were not added and that no source has.
    *
-   * @throws NOT_FOUND if a block is neither here nor in a source; the errors of {@link add}
+   * @throws NOT_FOUND if a block is neither here nor in a source; RESOURCE_EXHAUSTED if the file needs too many
+   * segments; the errors of {@link add}
    */
   async complete(cid: CID, sizeBytes: number, options: SharingOptions = {}): Promise<WrittenFile> {
     const { wanted, loader, view: read } = this.#components

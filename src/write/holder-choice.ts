@@ -29,6 +29,7 @@ export interface ClusterNode {
   peerId: string
   /** For messages. Empty or missing if the node has none. */
   name?: string
+  /** Its failure domain. Copies are spread over zones. */
   zone: string
   /** False for a part-time node or a witness: its copy doesn't count. Such a node is only in the list of its own puts. */
   isCounted: boolean

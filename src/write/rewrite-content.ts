@@ -7,7 +7,11 @@ import { copiesOfRewrite, mustBeWhole } from './rewrite-plan.js'
 import { checkCopies, type WantedCopies } from './wanted-copies.js'
 import type { Write } from './write.js'
 
-/** @param copiesNow the rewrite fails if it can't make as many */
+/**
+ * The copies that a rewrite of this content must make, by the policies that keep it.
+ *
+ * @param copiesNow the rewrite fails if it can't make as many
+ */
 export function copiesOfContent(
   view: View,
   cid: CID,
@@ -19,8 +23,11 @@ export function copiesOfContent(
 }
 
 /**
+ * Stores a content anew, and makes the cluster use the new extents. Its CID stays the same.
+ *
  * @param write begun with {@link copiesOfContent}
- * @throws ABORTED if the content is gone or has other policies now, and the errors of reading and writing it
+ * @throws ABORTED if the content is gone or has other policies now; UNAVAILABLE with too few copies; the errors of
+ * reading and writing it
  */
 export async function rewriteContent(
   write: Write,

@@ -87,6 +87,7 @@ interface Job {
 /** When each job that was seen is due, and how long it waits after its next failure. */
 type Schedule = Map<string, { dueMs: number; retryMs: number }>
 
+/** Returns the worker, not yet started. Every node runs one. `peerId` is that of this node. */
 export function rewriter(
   components: RewriterComponents,
   { peerId: self }: { peerId: string },

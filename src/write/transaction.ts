@@ -140,7 +140,7 @@ export class WriteTransaction {
   }
 }
 
-/** The name of the leases that other members hold for the chunks of this transaction. */
+/** The name of the leases that other members hold for this transaction's chunks: `<clusterId>/<transactionId>`. */
 export function leaseNameOf({ clusterId, transactionId }: TransactionName): string {
   return `${clusterId}/${transactionId}`
 }

@@ -19,6 +19,7 @@ export interface WantedCopies {
   zones?: number
   /** Set if the put fails with fewer copies: the name of the policy that says so. */
   strictPolicy?: string
+  /** The erasure code of large files. Undefined: whole copies only. */
   code?: ErasureCode
   /** Set if each holder must have a whole file however large it is, because peers of the swarm fetch it from one provider. */
   isWhole?: boolean
@@ -26,7 +27,7 @@ export interface WantedCopies {
   isRewrite?: boolean
 }
 
-/** @throws NOT_FOUND if there is no such policy */
+/** The copies that a new file gets under the policy with this name. @throws NOT_FOUND if there is no such policy */
 export function copiesOfPut(view: View, policy: string): WantedCopies {
   const { minCopies, zones, announce } = policyOf(view, policy)
   const copies = copiesWanted([policy], policiesOf(view))

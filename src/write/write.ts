@@ -101,8 +101,8 @@ interface WriteComponents extends WritesComponents {
 }
 
 /**
- * Repeats a write whose shared segments were removed or rewritten before its commit. `attempt` must begin a new write,
- * and be able to get the bytes again.
+ * Repeats a write whose shared segments were removed or rewritten before its commit (the reason CONTENT_GONE), with
+ * three attempts in all. `attempt` must begin a new write, and be able to get the bytes again.
  */
 export async function repeatIfGone<T>(attempt: () => Promise<T>): Promise<T> {
   for (let left = GONE_ATTEMPTS - 1; ; left--) {
@@ -162,7 +162,7 @@ export class Writes {
     return blockLoader(this.#components, root, { signal })
   }
 
-  /** @throws UNAVAILABLE without a leader */
+  /** Opens a write transaction. The caller must close the write. @throws UNAVAILABLE without a leader */
   async begin(init: WriteInit): Promise<Write> {
     const purpose = init.wanted.isRewrite ? REWRITE_PURPOSE : PUT_PURPOSE
     return new Write(
@@ -371,7 +371,7 @@ export class Write {
     return blockLoader(this.#components, root, { signal: this.#signal })
   }
 
-  /** Call it after the last chunk if somebody waits for the end. Slow holders may then delay it only for a moment. */
+  /** Shortens the timeout for slow holders. Call it after the last chunk if a client waits for the end. */
   shortenTimeout(): void {
     this.#copies.shortenTimeout()
   }
@@ -384,7 +384,7 @@ export class Write {
     return this.#commits.add(item, file)
   }
 
-  /** Resolves when all entries that were added are committed. */
+  /** Resolves when all entries that were added are committed. @throws the error of a command that failed as a whole */
   drain(): Promise<void> {
     return this.#commits.drain()
   }
@@ -405,7 +405,11 @@ export class Write {
     return outcome!
   }
 
-  /** Executes another command that makes the cluster keep what was written. */
+  /**
+   * Executes a command other than `put` that makes the cluster keep what was written. Waits for a barrier first.
+   *
+   * @throws CANCELLED if the write was closed; the errors of the command
+   */
   async execute<T extends 'addSegments' | 'rewriteExtent' | 'rewriteContent' | 'pinContent'>(
     command: CommandOf<T>,
   ): Promise<ResultOf<T>> {
@@ -437,7 +441,7 @@ export class Write {
     return this.#components.metadata.read({ stale: true, signal: this.#signal })
   }
 
-  /** Gives up whatever wasn't committed. The holders keep the blocks until they know what was. */
+  /** Gives up whatever wasn't committed. The holders keep the blocks until they know which ones were committed. */
   close(): void {
     this.#copies.close()
     this.#transaction.abandon()

@@ -7,6 +7,7 @@ import { DpsError, majorityOf } from '../../base/index.js'
 import type { PageName } from '../tree/page.js'
 import { isSignedBy, type NoteSignature } from './note.js'
 
+/** A history block: it seals the metadata at one position of the log. See docs/formats.md#blocks. */
 export interface Block {
   /** The id of the cluster. */
   readonly cluster: string
@@ -21,6 +22,7 @@ export interface Block {
   readonly index: number
   /** The root of the tree with the sealed state. */
   readonly root: PageName
+  /** The numbers of files, folders and symbolic links in the sealed state. */
   readonly files: number
   readonly folders: number
   readonly links: number
@@ -52,6 +54,7 @@ const FIELDS = {
   bytes: /^\d{1,16}$/,
 }
 
+/** The canonical text of a block, which is hashed and signed: a title, then one `name value` line for each field. */
 export function formatBlock(block: Block): string {
   const { timeMs, voters, ...fields } = block
   const values: Record<string, string | number> = {
@@ -66,7 +69,7 @@ export function formatBlock(block: Block): string {
  * Parses the text of a block. Accepts only the exact output of `formatBlock`, so a block has only one text
  * and one hash.
  *
- * @throws INVALID_ARGUMENT
+ * @throws INVALID_ARGUMENT for any other text
  */
 export function parseBlock(text: string): Block {
   if (text.length > BLOCK_TEXT_MAX) throw invalid(`it has ${text.length} characters`)
@@ -123,6 +126,8 @@ export function linkProblem(block: Block, previous: Block | undefined): string |
 /**
  * Returns why the signatures of a block are not valid, or undefined. They don't prove who the voters are: anybody can
  * make a block with voters of their own. Only a block that is known already proves that.
+ *
+ * @throws INVALID_ARGUMENT if a signer is not an Ed25519 peer id
  */
 export function signatureProblem(
   block: Block,

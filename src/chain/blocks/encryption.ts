@@ -12,10 +12,12 @@ const TAG_BYTES = 16
 const HEAD_BYTES = 1 + ID_BYTES + NONCE_BYTES
 
 /**
- * AES-256-GCM. The nonce is calculated from the content, so equal pages stay equal and are stored once. Two encrypted
- * copies only reveal whether their contents are equal.
+ * Deterministic encryption with AES-256-GCM (NIST SP 800-38D). The keys are derived from the secret with HKDF-SHA-256
+ * (RFC 5869). The nonce is an HMAC of the content, so equal pages stay equal and are stored once. Two encrypted copies
+ * only reveal whether their contents are equal.
  */
 export class HistoryKey {
+  /** 32 bytes. */
   readonly secret: Uint8Array
   /** Names the key without revealing it: 8 hexadecimal digits. */
   readonly id: string
@@ -32,6 +34,7 @@ export class HistoryKey {
     this.#nonces = derived('nonce', HISTORY_KEY_BYTES)
   }
 
+  /** Returns the byte 0x07, the key's id (4 bytes), the nonce (12), the ciphertext, and the tag (16). */
   encrypt(bytes: Uint8Array): Uint8Array {
     const nonce = createHmac('sha256', this.#nonces).update(bytes).digest().subarray(0, NONCE_BYTES)
     const cipher = createCipheriv('aes-256-gcm', this.#encryption, nonce)
@@ -85,7 +88,7 @@ export class HistoryKeys {
     return this.#keys.get(id)
   }
 
-  /** @param write must store the text so that only the owner can read it */
+  /** Saves the file with one more key. @param write must store the text so that only the owner can read it */
   add(key: HistoryKey, write: (path: string, text: string) => Promise<void>): Promise<void> {
     return this.#writing.run(async () => {
       const keys = new Map(this.#keys).set(key.id, key)

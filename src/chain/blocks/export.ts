@@ -2,7 +2,9 @@ import { DpsError, FORMAT } from '../../base/index.js'
 
 const START = `dps-history ${FORMAT}`
 
-/** Pages may be encrypted. Then `key` is the id of the key. */
+/**
+ * One line of an exported history (docs/formats.md#exported-histories). For an encrypted page, `key` is the key's id.
+ */
 export type ExportItem =
   | { readonly format: string }
   /** A signed note, and whether the file contains the pages of its state. */
@@ -15,6 +17,7 @@ export interface ExportEnd {
   readonly pages: number
 }
 
+/** The first line of an export. It names the format. */
 export const EXPORT_START: ExportItem = { format: START }
 
 /** The number in the first line of an export of any format. Undefined for other lines. */
@@ -23,7 +26,7 @@ export function formatOfExport(line: string): number | undefined {
   return digits === undefined ? undefined : Number(digits)
 }
 
-/** @returns the line with its newline */
+/** Returns one line of JSON, with its newline. A page is in base64. */
 export function formatExportItem(item: ExportItem): string {
   return `${JSON.stringify(jsonOf(item))}\n`
 }

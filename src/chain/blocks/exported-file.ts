@@ -19,7 +19,7 @@ interface Place {
   length: number
 }
 
-/** The caller must close it. */
+/** An open file with an exported history. The caller must close it. */
 export class ExportedHistory {
   /** The blocks with their signatures, from the first one on. */
   readonly notes: readonly string[]
@@ -52,7 +52,10 @@ export class ExportedHistory {
     this.pages = pages
   }
 
-  /** @throws INVALID_ARGUMENT if the block is damaged */
+  /**
+   * @param height from 1
+   * @throws INVALID_ARGUMENT if the block is damaged, or there is none at this height
+   */
   blockAt(height: number): Block {
     return parseBlock(parseNote(this.notes[height - 1] ?? '').text)
   }
@@ -76,7 +79,8 @@ export function checkSaved({
 }
 
 /**
- * @returns yields each fault, and returns a summary
+ * Checks an exported history. Yields each fault, and returns a summary.
+ *
  * @throws the errors of {@link ExportedHistory.open}
  */
 export async function* checkFile(

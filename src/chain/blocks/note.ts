@@ -34,6 +34,11 @@ const ALGORITHM_ED25519 = 1
 const PEER_ID_PREFIX = Uint8Array.of(0x00, 0x24, 0x08, 0x01, 0x12, 0x20)
 const PEER_ID_TEXT_MAX = 64
 
+/**
+ * Writes a signed note (https://c2sp.org/signed-note): the text, an empty line, and one line for each signature.
+ *
+ * @throws INVALID_ARGUMENT if a signer is not an Ed25519 peer id
+ */
 export function formatNote({ text, signatures }: Note): string {
   const lines = signatures.map(({ signer, signature }) => {
     const bytes = Buffer.concat([keyId(signer, publicKeyOf(signer)), signature])
@@ -45,7 +50,7 @@ export function formatNote({ text, signatures }: Note): string {
 /**
  * Parses a signed note. Accepts only the exact output of `formatNote`. Doesn't check the signatures.
  *
- * @throws INVALID_ARGUMENT
+ * @throws INVALID_ARGUMENT for any other text
  */
 export function parseNote(note: string): Note {
   if (note.length > NOTE_BYTES_MAX) throw invalid(`it has ${note.length} characters`)
@@ -69,7 +74,7 @@ function parseSignature(line: string): NoteSignature {
   return { signer, signature: bytes.subarray(KEY_ID_BYTES) }
 }
 
-/** @throws INVALID_ARGUMENT if the signer is not an Ed25519 peer id */
+/** Verifies an Ed25519 signature (RFC 8032). @throws INVALID_ARGUMENT if the signer is not an Ed25519 peer id */
 export function isSignedBy(text: string, { signer, signature }: NoteSignature): boolean {
   return verify(null, Buffer.from(text), nodeKeyOf(signer), signature)
 }
@@ -90,7 +95,11 @@ function verifierKey(publicKey: Uint8Array): Uint8Array {
   return Uint8Array.of(ALGORITHM_ED25519, ...publicKey)
 }
 
-/** The text that other programs need to check the signatures of a peer: `name+id+key`. */
+/**
+ * The text that other programs need to check the signatures of a peer: `name+id+key`.
+ *
+ * @throws INVALID_ARGUMENT if the signer is not an Ed25519 peer id
+ */
 export function formatVerifier(signer: string): string {
   const publicKey = publicKeyOf(signer)
   const id = Buffer.from(keyId(signer, publicKey)).toString('hex')

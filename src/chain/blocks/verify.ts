@@ -8,6 +8,7 @@ import { parseNote } from './note.js'
 
 export interface ChainFault {
   readonly height: number
+  /** What is wrong with the block at this height, for people. */
   readonly what: string
 }
 
@@ -18,6 +19,7 @@ export interface StoredState {
 
 export interface ChainSummary {
   readonly blocks: number
+  /** The number of blocks with at least one fault. */
   readonly damaged: number
   /** The number of blocks whose state was checked too. */
   readonly states: number

@@ -77,7 +77,7 @@ export class TreeBuilder {
     this.#bottom = bottom
   }
 
-  /** @throws INVALID_ARGUMENT if the row is too large */
+  /** Adds the next row. Keys must ascend in byte order. @throws INVALID_ARGUMENT if the row is too large */
   add(row: TreeRow): void {
     checkRow(row)
     assert(
@@ -108,7 +108,7 @@ export class TreeBuilder {
     return level
   }
 
-  /** @returns the root */
+  /** Writes the remaining pages, and returns the name of the root. */
   finish(): PageName {
     for (const level of this.#levels) {
       level.writer.endPage()

@@ -5,6 +5,7 @@ import { type PageSource, readChild, readPage } from './pages.js'
 /**
  * Moves through the rows of a tree in the order of their keys. On an inner page, the current row stands for
  * everything below it: `enter` goes into it, `next` skips it.
+ * Everything that reads a page, the constructor too, throws DATA_LOSS if the page is missing or damaged.
  */
 export class TreeCursor {
   readonly #pages: PageSource
@@ -20,6 +21,7 @@ export class TreeCursor {
     return this.#path.at(-1)!.page
   }
 
+  /** The index of the current row in {@link page}. */
   get row(): number {
     return this.#path.at(-1)!.row
   }

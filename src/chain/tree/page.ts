@@ -16,6 +16,7 @@ export type TreeRow = readonly [key: Uint8Array, value: Uint8Array]
 const PAGE_NAME_BYTES = 32
 /** Together with the rule that ends pages, these limits keep every page below `PAGE_BYTES_MAX`. */
 export const ROW_KEY_BYTES_MAX = 2048
+/** Largest size of a row: its key and its value together. */
 export const ROW_BYTES_MAX = 24 * 1024
 const PAGE_BYTES_MAX = 2 ** 16 - 1
 /** Each inner page has at least two rows, so 2^32 rows fit below this level. */

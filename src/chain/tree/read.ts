@@ -4,7 +4,12 @@ import { TreeCursor } from './cursor.js'
 import { compareBytes, type Page, type PageName, type TreeRow } from './page.js'
 import { type PageSource, readChild, readPage } from './pages.js'
 
-/** @param cursor any position in the tree. Pages that it has open are not read again */
+/**
+ * Returns the value of a key, as a view on its page. Undefined if the tree doesn't have the key.
+ *
+ * @param cursor any position in the tree. Pages that it has open are not read again
+ * @throws DATA_LOSS if a page is missing or damaged
+ */
 export function getRow(cursor: TreeCursor, key: Uint8Array): Uint8Array | undefined {
   cursor.seek(key)
   if (cursor.isAtEnd || compareBytes(cursor.page.key(cursor.row), key) !== 0) return undefined
@@ -15,6 +20,7 @@ export function getRow(cursor: TreeCursor, key: Uint8Array): Uint8Array | undefi
  * The rows from `gte` up to `lt` (exclusive), in the order of their keys.
  *
  * @param cursor as for {@link getRow}. Nothing else may move it meanwhile
+ * @throws DATA_LOSS if a page is missing or damaged
  */
 export function* rowsOf(
   cursor: TreeCursor,
@@ -44,6 +50,8 @@ export interface RowDifference {
 /**
  * The rows that differ between two trees, in the order of their keys. Pages that both trees have are not
  * read, so the time depends on the number of differences and not on the size of the trees.
+ *
+ * @throws DATA_LOSS if a page is missing or damaged
  */
 export function* diffTrees(
   pages: PageSource,

@@ -18,7 +18,7 @@ export class TreeWalk {
   /** The pages that were found but not read yet. The root has no link. */
   readonly #open = new Map<PageName, PageLink | undefined>()
 
-  /** @param isKnown true for pages that need no visit, nor do those below them */
+  /** @param isKnown true for a page that is skipped, with all pages below it */
   constructor(root: PageName, isKnown: (page: PageLink) => boolean) {
     this.#isKnown = isKnown
     this.#open.set(root, undefined)
@@ -35,7 +35,11 @@ export class TreeWalk {
     this.#open.delete(name)
   }
 
-  /** @throws DATA_LOSS if these are not the bytes of this page, or if it is in a wrong place of the tree */
+  /**
+   * Checks a page that {@link next} has named, and queues its children.
+   *
+   * @throws DATA_LOSS if these are not the bytes of this page, or if it is in a wrong place of the tree
+   */
   add(name: PageName, bytes: Uint8Array): void {
     if (pageName(bytes) !== name) {
       throw new DpsError('DATA_LOSS', `page ${name} is damaged: its bytes have another hash`)

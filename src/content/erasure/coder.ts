@@ -25,8 +25,10 @@ function kernel(): Kernel {
 }
 
 /**
- * Overwrites `parity` with the parity shards of `data`. Data shards may have different lengths, and
- * the parity must be as long as the longest.
+ * Overwrites `parity` with the parity shards of `data`: systematic Reed-Solomon over GF(2^8) with a Cauchy matrix
+ * (see `matrix.ts`). Data shards may have different lengths, and the parity must be as long as the longest.
+ *
+ * @throws INVALID_ARGUMENT unless there are 1 to 16 data shards and at most 4 parity shards
  */
 export function encodeParity(
   data: readonly Uint8Array[],

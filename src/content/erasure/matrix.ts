@@ -1,4 +1,4 @@
-/** From which shards, and with which coefficients, another shard of the same stripe results. */
+/** The Reed-Solomon coding matrix: the coefficients that calculate a shard from other shards of its stripe. */
 import { divide, multiply } from './field.js'
 
 /** Largest number of data shards in a stripe. */

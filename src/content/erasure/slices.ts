@@ -26,6 +26,7 @@ import {
   unpackManifests,
 } from './stripe-map.js'
 
+/** A chunk or manifest that is ready to be stored. */
 export interface NewBlock {
   digest: Digest
   kind: ChunkKind
@@ -161,7 +162,12 @@ async function* derivedManifests(chunks: readonly StripedChunk[]): AsyncGenerato
   }
 }
 
-/** The manifests of all files in an extent, by the key of their digests. */
+/**
+ * The manifests of all files in an extent, by `digestKey`.
+ *
+ * @param packed the bytes of the chunk `StripeMap.manifests`
+ * @throws DATA_LOSS if they are malformed
+ */
 export async function manifestsIn(
   { chunks, leavesOut }: StripeMap,
   packed: Uint8Array,
@@ -184,7 +190,11 @@ export interface SliceHead {
   blocks: Map<string, Uint8Array>
 }
 
-/** @throws DATA_LOSS if the content is not a slice */
+/**
+ * Loads the first three chunks of a slice: its name, the stripe map and the manifests.
+ *
+ * @throws DATA_LOSS if the content is not a slice
+ */
 export async function readSliceHead(
   slice: CID,
   load: (cid: CID) => Promise<Uint8Array>,

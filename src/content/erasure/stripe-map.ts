@@ -13,6 +13,7 @@ import { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './matrix.js'
 /** The most chunks of an extent that can be striped. The map of an extent with more could exceed a chunk. */
 export const STRIPED_CHUNKS_MAX = 16_384
 
+/** The parameters of a Reed-Solomon code, written like `4+2`. */
 export interface ErasureCode {
   /** Number of data shards in a stripe. */
   data: number
@@ -25,6 +26,7 @@ export interface StripedChunk {
   sizeBytes: number
 }
 
+/** Lists all shards of an erasure coded extent. See docs/formats.md#erasure-coding. */
 export interface StripeMap {
   code: ErasureCode
   /** The chunks of all files in the extent, in their order. */
@@ -54,6 +56,7 @@ export function sliceCount({ data, parity }: ErasureCode): number {
   return data + parity
 }
 
+/** Whether a code is supported: 2 to 16 data shards, and 1 to 4 parity shards. */
 export function isErasureCode({ data, parity }: ErasureCode): boolean {
   const isWithin = (value: number, min: number, max: number) =>
     Number.isInteger(value) && value >= min && value <= max
@@ -71,6 +74,7 @@ function stripeCount({ data }: ErasureCode, chunks: number): number {
   return Math.ceil(chunks / data)
 }
 
+/** Returns the shards of a stripe. @param at its number, from 0. The stripe must exist */
 export function stripeAt({ code, chunks, parity }: StripeMap, at: number): Stripe {
   const data = chunks.slice(at * code.data, (at + 1) * code.data)
   const [first] = data
@@ -95,6 +99,7 @@ export function stripeWith(map: StripeMap, digest: Digest): (Stripe & { at: numb
 export interface SliceName {
   /** A random number that all slices of one coding share. Below 2^53. */
   id: number
+  /** The number of the slice, from 0. */
   slice: number
 }
 
@@ -108,7 +113,7 @@ export function sliceName({ id, slice }: SliceName): Uint8Array {
   return out
 }
 
-/** Returns undefined if the chunk has another length, so it isn't the first one of a slice. */
+/** Decodes the first chunk of a slice: u64 id (big-endian), u8 slice. Undefined if it doesn't have 9 bytes. */
 export function sliceNameOf(chunk: Uint8Array): SliceName | undefined {
   if (chunk.length !== NAME_BYTES) return undefined
   const view = new DataView(chunk.buffer, chunk.byteOffset)
@@ -149,6 +154,7 @@ export function slicesBytes(code: ErasureCode, chunks: readonly StripedChunk[]):
   return bytes
 }
 
+/** Encodes the map as one chunk (docs/formats.md#erasure-coding). It must have 1 to 16,384 chunks. */
 export function encodeStripeMap(map: StripeMap): Uint8Array {
   const { code, chunks, manifests, parity, leavesOut } = map
   const isPossible = isErasureCode(code) && chunks.length > 0 && chunks.length <= STRIPED_CHUNKS_MAX

@@ -63,6 +63,10 @@ interface WaitingRead {
 /** Each read of the cluster's state sends a message to all members. Without this pause, that is a tenth of the work of many puts. */
 const READ_PAUSE_MS = 5
 
+/**
+ * Buckets and objects, as S3 sees them. `bucket` and `name` are bare names like `photos`, and a `key` is the rest of
+ * the object's address, like `2026/a.jpg`. Failures without a quorum are those of `Namespace`.
+ */
 export class Buckets {
   readonly multipart: MultipartUploads
   readonly versions: ObjectVersions
@@ -82,6 +86,7 @@ export class Buckets {
     this.public = new PublicBuckets({ metadata: components.metadata })
   }
 
+  /** All buckets, sorted by name. Folders whose names S3 doesn't allow are left out. */
   async list(options: CallOptions = {}): Promise<Bucket[]> {
     const view = await this.#components.metadata.read(options)
     const found = new Map<string, Bucket>()
@@ -95,11 +100,12 @@ export class Buckets {
     return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
+  /** Undefined if there is no such bucket. */
   async find(name: string, options: BucketReadOptions = {}): Promise<Bucket | undefined> {
     return bucketNamed(await this.#components.metadata.read(options), name)
   }
 
-  /** Like {@link find}, before an object is put. While many are put, their callers share the question to the cluster. */
+  /** Like {@link find}, before an object is put. Concurrent callers share one linearizable read. */
   async findForPut(name: string, options: CallOptions = {}): Promise<Bucket | undefined> {
     const view = new Promise<View>((done, failed) => this.#reads.add({ done, failed }))
     return bucketNamed(await raceSignal(view, options.signal), name)
@@ -112,19 +118,23 @@ export class Buckets {
     if (namespace.isBusy) await delay(READ_PAUSE_MS)
   }
 
-  /** @throws NOT_FOUND */
+  /** @throws NOT_FOUND if there is no such bucket */
   async settings(name: string, options: CallOptions = {}): Promise<BucketSettings> {
     const found = bucketIn(await this.#components.metadata.read(options), name)
     if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${name}`)
     return settingsIn(found.info)
   }
 
-  /** Changes some settings of a bucket. Undefined removes one. @throws NOT_FOUND */
+  /**
+   * Changes some settings of a bucket. Undefined removes one.
+   *
+   * @throws NOT_FOUND if there is no such bucket, RESOURCE_EXHAUSTED if the settings are too long
+   */
   set(name: string, changes: BucketSettings, options: CallOptions = {}): Promise<void> {
     return changeSettings(this.#components.metadata, name, changes, options)
   }
 
-  /** @throws ALREADY_EXISTS */
+  /** @throws ALREADY_EXISTS if a bucket or a top-level folder has this name */
   async create(name: string, options: CallOptions = {}): Promise<void> {
     if ((await this.find(name, options)) !== undefined) {
       throw new DpsError('ALREADY_EXISTS', `the bucket ${name} exists`)
@@ -132,7 +142,11 @@ export class Buckets {
     await this.#components.namespace.mkdir(pathOfNames([s3BucketName(name)]), {}, options)
   }
 
-  /** Empty folders don't count. @throws FAILED_PRECONDITION if the bucket has objects or versions, NOT_FOUND */
+  /**
+   * Removes an empty bucket, and aborts its unfinished uploads. Empty folders don't count.
+   *
+   * @throws FAILED_PRECONDITION if the bucket has objects or versions, NOT_FOUND if there is no such bucket
+   */
   async remove(name: string, options: CallOptions = {}): Promise<void> {
     const { metadata, peerId: by } = this.#components
     const found = bucketIn(await metadata.read(options), name)
@@ -153,7 +167,7 @@ export class Buckets {
     for (const upload of uploads) await this.multipart.abort(upload, options)
   }
 
-  /** @throws NOT_FOUND */
+  /** One page of keys, in the byte order of their UTF-8. @throws NOT_FOUND if there is no such bucket */
   async keys(bucket: string, list: ListKeysOptions, options: CallOptions = {}): Promise<KeyPage> {
     const view = await this.#components.metadata.read(options)
     const found = bucketIn(view, bucket)
@@ -167,6 +181,7 @@ export class Buckets {
     return pageOf(objectKeys(view, directoryId, { ...options, from, skip }), list, skip)
   }
 
+  /** The current version of an object. Undefined if the bucket or the key doesn't exist. */
   async object(
     bucket: string,
     key: string,
@@ -179,7 +194,11 @@ export class Buckets {
     return objectOf(key, info)
   }
 
-  /** The caller must close the result. @throws NOT_FOUND */
+  /**
+   * Opens the current version of an object. The caller must close it.
+   *
+   * @throws NOT_FOUND if the bucket or the key doesn't exist
+   */
   async open(bucket: string, key: string, options: CallOptions = {}): Promise<OpenPath> {
     const view = await this.#components.metadata.read(options)
     if (key.endsWith('/') && !bucketIn(view, bucket)?.hasKeys) {
@@ -194,7 +213,8 @@ export class Buckets {
    *
    * @returns the number of its version, unless it is a folder
    * @param options.details called after the last byte of `source`
-   * @throws ABORTED or ALREADY_EXISTS if the object has another version
+   * @throws ABORTED or ALREADY_EXISTS if the object has another version; NOT_FOUND if there is no such bucket;
+   * INVALID_ARGUMENT if the bucket is a folder and the key can't be a path; the errors of `Namespace.putFile`
    */
   async put(
     bucket: string,
@@ -236,7 +256,13 @@ export class Buckets {
     return this.multipart.complete(upload, parts, { ...options, to: { names, parents: isFile } })
   }
 
-  /** Copies an object without its bytes. @param options.details of the copy. @default those of the object */
+  /**
+   * Copies an object. No bytes are copied.
+   *
+   * @param options.details those of the copy. By default, those of the source
+   * @returns the number of the new version
+   * @throws ABORTED if the source no longer has `from.version`; otherwise like {@link put}
+   */
   async copy(
     from: { bucket: string; key: string; version: number },
     to: { bucket: string; key: string },
@@ -269,7 +295,13 @@ export class Buckets {
     return composeObject(this.#components.namespace, object, [file], options)
   }
 
-  /** Uses a whole object as a part of an upload. @param from must have the MD5 of its bytes as entity tag. Only PutObject creates such objects, so it has the default chunking, as `concatenate` requires */
+  /**
+   * Uses a whole object as a part of an upload.
+   *
+   * @param from must have the MD5 of its bytes as entity tag. Only PutObject creates such objects, so it has the
+   * default chunking, as `concatenate` requires
+   * @throws ABORTED if the object has changed, RESOURCE_EXHAUSTED if a quota has no room for the part
+   */
   async copyPart(
     from: { bucket: string } & StoredObject,
     upload: MultipartUpload,
@@ -285,10 +317,10 @@ export class Buckets {
   }
 
   /**
-   * To remove what isn't there succeeds. Folders that only came about through keys end with their last one.
+   * Removes an object. A missing key is no error. An implicit folder is removed with its last key.
    *
    * @returns the number of the removal, if something was there
-   * @throws ABORTED if the object has another version
+   * @throws ABORTED if the object has another version, NOT_FOUND if there is no such bucket
    */
   async delete(
     bucket: string,
@@ -321,7 +353,7 @@ async function checkEmpty(source: AsyncIterable<Uint8Array>): Promise<void> {
   }
 }
 
-/** The path by which the rights of an access key are checked. */
+/** The path by which the rights of an access key are checked: `/bucket/key`, or `/bucket` without a key. */
 export function pathOfObject(bucket: string, key = ''): string {
   // An empty name would be left out: `/a` would have the rights of `a`.
   const names = key.replace(/(?<=^|\/)(?=\/)/g, '\0')

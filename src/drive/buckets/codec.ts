@@ -5,15 +5,21 @@ import {
   ObjectSummary as ObjectSummaryWire,
 } from '../../wire/metadata/buckets.js'
 
+/** What S3 knows about an object besides its bytes. Stored in the entry of its file. */
 export interface ObjectDetails {
-  /** Without quotes. */
+  /**
+   * The entity tag, without quotes. For example the MD5 in hex, or `<hex>-<number of parts>` for a multipart upload.
+   */
   etag: string
   /** The headers with which the object is sent, for example `content-type`. */
   headers: ReadonlyMap<string, string>
   /** The metadata of the user, without `x-amz-meta-`. */
   metadata: ReadonlyMap<string, string>
   tags: ReadonlyMap<string, string>
-  /** The values are in base64. `parts` has the checksum of each part, unless there are too many. */
+  /**
+   * `algorithm` is in lower case, like `crc32c`, and the values are in base64. `isComposite`: `value` is a checksum of
+   * the checksums of the parts. `parts` has the checksum of each part, unless there are too many.
+   */
   checksum?:
     | { algorithm: string; value: string; isComposite: boolean; parts?: readonly string[] }
     | undefined
@@ -21,9 +27,12 @@ export interface ObjectDetails {
   storageClass?: string | undefined
   /** Set for the ACL `public-read`. `PublicRights` says whether it still counts. */
   publicMark?: string | undefined
-  /** Protects the object from deletion: until a time, or for some days after it was stored. */
+  /**
+   * S3 Object Lock. `mode` is `GOVERNANCE` or `COMPLIANCE`. The retention lasts until `untilMs` (since the epoch), or
+   * for `days` after the object was stored. `hasHold` is the legal hold.
+   */
   lock?: { mode?: string; untilMs?: number; days?: number; hasHold?: boolean } | undefined
-  /** The sizes of the parts, if the object was uploaded in parts: each size and how often it follows. */
+  /** Only after a multipart upload: the sizes of the parts in bytes, run-length encoded as `[size, count, …]`. */
   partSizes?: readonly number[]
   /** Set for an unfinished upload: the object that it will be. */
   upload?: { bucket: string; key: string }

@@ -19,7 +19,8 @@ const RETRY_MS_MIN = 1_000
 const RETRY_MS_MAX = 60_000
 
 /**
- * Start it before the API, so that the first client finds the buckets. If that fails, it tries again later.
+ * Returns the part that creates the buckets of the setting `s3.buckets`. Start it before the API, so that the first
+ * client finds them. If it can't create them, it tries again in the background.
  *
  * @throws INVALID_ARGUMENT if S3 doesn't allow a name
  */

@@ -13,13 +13,17 @@ import { decodeDetails, decodeSummary, type ObjectDetails, type ObjectSummary } 
 
 export interface Bucket {
   name: string
+  /** The modification time of the bucket's folder, in milliseconds since the epoch. */
   createdMs: number
 }
 
+/** One version of an object. */
 export interface StoredObject {
   key: string
+  /** The CID of its content, in binary form. */
   fileId: Uint8Array
   sizeBytes: number
+  /** When this version was stored, in milliseconds since the epoch. */
   modifiedMs: number
   /** Changes with every change of the object. A mutation can require a certain version. */
   version: number
@@ -34,6 +38,7 @@ export interface ListedObject extends Omit<StoredObject, 'key' | 'details'> {
 /** `stale`: the caller has just read the cluster's state, so the copy of this node is new enough. */
 export type BucketReadOptions = CallOptions & { stale?: boolean }
 
+/** A valid name of a bucket: 3 to 63 characters, after "Bucket naming rules" in the Amazon S3 User Guide. */
 export const BUCKET_NAME = /^(?!xn--|.*\.\.|\d+\.\d+\.\d+\.\d+$)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/
 
 /** The entry of a bucket. A bucket with S3's own keys hides a folder with the same name. */
@@ -74,6 +79,11 @@ export function lookUp(view: View, names: readonly string[]): EntryInfo | undefi
   }
 }
 
+/**
+ * Describes a file as an object. A file that no S3 client has stored gets an entity tag made from its CID.
+ *
+ * @param info must be the entry of a file
+ */
 export function objectOf(key: string, info: EntryInfo): StoredObject {
   const { sizeBytes, version, details } = info
   const fileId = info.fileId!
@@ -87,6 +97,7 @@ export function objectOf(key: string, info: EntryInfo): StoredObject {
   }
 }
 
+/** Like {@link objectOf}, but faster, because it decodes only the details that listings show. */
 export function listedObject(info: EntryInfo): ListedObject {
   const { sizeBytes, version, details } = info
   const fileId = info.fileId!

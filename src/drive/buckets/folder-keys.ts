@@ -91,7 +91,7 @@ function entryOf(info: EntryInfo): KeyEntry {
 
 const BEYOND_ASCII = /[^\0-\x7f]/
 
-/** Compares by the bytes of UTF-8. */
+/** Compares two keys by their UTF-8 bytes, which is the order of S3 listings. */
 export function compareKeys(a: string, b: string): number {
   if (BEYOND_ASCII.test(a) || BEYOND_ASCII.test(b)) {
     return Buffer.compare(Buffer.from(a), Buffer.from(b))

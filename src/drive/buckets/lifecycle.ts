@@ -24,6 +24,7 @@ const FIRST_MS = 60_000
 const SHARE = 0.5
 const PAGE = 256
 
+/** Returns the worker that applies the lifecycle rules of all buckets once an hour. It acts only on the leader. */
 export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
   return leaderWorker(components, (signal) => look({ signal }), {
     name: 's3-lifecycle',

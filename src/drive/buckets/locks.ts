@@ -13,6 +13,7 @@ import type { ObjectVersion } from './version-list.js'
 
 /** The lock that new objects get, unless the client chooses one. */
 export interface BucketLock {
+  /** `GOVERNANCE` or `COMPLIANCE`. Undefined: new objects get no lock by default. */
   mode?: string
   days?: number
   /** Only shown: set if the client gave the time in years. */
@@ -32,7 +33,11 @@ export class ObjectLocks {
     return found && bucketLockIn(found.info)
   }
 
-  /** From now on, objects in this bucket can be locked. This can't be undone. The bucket must keep versions. */
+  /**
+   * Enables Object Lock for good, and sets the default lock of new objects. The bucket must keep versions.
+   *
+   * @throws NOT_FOUND if there is no such bucket
+   */
   async setForBucket(bucket: string, lock: BucketLock, options: CallOptions = {}): Promise<void> {
     const found = bucketIn(await this.#metadata.read(options), bucket)
     if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)

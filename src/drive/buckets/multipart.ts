@@ -39,15 +39,19 @@ export interface MultipartComponents {
   namespace: Pick<Namespace, 'putFile' | 'join' | 'mkdir'>
 }
 
+/** An unfinished multipart upload. `details` are those that its object will get. */
 export interface MultipartUpload {
+  /** 32 hexadecimal digits. */
   id: string
   bucket: string
   key: string
+  /** Milliseconds since the epoch. */
   startedMs: number
   details: ObjectDetails
 }
 
 export interface UploadedPart extends Omit<ListedObject, 'fileId'>, WholeFile {
+  /** The part number, from 1 to 10,000. */
   number: number
 }
 
@@ -61,7 +65,12 @@ export class MultipartUploads {
     this.#components = components
   }
 
-  /** @param details the metadata, tags and lock of the object */
+  /**
+   * Begins an upload. `details` has the metadata, tags and lock of the object.
+   *
+   * @returns the id of the upload
+   * @throws NOT_FOUND if there is no such bucket
+   */
   async create(
     { bucket, key, details }: Pick<MultipartUpload, 'bucket' | 'key' | 'details'>,
     options: CallOptions = {},

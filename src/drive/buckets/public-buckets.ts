@@ -40,7 +40,7 @@ import {
   type StoredObject,
 } from './entries.js'
 
-/** For people. The lists have keys, or the beginnings of keys with a `*`. */
+/** What anybody may do in a bucket, for display. Each list has keys, or key prefixes that end with `*`. */
 export interface PublicBucket {
   /** `s3://photos`, or `/photos` for a folder. */
   path: string
@@ -67,7 +67,11 @@ export class PublicRights {
     return this.access.policy.grants.length > 0 || this.access.hasPublicAcl
   }
 
-  /** @param key of the object, or the prefix of a listing */
+  /**
+   * Whether the policy or the ACL of the bucket allows the action without an access key.
+   *
+   * @param key of the object, or the prefix of a listing
+   */
   allows(action: PublicAction, key: string): boolean {
     // As a path, such a key could name a file that the pattern doesn't match.
     if (this.#isFolder && /(^|\/)(\/|\.\.?(\/|$))/.test(key)) return false
@@ -83,6 +87,7 @@ export class PublicRights {
     return since > 0 && details.publicMark === markOf(since, key)
   }
 
+  /** Whether anybody may read the object, by the policy of the bucket or by the object's own ACL. */
   mayRead(object: Pick<StoredObject, 'key' | 'details'>): boolean {
     return this.allows('GetObject', object.key) || this.hasPublicAcl(object)
   }
@@ -147,7 +152,12 @@ export class PublicBuckets {
     return rights.mayRead(objectOf(below.join('/'), info))
   }
 
-  /** @throws NOT_FOUND, FAILED_PRECONDITION if the policy allows uploads where no quota applies */
+  /**
+   * Changes the policy or the ACL of a bucket.
+   *
+   * @throws NOT_FOUND if there is no such bucket, FAILED_PRECONDITION if the policy allows uploads where no quota
+   * applies
+   */
   async set(
     bucket: string,
     changes: Pick<CommandOf<'setPublicAccess'>, 'policy' | 'hasPublicAcl'>,

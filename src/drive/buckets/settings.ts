@@ -9,6 +9,7 @@ import {
 import type { CallOptions } from '../../read/index.js'
 import { bucketIn } from './entries.js'
 
+/** One rule of an S3 lifecycle configuration (`PutBucketLifecycleConfiguration`). */
 export interface LifecycleRule {
   id: string
   isEnabled: boolean
@@ -16,14 +17,15 @@ export interface LifecycleRule {
   prefix: string
   /** How the client wrote the prefix. Undefined: in `Filter`. Terraform waits until it reads the same rule back. */
   form?: 'none' | 'prefix' | 'empty-filter' | 'and'
-  /** Removes objects that are as old as this, or all objects from a date on. */
+  /** Removes objects this many days after they were stored. */
   days?: number
+  /** Removes all objects from this time on, in milliseconds since the epoch. */
   dateMs?: number
   /** Removes the delete markers of keys that never had a version. Others always end with the last version before them. */
   dropsMarkers?: boolean
-  /** Removes earlier versions as many days after they were replaced or removed. */
+  /** Removes noncurrent versions this many days after they were replaced or removed. */
   earlierDays?: number
-  /** Ends uploads as many days after they have begun. */
+  /** Aborts multipart uploads this many days after they began. */
   uploadDays?: number
 }
 
@@ -33,15 +35,15 @@ export interface BucketSettings {
   /** Only shown: the header `x-amz-transition-default-minimum-object-size` that came with the rules. */
   transitionSize?: string | undefined
   tags?: [key: string, value: string][] | undefined
-  /** Which web pages may use the objects. */
+  /** The CORS rules: which web pages may use the objects. */
   cors?:
     | {
         id?: string
         origins: string[]
         methods: string[]
-        /** That pages may send. */
+        /** The request headers that pages may send. */
         headers: string[]
-        /** That pages may read. */
+        /** The response headers that pages may read. */
         exposed: string[]
         maxAgeSeconds?: number
       }[]

@@ -24,8 +24,10 @@ const ATTEMPTS = 16
 /** The id of versions that were stored while the bucket kept none. Each key has at most one. */
 export const NO_ID = 'null'
 
+/** A version of an object, or a delete marker. Times are in milliseconds since the epoch. */
 export interface ObjectVersion {
   key: string
+  /** The version id of S3: a log index in decimal digits, or {@link NO_ID}. */
   id: string
   isLatest: boolean
   modifiedMs: number

@@ -108,6 +108,7 @@ export class ObjectVersions {
     return file?.kind === 'file' ? [onlyVersion(key, file)] : []
   }
 
+  /** One page of the versions and delete markers of a bucket. @throws NOT_FOUND if there is no such bucket */
   async list(
     bucket: string,
     { prefix, delimiter, after, limit }: ListVersionsOptions,

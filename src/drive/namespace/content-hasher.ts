@@ -37,6 +37,7 @@ export interface ContentHasherComponents {
   log: Log
 }
 
+/** Its queue is in the node's database, so it survives a restart. {@link hashOf} reads the results. */
 export class ContentHasher extends WorkerPart implements Part {
   readonly serviceId = 'content-hasher'
   readonly #components: ContentHasherComponents
@@ -124,7 +125,7 @@ export async function knownHash(
   return {}
 }
 
-/** The sha2-256 of a composed file, if a node has computed it. */
+/** The SHA-256 of all bytes of a composed file (32 bytes). Undefined until a node has computed it. */
 export function hashOf(view: View, cid: CID): Digest | undefined {
   const content = contentOf(view, cid.bytes)
   return content && 'sha256' in content ? content.sha256 : undefined

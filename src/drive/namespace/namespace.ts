@@ -105,12 +105,16 @@ export interface NamespaceComponents {
 }
 
 /**
- * Files and folders by path.
+ * Files and folders by path. A path begins with a slash, like `/photos/a.jpg`. Symlinks are not followed.
  *
- * Failures: reads may be repeated. A change that fails with UNAVAILABLE or DEADLINE_EXCEEDED may
- * have been made, at most once. After any other error it was not made. A failed put leaves
- * nothing in the namespace except the files that were reported as `added`. The other chunks that
- * it stored are freed by the collector.
+ * Common errors: INVALID_ARGUMENT for a malformed path, NOT_FOUND if an entry or its folder is missing, and
+ * FAILED_PRECONDITION if a name before the last one is no folder. A change that requires a version fails with ABORTED
+ * if the entry has another one, and with ALREADY_EXISTS if it requires 0. A change that exceeds a quota fails with
+ * RESOURCE_EXHAUSTED.
+ *
+ * Failures: reads may be repeated. A change that fails with UNAVAILABLE or DEADLINE_EXCEEDED may have been made, at
+ * most once. After any other error it was not made. A failed put leaves nothing in the namespace except the files that
+ * were reported as `added`. The other chunks that it stored are freed by garbage collection.
  */
 export class Namespace {
   readonly serviceId = 'namespace'
@@ -149,7 +153,7 @@ export class Namespace {
     return this.#components.writes.isBusy
   }
 
-  /** See {@link putPath}. */
+  /** Puts a file or folder from this node's own file system. See {@link putPath}. */
   putPath(
     source: PublishSource,
     path: string,
@@ -159,7 +163,7 @@ export class Namespace {
     return putPath(this.#putComponents, source, path, options, call)
   }
 
-  /** See {@link joinFiles}. */
+  /** Puts a file that is the concatenation of stored files. See {@link joinFiles}. */
   join(
     item: JoinedItem,
     files: readonly WholeFile[],
@@ -182,7 +186,7 @@ export class Namespace {
     )
   }
 
-  /** See {@link putFile}. */
+  /** Puts one file from a stream of bytes. See {@link putFile}. */
   putFile(
     source: AsyncIterable<Uint8Array>,
     path: string,
@@ -192,7 +196,7 @@ export class Namespace {
     return putFile(this.#putComponents, source, path, options, call)
   }
 
-  /** See {@link putStream}. */
+  /** Like `putFile`, but yields events. See {@link putStream}. */
   putStream(
     source: AsyncIterable<Uint8Array>,
     path: string,
@@ -219,8 +223,10 @@ export class Namespace {
   }
 
   /**
+   * Creates a directory. With `parents`, also the missing ones above it, like `mkdir -p`.
+   *
    * @param options.ttlMs the new directory expires after this time; one that exists stays as it is
-   * @param options.hasImplicitParents the parents that are created end with their last key of S3
+   * @param options.hasImplicitParents the parents that are created are removed with their last S3 key
    * @throws ALREADY_EXISTS unless `parents`, NOT_FOUND for a missing parent
    */
   async mkdir(
@@ -276,11 +282,13 @@ export class Namespace {
   }
 
   /**
-   * Moves an entry atomically, and replaces an existing file. If `to` is a directory, the entry
-   * is moved into it.
+   * Moves an entry atomically, and replaces an existing file. If `to` is a directory, the entry is moved into it.
    *
-   * @param options.exactly `to` is always the new name itself. An empty directory there is
-   * replaced by a directory.
+   * @param options.exactly `to` is always the new name itself. An empty directory there is replaced by a directory
+   * @param options.versionFrom the version that the source must have
+   * @param options.versionTo the version that the target must have; 0: it must not exist
+   * @throws INVALID_ARGUMENT if a directory would move into itself; FAILED_PRECONDITION if the replaced directory is
+   * not empty, or the moved one has a quota
    */
   async move(
     from: string,
@@ -311,8 +319,10 @@ export class Namespace {
   }
 
   /**
-   * Copies an entry, with everything below it. No bytes are copied. If `to` is a directory, the copy is
-   * created in it.
+   * Copies an entry, with everything below it. No bytes are copied. If `to` is a directory, the copy is created in it.
+   * If a folder fails in the middle, the entries that were copied until then stay.
+   *
+   * @throws INVALID_ARGUMENT if an entry would be copied onto or into itself
    */
   copy(
     from: string,
@@ -335,11 +345,11 @@ export class Namespace {
   }
 
   /**
-   * Removes an entry. It becomes a past version. If the path ends with a slash, it must be a
-   * directory.
+   * Removes an entry. It becomes a past version. If the path ends with a slash, it must be a directory.
    *
-   * @returns the number of the change, until when it can be undone (0 if it can't), and until when the history may
-   * keep the contents (0 if it doesn't)
+   * @returns the number of the change, until when it can be undone (0 if it can't), and until when the history may keep
+   * the contents (0 if it doesn't). `mayStayPublic`: the directory had public files, or was too large to check
+   * @throws FAILED_PRECONDITION for a directory that has a quota, or that is not empty without `recursive`
    */
   async remove(
     path: string,
@@ -378,6 +388,7 @@ export class Namespace {
     }
   }
 
+  /** Changes the given attributes of an entry, and keeps the others. */
   async setAttributes(
     path: string,
     options: Partial<Attributes> & ExpectedVersion,
@@ -401,6 +412,7 @@ export class Namespace {
    *
    * @param ttlMs 0: never
    * @returns when it expires, by the cluster's time; 0: never
+   * @throws INVALID_ARGUMENT for the root, or for more than 100 years
    */
   setExpiry(
     path: string,
@@ -411,7 +423,10 @@ export class Namespace {
     return this.#components.metadata.execute(command, call)
   }
 
-  /** With a scope, no holders are named: equal contents share them, so they would tell what others have stored. */
+  /**
+   * Describes an entry, with its policy and its holders. With a scope, no holders are named: equal contents share them,
+   * so they would reveal what other users have stored.
+   */
   async stat(
     path: string,
     { scope, ...options }: ReadPathOptions & ScopeOptions = {},
@@ -515,6 +530,7 @@ export class Namespace {
    * @param options.limit the largest number of results
    * @param options.newest yields the files that changed last instead, whatever their names are
    * @param options.cid yields the files with this content instead
+   * @throws FAILED_PRECONDITION if `path` is no directory
    */
   async *search(
     text: string,

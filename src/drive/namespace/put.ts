@@ -25,7 +25,11 @@ import type { PutEvent, PutFileOptions, PutOptions } from './types.js'
 
 export type PutComponents = PutFileComponents & PutRunComponents
 
-/** @throws with the reason NEEDS_UPLOAD if this node can't read the source. The caller's process may be able to */
+/**
+ * Puts a file or folder from this node's own file system. Yields the progress, each added entry, and a summary.
+ *
+ * @throws with the reason NEEDS_UPLOAD if this node can't read the source. The caller's process may be able to
+ */
 export function putPath(
   components: PutComponents,
   source: PublishSource,

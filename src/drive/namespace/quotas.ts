@@ -60,14 +60,17 @@ export class Quotas {
     this.#metadata = metadata
   }
 
+  /** All quotas, sorted by path. */
   async list(options: CallOptions = {}): Promise<QuotaState[]> {
     const found = quotas(await this.#metadata.read(options))
     return found.map(stateOf).sort((a, b) => (a.path < b.path ? -1 : 1))
   }
 
   /**
-   * @returns the size of the files below a folder, and what the quotas allow to add there (infinite without any). Under a
-   * quota, the first is that of the folder which has it, so that both add up to its limit
+   * What `df` shows for a folder, by a stale read.
+   *
+   * @returns `roomBytes`: what the tightest quota still allows, or `Infinity`. `usedBytes`: the size of the files below
+   * the folder with that quota, so that both add up to its limit. Without a quota, below `folder`
    */
   async space(folder: DirectoryId): Promise<{ usedBytes: number; roomBytes: number }> {
     const view = await this.#metadata.read({ stale: true })
@@ -79,12 +82,17 @@ export class Quotas {
     return tightest ?? { usedBytes: usageOf(view, folder).files.bytes, roomBytes: Infinity }
   }
 
-  /** The size of all files below a folder, as this node's replica knows it. */
+  /** The size in bytes of all files below a folder, by a stale read. */
   async sizeOf(folder: DirectoryId): Promise<number> {
     return usageOf(await this.#metadata.read({ stale: true }), folder).files.bytes
   }
 
-  /** @param limitBytes 0: no limit any more */
+  /**
+   * Sets the quota of a folder.
+   *
+   * @param limitBytes 0 removes the quota
+   * @throws NOT_FOUND if the folder doesn't exist, RESOURCE_EXHAUSTED if too many folders have a quota
+   */
   async set(
     path: string,
     limitBytes: number,
@@ -150,6 +158,7 @@ function stateOf({ path, limitBytes, usage }: QuotaInfo): QuotaState {
 
 /** How large a file may become. The command that adds it checks this again. */
 export interface Room extends ScopeOptions {
+  /** `Infinity` if no quota applies. */
   bytes: number
   /** The error for a larger file. */
   problem: DpsError | undefined
@@ -239,9 +248,10 @@ export class GarbageBudget {
   }
 
   /**
-   * Call it before bytes are stored. They count also if the cluster has them, or the count would confirm a guess.
+   * Counts bytes before they are stored. Bytes that the cluster has already count too, because otherwise the count
+   * would reveal that it has them.
    *
-   * @throws RESOURCE_EXHAUSTED, and counts nothing then
+   * @throws RESOURCE_EXHAUSTED if the budget is used up. Nothing is counted then
    */
   take({ quotas = [], link }: GarbageBudgetLimits, sizeBytes: number): void {
     const accounts = quotas.map(({ directoryId, limitBytes }) => ({
@@ -260,7 +270,7 @@ export class GarbageBudget {
     for (const { name } of accounts) this.#uncollected.add(name, sizeBytes)
   }
 
-  /** Like {@link take}, for a whole write. */
+  /** Like {@link take}, for a whole write, which counts as at least 1 KiB. */
   takeWrite(limits: GarbageBudgetLimits, sizeBytes = 0): void {
     this.take(limits, Math.max(sizeBytes, WRITE_BYTES_MIN))
   }

@@ -26,6 +26,7 @@ import type { PathInfo } from './types.js'
 /** Paths that are looked up before other work gets its turn. Deep ones need many reads. */
 const PATHS_PER_TURN = 32
 
+/** The entries that the caller has marked as favorites. A star follows its entry through moves. */
 export class Stars {
   readonly #metadata: Pick<MetadataClient, 'execute' | 'read'>
 
@@ -49,7 +50,12 @@ export class Stars {
     if (page.length > 0) yield page
   }
 
-  /** Changes all stars or none. @throws NOT_FOUND, RESOURCE_EXHAUSTED */
+  /**
+   * Changes all stars or none.
+   *
+   * @throws NOT_FOUND if a path to be starred doesn't exist, INVALID_ARGUMENT if it is the root, RESOURCE_EXHAUSTED
+   * with too many stars
+   */
   async set(paths: readonly string[], isStarred: boolean, call: CallOptions = {}): Promise<void> {
     const view = await this.#metadata.read(call)
     const { stars, folders } = starsOf(view, call)

@@ -10,6 +10,7 @@ import type { CallOptions, ContentHandle } from '../../read/index.js'
 
 export type PathKind = 'file' | 'directory' | 'symlink'
 
+/** One entry of the namespace. */
 export interface PathInfo {
   /** Path from the root, without a slash at the end. */
   path: string
@@ -19,6 +20,7 @@ export interface PathInfo {
   /** Stays the same through renames and new contents. */
   id: number
   attributes: Attributes
+  /** The change time, as in stat(2). */
   ctimeNs: bigint
   /** Grows with every change of the entry, or below a directory. A mutation can require a certain version. */
   version: number
@@ -26,8 +28,9 @@ export interface PathInfo {
   sizeBytes: number
   /** True if a directory holds more than `sizeBytes`, because a limit ended the count. */
   sizeIsPartial?: boolean
+  /** Only for a file. */
   cid?: CID
-  /** Of all bytes of a file, where it is known. */
+  /** The SHA-256 of the whole file (32 bytes), if it is known. */
   sha256?: Uint8Array
   /** Only in listings of a sealed state: the path that the entry has now, unless it was removed. */
   currentPath?: string
@@ -52,7 +55,7 @@ export interface FileHolders {
   vault?: string
 }
 
-/** Who has put the content of a file, as far as it is known. */
+/** The author of a file's content, as far as it is known. */
 export interface PutAuthor {
   /** Peer id of the node, `device <id>` or `user <id>`. */
   putBy?: string
@@ -81,6 +84,7 @@ export interface ListPathOptions extends ReadPathOptions, ScopeOptions {
   id?: number
   /** Only entries after this name. */
   after?: string
+  /** The largest number of entries, of all pages together. @default no limit */
   limit?: number
   /** Only entries with a higher version. */
   changedSince?: number
@@ -98,7 +102,7 @@ export interface ExpectedVersion {
 export interface PutOptions
   extends Pick<PublishOptions, 'chunkSizeBytes' | 'chunker' | 'forceRead' | 'total'>,
     ExpectedVersion {
-  /** Name of a policy. @default 'default' */
+  /** Name of a policy. Without one, or with `default`, the file gets the policy of its folder. */
   policy?: string
   /** Name of the new entry when the path is a directory. @default the source's name */
   name?: string
@@ -108,6 +112,7 @@ export interface PutOptions
   ttlMs?: number
 }
 
+/** The share link through which a guest uploads, and its limit. */
 export interface LinkLimit {
   id: string
   /** 0: no limit. */
@@ -145,6 +150,7 @@ export interface PutAdded {
   /** CID of a file, else empty. */
   cid: string
   sizeBytes: number
+  /** Number of the file's chunks. */
   chunks: number
   /** Number of the file's bytes that were not stored before. */
   newBytes: number
@@ -184,7 +190,9 @@ export interface PutSummary {
  * emptied.
  */
 export interface PastEntry extends PutAuthor {
+  /** Identifies the past version, for example to restore it. */
   number: number
+  /** The id of the entry, as in {@link PathInfo.id}. */
   id: number
   /** The path that its file has now, or had last. */
   path: string
@@ -202,6 +210,7 @@ export interface PastEntry extends PutAuthor {
   endedAtMs: number
   /** Peer id of the node that replaced or removed it. */
   endedBy: string
+  /** The person, device, token, key or link that replaced or removed it. */
   endedActor?: string
   keptUntilMs: number
   /** The latest time until which the history may keep its content longer. 0 if it doesn't. */
@@ -229,10 +238,11 @@ export interface LogPosition extends EpochPosition {
   clusterId: string
 }
 
+/** Sent with each change of a sync pass. */
 export interface SyncPass {
-  /** The changes of one caller with the same text are one change for `undo`. Empty: only those of one call. */
+  /** Names the pass. A caller's changes with the same name are one change for `undo`. Empty: only those of one call. */
   pass: string
-  /** Must be in the past of the cluster. */
+  /** The latest position that the client has seen. ABORTED unless it is in the past of the cluster. */
   seen?: LogPosition | undefined
 }
 
@@ -269,6 +279,7 @@ export interface AppliedChanges {
   change: number
 }
 
+/** Names one version of a file. A read fails with ABORTED if the path has another id or version by now. */
 export interface FileVersion {
   path: string
   id: number

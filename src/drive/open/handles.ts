@@ -7,10 +7,12 @@ import type { NamedFile } from './named-file.js'
 const HANDLES_MAX = 65_536
 const CLIENTS_MAX = 1024
 
+/** One opening of a file by a client. Handles of the same file share `named`, and so see each other's changes. */
 export interface Handle {
   readonly id: number
   readonly named: NamedFile
   readonly canWrite: boolean
+  /** Whether each write goes to the end of the file, as with `O_APPEND`. */
   readonly appends: boolean
   readonly client: Client
   /** Whether the client has made changes with it that it has neither closed nor synced. */

@@ -100,6 +100,7 @@ export interface OpenOptions extends HandleOwner {
   /** Identifies the client, so that its handles can be closed together. */
   client: string
   canWrite?: boolean
+  /** Like `O_CREAT` of open(2). The next three are `O_EXCL`, `O_TRUNC` and `O_APPEND`. */
   create?: boolean
   exclusive?: boolean
   truncate?: boolean
@@ -120,6 +121,10 @@ interface RenameOptions {
   versionTo?: number
 }
 
+/**
+ * Files that are changed in place, with close-to-open consistency: other nodes see the changes after `sync`, `unlock`
+ * or `close`. Paths are those of `Namespace`. An `owner` is the name of the principal that opened the handle.
+ */
 export class OpenFiles implements Part {
   readonly serviceId = 'open-files'
   readonly #components: OpenFilesComponents & OpenFileComponents
@@ -170,7 +175,12 @@ export class OpenFiles implements Part {
     await this.#locks.stop()
   }
 
-  /** @throws NOT_FOUND, ALREADY_EXISTS, or FAILED_PRECONDITION for a folder or symlink */
+  /**
+   * Opens or creates a file. A client that stays silent for a minute loses its handles: see {@link keepOpen}.
+   *
+   * @throws NOT_FOUND without `create`; ALREADY_EXISTS with `create` and `exclusive`; FAILED_PRECONDITION for a folder
+   * or symlink; ABORTED if the file has another version; RESOURCE_EXHAUSTED with too many clients or handles
+   */
   async open(
     path: string,
     { client: clientId, canWrite = false, ...options }: OpenOptions,
@@ -195,15 +205,15 @@ export class OpenFiles implements Part {
     return { handle, created }
   }
 
-  /** See {@link Handles.get}. */
+  /** Finds an open handle. @throws FAILED_PRECONDITION if this owner has no such handle */
   handle(id: number, owner: string): Handle {
     return this.#handles.get(id, owner)
   }
 
   /**
-   * Call it before each change.
+   * Like {@link handle}, and marks the handle as writing. Call it before each change.
    *
-   * @throws FAILED_PRECONDITION if the file is open only for reading, or its lock was lost
+   * @throws FAILED_PRECONDITION also if the file is open only for reading, or its lock or its writes were lost
    */
   writable(id: number, owner: string, { caller }: CallOptions = {}): Handle {
     const handle = this.handle(id, owner)
@@ -269,7 +279,11 @@ export class OpenFiles implements Part {
     throw error
   }
 
-  /** Resolves when all changes that were made before are committed. */
+  /**
+   * Resolves when all changes that were made before are committed, like fsync(2).
+   *
+   * @throws FAILED_PRECONDITION if the lock or the writes of the file were lost; the errors of the commit
+   */
   async sync(handle: Handle): Promise<void> {
     const { named } = handle
     checkWhole(named)
@@ -333,8 +347,11 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Locks a range of the file for an owner on any node. After that, the file has the content that the last owner has
-   * committed.
+   * Locks a byte range of the file against owners on all nodes. After that, the file has the content that the last
+   * owner has committed.
+   *
+   * @param options.waits waits while another owner has the range, instead of answering `refused`
+   * @throws RESOURCE_EXHAUSTED with too many locks
    */
   async lock(
     { id, named, client: { party } }: Handle,
@@ -399,7 +416,11 @@ export class OpenFiles implements Part {
     return { kind, id: 0, name: named.lockName }
   }
 
-  /** Unlocks a range after the changes are committed, so that the next owner sees them. */
+  /**
+   * Unlocks a range after the changes are committed, so that the next owner sees them.
+   *
+   * @throws RESOURCE_EXHAUSTED if that would split a range, and there are too many locks; the errors of the commit
+   */
   async unlock(
     { named }: Handle,
     kind: LockKind,
@@ -480,7 +501,12 @@ export class OpenFiles implements Part {
     named.lost = lost
   }
 
-  /** Moves an entry to a new name. Open files follow it. */
+  /**
+   * Moves an entry to exactly this new path, like rename(2). Open files follow it.
+   *
+   * @returns the version 0 for a new file that isn't committed yet
+   * @throws ALREADY_EXISTS with `noReplace` if `to` exists; the errors of `Namespace.move`
+   */
   async rename(
     from: string,
     to: string,
@@ -547,7 +573,11 @@ export class OpenFiles implements Part {
     this.#files.place(moved, place, path)
   }
 
-  /** Removes a file, symlink or empty folder. Open files can still be used until they are closed. */
+  /**
+   * Removes a file, symlink or empty folder. Open files can still be used until they are closed.
+   *
+   * @throws like `Namespace.remove`
+   */
   async unlink(
     path: string,
     { version, ...call }: CallOptions & ExpectedVersion = {},
@@ -566,8 +596,11 @@ export class OpenFiles implements Part {
   }
 
   /**
-   * Sets a `user.*` attribute of an entry, or removes it if there is no value. A new file has no entry before it is closed
-   * or synced, and gets the attribute then.
+   * Sets a `user.*` extended attribute of an entry, or removes it if there is no value. A new file has no entry before
+   * it is closed or synced, and gets the attribute then.
+   *
+   * @throws INVALID_ARGUMENT for another name; PERMISSION_DENIED for the attributes of S3's locks and versions;
+   * ALREADY_EXISTS or FAILED_PRECONDITION if `exists` is wrong; RESOURCE_EXHAUSTED if the attributes get too large
    */
   async setUserAttribute(
     path: string,
@@ -593,6 +626,12 @@ export class OpenFiles implements Part {
     })
   }
 
+  /**
+   * Renews the lease of a client's handles.
+   *
+   * @returns the length of the lease, and the number of the client's handles
+   * @throws RESOURCE_EXHAUSTED if the client is new, and there are too many
+   */
   keepOpen(client: string, owner: HandleOwner): { leaseMs: number; handles: number } {
     return { leaseMs: LEASE_MS, handles: this.#handles.clientOf(client, owner).handles.size }
   }

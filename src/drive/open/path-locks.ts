@@ -35,7 +35,9 @@ const CHECK_MS = 1_000
 const OWNER = /^path ([\w-]+) (all|one)$/
 const WHOLE = { start: 0, end: END_OF_FILE }
 
+/** A write lock of WebDAV (RFC 4918, section 6). */
 export interface PathLock {
+  /** A UUID. */
   readonly id: string
   readonly path: string
   readonly isExclusive: boolean
@@ -43,7 +45,7 @@ export interface PathLock {
   readonly isDeep: boolean
   /** The owner, as the program that locks has described it. Empty for a lock that another node keeps. */
   readonly note: string
-  /** 0 for a lock that another node keeps. */
+  /** The time for which it was taken or last refreshed, not what is left. 0 for a lock that another node keeps. */
   readonly ttlMs: number
 }
 
@@ -87,8 +89,9 @@ export class PathLocks {
   }
 
   /**
-   * Returns undefined if another lock prevents it.
-   * @throws RESOURCE_EXHAUSTED with too many locks
+   * Takes a lock without waiting. Returns undefined if another lock prevents it.
+   *
+   * @throws NOT_FOUND if the folder above the path doesn't exist, RESOURCE_EXHAUSTED with too many locks
    */
   lock(
     wanted: WantedPathLock,
@@ -169,7 +172,7 @@ export class PathLocks {
   /**
    * The locks that cover a path.
    *
-   * @param isMember also those of the folder itself, which protect its list of names
+   * @param isMember also those of its parent folder, which protect that folder's list of names
    * @param isWithBelow also those of everything below the path
    * @param stale reads this node's own replica, which may be behind
    */

@@ -89,6 +89,7 @@ export interface ActiveSession {
   isOpen(): boolean
 }
 
+/** Codes and secrets are 32 random bytes in base64url. The id of a session is 16 hexadecimal digits, and no secret. */
 export class BrowserSessions {
   readonly serviceId = 'browser-sessions'
   readonly #components: BrowserSessionsComponents
@@ -115,7 +116,7 @@ export class BrowserSessions {
     this.#unhook = this.#components.people.onChange(() => this.#noteListed())
   }
 
-  /** The listener runs after this node has closed sessions. */
+  /** The listener runs after {@link end} or {@link close} has ended a session of this node. */
   onChange(listener: () => void): void {
     this.#listeners.add(listener)
   }
@@ -125,7 +126,11 @@ export class BrowserSessions {
     return this.#writes.close()
   }
 
-  /** @param onUsed called when a browser has used the code */
+  /**
+   * Creates a code with which one browser can log in as the owner, within an hour.
+   *
+   * @param onUsed called when a browser has used the code
+   */
   createLogin(onUsed: () => void = () => {}): Login {
     const code = newSecret()
     const expiresMs = this.#components.clock.now() + LOGIN_MS
@@ -278,7 +283,12 @@ export class BrowserSessions {
     return all.sort((a, b) => b.createdAtMs - a.createdAtMs)
   }
 
-  /** Ends a session, whichever node has opened it. @throws UNAVAILABLE without a quorum; one of this node has then ended */
+  /**
+   * Ends a session, whichever node has opened it.
+   *
+   * @param user undefined: the owner
+   * @throws UNAVAILABLE without a quorum. A session of this node has ended all the same
+   */
   async end(user: string | undefined, id: string, options: ExecuteOptions): Promise<void> {
     const [key] = this.#sessionsOf(user).find(([, session]) => session.id === id) ?? []
     if (key !== undefined) {

@@ -29,7 +29,7 @@ export class LoginRevoker implements Part {
     this.#components = components
   }
 
-  /** After the sessions have started, and before the first request. */
+  /** Call it after the sessions have started, and before the first request. */
   async start(): Promise<void> {
     const { table, people } = this.#components
     this.#lostNodes = Number(Buffer.from((await table.get(KEY)) ?? []).toString())

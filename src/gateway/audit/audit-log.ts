@@ -55,13 +55,17 @@ export interface AuditEntry extends AuditedCall {
 }
 
 export interface AuditFilter {
+  /** Only entries before this `timeUs`. Pass that of the last entry to get the next page. */
   beforeUs?: number | undefined
+  /** Only entries from this time on, in milliseconds since the epoch. */
   sinceMs?: number
   /** Only entries of this user, and of the user's tokens. */
   who?: string
   /** Only this path, and paths below it. */
   path?: string
+  /** Only refused attempts. */
   isRefused?: boolean
+  /** @default 1000, which is also the maximum */
   limit?: number
 }
 
@@ -80,6 +84,7 @@ export class AuditLog {
   readonly #attempts = new Map<string, { call: AuditedCall; untilMs: number; more: number }>()
   #lastUs = 0
 
+  /** @param dir the folder for its files, which have one JSON object in each line */
   constructor({ clock, log }: AuditLogComponents, dir: string) {
     this.#clock = clock
     let failedMs = Number.NEGATIVE_INFINITY
@@ -118,7 +123,7 @@ export class AuditLog {
     this.#anonymous.append(this.#lineOf(limited(call)))
   }
 
-  /** Records a refused attempt. */
+  /** Records a refused attempt. Equal attempts within the next minute are only counted. */
   refuse(refused: AuditedCall): void {
     const given = limited(refused)
     const nowMs = this.#clock.now()

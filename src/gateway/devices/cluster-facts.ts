@@ -21,6 +21,7 @@ export class ClusterFacts {
     return this.#components.cluster.brief().id
   }
 
+  /** Whether this node knows a leader, is still a member, and its replica has not failed. */
   get hasQuorum(): boolean {
     const { cluster } = this.#components
     const { leader, role } = cluster.brief()
@@ -32,7 +33,7 @@ export class ClusterFacts {
     return members.records.some(({ peerId, kind }) => peerId === self.peerId && kind === 'witness')
   }
 
-  /** This node first, then those that are always on. Only with addresses that a device can use. */
+  /** The members: this node first, part-time nodes last. Only with the TCP multiaddrs that a device can use. */
   nodes(): KnownNode[] {
     const { members, self } = this.#components
     const { records } = members

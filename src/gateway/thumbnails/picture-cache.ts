@@ -16,7 +16,7 @@ type Kind = keyof typeof KEPT_MAX
 const keyOf = (kind: string, cid: string) => (kind === 'thumbnail' ? cid : `${cid}/${kind}`)
 const kindOf = (key: string) => key.split('/')[1] ?? 'thumbnail'
 
-/** Removes all records about a content. */
+/** Removes the thumbnail, the preview and the capture time of a content. `cid` is in text form. */
 export async function forgetPicture(table: ThumbnailTable, cid: string): Promise<void> {
   for (const kind of Object.keys(KEPT_MAX)) await table.del(keyOf(kind, cid))
 }

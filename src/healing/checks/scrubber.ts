@@ -115,7 +115,7 @@ export class Scrubber implements Part {
     }
   }
 
-  /** Stays in effect after a restart. `run` still works. */
+  /** Pauses or resumes background scrubbing. The choice survives a restart. `run` also works during a pause. */
   async setPaused(isPaused: boolean): Promise<void> {
     await this.#save({ isPaused })
     this.#worker.wake()

@@ -18,6 +18,7 @@ import {
 import type { ChunkStore, KeptRoot, References } from '../../store/index.js'
 import { readChunk } from './read-chunk.js'
 
+/** `checked` and `total` count chunks. `bytes` is the size of those that were checked. */
 export type VerifyEvent =
   | { type: 'progress'; checked: number; total: number; bytes: number }
   | { type: 'damaged'; cid: string; reason: string; repaired: boolean; files: string[] }
@@ -116,7 +117,10 @@ export class Verifier {
     yield* new VerifyRun(this.#components, options).run()
   }
 
-  /** The roots that need a chunk which an earlier read has found damaged. Only new damage makes it read all manifests. */
+  /**
+   * The roots that need a chunk which an earlier read has found damaged. Reads all manifests only if there is new
+   * damage.
+   */
   async damagedRoots(options: AbortOptions = {}): Promise<CID[]> {
     const keys: string[] = []
     for await (const { digest } of this.#components.store.damaged(options))

@@ -37,6 +37,7 @@ export class Balancer {
     this.#components = components
   }
 
+  /** Undefined until all extents were read. */
   async status(options: AbortOptions = {}): Promise<BalanceStatus | undefined> {
     return (await this.#look(TOLERANCE, options))?.status
   }
@@ -61,10 +62,10 @@ export class Balancer {
   }
 
   /**
-   * Moves files of the cluster from a node to others, until it has this many bytes less. Ends sooner if the others can't
-   * take more.
+   * Moves `sizeBytes` of the cluster's files from a node to others. Ends sooner if the others can't take more, and at
+   * once if the extents were not read yet.
    *
-   * @returns the bytes that have left the node so far, again and again
+   * @returns progress: about once a second, the total bytes that have left the node
    */
   async *relieve(
     peerId: string,

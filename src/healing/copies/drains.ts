@@ -31,12 +31,14 @@ export class Drains {
   }
 
   /**
-   * Moves all files of the cluster from the node to others, and ends when the node holds none. The leader
-   * continues even if the caller stops waiting. The node gets no files until `undrain`.
+   * Moves all files of the cluster from the node to others, and ends when the node holds none. The leader continues
+   * even if the caller stops waiting. The node gets no files until `undrain`.
    *
    * @param node a name, or the beginning of a peer id
-   * @throws FAILED_PRECONDITION if there is no other node. RESOURCE_EXHAUSTED if nothing has moved for a while: no
-   * other node has room, or the only copies are on a node that is away
+   * @throws NOT_FOUND if no member matches `node`, INVALID_ARGUMENT if several do
+   * @throws FAILED_PRECONDITION if no other node can take files
+   * @throws RESOURCE_EXHAUSTED if nothing has moved for a while: no other node has room, or the only copies are on a
+   * node that is away
    */
   async *drain(node: string, options: AbortOptions = {}): AsyncGenerator<DrainProgress> {
     const { clock, members } = this.#components
@@ -62,7 +64,11 @@ export class Drains {
     }
   }
 
-  /** Lets the node get files again. It keeps the files that it still has. */
+  /**
+   * Lets the node get files again. It keeps the files that it still has.
+   *
+   * @throws NOT_FOUND if no member matches `node`, INVALID_ARGUMENT if several do
+   */
   async undrain(node: string, options: AbortOptions = {}): Promise<{ peerId: string }> {
     return { peerId: await this.#set(node, false, options) }
   }

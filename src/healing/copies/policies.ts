@@ -62,6 +62,7 @@ export class Policies {
     this.#components = components
   }
 
+  /** The policies that have a record, and examples of the built-in ones. */
   async list(options: AbortOptions = {}): Promise<PolicyInfo[]> {
     const view = await this.#components.metadata.read(options)
     const stored = await storedPolicies(view, options)
@@ -69,7 +70,7 @@ export class Policies {
     return [...names].map((name) => this.#infoOf(view, name, policyNamed(view, name)!))
   }
 
-  /** @throws NOT_FOUND */
+  /** @throws NOT_FOUND if there is no such policy */
   async show(name: string, options: AbortOptions = {}): Promise<PolicyInfo> {
     const view = await this.#components.metadata.read(options)
     const policy = policyNamed(view, name)
@@ -80,7 +81,8 @@ export class Policies {
   /**
    * Creates or changes a policy.
    *
-   * @throws INVALID_ARGUMENT, FAILED_PRECONDITION if there are too few nodes or zones for it
+   * @throws INVALID_ARGUMENT if `checkPolicy` refuses it, NOT_FOUND if its vault doesn't exist
+   * @throws FAILED_PRECONDITION if there are too few nodes or zones for it, or if its vault is only for some folders
    */
   async set(name: string, policy: Policy, options: AbortOptions = {}): Promise<PolicyInfo> {
     const { metadata } = this.#components
@@ -168,7 +170,7 @@ export class Policies {
     )
   }
 
-  /** @throws FAILED_PRECONDITION with some paths if files have the policy */
+  /** @throws FAILED_PRECONDITION if files have the policy. The error names some of their paths */
   async remove(name: string, options: AbortOptions = {}): Promise<void> {
     const { metadata } = this.#components
     const view = await metadata.read(options)
@@ -221,7 +223,7 @@ export class Policies {
     return Math.max(0, usableBytes(after, policy) - usableBytes(disks, policy))
   }
 
-  /** How many more bytes of files the cluster can store with the default policy because it has this node. */
+  /** How many bytes this node adds to what the cluster can still store with the default policy. */
   async bytesBecauseOf(peerId: string, options: AbortOptions = {}): Promise<number> {
     const policy = await this.show(DEFAULT_POLICY, options)
     const others = this.#disks().filter(({ node }) => node !== peerId)

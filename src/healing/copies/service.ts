@@ -93,7 +93,7 @@ export class CopiesService {
     measure(components.metrics, () => this.health())
   }
 
-  /** Undefined until the state was read. */
+  /** How safe the files of the cluster are. Undefined until the state was read. */
   health(): FilesHealth | undefined {
     const { index } = this.#components.overview
     if (index === undefined || this.#components.records().length === 0) return undefined
@@ -114,9 +114,10 @@ export class CopiesService {
 
   /**
    * Lists the files at or below a path that are lost or at risk, according to this node's replica. The last page names
-   * the members that have lost more files than they could tell this node. These are files of anybody, so a scope has no such page.
+   * the members that have lost more files than they could report. That page is left out with a scope, because those
+   * files may be outside of it.
    *
-   * @throws NOT_FOUND, INVALID_ARGUMENT
+   * @throws NOT_FOUND if the path doesn't exist, INVALID_ARGUMENT if it is malformed
    */
   async *endangered(
     path: string,
@@ -154,7 +155,7 @@ export class CopiesService {
     return whyUnreadable(await this.#endangeredInput({}), cid.bytes)
   }
 
-  /** Calls `onStale` of the options if this node has no quorum. For answers that come from memory. Never waits for a quorum. */
+  /** Calls `options.onStale` if this node has no quorum. Use it for answers from memory. Never waits for a quorum. */
   async noteIfStale(options: AbortOptions): Promise<void> {
     // A node without a replica still tells what it has in memory.
     await this.#components.metadata.read({ ...options, stale: true }).catch(() => {})
@@ -221,7 +222,10 @@ export class CopiesService {
     })
   }
 
-  /** The number of nodes that may fail before this content can't be read. Undefined if the cluster doesn't have it. */
+  /**
+   * The number of nodes that may fail while this content stays readable; -1 if it can't be read now. Undefined if it is
+   * in no extent, for example because the cluster doesn't have it.
+   */
   async failuresToleratedBy(cid: CID, options: AbortOptions = {}): Promise<number | undefined> {
     const state = await this.#components.metadata.read({ ...options, stale: true })
     if (coldStateOf(state, cid.bytes) === 'lost') return -1

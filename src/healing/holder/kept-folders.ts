@@ -151,7 +151,11 @@ export class KeptFolders implements Part {
     }
   }
 
-  /** The files stay on the disk until the next garbage collection. @returns whether it was kept */
+  /**
+   * Stops keeping a folder. Its files stay on the disk until the next garbage collection.
+   *
+   * @returns false if the folder was not kept
+   */
   async remove(path: string, { signal }: AbortOptions = {}): Promise<boolean> {
     signal?.throwIfAborted()
     await this.#components.table.del(path)

@@ -248,8 +248,9 @@ export class PlacementSync implements Part, LocalPlacements {
   }
 
   /**
-   * Reports contents that the cluster has placed here, and those that have become complete. Returns a function that
-   * removes the listener.
+   * Calls the listener with contents that the cluster has placed here, and with those that have become complete.
+   *
+   * @returns a function that removes the listener
    */
   onAdded(listener: AddedListener): () => void {
     return this.#placed.onAdded(listener)

@@ -69,7 +69,10 @@ export class CachedContents implements Part {
     return view !== undefined && contentOf(view, cid.bytes) !== undefined
   }
 
-  /** Finds the chunks of the cache, and forgets contents of which nothing is left. Reads all cached manifests. */
+  /**
+   * Returns a test for whether a chunk belongs to the cache. Reads all cached manifests, and forgets contents that are
+   * no longer stored.
+   */
   async find(options: AbortOptions = {}): Promise<IsCached> {
     const { metadata, store, references, table } = this.#components
     // A content that was noted since the last search may still wait for its first block.
@@ -94,7 +97,7 @@ export class CachedContents implements Part {
     return ({ digest, sequence }) => sequence < this.#since || found.has(prefixOf(digest))
   }
 
-  /** Finds the chunks of these contents, as far as their manifests are stored. */
+  /** Returns a test for whether a chunk belongs to these contents, as far as their manifests are stored. */
   async chunksOf(
     cids: AsyncIterable<CID> | Iterable<CID>,
     options: AbortOptions = {},

@@ -26,6 +26,10 @@ import {
 import type { CachedContents } from './cached-contents.js'
 import type { LastCopies } from './last-copies.js'
 
+/**
+ * `checked` and `total` count chunks. In the summary, `chunks` and `bytes` are what was freed (in a dry run: what would
+ * be), and `reclaimedBytes` is the space that went back to the disk.
+ */
 export type CollectEvent =
   | { type: 'progress'; checked: number; total: number }
   | {

@@ -5,7 +5,10 @@ import type { SpaceUse } from '../../metadata/index.js'
 /** Smaller parts are not worth a word. */
 const SHARE_MIN = 0.01
 
-/** For example `60 MiB are versions and trash, 4 MiB files`, with the command for the largest part that can go. */
+/**
+ * @returns `parts`: the large parts, the largest first, like `versions and trash 60 MiB, files 9 MiB`. `hint`: how to
+ * free the largest of them that can be freed
+ */
 export function explainSpace(use: SpaceUse): { parts: string; hint: string | undefined } {
   const all = [
     {

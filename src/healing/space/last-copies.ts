@@ -67,9 +67,9 @@ export class LastCopies extends WorkerPart implements Part {
   }
 
   /**
-   * Finds the chunks that the collector must not free. Reads all extents.
+   * Returns a test for whether a chunk may be a last copy, which the collector must not free. Reads all extents.
    *
-   * @param options.isFull true if this node needs the space. Then it trusts that members which are away will return
+   * @param options.isFull true if this node needs the space. Then the copies on members that are away count too
    */
   async find({ isFull, ...options }: AbortOptions & { isFull: boolean }): Promise<IsCached> {
     const { metadata, cache } = this.#components

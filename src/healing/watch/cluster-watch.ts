@@ -78,7 +78,7 @@ export class ClusterWatch {
     this.#peerId = peerId
   }
 
-  /** The first changes contain everything. Ends when the signal aborts. */
+  /** Yields the whole state first, then only what has changed. Throws the signal's reason when the signal aborts. */
   async *watch({ signal }: AbortOptions = {}): AsyncGenerator<ClusterChanges> {
     let known: WatchedCluster | undefined
     let knownNodes = new Map<string, WatchedNode>()

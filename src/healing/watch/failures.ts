@@ -38,7 +38,13 @@ export class Failures {
     this.#graceMs = graceMs
   }
 
-  /** @throws NOT_FOUND, INVALID_ARGUMENT, UNAVAILABLE while the node reads the state */
+  /**
+   * Calculates what would happen after this failure. Changes nothing.
+   *
+   * @throws NOT_FOUND for an unknown node, zone or disk
+   * @throws INVALID_ARGUMENT if nothing is named, or if a name matches several nodes
+   * @throws UNAVAILABLE until all extents were read
+   */
   imagine({ nodes, zone, disk }: ImaginedFailure): FailureOutcome {
     const { cluster, overview, members: current } = this.#components
     const { index, rate } = overview
@@ -73,8 +79,10 @@ export class Failures {
   /**
    * Lets a node act as if it had failed. It comes back by itself.
    *
-   * @param durationMs 0 is the default
-   * @throws FAILED_PRECONDITION if files could not be read or changed meanwhile, or if nothing else may fail
+   * @param node a name, or the beginning of a peer id
+   * @param durationMs from 1 second to 10 minutes; 0 means 2 minutes
+   * @throws FAILED_PRECONDITION if the cluster would lose its quorum, or its files would tolerate no further failure
+   * @throws the errors of {@link imagine} and of `Drills.run`
    */
   async drill(
     node: string,

@@ -37,6 +37,7 @@ export class Monitor implements Part {
   readonly serviceId = 'monitor'
   readonly moves = new Moves()
   readonly samples = new Samples()
+  /** The number of damaged history blocks that the last check has found. */
   damagedBlocks = 0
   readonly #components: MonitorComponents
   readonly #sampler: PacedWorker
@@ -70,7 +71,7 @@ export class Monitor implements Part {
     await this.#save()
   }
 
-  /** The samples of this time until now. */
+  /** The samples of the last `rangeMs` milliseconds. */
   readSamples(rangeMs: number): { stepMs: number; samples: ClusterSample[] } {
     return this.samples.read(rangeMs, this.#components.clock.now())
   }

@@ -1,12 +1,13 @@
 /** Remembers which nodes have fetched files of the cluster, for `/admin/rebalances`. */
 
+/** A period in which one node had files of the cluster to fetch. Times are milliseconds since the epoch. */
 export interface Move {
   /** The node that fetches. */
   peerId: string
   startedAtMs: number
   /** Undefined while it is running. */
   endedAtMs: number | undefined
-  /** The most that it had to fetch at the same time. */
+  /** The highest value that `leftBytes` has had. */
   totalBytes: number
   leftBytes: number
 }

@@ -18,7 +18,7 @@ export interface WatchedCluster {
   vaults: WatchedVault[]
 }
 
-/** Times are 0 for never. */
+/** Times are milliseconds since the epoch; 0 means never. */
 export interface WatchedVault {
   name: string
   /** The time of the newest snapshot that lacks no file. */

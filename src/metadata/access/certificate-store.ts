@@ -57,7 +57,7 @@ export class AuthorityStore {
     await this.#create('replaceAuthority', create, options)
   }
 
-  /** `current` is undefined if the cluster has no authority now. Of the `former` ones, the newest is last. */
+  /** The names of the authorities. `current` is undefined if the cluster has none now. `former` has the newest last. */
   async names(
     options: AbortOptions = {},
   ): Promise<{ current?: AuthorityName; former: AuthorityName[] }> {

@@ -30,8 +30,8 @@ export interface AccessDirectoryComponents {
 const SUBJECTS = [PREFIX.users, PREFIX.tokens, PREFIX.logins, PREFIX.s3Keys, CLUSTER_KEY]
 
 /**
- * Reads from this node's replica without waiting, because every call needs it. Changes that other nodes have
- * accepted arrive a moment later. Without a replica, nobody is known.
+ * The synchronous methods read this node's replica without waiting, because every API call needs them. Changes that
+ * other nodes have accepted arrive a moment later. Without a replica, they find no users and no tokens.
  */
 export class AccessDirectory {
   readonly #components: AccessDirectoryComponents

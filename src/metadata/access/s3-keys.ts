@@ -1,5 +1,5 @@
 /**
- * The access keys of S3 programs. Signature version 4 needs the secret of a key itself, not only its hash. So the
+ * The access keys of S3 clients. Signature version 4 needs the secret of a key itself, not only its hash. So the
  * state contains the secrets encrypted, with a key that each member has in a file of its own ({@link MemberKeys}).
  * Neither the log nor a history contains a readable secret.
  *
@@ -84,6 +84,7 @@ export class S3Keys extends WorkerPart {
     })
   }
 
+  /** Creates a key with a random id and secret. Rejects like `MetadataClient.execute`. */
   async create(
     { path, readOnly }: Pick<S3Key, 'path' | 'readOnly'>,
     options: AbortOptions = {},
@@ -100,7 +101,7 @@ export class S3Keys extends WorkerPart {
     return { id, secret, path, readOnly, createdAtMs: Date.now() }
   }
 
-  /** @throws NOT_FOUND, FAILED_PRECONDITION for the key in the settings */
+  /** @throws NOT_FOUND if there is no such key, FAILED_PRECONDITION for the key in the settings */
   async remove(id: string, options: AbortOptions = {}): Promise<void> {
     if (id === this.#configured?.id) {
       throw new DpsError('FAILED_PRECONDITION', `the key ${id} is in the settings of this node`, {
@@ -110,6 +111,7 @@ export class S3Keys extends WorkerPart {
     await this.#components.metadata.execute({ type: 'removeS3Key', id }, options)
   }
 
+  /** All keys, without their secrets. The key in the settings comes first. */
   async list(options: AbortOptions = {}): Promise<S3Key[]> {
     const records = await listS3Keys(await this.#components.metadata.read(options), options)
     const keys = records.map(({ sealed: _, ...key }) => key)

@@ -14,6 +14,7 @@ import {
   type Standing,
 } from '../members/index.js'
 
+/** Methods of the protocol `/dps/cluster`. */
 export const CLUSTER_METHOD = {
   join: 'join',
   probe: 'probe',
@@ -47,7 +48,7 @@ export interface ClusterNetwork {
   macs?(): readonly string[]
 }
 
-/** A request for a handler. */
+/** A request on `/dps/cluster`, as its handler receives it. `peer` is the caller's peer id. */
 export interface ClusterCall {
   peer: string
   payload: Uint8Array
@@ -58,7 +59,7 @@ const CALL_TIMEOUT_MS = 2_000
 /** Long enough for an election before the joining node is admitted. */
 const JOIN_TIMEOUT_MS = 20_000
 
-/** Sends the requests. */
+/** Sends requests on `/dps/cluster`. Every method throws the errors of `CallClient.call`. */
 export class MemberClient {
   readonly #network: ClusterNetwork
 
@@ -88,6 +89,7 @@ export class MemberClient {
     return decodeStanding(await this.#call(peerId, standing, payload, CALL_TIMEOUT_MS, signal))
   }
 
+  /** Asks a member to admit this node to its cluster. */
   async join(
     peerId: string,
     application: JoinApplication,

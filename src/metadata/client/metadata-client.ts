@@ -87,16 +87,21 @@ export interface ExecuteOptions extends AbortOptions, RequestIds, CallerOptions 
   timeoutMs?: number
   /** The cluster for which the command is meant. @default the cluster of this node at the time of the call */
   clusterId?: string
-  /** For whom the command is executed. Called only for commands of the audit log. @default the node itself */
+  /**
+   * Returns the user or program for which the command runs. Called only for audited commands. @default the node itself
+   */
   actor?(): Actor
-  /** True if the caller waits for the change to arrive on this node ({@link ReadOptions.index}). The leader then hurries. */
+  /**
+   * True if the caller then waits for the change on this node ({@link ReadOptions.index}). The leader then sends its
+   * commit index at once.
+   */
   isReadBack?: boolean
 }
 
 export interface ReadOptions extends AbortOptions {
   /** Reads the local state, even if it is far behind. @default false */
   stale?: boolean
-  /** Reads the local state as soon as it includes this committed entry, without asking anybody. */
+  /** Reads the local state as soon as it includes the committed entry with this log index. Needs no quorum. */
   index?: number
   /**
    * Allows a stale read: without a quorum, the read returns the local state instead of failing, and calls this first. If this

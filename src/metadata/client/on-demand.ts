@@ -24,6 +24,8 @@ export interface ClusterOnDemand {
 /**
  * A metadata client that opens the replica on the first use. Most commands that work on a data directory without a
  * running node don't need the metadata.
+ *
+ * If the cluster has other members, `execute` and linearizable reads throw UNAVAILABLE at once.
  */
 export class MetadataOnDemand implements Metadata {
   readonly #metadata: Metadata

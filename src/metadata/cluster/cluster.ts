@@ -123,8 +123,11 @@ const CHANGE_TIMEOUT_MS = 60_000
 const POLL_MS = 50
 
 /**
- * Failure semantics of methods that change the cluster: when they resolve, the change is in effect. After
- * UNAVAILABLE or DEADLINE_EXCEEDED it may still happen. Repeating the call is harmless.
+ * Failure semantics of methods that change the cluster: when they resolve, the change is in effect. After UNAVAILABLE
+ * or DEADLINE_EXCEEDED it may still happen. Repeating the call is harmless.
+ *
+ * A parameter `peer` is a member's name, its peer id, or at least 6 characters from the start of that id. Methods throw
+ * NOT_FOUND if no member matches, and INVALID_ARGUMENT if several do.
  */
 export class Cluster implements Part {
   readonly serviceId = 'cluster'
@@ -138,7 +141,7 @@ export class Cluster implements Part {
   readonly #revocations: PacedWorker
   readonly #upkeep: ClusterUpkeep
   readonly #moves: ClusterMoves
-  /** Handles requests on `/dps/cluster`; see `calls.ts`. */
+  /** Handles requests on `/dps/cluster`. */
   readonly server: MemberServer
 
   constructor(components: ClusterComponents, init: ClusterInit) {
@@ -261,7 +264,7 @@ export class Cluster implements Part {
     return this.#membership.status()?.term ?? 0
   }
 
-  /** Milliseconds since there is no leader. 0 if there is one. */
+  /** For how many milliseconds there has been no leader. 0 if there is one. */
   get leaderlessMs(): number {
     return this.#membership.leaderlessMs
   }
@@ -318,7 +321,13 @@ export class Cluster implements Part {
     return clusterStatus(input, options)
   }
 
-  /** Creates an invitation. Only the answer contains the token; it is stored and logged nowhere. */
+  /**
+   * Creates an invitation, by default for one node and one hour. Only the answer contains the token; it is stored and
+   * logged nowhere.
+   *
+   * @throws FAILED_PRECONDITION if this node has no network or was removed
+   * @throws INVALID_ARGUMENT if `uses` is out of range, or `ttlMs` is not between 1 ms and 30 days
+   */
   async invite(
     { ttlMs = INVITATION_TTL_MS, uses = 1 }: { ttlMs?: number; uses?: number } = {},
     options: AbortOptions = {},
@@ -375,7 +384,7 @@ export class Cluster implements Part {
       }))
   }
 
-  /** Nodes that have joined with the invitation stay members. @throws NOT_FOUND */
+  /** Nodes that have joined with the invitation stay members. @throws NOT_FOUND if there is no such invitation */
   async endInvitation(id: string, options: AbortOptions = {}): Promise<void> {
     const all = await listInvitations(await this.metadata.read(options), options)
     if (!all.some((invitation) => invitation.id === id)) {
@@ -386,6 +395,13 @@ export class Cluster implements Part {
     await this.metadata.execute({ type: 'endInvitations', ids: [id] }, options)
   }
 
+  /**
+   * Joins the cluster that has issued the invitation. After an interruption, repeat it with the same token.
+   *
+   * @throws INVALID_ARGUMENT if the token is damaged, UNAVAILABLE if no member answers
+   * @throws FAILED_PRECONDITION if this node can't join, for example without a network
+   * @throws ABORTED while another join, leave, recovery or rebuild is running
+   */
   join(token: string, options: AbortOptions & JoinOptions = {}): Promise<JoinOutcome> {
     this.#networkNeeded()
     return this.#moves.join(token, options)
@@ -414,6 +430,12 @@ export class Cluster implements Part {
     return { onlyCopies, examples: names.slice(0, EXAMPLES) }
   }
 
+  /**
+   * After the quorum is lost for good: continues with this node's metadata in a new cluster of one. Without `force`, it
+   * only reports the lost members and the warnings.
+   *
+   * @throws ABORTED while another join, leave, recovery or rebuild is running
+   */
   recover(options: AbortOptions & { force: boolean }): Promise<RecoverOutcome> {
     return this.#moves.recover(options)
   }
@@ -424,10 +446,20 @@ export class Cluster implements Part {
     return this.#moves.rebuild(history, options)
   }
 
+  /**
+   * Makes a member a voter.
+   *
+   * @throws FAILED_PRECONDITION unless it is a full-time node, DEADLINE_EXCEEDED if it has not caught up in time
+   */
   promote(peer: string, options: AbortOptions = {}): Promise<MemberOutcome> {
     return this.#changeRole(peer, 'voter', options)
   }
 
+  /**
+   * Makes a member a learner.
+   *
+   * @throws FAILED_PRECONDITION unless it is a full-time node, or if the remaining voters would have no quorum
+   */
   demote(peer: string, options: AbortOptions = {}): Promise<MemberOutcome> {
     return this.#changeRole(peer, 'learner', options)
   }
@@ -465,8 +497,10 @@ export class Cluster implements Part {
   }
 
   /**
-   * Changes what the cluster uses a node for. When it resolves, the change is committed. The leader then moves votes and
-   * files in the background.
+   * Changes a member's kind, capacity, name or zone. When it resolves, the change is committed. The leader then moves
+   * votes and files in the background.
+   *
+   * @throws FAILED_PRECONDITION if no full-time node would be left
    */
   async setNode(
     peer: string,
@@ -493,7 +527,8 @@ export class Cluster implements Part {
    * request is committed, the leader finishes it, also if this node fails.
    *
    * @returns the files that can't be read without the member, and the credentials
-   * @throws FAILED_PRECONDITION if there are such files, unless `force` is set
+   * @throws FAILED_PRECONDITION if there are such files and `force` is not set, if `peer` is this node, or if the
+   * remaining voters would have no quorum
    */
   async remove(
     peer: string,
@@ -571,6 +606,11 @@ export class Cluster implements Part {
     }
   }
 
+  /**
+   * Makes a member the leader.
+   *
+   * @throws FAILED_PRECONDITION if it is not a voter, UNAVAILABLE if it doesn't take over in time
+   */
   async transfer(peer: string, options: AbortOptions = {}): Promise<MemberOutcome> {
     this.#memberNeeded()
     const { peerId, incarnation } = await this.#find(peer, options)

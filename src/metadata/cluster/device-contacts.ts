@@ -43,7 +43,7 @@ export class DeviceContacts {
     this.#components = components
   }
 
-  /** @returns call it once, when the connection has ended */
+  /** Records that a device has connected. @returns a function to call once, when the connection has ended */
   connected(id: string): () => void {
     const known = this.#entry(id)
     known.contactAtMs = Math.round(this.#components.clock.now())
@@ -53,6 +53,7 @@ export class DeviceContacts {
     }
   }
 
+  /** Records the state of the pairs that a device has just reported. */
   reported(id: string, pairs: PairStatus[]): void {
     const { clock } = this.#components
     const atMs = Math.round(clock.now())
@@ -65,7 +66,7 @@ export class DeviceContacts {
     for (const id of this.#known.keys()) if (!exists(id)) this.#known.delete(id)
   }
 
-  /** Returns the latest that any member knows, by id. Members that don't answer are left out. */
+  /** Returns the last contact that any member has had with each device, by id. Skips members that don't answer. */
   async list(ids: string[], options: AbortOptions = {}): Promise<Map<string, LastContact>> {
     const others = this.#components.members.others()
     const heard = (await Promise.all(others.map((peer) => this.#ask(peer, ids, options)))).flat()

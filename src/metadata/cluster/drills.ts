@@ -28,7 +28,11 @@ export class Drills {
     this.#components = components
   }
 
-  /** Asks another member to be away for this time. @throws INVALID_ARGUMENT, UNAVAILABLE */
+  /**
+   * Asks another member to close and refuse all connections for this time.
+   *
+   * @throws INVALID_ARGUMENT unless the time is from 1 second to 10 minutes, UNAVAILABLE if the member can't be reached
+   */
   async run(peerId: string, durationMs: number, options: AbortOptions = {}): Promise<void> {
     const { cluster, network } = this.#components
     checkDuration(durationMs)

@@ -49,7 +49,7 @@ const NEARLY_FULL_BYTES = 2 ** 30
 /** On small disks, this share of the space counts in place of {@link NEARLY_FULL_BYTES}. */
 const NEARLY_FULL_SHARE = 0.01
 
-/** Whether a member has so little space left that it should delete what nobody needs now. */
+/** Whether a member has so little space left that it should free the data that it doesn't need now. */
 export function isNearlyFull(report: OwnReport): boolean {
   return report.freeBytes < nearlyFullBytes(report)
 }
@@ -95,12 +95,12 @@ export class NodeReports implements Part {
   readonly #awake: Pick<Clock, 'monotonicMs'>
   #hasFailed = false
   #troubleSinceMs: number | undefined
-  /** Finds the contents of which this node was the last holder, and which it has lost. Set by the part that knows. */
+  /** Hook that finds the file ids of the contents which this node has lost as their last holder. */
   findLost: () => Promise<{ current: Uint8Array[]; past: Uint8Array[] }> = async () => ({
     current: [],
     past: [],
   })
-  /** How far this node has restored its files from before a rebuild. Set by the part that knows. */
+  /** Hook that says how far this node has restored its files from before a rebuild. */
   restoring = (): Restoring => ({})
 
   constructor(components: NodeReportsComponents, { peerId }: { peerId: string }) {

@@ -17,7 +17,7 @@ export interface SavedMetadata {
   /**
    * Returns the state after all entries of the log, committed or not, as `cluster recover` does.
    *
-   * @throws DATA_LOSS
+   * @throws DATA_LOSS if the stored data is damaged
    */
   open(): Promise<View & { close(): Promise<void> }>
 }

@@ -61,7 +61,11 @@ export class SetBackDetector implements Part {
     if (this.#hasChanged && !this.#copy) await renewStamp(this.#init.path).catch(() => {})
   }
 
-  /** A linearizable read. @throws UNAVAILABLE while this node is a copy, and the answer may be about to change */
+  /**
+   * The cluster's latest set-back, from a linearizable read.
+   *
+   * @throws UNAVAILABLE while this node is catching up after a restore from a backup, because the answer may change
+   */
   async latest(options: AbortOptions = {}): Promise<SetBack> {
     await this.#actOnCopy(options)
     if (!this.#copy) return latestSetBack(await this.#components.metadata.read(options))
@@ -70,16 +74,16 @@ export class SetBackDetector implements Part {
     })
   }
 
-  /** Records a set-back on the word of an admin. */
+  /** Records a set-back that an admin has reported. */
   async record(options: AbortOptions = {}): Promise<void> {
     const { generation } = latestSetBack(await this.#components.metadata.read(options))
     await this.#recordAfter(generation, options)
   }
 
   /**
-   * For a client that has seen a position which is not in the past of this cluster.
+   * Handles a client that has seen a position which this cluster has not passed. That may reveal a set-back.
    *
-   * @param options.isTrusted whether the client's word is enough to record a set-back
+   * @param options.isTrusted whether the client's report is enough to record a set-back
    * @returns the log index up to which the versions of entries are from the past that the client knows. 0 if unknown
    */
   async noteLostPosition(

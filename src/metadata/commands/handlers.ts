@@ -36,6 +36,7 @@ export const COMMANDS = [
 type Handlers = (typeof COMMANDS)[number]
 type HandlerOf<T extends CommandType> = Extract<Handlers, { readonly type: T }>
 
+/** Any command that can change the replicated state: its `type`, and the fields of its request. */
 export type Command = Handlers extends infer H
   ? H extends CommandHandler<infer T, infer C, infer _R>
     ? C & { type: T }

@@ -14,6 +14,7 @@ export function coldTotalsKey(vault: string): KeyText {
   return keyOf(PREFIX.coldTotals, vault)
 }
 
+/** The number and size of the cold contents in the vault with this name. */
 export function coldTotalsOf(state: Getter, vault: string): ColdTotals {
   return state.get(coldTotalsKey(vault))?.record(COLD_TOTALS) ?? NO_TOTALS
 }
@@ -36,8 +37,8 @@ export function countCold(
 }
 
 /**
- * When a content becomes cold. Undefined if it must have holders: it is empty, pinned, a slice or a segment of another
- * file, or not all of its policies name the same vault.
+ * The vault to which a content moves, and after what time. Undefined if it must have holders: it is empty, pinned, a
+ * slice or a segment of another file, or not all of its policies name the same vault.
  */
 export function coldRuleOf(state: Getter, content: ContentRecord): ColdRule | undefined {
   const needsHolders = content.policies.some(

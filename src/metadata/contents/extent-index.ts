@@ -34,7 +34,7 @@ interface GroupKey {
 
 /** Extents with the same holders in the same states, and the same policies. */
 export interface ExtentGroup extends GroupKey {
-  /** Their number. */
+  /** The number of extents in the group. */
   extents: number
   sizeBytes: number
 }
@@ -97,7 +97,7 @@ export class ExtentIndex {
     return [...this.#numbers.values()].map((number) => this.#groups[number]!)
   }
 
-  /** Some of the extents in these groups. @param skipped leaves out this many at the start */
+  /** At most `limit` of the extents in these groups. @param skipped the number of extents to leave out at the start */
   extentsIn(groups: ReadonlySet<ExtentGroup>, limit: number, skipped = 0): ExtentNumber[] {
     let toSkip = skipped
     const wanted = this.#groups.map((group) => group !== undefined && groups.has(group))
@@ -192,7 +192,10 @@ function keyOf({ holders, policies, coding }: ExtentRecord): GroupKey {
   }
 }
 
-/** After puts through different nodes, each holder may lack another file, although every file has its copies. */
+/**
+ * `lackingMax` is the largest number of holders that lack the same file. It is left out unless several holders lack
+ * files. After puts through different nodes, each holder may lack another file, although every file has its copies.
+ */
 export function lackingOf(holders: readonly Holder[]): Pick<GroupKey, 'lackingMax'> {
   const lacking = holders.filter(({ missing }) => missing.length > 0)
   if (lacking.length < 2) return {}

@@ -76,7 +76,8 @@ export function isPinPolicy(policy: string): boolean {
 }
 
 /**
- * The policy under which a file refers to a segment. Like a past one, it doesn't decide who may read it.
+ * The policy under which a file refers to a segment. Like the policy of a past version, it doesn't decide who may read
+ * the content.
  *
  * @param reference the policy under which something refers to the file
  */
@@ -97,19 +98,19 @@ export function isNamed(content: Pick<ContentRecord, 'policies'> | undefined): b
   return content?.policies.some(({ policy }) => !isSegmentPolicy(policy)) ?? false
 }
 
-/** Whether a content is nothing but a segment with bytes of other files. An index stands for its file, so it isn't one. */
+/** Whether a content is used only as a segment of other files. False for an index, which stands for its file. */
 export function isOnlySegment(content: Pick<ContentRecord, 'policies'> | undefined): boolean {
   return content?.policies.every(({ policy }) => policy.startsWith(SEGMENT)) ?? false
 }
 
-/** The policy as users know it, whatever refers to the content. That of an index keeps its prefix. */
+/** A policy's name without the prefixes for past versions, pins and segments. The prefix of an index stays. */
 export function plainPolicy(policy: string): string {
   if (policy.startsWith(INDEX)) return INDEX + plainPolicy(policy.slice(INDEX.length))
   const prefix = [PAST, PIN, SEGMENT].find((each) => policy.startsWith(each))
   return prefix === undefined ? policy : plainPolicy(policy.slice(prefix.length))
 }
 
-/** Each policy by which the content is kept, whatever refers to it. */
+/** The names of a content's policies after {@link plainPolicy}, sorted and without duplicates. */
 export function keepingPolicies({ policies }: Pick<ContentRecord, 'policies'>): string[] {
   return [...new Set(policies.map(({ policy }) => plainPolicy(policy)))].sort()
 }
@@ -140,7 +141,7 @@ export function holderOn({ holders }: ExtentRecord, peerId: string): Holder | un
   return pending ?? own.find(({ state }) => state !== 'leaving') ?? own[0]
 }
 
-/** The one formula for "enough copies": the number of nodes that must fail before an extent can't be read from these holders. */
+/** The number of these holders' nodes that must fail before the extent can't be read. Pending holders don't count. */
 export function copiesOn(
   { coding }: { coding?: Pick<ExtentCoding, 'needed'> | undefined },
   holders: readonly Pick<Holder, 'peerId' | 'state' | 'slice'>[],
@@ -319,7 +320,7 @@ export function afterPlacing(
   return [...staying, ...leaving]
 }
 
-/** The number of entries that refer to the content. */
+/** The number of references to the content: from entries, past versions, pins and segmented files. */
 export function referencesOf({ policies }: Pick<ContentRecord, 'policies'>): number {
   return policies.reduce((sum, { references }) => sum + references, 0)
 }

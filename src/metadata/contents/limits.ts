@@ -1,6 +1,5 @@
 /** Limits for extents, and for the commands that change them. */
 
-/** Longer than any valid file id: `put` itself checks the length and answers with a clear error. */
 /** A write begins another extent after this many bytes. */
 export const EXTENT_BYTES = 64 * 1024 * 1024
 /** The most small files in one extent. */

@@ -128,14 +128,14 @@ export class PlacementChanges {
     this.#contents.set(textOfKey(fileId), fileId)
   }
 
-  /** Forgets a content that was looked at since it changed. */
+  /** Forgets the change of a content, because the caller has handled it already. */
   deleteContent(fileId: FileId): void {
     this.#contents.delete(textOfKey(fileId))
   }
 
   /**
-   * Takes all changes, the extents in ascending order, so that new ones are collected apart. Call the returned function when they were looked at, or
-   * with `false` to look at them again.
+   * Takes the collected changes, the extents in ascending order. Later changes are collected separately. Call
+   * `end(true)` after handling them, or `end(false)` to get them again from the next `take`.
    */
   take(): { extents: ExtentNumber[]; contents: FileId[]; end(isDone: boolean): void } {
     const [extents, contents] = [this.#extents, this.#contents]

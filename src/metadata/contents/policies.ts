@@ -43,10 +43,12 @@ export function describedPolicy(name: string): Policy | undefined {
   return code && { needed: code.data, shards: code.data + code.parity, announce: false }
 }
 
+/** The original `default` or `public`, or the policy that a name like `2-copies` or `4+2` describes. */
 export function builtInPolicy(name: string): Policy | undefined {
   return CHANGEABLE.get(name) ?? describedPolicy(name)
 }
 
+/** The stored policy with this name, or else the built-in one. Undefined if there is neither. */
 export function policyNamed(state: Getter, name: string): Policy | undefined {
   return state.get(policyKey(name))?.record(POLICIES) ?? builtInPolicy(name)
 }
@@ -56,6 +58,7 @@ export function isPublicPolicy(state: Getter, name: string): boolean {
   return (builtInPolicy(name) ?? policyNamed(state, name))?.announce === true
 }
 
+/** The NOT_FOUND error for a policy that doesn't exist. */
 export function unknownPolicy(name: string): DpsError {
   return new DpsError('NOT_FOUND', `there is no policy '${name}'`, {
     hint: 'list the policies with: dps-node policy ls',
@@ -87,7 +90,7 @@ export function policyUses(state: Getter, name: string): number {
   return state.get(policyUsesKey(name))?.record(POLICY_USES) ?? 0
 }
 
-/** The number of nodes that may fail before a file with this policy can't be read. */
+/** The number of nodes that may fail while a file with this policy stays readable. */
 export function failuresToleratedByPolicy({
   needed,
   shards,

@@ -22,6 +22,7 @@ export function isPurgeKey(key: KeyText): boolean {
   return key.startsWith(PREFIX.purges)
 }
 
+/** The record of a content's purge. Undefined if it was never purged. */
 export function purgeOf(state: Getter, fileId: Uint8Array): PurgeRecord | undefined {
   return state.get(purgeKey(fileId))?.record(PURGES)
 }

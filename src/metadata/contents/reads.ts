@@ -66,6 +66,7 @@ export function storedAs(state: Getter, fileId: FileId): FileId[] {
   return segmentsOf(state, fileId)?.map((segment) => segment.fileId) ?? [fileId]
 }
 
+/** All files that are stored as segments, each with the result of {@link segmentsOf}. */
 export async function* segmentedFiles(
   view: View,
   options: AbortOptions = {},
@@ -162,7 +163,7 @@ export async function unreadableExtents(
   return found
 }
 
-/** Whether the node must have all blocks of this content. Never true for a segmented file, and for a file in slices. */
+/** Whether the node must have all blocks of this content. Never true for a segmented or erasure coded file. */
 export function isPlacedOn(state: Getter, peerId: string, fileId: FileId): boolean {
   const record = extentWith(state, fileId)
   if (record === undefined) return false

@@ -36,7 +36,10 @@ type Buckets = ReadonlyMap<DirectoryId, Versioning>
 /** Comparing this many rows takes about two milliseconds. */
 const TURN_ROWS = 128
 
-/** The constructor and the methods throw DATA_LOSS if a page is missing or damaged. */
+/**
+ * The files of a sealed state below the chosen paths. The constructor and the methods throw DATA_LOSS if a page is
+ * missing or damaged.
+ */
 export class CoveredFiles {
   /** The chosen paths that are no folders in this state. */
   readonly missingPaths: string[] = []

@@ -66,7 +66,7 @@ export async function* exportLines(
   yield [formatExportItem({ end: { blocks, pages } })]
 }
 
-/** The contents of all files in a sealed state. Some may be repeated. */
+/** The file ids of all files in a sealed state. Some may be repeated. */
 export async function* fileIdsOf(
   pages: PageSource,
   root: PageName,

@@ -92,9 +92,11 @@ export class History {
   }
 
   /**
-   * @param name a height, the beginning of a block's hash, or a time (ISO 8601, or `5000ms ago`): then the last block until then
-   * whose state is kept
-   * @throws NOT_FOUND, INVALID_ARGUMENT if several blocks have this beginning
+   * Finds a block.
+   *
+   * @param name a height, the beginning of a block's hash, or a time (ISO 8601, or like `5000ms ago`). A time means the
+   * last block until then whose state is kept
+   * @throws NOT_FOUND if there is no such block, INVALID_ARGUMENT if several hashes have this beginning
    */
   async show(name: string, options: AbortOptions = {}): Promise<SignedBlock> {
     const view = await this.#read(options)
@@ -155,7 +157,7 @@ export class History {
   /**
    * Finds when and where a content existed, or which contents a path had, in all states that this node has.
    *
-   * @throws NOT_FOUND
+   * @throws NOT_FOUND if none of these states contains it
    */
   async find(
     { path, fileId }: { path?: string; fileId?: Uint8Array },
@@ -191,7 +193,11 @@ export class History {
     }
   }
 
-  /** Opens the stored states. Call `done` after reading: until then, none of them is deleted. */
+  /**
+   * Opens the stored states. Call `done` after reading: until then, none of them is deleted.
+   *
+   * @throws UNAVAILABLE while this node has no replica
+   */
   async openStates(options: AbortOptions): Promise<OpenStates> {
     const view = await this.#read(options)
     const store = await this.#components.current.replica?.pages.open()
@@ -265,6 +271,7 @@ export class History {
    * Seals the metadata now. A failure doesn't mean that there will be no block: the voters may sign it later.
    *
    * @returns the first block that contains everything up to this call
+   * @throws DEADLINE_EXCEEDED if the voters don't sign it in time
    */
   async seal(options: AbortOptions = {}): Promise<SignedBlock> {
     const { index } = await this.#components.metadata.execute(newSeal(), options)

@@ -14,6 +14,7 @@ interface KeepingRules {
   undoWindows: [folder: DirectoryId, windowMs: number][]
 }
 
+/** Reads the retention, the undo windows, and the policies and quotas of folders. */
 export function keepingRulesOf(state: Getter): KeepingRules {
   const { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs } = retentionOf(state)
   const { clusterMs, folders } = undoWindows(state)

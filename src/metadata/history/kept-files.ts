@@ -21,7 +21,7 @@ import {
 } from '../namespace/index.js'
 import { isRetained, sealedStates } from '../seals/index.js'
 
-/** Something that keeps a content in the cluster. */
+/** A file, past version or pin that keeps a content in the cluster. */
 export interface ContentUse {
   /** For a pin, the CID. */
   path: string
@@ -147,6 +147,7 @@ export class KeptFiles {
     return version?.path ?? this.#folder(directoryId)?.endedPath
   }
 
+  /** The path that an entry has, or would get back, as a list of names. */
   namesOf({ directoryId, name, path }: EntryName & { path: string }): readonly string[] {
     const folder = this.#folder(directoryId)
     return folder === undefined ? namesInPath(path || `/${name}`) : namesIn(folder, name)

@@ -6,19 +6,20 @@ import { HistoryKey } from '../../chain/index.js'
 
 const WORDS = 24
 
+/** The secret as a BIP 39 mnemonic: 24 English words, separated by spaces. */
 export function wordsOfKey({ secret }: Pick<HistoryKey, 'secret'>): string {
   return entropyToMnemonic(secret, wordlist)
 }
 
-/** @throws INVALID_ARGUMENT */
+/** The inverse of {@link wordsOfKey}. @throws INVALID_ARGUMENT as {@link secretOfWords} does */
 export function keyOfWords(words: string): HistoryKey {
   return new HistoryKey(secretOfWords(words))
 }
 
 /**
- * Case doesn't matter, nor do numbers and punctuation between the words.
+ * Decodes a BIP 39 mnemonic of 24 words to 32 bytes. Ignores case, numbers and punctuation.
  *
- * @throws INVALID_ARGUMENT, which says where the mistake is if that is known. It never contains a word
+ * @throws INVALID_ARGUMENT if the words are wrong. The message says where, if that is known, but never contains a word
  */
 export function secretOfWords(text: string): Uint8Array {
   const words: string[] = text.toLowerCase().match(/\p{L}+/gu) ?? []

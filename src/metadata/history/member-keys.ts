@@ -47,7 +47,12 @@ export class MemberKeys {
     return id === undefined ? undefined : this.find(id, options)
   }
 
-  /** @throws UNAVAILABLE if no member could send the key */
+  /**
+   * Returns a key. If this node lacks it, requests it from the other members and stores it.
+   *
+   * @param id the key's id in hexadecimal
+   * @throws UNAVAILABLE if no member could send the key
+   */
   async find(id: string, options: AbortOptions = {}): Promise<HistoryKey> {
     const { members, network } = this.#components
     const known = this.keys.find(id)
@@ -73,7 +78,7 @@ export class MemberKeys {
     })
   }
 
-  /** Answers a member. */
+  /** Answers a member's request for a key. @throws NOT_FOUND if this node doesn't have it */
   async receive({ payload }: ClusterCall): Promise<{ payload: Uint8Array }> {
     const id = Buffer.from(payload).toString('hex')
     const key = this.keys.find(id)

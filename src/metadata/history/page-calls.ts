@@ -60,7 +60,7 @@ export class PageCalls implements OtherMembers {
     return { payload: encodePages(pages) }
   }
 
-  /** Requests pages from one member after the other. */
+  /** Requests pages from one member after the other. Pages that no member sends are missing from the result. */
   async fetch(names: readonly PageName[], options: AbortOptions = {}): Promise<NewPage[]> {
     const { members, log } = this.#components
     const found: NewPage[] = []

@@ -16,7 +16,7 @@ import { NO_LOCKS } from './rules.js'
 /** Number of files in one command. */
 const ABANDONED_MAX = 512
 
-/** Also returns locks of sessions that have ended since. */
+/** The locks that are held or awaited on a file. Includes those of sessions that have ended. */
 export function locksOf(state: Getter, file: LockedFile): FileLocks {
   return state.get(fileLocksKey(file))?.record(FILE_LOCKS) ?? NO_LOCKS
 }
@@ -25,7 +25,7 @@ export function lockSessionOf(state: Getter, session: number): LockSession | und
   return state.get(lockSessionKey(session))?.record(LOCK_SESSIONS)
 }
 
-/** All files with locks, also with those of sessions that have ended since. */
+/** All files with locks. Includes the locks of sessions that have ended. */
 export async function* lockedFiles(
   view: View,
   options: AbortOptions = {},

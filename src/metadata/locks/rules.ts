@@ -4,7 +4,7 @@ import type { LockOwner, LockRange } from './types.js'
 
 export const NO_LOCKS: FileLocks = { held: [], waiting: [] }
 
-/** Returns a lock that prevents this one. */
+/** Returns a held lock of another owner that overlaps `wanted`, if at least one of the two is exclusive. */
 export function conflictOf(held: readonly FileLock[], wanted: FileLock): FileLock | undefined {
   return held.find((lock) => areInConflict(lock, wanted))
 }

@@ -4,6 +4,7 @@
  * these locks can't be committed any more.
  */
 
+/** A range of bytes in a file. */
 export interface LockRange {
   start: number
   /** The first byte after the range. {@link END_OF_FILE} for everything up to the end of the file. */

@@ -25,7 +25,7 @@ export interface CallerRights {
   readonly actor?: string
 }
 
-/** Equal for equal callers. Only their changes can share a command. */
+/** A text that is equal for equal callers. Only changes with the same key can share a command. */
 export function callerKey(caller: Caller | undefined): string {
   if (caller === undefined) return ''
   const { kind, version, needs, skipsPathCheck, id } = caller

@@ -8,7 +8,7 @@ import type { Draft } from './draft.js'
 import { decodeState, encodeState } from './state-codec.js'
 import type { Getter } from './view.js'
 
-/** The caller of the API for whom a node proposes a command. The other members must take the node's word for it. */
+/** The caller of the API for whom a node proposes a command. The other members can't verify it. */
 export type Actor = Omit<Proposer, 'peerId'>
 
 export const NO_ACTOR: Actor = { who: '', account: '', from: '', callId: '' }

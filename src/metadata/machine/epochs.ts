@@ -52,6 +52,7 @@ export function epochWrites(
   return draft.writes
 }
 
+/** The position that this state has reached. */
 export function epochPosition(view: Pick<View, 'get' | 'appliedIndex'>): EpochPosition {
   const latest = view.get(LATEST_KEY)?.record(EPOCHS)
   if (latest === undefined) return { index: 0, epoch: '' }

@@ -64,7 +64,7 @@ export const PREFIX = {
   locks: 'L/',
   /** Sessions of nodes that have locks. */
   lockSessions: 'y/',
-  /** Access keys of S3 programs, by id. */
+  /** Access keys of S3 clients, by id. */
   s3Keys: 'K/',
   /** What anybody may do in a bucket, by its name. */
   publicAccess: 'A/',
@@ -96,7 +96,7 @@ export const PREFIX = {
   coldTotals: 'C/',
 } as const
 
-/** A key as text with one character for each byte. Texts compare and sort exactly as the bytes do. */
+/** A key as text with one character for each byte (Latin-1). Texts compare and sort exactly as the bytes do. */
 export type KeyText = string
 
 export type KeyPart = string | number | Uint8Array

@@ -8,6 +8,7 @@ import type { StateValue } from './state-value.js'
 
 export type Row = readonly [key: Uint8Array, value: Uint8Array]
 
+/** The keys from `gte` up to, but without, `lt`, in the order of their bytes. */
 export interface KeyRange {
   gte: Uint8Array
   lt: Uint8Array

@@ -31,7 +31,7 @@ const MEMBER_ADDR_CHARS_MAX = 256
 const MEMBERS_MAX = 1024
 const NAME_CHARS_MAX = 63
 const ID_CHARS_MAX = 192
-/** More addresses would only make the token longer. */
+/** The most multiaddrs in an invitation token. More would only make it longer. */
 export const TOKEN_ADDRS_MAX = 8
 /** Identifies a text as a token, and the version of its format. */
 const TOKEN_PREFIX = 'dpsjoin1'
@@ -65,7 +65,10 @@ export function encodeToken(token: Token): string {
   return encodeInvitation(token, FOR_NODE)
 }
 
-/** Like {@link encodeToken}, for a device. `invitationId` is the id of its token. */
+/**
+ * Returns `dpsdevice1`, then in base58btc a `JoinToken` message and the first 4 bytes of its SHA-256. `invitationId` is
+ * the id of the device's token.
+ */
 export function encodeDeviceCode(token: Token): string {
   return encodeInvitation(token, FOR_DEVICE)
 }
@@ -91,7 +94,11 @@ export function decodeToken(text: string): Token {
   return decodeInvitation(text, FOR_NODE)
 }
 
-/** Like {@link decodeToken}, for a device. */
+/**
+ * The inverse of {@link encodeDeviceCode}.
+ *
+ * @throws INVALID_ARGUMENT if the text is not a complete code. The message never contains the code
+ */
 export function decodeDeviceCode(text: string): Token {
   return decodeInvitation(text, FOR_DEVICE)
 }
@@ -303,10 +310,11 @@ export interface NodeReport {
   capacityBytes: number
   /** True if the member has all files that the cluster has placed on it. */
   complete: boolean
+  /** Milliseconds since the member made this report. */
   ageMs: number
   /** Bytes of chunks that it has sent to others since its start. */
   servedBytes: number
-  /** Parts of files that it has proved to have since its start. */
+  /** The number of ranges of files that the member has proved to have since its start. */
   provenRanges: number
   /** What dashboards show. */
   machine?: MachineReport | undefined
@@ -335,10 +343,11 @@ export interface MachineReport {
   apiPort: number
   /** File bytes per second from clients. */
   clientInRate: number
+  /** File bytes per second to clients. */
   clientOutRate: number
   /** Bytes per second of chunks that other nodes have sent or asked for. */
   peerRate: number
-  /** How long the last write of metadata took until it was on disk. 0 while it is not known. */
+  /** Microseconds until the last write of metadata was on disk. 0 while it is not known. */
   writeUs: number
   /** Undefined until it is measured. */
   space?: SpaceUse
@@ -475,7 +484,7 @@ function someAddrs(addrs: readonly string[]): string[] {
   return addrs.filter((addr) => addr.length <= MEMBER_ADDR_CHARS_MAX).slice(0, MEMBER_ADDRS_MAX)
 }
 
-/** @throws INVALID_ARGUMENT for a text that is no kind of node. Empty means full-time. */
+/** Parses a kind of node. The empty text means `full-time`. @throws INVALID_ARGUMENT for an unknown kind */
 export function kindOf(text: string): NodeKind {
   const kind = NODE_KINDS.find((each) => each === (text || 'full-time'))
   if (kind === undefined)

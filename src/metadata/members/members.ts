@@ -73,6 +73,7 @@ export class ClusterMembers {
     return new Map(named.map(({ peerId, name }) => [peerId, name]))
   }
 
+  /** Undefined if the peer has no record, or one of another incarnation. */
   recordOf(id: NodeId): NodeRecord | undefined {
     const record = this.#records.get(peerOf(id))
     return record !== undefined && nodeIdOf(record.peerId, record.incarnation) === id

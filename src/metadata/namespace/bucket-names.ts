@@ -28,7 +28,7 @@ export function namesInPath(path: string): string[] {
   return path.slice(1).split('/')
 }
 
-/** The name of a bucket's directory. */
+/** The name of a bucket's directory: `s3://photos` for the bucket `photos`. */
 export function s3BucketName(bucket: string): string {
   return PREFIX + bucket
 }
@@ -38,10 +38,10 @@ export function nameOfS3Bucket(name: string): string | undefined {
   return isBucketName(name) ? name.slice(PREFIX.length) : undefined
 }
 
-/** The folder of unfinished uploads in parts. */
+/** The folder of unfinished multipart uploads, below the root. */
 export const S3_UPLOADS_FOLDER = '.s3-uploads'
 
-/** Whether only S3 programs should see this path in a listing of the folder above it. */
+/** Whether only S3 clients should see this path in a listing of the folder above it. */
 export function isForS3Only(path: string): boolean {
   return /^\/?s3:\/\//.test(path) || isUploadPath(path)
 }
@@ -54,7 +54,10 @@ export function isUploadPath(path: string): boolean {
 /** The attribute of a bucket that keeps all versions of its objects. `versioning.ts` reads it. */
 export const S3_VERSIONS_ATTRIBUTE = 'user.s3-versions'
 
-/** Begins the names of the attributes with the other settings of a bucket. Each is an object of JSON. Later names win, and `null` removes a setting. */
+/**
+ * The prefix of the attributes with the other settings of a bucket. Each value is a JSON object. Later names win, and
+ * `null` removes a setting.
+ */
 export const S3_SETTINGS_ATTRIBUTE = 'user.s3-settings'
 
 /** The attribute of a bucket whose objects can be locked. It can't be removed. The value is the lock of new objects. */

@@ -5,7 +5,7 @@ import * as wire from '../../wire/state/messages.js'
 import type { ChangeNote, NamespaceEntry } from '../../wire/state/types.js'
 import { keyOf, PREFIX, rangeOf, recordCodec, type View } from '../machine/index.js'
 
-/** Stays the same when an entry is moved, and when a file gets other attributes. */
+/** A number by which `undo` recognizes an entry. It stays when the entry is moved, or a file gets other attributes. */
 export function identityOf(entry: NamespaceEntry): number {
   if (entry.kind === 'directory') return entry.directoryId
   return entry.kind === 'file' ? (entry.origin?.index ?? entry.version) : entry.version
@@ -23,7 +23,7 @@ export function irreversibleKey(by: string) {
 
 export const LOG_INDEX = recordCodec('a log index', wire.Counter)
 
-/** The log index of the last change by this node that can't be undone. 0 if none is known. */
+/** The log index of the last change by the author `by` that can't be undone. 0 if none is known. */
 export function lastIrreversible(view: View, by: string): number {
   return view.get(irreversibleKey(by))?.record(LOG_INDEX) ?? 0
 }

@@ -13,8 +13,8 @@ import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from './types.js'
 export const DEFAULT_POLICY = 'default'
 
 /**
- * In a put, the policy that the replaced file has at the commit. A writer can't name it, because a new policy gives the
- * file no new version.
+ * In a put, stands for the policy that the replaced file has at the commit. A writer can't safely name that policy,
+ * because a change of the policy gives the file no new version.
  */
 export const SAME_POLICY = ''
 
@@ -54,6 +54,7 @@ export function folderPolicy(state: Getter, id: DirectoryId): FolderPolicy {
   )
 }
 
+/** Whether a file follows the policy of its folder. */
 export function inheritsPolicy({
   policy,
   isInherited = false,

@@ -15,7 +15,10 @@ export interface FolderSize {
   sizeIsPartial: boolean
 }
 
-/** Adds up the files below folders, as long as their common limit allows. Calls may run at the same time. */
+/**
+ * Adds up the sizes of the files below folders. Calls may run at the same time. One call reads at most
+ * `folderEntriesMax` entries, and all calls together at most `listingEntriesMax`. Beyond that, a size is partial.
+ */
 export class FolderSizes {
   readonly #view: View
   readonly #folderMax: number

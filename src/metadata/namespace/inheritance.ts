@@ -21,13 +21,14 @@ const GROUP_EXECUTE = 0o010
 
 const NEW_MODES = { file: 0o644 | MODE_IF_NEW, directory: 0o755 | MODE_IF_NEW, symlink: 0o777 }
 
-/** For a command whose caller has named neither an owner nor a mode. */
+/** Attributes for a command whose caller has named neither an owner nor a mode. See {@link resolveAttributes}. */
 export function unsetAttributes(kind: NamespaceEntry['kind'], mtimeNs: bigint): Attributes {
   return { mode: NEW_MODES[kind], uid: UNSET_ID, gid: UNSET_ID, mtimeNs }
 }
 
 /**
- * What an entry gets.
+ * Returns the attributes that a new entry gets. Fields that the command leaves open come from the replaced entry, or
+ * else from the folder.
  *
  * @param given the attributes in a command
  * @param replaced those of the entry of the same kind that is at its place

@@ -20,6 +20,7 @@ export const NAME_CHARS_PER_LOOKUP = 32
 export const PUT_ITEMS_MAX = 1024
 /** The limit for all items of one command: a quarter of the limit for a log entry. */
 export const PUT_BYTES_MAX = 256 * 1024
+/** The most entries that one command copies. */
 export const COPY_ITEMS_MAX = 512
 /** Folders with a quota. */
 export const QUOTAS_MAX = 10_000

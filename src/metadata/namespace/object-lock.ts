@@ -10,6 +10,7 @@ import { decodeLock } from './codec.js'
 import type { NamespaceTree } from './records.js'
 import type { DirectoryId } from './types.js'
 
+/** The retention modes of S3 Object Lock. */
 export const LOCK_MODES = ['GOVERNANCE', 'COMPLIANCE'] as const
 
 export interface ObjectLock {

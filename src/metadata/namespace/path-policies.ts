@@ -31,14 +31,14 @@ export interface PublicPaths {
   hasRemoved: boolean
 }
 
-/** @throws NOT_FOUND */
+/** @throws NOT_FOUND if there is no such policy */
 export function policyOf(view: View, name: string): Policy {
   const policy = policyNamed(view, name)
   if (policy !== undefined) return policy
   throw unknownPolicy(name)
 }
 
-/** The policy that a new file in this folder gets. @param policy as the caller has named it */
+/** The name of the policy that a new file at this place gets. @param policy as the caller has named it */
 export function policyOfNew(view: View, place: Place, policy = DEFAULT_POLICY): string {
   if (policy !== DEFAULT_POLICY) return policy
   const folder = nearestFolder(view, { ...place, names: place.names.slice(0, -1) })
@@ -76,9 +76,9 @@ export function isPrivate(view: View, cid: CID): boolean {
 }
 
 /**
- * Whether the cluster has this content and everybody may read it. Each path of a content has its
- * own policy, and the strictest one applies. So a public path never reveals what another one
- * keeps private. What the cluster has pinned was published. A content that only past versions have is private.
+ * Whether the cluster has this content and everybody may read it. Each path of a content has its own policy, and the
+ * strictest one applies. So a public path never reveals what another one keeps private. A pin of the cluster counts as
+ * public, because the content was published. A content that only past versions have is private.
  */
 export function isPublic(view: View, cid: CID): boolean {
   const policies = currentPolicies(view, cid)

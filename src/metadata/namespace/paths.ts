@@ -10,7 +10,7 @@ import { BUCKET_PATH, pathOfNames } from './bucket-names.js'
 import { pathsNaming } from './reads.js'
 import { ROOT_DIRECTORY } from './types.js'
 
-/** @throws INVALID_ARGUMENT unless the path begins with a slash */
+/** The place of a path, counted from the root. @throws INVALID_ARGUMENT as {@link namesOfPath} does */
 export function placeOf(path: string): Place {
   return { directoryId: ROOT_DIRECTORY, names: namesOfPath(path) }
 }
@@ -19,7 +19,7 @@ export function joinPath(directory: string, name: string): string {
   return directory === '/' || directory === '' ? `/${name}` : `${directory}/${name}`
 }
 
-/** Normalizes a path: `/a//b/` becomes `/a/b`. */
+/** Normalizes a path: `/a//b/` becomes `/a/b`. @throws INVALID_ARGUMENT as {@link namesOfPath} does */
 export function plainPath(path: string): string {
   return pathOfNames(namesOfPath(path))
 }
@@ -56,7 +56,11 @@ export async function pathsOf(
   return paths
 }
 
-/** Splits a cluster path into names. @throws INVALID_ARGUMENT unless the path begins with a slash */
+/**
+ * Splits a cluster path into names: `/a/b` into `a` and `b`, and `s3://photos/a/b` into `s3://photos` and `a/b`.
+ *
+ * @throws INVALID_ARGUMENT unless the path begins with a slash or names a bucket
+ */
 export function namesOfPath(path: string): string[] {
   const [, bucket, key] = BUCKET_PATH.exec(path) ?? []
   if (bucket !== undefined) return key ? [bucket, key] : [bucket]

@@ -55,6 +55,7 @@ export function isGranted(
   })
 }
 
+/** The keys or prefixes for which an action is granted. A `*` at the end matches any rest. */
 export function patternsOf(grants: readonly PublicGrant[], wanted: PublicAction): string[] {
   return grants.filter(({ action }) => action === wanted).map(({ pattern }) => pattern)
 }
@@ -69,6 +70,7 @@ export function touchesPublicAccess(keys: readonly KeyText[]): boolean {
   return keys.some((key) => key.startsWith(PREFIX.publicAccess))
 }
 
+/** The rights that anybody has in a bucket. @param name the name of the bucket's entry in the root */
 export function publicAccessOf(state: Getter, name: string): PublicAccess {
   return state.get(publicAccessKey(name))?.record(PUBLIC_ACCESS) ?? NO_PUBLIC_ACCESS
 }

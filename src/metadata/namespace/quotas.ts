@@ -32,7 +32,7 @@ export const FILES_BUDGET: Budget = {
   hintBelow: (path) => `remove files in ${path}`,
 }
 
-/** Apart from the files, because an upload counts until its file exists, and may replace another file. */
+/** Uploads have their own budget, because an upload counts until its file exists, and may replace another file. */
 export const UPLOADS_BUDGET: Budget = {
   kinds: ['uploads'],
   factor: 1,
@@ -60,14 +60,16 @@ const HISTORY_BUDGET: Budget = {
     `wait until older sealed states end, or ask an admin to raise the quota: dps-node quota set ${path} SIZE`,
 }
 
-/** All that a quota limits. A change is refused if it makes one of these sums grow beyond its limit. */
+/** The sums that a quota limits. A change is refused if it makes one of them grow beyond its limit. */
 export const BUDGETS = [FILES_BUDGET, UPLOADS_BUDGET, PAST_BUDGET, HISTORY_BUDGET] as const
 
+/** The bytes and the number of entries that a budget allows under a quota of `limitBytes`. */
 export function limitOf({ factor }: Budget, limitBytes: number): Amount {
   const entries = Math.max(QUOTA_ENTRIES_MIN, Math.floor(limitBytes / QUOTA_BYTES_PER_ENTRY))
   return { bytes: factor * limitBytes, entries: factor * entries }
 }
 
+/** The bytes and the number of entries that count against a budget. */
 export function usedOf({ kinds }: Budget, usage: Usage): Amount {
   const sum = (unit: keyof Amount) => kinds.reduce((sum, kind) => sum + usage[kind][unit], 0)
   return { bytes: sum('bytes'), entries: sum('entries') }
@@ -119,7 +121,11 @@ export function quotasAbove(state: Getter, folder: DirectoryId): QuotaInfo[] {
   return [...chargedFolders(state, folder)].flatMap((id) => quotaOf(state, id))
 }
 
-/** @param options.scope the caller's folders. The figures of a quota above them are not the caller's to know */
+/**
+ * The error for a quota that is used up: RESOURCE_EXHAUSTED with the reason QUOTA_EXCEEDED.
+ *
+ * @param options.scope the caller's folders. The error doesn't reveal the limit of a quota outside of them
+ */
 export function folderFull(
   { path, limitBytes }: Pick<QuotaInfo, 'path' | 'limitBytes'>,
   budget: Budget,

@@ -64,13 +64,14 @@ export interface EntryInfo {
   /** Of a file or symlink: whether it may have had another name or folder. */
   hasMoved?: boolean
   attributes: Attributes
+  /** The time of the last change, in nanoseconds since the epoch. */
   ctimeNs: bigint
-  /** That of a directory changes with everything below it. */
+  /** The log index of the last change. The version of a directory changes with everything below it. */
   version: number
   /** 0 for directories and symlinks. */
   sizeBytes: number
   fileId?: FileId
-  /** Of a file, if its put knew it. */
+  /** The SHA-256 of a file's bytes (32 bytes), if its put knew it. */
   sha256?: Uint8Array
   /** Only for a file. */
   policy?: string
@@ -78,6 +79,7 @@ export interface EntryInfo {
   isInherited?: boolean
   /** The node that put the content at this path, and the time. Missing if the put named no author. */
   origin?: Origin
+  /** Only for a symlink. */
   target?: string
   directoryId?: DirectoryId
   /** The number of entries in a directory. */
@@ -121,7 +123,12 @@ export function currentPathOf(
   return now && pathAt(state, { directoryId: now.directoryId, names: [now.name] })
 }
 
-/** @throws NOT_FOUND, FAILED_PRECONDITION if a part of the path is not a directory, INVALID_ARGUMENT */
+/**
+ * Returns the entry at a place. Doesn't follow symlinks.
+ *
+ * @throws NOT_FOUND if there is none, FAILED_PRECONDITION if a part of the path is not a directory, INVALID_ARGUMENT
+ * for an invalid name
+ */
 export function statEntry(state: Getter, place: Place): EntryInfo {
   const tree = namespaceTree(state)
   checkNames(tree, place)
@@ -151,8 +158,9 @@ export function fileAt(state: Getter, place: Place): EntryInfo & { fileId: FileI
 }
 
 /**
- * For a folder, changes below it count too.
+ * Checks that an entry has the expected version. For a folder, changes below it count too.
  *
+ * @param expected 0 if there must be no entry
  * @throws ABORTED unless the entry has this version, ALREADY_EXISTS if there should be none
  */
 export function checkVersion(state: Getter, place: Place, expected: number): void {
@@ -174,6 +182,7 @@ export function entryIn(
   return entry && infoOf(state, name, entry)
 }
 
+/** @throws DATA_LOSS if the entry is a directory whose record is missing */
 export function infoOf(state: Getter, name: string, entry: NamespaceEntry): EntryInfo {
   if (entry.kind === 'directory') {
     const { directoryId, expiresAtMs } = entry
@@ -361,6 +370,7 @@ async function* filesWhere(
   }
 }
 
+/** All write transactions that are not closed yet. */
 export async function* transactions(
   view: View,
   options: AbortOptions = {},

@@ -67,8 +67,9 @@ export function rangesInScope(scope: Scope, directoryId: DirectoryId, path: stri
 }
 
 /**
- * A change as the caller sees it: an entry that moves in is added, and one that moves out is removed. The folders that
- * lead to the scope are seen to come and go, because the scope does so with them.
+ * A change as the caller sees it, or undefined if the caller doesn't see it. An entry that moves into the scope is
+ * added, and one that moves out is removed. The caller also sees the folders above the scope come and go, because the
+ * scope comes and goes with them.
  */
 export function changeInScope(scope: Scope, change: Change): Change | undefined {
   const { kind, path, from = '', version } = change
@@ -124,7 +125,10 @@ export class FolderScope {
   }
 }
 
-/** The error for a file that was in the caller's folders when the work on it began. It must not tell where the file is now. */
+/**
+ * The PERMISSION_DENIED error for a file that has left the caller's folders during an operation. It must not reveal
+ * where the file is now.
+ */
 export function movedAway(): DpsError {
   return new DpsError('PERMISSION_DENIED', 'this file or folder is no longer in your folders', {
     hint: 'nothing was changed there; it was moved, or your rights have changed',

@@ -29,8 +29,10 @@ const WORK_PER_TURN = 4096
 export type SearchedEntry = EntryInfo & { path: string }
 
 /**
- * Yields the entries whose name matches `text` (see {@link nameMatcher}), in no particular order.
- * Reads all names of the namespace, or of the scope, until there are enough results.
+ * Yields the entries whose name matches `text` (see {@link nameMatcher}), in no particular order. Reads all names of
+ * the namespace, or of the scope, until there are enough results.
+ *
+ * @throws INVALID_ARGUMENT if the text is too long
  */
 export async function* searchEntries(
   view: View,
@@ -61,7 +63,7 @@ export async function* filesWith(
   })
 }
 
-/** Reads the whole namespace or scope, until it finds the file. */
+/** Finds a file by the id of its entry, not by its `fileId`. Reads the namespace or scope until it finds the file. */
 export async function fileWithId(
   view: View,
   id: number,

@@ -56,6 +56,7 @@ export class UndoWindows {
     return [this.sourceOf(id), ...below]
   }
 
+  /** The undo window that applies in this folder. */
   windowMs(id: DirectoryId): number {
     return this.folders.get(this.sourceOf(id)) ?? this.clusterMs
   }

@@ -52,6 +52,7 @@ export function emptyUsage(id: DirectoryId, folder: DirectoryRecord | undefined)
   }
 }
 
+/** The bytes and entries that the cluster keeps below a folder. */
 export function usageOf(state: Getter, id: DirectoryId): UsageRecord {
   return state.get(usageKey(id))?.record(USAGE) ?? emptyUsage(id, readDirectory(state, id))
 }

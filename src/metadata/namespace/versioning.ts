@@ -12,7 +12,7 @@ import type { DirectoryId } from './types.js'
  */
 export type Versioning = readonly number[]
 
-/** Undefined if the bucket has never kept versions. */
+/** The log indexes at which a bucket turned versioning on and off. Undefined if it has never kept versions. */
 export function versioningOf(state: Getter, directoryId: DirectoryId): Versioning | undefined {
   return versioningIn(readDirectory(state, directoryId))
 }
@@ -35,7 +35,7 @@ export function isOnlyMarker({ entry }: Pick<PastVersion, 'entry'>): boolean {
   return entry.kind === 'symlink' && entry.target === ''
 }
 
-/** Whether only S3 programs may drop this past version. Others are dropped after some time. */
+/** Whether only S3 clients may drop this past version. Others are dropped after some time. */
 export function isKeptVersion(
   versioning: Versioning | undefined,
   { entry, untilIndex, isHistoryOnly }: PastVersion,

@@ -69,7 +69,7 @@ export interface KeySource {
 
 export interface BlockSigner {
   readonly peerId: string
-  /** @returns an Ed25519 signature */
+  /** @returns an Ed25519 signature (RFC 8032), 64 bytes */
   sign(bytes: Uint8Array): Promise<Uint8Array> | Uint8Array
 }
 

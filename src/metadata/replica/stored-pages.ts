@@ -5,7 +5,7 @@ import type { HistoryKeys } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
 import { asideOf, PageStore } from './page-store.js'
 
-/** Beside the state of the replica. */
+/** The name of the folder with the pages of sealed states. It is beside the state of the replica. */
 export const PAGES_DIRECTORY = 'pages'
 
 /** Damaged pages are moved aside. The next seal builds new ones from the state. */

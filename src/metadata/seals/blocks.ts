@@ -19,6 +19,7 @@ export function lastHeight(state: Getter): number {
   return agreedRoot(seal) === undefined ? seal.block.height - 1 : seal.block.height
 }
 
+/** A block with its signatures, as a signed note (https://c2sp.org/signed-note). Undefined if there is none. */
 export function noteAt(state: Getter, height: number): string | undefined {
   const note = state.get(keyOf(PREFIX.blocks, height))?.bytes
   return note && Buffer.from(note).toString()

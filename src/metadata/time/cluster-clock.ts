@@ -29,7 +29,7 @@ export interface ClusterTimeFacts {
   unconfirmedMs?: number
 }
 
-/** Undefined while no replica is open. */
+/** What {@link ClusterClock} needs to know about the replica and the voters. Undefined while no replica is open. */
 export function timeFactsOf(
   { replica }: CurrentReplica,
   { configuration }: ClusterMembers,
@@ -59,7 +59,7 @@ export type TimeDoubt =
   /** `isAtStart`: the machine may just have been off. */
   | { kind: 'ahead'; sizeMs: number; leftMs: number; isAtStart: boolean }
 
-/** What the next process of the node needs. Plain JSON. */
+/** What the clock needs after a restart of the node. Plain JSON. */
 export interface SavedClock {
   steadyMs: number
   uptimeMs: number
@@ -168,7 +168,7 @@ export class ClusterClock implements Clock {
     })
   }
 
-  /** Undefined if the time is believed. Of several jumps ahead, it describes the largest one. */
+  /** Why the time may be wrong. Undefined if it is trusted. Of several jumps ahead, it describes the largest one. */
   doubt(): TimeDoubt | undefined {
     const nowMs = this.now()
     const steadyMs = this.#steadyMs()

@@ -78,7 +78,12 @@ export function checkLabel(label: string): void {
   throw new DpsError('INVALID_ARGUMENT', `a name has at most ${LABEL_BYTES_MAX} bytes`)
 }
 
-/** The name becomes a part of the names of files, on every system. @throws INVALID_ARGUMENT */
+/**
+ * A device's name becomes a part of file names, so it must be valid on every system.
+ *
+ * @throws INVALID_ARGUMENT unless it has 1 to 63 ASCII letters, digits, `.`, `_` or `-`, and begins with a letter or
+ * digit
+ */
 export function checkDeviceName(name: string): void {
   if (/^[A-Za-z0-9][\w.-]{0,62}$/.test(name)) return
   throw new DpsError('INVALID_ARGUMENT', `'${name.slice(0, 80)}' can't be the name of a device`, {

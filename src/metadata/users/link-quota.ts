@@ -9,6 +9,7 @@ const LINK_FILES = 1000
 
 type Counted = Pick<AccessToken, 'limitBytes' | 'limitFiles' | 'usedBytes' | 'usedFiles'>
 
+/** The limits of a link and how much of them is used, with the defaults filled in. A limit of 0 means no limit. */
 export function linkQuota({
   limitBytes = LINK_BYTES,
   limitFiles = LINK_FILES,

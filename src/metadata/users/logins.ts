@@ -21,7 +21,7 @@ import { checkLabel } from './limits.js'
 import { readUser } from './records.js'
 import { loginVersion } from './rights.js'
 
-/** Of one user on all nodes. When there are more, the oldest ends. */
+/** The most logins of one user, on all nodes together. When there are more, the oldest ends. */
 export const LOGINS_MAX = 64
 
 const TEXTS = ['id', 'name', 'from', 'nodeName'] as const

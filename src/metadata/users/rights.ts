@@ -64,8 +64,8 @@ function actorOf(state: Getter, { kind, id }: Credential): string {
 }
 
 /**
- * Whose `undo` takes back the changes of a caller: `device <id>` or `user <id>`, never a name, which others can have too.
- * Undefined for the owner's tokens and for S3 keys: their changes are those of the node.
+ * The author under which `undo` finds a caller's changes: `device <id>` or `user <id>`. It is never a name, because
+ * others can have the same name. Undefined for the owner's tokens and for S3 keys: their changes are those of the node.
  */
 export function authorOf(state: Getter, caller: Credential | undefined): string | undefined {
   const token = caller?.kind === 'token' ? readToken(state, caller.id) : undefined
@@ -74,7 +74,7 @@ export function authorOf(state: Getter, caller: Credential | undefined): string 
   return userId ? `user ${userId}` : undefined
 }
 
-/** An author, for messages. */
+/** Describes an author for messages. @param author a result of {@link authorOf}, or a peer id */
 export function authorName(state: Getter, author: string): string {
   const [kind, id = ''] = author.split(' ')
   if (kind === 'user') return 'the account of a user'
@@ -87,7 +87,7 @@ export function mayManage(state: Getter, caller: Caller | undefined, nowMs: numb
   return caller === undefined || rightsOf(state, caller, nowMs)?.role === 'admin'
 }
 
-/** Whether a caller may write at a path in this state. Without a caller, the rights don't come from the cluster, and never end. */
+/** Whether a caller may write at a path in this state. Always true without a caller: that is the node or its owner. */
 export function mayWrite(
   state: Getter,
   caller: Caller | undefined,
@@ -99,7 +99,7 @@ export function mayWrite(
   return rights !== undefined && rights.role !== 'reader' && isInScope(rights.paths, path)
 }
 
-/** Changes with the password, and differs from that of a removed user with the same name. Both numbers are log indexes. */
+/** A log index that changes with the password, and differs from that of a removed user with the same name. */
 export function loginVersion({ id, passwordIndex }: Pick<User, 'id' | 'passwordIndex'>): number {
   return Math.max(id, passwordIndex)
 }

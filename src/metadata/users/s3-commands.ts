@@ -1,4 +1,4 @@
-/** The commands that create and remove the access keys of S3 programs. Pure. */
+/** The commands that create and remove the access keys of S3 clients. Pure. */
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'

@@ -36,12 +36,13 @@ export function readStars(state: Getter, person: string): readonly Star[] {
   return state.get(starsKey(person))?.record(STARS) ?? []
 }
 
+/** Whether one person may have these stars: both their number and the bytes of their names are limited. */
 export function starsFit(stars: readonly Star[]): boolean {
   const namesBytes = stars.reduce((sum, { name }) => sum + Buffer.byteLength(name), 0)
   return stars.length <= STARS_MAX && namesBytes <= NAMES_BYTES_MAX
 }
 
-/** @throws RESOURCE_EXHAUSTED */
+/** @throws RESOURCE_EXHAUSTED unless {@link starsFit} */
 export function checkStarsFit(stars: readonly Star[]): void {
   if (starsFit(stars)) return
   throw new DpsError(

@@ -9,7 +9,7 @@ import { listVaults, vaultNamed } from './records.js'
 export interface ColdHealth {
   /** Current files need them, and every vault has answered that it lacks a part. */
   lost: number
-  /** Their own vault is away, refuses, or waits for them from another vault. Nothing says that they are lost. */
+  /** Their own vault is away, refuses, or waits for them from another vault. They are not known to be lost. */
   unavailable: number
   /** Their vault lacks a part, but only removed or replaced files need them. */
   past: number
@@ -26,7 +26,7 @@ export function coldHealthOf(state: Getter, vaults = listVaults(state)): ColdHea
   return health
 }
 
-/** Undefined if the content is not cold, or nothing is known against it. */
+/** Why a cold content can't be read. Undefined if the content is not cold, or no problem with it is known. */
 export function coldStateOf(
   state: Getter,
   fileId: FileId,

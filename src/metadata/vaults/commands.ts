@@ -26,7 +26,10 @@ import {
 const VAULTS_MAX = 8
 const NAME = /^[a-z0-9][a-z0-9._-]{0,31}$/
 
-/** @throws INVALID_ARGUMENT, ALREADY_EXISTS or RESOURCE_EXHAUSTED if no vault with this name can be added */
+/**
+ * @throws INVALID_ARGUMENT for an invalid name, ALREADY_EXISTS if a vault has it, RESOURCE_EXHAUSTED if the cluster can
+ * have no more vaults
+ */
 export function checkNewVault(state: Getter, name: string): void {
   const vaults = listVaults(state)
   if (!NAME.test(name)) {
@@ -201,7 +204,7 @@ export const VAULT_COMMANDS = [
   noteColdFault,
 ] as const
 
-/** @throws ABORTED if the turn is over */
+/** Returns the vault if `turn` is still its fencing token. @throws ABORTED if the turn is over */
 export function vaultInTurn(
   state: Getter,
   { id, turn }: { id: string; turn: number },

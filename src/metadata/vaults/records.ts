@@ -30,7 +30,7 @@ export function listVaults(state: Getter): readonly VaultRecord[] {
   return bytes === undefined ? [] : VAULTS.decode(bytes)
 }
 
-/** @throws NOT_FOUND */
+/** @throws NOT_FOUND if there is no such vault */
 export function vaultNamed(state: Getter, name: string): VaultRecord {
   const found = listVaults(state).find((each) => each.name === name)
   if (found !== undefined) return found

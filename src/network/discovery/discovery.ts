@@ -174,9 +174,8 @@ export class Discovery implements Part {
   }
 
   /**
-   * Announces the CIDs now, and keeps them announced. Resolves when the peers closest to each key
-   * have the record. `peers: 0` means that no peer could be reached; the worker announces the keys
-   * with the first connection.
+   * Announces the CIDs now, and keeps them announced. Resolves when the peers closest to each key have the record.
+   * `peers: 0` means that no peer could be reached; the worker then announces the keys after the first connection.
    */
   async provide(cids: Iterable<CID>, options: AbortOptions = {}): Promise<{ peers: number }> {
     const keys = await keysOf(cids)

@@ -9,6 +9,7 @@ export interface StreamMessages {
   write(message: Uint8Array, options?: AbortOptions): Promise<void>
 }
 
+/** Reads and writes messages on a stream. Each message has its length in bytes before it, as an unsigned varint. */
 export function messagesOf(stream: Stream, messageBytesMax: number): StreamMessages {
   const limits = { maxDataLength: messageBytesMax, maxBufferSize: 4 * messageBytesMax }
   const messages = lpStream(stream, limits)

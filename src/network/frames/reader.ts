@@ -139,6 +139,7 @@ export class FrameReader<H> {
     this.#held = true
   }
 
+  /** Ends a `hold`, and hands out the frames that have arrived meanwhile. */
   release(): void {
     if (!this.#held) return
     this.#held = false

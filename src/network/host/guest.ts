@@ -21,7 +21,10 @@ export class Guest {
     this.#connection = connection
   }
 
-  /** @throws DpsError INVALID_ARGUMENT, UNAVAILABLE, DEADLINE_EXCEEDED */
+  /**
+   * @param addr a multiaddr
+   * @throws INVALID_ARGUMENT if it is malformed, UNAVAILABLE or DEADLINE_EXCEEDED if the peer can't be reached
+   */
   static async connect(addr: string, options: AbortOptions = {}): Promise<Guest> {
     const target = parseMultiaddr(addr)
     const streamOptions = { initialStreamWindowSize: MIB, maxStreamWindowSize: 2 * MIB }
@@ -40,6 +43,7 @@ export class Guest {
     }
   }
 
+  /** @throws UNIMPLEMENTED if the peer doesn't support the protocol, UNAVAILABLE if the connection is lost */
   async openStream(protocol: string, options: AbortOptions = {}): Promise<Stream> {
     try {
       return await this.#connection.newStream(protocol, options)

@@ -147,8 +147,9 @@ class Inbox {
 const STANDARD_WINDOW_BYTES = 256 * 1024
 
 /**
- * For a new stream to a program of somebody else. Yamux assumes that the peer's first window is as large as ours, but
- * only nodes of this program have such a window. Others end the connection when more than the standard window arrives.
+ * Limits a new stream to the standard initial window of yamux. Use it for peers that run another program. Our yamux
+ * assumes that the peer's initial window is as large as ours, but other programs close the connection when more than
+ * the standard window arrives. https://github.com/hashicorp/yamux/blob/master/spec.md
  *
  * @returns the same stream
  */

@@ -5,7 +5,7 @@
  */
 import { DpsError } from '../../base/index.js'
 
-/** Peer id and join incarnation. A node whose data was wiped gets a new incarnation. */
+/** `<peer id>:<incarnation>`, see `nodeIdOf`. A node whose data was wiped joins with a new incarnation. */
 export type NodeId = string
 
 export interface Configuration {

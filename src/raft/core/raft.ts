@@ -103,11 +103,12 @@ export class Raft {
     return this.#state.leader
   }
 
+  /** The commit index: the highest log index that this node knows to be committed. */
   get committed(): number {
     return this.#state.log.committed
   }
 
-  /** Ticks since a leader's last regular heartbeat. At other nodes: since their election timer began. */
+  /** At the leader: ticks since its last regular heartbeat. At other nodes: ticks since their election timer began. */
   get elapsedTicks(): number {
     const { role, heartbeatElapsed, electionElapsed } = this.#state
     return role === 'leader' ? heartbeatElapsed : electionElapsed
@@ -251,7 +252,10 @@ export class Raft {
     return undefined
   }
 
-  /** Campaigns at once, without an election timeout. Used at the first start and in tests. */
+  /**
+   * Starts an election at once, with a pre-vote (Ongaro's dissertation, section 9.6). Used at the first start and in
+   * tests.
+   */
   campaign(): void {
     campaign(this.#state, 'preVote')
     this.#state.check()
@@ -283,8 +287,8 @@ export class Raft {
   }
 
   /**
-   * Asks the leader to hand over to `target`. This may fail silently: watch the role and the
-   * leader.
+   * Asks the leader to hand over to `target` (Ongaro's dissertation, section 3.10). This may fail silently: watch the
+   * role and the leader.
    *
    * @throws NotLeaderError when no leader is known
    */
@@ -296,11 +300,11 @@ export class Raft {
   }
 
   /**
-   * Requests the index that a linearizable read must wait for. The answer arrives as a read state,
-   * or never if a message is lost or the leader changes. In that case, ask again with another
-   * context.
+   * Requests the index that a linearizable read must wait for (Ongaro's dissertation, section 6.4). The answer arrives
+   * as a read state, or never if a message is lost or the leader changes. In that case, ask again with another context.
    *
    * @param context unique across nodes and restarts; otherwise an old answer could serve a new read
+   * @throws NotLeaderError if no leader is known; RESOURCE_EXHAUSTED if `readsMax` reads are waiting at the leader
    */
   readIndex(context: string): void {
     const state = this.#state
@@ -324,6 +328,7 @@ export class Raft {
     if (progress?.state === 'replicate') progress.becomeProbe()
   }
 
+  /** At the leader: reports how the transfer of a snapshot to this member has ended. */
   reportSnapshot(id: NodeId, outcome: SnapshotOutcome): void {
     const progress = this.#state.tracker.progress.get(id)
     if (progress?.state !== 'snapshot') return
@@ -391,6 +396,7 @@ export class Raft {
     return this.#state.readStates.splice(0)
   }
 
+  /** Whether `ready` has work to hand out. As a side effect, it queues the appends that are due. */
   get hasReady(): boolean {
     const state = this.#state
     replicate(state, state.log.last)

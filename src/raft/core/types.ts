@@ -35,7 +35,7 @@ export interface ConfigurationEntry {
  */
 const ENTRY_OVERHEAD_BYTES = 32
 
-/** Size of an entry as counted in windows, batches and quotas. */
+/** Size of an entry in bytes, with a fixed overhead. The limits for batches and for messages in flight count it. */
 export function entryBytes(entry: Entry): number {
   if (entry.kind === 'command') return entry.data.byteLength + ENTRY_OVERHEAD_BYTES
   if (entry.kind === 'noop') return ENTRY_OVERHEAD_BYTES

@@ -322,7 +322,7 @@ export class RaftRunner implements Part {
     if (!moved) throw new DpsError('UNAVAILABLE', `${target} did not become the leader in time`)
   }
 
-  /** At the leader: tells a member that waits for it how far the log is committed. */
+  /** At the leader: sends the commit index to this member now, because it is waiting for an entry. */
   announceCommit(id: NodeId): void {
     this.#passToCore(() => this.#running().raft.announceCommit(id))
   }
@@ -334,10 +334,12 @@ export class RaftRunner implements Part {
     driver.wake()
   }
 
+  /** The error that has stopped the replica for good. Undefined if there is none. */
   get failure(): DpsError | undefined {
     return this.#failure
   }
 
+  /** @throws UNAVAILABLE before `start` */
   status(): RunnerStatus {
     const parts = this.#parts
     if (parts === undefined) throw this.#unavailable()

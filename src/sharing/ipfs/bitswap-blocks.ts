@@ -21,6 +21,7 @@ interface Waiting {
 
 type RequestStream = ReturnType<typeof lpStream<Stream>>
 
+/** A Bitswap client for one IPFS node (https://specs.ipfs.tech/bitswap-protocol/). The caller must close it. */
 export class BitswapBlocks implements BlockSource {
   readonly #guest: Guest
   readonly #addr: string
@@ -54,6 +55,9 @@ export class BitswapBlocks implements BlockSource {
     await this.#guest.close()
   }
 
+  /**
+   * @throws NOT_FOUND if the node says that it lacks the block, DEADLINE_EXCEEDED after the `timeoutMs` of `connect`
+   */
   async get(cid: CID, options: AbortOptions = {}): Promise<Uint8Array> {
     const request = async (signal: AbortSignal) => {
       const { bytes } = this.#wait(cid)
@@ -92,7 +96,7 @@ export class BitswapBlocks implements BlockSource {
     return waiting
   }
 
-  /** Blocks are found by their hash, so a wrong one is nobody's answer. */
+  /** Blocks are matched to requests by their hash, so a wrong block is ignored. */
   async #receive(stream: Stream): Promise<void> {
     const limits = { maxDataLength: REPLY_BYTES_MAX, maxBufferSize: BUFFER_BYTES_MAX }
     const replies = lpStream(stream, limits)

@@ -33,6 +33,7 @@ export interface BitswapServerComponents {
   log: Log
 }
 
+/** Serves the public blocks of this node over Bitswap (https://specs.ipfs.tech/bitswap-protocol/). */
 export class BitswapServer implements Part {
   readonly serviceId = 'bitswap'
   readonly #components: BitswapServerComponents

@@ -11,6 +11,7 @@ import type { BlockSource } from './ipfs-reader.js'
 /** Programs for IPFS make blocks of up to 2 MiB. Some old ones are larger. */
 const BLOCK_BYTES_MAX = 4 * 1024 * 1024
 
+/** A client for trustless IPFS gateways. It tries them in turn, and verifies each block. */
 export class GatewayBlocks implements BlockSource {
   /** The one that answered last comes first. */
   #gateways: readonly string[]
@@ -22,7 +23,10 @@ export class GatewayBlocks implements BlockSource {
     this.#timeoutMs = timeoutMs
   }
 
-  /** @throws the error of the last gateway if none has the block */
+  /**
+   * @throws the error of the last gateway if none sends the block: NOT_FOUND, UNAVAILABLE, DEADLINE_EXCEEDED, DATA_LOSS
+   * for wrong bytes, or RESOURCE_EXHAUSTED above 4 MiB
+   */
   async get(cid: CID, options: AbortOptions = {}): Promise<Uint8Array> {
     let failure: unknown
     for (const gateway of this.#gateways) {

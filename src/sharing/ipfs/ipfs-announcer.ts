@@ -25,7 +25,7 @@ export interface IpfsAnnouncerComponents extends PacedWorkerComponents {
   log: Log
 }
 
-/** It is connected to the DHT only while it has something to announce. */
+/** Returns the worker that announces roots in the DHT of IPFS, every 22 hours. It connects only while it announces. */
 export function ipfsAnnouncer(components: IpfsAnnouncerComponents): PacedWorker {
   const log = components.log.child({ component: 'ipfs', service_id: 'announce-ipfs' })
   /** When each root must be announced again. It is not stored, because addresses may change with a restart. */

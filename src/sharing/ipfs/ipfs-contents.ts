@@ -39,6 +39,7 @@ export interface IpfsContentsComponents {
 /** Time to wait until a content that was just published counts as public. */
 const PUBLIC_WAIT_MS = 5_000
 
+/** The public contents of this node as UnixFS (https://specs.ipfs.tech/unixfs/). */
 export class IpfsContents {
   /** Whether the API answers requests for blocks. */
   readonly hasGateway: boolean
@@ -156,7 +157,7 @@ export class IpfsContents {
     return true
   }
 
-  /** Like {@link block}, and compares the bytes with the CID. @throws NOT_FOUND */
+  /** Like {@link block}, and verifies the bytes. @throws NOT_FOUND if it is not offered, DATA_LOSS if it is damaged */
   async load(cid: CID, options: AbortOptions = {}): Promise<Uint8Array> {
     const bytes = await this.block(cid, options)
     if (bytes === undefined) throw new DpsError('NOT_FOUND', `${cid} is not offered by this node`)
@@ -210,7 +211,9 @@ async function isFolder(cid: CID, load: LoadManifest): Promise<boolean> {
 }
 
 /**
- * @throws INVALID_ARGUMENT unless the text is a CID of a file, a folder or a part of them
+ * Parses the CID of an IPFS block: CIDv0, or CIDv1 in base32, base36 or base58btc.
+ *
+ * @throws INVALID_ARGUMENT unless it has the codec `dag-pb` or `raw`, and a sha2-256 hash
  */
 export function parseIpfsCid(text: string): CID {
   try {

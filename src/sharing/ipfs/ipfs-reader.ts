@@ -23,6 +23,11 @@ const EMPTY = sha256(new Uint8Array())
 /** Listing a folder loads the first block of each file, and reading the file needs it again. */
 const RECENT_BLOCKS = 32
 
+/**
+ * Reads UnixFS files and folders from a source of blocks. Its methods throw the errors of the source,
+ * FAILED_PRECONDITION for a block that is malformed or of the wrong kind, and UNIMPLEMENTED for a hash other than
+ * sha2-256 or identity.
+ */
 export class IpfsReader {
   readonly #source: BlockSource
   readonly #load: LoadBlock
@@ -54,6 +59,7 @@ export class IpfsReader {
     return unixfsEntries(folder, this.#load)
   }
 
+  /** Yields the bytes of a file in order. @param range in bytes; by default the whole file */
   read(file: CID, range: { offset?: number; length?: number } = {}): AsyncGenerator<Uint8Array> {
     return readUnixfs(file, this.#load, range)
   }

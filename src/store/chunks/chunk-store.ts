@@ -29,7 +29,7 @@ export interface StoredChunk {
   bytes: Uint8Array
 }
 
-/** A part of a chunk, which must not reach beyond its end. */
+/** A range of a chunk in bytes. It must not reach beyond the chunk's end. */
 export interface PartOfChunk {
   offset: number
   length: number
@@ -46,9 +46,11 @@ export interface StoreStats {
   bytes: number
   /** Size of the data directory's chunk databases on disk. */
   usedBytes: number
+  /** Free space of the file system, including the reserve. */
   freeBytes: number
   /** How much can still be stored: without the reserve, and within the capacity. */
   leftBytes: number
+  /** The configured limit, or without one `usedBytes + freeBytes`. */
   capacityBytes: number
 }
 
@@ -79,13 +81,13 @@ export interface ChunkCollectOptions extends AbortOptions {
 
 export interface BarrierOptions extends AbortOptions {
   /**
-   * The barrier may start this much later, so that more data can share it. Each one makes all writers wait for the
-   * disk.
-   * @default 0
+   * Group commit: the barrier may start this much later, so that more data can share it. Each barrier makes all writers
+   * wait for the disk. @default 0
    */
   patienceMs?: number
 }
 
+/** A content-addressed store of chunks and manifests, by their digests. It trusts the digests that it is given. */
 export interface ChunkStore {
   /**
    * Sequence of the next record: everything stored from now on has this sequence or a larger one.
@@ -113,13 +115,16 @@ export interface ChunkStore {
   /** Looks only into the index. With a lease, found chunks are protected before this resolves. */
   has(digests: readonly Digest[], options?: ChunkPutOptions): Promise<boolean[]>
 
+  /** Looks only into the index. One result for each digest: undefined if the chunk is not stored. */
   info(digests: readonly Digest[], options?: AbortOptions): Promise<(ChunkInfo | undefined)[]>
 
   /**
-   * Returns `undefined` when the chunk is not stored. The bytes have passed their CRC check, and
-   * the caller may change them.
+   * Returns `undefined` when the chunk is not stored. The bytes have passed their CRC check, and the caller may change
+   * them.
+   *
    * @throws DATA_LOSS for a record that is damaged or can't be read. It is then quarantined: it counts as absent, but
-   * stays on the disk until the chunk is stored again or collected. A later call that reads it correctly stores it again.
+   * stays on the disk until the chunk is stored again or collected. A later call that reads it correctly stores it
+   * again
    */
   get(digest: Digest, options?: AbortOptions): Promise<StoredChunk | undefined>
 

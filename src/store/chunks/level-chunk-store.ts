@@ -63,14 +63,16 @@ export interface LevelChunkStoreInit {
   /** Size of a file that is deleted when opening needs space; 0: none. @default 96 MiB */
   ballastBytes?: number
   /**
-   * When a chunk is put again, its record is read to check that it is intact, and stored again if
-   * it isn't. Records that this process wrote less than `trustMs` ago are not checked. @default 1
-   * hour
+   * When a chunk is put again, its record is read to check that it is intact, and stored again if it isn't. Records
+   * that this process wrote less than `trustMs` ago are not checked. @default 1 hour
    */
   trustMs?: number
   /** Rebuild a damaged chunk database from its tables before opening it. @default false */
   repair?: boolean
-  /** True for the disk of the node's state. The node waits for that one anyway, so small reads may block it. @default false */
+  /**
+   * True for the disk of the data directory. The node waits for that disk anyway, so small reads from it may block the
+   * event loop. @default false
+   */
   isOwn?: boolean
   /** Shared by all disks of a node. @default one of its own */
   sequence?: SharedSequence
@@ -88,6 +90,7 @@ const CHECKPOINT_CHUNKS = 8192
 /** Number of candidates that are looked up, checked and freed together. */
 const COLLECT_BATCH = 256
 
+/** The chunks of one disk, in two LevelDB databases. See docs/formats.md#chunk-records. */
 export class LevelChunkStore implements ChunkStore, Part {
   readonly serviceId = 'store'
   readonly #init: LevelChunkStoreInit
@@ -162,7 +165,10 @@ export class LevelChunkStore implements ChunkStore, Part {
     return this.#databases.nextSequence
   }
 
-  /** @throws FAILED_PRECONDITION (exit 11 when in use), DATA_LOSS, RESOURCE_EXHAUSTED. */
+  /**
+   * @throws FAILED_PRECONDITION if the disk is in use (exit 11) or has another format, DATA_LOSS if a database is
+   * damaged, RESOURCE_EXHAUSTED if the disk is too full to open it
+   */
   async start(): Promise<void> {
     await this.#databases.open()
     this.#ownWrites.mark(this.nextSequence)

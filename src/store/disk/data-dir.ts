@@ -17,6 +17,7 @@ import { writeFileDurably } from './write-file.js'
 const VERSION_TEXT = JSON.stringify({ dataFormat: FORMAT })
 const EXIT_NO_DATA_DIR = 10
 
+/** The absolute paths of the files and folders in a data directory. See docs/formats.md#data-directory. */
 export interface DataDirPaths {
   root: string
   config: string
@@ -44,6 +45,7 @@ export interface DataDirPaths {
   audit: string
 }
 
+/** A data directory that this process has locked. */
 export class DataDir {
   readonly paths: DataDirPaths
   readonly #lock: LockFile
@@ -125,7 +127,8 @@ export class DataDir {
   }
 
   /**
-   * Only reads. The marker of the disk also tells the format if the version file was lost or edited.
+   * Checks the format version without changing anything. It also reads the marker of the disk, in case the version file
+   * was lost or edited.
    *
    * @param path a data directory, or a single disk
    * @throws FAILED_PRECONDITION with the reason OTHER_FORMAT

@@ -94,7 +94,12 @@ export function isOwn({ path }: ListedDisk): boolean {
   return !isAbsolute(path)
 }
 
-/** The disks of a node besides the one in its data directory. */
+/**
+ * The disks of a node besides the one in its data directory.
+ *
+ * @param root the data directory
+ * @throws DATA_LOSS if `disks.json` is damaged, FAILED_PRECONDITION if it has another format
+ */
 export async function otherDisks(root: string): Promise<{ id: string; path: string }[]> {
   const list = new DiskList({ file: join(root, 'disks.json'), root, own: join(root, 'disk') })
   await list.load()
@@ -103,7 +108,7 @@ export async function otherDisks(root: string): Promise<{ id: string; path: stri
   )
 }
 
-/** Returns undefined if the folder is not a disk. */
+/** The id in the folder's `disk.json`. Undefined if the folder is not a disk, or can't be read. */
 export async function diskIdOf(folder: string): Promise<string | undefined> {
   return (await readMarker(folder))?.id
 }

@@ -98,6 +98,7 @@ const FULL_BYTES = 4 * 1024 * 1024
 /** A pass copies, the next reads back. Further ones are for puts that were under way. */
 const RETIRE_PASSES_MAX = 5
 
+/** The disks of a node, joined into one chunk store. */
 export class Disks implements Part {
   readonly serviceId = 'store'
   /** The chunks on all disks. */
@@ -167,7 +168,10 @@ export class Disks implements Part {
     this.#watcher.start()
   }
 
-  /** False while a disk is away or was emptied, and the files on it don't count as incomplete yet. */
+  /**
+   * Whether all losses were reported to `onLost`. False while a disk is away or was emptied, and the files on it don't
+   * count as incomplete yet.
+   */
   get areCompared(): boolean {
     return this.#disks.every(({ listed, opened }) =>
       opened === undefined ? listed.isLost === true : opened.id === listed.id,
@@ -221,7 +225,8 @@ export class Disks implements Part {
   /**
    * Adds an empty folder, or a disk that this node had before.
    *
-   * @throws ALREADY_EXISTS, NOT_FOUND, FAILED_PRECONDITION
+   * @throws ALREADY_EXISTS if it is a disk of this node, NOT_FOUND if the folder is missing, FAILED_PRECONDITION if it
+   * has other files, belongs to another node, or is on the device of another disk and has no `capacityBytes`
    */
   add(
     folder: string,
@@ -336,7 +341,10 @@ export class Disks implements Part {
 
   /**
    * The bytes that must leave this node before the disk can be retired, because the other disks have no room for them.
-   * 0 if there is no other disk: then nothing helps but another one.
+   * 0 if there is no other disk: then only a new disk helps.
+   *
+   * @param name as for {@link retire}
+   * @throws NOT_FOUND unless exactly one disk has this name
    */
   async lackingBytes(name: string): Promise<number> {
     const disk = this.#find(name)

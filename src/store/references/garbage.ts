@@ -17,10 +17,10 @@ export interface GarbageOptions extends AbortOptions {
 }
 
 /**
- * Streams garbage in digest order, and then quarantined garbage. The caller must ask {@link Sweep.mayFree} once more in the
- * turn in which it marks a chunk for deletion.
- * @throws DATA_LOSS when a referenced manifest cannot be read, because its children are unknown
- * then.
+ * Streams garbage in digest order, and then quarantined garbage. The caller must ask {@link Sweep.mayFree} once more in
+ * the turn in which it marks a chunk for deletion.
+ *
+ * @throws DATA_LOSS if a referenced manifest can't be read, because its children are unknown then
  */
 export async function* garbage(
   store: Pick<ChunkStore, 'list' | 'damaged'>,

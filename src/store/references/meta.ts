@@ -4,6 +4,7 @@
  */
 import { openLevel, type ReopeningLevel, reopeningLevel } from '../../leveldb/index.js'
 
+/** The `meta/` database of a node, with UTF-8 keys. See docs/formats.md#meta. */
 export type MetaDb = ReopeningLevel<string, Uint8Array>
 
 /**

@@ -57,6 +57,7 @@ export interface ReferencesInit {
 /** Largest number of new references that a sweep remembers. Beyond it, it frees nothing. */
 const NEW_REFERENCES_MAX = 100_000
 
+/** The roots, reference counts and leases that decide which chunks garbage collection must keep. */
 export class References implements Part {
   readonly serviceId = 'references'
   /**
@@ -239,7 +240,7 @@ export class References implements Part {
     }
   }
 
-  /** Lists the shared copies in batches. */
+  /** Lists the fetched copies that {@link share} has made public, in batches. */
   shared(options: AbortOptions = {}): AsyncGenerator<CID[]> {
     return this.#roots.shared(options)
   }
@@ -266,6 +267,8 @@ export class References implements Part {
   /**
    * Keeps contents that the cluster placed on this node. Resolves when all of them are durable.
    * Repeating a call is harmless.
+   *
+   * @returns `werePublic`: those of the contents that were placed here as public before
    */
   async place(
     cids: readonly CID[],
@@ -453,7 +456,7 @@ export class References implements Part {
     })
   }
 
-  /** Lists what is kept, but may be missing in {@link referenced} because {@link settle} has failed. Only reads. */
+  /** Lists the contents that are kept, but that {@link referenced} may miss because {@link settle} has failed. */
   uncounted(): Promise<CID[]> {
     return this.#counts.uncounted()
   }
@@ -466,22 +469,22 @@ export class References implements Part {
     await this.#meta.batch().del(RECOUNT, flag).write({ sync: true })
   }
 
-  /** Returns the keys of those digests that are referenced. `sorted` must not be empty. */
+  /** Returns the `digestKey` of each digest that is referenced. @param sorted in byte order, and not empty */
   referenced(sorted: readonly Digest[]): Promise<Set<string>> {
     return this.#counts.referenced(sorted)
   }
 
   /**
-   * Calculates what the end of placements would free, without changing anything. Call {@link settle} first.
+   * A dry run of {@link unplace}: calculates the space that it would free. Call {@link settle} first.
    *
-   * @returns a function that takes one more content, each only once, and returns the bytes that are then free in addition
+   * @returns a function that takes one more content, each only once, and returns the additional bytes that are freed
    */
   imagineUnplacing(): (cid: CID) => Promise<number> {
     const release = this.#counts.imagineReleases()
     return async (cid) => ((await this.#roots.isOnlyPlaced(cid)) ? release(digestOf(cid)) : 0)
   }
 
-  /** The lease covers everything stored from now on. It expires `ttlMs` after its last use. */
+  /** Opens a lease that covers everything stored from now on. It expires `ttlMs` after its last use. */
   openLease(init: LeaseInit, options: AbortOptions = {}): Promise<Lease> {
     options.signal?.throwIfAborted()
     return this.#leases.open(init)

@@ -33,14 +33,16 @@ export interface Pin {
   name: string
   /** Milliseconds since the epoch. */
   createdAt: number
-  /** Absent when the pin never expires. */
+  /** Milliseconds since the epoch. Absent when the pin never expires. */
   expiresAt?: number
 }
 
 export type PinRow = Omit<Pin, 'cid'>
 
+/** A content that must be complete on this node. */
 export interface KeptRoot {
   cid: CID
+  /** `placed`: by the cluster. `former`: placed by a former cluster. `kept`: by `References.keep`. */
   reason: 'pinned' | 'placed' | 'former' | 'kept'
   /** Name of a pin, else empty. */
   name: string

@@ -20,5 +20,6 @@ export interface Sweep {
   leaseOf(chunk: ChunkInfo): Lease | undefined
   /** Call it when all garbage that this sweep may free has been freed. */
   collected(): void
+  /** Ends the sweep. Call it exactly once, also after a failure. */
   end(): void
 }

@@ -1,4 +1,4 @@
-/** Counts the bytes that were stored for an account and that garbage collection hasn't examined yet. All of them may be garbage. */
+/** Counts the bytes of each account that may be garbage. */
 
 /** The chunks with a sequence from `from` up to, but without, `to`. */
 export interface SequenceRange {
@@ -6,7 +6,7 @@ export interface SequenceRange {
   to: number
 }
 
-/** Only in memory: a restart forgets the counts. */
+/** For each account, the stored bytes that garbage collection hasn't examined yet. A restart forgets the counts. */
 export class Uncollected {
   readonly #nextSequence: () => number
   readonly #totals = new Map<string, number>()
@@ -31,7 +31,8 @@ export class Uncollected {
   /**
    * Call it when a sweep begins.
    *
-   * @returns a function for the end of a complete collection. It forgets what was counted until now, except where a lease has protected it
+   * @returns a function to call after a complete collection. It forgets the bytes that were counted before the sweep,
+   * except those that a lease has protected
    */
   beginSweep(isLeased: (range: SequenceRange) => boolean): () => void {
     if (this.#current) this.#periods.add({ ...this.#current, to: this.#nextSequence() })

@@ -34,6 +34,7 @@ export class FolderWatcher {
     this.#onHint = onHint
   }
 
+  /** Whether `add` has watched a folder, or failed to, since the last `clear`. */
   get isWatching(): boolean {
     return this.#watches.size > 0 || this.failure !== undefined
   }

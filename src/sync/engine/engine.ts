@@ -133,7 +133,7 @@ export class SyncEngine {
     this.#undoId = components.newId()
   }
 
-  /** Says that something in this local folder may have changed. '' is the folder of the pair. */
+  /** Makes the next pass list this local folder. The path is relative to the folder of the pair, which is ''. */
   hint(path: string): void {
     this.#hints.add(path)
   }

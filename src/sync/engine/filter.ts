@@ -43,7 +43,7 @@ export function patternOfPath(path: string): string {
   return `/${path.replace(/[\\*[\]\r\n]|\s$/g, '?')}`
 }
 
-/** Whether it is one line, no comment, and has not too many wildcards. */
+/** Whether a text can be a gitignore(5) pattern here: one line, not blank, no comment, not too many wildcards. */
 export function isPattern(text: string): boolean {
   return text.trim() !== '' && !/^#|\n/.test(text) && isAffordable(text)
 }

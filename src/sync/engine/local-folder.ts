@@ -4,9 +4,12 @@ import { type AbortOptions, type Clock, DpsError, toDpsError } from '../../base/
 import { STATE_FOLDER } from './filter.js'
 import type { DiskFile, DiskStat, Pieces, SyncDisk } from './ports.js'
 
+/** Has the id of the pair. This path and the next ones are relative to the local folder. */
 export const MARKER = `${STATE_FOLDER}/marker`
 export const REVISION = `${STATE_FOLDER}/revision`
+/** Unfinished downloads. */
 export const INCOMING = `${STATE_FOLDER}/incoming`
+/** Local files that sync has removed or replaced, in one folder for each minute. */
 export const TRASH = `${STATE_FOLDER}/trash`
 /** Files from the trash that may be the last copy of their bytes. They never expire. */
 export const RESCUED = `${STATE_FOLDER}/rescued`
@@ -68,6 +71,7 @@ export function checkSmallFile(path: string, stat: Pick<DiskStat, 'kind' | 'size
   throw new DpsError('FAILED_PRECONDITION', `${path} must be an ordinary file of at most 1 MiB`)
 }
 
+/** The error (ABORTED) for a file that has changed since it was scanned. */
 export function changedMeanwhile(): DpsError {
   return new DpsError('ABORTED', 'it keeps changing while it is synced')
 }
@@ -99,9 +103,9 @@ export class LocalFolder {
   }
 
   /**
-   * Begins with the id of the pair that the folder belongs to. Empty if it has none, like the place of a disk that is not
-   * mounted. A copy of the folder has another one if its file system knows when files were created: it may be an old
-   * backup, or on a disk with other traits.
+   * Identifies the local folder: the text of its marker file, which begins with the id of the pair, and the time when
+   * that file was created. So a copy of the folder, such as an old backup, has another marker if its file system
+   * records that time. Empty without a marker file, for example if the disk is not mounted.
    */
   async marker(): Promise<string> {
     const text = await this.text(MARKER)
@@ -142,7 +146,7 @@ export class LocalFolder {
     for (const name of this.disk.names(INCOMING)) this.disk.unlink(`${INCOMING}/${name}`)
   }
 
-  /** Tries out what the file system does. */
+  /** Finds out by experiment how the file system treats names and modes. */
   async probe(): Promise<DiskTraits> {
     const { disk } = this
     const path = `${INCOMING}/probe-\u00e9`
@@ -299,6 +303,7 @@ export class LocalFolder {
   }
 }
 
+/** Reads a file, or its first `sizeBytes`, in pieces of 1 MiB. */
 export async function* piecesOf(
   file: DiskFile,
   sizeBytes = file.stat().sizeBytes,
@@ -308,7 +313,10 @@ export async function* piecesOf(
   }
 }
 
-/** When a folder in the trash was made, in milliseconds since the epoch. NaN if sync has not made it. */
+/**
+ * The time in the name of a trash folder, like `2026-12-26T1405Z`, in milliseconds since the epoch. NaN for other
+ * names.
+ */
 export function trashTimeOf(name: string): number {
   const [, hour, minute] = /^(\d{4}-\d\d-\d\dT\d\d)(\d\d)Z(?:-\d+)?$/.exec(name) ?? []
   return minute === undefined ? Number.NaN : Date.parse(`${hour}:${minute}Z`)

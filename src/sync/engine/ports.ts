@@ -1,6 +1,7 @@
 /** What the engine needs from the outside. The simulator replaces all of it. */
 import type { AbortOptions, DpsError } from '../../base/index.js'
 
+/** The result of lstat(2). Times are in milliseconds since the epoch, and may have fractions. */
 export interface DiskStat {
   kind: 'file' | 'symlink' | 'folder' | 'other'
   device: number
@@ -56,13 +57,13 @@ export interface SyncDisk {
   openFiles(): (path: string) => boolean
   /** The paths in the folder at which something is mounted, as far as the system tells. */
   mountPoints(): ReadonlySet<string>
-  /** Why this system can't have the name. */
+  /** Why this system forbids the name. Undefined if it allows it. */
   nameProblem(name: string): string | undefined
   /** Announces that the folder is listed now, so that its later changes can be reported. */
   watch(path: string): void
 }
 
-/** A moment in the history of one cluster. */
+/** A position in the log of one cluster: a log index with its epoch. */
 export interface ClusterPosition {
   clusterId: string
   index: number
@@ -97,6 +98,7 @@ export interface LostFile extends Pick<RemoteEntry, 'id' | 'content' | 'sizeByte
   version: number
 }
 
+/** See `SyncChange` in `protos/dps/api/v1/sync.proto`. */
 export interface RemoteChange {
   kind: 'mkdir' | 'file' | 'symlink' | 'attributes' | 'move' | 'remove'
   path: string
@@ -134,6 +136,7 @@ export interface RemoteOutcomes {
 export interface SyncRemote {
   /** The most bytes of small files for one call. */
   readonly batchBytes: number
+  /** Returns the remote folder, the current position, and whether `seen` is in the past of this cluster. */
   check(
     seen: ClusterPosition | undefined,
     options: AbortOptions,
@@ -154,6 +157,7 @@ export interface SyncRemote {
     source: { pieces: Pieces; sizeBytes: number; replaced: RemoteVersion | undefined },
     options: ChangeOptions,
   ): Promise<RemoteOutcomes>
+  /** Reads small files whole. Each has its bytes or its error, in the order of `files`. */
   read(files: readonly RemoteVersion[], options: AbortOptions): Promise<(Uint8Array | DpsError)[]>
   /** The bytes of a large file. Fetches only chunks that `old` lacks. */
   download(file: RemoteVersion, old: DiskFile | undefined, options: AbortOptions): Pieces

@@ -48,12 +48,16 @@ export type SyncAnswer = { id: string } & (
   | { choice: 'unignore'; patterns: string[] }
 )
 
-/** Whether the halt is about a plan, which the report then describes. */
+/** Whether the halt asks the user to confirm a plan. The report then describes that plan. */
 export function isAboutPlan({ cause }: Halt): boolean {
   return cause === 'mass-change' || cause === 'unignored'
 }
 
-/** The answer that `sync resume` gives. Only a plan and a restore can be applied. */
+/**
+ * The answer that `sync resume` gives. `apply` becomes `merge` unless the halt is about a plan or a restore.
+ *
+ * @param id must differ from those of earlier answers
+ */
 export function answerTo(halt: Halt, choice: 'merge' | 'apply', id: string): SyncAnswer {
   if (choice === 'apply' && halt.cause === 'restored') return { id, choice: 'accept' }
   if (choice === 'apply' && halt.cause === 'mass-change')
@@ -94,6 +98,7 @@ export interface PassReport {
   retryInMs: number | undefined
 }
 
+/** One change of a pass, as it is shown to the user. */
 export interface PlannedStep {
   action: SyncAction['type']
   /** The side that changes. */

@@ -34,7 +34,11 @@ const TIME_STEP_MS = 2_000
 
 type LocalSide = Pick<SyncPair, 'id' | 'local'>
 
-/** Creates the folder if necessary, and marks it as that of the pair. @returns whether it was that of another one */
+/**
+ * Creates the local folder if necessary, and writes the pair's marker into it.
+ *
+ * @returns whether the folder had a marker already
+ */
 export async function claimFolder({ id, local }: LocalSide): Promise<boolean> {
   mkdirSync(local, { recursive: true })
   const folder = new LocalFolder(new FolderDisk(local), systemClock)

@@ -15,8 +15,9 @@ const SETTINGS = /^([0-9a-f]{16})\.json$/
 export interface SyncPair extends Omit<SyncEngineInit, 'pairId' | 'device'> {
   /** 16 hexadecimal digits. */
   id: string
-  /** Both are absolute. */
+  /** The absolute path of the folder on this computer. */
   local: string
+  /** The absolute path of the folder in the drive. */
   remote: string
   /** For each direction. 0: no limit. */
   limitBytesPerSecond: number
@@ -30,6 +31,7 @@ export class PairFiles {
     this.folder = join(dataDir, 'sync')
   }
 
+  /** The ids of all pairs, in no particular order. */
   ids(): string[] {
     const names = unlessMissing(() => readdirSync(this.folder)) ?? []
     return names.flatMap((name) => SETTINGS.exec(name)?.[1] ?? [])
@@ -48,24 +50,25 @@ export class PairFiles {
     throw new DpsError('FAILED_PRECONDITION', `${path} is damaged`, { hint })
   }
 
+  /** Creates or replaces the settings of a pair, durably. */
   async write({ id, ...pair }: SyncPair): Promise<void> {
     mkdirSync(this.stateFolder(id), { recursive: true, mode: 0o700 })
     const text = JSON.stringify({ format: FORMAT, ...pair }, undefined, 2)
     await writeFileDurably(join(this.folder, `${id}.json`), `${text}\n`)
   }
 
-  /** No pass begins after this. */
+  /** Deletes the settings and the answer of a pair, so no further pass begins. Its state folder stays. */
   remove(id: string): void {
     rmSync(join(this.folder, `${id}.json`), { force: true })
     this.removeAnswer(id)
   }
 
-  /** Has the database and the status. */
+  /** The path of the folder with the pair's database and status. */
   stateFolder(id: string): string {
     return join(this.folder, id)
   }
 
-  /** The process that syncs all the time, or has done so last. */
+  /** The process id of the sync daemon, or of the last one: it may have ended. */
   readDaemonPid(): number | undefined {
     return readJson(join(this.folder, 'pid'))
   }
@@ -74,6 +77,7 @@ export class PairFiles {
     writeFileSync(join(this.folder, 'pid'), String(process.pid))
   }
 
+  /** The user's answer to a halt. Undefined if none is waiting. */
   readAnswer(id: string): SyncAnswer | undefined {
     return readJson(join(this.folder, `${id}.answer`))
   }
@@ -86,11 +90,12 @@ export class PairFiles {
     rmSync(join(this.folder, `${id}.answer`), { force: true })
   }
 
+  /** A pair without a readable status counts as `syncing`. */
   readStatus(id: string): SyncStatus {
     return readJson(join(this.stateFolder(id), 'status.json')) ?? NEW_STATUS
   }
 
-  /** Never throws. If the disk is full, the old status makes room, so that it never outlives the truth. */
+  /** Never throws. If the disk is full, the old status is deleted to make room, so an outdated one is never shown. */
   writeStatus(id: string, status: SyncStatus): void {
     const path = join(this.stateFolder(id), 'status.json')
     const aside = `${path}.${process.pid}`

@@ -82,9 +82,10 @@ export class PairSync {
   }
 
   /**
-   * Waits for a pass of another process, and makes one. The status then has its result or error, unless it was a dry run.
+   * Runs one pass, after waiting for that of another process. The status then has its result or error, unless it was a
+   * dry run.
    *
-   * @throws like {@link SyncEngine.pass}; ABORTED if the pair was changed or removed
+   * @throws like {@link SyncEngine.pass}; ABORTED if the pair was paused, changed or removed
    */
   async pass(options: PairSyncOptions = {}): Promise<PassReport> {
     const { files } = this.#components
@@ -160,7 +161,7 @@ export class PairSync {
     }
   }
 
-  /** Says that the pair must be looked at before it counts as synced again. */
+  /** Sets the status of a synced pair back to `syncing`, until a pass has checked it. */
   doubt(): void {
     this.#setStatus((before) => (isAtRest(before) ? { ...before, state: 'syncing' } : before))
   }

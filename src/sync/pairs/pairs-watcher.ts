@@ -5,7 +5,10 @@ import type { PairFiles } from './pair-files.js'
 /** Some file systems report no changes. */
 const POLL_MS = 15_000
 
-/** Takes a step at the start, whenever a command has changed a pair, and regularly. Steps never overlap. */
+/**
+ * Returns a worker that calls `step` at its start, when a command has changed a pair, and every 15 seconds. Calls never
+ * overlap.
+ */
 export function pairsWatcher(
   files: PairFiles,
   step: (signal: AbortSignal) => Promise<void>,

@@ -13,21 +13,27 @@ import {
 const NAMED_MAX = 1000
 
 export interface SyncStatus {
-  /** `incomplete`: synced except for its problems and diverged files. `asking`: about a mass change, a restore or ignored files. `stopped`: by another halt, or by an error. */
+  /**
+   * `incomplete`: synced except for its problems and diverged files. `asking`: waits for an answer about a mass change,
+   * a restore or ignored files. `stopped`: by another halt, or by an error.
+   */
   state: 'synced' | 'incomplete' | 'syncing' | 'offline' | 'asking' | 'stopped'
   /** Why it is not synced, or a warning. May be empty. */
   message: string
   halt?: Halt | undefined
   /** Only during a pass. */
   progress?: PassProgress | undefined
-  /** Numbers of synced files, and of items that still differ. */
+  /** Number of synced files and symlinks. */
   files: number
+  /** Number of items that still differ. */
   pending: number
   /** Of a one-way pair: the files that were changed or removed on the side that receives, and stay so. */
   diverged: number
   problemCount: number
+  /** The first 1,000 of `problemCount`. */
   problems: SyncProblem[]
   conflictCount: number
+  /** The paths of conflict copies: the first 1,000 of `conflictCount`. */
   conflicts: string[]
   /** When a pass last left nothing to try again, in milliseconds since the epoch. 0: never. */
   syncedAtMs: number
@@ -88,6 +94,7 @@ export function statusAfterError(before: SyncStatus, error: unknown): SyncStatus
   return { ...before, state, message: reasonOf(error), halt: undefined, progress: undefined }
 }
 
+/** The cause of a halt as a clause for people, in lower case and without a full stop. */
 export function haltMessage(halt: Halt): string {
   switch (halt.cause) {
     case 'marker-missing':

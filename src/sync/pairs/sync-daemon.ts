@@ -47,7 +47,7 @@ export class SyncDaemon implements Part {
     })
   }
 
-  /** For a process that does nothing else. */
+  /** Creates a daemon with a log of its own, for a process that only syncs. */
   static async withOwnLog(
     components: Omit<SyncDaemonComponents, 'log'>,
     { level, format }: Required<Pick<LogInit, 'level' | 'format'>>,

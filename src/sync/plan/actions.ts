@@ -49,6 +49,7 @@ export type Correction =
    */
   | { type: 'agree' | 'forget' | 'yield' | 'split' | 'unlist'; item: SyncItem }
 
+/** Applies a correction of a plan. It changes only the tree, and no file. */
 export function correct(tree: SyncTree, correction: Correction): void {
   if (correction.type === 'join') {
     join(tree, correction.local, correction.remote)

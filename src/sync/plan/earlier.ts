@@ -18,7 +18,10 @@ export function rememberState(item: SyncItem, { kind, content, mtimeMs }: SyncEn
   item.earlier = states
 }
 
-/** The time must fit too: a program that writes an earlier text again, as `git checkout` does, makes a change. */
+/**
+ * Whether the file had this content and this modification time before. The time must match too, because a program that
+ * writes an earlier text again, as `git checkout` does, makes a real change.
+ */
 export function isEarlierState({ earlier = [] }: SyncItem, entry: SyncEntry): boolean {
   return earlier.some(([hash, mtimeMs]) => {
     const isRounded =

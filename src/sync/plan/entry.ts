@@ -95,6 +95,7 @@ export function isSamePlace(a: ItemPlace, b: ItemPlace): boolean {
   return a.parent === b.parent && a.name === b.name
 }
 
+/** False while the content of a local file is unknown. */
 export function isSameContent(a: SyncEntry, b: SyncEntry): boolean {
   return a.kind === b.kind && a.content !== undefined && a.content === b.content
 }
@@ -103,7 +104,7 @@ export function isExecutable({ kind, mode }: SyncEntry): boolean {
   return kind === 'file' && (mode & 0o100) !== 0
 }
 
-/** Whoever may read an executable file may execute it. */
+/** Sets or clears the executable bits of a mode. They are set for the owner, and for all who may read the file. */
 export function withExecutable(mode: number, executable: boolean): number {
   if (((mode & 0o100) !== 0) === executable) return mode
   return executable ? mode | 0o100 | ((mode & 0o444) >> 2) : mode & ~0o111

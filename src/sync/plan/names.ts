@@ -42,7 +42,7 @@ function shortened(text: string, bytesMax: number): string {
   return characters.join('')
 }
 
-/** An item has such a name for a moment if two items want each other's names. */
+/** Like `.dps-moving-1f0c99ab-`. An item has an interim name for a moment if two items swap their names. */
 export function interimPrefix(pairId: string): string {
   return `${INTERIM}${pairId.slice(0, 8)}-`
 }
@@ -57,7 +57,7 @@ export function withoutInterimNames(path: string): string {
   return path.replace(INTERIM_HEADS, '')
 }
 
-/** Of any pair. */
+/** Whether it is an interim name of any pair. */
 export function isInterimName(name: string): boolean {
   return name.startsWith(INTERIM)
 }

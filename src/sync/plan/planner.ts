@@ -69,6 +69,7 @@ export interface SyncPlan {
   diverged: number
 }
 
+/** Compares base, local and remote (a three-way merge), and returns the next actions. It doesn't change the tree. */
 export function planSync(tree: SyncTree, rules: PlanRules): SyncPlan {
   return new Planner(tree, rules).plan()
 }

@@ -45,6 +45,7 @@ export class SyncTree {
     return item === this.root || item[side] !== undefined
   }
 
+  /** The item with this id in the cluster. */
   withId(id: number): SyncItem | undefined {
     return this.#byId.get(id)
   }
@@ -207,6 +208,7 @@ export class SyncTree {
   }
 }
 
+/** Whether the item is in any of the three trees. */
 export function isKnown({ base, local, remote }: SyncItem): boolean {
   return base !== undefined || local !== undefined || remote !== undefined
 }

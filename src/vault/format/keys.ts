@@ -10,11 +10,16 @@ import { objectName } from './envelope.js'
 /** An age file with one key has less than 300 bytes. */
 export const KEY_OBJECT_BYTES_MAX = 1024
 
+/** Makes a random 256-bit key, and returns it as 24 English words with spaces between them (BIP 39). */
 export function newWords(): string {
   return wordsOfKey({ secret: randomBytes(HISTORY_KEY_BYTES) })
 }
 
-/** The public key, as `age1…`. @throws INVALID_ARGUMENT for wrong words */
+/**
+ * The X25519 public key of the words, as an age recipient: `age1…` (https://age-encryption.org/v1).
+ *
+ * @throws INVALID_ARGUMENT for wrong words
+ */
 export async function recipientOf(words: string): Promise<string> {
   const { identityToRecipient } = await import('./age.js')
   return identityToRecipient(identityOf(words))

@@ -43,8 +43,11 @@ const FIELDS = z.object({
 export type SnapshotFields = z.infer<typeof FIELDS>
 
 export interface VaultSnapshot extends SnapshotFields {
+  /** The name of its object in the store. */
   name: string
+  /** 12 hexadecimal digits, by which people choose it. */
   id: string
+  /** The history block that has sealed its state. */
   block: Block
   /** By the clock of the store. Unlike the time of the block, no member can choose it. */
   storedAtMs: number

@@ -31,6 +31,7 @@ export interface WriterMethods {
   activity(name: string): VaultActivity | undefined
 }
 
+/** Calls the writer of a vault on another member. Errors of the writer are passed on. */
 export class WriterClient implements Part {
   readonly serviceId = 'vault-client'
   readonly #calls: CallClient
@@ -47,6 +48,7 @@ export class WriterClient implements Part {
     return this.#calls.stop()
   }
 
+  /** Fetches one blob by its SHA-256, and verifies it. @throws DATA_LOSS if the writer has sent other bytes */
   async read(
     { name, writer }: VaultRecord,
     digest: Digest,
@@ -64,6 +66,7 @@ export class WriterClient implements Part {
     throw new DpsError('DATA_LOSS', `${writer} has sent wrong bytes from the vault '${name}'`)
   }
 
+  /** Runs a task on the writer, and waits up to a day for its report. */
   async run(
     { writer }: VaultRecord,
     request: VaultTaskRequest,
@@ -78,6 +81,7 @@ export class WriterClient implements Part {
     return parsed(body.slice())
   }
 
+  /** The task that the writer is running. Undefined if it is idle. */
   async activity(
     { name, writer }: VaultRecord,
     { signal }: AbortOptions,
@@ -91,6 +95,7 @@ export class WriterClient implements Part {
   }
 }
 
+/** Returns the part that answers {@link WriterClient}. Peers that are not members get PERMISSION_DENIED. */
 export function writerServer(
   {
     isMember,

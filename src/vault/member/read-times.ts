@@ -53,6 +53,7 @@ export class ReadTimes extends WorkerPart implements Part {
     )
   }
 
+  /** Notes that a content was read. Doesn't wait. A read is ignored if the cluster has recorded a recent one. */
   note(cid: CID): void {
     const state = this.#components.state()
     const content = state?.get(VAULTS_KEY) && contentOf(state, cid.bytes)

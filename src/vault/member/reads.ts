@@ -58,7 +58,12 @@ export class VaultReads {
     this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
   }
 
-  /** @param open opens the session with the peers, when it is first needed */
+  /**
+   * Returns a fetch session for a content that asks the peers, and the vaults if the content is cold or the peers fail.
+   * For a cold content, `fetch` throws DATA_LOSS if all vaults lack a block, and otherwise UNAVAILABLE.
+   *
+   * @param open opens the session with the peers, when it is first needed
+   */
   session(root: CID, open: () => ContentSession): ContentSession {
     const { metadata } = this.#components
     let peers: ContentSession | undefined
@@ -160,7 +165,11 @@ export class VaultReads {
     return this.#here(vault, digest, options)
   }
 
-  /** Answers another member. */
+  /**
+   * Reads one blob by its SHA-256, for another member.
+   *
+   * @throws NOT_FOUND if there is no such vault, DATA_LOSS if the blob is missing or damaged; the errors of the store
+   */
   async read(name: string, digest: Digest, options: AbortOptions): Promise<Uint8Array> {
     return this.#here(
       vaultNamed(await this.#components.metadata.read({ stale: true }), name),

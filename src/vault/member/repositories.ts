@@ -34,7 +34,11 @@ export class Repositories {
     this.#components = components
   }
 
-  /** Sends no request to the store. @throws UNAVAILABLE if no member has sent the key for the login */
+  /**
+   * The open repository of a vault. Sends no request to the store.
+   *
+   * @throws UNAVAILABLE if no member has sent the key for the login
+   */
   of({ id, settings }: VaultRecord): Promise<Repository> {
     const { location, endpoint, region, ca, login } = settings
     const access = JSON.stringify([location, endpoint, region, ca, keyIdOf(login)])
@@ -72,17 +76,21 @@ export class Repositories {
     })
   }
 
+  /** The folder of this node's blob index for the vault with this id. */
   indexPath(id: string): string {
     return join(this.#components.path, id)
   }
 
-  /** With a new key, which nodes that have left don't have. */
+  /**
+   * Encrypts a login for the replicated state, with a new key that former members don't have. Empty without a login.
+   */
   async encryptLogin(login: VaultLogin | undefined): Promise<VaultSettings['login']> {
     if (login === undefined) return new Uint8Array(0)
     const key = await this.#components.memberKeys.createSecret()
     return wireBytes(key.encrypt(Buffer.from(JSON.stringify(login))))
   }
 
+  /** Decrypts the login of a vault. Undefined if it has none. @throws like {@link of} */
   async loginOf(
     { login }: VaultSettings,
     options: AbortOptions = {},

@@ -157,7 +157,12 @@ export class VaultSetup {
     })
   }
 
-  /** With a new folder, this node becomes the writer. @throws NOT_FOUND if the vault is not at a new place */
+  /**
+   * Changes the settings of a vault. With a `location`, this node becomes the writer.
+   *
+   * @throws NOT_FOUND if there is no such vault, or it is not at the new location; INVALID_ARGUMENT for wrong settings;
+   * FAILED_PRECONDITION if the vault has cold files and the new location is incomplete; the errors of the store
+   */
   async set(name: string, changes: VaultChanges, options: AbortOptions = {}): Promise<void> {
     const { metadata, repositories, peerId } = this.#components
     const view = await metadata.read(options)
@@ -185,7 +190,11 @@ export class VaultSetup {
     )
   }
 
-  /** The objects stay in the store. @throws FAILED_PRECONDITION if the vault has cold files, or a policy names it */
+  /**
+   * Makes the cluster forget a vault. The objects stay in the store.
+   *
+   * @throws NOT_FOUND if there is no such vault, FAILED_PRECONDITION if it has cold files or a policy names it
+   */
   async remove(name: string, options: AbortOptions = {}): Promise<void> {
     const { metadata } = this.#components
     const view = await metadata.read(options)

@@ -30,6 +30,7 @@ const PURPOSES: Record<VaultTask, string> = {
   check: 'try a restore',
 }
 
+/** The summary of a vault for `status` and dashboards. Its times are 0 for "never". */
 export function watchedVault(view: Getter, vault: VaultRecord): WatchedVault {
   const { name, state } = vault
   const { lost, unavailable } = coldHealthOf(view, [vault])
@@ -52,6 +53,7 @@ function waitingSinceMs(view: Getter, { state }: VaultRecord): number | undefine
   return state.complete ? blockAt(view, state.complete.height + 1)?.timeMs : state.addedAtMs
 }
 
+/** The current alerts about a vault. Their ids are like `vault/<name>/behind`. @param nowMs the cluster's time */
 export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Alert[] {
   const { name, settings, state } = vault
   const { complete, newest, damage, checkedAtMs } = state
@@ -138,6 +140,7 @@ function minuteOf(timeMs: number): string {
   return `${new Date(timeMs).toISOString().slice(0, 16).replace('T', ' ')} UTC`
 }
 
+/** Registers the `dps_vault_*` gauges, with the label `vault`. @param state this node's replica, if it is open */
 export function vaultMetrics(
   metrics: Metrics,
   state: () => Getter | undefined,

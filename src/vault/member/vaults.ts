@@ -154,7 +154,11 @@ export class Vaults implements Part {
     return this.runHere(request, options)
   }
 
-  /** Like {@link run}, for a member that takes this node for the writer. */
+  /**
+   * Like {@link run}, but never passes the task on to another member. Fails if this node is not the writer.
+   *
+   * @throws INVALID_ARGUMENT for an unknown task
+   */
   async runHere(request: VaultTaskRequest, options: AbortOptions): Promise<VaultReport> {
     if (!VAULT_TASKS.includes(request.task)) {
       throw new DpsError('INVALID_ARGUMENT', `the task must be one of: ${VAULT_TASKS.join(', ')}`)
@@ -167,6 +171,7 @@ export class Vaults implements Part {
     return writer.run(request, options)
   }
 
+  /** The task that this node is running for a vault. Undefined if it is idle, or not the writer. */
   activityHere(name: string): VaultActivity | undefined {
     return this.#writers.get(name)?.activity
   }

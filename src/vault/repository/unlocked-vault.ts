@@ -24,12 +24,13 @@ export interface UnlockInit {
 export interface SnapshotChoice {
   /** The beginning of a snapshot's id. */
   snapshotId?: string | undefined
-  /** The last snapshot until this time. */
+  /** The last snapshot until this time, in milliseconds since the epoch. Compared in whole seconds. */
   atMs?: number | undefined
 }
 
 export class UnlockedVault {
   readonly repository: Repository
+  /** The public key of the words, as `age1…`. */
   readonly recipient: string
   readonly keys: { key: HistoryKey; wrapped: Uint8Array }[] = []
   /** The names of the objects in `keys/` that these words don't open. */
@@ -56,10 +57,11 @@ export class UnlockedVault {
   }
 
   /**
-   * Reads the keys and the snapshots.
+   * Reads the keys and the snapshots. The caller must close the vault.
    *
    * @throws INVALID_ARGUMENT for a wrong word, PERMISSION_DENIED for the words of another vault, NOT_FOUND if there is
-   * no vault, FAILED_PRECONDITION if all of it has another format, and the errors of the store
+   * no vault, DATA_LOSS if its keys are damaged, FAILED_PRECONDITION if all of it has another format, and the errors of
+   * the store
    */
   static async open(
     { address, login, words, indexPath }: UnlockInit,
@@ -137,14 +139,23 @@ export class UnlockedVault {
     ]
   }
 
-  /** @throws READ_REFUSED, with this hint or that of the store, if the store has withheld something */
+  /**
+   * Fails if the store has withheld an object or a part of a listing.
+   *
+   * @param hint replaces that of the store's error
+   * @throws UNAVAILABLE with the reason READ_REFUSED
+   */
   checkAllSeen(hint?: string): void {
     const [cause] = [...this.#refused.values(), ...this.repository.blindSpots.values()]
     if (cause !== undefined)
       throw hint === undefined ? cause : refusal(cause.message, { cause, hint })
   }
 
-  /** Without a choice, the newest snapshot. @throws NOT_FOUND */
+  /**
+   * Without a choice, returns the newest snapshot.
+   *
+   * @throws NOT_FOUND if none matches, or else like {@link checkAllSeen} if the store may have withheld it
+   */
   choose({ snapshotId = '', atMs = Number.POSITIVE_INFINITY }: SnapshotChoice): VaultSnapshot {
     const found = this.snapshots.findLast(
       // People give the second that the list shows.
@@ -172,9 +183,10 @@ export class UnlockedVault {
   }
 
   /**
-   * Like `Repository.read`. The cluster may prune meanwhile, so it also looks for the blob in new packs.
+   * Reads one blob by its SHA-256. The cluster may prune meanwhile, so it also looks for the blob in new packs.
    *
-   * @throws READ_REFUSED only while the store sends other objects, so that it is worth going on
+   * @throws DATA_LOSS if the blob is missing or damaged; UNAVAILABLE if the store doesn't send it. The reason is
+   * READ_REFUSED only while the store sends other objects, so that it is worth going on
    */
   async read(digest: Digest, options: AbortOptions): Promise<Buffer> {
     const { repository } = this

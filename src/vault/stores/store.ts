@@ -11,6 +11,7 @@ export interface VaultAddress {
   ca: string
 }
 
+/** The credentials of an S3 store. Must not be logged. */
 export interface VaultLogin {
   accessKeyId: string
   secretAccessKey: string

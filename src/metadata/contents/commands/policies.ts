@@ -66,7 +66,10 @@ function checkName(name: string): void {
   })
 }
 
-/** @throws INVALID_ARGUMENT */
+/**
+ * @throws INVALID_ARGUMENT unless the policy has 1 to 9 copies or an erasure code from 2+1 to 16+4, and `minCopies` and
+ * `zones` fit that. Also if cold files would be announced, or become cold in less than a second
+ */
 export function checkPolicy({ needed, shards, minCopies, zones, announce, cold }: Policy): void {
   if (cold !== undefined && announce) {
     throw new DpsError('INVALID_ARGUMENT', "announced files can't be cold: peers need a holder")

@@ -43,7 +43,16 @@ export const setUserAttribute = namespaceCommand({
   },
 })
 
-/** @throws what `setUserAttribute` is refused with */
+/**
+ * Returns the attributes with a `user.*` attribute set, or removed if `value` is undefined.
+ *
+ * @param path only for error messages
+ * @throws INVALID_ARGUMENT if the name is too long or doesn't begin with `user.`
+ * @throws ALREADY_EXISTS if the attribute exists and `exists` is false
+ * @throws FAILED_PRECONDITION if it is missing, and `exists` is true or it is to be removed
+ * @throws PERMISSION_DENIED if Object Lock forbids the change
+ * @throws RESOURCE_EXHAUSTED if the attributes would be too many or too large
+ */
 export function withUserAttribute(
   { user: before, ...attributes }: Attributes,
   { name, value, exists }: Pick<SetUserAttribute, 'name' | 'value' | 'exists'>,
