@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events'
 
 export interface AbortOptions {
+  /** Cancels the call, which then rejects with `signal.reason`. */
   signal?: AbortSignal
 }
 

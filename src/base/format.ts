@@ -1,7 +1,10 @@
 /** The one number of all that dps-node stores and sends. See docs/formats.md#the-number-of-the-format. */
 import { DpsError, shellWord } from './errors.js'
 
-/** Rises with every incompatible change. Then add the last commit of the former format to {@link LAST_COMMITS}. */
+/**
+ * The format version of all stored and sent data. Raise it with every incompatible change, and add the last commit of
+ * the former format to {@link LAST_COMMITS}.
+ */
 export const FORMAT = 4
 
 /** The last commit that reads each earlier format. Format 0 is that of the builds from before the number. */
@@ -9,6 +12,7 @@ const LAST_COMMITS: Readonly<Record<number, string>> = {
   0: '5ca7d905',
   1: 'bb18ac4f',
   2: 'd6b194b9',
+  3: '76ba7e44',
 }
 
 /** Defined by `scripts/build.mjs`. */
@@ -21,6 +25,7 @@ export interface FormatStamp {
   commit?: string
 }
 
+/** The stamp that this build writes. */
 export const OWN_STAMP: Readonly<FormatStamp> = {
   format: FORMAT,
   ...(typeof DPS_COMMIT === 'string' && { commit: DPS_COMMIT }),
@@ -43,7 +48,9 @@ export function parseStamp(json: string, field = 'format'): FormatStamp | undefi
   }
 }
 
-/** The id of a protocol of libp2p that only peers of the same format may use with each other. */
+/**
+ * The id of a libp2p protocol, like `/dps/raft/3.0.0`. It contains the format, so only peers of one format share it.
+ */
 export function protocolId(name: string, format = FORMAT): string {
   return `/dps/${name}/${format}.0.0`
 }

@@ -26,8 +26,10 @@ interface ComposeStoreOptions extends AbortOptions {
 }
 
 /**
+ * Returns the storage for `composeFile`. New chunks go to this disk.
+ *
  * @param options.lease protects new chunks
- * @param options.load loads existing chunks and manifests. By default they must be on this disk
+ * @param options.load loads existing chunks and manifests. By default they must be on this disk (UNAVAILABLE)
  */
 export function composeStoreOf(
   { store, hashes }: ComposeStoreComponents,
