@@ -290,7 +290,6 @@ export {
   s3BucketName,
   searchEntries,
   statEntry,
-  touchesPublicAccess,
   transactionOf,
   transactions,
   UNDO_AUTHOR,

@@ -8,7 +8,7 @@ import { MetadataClient } from '../../src/metadata/client/metadata-client.js'
 import type { Peers } from '../../src/metadata/client/peers.js'
 import { handlerOf } from '../../src/metadata/commands/table.js'
 import { membershipWorker } from '../../src/metadata/index.js'
-import { touchesCluster } from '../../src/metadata/members/records.js'
+import { CLUSTER_PREFIXES } from '../../src/metadata/members/records.js'
 import type { Log } from '../../src/observability/index.js'
 import {
   type Configuration,
@@ -225,7 +225,7 @@ export class Host implements TransportEndpoint {
       { checkMs: 100, suspectAfterMs: 1_500, offlineAfterMs: 2_500, replaceAfterMs },
     )
     metadata.onChange(() => worker.wake())
-    metadata.onApplied((keys) => keys !== 'all' && touchesCluster(keys) && worker.wake())
+    metadata.onApplied((keys) => keys !== 'all' && worker.wake(), CLUSTER_PREFIXES)
     void worker.start()
   }
 

@@ -1,4 +1,5 @@
 /** A namespace on one replica in memory, with a memory store and real references. */
+
 import path from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { onTestFinished } from 'vitest'
@@ -25,6 +26,7 @@ import {
   type ResultOf,
   type View,
 } from '../../src/metadata/index.js'
+import { AppliedListeners } from '../../src/metadata/machine/listeners.js'
 import { silentLog } from '../../src/observability/index.js'
 import { ExtentSession } from '../../src/read/extent-session.js'
 import { type FilesNetwork, offlineNetwork } from '../../src/read/index.js'
@@ -44,7 +46,7 @@ export class SoloMetadata {
   clusterId = 'mine'
   readonly commands: Command[] = []
   readonly feed = new ChangeFeed()
-  readonly #listeners = new Set<AppliedListener>()
+  readonly #listeners = new AppliedListeners()
   /** Commands and linearizable reads wait for this promise. By default there is a quorum at once. */
   quorum: () => Promise<unknown> = () => Promise.resolve()
   /** Returns an error to throw, and whether the command is applied before that. */
@@ -66,7 +68,7 @@ export class SoloMetadata {
     this.commands.push(command)
     const result = this.state.run(command)
     this.feed.add(this.state.changes)
-    for (const listener of this.#listeners) listener(this.state.written, this.state)
+    this.#listeners.announce(this.state.written, this.state)
     if (failure !== undefined) throw failure.error
     return result
   }
@@ -80,9 +82,8 @@ export class SoloMetadata {
     return this.state
   }
 
-  onApplied(listener: AppliedListener): () => void {
-    this.#listeners.add(listener)
-    return () => this.#listeners.delete(listener)
+  onApplied(listener: AppliedListener, prefixes?: readonly string[]): () => void {
+    return this.#listeners.add(listener, prefixes)
   }
 
   /** Simulates a snapshot: anything may have changed. */
@@ -91,7 +92,7 @@ export class SoloMetadata {
   }
 
   applied(keys: readonly string[] | 'all'): void {
-    for (const listener of this.#listeners) listener(keys, this.state)
+    this.#listeners.announce(keys, this.state)
   }
 }
 

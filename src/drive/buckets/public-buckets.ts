@@ -13,6 +13,7 @@ import {
   nameOfS3Bucket,
   namesInPath,
   nearestFolder,
+  PREFIX,
   type PublicAccess,
   type PublicAction,
   pathOfNames,
@@ -24,7 +25,6 @@ import {
   type Scope,
   type ScopeOptions,
   s3BucketName,
-  touchesPublicAccess,
   type View,
   withdrawalOf,
 } from '../../metadata/index.js'
@@ -111,9 +111,7 @@ export class PublicBuckets {
 
   /** The listener runs after rights may have changed. @returns removes the listener */
   onChange(listener: () => void): () => void {
-    return this.#components.metadata.onApplied((keys) => {
-      if (keys === 'all' || touchesPublicAccess(keys)) listener()
-    })
+    return this.#components.metadata.onApplied(listener, [PREFIX.publicAccess])
   }
 
   /** The buckets in which anybody may do something. With a scope, only the rights that reach into it. */

@@ -230,9 +230,7 @@ export class NodeLocks {
     const { metadata, clock } = this.#components
     const key = fileLocksKey(file)
     let wake = () => {}
-    const stop = metadata.onApplied((keys) => {
-      if (keys === 'all' || keys.includes(key)) wake()
-    })
+    const stop = metadata.onApplied(() => wake(), [key])
     const timer = setInterval(() => wake(), REVIEW_MS)
     try {
       for (;;) {

@@ -112,12 +112,11 @@ export class FormerSlices implements Part {
       name: 'former-slices',
       follow: () => [
         // This node has joined another cluster.
-        components.metadata.onApplied((keys) => {
-          if (keys !== 'all') return
+        components.metadata.onApplied(() => {
           this.#done.clear()
           this.isRestoring = true
           this.#worker.wake()
-        }),
+        }, []),
         components.network.onMember(() => this.#worker.wake()),
       ],
       retryMinMs: RETRY_MS_MIN,

@@ -34,7 +34,6 @@ import {
   PlacementChanges,
   transactions,
 } from '../../metadata/index.js'
-import type { Log } from '../../observability/index.js'
 import type { Lease, References } from '../../store/index.js'
 import type { LocalPlacements, TransactionName } from '../../write/index.js'
 import { claimFormerContents } from './former-contents.js'
@@ -80,7 +79,6 @@ export class PlacementSync implements Part, LocalPlacements {
   readonly #placed: PlacedContents
   readonly #peerId: string
   readonly #lazy: boolean
-  readonly #log: Log
   readonly #stopping = new AbortController()
   #stopListening: () => void = () => {}
   /** Changes of this node's placements that were not processed yet. */
@@ -110,7 +108,6 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#components = components
     const { references, store, network } = components
     this.#placed = new PlacedContents({ references, store, network, log })
-    this.#log = log
     this.#peerId = peerId
     this.#changes = new PlacementChanges(peerId)
     this.#lazy = lazy

@@ -70,9 +70,7 @@ export class AuthorityStore {
 
   /** The listener runs after the authority may have changed. @returns removes the listener */
   onChange(listener: () => void): () => void {
-    return this.#components.metadata.onApplied((keys) => {
-      if (keys === 'all' || keys.includes(AUTHORITY_KEY)) listener()
-    })
+    return this.#components.metadata.onApplied(listener, [AUTHORITY_KEY])
   }
 
   async #create(

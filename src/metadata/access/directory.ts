@@ -104,9 +104,6 @@ export class AccessDirectory {
 
   /** The listener runs after users, tokens, logins, S3 keys or `lostNodes` may have changed. @returns removes the listener */
   onChange(listener: () => void): () => void {
-    return this.#components.metadata.onApplied((keys) => {
-      const isChange = (key: string) => SUBJECTS.some((prefix) => key.startsWith(prefix))
-      if (keys === 'all' || keys.some(isChange)) listener()
-    })
+    return this.#components.metadata.onApplied(listener, SUBJECTS)
   }
 }

@@ -12,7 +12,7 @@ import { keyIdOf } from '../../chain/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import type { Metadata } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
-import { type KeyText, PREFIX, type View } from '../machine/index.js'
+import { PREFIX, type View } from '../machine/index.js'
 import {
   AUTHORITY_KEY,
   listS3Keys,
@@ -74,9 +74,7 @@ export class S3Keys extends WorkerPart {
     this.worker = new PacedWorker(components, (signal) => this.#learn({ signal }), {
       name: 's3-keys',
       follow: () => [
-        components.metadata.onApplied((keys) => {
-          if (keys === 'all' || keys.some(hasSealedSecret)) this.worker.wake()
-        }),
+        components.metadata.onApplied(() => this.worker.wake(), [PREFIX.s3Keys, AUTHORITY_KEY]),
       ],
       retryMinMs: RETRY_MS,
       onError: (err) =>
@@ -158,10 +156,6 @@ export class S3Keys extends WorkerPart {
     const ids = new Set(secrets.flatMap((sealed) => (sealed && keyIdOf(sealed)) ?? []))
     for (const id of ids) await this.#components.memberKeys.find(id, options)
   }
-}
-
-function hasSealedSecret(key: KeyText): boolean {
-  return key.startsWith(PREFIX.s3Keys) || key === AUTHORITY_KEY
 }
 
 function recordOf(view: View, id: string): S3KeyRecord | undefined {

@@ -26,6 +26,7 @@ import {
 import {
   type Actor,
   type AppliedListener,
+  AppliedListeners,
   type CallerOptions,
   checkKnownLevel,
   decodeOutcome,
@@ -34,7 +35,6 @@ import {
   encodeEntry,
   encodeProposal,
   FIRST_LEVEL,
-  type Getter,
   type KeyText,
   type MetadataMachine,
   NO_ACTOR,
@@ -152,7 +152,7 @@ export class MetadataClient implements Part, ProposalReceiver {
   readonly #components: MetadataClientComponents
   readonly #init: Required<MetadataClientInit>
   readonly #changeListeners = new Set<() => void>()
-  readonly #appliedListeners = new Set<AppliedListener>()
+  readonly #appliedListeners = new AppliedListeners()
   #replica: ClientReplica | undefined
   #unhook: () => void = () => {}
   #leader: NodeId | undefined
@@ -200,13 +200,15 @@ export class MetadataClient implements Part, ProposalReceiver {
     // The new replica gets the full time to find a leader.
     this.#leaderlessMs = undefined
     const offChange = replica?.runner.onChange(() => this.#onChange())
-    const offApplied = replica?.machine.onApplied((keys, state) => this.#announce(keys, state))
+    const offApplied = replica?.machine.onApplied((keys, state) =>
+      this.#appliedListeners.announce(keys, state),
+    )
     this.#unhook = () => {
       offChange?.()
       offApplied?.()
     }
     this.#onChange()
-    if (replica !== undefined) this.#announce('all', replica.machine)
+    if (replica !== undefined) this.#appliedListeners.announce('all', replica.machine)
   }
 
   #onChange(): void {
@@ -225,10 +227,6 @@ export class MetadataClient implements Part, ProposalReceiver {
     for (const listener of this.#changeListeners) listener()
   }
 
-  #announce(keys: readonly KeyText[] | 'all', state: Getter): void {
-    for (const listener of this.#appliedListeners) listener(keys, state)
-  }
-
   /**
    * The listener runs when the leader, role, configuration or replica changes. @returns removes the listener
    */
@@ -237,10 +235,9 @@ export class MetadataClient implements Part, ProposalReceiver {
     return () => this.#changeListeners.delete(listener)
   }
 
-  /** The listener gets the keys that commands have written on this node. @returns removes the listener */
-  onApplied(listener: AppliedListener): () => void {
-    this.#appliedListeners.add(listener)
-    return () => this.#appliedListeners.delete(listener)
+  /** Follows the commands that are applied on this node. See {@link AppliedListeners.add}. */
+  onApplied(listener: AppliedListener, prefixes?: readonly KeyText[]): () => void {
+    return this.#appliedListeners.add(listener, prefixes)
   }
 
   /** @throws UNAVAILABLE while this node has no replica */

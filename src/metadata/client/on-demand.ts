@@ -67,8 +67,8 @@ export class MetadataOnDemand implements Metadata {
     return this.#metadata.onChange(listener)
   }
 
-  onApplied(listener: AppliedListener): () => void {
-    return this.#metadata.onApplied(listener)
+  onApplied(listener: AppliedListener, prefixes?: readonly string[]): () => void {
+    return this.#metadata.onApplied(listener, prefixes)
   }
 
   /** Fails at once instead of waiting for members that can't be reached. */

@@ -10,7 +10,7 @@ import { DpsError, majorityOf, SerialQueue, type Timers, toDpsError } from '../.
 import type { Log, WorkerComponents } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, type RaftRunner, type RunnerStatus } from '../../raft/index.js'
 import type { MetadataClient } from '../client/index.js'
-import { type ClusterMembers, listNodes, touchesCluster } from '../members/index.js'
+import { CLUSTER_PREFIXES, type ClusterMembers, listNodes } from '../members/index.js'
 import type { CurrentReplica, Replica } from '../replica/index.js'
 import { MemberDir, type Membership } from './member-dir.js'
 
@@ -143,9 +143,7 @@ export class ClusterMembership {
     })
     this.#unhook = [
       replica.runner.onChange(() => this.#onRaft()),
-      metadata.onApplied((keys) => {
-        if (keys === 'all' || touchesCluster(keys)) this.refresh()
-      }),
+      metadata.onApplied(() => this.refresh(), CLUSTER_PREFIXES),
     ]
     metadata.replaceReplica(replica)
     this.#onRaft()

@@ -284,9 +284,7 @@ export class History {
     for (;;) {
       let unfollow = () => {}
       const changed = new Promise<void>((resolve) => {
-        unfollow = metadata.onApplied((keys) => {
-          if (keys === 'all' || keys.includes(SEAL_KEY)) resolve()
-        })
+        unfollow = metadata.onApplied(() => resolve(), [SEAL_KEY])
         signal.addEventListener('abort', () => resolve(), { once: true })
       })
       try {

@@ -59,6 +59,7 @@ export {
   textOfKey,
 } from './keys.js'
 export { LevelStateStore } from './level-state-store.js'
+export { type AppliedListener, AppliedListeners } from './listeners.js'
 export * from './machine.js'
 export { MARK_KEY } from './mark.js'
 export { RecordDraft, type Slot } from './record-draft.js'

@@ -27,6 +27,7 @@ import { requiredLevel } from './feature-level.js'
 import type { Change } from './feed.js'
 import { GenerationInstall } from './install.js'
 import { bytesOfKey, type KeyText, keyAfter, STATE_RANGE } from './keys.js'
+import { type AppliedListener, AppliedListeners } from './listeners.js'
 import { bootMark, checkLevel, MARK_KEY, markAt, timeOfCommand } from './mark.js'
 import { mergeRows, Overlay } from './overlay.js'
 import { StoredSnapshot } from './snapshot.js'
@@ -64,13 +65,6 @@ export interface MachineInit {
   flushDelayMs?: number
 }
 
-/**
- * Receives the keys that were written, or `all` after another state replaced the current one.
- *
- * @param state the state after these writes, for synchronous use
- */
-export type AppliedListener = (keys: readonly KeyText[] | 'all', state: Getter) => void
-
 // Limits for one turn of the event loop, a few milliseconds each: timers and sockets must not wait longer.
 const APPLY_TURN_ENTRIES = 256
 const APPLY_TURN_BYTES = 2 ** 16
@@ -91,7 +85,7 @@ export class MetadataMachine implements StateMachine, View {
   readonly #init: Required<MachineInit>
   readonly #overlay = new Overlay()
   readonly #durableListeners = new Set<() => void>()
-  readonly #appliedListeners = new Set<AppliedListener>()
+  readonly #appliedListeners = new AppliedListeners()
   /** Callbacks that run at the end of a flush, before the next one may begin. */
   #atRest: (() => void)[] = []
   /** Resolvers of the calls that wait for the end of a flush. */
@@ -153,9 +147,8 @@ export class MetadataMachine implements StateMachine, View {
   }
 
   /** @returns removes the listener */
-  onApplied(listener: AppliedListener): () => void {
-    this.#appliedListeners.add(listener)
-    return () => this.#appliedListeners.delete(listener)
+  onApplied(listener: AppliedListener, prefixes?: readonly KeyText[]): () => void {
+    return this.#appliedListeners.add(listener, prefixes)
   }
 
   async open(generation: number, options: AbortOptions = {}): Promise<void> {
@@ -363,7 +356,7 @@ export class MetadataMachine implements StateMachine, View {
 
   #announce(keys: readonly KeyText[] | 'all'): void {
     if (keys.length === 0) return
-    for (const listener of this.#appliedListeners) listener(keys, this)
+    this.#appliedListeners.announce(keys, this)
   }
 
   /** Stops the machine: it no longer applies or writes. What it has applied stays readable. */

@@ -49,6 +49,7 @@ export * from './device-codec.js'
 export { ClusterMembers } from './members.js'
 export {
   CLUSTER_KEY,
+  CLUSTER_PREFIXES,
   CLUSTER_RECORD,
   INVITATION_RECORDS,
   isUnseen,
@@ -62,7 +63,6 @@ export {
   readCluster,
   readInvitation,
   readNode,
-  touchesCluster,
   withFormer,
 } from './records.js'
 export type * from './types.js'

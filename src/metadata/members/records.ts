@@ -40,10 +40,8 @@ export function invitationKey(id: string): KeyText {
   return keyOf(INVITATIONS, id)
 }
 
-/** Whether a change of these keys can change the members or their addresses. */
-export function touchesCluster(keys: readonly KeyText[]): boolean {
-  return keys.some((key) => key.startsWith(NODES) || key === CLUSTER_KEY)
-}
+/** Of the keys that say who belongs to the cluster. */
+export const CLUSTER_PREFIXES = [NODES, CLUSTER_KEY]
 
 /** Undefined until the command that creates the cluster was applied. */
 export function readCluster(view: Getter): ClusterRecord | undefined {

@@ -111,7 +111,6 @@ export {
   patternsOf,
   publicAccessKey,
   publicAccessOf,
-  touchesPublicAccess,
 } from './public-access.js'
 export { PutBatch } from './put-batch.js'
 export {

@@ -65,11 +65,6 @@ export function publicAccessKey(name: string): KeyText {
   return keyOf(PREFIX.publicAccess, name)
 }
 
-/** Whether a command that wrote these keys changed what is public. */
-export function touchesPublicAccess(keys: readonly KeyText[]): boolean {
-  return keys.some((key) => key.startsWith(PREFIX.publicAccess))
-}
-
 /** The rights that anybody has in a bucket. @param name the name of the bucket's entry in the root */
 export function publicAccessOf(state: Getter, name: string): PublicAccess {
   return state.get(publicAccessKey(name))?.record(PUBLIC_ACCESS) ?? NO_PUBLIC_ACCESS

@@ -162,11 +162,7 @@ export class Replica implements Part {
       { boot },
       (sealed) => sealer.seal(sealed),
     )
-    machine.onApplied((keys) => {
-      if (keys === 'all' || [RETAINED_KEY, HISTORY_KEY_KEY].some((key) => keys.includes(key))) {
-        sealer.wake()
-      }
-    })
+    machine.onApplied(() => sealer.wake(), [RETAINED_KEY, HISTORY_KEY_KEY])
     return machine
   }
 

@@ -62,7 +62,7 @@ export function namespaceJanitor(components: LeaderWorkerComponents) {
       name: 'entry-expiry',
       task: 'remove expired entries',
       wakeOn: [PREFIX.expiries],
-      follow: () => [components.metadata.onApplied(noteExpiries)],
+      follow: () => [components.metadata.onApplied(noteExpiries, [PREFIX.expiries])],
       retryMinMs: INTERVAL_MS,
     }),
   }
@@ -129,7 +129,6 @@ export function namespaceJanitor(components: LeaderWorkerComponents) {
   }
 
   function noteExpiries(keys: readonly KeyText[] | 'all', state: Getter): void {
-    if (keys !== 'all' && !keys.some(isExpiryKey)) return
     const { clock } = components
     const nowMs = clock.now()
     if (keys === 'all' || confirmedNow(clock) >= nowMs) {

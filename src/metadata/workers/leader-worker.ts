@@ -30,7 +30,6 @@ export function leaderWorker(
   { task, wakeOn = [], everyMs, follow, ...init }: LeaderWorkerInit,
 ): PacedWorker {
   const { metadata, log } = components
-  const isWatched = (key: KeyText) => wakeOn.some((prefix) => key.startsWith(prefix))
   const stepOfLeader: Step = async (signal) =>
     (isLeading(metadata) ? await step(signal) : undefined) ?? everyMs
   return new PacedWorker(components, stepOfLeader, {
@@ -41,11 +40,8 @@ export function leaderWorker(
       const ends = follow?.(worker) ?? []
       if (everyMs === undefined) ends.push(metadata.onChange(() => worker.wake()))
       if (init.slowsWhenIdle) ends.push(metadata.onApplied(() => worker.noteChange()))
-      if (wakeOn.length === 0) return ends
-      const wake = (keys: readonly KeyText[] | 'all') => {
-        if (keys === 'all' || keys.some(isWatched)) worker.wake()
-      }
-      return [...ends, metadata.onApplied(wake)]
+      if (wakeOn.length > 0) ends.push(metadata.onApplied(() => worker.wake(), wakeOn))
+      return ends
     },
   })
 }

@@ -3,6 +3,7 @@
  * of Raft tests the agreement itself. Here, a command is committed at once when the leader reaches a majority. Replicas
  * are behind by up to some seconds.
  */
+
 import {
   type AbortOptions,
   CLOCK_TOLERANCE_MS,
@@ -20,6 +21,7 @@ import type {
   Row,
   View,
 } from '../../../src/metadata/index.js'
+import { AppliedListeners } from '../../../src/metadata/machine/listeners.js'
 import { timeOfCommand } from '../../../src/metadata/machine/mark.js'
 import { NamespaceState } from '../../metadata/namespace-support.js'
 import type { Rng } from '../random.js'
@@ -117,7 +119,7 @@ export class Replica {
   readonly #consensus: Consensus
   readonly #peerId: string
   state = new NamespaceState()
-  readonly appliedListeners = new Set<AppliedListener>()
+  appliedListeners = new AppliedListeners()
   readonly changeListeners = new Set<() => void>()
 
   constructor(consensus: Consensus, peerId: string) {
@@ -136,7 +138,7 @@ export class Replica {
 
   /** The process has ended. */
   forgetListeners(): void {
-    this.appliedListeners.clear()
+    this.appliedListeners = new AppliedListeners()
     this.changeListeners.clear()
   }
 
@@ -149,14 +151,14 @@ export class Replica {
     const { log, state } = this.#consensus
     if (index - this.state.appliedIndex > SNAPSHOT_ENTRIES) {
       this.state.install(state)
-      for (const listener of this.appliedListeners) listener('all', this.state)
+      this.appliedListeners.announce('all', this.state)
       return
     }
     while (this.state.appliedIndex < index) {
       const { rows } = log[this.state.appliedIndex]!
       this.state.follow(rows ?? [])
       if (rows === undefined) continue
-      for (const listener of this.appliedListeners) listener(this.state.written, this.state)
+      this.appliedListeners.announce(this.state.written, this.state)
     }
   }
 }
@@ -212,10 +214,8 @@ export function authorityOf(
       term: 1,
       appliedIndex: replica.state.appliedIndex,
     }),
-    onApplied: (listener: AppliedListener) => {
-      replica.appliedListeners.add(listener)
-      return () => replica.appliedListeners.delete(listener)
-    },
+    onApplied: (listener: AppliedListener, prefixes?: readonly string[]) =>
+      replica.appliedListeners.add(listener, prefixes),
     onChange: (listener: () => void) => {
       replica.changeListeners.add(listener)
       return () => replica.changeListeners.delete(listener)
