@@ -199,7 +199,7 @@ export class SimCluster {
     this.consensus.log.length = state.appliedIndex
     for (const { replica } of this.nodes.values()) {
       replica.state.install(state)
-      for (const listener of replica.appliedListeners) listener('all', replica.state)
+      replica.appliedListeners.announce('all', replica.state)
     }
     this.#sealAtMs = Date.now() + SEAL_MS
   }
