@@ -165,3 +165,16 @@ test('many small objects share their commands, and leave one spare transaction',
   const all = { prefix: '', delimiter: '', after: '', limit: 1000 }
   expect((await buckets.keys('logs', all)).items).toHaveLength(100)
 })
+
+test('a folder that is removed as an empty bucket keeps an object that arrives meanwhile', async () => {
+  const world = await NamespaceWorld.create()
+  const { namespace, files } = await world.start()
+  const buckets = new Buckets({ metadata: world.metadata as never, namespace, files, peerId: SELF })
+  await namespace.mkdir('/folder')
+  vi.spyOn(buckets.versions, 'list').mockImplementationOnce(async () => {
+    await namespace.putFile(pieces(randomBytes(1, 1), MIB), '/folder/late')
+    return { items: [] } as never
+  })
+  await expect(buckets.remove('folder')).rejects.toMatchObject({ code: 'ABORTED' })
+  expect(await namespace.stat('/folder/late')).toMatchObject({ sizeBytes: 1 })
+})

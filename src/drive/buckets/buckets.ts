@@ -155,7 +155,9 @@ export class Buckets {
     const recursive = found?.hasKeys === false
     const hasLock = found?.info.attributes.user?.has(S3_LOCK_ATTRIBUTE)
     const empty = hasLock ? { emptySinceNs: found!.info.ctimeNs } : {}
-    await metadata.execute({ type: 'remove', place, recursive, by, ...empty }, options)
+    // An object may have arrived since the listing, and a recursive removal would take it along.
+    const expected = recursive ? found!.info.version : undefined
+    await metadata.execute({ type: 'remove', place, recursive, expected, by, ...empty }, options)
     // Otherwise a new bucket with this name would have them.
     const uploads = await this.multipart.list(name, options)
     for (const upload of uploads) await this.multipart.abort(upload, options)
