@@ -1,6 +1,7 @@
 /** Empties nodes: moves all files that the cluster has placed on a node to others. */
 import { type AbortOptions, type Clock, DpsError, delay } from '../../base/index.js'
 import { type ClusterMembers, extentsPlacedOn, type Metadata } from '../../metadata/index.js'
+import { bytesPerHolder } from './health.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface DrainsComponents {
@@ -86,7 +87,7 @@ export class Drains {
     const groups = this.#components.overview.index?.groups() ?? []
     const left = groups.filter(({ holders }) => holders.some((each) => each.peerId === peerId))
     return {
-      leftBytes: left.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+      leftBytes: left.reduce((sum, group) => sum + bytesPerHolder(group), 0),
       isFetched: left.some(({ holders }) =>
         holders.some((each) => each.peerId === peerId && each.state === 'leaving'),
       ),
