@@ -79,6 +79,7 @@ export class Fetcher {
         const session = network.openSession(options.root ?? cid, {
           timeoutMs: options.timeoutMs || FETCH_TIMEOUT_MS,
           ...(options.from !== undefined && { from: options.from }),
+          ...(options.membersOnly !== undefined && { membersOnly: options.membersOnly }),
           ...requestIdsOf(options),
         })
         try {
