@@ -1,7 +1,7 @@
 /** Group commit: handles items together that arrive in the same turn of the event loop, or while earlier ones are handled. */
 
 export interface BatcherInit<Item, Result> {
-  /** Returns the result of each item, in their order. If it rejects, all items of the batch have failed. */
+  /** Returns the result of each item, in their order; none if they are all undefined. If it rejects, all items of the batch have failed. */
   handle(batch: readonly Item[]): Promise<readonly (Result | Promise<Result>)[]>
   /** Chooses the next batch. If it is empty, the items wait until another one arrives or a batch ends. @default all */
   choose?(waiting: readonly Item[]): readonly Item[]

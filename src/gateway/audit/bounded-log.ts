@@ -1,7 +1,7 @@
 /** Lines in files of limited size. When they are full, the oldest lines are deleted. */
 import { appendFile, mkdir, open, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import { Batcher, DpsError } from '../../base/index.js'
 
 export interface BoundedLogInit {
   dir: string
@@ -14,6 +14,8 @@ export interface BoundedLogInit {
 const FILES = 8
 /** If the disk is slower than this, further lines are lost. */
 const WAITING_CHARACTERS_MAX = 4 * 1024 * 1024
+/** The least time between two writes, because each one opens the file. A crash may lose the lines of this time. */
+const PAUSE_MS = 100
 const NAME = /^\d{10}\.jsonl$/
 
 interface CurrentFile {
@@ -23,9 +25,13 @@ interface CurrentFile {
 
 export class BoundedLog {
   readonly #init: BoundedLogInit
-  #waiting: string[] = []
+  readonly #batcher = new Batcher<{ line: string }, undefined>({
+    delayMs: () => this.#pausedUntilMs - performance.now(),
+    handle: (batch) => this.#write(batch).then(() => []),
+  })
   #waitingCharacters = 0
-  #writing: Promise<void> | undefined
+  #pausedUntilMs = 0
+  #lastWritten: Promise<void> | undefined
   #current: CurrentFile | undefined
 
   constructor(init: BoundedLogInit) {
@@ -39,13 +45,14 @@ export class BoundedLog {
       return
     }
     this.#waitingCharacters += line.length
-    this.#waiting.push(line)
-    this.#writing ??= this.#write()
+    this.#lastWritten = this.#batcher.add({ line })
   }
 
   /** Resolves when all lines are in a file. */
   async settled(): Promise<void> {
-    await this.#writing
+    this.#pausedUntilMs = 0
+    this.#batcher.wake()
+    await this.#lastWritten
   }
 
   /** The lines of one file after the other, the newest first. */
@@ -58,22 +65,15 @@ export class BoundedLog {
     }
   }
 
-  async #write(): Promise<void> {
-    // Lines of the same turn of the event loop are written together.
-    await null
-    while (this.#waiting.length > 0) {
-      const text = this.#waiting.map((line) => `${line}\n`).join('')
-      this.#waiting = []
-      this.#waitingCharacters = 0
-      try {
-        await this.#append(text)
-      } catch (error) {
-        this.#current = undefined
-        this.#init.onError(error)
-      }
+  async #write(batch: readonly { line: string }[]): Promise<void> {
+    this.#pausedUntilMs = performance.now() + PAUSE_MS
+    this.#waitingCharacters = 0
+    try {
+      await this.#append(batch.map(({ line }) => `${line}\n`).join(''))
+    } catch (error) {
+      this.#current = undefined
+      this.#init.onError(error)
     }
-    // In the same turn as the last look at the lines, so that none is left there.
-    this.#writing = undefined
   }
 
   async #append(text: string): Promise<void> {

@@ -27,7 +27,7 @@ export class GroupBarrier {
 
   constructor({ run, idle, waitingBytes }: GroupBarrierInit) {
     this.#batcher = new Batcher({
-      handle: (batch) => run().then(() => batch.map(() => undefined)),
+      handle: () => run().then(() => []),
       delayMs(waiting) {
         if (waitingBytes() >= GATHER_BYTES) return 0
         const gatheredMs = idle() ? 0 : waiting[0]!.sinceMs + GATHER_MS
