@@ -49,7 +49,7 @@ export function parseStamp(json: string, field = 'format'): FormatStamp | undefi
 }
 
 /**
- * The id of a libp2p protocol, like `/dps/raft/3.0.0`. It contains the format, so only peers of one format share it.
+ * The id of a libp2p protocol, like `/dps/raft/4.0.0`. It contains the format, so only peers of one format share it.
  */
 export function protocolId(name: string, format = FORMAT): string {
   return `/dps/${name}/${format}.0.0`

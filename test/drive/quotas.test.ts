@@ -201,6 +201,19 @@ test('any node continues an upload, and of two requests for the same bytes one i
   expect(await quota()).toMatchObject({ usedBytes: 10, uploadBytes: 0 })
 })
 
+test('undo passes over the parts of uploads, and takes back the file of one', async () => {
+  const { client, ann } = await withQuota(await startPeer('a'))
+  await ann.put('/ann/f', 'old')
+  const [done, running] = [await ann.begin('/ann/f', 3), await ann.begin('/ann/g', 6)]
+  await ann.append(done, 'new')
+  await ann.append(running, '012')
+  expect(await (await ann.begin('/ann/h', 5)).text()).toContain('quota cancel-uploads /ann')
+  for await (const _ of client.versions.undo({}));
+  expect(await (await ann.send('GET', '/v1/files/ann/f')).text()).toBe('old')
+  await ann.append(running, '345', 3)
+  expect(await (await ann.send('GET', '/v1/files/ann/g')).text()).toBe('012345')
+})
+
 test('people below a quota, and guests, learn no figures and get hints that they can follow', async () => {
   const { client, node } = await withQuota(await startPeer('a'))
   await client.namespace.mkdir({ path: '/ann/bob' })

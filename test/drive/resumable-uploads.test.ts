@@ -221,6 +221,49 @@ test('a file that could not be put is put when the client asks again', async () 
   expect(await uploads.state(id)).toMatchObject({ put: { path: '/x' } })
 })
 
+test('an upload that has lost a part ends, and puts no wrong bytes', async () => {
+  const it = await (await NamespaceWorld.create()).start()
+  const { id } = await it.uploads.create({ path: '/x', sizeBytes: 6 })
+  await it.uploads.append(id, 0, sent(Buffer.from('012')))
+  await it.uploads.append(id, 3, sent(Buffer.from('3')))
+  const [folder] = (await collect(it.namespace.list('/.s3-uploads'))).flat()
+  await it.namespace.remove(`${folder!.path}/${'0'.repeat(15)}`)
+  const rest = it.uploads.append(id, 1, sent(Buffer.from('12345')))
+  await expect(rest).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  await expect(it.namespace.stat('/x')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+})
+
+test('the file is put also if its client goes after the last byte', async () => {
+  const it = await (await NamespaceWorld.create()).start()
+  const { id } = await it.uploads.create({ path: '/x', sizeBytes: 1 })
+  const client = new AbortController()
+  const leaving = async function* () {
+    yield Buffer.from('x')
+    client.abort(lost)
+    await new Promise(() => {})
+  }
+  await it.uploads.append(id, 0, leaving(), { signal: client.signal })
+  expect(`${await contentOf(it, '/x')}`).toBe('x')
+})
+
+test.each([1, 65 * MIB])(
+  'a put of %i bytes whose answer was lost is no conflict for its upload',
+  async (sizeBytes) => {
+    const world = await NamespaceWorld.create()
+    const { uploads, namespace } = await world.start()
+    const { id } = await uploads.create({ path: '/x', sizeBytes, version: 0 })
+    const error = new DpsError('UNAVAILABLE', 'no answer')
+    world.metadata.failure = (command) =>
+      command.type === 'put' && command.items[0]?.place.names[0] === 'x'
+        ? { error, applied: true }
+        : undefined
+    await expect(uploads.append(id, 0, sent(randomBytes(sizeBytes)))).rejects.toBe(error)
+    world.metadata.failure = () => undefined
+    const { cid } = await namespace.stat('/x')
+    expect(await uploads.state(id)).toMatchObject({ put: { cid } })
+  },
+)
+
 test('an upload ends when it is removed, or was silent for a day', async () => {
   const world = await NamespaceWorld.create()
   const it = await world.start()

@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parse } from 'smol-toml'
 import { describe, expect, test } from 'vitest'
+import { FORMAT } from '../../src/base/format.js'
 import { ERROR_CODES } from '../../src/base/index.js'
 import { buildProgram } from '../../src/cli/program/program.js'
 import { settingsMarkdown } from '../../src/config/config.js'
@@ -191,6 +192,16 @@ function decisions() {
 }
 
 const numberOf = (file: string) => Number(/^(\d{4})-[a-z0-9-]+\.md$/.exec(file)?.[1])
+
+test('docs: examples of stored and sent data have the number of the current format', () => {
+  for (const page of ['docs/formats.md', 'docs/recovery.md']) {
+    const numbers = readFileSync(join(ROOT, page), 'utf8').match(
+      /(?<="(?:dataFormat|format)":)\d+/g,
+    )
+    // One sentence is about the first format.
+    expect(new Set(numbers?.filter((number) => number !== '1')), page).toEqual(new Set([`${FORMAT}`]))
+  }
+})
 
 test('docs: each decision has a number of its own', () => {
   const numbers = decisions().map(({ file, heading }) => {

@@ -1,9 +1,10 @@
 /** Makes one file of several that the cluster has. It shares their extents, so no bytes are copied. */
 import { type Clock, DpsError, nowNs, toDpsError } from '../../base/index.js'
-import { concatenate, type HashPool, type WholeFile } from '../../content/index.js'
+import { cidOfBytes, concatenate, type HashPool, type WholeFile } from '../../content/index.js'
 import {
   contentOf,
   DEFAULT_POLICY,
+  entryIn,
   type MetadataClient,
   type PutItem,
   policyOfNew,
@@ -38,6 +39,8 @@ export type JoinedItem = Pick<PutItem, 'place' | 'parents' | 'expected'> & {
   sha256?: Uint8Array | undefined
   /** Gives the file the CID of a put. Needs `sha256`, and files whose chunks together are the default ones. */
   isOrdinary?: boolean
+  /** If the entry has this content and a later version than this, an earlier attempt has put it. That is no conflict. */
+  repeatedSince?: number
   /** @default 'default' */
   policy?: string
 }
@@ -70,7 +73,14 @@ export async function joinFiles(
 
 async function join(
   components: JoinFilesComponents,
-  { details, sha256, isOrdinary, policy = DEFAULT_POLICY, ...item }: JoinedItem,
+  {
+    details,
+    sha256,
+    isOrdinary,
+    repeatedSince = Infinity,
+    policy = DEFAULT_POLICY,
+    ...item
+  }: JoinedItem,
   files: readonly WholeFile[],
   { caller, signal }: Omit<WriteInit, 'wanted'>,
 ): Promise<JoinedFile> {
@@ -97,7 +107,11 @@ async function join(
       ...hash,
     }
     const attributes = { ...unsetAttributes('file', nowNs(clock)), ...item.attributes }
-    const entry = { ...item, attributes, content: { kind: 'file' as const, ...file } }
+    const there = entryIn(view, item.place.directoryId, item.place.names.join('/'))
+    const isRepeated =
+      there?.fileId && there.version > repeatedSince && cid.equals(cidOfBytes(there.fileId))
+    const expected = isRepeated ? there.version : item.expected
+    const entry = { ...item, expected, attributes, content: { kind: 'file' as const, ...file } }
     return { ...(await write.commit(entry, written)), cid }
   } finally {
     write.close()

@@ -5,7 +5,6 @@ import { cidOfBytes, type WholeFile } from '../../content/index.js'
 import {
   DEFAULT_POLICY,
   type DirectoryId,
-  type EntryInfo,
   entryIn,
   listEntries,
   type MetadataClient,
@@ -25,7 +24,7 @@ import { folderOfPlace } from './quotas.js'
 import type { PutFileOptions } from './types.js'
 
 /** The file that describes an upload. Without it, the upload doesn't exist. */
-export const ABOUT = 'about'
+const ABOUT = 'about'
 
 export interface PartFolderComponents {
   metadata: Pick<MetadataClient, 'execute' | 'read'>
@@ -109,15 +108,10 @@ export async function removePart(
   await metadata.execute({ type: 'remove', place: placeOf(folderOf(name)), recursive: true }, call)
 }
 
-/** The entry with this name in the folder of all uploads. */
-export function uploadEntry(view: View, name: string): EntryInfo | undefined {
-  const all = entryIn(view, ROOT_DIRECTORY, S3_UPLOADS_FOLDER)
-  return all && entryIn(view, all.id, name)
-}
-
 /** Undefined if the upload has ended or expired. `policy` is that of its parts. */
 export function findPartFolder(view: View, id: string) {
-  const folder = uploadEntry(view, id)
+  const all = entryIn(view, ROOT_DIRECTORY, S3_UPLOADS_FOLDER)
+  const folder = all && entryIn(view, all.id, id)
   const about = folder && entryIn(view, folder.id, ABOUT)
   if (folder === undefined || about === undefined) return undefined
   return { folder, about, parts: (folder.entries ?? 1) - 1, policy: about.policy ?? DEFAULT_POLICY }
@@ -171,4 +165,4 @@ function withoutFigures(error: unknown, { caller }: CallOptions): unknown {
   return new DpsError(code, 'no room for this upload: a quota is used up', { reason, hint })
 }
 
-export async function* nothing(): AsyncGenerator<Uint8Array> {}
+async function* nothing(): AsyncGenerator<Uint8Array> {}

@@ -33,6 +33,9 @@ import type { CallOptions } from '../../read/index.js'
 import type { Uncollected } from '../../store/index.js'
 import type { ExpectedVersion, LinkLimit } from './types.js'
 
+/** A part folder with this ending has only the result of an upload, for a client that has lost the answer. */
+export const ENDED = '.ended'
+
 /** A quota and its use. Sizes are those of the files, before deduplication and without their copies. */
 export interface QuotaState {
   path: string
@@ -118,7 +121,8 @@ export class Quotas {
       ? listEntries(view, parts.directoryId, options)
       : []) {
       for (const { name, directoryId } of page)
-        if (directoryId !== undefined && isBelow(directoryId)) inParts.push(name)
+        if (directoryId !== undefined && !name.endsWith(ENDED) && isBelow(directoryId))
+          inParts.push(name)
     }
     // The parts aren't in the caller's folders.
     const asNode = { ...options, caller: undefined }
@@ -211,6 +215,21 @@ export function sizeAt(view: View, place: Place): number {
 /** @throws RESOURCE_EXHAUSTED if the file is too large for the folders above it */
 export function checkRoom({ bytes, problem }: Room, sizeBytes: number): void {
   if (problem !== undefined && sizeBytes > bytes) throw problem
+}
+
+/** @throws RESOURCE_EXHAUSTED if there is no room for the file, or for its upload beside the other unfinished ones */
+export function checkReservation(
+  view: View,
+  place: Place,
+  sizeBytes: number,
+  { caller }: CallerOptions,
+): void {
+  const room = roomAt(view, place, { caller })
+  checkRoom(room, sizeBytes)
+  const full = room.quotas?.find(
+    ({ usage, limitBytes }) => usage.uploads.bytes + sizeBytes > limitBytes,
+  )
+  if (full !== undefined) throw folderFull(full, UPLOADS_BUDGET, room)
 }
 
 /** Ends a stream of unknown length with an error as soon as it is too long. */

@@ -19,6 +19,7 @@ import {
   DEFAULT_POLICY,
   type EntryInfo,
   EXTENT_BYTES,
+  entryIn,
   placeOf,
   usageOf,
   type View,
@@ -32,17 +33,16 @@ import {
   folderOf,
   hashedId,
   listParts,
-  nothing,
   type PartFolderComponents,
   policyOfParts,
   putPart,
   removePart,
+  type UploadedChunk,
   unscoped,
-  uploadEntry,
   uploadGone,
 } from './part-folders.js'
 import { destinationOf } from './paths.js'
-import { checkRoom, roomAt } from './quotas.js'
+import { checkReservation, ENDED } from './quotas.js'
 import type { ExpectedVersion } from './types.js'
 
 /** After a crash, at most this much must be sent again. The default chunks change their size only at multiples of it. */
@@ -51,8 +51,6 @@ const PART_BYTES = EXTENT_BYTES
 const PARTS_MAX = 100_000
 /** An upload can be continued for a day. With the hour more, few parts have to renew that time. */
 const TTL_MS = DAY_MS + HOUR_MS
-/** A file with this ending has the result of an upload for an hour, for a client that has lost the answer. */
-const ENDED = '.ended'
 
 export interface NewUpload extends ExpectedVersion {
   path: string
@@ -110,7 +108,7 @@ export class ResumableUploads {
     }
     const view = await this.#components.metadata.read(call)
     const { place: file, path } = destinationOf(view, init.path, init.name ?? '')
-    checkRoom(roomAt(view, file, call), sizeBytes)
+    checkReservation(view, file, sizeBytes, call)
     const { directoryId, names } = file
     const record = {
       directoryId,
@@ -135,7 +133,7 @@ export class ResumableUploads {
 
   /** Returns how far an upload is. If all bytes are there and the file could not be put before, it tries that again. */
   state(id: string, call: CallOptions = {}): Promise<UploadState> {
-    return this.#alone(id, () => this.#finishIfWhole(id, undefined, call))
+    return this.#alone(id, () => this.#finishIfWhole(id, call))
   }
 
   /**
@@ -161,18 +159,21 @@ export class ResumableUploads {
       if (put !== undefined) return upload.state
       const signal = AbortSignal.any(call.signal ? [call.signal, interrupt] : [interrupt])
       const body = new InterruptibleBody(source, sizeBytes - offset, signal)
-      const whole =
-        offset === 0 && sizeBytes > PART_BYTES && !checksum ? createHash('sha256') : undefined
-      // The parts are stored also when the client has gone.
-      const storing = unscoped({ caller: call.caller })
+      const isCut = offset === 0 && sizeBytes > PART_BYTES && checksum === undefined
+      const whole = isCut ? createHash('sha256') : undefined
+      // What has arrived is stored, and put if it is all, also when the client has gone.
+      const { caller } = call
       let at = offset
       while (await body.hasMore()) {
-        if (at > offset) upload = await this.#find(id, storing)
+        if (at > offset) upload = await this.#find(id, {})
         const part = checksum ? checked(body, checksum) : body.take(PART_BYTES - (at % PART_BYTES))
-        at += await this.#putPart(upload, at, whole ? hashed(part, whole) : part, storing)
+        const details = () => detailsOf({ sha256: whole!.copy().digest() })
+        const bytes = whole ? hashed(part, whole) : part
+        at += await this.#putPart(upload, at, bytes, whole && details, unscoped({ caller }))
       }
-      if (body.failure !== undefined) throw body.failure.error
-      return this.#finishIfWhole(id, at === sizeBytes ? whole?.digest() : undefined, call)
+      const isLost = signal.aborted && at === sizeBytes
+      if (body.failure !== undefined && !isLost) throw body.failure.error
+      return this.#finishIfWhole(id, call)
     })
   }
 
@@ -204,6 +205,7 @@ export class ResumableUploads {
     { state, unfinished }: Upload,
     offset: number,
     bytes: AsyncIterable<Uint8Array>,
+    details: (() => Uint8Array) | undefined,
     call: CallOptions,
   ): Promise<number> {
     if (unfinished === undefined) throw continuedElsewhere()
@@ -213,7 +215,7 @@ export class ResumableUploads {
     }
     const id = hashedId(state.id)
     const later = { chunkSizeBytes: chunkSizeAt(AUTO_CHUNKING, offset), isContinuation: true }
-    const options = { policy: unfinished.policy, version: 0, ...(offset > 0 && later) }
+    const options = { policy: unfinished.policy, version: 0, details, ...(offset > 0 && later) }
     try {
       if (state.expires.getTime() - this.#clock.now() < DAY_MS) {
         const renew = { type: 'setExpiry' as const, place: placeOf(folderOf(id)), ttlMs: TTL_MS }
@@ -228,68 +230,75 @@ export class ResumableUploads {
     }
   }
 
-  /** @param sha256 of the file, if one request has brought all of it in several parts */
-  async #finishIfWhole(
-    id: string,
-    sha256: Uint8Array | undefined,
-    call: CallOptions,
-  ): Promise<UploadState> {
-    const { view, record, state, unfinished } = await this.#find(id, call)
-    if (unfinished === undefined || state.storedBytes !== state.sizeBytes) return state
+  /** Goes on when the client has gone. After a crash it can be repeated, and then makes the same content. */
+  async #finishIfWhole(id: string, { caller }: CallOptions): Promise<UploadState> {
+    const { view, record, state, unfinished } = await this.#find(id, {})
+    if (unfinished === undefined || state.storedBytes < state.sizeBytes) return state
     const { directoryId, name, policy, expected, mode, mtimeNs } = record
-    const parts = (await listParts(view, unfinished.folder.id, call)).map((part, at) => {
+    const call = unscoped({ caller })
+    const parts = await listParts(view, unfinished.folder.id, {})
+    if (!isGapless(parts, state.sizeBytes)) {
+      await removePart(this.#components, hashedId(id), call)
+      throw uploadGone()
+    }
+    const files = parts.map((part, at) => {
       const chunking = fixedChunking(chunkSizeAt(AUTO_CHUNKING, Number(part.name)))
       return at === 0 ? part : { ...part, chunking }
     })
+    const last =
+      parts.length > 1 ? entryIn(view, unfinished.folder.id, parts.at(-1)!.name) : undefined
+    const sha256 = recordOf(last)?.sha256
     const attributes = {
       ...(mode !== undefined && { mode }),
       ...(mtimeNs !== undefined && { mtimeNs }),
     }
-    const place = { directoryId, names: [name] }
-    const item = { place, policy, expected, attributes, sha256, isOrdinary: sha256 !== undefined }
-    const {
-      cid,
-      version,
-      path = record.path,
-    } = await this.#components.namespace.join(item, parts, call)
-    // The file exists now, so the client mustn't get an error. An upload that stays here expires later.
-    await this.#noteEnd(id, { ...record, path, version, fileId: cid.bytes }, call).catch(() => {})
-    return { ...state, expires: new Date(this.#clock.now() + HOUR_MS), put: { path, version, cid } }
-  }
+    const item = { place: { directoryId, names: [name] }, policy, expected, attributes, sha256 }
+    const how = { isOrdinary: sha256 !== undefined, repeatedSince: unfinished.folder.version }
+    const joined = await this.#components.namespace.join({ ...item, ...how }, files, { caller })
+    const { cid, version, path = record.path } = joined
 
-  async #noteEnd(id: string, record: ResumableUpload, { caller }: CallOptions): Promise<void> {
-    const call = unscoped({ caller })
-    const result = { details: () => detailsOf(record), ttlMs: HOUR_MS }
-    await putPart(this.#components, hashedId(id) + ENDED, nothing(), result, call)
-    await removePart(this.#components, hashedId(id), call)
+    // The file exists now, so the client mustn't get an error. An upload that stays here expires later.
+    const about = { details: () => detailsOf({ ...record, path, version, fileId: cid.bytes }) }
+    const result = { id: hashedId(id) + ENDED, view, file: item.place, about, ttlMs: HOUR_MS }
+    await createPartFolder(this.#components, result, call).catch(() => {})
+    // In a folder that a locked history keeps, the only part would keep its content private.
+    for (const name of parts.length === 1 ? [parts[0]!.name, ''] : [''])
+      await removePart(this.#components, `${hashedId(id)}/${name}`, call).catch(() => {})
+    return { ...state, expires: new Date(this.#clock.now() + HOUR_MS), put: { path, version, cid } }
   }
 
   async #find(id: string, { signal }: CallOptions): Promise<Upload> {
     const view = await this.#components.metadata.read({ signal })
-    const ended = uploadEntry(view, hashedId(id) + ENDED)
-    const unfinished = ended ? undefined : findPartFolder(view, hashedId(id))
-    const record = recordOf(ended ?? unfinished?.about)
+    const ended = findPartFolder(view, hashedId(id) + ENDED)
+    const found = ended ?? findPartFolder(view, hashedId(id))
+    const record = recordOf(found?.about)
+    if (found === undefined || record === undefined) throw uploadGone()
     const { path, sizeBytes, version, fileId } = record
-    const storedBytes = unfinished ? usageOf(view, unfinished.folder.id).files.bytes : sizeBytes
-    const expires = new Date((ended ?? unfinished?.folder)?.expiresAtMs ?? 0)
-    const put = ended && { path, version, cid: cidOfBytes(fileId) }
-    return {
-      view,
-      record,
-      unfinished,
-      state: { id, sizeBytes, storedBytes, expires, ...(put && { put }) },
+    const storedBytes = ended ? sizeBytes : usageOf(view, found.folder.id).files.bytes
+    const put = ended && { put: { path, version, cid: cidOfBytes(fileId) } }
+    const state = {
+      id,
+      sizeBytes,
+      storedBytes,
+      expires: new Date(found.folder.expiresAtMs ?? 0),
+      ...put,
     }
+    return { view, record, state, unfinished: ended ? undefined : found }
   }
+}
+
+/** False if a person has removed or changed a part. */
+function isGapless(parts: readonly UploadedChunk[], sizeBytes: number): boolean {
+  const ends = [0, ...parts.map((part) => Number(part.name) + part.sizeBytes)]
+  return parts.every(({ name }, at) => Number(name) === ends[at]) && ends.at(-1) === sizeBytes
 }
 
 function detailsOf(resumable: Partial<ResumableUpload>): Uint8Array {
   return ObjectDetails.encode({ resumable: resumable as ResumableUpload })
 }
 
-function recordOf(entry: EntryInfo | undefined): ResumableUpload {
-  const record = entry?.details && ObjectDetails.decode(entry.details).resumable
-  if (record === undefined) throw uploadGone()
-  return record
+function recordOf(entry: EntryInfo | undefined): ResumableUpload | undefined {
+  return entry?.details && ObjectDetails.decode(entry.details).resumable
 }
 
 async function* hashed(source: AsyncIterable<Uint8Array>, hash: Hash): AsyncGenerator<Uint8Array> {

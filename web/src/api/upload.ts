@@ -166,7 +166,10 @@ function send(
     sending.upload.onprogress = ({ loaded }) => onProgress(loaded)
     sending.onerror = () => reject(new ApiError('offline', 'The connection was lost.'))
     sending.onload = () => {
-      const error = failureOf(sending)
+      const isUnfinished = method === 'PATCH' && !sending.getResponseHeader('content-location')
+      const error =
+        failureOf(sending) ??
+        (isUnfinished ? new ApiError('aborted', 'The upload is incomplete.') : undefined)
       if (error === undefined) resolve()
       else reject(error)
     }

@@ -46,7 +46,7 @@ import {
   type Span,
   sealedStates,
 } from '../../seals/index.js'
-import { isBucketName } from '../bucket-names.js'
+import { isBucketName, S3_UPLOADS_FOLDER } from '../bucket-names.js'
 import { identityOf, irreversibleKey, LOG_INDEX } from '../change-notes.js'
 import {
   DIRECTORIES,
@@ -628,7 +628,9 @@ export class NamespaceDraft implements NamespaceTree {
     const { author, move } = this
     if (author === undefined) return
     const { windows } = this
-    const changed = move === undefined ? [...this.#added()] : [this.#noted(move.to)]
+    const all = move === undefined ? [...this.#added()] : [this.#noted(move.to)]
+    // The parts of an upload are no change of a person. Without one of them, the file would have a gap.
+    const changed = all.filter((entry) => !this.#isOfUpload(entry))
     // Without a trash, undoing an addition would destroy it.
     const added = changed.filter(({ directoryId }) => windows.windowMs(directoryId) > 0)
     if (added.length < changed.length) this.noteIrreversible(author.by)
@@ -644,6 +646,16 @@ export class NamespaceDraft implements NamespaceTree {
     if (!by) return
     const slot = this.#slot(irreversibleKey(by), LOG_INDEX, 0)
     if (slot.now! < index) this.#set(slot, index)
+  }
+
+  /** Whether it is the folder of all uploads, that of one, or a part. */
+  #isOfUpload({ directoryId, name }: EntryName, levels = 2): boolean {
+    if (directoryId === ROOT_DIRECTORY) return name === S3_UPLOADS_FOLDER
+    const above = levels > 0 ? this.directory(directoryId) : undefined
+    return (
+      above !== undefined &&
+      this.#isOfUpload({ directoryId: above.parentId, name: above.name }, levels - 1)
+    )
   }
 
   *#added(): Generator<NotedEntry> {
