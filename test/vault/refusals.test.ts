@@ -180,3 +180,21 @@ test('a store that denies uploads because it is full can be pruned', async () =>
   provider.answer = ({ method }) => method === 'PUT' && CAP
   expect((await home.json('vault prune')).freedBytes).toBeGreaterThan(LARGE.length)
 })
+
+test('a catalog that arrives after the next one does not pass for that of a former cluster', async () => {
+  const provider = await Provider.start()
+  const home = await Home.with({ small: 'fine' }, provider)
+  await home.cool(1)
+  let late: string | undefined
+  provider.omits = (name) => name === late
+  provider.answer = ({ method, name }) => {
+    if (method === 'PUT' && name.startsWith('catalogs/')) late ??= name
+    return method === 'GET' && name === late && s3Error(404, 'NoSuchKey', 'not yet')
+  }
+  await home.ok('mkdir /new')
+  await home.run('vault run')
+  await home.ok('vault run')
+  provider.behave()
+  await home.ok('vault prune')
+  expect(provider.passed).toContainEqual(expect.objectContaining({ method: 'DELETE', name: late }))
+})

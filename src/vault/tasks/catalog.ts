@@ -19,6 +19,8 @@ import type { VaultTurn } from './turn.js'
 const SAMPLED_PACKS = 256
 /** At least one batch of retired objects. */
 const DELETING_MAX = 1000
+/** Limits the record of the vault. A catalog that arrives after this many further failed writes counts as foreign. */
+const PENDING_MAX = 32
 
 interface CatalogChanges {
   /** Contents that are about to become cold. */
@@ -49,12 +51,16 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
   const isEqual = (field: keyof CatalogFields) => fields[field].join() === current?.[field].join()
   const isNeeded =
     fields.replaces.length > 1 || !(isEqual('holds') && isEqual('objects') && isEqual('deleting'))
-  let { catalog } = turn.vault.state
+  let { catalog, pendingCatalogs } = turn.vault.state
+  // The upload of an interrupted write may still arrive, also after an earlier attempt of it was deleted.
+  pendingCatalogs = pendingCatalogs.filter(
+    (name, at, { length }) => at >= length - PENDING_MAX || fields.replaces.includes(name),
+  )
   if (isNeeded) {
     const object = await packer.seal('catalogs', fields)
     catalog = object.name
     // After a crash, it must not pass for the catalog of another cluster.
-    await turn.note({ pendingCatalogs: [...fields.replaces, catalog] })
+    await turn.note({ pendingCatalogs: [...pendingCatalogs, catalog] })
     await packer.put(object)
     await repository.readCatalog(catalog, options)
   }
@@ -67,7 +73,7 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
     ...unreadable.filter((name) => turn.vault.state.foreignCatalogs.includes(name)),
   ]
   await turn.note(
-    { ...changes.state, catalog, pendingCatalogs: [], foreignCatalogs: holding },
+    { ...changes.state, catalog, pendingCatalogs, foreignCatalogs: holding },
     { retired: replaced },
   )
 }
