@@ -5,10 +5,6 @@ lint:
   # Copies of gRPC's own definitions.
   ignore: [grpc]
   ignore_only:
-    # Not met yet: many methods of the API share their messages, or return a resource itself.
-    RPC_REQUEST_RESPONSE_UNIQUE: [dps/api]
-    RPC_REQUEST_STANDARD_NAME: [dps/api]
-    RPC_RESPONSE_STANDARD_NAME: [dps/api]
     # A manifest's bytes are part of CIDs, so its kinds keep their numbers.
     ENUM_ZERO_VALUE_SUFFIX: [dps/content/v1/manifest.proto]
     ENUM_VALUE_PREFIX: [dps/content/v1/manifest.proto]

@@ -85,7 +85,16 @@ ${PYTHON_CLIENT}
 A method whose answer is a *stream* sends many messages. Over HTTP, each message follows five bytes: a flag for the last one, and the length. Libraries for gRPC do this for you, for example \`grpcio\` with the files in \`protos/\`. In JavaScript, use the \`ApiClient\`
 [of this package](getting-started.md#use-it-from-a-program).
 
-JSON has field names like \`sizeBytes\`, and leaves out fields that are 0, false or empty. Errors have a \`code\`, a \`message\`, and often a hint.
+The JSON is [protobuf's own](https://protobuf.dev/programming-guides/json/):
+
+- Fields have names like \`sizeBytes\`. Answers also have those that are 0, false or empty.
+- 64-bit integers, such as sizes, ids, versions and times, are strings: \`"sizeBytes": "1024"\`. Requests may also have numbers. Only nanoseconds may be larger than 2^53 - 1.
+- Enums have the names of their values: \`"kind": "ENTRY_KIND_FILE"\`. A request with an unknown value is refused. An answer of a later version may have one.
+- Each method has a request and a response of its own. A message that methods share is their only field: \`ShowPolicy\` answers \`{"policy": {…}}\`.
+
+The \`ApiClient\` has numbers, strings like \`'file'\`, and the shared message itself.
+
+Errors have a \`code\`, a \`message\`, and often a hint.
 Messages are for people and may change. Where programs must tell errors of the same code apart, there is also a \`reason\`, in the detail \`ErrorInfo\` or beside the code. Treat an unknown one as none.
 
 | reason | meaning |

@@ -9,8 +9,8 @@ import { gzipSync } from 'node:zlib'
 /** Beside `dist/web`: what it was built from, and the packages that it contains. */
 export const WEB_STAMP = '.web.json'
 
-/** The app computes CIDs with the node's own code. */
-const SOURCES = ['web', 'src/base', 'src/content']
+/** The app computes CIDs and reads messages with the node's own code. */
+const SOURCES = ['web', 'src/base', 'src/content', 'src/contract', 'src/wire/api']
 
 function hashOf(root) {
   const hash = createHash('sha256')

@@ -5,7 +5,7 @@
  *   node scripts/protos.mjs --if-stale  only src/wire/, and only if one of its sources has changed
  *
  * `protos/dps/api/**` becomes ConnectRPC messages and services (buf, protoc-gen-es) in
- * `src/wire/api/`, and `src/wire/api/schema.ts`, a short list of them for the client.
+ * `src/wire/api/`. There, `schema.ts` is a short list of them, and `types.ts` has their plain types.
  * `protos/dps/state/**` becomes the types and codecs in `src/wire/state/`. Every other
  * `protos/dps/<package>/v1/<name>.proto` becomes a protons codec in `src/wire/<package>/<name>.ts`.
  */
@@ -24,6 +24,7 @@ const GENERATORS = [
   'package-lock.json',
   'scripts/protos.mjs',
   'scripts/api-schema.mjs',
+  'scripts/api-types.mjs',
   'scripts/state-codecs.mjs',
 ]
 
@@ -61,8 +62,11 @@ async function generateApi() {
   buf('generate', '--template', template, '--path', 'dps/api', '--path', 'grpc')
   const descriptors = join(WIRE, 'api.binpb')
   buf('build', '--path', 'dps/api', '--output', descriptors)
-  const { apiSchema } = await import('./api-schema.mjs')
-  writeFileSync(join(WIRE, 'api', 'schema.ts'), apiSchema(readFileSync(descriptors)))
+  const { apiSchema, apiTypesOf } = await import('./api-schema.mjs')
+  const { apiTypes } = await import('./api-types.mjs')
+  const types = apiTypesOf(readFileSync(descriptors))
+  writeFileSync(join(WIRE, 'api', 'schema.ts'), apiSchema(types))
+  writeFileSync(join(WIRE, 'api', 'types.ts'), apiTypes(types))
   rmSync(descriptors)
 }
 

@@ -5,7 +5,8 @@
 import type { OutgoingHttpHeaders, RequestOptions } from 'node:http'
 import type { CallOptions as ConnectOptions } from '@connectrpc/connect'
 import { DpsError } from '../base/index.js'
-import { type ApiMessage, decode, encode, errorFromConnect, type Method } from './codec.js'
+import type { ApiMessage, Method } from '../contract/index.js'
+import { decode, encode, errorFromConnect } from './codec.js'
 
 const HEAD_BYTES = 5
 const END = 2

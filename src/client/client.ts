@@ -5,7 +5,7 @@
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
-import type { Client, CallOptions as ConnectOptions } from '@connectrpc/connect'
+import type { CallOptions as ConnectOptions } from '@connectrpc/connect'
 import {
   type AbortOptions,
   childController,
@@ -13,45 +13,28 @@ import {
   StreamPieces,
   toDpsError,
 } from '../base/index.js'
+import type * as api from '../contract/index.js'
 import {
   ACCEPT_ERROR_HEADER,
-  type AccessService,
+  type ApiMessage,
   type ApplyChangesResponse,
   BODY_BYTES_HEADER,
-  type ClusterService,
-  type ContentService,
-  type DeviceService,
-  type DiskService,
-  type DurabilityService,
-  type EditService,
+  clientMethodsOf,
   ERROR_TRAILER,
   encodeParts,
   errorFromJson,
   errorFromTrailer,
-  type HistoryService,
-  type MonitorService,
-  type NamespaceService,
-  type NodeService,
+  fromJson,
+  type Method,
   type PublishEvent,
   type PutEvent,
   REQUEST_ID_HEADER,
-  type S3Service,
   STALE_READS_HEADER,
   STALE_SINCE_HEADER,
-  type SyncService,
   type UploadPart,
-  type VaultService,
-  type VersionsService,
 } from '../contract/index.js'
 import { answersOf, brokenOff, connectionClosed, connectRequest } from './answer-stream.js'
-import {
-  type ApiMessage,
-  clientMethodsOf,
-  decode,
-  errorFromConnect,
-  fromJson,
-  type Method,
-} from './codec.js'
+import { decode, errorFromConnect } from './codec.js'
 import { UnaryClient } from './unary-client.js'
 import { UploadRequest } from './upload-request.js'
 
@@ -109,7 +92,7 @@ export interface UploadOptions extends AbortOptions {
    * `fixed` cuts at offsets. `fastcdc` cuts by content (Xia et al., USENIX ATC 2016), and takes no `chunkSizeBytes`.
    * Changes the CID. @default 'fixed'
    */
-  chunker?: string
+  chunker?: api.Chunker
   /** Only computes the CID, and stores nothing. */
   onlyHash?: boolean
   /** Stores the file without a pin, so garbage collection may free it. */
@@ -127,7 +110,7 @@ export interface PutUploadOptions extends AbortOptions {
   /** Name of a policy, like `2-copies` or `4+2`. */
   policy?: string
   chunkSizeBytes?: number
-  chunker?: string
+  chunker?: api.Chunker
   /** POSIX permission bits, like `0o644`. */
   mode?: number
   uid?: number
@@ -153,7 +136,7 @@ export interface UploadChangeRequest {
   sizeBytes?: number | undefined
   /** See `SyncChange` in `protos/dps/api/v1/sync.proto`. `kind` is not sent: the change is always a file. */
   change: {
-    kind?: string
+    kind?: api.SyncChangeKind
     path: string
     parentId: number
     id?: number | undefined
@@ -181,35 +164,35 @@ export class ApiClient {
   /** The node's URL, without a slash at the end. */
   readonly url: string
   /** The node itself: its id, status, peers and diagnostics. */
-  readonly node: Client<typeof NodeService>
+  readonly node: api.NodeServiceClient
   /** Contents by their CIDs: publishing, fetching, pins, garbage collection and verification. */
-  readonly content: Client<typeof ContentService>
+  readonly content: api.ContentServiceClient
   /** Shows and changes the cluster. */
-  readonly cluster: Client<typeof ClusterService>
+  readonly cluster: api.ClusterServiceClient
   /** Files and folders by their paths. */
-  readonly namespace: Client<typeof NamespaceService>
+  readonly namespace: api.NamespaceServiceClient
   /** The history of the metadata: its signed blocks. */
-  readonly history: Client<typeof HistoryService>
+  readonly history: api.HistoryServiceClient
   /** People, tokens and browser logins. */
-  readonly access: Client<typeof AccessService>
+  readonly access: api.AccessServiceClient
   /** Computers that use the drive without being members. */
-  readonly devices: Client<typeof DeviceService>
+  readonly devices: api.DeviceServiceClient
   /** Lists, adds and retires the disks of the node. */
-  readonly disks: Client<typeof DiskService>
+  readonly disks: api.DiskServiceClient
   /** Encrypted copies of the cluster in an S3 store or a folder. */
-  readonly vaults: Client<typeof VaultService>
+  readonly vaults: api.VaultServiceClient
   /** Fault tolerance: reports how many nodes may fail, and lists and drains nodes. */
-  readonly durability: Client<typeof DurabilityService>
+  readonly durability: api.DurabilityServiceClient
   /** An overview of the whole cluster, for dashboards. */
-  readonly monitor: Client<typeof MonitorService>
+  readonly monitor: api.MonitorServiceClient
   /** Lists and restores past versions. */
-  readonly versions: Client<typeof VersionsService>
+  readonly versions: api.VersionsServiceClient
   /** Open files: reads and writes at any offset. */
-  readonly edit: Client<typeof EditService>
+  readonly edit: api.EditServiceClient
   /** Access keys for S3 clients. */
-  readonly s3: Client<typeof S3Service>
+  readonly s3: api.S3ServiceClient
   /** The calls that keep a local folder and a folder of the cluster equal. */
-  readonly sync: Client<typeof SyncService>
+  readonly sync: api.SyncServiceClient
   readonly #headers: Record<string, string>
   readonly #unary: UnaryClient
   readonly #tls: ConnectionOptions | undefined

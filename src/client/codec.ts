@@ -3,67 +3,16 @@
  * because loading the complete descriptors of `contract/codec.ts` takes longer than a whole command.
  */
 import { DpsError, errorReasonOf, isErrorCode } from '../base/index.js'
-import { MESSAGES, METHODS } from '../wire/api/schema.js'
-
-export type ApiMessage = Record<string, unknown>
-
-export interface Method {
-  /** For example `dps.api.v1.NodeService/Status`. */
-  readonly path: string
-  readonly input: string
-  readonly output: string
-  readonly isStream: boolean
-}
-
-/** Returns the methods of a service by their names in the client. */
-export function clientMethodsOf(service: keyof typeof METHODS): Map<string, Method> {
-  return new Map(
-    Object.entries(METHODS[service]).map(([localName, text]) => {
-      const [name, input = '', ...output] = text.split(' ')
-      const path = `dps.api.v1.${service}/${name}`
-      return [localName, { path, input, output: output.at(-1)!, isStream: output.length > 1 }]
-    }),
-  )
-}
-
-interface Field {
-  readonly name: string
-  /** The name of the group of fields of which a message has one at most. */
-  readonly oneof: string | undefined
-  /** A scalar type, or the name of a message. */
-  readonly type: string
-  readonly isList: boolean
-  /** Value of a field that was not sent. */
-  readonly fallback: unknown
-  readonly number: number
-}
-
-const FALLBACKS: Record<string, unknown> = {
-  string: '',
-  bool: false,
-  double: 0,
-  uint32: 0,
-  int64: 0n,
-  bytes: new Uint8Array(0),
-}
-
-const types = new Map<string, readonly Field[]>()
-
-function fieldsOf(type: string): readonly Field[] {
-  const known = types.get(type)
-  if (known !== undefined) return known
-  const fields = (MESSAGES[type] || undefined)?.split(', ').map(readField) ?? []
-  types.set(type, fields)
-  return fields
-}
-
-function readField(text: string): Field {
-  const [path = '', type = '', number] = text.split(' ')
-  const [name = '', oneof] = path.split('.').reverse()
-  const bare = type.replace(/\?|\[\]/, '')
-  const fallback = bare === type && oneof === undefined ? FALLBACKS[type] : undefined
-  return { name, oneof, type: bare, isList: type.endsWith('[]'), fallback, number: Number(number) }
-}
+import {
+  type ApiField,
+  type ApiMessage,
+  checkedInteger,
+  emptyOf,
+  fieldsOf,
+  putField,
+  unwrapped,
+  wrapped,
+} from '../contract/index.js'
 
 // Wire types of protobuf.
 const VARINT = 0
@@ -71,17 +20,21 @@ const FIXED64 = 1
 const BYTES = 2
 const FIXED32 = 5
 
-/** Fields that are undefined or have their default value are not sent. */
+/**
+ * Fields that are undefined or have their default value are not sent.
+ *
+ * @throws INVALID_ARGUMENT for a number or an enum value that its field can't have
+ */
 export function encode(type: string, message: ApiMessage): Buffer {
-  return written(type, message).finish()
+  return written(type, wrapped(type, message)).finish()
 }
 
 function written(type: string, message: ApiMessage): Writer {
   const writer = new Writer()
-  for (const { name, type: of, isList, fallback, number } of fieldsOf(type)) {
-    const value = message[name]
-    if (value === undefined || Object.is(value, fallback)) continue
-    for (const item of isList ? (value as unknown[]) : [value]) writer.field(number, of, item)
+  for (const field of fieldsOf(type)) {
+    const value = message[field.name]
+    if (value === undefined || Object.is(value, field.fallback)) continue
+    for (const item of field.isList ? (value as unknown[]) : [value]) writer.field(field, item)
   }
   return writer
 }
@@ -104,14 +57,16 @@ class Writer {
     return this.#bytes.subarray(0, this.#at)
   }
 
-  field(number: number, type: string, value: unknown): void {
+  field(field: ApiField, value: unknown): void {
+    const { number, type } = field
     if (type === 'double') {
       this.#varint((number << 3) | FIXED64)
       this.#reserve(8)
       this.#at = this.#bytes.writeDoubleLE(value as number, this.#at)
-    } else if (type === 'bool' || type === 'uint32') {
+    } else if (type === 'bool' || field.range || field.values) {
+      const whole = type === 'bool' ? Number(value) : checkedInteger(field, value)
       this.#varint((number << 3) | VARINT)
-      this.#varint(Number(value))
+      this.#varint(isZigZag(field) ? 2 * Math.abs(whole) - Number(whole < 0) : whole)
     } else if (type === 'int64') {
       this.#varint((number << 3) | VARINT)
       let rest = BigInt.asUintN(64, value as bigint)
@@ -162,11 +117,11 @@ class Writer {
 
 /**
  * Returns a message with all its fields; those that were not sent have their defaults. Ignores fields
- * of a newer version. Keeps nothing of `bytes`. @throws INTERNAL for malformed bytes
+ * of a newer version, and its enum values are empty. Keeps nothing of `bytes`. @throws INTERNAL for malformed bytes
  */
 export function decode(type: string, bytes: Uint8Array): ApiMessage {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  return new Reader(buffer).message(type, bytes.byteLength)
+  return unwrapped(type, new Reader(buffer).message(type, bytes.byteLength))
 }
 
 class Reader {
@@ -187,20 +142,25 @@ class Reader {
       else if (field.type === 'uint32' && (tag & 7) === BYTES) {
         // A packed list.
         const listEnd = this.#varint() + this.#at
-        while (this.#at < listEnd) put(message, field, this.#varint())
-      } else put(message, field, this.#value(field.type))
+        while (this.#at < listEnd) putField(message, field, this.#varint())
+      } else putField(message, field, this.#value(field))
     }
     if (this.#at !== end) throw malformed()
     return message
   }
 
-  #value(type: string): unknown {
+  #value(field: ApiField): unknown {
+    const { type, range, values } = field
     if (type === 'double') return this.#bytes.readDoubleLE(this.#take(8))
-    if (type === 'uint32') return this.#varint()
+    if (values) return values[this.#varint()] ?? ''
+    if (range) {
+      const sent = this.#varint()
+      return !isZigZag(field) ? sent : sent % 2 === 0 ? sent / 2 : -(sent + 1) / 2
+    }
     if (type === 'bool') return this.#varint() !== 0
     if (type === 'int64') return this.#int64()
     const length = this.#varint()
-    if (type !== 'string' && type !== 'bytes') return this.message(type, this.#at + length)
+    if (field.isMessage) return this.message(type, this.#at + length)
     const start = this.#take(length)
     if (type === 'string') return this.#bytes.toString('utf8', start, this.#at)
     return new Uint8Array(this.#bytes.subarray(start, this.#at))
@@ -222,7 +182,7 @@ class Reader {
     return start
   }
 
-  /** Of at most 32 bits. */
+  /** Exact up to 53 bits. */
   #varint(): number {
     let value = 0
     for (let factor = 1; ; factor *= 128) {
@@ -246,43 +206,9 @@ class Reader {
   }
 }
 
-/** Like {@link decode}, for protobuf's JSON. */
-export function fromJson(type: string, json: unknown): ApiMessage {
-  const fields = fieldsOf(type)
-  const message = emptyOf(fields)
-  for (const [name, value] of Object.entries(json as object)) {
-    const field = fields.find((one) => one.name === name)
-    if (field === undefined || value === null) continue
-    for (const item of field.isList ? (value as unknown[]) : [value]) {
-      put(message, field, fromJsonValue(field.type, item))
-    }
-  }
-  return message
-}
-
-function fromJsonValue(type: string, value: unknown): unknown {
-  if (type === 'string' || type === 'bool' || type === 'uint32') return value
-  // Infinity and NaN are strings.
-  if (type === 'double') return Number(value)
-  if (type === 'int64') return BigInt(value as string)
-  if (type === 'bytes') return new Uint8Array(Buffer.from(value as string, 'base64'))
-  return fromJson(type, value)
-}
-
-function emptyOf(fields: readonly Field[]): ApiMessage {
-  const message: ApiMessage = {}
-  for (const { name, oneof, isList, fallback } of fields) {
-    if (oneof !== undefined) message[oneof] = { case: undefined }
-    else if (isList) message[name] = []
-    else if (fallback !== undefined) message[name] = fallback
-  }
-  return message
-}
-
-function put(message: ApiMessage, { name, oneof, isList }: Field, value: unknown): void {
-  if (oneof !== undefined) message[oneof] = { case: name, value }
-  else if (isList) (message[name] as unknown[]).push(value)
-  else message[name] = value
+/** Signed integers are sent as 0, -1, 1, -2, … */
+function isZigZag({ range }: ApiField): boolean {
+  return range !== undefined && range[0] < 0
 }
 
 function malformed(): DpsError {

@@ -7,9 +7,15 @@ import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
 import type { CallOptions as ConnectOptions } from '@connectrpc/connect'
 import { DpsError } from '../base/index.js'
-import { CALL_BYTES_MAX, CALLS_MAX, REQUEST_ID_HEADER } from '../contract/index.js'
+import {
+  type ApiMessage,
+  CALL_BYTES_MAX,
+  CALLS_MAX,
+  type Method,
+  REQUEST_ID_HEADER,
+} from '../contract/index.js'
 import { CallLink, type PendingCall } from './call-link.js'
-import { type ApiMessage, decode, encode, type Method } from './codec.js'
+import { decode, encode } from './codec.js'
 
 export interface UnaryClientInit {
   token: string

@@ -2,32 +2,18 @@
  * The part of the API's protocol that client and server share: service definitions, and the
  * encoding of errors.
  */
-import { create, type JsonValue, type MessageInitShape, toJson } from '@bufbuild/protobuf'
+import { type DescMessage, type JsonValue, type MessageShape, toJson } from '@bufbuild/protobuf'
 import { Code, ConnectError } from '@connectrpc/connect'
 import { DpsError, ERROR_CODES, errorCodeOfGrpc, errorReasonOf, toDpsError } from '../base/index.js'
-import {
-  ErrorInfoSchema,
-  type PublishEvent,
-  PublishEventSchema,
-} from '../wire/api/dps/api/v1/api_pb.js'
-import { type PutEvent, PutEventSchema } from '../wire/api/dps/api/v1/namespace_pb.js'
-import { ApplyChangesResponseSchema } from '../wire/api/dps/api/v1/sync_pb.js'
+import { type ApiMessages, ErrorInfoSchema, type Init } from '../wire/api/types.js'
+import { toWire } from './mapping.js'
 
-export * from '../wire/api/dps/api/v1/access_pb.js'
-export * from '../wire/api/dps/api/v1/api_pb.js'
-export * from '../wire/api/dps/api/v1/bytes_pb.js'
-export * from '../wire/api/dps/api/v1/cluster_pb.js'
-export * from '../wire/api/dps/api/v1/devices_pb.js'
-export * from '../wire/api/dps/api/v1/disks_pb.js'
-export * from '../wire/api/dps/api/v1/durability_pb.js'
-export * from '../wire/api/dps/api/v1/edit_pb.js'
-export * from '../wire/api/dps/api/v1/history_pb.js'
-export * from '../wire/api/dps/api/v1/monitor_pb.js'
-export * from '../wire/api/dps/api/v1/namespace_pb.js'
-export * from '../wire/api/dps/api/v1/s3_pb.js'
-export * from '../wire/api/dps/api/v1/sync_pb.js'
-export * from '../wire/api/dps/api/v1/vaults_pb.js'
-export * from '../wire/api/dps/api/v1/versions_pb.js'
+export * from '../wire/api/types.js'
+
+/** The plain type of a message. gRPC's own services have none, and keep their types. */
+export type Plain<D extends DescMessage> = MessageShape<D>['$typeName'] extends keyof ApiMessages
+  ? ApiMessages[MessageShape<D>['$typeName']]
+  : MessageShape<D>
 
 /**
  * Converts an error for Connect, gRPC and gRPC-Web: code and message, with reason, hint and exit code as
@@ -60,20 +46,8 @@ export function fromConnectError(thrown: unknown): DpsError {
   })
 }
 
-/** Encodes one line of the answer to an upload. */
-export function publishEventToJson(event: PublishEvent): JsonValue {
-  return toJson(PublishEventSchema, event, { alwaysEmitImplicit: true })
-}
-
-/** Encodes the answer to the upload of a sync client. */
-export function appliedChangesToJson(
-  applied: MessageInitShape<typeof ApplyChangesResponseSchema>,
-): JsonValue {
-  const message = create(ApplyChangesResponseSchema, applied)
-  return toJson(ApplyChangesResponseSchema, message, { alwaysEmitImplicit: true })
-}
-
-/** Encodes one line of the answer to an upload to a path. */
-export function putEventToJson(event: PutEvent): JsonValue {
-  return toJson(PutEventSchema, event, { alwaysEmitImplicit: true })
+/** Encodes the answer to an upload by plain HTTP, or one line of it. */
+export function answerToJson<D extends DescMessage>(desc: D, answer: Init<Plain<D>>): JsonValue {
+  const message = toWire(desc.name, answer as object) as MessageShape<D>
+  return toJson(desc, message, { alwaysEmitImplicit: true })
 }

@@ -6,7 +6,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Lifecycle, type Part } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
-import type { PairStatus } from '../metadata/index.js'
+import type { PairReport } from '../contract/index.js'
 import { createLog, type Log, type LogInit } from '../observability/index.js'
 import { DataDir, writeFileDurably } from '../store/index.js'
 import { DeviceLink, type DeviceLinkStatus } from './link.js'
@@ -21,7 +21,7 @@ export interface DevicePartInit {
   /** The name of the device. */
   name: string
   /** Sets what `device ls` and the web app show. Call it as often as you like: it is sent only if it has changed. */
-  report(pairs: readonly PairStatus[]): void
+  report(pairs: readonly PairReport[]): void
 }
 
 export interface DeviceDaemonInit {
@@ -35,7 +35,7 @@ export interface DeviceDaemonInit {
 
 export interface DeviceStatus extends DeviceLinkStatus {
   uptimeMs: number
-  pairs: readonly PairStatus[]
+  pairs: readonly PairReport[]
 }
 
 export class DeviceDaemon {
@@ -71,7 +71,7 @@ export class DeviceDaemon {
       const reporter = new DeviceReporter(client, log)
       link.onChange = () => reporter.repeat()
       const { name } = link.status()
-      const report = (pairs: readonly PairStatus[]) => reporter.report(pairs)
+      const report = (pairs: readonly PairReport[]) => reporter.report(pairs)
       const parts = await init.parts({ client, log, dataDir, name, report })
       let askToStop!: () => void
       const stopped = new Promise<void>((resolve) => {

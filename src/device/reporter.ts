@@ -1,8 +1,7 @@
 /** Tells the cluster the state of a device: when it changes, and regularly. That also keeps the device connected. */
 import { PacedWorker, type Part, systemTime, toDpsError, WorkerPart } from '../base/index.js'
 import type { ApiClient } from '../client/index.js'
-import { REPORT_BYTES_MAX, REPORT_EVERY_MS } from '../contract/index.js'
-import type { PairStatus } from '../metadata/index.js'
+import { type PairReport, REPORT_BYTES_MAX, REPORT_EVERY_MS } from '../contract/index.js'
 import type { Log } from '../observability/index.js'
 
 /** Changes within this time share a report. */
@@ -17,7 +16,7 @@ export class DeviceReporter extends WorkerPart implements Part {
   readonly serviceId = 'device-report'
   readonly #client: Pick<ApiClient, 'devices'>
   protected readonly worker: PacedWorker
-  #pairs: PairStatus[] = []
+  #pairs: PairReport[] = []
 
   constructor(client: Pick<ApiClient, 'devices'>, log: Log) {
     super()
@@ -29,12 +28,12 @@ export class DeviceReporter extends WorkerPart implements Part {
     })
   }
 
-  get pairs(): readonly PairStatus[] {
+  get pairs(): readonly PairReport[] {
     return this.#pairs
   }
 
   /** Cheap, and never throws. Pairs for which a report has no room are left out. */
-  report(pairs: readonly PairStatus[]): void {
+  report(pairs: readonly PairReport[]): void {
     const fitting = shortened(pairs)
     if (JSON.stringify(fitting) === JSON.stringify(this.#pairs)) return
     this.#pairs = fitting
@@ -57,7 +56,7 @@ export class DeviceReporter extends WorkerPart implements Part {
   }
 }
 
-function shortened(pairs: readonly PairStatus[]): PairStatus[] {
+function shortened(pairs: readonly PairReport[]): PairReport[] {
   let bytes = 0
   return pairs
     .map(({ path, state, files, pending, conflicts, problems, message }) => ({

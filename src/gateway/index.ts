@@ -17,7 +17,7 @@
  */
 export { BrowserSessions } from './access/browser-sessions.js'
 export { LoginRevoker } from './access/login-revoker.js'
-export { publishEventToWire } from './api/codec.js'
+export { asReceived } from './api/codec.js'
 export { AuditLog } from './audit/audit-log.js'
 export { ClusterFacts } from './devices/cluster-facts.js'
 export { DeviceGate } from './devices/device-gate.js'

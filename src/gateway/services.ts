@@ -5,7 +5,13 @@
 
 import type { CID } from 'multiformats/cid'
 import type { WorkerStatus } from '../base/index.js'
-import type { KnownNode } from '../contract/index.js'
+import type {
+  ConnectionDirection,
+  DiskState,
+  KnownNode,
+  MemberRole,
+  NodeMode,
+} from '../contract/index.js'
 import type {
   Namespace,
   OpenFiles,
@@ -279,8 +285,8 @@ export interface NodeStatus {
   peerId: string
   name: string
   version: string
-  mode: string
-  cluster: { id: string; leader?: string | undefined; role: string }
+  mode: NodeMode
+  cluster: { id: string; leader?: string | undefined; role: MemberRole }
   /** Number of connected peers. */
   peers: number
   disks: DiskStatus[]
@@ -318,8 +324,7 @@ export interface DiskStatus {
   /** Bytes that can still be stored on the disk. */
   leftBytes: number
   capacityBytes: number
-  /** `ok`, `full`, `failing`, `missing` or `retiring`. */
-  state: string
+  state: DiskState
 }
 
 export interface NodeHealth {
@@ -338,8 +343,7 @@ export interface SwarmPeer {
   peerId: string
   /** A multiaddr. */
   addr: string
-  /** `inbound` or `outbound`. */
-  direction: string
+  direction: ConnectionDirection
   latencyMs?: number | undefined
   agent: string
   /** For how long the peer has been connected. */

@@ -152,10 +152,10 @@ export {
   type View,
 } from './machine/index.js'
 export {
+  type ClusterMember,
   ClusterMembers,
   decodeDeviceCode,
   encodeDeviceCode,
-  kindOf,
   type LastContact,
   listNodes,
   type MachineReport,
@@ -340,10 +340,8 @@ export {
   type Passkey,
   type PasswordHash,
   personOf,
-  ROLES,
   readStars,
   readUser,
-  SHARE_KINDS,
   type ShareKind,
   type Star,
   scopeOfCaller,

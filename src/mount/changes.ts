@@ -60,7 +60,7 @@ export class ChangeFollower {
     }
   }
 
-  apply({ kind, path, from, version }: Omit<EntryChange, '$typeName'>): void {
+  apply({ kind, path, from, version }: EntryChange): void {
     if (kind === 'moved') {
       this.#moved(from, path, version)
       return

@@ -87,7 +87,6 @@ export class NewFiles {
     }
     const mtimeNs = nowNs()
     const file: FileState = {
-      $typeName: 'dps.api.v1.FileState',
       path: path(),
       ...attributes,
       mtimeNs,

@@ -32,7 +32,7 @@ import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 import type { NamespaceParts } from './namespace.js'
-import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
+import { type Mode, type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
 import type { SpaceParts } from './space.js'
 
 /** Default number of pings, sent one after the other as ping(8) does. */
@@ -164,7 +164,7 @@ export class Control implements NodeControl {
       name: nodeNameOf(settings),
       version: settings.version,
       // Without a network the mode is always local_only, whatever the cluster's state says.
-      mode: isLocal ? settings.node.mode : mode,
+      mode: isLocal ? settings.node.mode : (mode as Mode),
       cluster: place,
       peers: host?.peers().length ?? 0,
       disks: ownDisks,

@@ -37,14 +37,14 @@ export interface StatResult {
   chunkSizeBytes: number
   /** Hexadecimal; `pending` for a composed file whose hash is not known yet; empty for a directory. */
   sha256: string
-  /** `fixed`, `fastcdc` or `composed`. Empty for a directory, an empty file, or the CID of a chunk. */
-  chunking: string
+  /** Empty for a directory, an empty file, or the CID of a chunk. */
+  chunking: '' | 'fixed' | 'fastcdc' | 'composed'
   /** This node if it has the whole content, and the providers that were found within a second. */
   copies: CopyResult[]
   /** The part of `sizeBytes` that is on this node's disk. */
   localBytes: number
   /** `recursive`, or empty when it is not pinned. */
-  pinned: string
+  pinned: '' | 'recursive'
   /** Number of entries of a directory. */
   entries: number
 }

@@ -364,7 +364,7 @@ export class FilesService {
     const known = {
       cid: formatCid(cid),
       localBytes: local.bytes,
-      pinned: (await references.pinOf(cid)) === undefined ? '' : 'recursive',
+      pinned: (await references.pinOf(cid)) === undefined ? ('' as const) : ('recursive' as const),
       copies: [
         ...(local.complete ? [{ peerId, where: 'this node', error: '' }] : []),
         ...(await copies.catch(() => [])),
@@ -383,7 +383,7 @@ export class FilesService {
     const here = (sizeBytes: number) => (local.complete ? sizeBytes : local.bytes)
     if (root.kind === 'directory') {
       const { kind, sizeBytes, entries } = root
-      const file = { chunks: 0, chunkSizeBytes: 0, sha256: '', chunking: '' }
+      const file = { chunks: 0, chunkSizeBytes: 0, sha256: '', chunking: '' as const }
       return { ...known, ...file, kind, sizeBytes, entries, localBytes: here(sizeBytes) }
     }
     const { kind, sizeBytes, chunks, chunking } = root

@@ -834,10 +834,10 @@ describe('ls, stat, pin, gc, verify', () => {
     chunks: 1,
     chunkSizeBytes: 262_144,
     sha256: 'ab'.repeat(32),
-    chunking: 'fixed',
+    chunking: 'fixed' as const,
     copies: [{ peerId: 'p', where: 'here', error: '' }],
     localBytes: 12,
-    pinned: 'recursive',
+    pinned: 'recursive' as const,
     entries: 0,
   }
 

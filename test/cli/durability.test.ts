@@ -45,7 +45,7 @@ const BALANCE = {
 
 test('rebalance: shows what still moves, and how full the nodes are', async () => {
   const space = { capacityBytes: 4096, usedBytes: 2048, freeBytes: 1024 }
-  const node = { peerId: 'p1', name: 'nas', zone: '', state: 'online', role: 'voter' }
+  const node = { peerId: 'p1', name: 'nas', zone: '', state: 'online', role: 'voter' } as const
   const more = { servedBytes: 0, provenRanges: 0, placedBytes: 1024, kind: 'full-time' as const }
   const { cli } = await fakeNode({
     copies: {
@@ -72,7 +72,13 @@ test('rebalance: shows what still moves, and how full the nodes are', async () =
 })
 
 test('node ls: nodes with their space, as far as they have reported', async () => {
-  const node = { name: 'nas', zone: 'attic', state: 'online', role: 'voter', placedBytes: 1024 }
+  const node = {
+    name: 'nas',
+    zone: 'attic',
+    state: 'online' as const,
+    role: 'voter' as const,
+    placedBytes: 1024,
+  }
   const [fullTime, witness] = ['full-time' as const, 'witness' as const]
   const done = { servedBytes: 2048, provenRanges: 64 }
   const space = { capacityBytes: 4096, usedBytes: 2048, freeBytes: 1024, ...done }

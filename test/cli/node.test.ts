@@ -114,7 +114,11 @@ describe('status and id', () => {
   })
 
   test("status: a cluster of one, and a node that isn't running", async () => {
-    const status = { ...STATUS, cluster: { id: '', leader: PEER, role: 'voter' }, online: false }
+    const status = {
+      ...STATUS,
+      cluster: { id: '', leader: PEER, role: 'voter' as const },
+      online: false,
+    }
     const { stdout } = await run({ status: async () => status }, 'status')
     expect(stdout).toContain('Cluster    only this node\n')
     expect(stdout).not.toContain('Peers')
@@ -234,7 +238,7 @@ describe('swarm, routing, ping', () => {
     const peer = {
       peerId: PEER,
       addr: ADDR,
-      direction: 'outbound',
+      direction: 'outbound' as const,
       agent: 'dps',
       connectedMs: 5000,
     }

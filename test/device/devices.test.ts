@@ -181,7 +181,14 @@ test('each member shows what a device reports', async () => {
   await eventually('online', () => listed('online'))
 
   const { report } = parts.mock.calls[0]![0]
-  const pair = { state: 'synced', files: 3, pending: 0, conflicts: 1, problems: 0, message: '' }
+  const pair = {
+    state: 'synced',
+    files: 3,
+    pending: 0,
+    conflicts: 1,
+    problems: 0,
+    message: '',
+  } as const
   const many = Array.from({ length: 100 }, (_, at) => ({ ...pair, path: `/${at}`.repeat(100) }))
   report([{ ...pair, path: '/a', state: 'asking', message: 'x'.repeat(50_000) }, ...many])
   const { pairs, lastContactMs } = await eventually('the report', () => listed('asking'))

@@ -58,7 +58,7 @@ test('a person makes room in their own trash, and the sealed states keep their f
   expect(await refused.text()).toContain('trash empty --all /ann')
   expect(await quota()).toMatchObject({ usedBytes: 10, pastBytes: 10, pastLimitBytes: 10 })
   const empty = () => ann.rpc('VersionsService/EmptyTrash', { path: '/ann', all: true })
-  expect(await empty()).toMatchObject({ dropped: 1 })
+  expect(await empty()).toMatchObject({ dropped: '1' })
   expect(await quota()).toMatchObject({ pastBytes: 0, historyBytes: 10 })
   expect(await (await ann.send('GET', `/v1/files/ann/f?at=${block!.height}`)).text()).toBe(text(0))
   // What no state contains is gone for good.
@@ -114,13 +114,14 @@ test('refused and aborted writes of all protocols leave a bounded amount of garb
   // With the KiB that each write counts, this fills the 10 MiB exactly.
   const rest = new Uint8Array(MIB - 4097)
   expect(await ann.put('/ann/f', rest)).toBe(200)
-  const opened = await ann.rpc('EditService/OpenWrite', { path: '/ann/f', client: 'c' })
+  const { opened } = await ann.rpc('EditService/OpenWrite', { path: '/ann/f', client: 'c' })
+  const { handle } = opened as { handle: string }
   const ranges = [{ data: btoa('x') }]
   const TOO_MUCH = /since the last garbage collection/
   const refusals = [
     (await s3.send('PUT', '/ann/small', { body: 'x' })).text,
     await (await ann.send('PUT', '/v1/files/ann/f', 'x')).text(),
-    (await ann.rpc('EditService/WriteFile', { handle: opened.handle, ranges })).message,
+    (await ann.rpc('EditService/WriteFile', { handle, ranges })).message,
   ]
   expect(refusals).toEqual(refusals.map(() => expect.stringMatching(TOO_MUCH)))
   expect(await ann.append(upload, '1')).toBe(FULL)
@@ -174,7 +175,9 @@ test('unfinished uploads through all nodes and protocols share one limit, and ca
   const [one, two] = await Promise.all([ann.begin('/ann/1', 6), there.begin('/ann/2', 6)])
   expect([one.status, two.status].sort()).toEqual([201, FULL])
   expect(await quota()).toMatchObject({ usedBytes: 0, uploadBytes: 9 })
-  expect(await ann.rpc('NamespaceService/CancelUploads', { path: '/ann' })).toEqual({ uploads: 2 })
+  expect(await ann.rpc('NamespaceService/CancelUploads', { path: '/ann' })).toEqual({
+    uploads: '2',
+  })
   expect([await part(), await (one.ok ? ann.append(one, '1') : there.append(two, '1'))]).toEqual([
     404, 404,
   ])
@@ -232,7 +235,7 @@ test('people below a quota, and guests, learn no figures and get hints that they
     hint: expect.stringMatching(/trash empty --all \/ann\/bob$/),
   })
   const emptied = await bob.rpc('VersionsService/EmptyTrash', { path: '/ann/bob', all: true })
-  expect(emptied).toMatchObject({ dropped: 1 })
+  expect(emptied).toMatchObject({ dropped: '1' })
   const copy = { from: '/ann/bob/f', to: '/ann/bob/g' }
   expect(await bob.rpc('NamespaceService/Copy', copy)).toMatchObject({ message })
   const basic = { authorization: `Basic ${btoa(`bob:${secret}`)}` }
@@ -240,7 +243,8 @@ test('people below a quota, and guests, learn no figures and get hints that they
 
   // Exact figures of the space would show whether a put was deduplicated.
   expect(await bob.rpc('NodeService/Status', {})).toMatchObject({ disks: [] })
-  const { usableBytes } = await bob.rpc('DurabilityService/ShowPolicy', { name: 'default' })
+  const { policy } = await bob.rpc('DurabilityService/ShowPolicy', { name: 'default' })
+  const { usableBytes } = policy as { usableBytes: string }
   expect(Number(usableBytes).toString(2)).toMatch(/^1..0+$/)
 
   const guest = async (link: string, path: string, init = {}) =>

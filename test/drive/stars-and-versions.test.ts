@@ -52,7 +52,7 @@ async function person(name: string) {
   const tokenFor = async (path: string): Promise<string> => {
     const answer = await post(
       '/dps.api.v1.AccessService/CreateToken',
-      { label: 'phone', role: 'writer', paths: [path] },
+      { label: 'phone', role: 'ROLE_WRITER', paths: [path] },
       cookie,
     )
     return ((await answer.json()) as { secret: string }).secret

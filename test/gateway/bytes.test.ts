@@ -701,10 +701,10 @@ describe('upload', () => {
         added: {
           cid: SOME_CID_TEXT,
           name: 'n',
-          kind: 'file',
-          sizeBytes: 300_000,
-          chunks: 1,
-          newBytes: 300_000,
+          kind: 'ENTRY_KIND_FILE',
+          sizeBytes: '300000',
+          chunks: '1',
+          newBytes: '300000',
         },
       },
     ])

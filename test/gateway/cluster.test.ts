@@ -105,5 +105,8 @@ test('cluster API: nobody asks without the token of the node', async () => {
       body: '{}',
     })
   expect((await ask('wrong')).status).toBe(401)
-  expect(await (await ask(TOKEN)).json()).toMatchObject({ clusterId: 'c1', role: 'voter' })
+  expect(await (await ask(TOKEN)).json()).toMatchObject({
+    clusterId: 'c1',
+    role: 'MEMBER_ROLE_VOTER',
+  })
 })

@@ -46,7 +46,7 @@ async function drive() {
     }
   }
   const entries = async (method: string, message: Json) => {
-    const found: { path: string; sizeBytes?: number }[] = []
+    const found: { path: string; sizeBytes?: string }[] = []
     for await (const page of stream(method, message)) found.push(...(page.entries as []))
     return found
   }
@@ -66,13 +66,13 @@ test('folders: made, listed in pages with their sizes, moved, removed', async ()
   await put('/a/b/one', '1')
   await put('/a/b/two', '22')
   const listed = await entries('ListPath', { path: '/', folderSizes: true })
-  expect(listed).toMatchObject([{ path: '/a', kind: 'directory', sizeBytes: 3 }])
+  expect(listed).toMatchObject([{ path: '/a', kind: 'ENTRY_KIND_DIRECTORY', sizeBytes: '3' }])
   const page = await entries('ListPath', { path: '/a/b', limit: 1, after: 'one' })
-  expect(page).toMatchObject([{ path: '/a/b/two', sizeBytes: 2 }])
+  expect(page).toMatchObject([{ path: '/a/b/two', sizeBytes: '2' }])
   expect(await call('Move', { from: '/a/b', to: '/c', exactly: true })).toMatchObject({
     path: '/c',
   })
-  expect(await call('StatPath', { path: '/c' })).toMatchObject({ entry: { entries: 2 } })
+  expect(await call('StatPath', { path: '/c' })).toMatchObject({ entry: { entries: '2' } })
   expect(await call('RemovePath', { path: '/c' })).toMatchObject({ code: 'failed_precondition' })
   await call('RemovePath', { path: '/c', recursive: true })
   expect(await call('StatPath', { path: '/c' })).toMatchObject({ code: 'not_found' })
@@ -86,7 +86,7 @@ test('a listing shows the size of each of many folders', async () => {
     await put(`/${size + 10}/in/file`, 'x'.repeat(size))
   }
   const listed = await entries('ListPath', { path: '/', folderSizes: true })
-  expect(listed.map(({ sizeBytes }) => sizeBytes)).toEqual(sizes)
+  expect(listed.map(({ sizeBytes }) => sizeBytes)).toEqual(sizes.map(String))
 })
 
 test('copies: a file and a whole folder keep their content when the original is removed', async () => {
@@ -94,7 +94,7 @@ test('copies: a file and a whole folder keep their content when the original is 
   await call('Mkdir', { path: '/a/b', parents: true })
   await put('/a/one', 'one')
   await put('/a/b/two', 'two')
-  expect(await call('Copy', { from: '/a', to: '/c' })).toMatchObject({ path: '/c', files: 2 })
+  expect(await call('Copy', { from: '/a', to: '/c' })).toMatchObject({ path: '/c', files: '2' })
   expect(await call('Copy', { from: '/a/one', to: '/c/b' })).toMatchObject({ path: '/c/b/one' })
   const again = await call('Copy', { from: '/a/one', to: '/c/one', versionTo: 0 })
   expect(again).toMatchObject({ code: 'already_exists' })
@@ -137,7 +137,9 @@ test('changes: the page follows them from the moment when it begins', async () =
   expect((await changes.next()).value).toMatchObject({ isReset: true })
   const next = changes.next()
   await call('Mkdir', { path: '/new' })
-  expect((await next).value).toMatchObject({ changes: [{ kind: 'added', path: '/new' }] })
+  expect((await next).value).toMatchObject({
+    changes: [{ kind: 'CHANGE_KIND_ADDED', path: '/new' }],
+  })
   await changes.return(undefined)
 })
 
@@ -151,7 +153,7 @@ test('uploads: a file in two requests', async () => {
   const at = created.headers.get('location')!
   const patch = { method: 'PATCH', headers: { 'upload-offset': '2' } }
   expect((await send(at, type, 'llo', patch)).headers.get('content-location')).toBe('/v1/files/x')
-  expect(await call('StatPath', { path: '/x' })).toMatchObject({ entry: { sizeBytes: 5 } })
+  expect(await call('StatPath', { path: '/x' })).toMatchObject({ entry: { sizeBytes: '5' } })
 })
 
 const upload = (path: string, length = '1') => ({

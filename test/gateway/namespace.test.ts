@@ -38,7 +38,7 @@ describe('files over HTTP', () => {
     const put = await http('PUT', '/a%20b.txt?mode=384', { body: 'hello world' })
     expect(put.status).toBe(200)
     const lines = (await put.text()).trim().split('\n')
-    expect(JSON.parse(lines.at(-1)!)).toMatchObject({ summary: { path: '/a b.txt', files: 1 } })
+    expect(JSON.parse(lines.at(-1)!)).toMatchObject({ summary: { path: '/a b.txt', files: '1' } })
     const { cid, version, attributes } = await namespace.stat('/a b.txt')
     expect(attributes.mode).toBe(0o600)
     const got = await http('GET', '/a%20b.txt')

@@ -6,7 +6,12 @@ import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { DiskFullError } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { FastCdc, fastCdcChunking } from '../../src/content/index.js'
-import type { LogPosition, PathEntry, UploadPart } from '../../src/contract/index.js'
+import type {
+  LogPosition,
+  PathEntry,
+  SyncChangeKind,
+  UploadPart,
+} from '../../src/contract/index.js'
 import { MetadataClient, MetadataMachine } from '../../src/metadata/index.js'
 import { FileWriter, Write } from '../../src/write/index.js'
 import { MIB, randomBytes, seededRandom } from '../support/data.js'
@@ -18,7 +23,7 @@ const above = (path: string) => path.replace(/\/[^/]*$/, '') || '/'
 const sha256 = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex')
 
 interface Edit {
-  kind: string
+  kind: SyncChangeKind
   path: string
   data?: Uint8Array
   target?: string
@@ -39,7 +44,7 @@ const remove = (path: string): Edit => ({ kind: 'remove', path })
 
 /** A client that has just seen the ids and versions which it names. */
 function deviceOf(client: ApiClient) {
-  const stat = async (path: string): Promise<Omit<PathEntry, '$typeName'> | undefined> =>
+  const stat = async (path: string): Promise<PathEntry | undefined> =>
     (await client.namespace.statPath({ path }).catch(() => undefined))?.entry
   const seen = async <T extends Edit>(edit: T) => ({
     parentId: (await stat(above(edit.path)))?.id ?? 0,
@@ -206,11 +211,15 @@ describe('ApplyChanges', () => {
       [file('/elsewhere', 'b'), 'PERMISSION_DENIED'],
       [file(`${top}/..`, 'b'), 'INVALID_ARGUMENT'],
       [file(`${top}/${'n'.repeat(256)}`, 'b'), 'INVALID_ARGUMENT'],
-      [{ kind: 'rename', path: `${top}/a` }, 'INVALID_ARGUMENT'],
-      [{ ...file(`${top}/c`, 'c'), version: -1 }, 'INVALID_ARGUMENT'],
+      [{ kind: '', path: `${top}/a` }, 'INVALID_ARGUMENT'],
       [file(`${top}/small/b`, 'more than ten bytes'), 'RESOURCE_EXHAUSTED'],
       [file(`${top}/fine`, 'fine'), 'OK'],
     ]
+    // A message can't have these values, so the call is not made.
+    for (const wrong of [{ version: -1 }, { kind: 'rename' as never }]) {
+      const refused = device.apply([{ ...file(`${top}/c`, 'c'), ...wrong }])
+      await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+    }
     const answer = await device.apply(cases.map(([edit]) => edit))
     expect(codes(answer)).toEqual(cases.map(([, code]) => code))
     expect(answer.outcomes.at(-2)!.failure!.reason).toBe('QUOTA_EXCEEDED')
@@ -570,7 +579,7 @@ describe('a position', () => {
     expect(await isInPast(restored, { ...early, index: lost.index })).toBe(false)
     expect(await isInPast(restored, { ...early, clusterId: 'another' })).toBe(false)
 
-    const change = { kind: 'file', path: '/late', parentId: 0, version: 0 }
+    const change = { kind: 'file', path: '/late', parentId: 0, version: 0 } as const
     const aborted = { code: 'ABORTED' }
     const { client } = restored
     const request = { pass: 'p', seen: lost }

@@ -52,7 +52,7 @@ test('people see their folders only, with their passwords', async () => {
   await send('MKCOL', '/secret/')
   await send('PUT', '/team/größe & <x>.txt', { body: 'text' })
   const password = 'correct horse battery'
-  const ann = { name: 'ann', isNew: true, password, role: 'reader', paths: ['/team'] }
+  const ann = { name: 'ann', isNew: true, password, role: 'reader' as const, paths: ['/team'] }
   await peers[0]!.client.access.setUser(ann)
   // A program that goes on with a removed token doesn't lock her out.
   const removed = { login: `ann:dps_0123456789_${'a'.repeat(43)}` }

@@ -1,5 +1,6 @@
 /** What dashboards get of the cluster: everything once, and then only what has changed. */
 import { expect, test } from 'vitest'
+import type { NodeOverview } from '../../src/healing/copies/service.js'
 import { ClusterWatch } from '../../src/healing/index.js'
 import type { NodeReport } from '../../src/metadata/index.js'
 import { ManualTime } from '../support/manual-time.js'
@@ -8,7 +9,7 @@ import { member } from './copies-support.js'
 function node(peerId: string) {
   const space = { capacityBytes: 10, usedBytes: 1, freeBytes: 9, placedBytes: 1 }
   const work = { servedBytes: 0, provenRanges: 0 }
-  const about = { name: '', zone: '', state: 'online', role: 'voter', kind: 'full-time' as const }
+  const about = { name: '', zone: '', state: 'online', role: 'voter', kind: 'full-time' } as const
   return { peerId, ...about, ...space, ...work }
 }
 
@@ -17,7 +18,7 @@ test('watch: sends everything first, and then only what has changed', async () =
   const rates = { clientInRate: 0, clientOutRate: 0, peerRate: 0, writeUs: 0 }
   const machine = { version: '1.0.0', uptimeMs: 0, disks: [], links: [], apiPort: 0, ...rates }
   const report: NodeReport = { ...node('a'), complete: true, ageMs: 0, machine }
-  let nodes = [node('a'), node('b')]
+  let nodes: NodeOverview[] = [node('a'), node('b')]
   const watch = new ClusterWatch(
     {
       timers: time.timers,

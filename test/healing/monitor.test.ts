@@ -38,7 +38,14 @@ function node(name: string, facts: Partial<WatchedNode> = {}): WatchedNode {
   }
 }
 
-const disk = { id: 'd', path: '/d', state: 'ok', usedBytes: 95, freeBytes: 5, capacityBytes: 100 }
+const disk = {
+  id: 'd',
+  path: '/d',
+  state: 'ok' as const,
+  usedBytes: 95,
+  freeBytes: 5,
+  capacityBytes: 100,
+}
 
 test('alerts: say what is wrong, the most urgent first', () => {
   const files = {

@@ -36,7 +36,7 @@ test.skipIf(packages === undefined)(
       health: 1,
       watched: 1,
       made: { path: '/from/python', created: true },
-      listed: [{ entries: [{ path: '/from/python', kind: 'directory' }] }],
+      listed: [{ entries: [{ path: '/from/python', kind: 'ENTRY_KIND_DIRECTORY' }] }],
       streamed: { size: mib * 1024 * 1024, same: true, part: '000000' },
       error: ['NOT_FOUND', '/none does not exist'],
     })

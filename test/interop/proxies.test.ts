@@ -122,7 +122,12 @@ for (const [proxy, configure] of Object.entries(PROXIES)) {
 
       const { stdout } = await node.ok(['connect', 'aws'])
       for (const [, name, value] of stdout.matchAll(/^export (\w+)=(.*)$/gm)) env[name!] = value!
-      const ann = JSON.stringify({ name: 'ann', isNew: true, role: 'writer', password: PASSWORD })
+      const ann = JSON.stringify({
+        name: 'ann',
+        isNew: true,
+        role: 'ROLE_WRITER',
+        password: PASSWORD,
+      })
       const json = ['-H', 'content-type: application/json', '-d', ann]
       const call = `${PUBLIC}/dps.api.v1.AccessService/SetUser`
       expect(await status('--oauth2-bearer', node.token, ...json, call)).toBe('200')

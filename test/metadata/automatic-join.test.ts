@@ -21,7 +21,12 @@ function node(...failures: DpsError[]) {
   const rows = new Map<string, Uint8Array>()
   const state = { clusterId: 'own', joins: 0 }
   const cluster = {
-    brief: () => ({ id: state.clusterId, leader: undefined, role: 'voter', mode: 'hybrid' }),
+    brief: () => ({
+      id: state.clusterId,
+      leader: undefined,
+      role: 'voter' as const,
+      mode: 'hybrid',
+    }),
     join: async () => {
       state.joins++
       const failure = failures.shift()

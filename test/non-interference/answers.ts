@@ -72,10 +72,16 @@ export function comparableHttp(draw: Draw, { status, headers, bytes, text }: S3A
       text
         .split('\n')
         .filter(Boolean)
-        .map((line) => JSON.parse(line)),
+        .map((line) => JSON.parse(line, withNumbers)),
     )
   }
   return { status, headers: Object.fromEntries(shown), body: body() }
+}
+
+/** The API's JSON has 64-bit integers as strings. */
+function withNumbers(field: string, value: unknown): unknown {
+  const isNumber = (NUMBERS.has(field) || field === 'id') && /^\d{1,15}$/.test(`${value}`)
+  return isNumber ? Number(value) : value
 }
 
 function comparableText({ ids, world }: Draw, text: string): string {

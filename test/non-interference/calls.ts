@@ -17,8 +17,7 @@ import { createClient } from '@connectrpc/connect'
 import { createConnectTransport } from '@connectrpc/connect-node'
 import { cidOf, sha256 } from '../../src/content/index.js'
 import * as contract from '../../src/contract/codec.js'
-import { encodeParts, PAIR_STATES } from '../../src/contract/index.js'
-import { SYNC_KINDS } from '../../src/drive/index.js'
+import { encodeParts, fieldsOf, fromWire, PAIR_STATES, toWire } from '../../src/contract/index.js'
 import { accessService } from '../../src/gateway/api/access-service.js'
 import type { Route } from '../../src/gateway/routes/routes.js'
 import { OPERATIONS } from '../../src/gateway/s3/operations.js'
@@ -198,11 +197,17 @@ function valueFor(field: DescField, draw: Draw): unknown {
     return draw.chance(0.85) ? requestFor(field.message, draw) : undefined
   if (field.scalar === ScalarType.BOOL) return draw.chance(0.3) || undefined
   if (!draw.option(0.4)) return undefined
+  if (field.enum !== undefined) {
+    const fields = fieldsOf(field.parent.typeName.replace('dps.api.v1.', ''))
+    return draw.one(fields.find(({ number }) => number === field.number)!.values!)
+  }
   if (field.scalar === ScalarType.STRING) return draw.word()
   if (field.scalar === ScalarType.BYTES) return draw.content()
   const number = draw.one([1, 1, 2, 5])
   return field.scalar === ScalarType.INT64 ? BigInt(number) : number
 }
+
+const SYNC_KINDS = fieldsOf('SyncChange')[0]!.values!.slice(1)
 
 /** A change with the true ids and version, also of entries outside. */
 async function syncChange(draw: Draw) {
@@ -235,7 +240,9 @@ const REQUESTS: Record<string, (draw: Draw) => Promise<Record<string, unknown>>>
 
 async function callMethod(method: DescMethod, draw: Draw): Promise<Outcome> {
   const { world } = draw
-  const request = (await REQUESTS[method.input.name]?.(draw)) ?? requestFor(method.input, draw)
+  const isWrapper = fieldsOf(method.input.name)[0]?.isWrapped
+  const input = isWrapper ? method.input.fields[0]!.message! : method.input
+  const request = (await REQUESTS[input.name]?.(draw)) ?? requestFor(input, draw)
   const transport = createConnectTransport({ baseUrl: world.url, httpVersion: '1.1' })
   const client = createClient(method.parent, transport) as Record<
     string,
@@ -252,11 +259,13 @@ async function callMethod(method: DescMethod, draw: Draw): Promise<Outcome> {
   const messages: unknown[] = []
   let result = 'OK'
   try {
-    const sent = method.methodKind === 'client_streaming' ? only(request) : request
+    const wire = toWire(method.input.name, request)
+    const sent = method.methodKind === 'client_streaming' ? only(wire) : wire
     const answer = await client[method.localName]!(sent, options)
-    for await (const message of method.methodKind === 'server_streaming'
+    for await (const received of method.methodKind === 'server_streaming'
       ? (answer as AsyncIterable<unknown>)
       : [answer]) {
+      const message: unknown = fromWire(method.output.name, received as object)
       messages.push(message)
       const { position, isReset } = message as contract.FollowChangesResponse
       if (lastIndex !== undefined && (isReset || position!.index >= lastIndex)) break
@@ -264,7 +273,8 @@ async function callMethod(method: DescMethod, draw: Draw): Promise<Outcome> {
     // When the node commits an open file by itself is a matter of time.
     const { handle = request.handle } = (messages[0] as { handle?: number }) ?? {}
     if (handle !== undefined && method.name !== 'CloseFile') {
-      messages.push(await client.syncFile!({ handle }, options))
+      const synced = await client.syncFile!(toWire('SyncFileRequest', { handle }), options)
+      messages.push(fromWire('SyncFileResponse', synced as object))
     }
   } catch (thrown) {
     const { code, message, hint, reason } = contract.fromConnectError(thrown)

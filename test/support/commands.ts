@@ -1,7 +1,9 @@
 /** The commands that integration tests run again and again, with their JSON as cli.md has it. */
+
 import { createReadStream } from 'node:fs'
 import { request } from 'node:http'
 import type { Readable } from 'node:stream'
+import { fromJson } from '../../src/contract/index.js'
 import { sha256 } from './data.js'
 import { jsonLines, type RunOptions, type RunResult, spawnCli, type TestNode } from './processes.js'
 import { eventually } from './temp.js'
@@ -175,7 +177,7 @@ export interface Status {
   content: { files: number; chunks: number; bytes: number }
 }
 
-/** `status --json` without a process for it. Zeros are left out by the API's JSON. */
+/** `status --json` without a process for it. */
 export async function status(node: TestNode): Promise<Status> {
   const response = await fetch(`${node.api}/dps.api.v1.NodeService/Status`, {
     method: 'POST',
@@ -183,8 +185,8 @@ export async function status(node: TestNode): Promise<Status> {
     body: '{}',
   })
   if (!response.ok) throw new Error(`status: HTTP ${response.status} ${await response.text()}`)
-  const { peers = 0, content = {} } = (await response.json()) as Partial<Status>
-  return { peers, content: { files: 0, chunks: 0, bytes: 0, ...content } }
+  const { peers, content } = fromJson('StatusResponse', await response.json()) as Partial<Status>
+  return { peers: peers!, content: { files: 0, chunks: 0, bytes: 0, ...content } }
 }
 
 export async function healthy(node: TestNode): Promise<void> {

@@ -96,7 +96,7 @@ async function prepare(url: string, ownersToken: string, name: string): Promise<
   }
   const owner = { authorization: `Bearer ${ownersToken}` }
   const password = 'a password of its own'
-  const user = { name, isNew: true, role: 'writer', paths: ['/own'], password }
+  const user = { name, isNew: true, role: 'ROLE_WRITER', paths: ['/own'], password }
   await send('POST', '/dps.api.v1.NamespaceService/Mkdir', '{"path":"/own"}', owner)
   await send('POST', '/dps.api.v1.AccessService/SetUser', JSON.stringify(user), owner)
   const large = Buffer.concat(Array.from({ length: 6 }, (_, i) => Buffer.alloc(4 * MIB, i + 1)))

@@ -11,7 +11,7 @@ import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { ApiClient } from '../../src/client/index.js'
-import type { ClusterStatusResponse } from '../../src/contract/index.js'
+import type { ClusterStatusResponse, NodeKind } from '../../src/contract/index.js'
 import { votersWanted } from '../../src/metadata/cluster/plan.js'
 import { type SpawnOptions, spawnNode, type TestNode } from './processes.js'
 import { cleanUp, eventually, PATIENCE_MS } from './temp.js'
@@ -60,7 +60,7 @@ export class TestCluster {
   static async start(
     count: number,
     optionsOf: (index: number) => SpawnOptions = () => ({}),
-    kinds: readonly string[] = [],
+    kinds: readonly NodeKind[] = [],
   ): Promise<TestCluster> {
     const nodes = await Promise.all(
       Array.from({ length: count }, async (_, index) => {

@@ -157,7 +157,7 @@ test('a snapshot that is unreadable keeps its packs until a person gives it up',
     stdout: expect.stringContaining(`${basename(earlier[0]!)} is damaged`),
     stderr: expect.stringContaining('--yes'),
   })
-  const other = { name: 'v', task: 'prune', force: true, confirmation: 'of another list' }
+  const other = { name: 'v', task: 'prune', force: true, confirmation: 'of another list' } as const
   for await (const _ of home.peer.client.vaults.runVaultTask(other));
   expect(home.storedBytes()).toBeGreaterThan(LARGE.length)
   await home.ok('vault prune --force --yes')

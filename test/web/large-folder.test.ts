@@ -26,9 +26,9 @@ async function answerListings(page: Page): Promise<void> {
       ...(empty as object),
       path: `/${name}`,
       name,
-      kind: 'file',
-      sizeBytes: index,
-      version: 1,
+      kind: 'ENTRY_KIND_FILE',
+      sizeBytes: `${index}`,
+      version: '1',
     }
   })
   const body = Buffer.concat([framed({ entries, placements: [] }), framed({}, 2)])

@@ -289,7 +289,7 @@ test.skipIf(!hasBrowser)(
       return opened
     }
     const laptop = (await logIn()).page
-    for (const data of [{ label: 'backup' }, { share: 'view', paths: ['/'] }]) {
+    for (const data of [{ label: 'backup' }, { share: 'SHARE_KIND_VIEW', paths: ['/'] }]) {
       await laptop.request.post(`${node.api}/dps.api.v1.AccessService/CreateToken`, {
         data,
         headers: { origin: node.api },

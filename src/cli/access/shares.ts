@@ -1,6 +1,6 @@
 /** The commands of `share`. */
 
-import type { Token } from '../../contract/index.js'
+import type { CreateTokenRequest, Init, Token } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, localTime, shown } from '../output/format.js'
@@ -33,7 +33,7 @@ export const share: CliCommand = async (context, [path], options) => {
     ttlMs,
     newPassword,
     ...limits,
-  }
+  } satisfies Init<CreateTokenRequest>
   const { secret, token, url, ca, password } = await client.access.createToken(request, { signal })
   const link = `${url || connection.url}/#share=${secret}`
   if (context.json) {

@@ -2,7 +2,7 @@
 
 import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
-import type { Quota, User } from '../../contract/index.js'
+import type { Quota, Role, User } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { quotaCells, quotaJson } from '../namespace/quotas.js'
 import { usageError } from '../output/errors.js'
@@ -10,7 +10,7 @@ import { shown } from '../output/format.js'
 import { firstLine, isConfirmed } from '../questions.js'
 
 interface UserOptions {
-  role?: string
+  role?: Role
   path?: string[]
   quota?: number
   newPassword?: boolean

@@ -1,6 +1,6 @@
 /** The commands of `cluster authority`. */
 import { DpsError } from '../../base/index.js'
-import type { AuthorityResponse } from '../../contract/index.js'
+import type { Authorities } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { shown } from '../output/format.js'
 import { isAsked, isConfirmed } from '../questions.js'
@@ -29,10 +29,7 @@ export const authorityReplace: CliCommand = async (context, _, options) => {
 }
 
 /** The newest first. */
-export function printAuthorities(
-  context: CommandContext,
-  { current, former }: AuthorityResponse,
-): void {
+export function printAuthorities(context: CommandContext, { current, former }: Authorities): void {
   for (const authority of [...(current ? [current] : []), ...former.toReversed()]) {
     const { name, fingerprint } = authority
     const state = authority === current ? 'current' : 'former'

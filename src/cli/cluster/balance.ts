@@ -1,6 +1,6 @@
 /** The commands `rebalance`: how evenly files are spread over the nodes. */
 
-import type { BalanceStatusResponse } from '../../contract/index.js'
+import type { BalanceStatus } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { humanBytes, humanTime, shown } from '../output/format.js'
 
@@ -50,7 +50,7 @@ async function showEnd(context: CommandContext): Promise<void> {
   else context.line('the files are spread as evenly as their policies allow')
 }
 
-function jsonOf(status: BalanceStatusResponse): Record<string, unknown> {
+function jsonOf(status: BalanceStatus): Record<string, unknown> {
   const { movingBytes, leftBytes, rateBytesPerSecond, secondsLeft = null, nodes } = status
   const loads = nodes.map(({ peerId, load }) => ({ peerId, load }))
   return { movingBytes, leftBytes, rateBytesPerSecond, secondsLeft, nodes: loads }

@@ -2,7 +2,7 @@
 
 import { DpsError, isInstalled, shellWord } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
-import type { ClusterStatusResponse, MemberResponse } from '../../contract/index.js'
+import type { ClusterStatusResponse, MemberOutcome } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { tilde, usageError } from '../output/errors.js'
 import {
@@ -152,7 +152,7 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
   const isPartTime =
     isLaptop && argument !== '-' ? await isAccepted(context, PART_TIME_PROPOSAL) : undefined
   const kind = given ?? (isPartTime ? 'part-time' : '')
-  const request = { token, importUnder, kind, capacityBytes }
+  const request = { token, importUnder, kind, capacityBytes } as const
   const answer = await client.cluster.join(request, longCall(context))
   const { clusterId, caughtUp, imported, keptAside, usableBytes } = answer
   if (context.json) {
@@ -258,14 +258,14 @@ async function call(
   context: CommandContext,
   method: 'promote' | 'demote' | 'transfer',
   peer: string,
-): Promise<MemberResponse> {
+): Promise<MemberOutcome> {
   const { client } = await context.running()
   return client.cluster[method]({ peer }, longCall(context))
 }
 
 function change(
   event: string,
-  act: (context: CommandContext, peer: string) => Promise<MemberResponse>,
+  act: (context: CommandContext, peer: string) => Promise<MemberOutcome>,
 ): CliCommand {
   return async (context, [peer]) => {
     const { peerId, role } = await act(context, String(peer))

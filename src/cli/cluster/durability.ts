@@ -1,7 +1,7 @@
 /** The commands `node` and `repair`: they list, drain and remove nodes, and show how many nodes may fail. */
 
 import { DpsError, toDpsError } from '../../base/index.js'
-import type { ClusterNode } from '../../contract/index.js'
+import type { ClusterNode, NodeKind } from '../../contract/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
@@ -107,7 +107,7 @@ export const nodeSet: CliCommand = async (context, [given], options) => {
 }
 
 /** Reads the options `--witness`, `--part-time`, `--full-time` and `--capacity`. */
-export function nodeKindOf(options: Options): { kind?: string; capacityBytes?: number } {
+export function nodeKindOf(options: Options): { kind?: NodeKind; capacityBytes?: number } {
   const kinds = (['witness', 'partTime', 'fullTime'] as const).filter((each) => options[each])
   if (kinds.length > 1)
     throw usageError('a node can only be one of these: full-time, part-time, witness')
@@ -119,7 +119,7 @@ export function nodeKindOf(options: Options): { kind?: string; capacityBytes?: n
   }
 }
 
-const KINDS = { witness: 'witness', partTime: 'part-time', fullTime: 'full-time' }
+const KINDS = { witness: 'witness', partTime: 'part-time', fullTime: 'full-time' } as const
 
 export const nodeDrain: CliCommand = async (context, [node]) => {
   await drain(context, String(node))

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { shellWord } from '../../base/index.js'
 import { type ChainFault, type ChainSummary, checkFile, HistoryKeys } from '../../chain/index.js'
-import type { Block, PurgedContent, SealedContents } from '../../contract/index.js'
+import type { Block, CheckSealedContentsResponse, PurgedContent } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { ownFolders, readStateOf } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
@@ -175,7 +175,7 @@ export const historyVerify: CliCommand = async (context, [file], { against }) =>
 }
 
 /** Lists the files of sealed states that can't be restored. */
-async function checkContents(context: CommandContext): Promise<SealedContents> {
+async function checkContents(context: CommandContext): Promise<CheckSealedContentsResponse> {
   const { client } = await context.node()
   const call = { signal: context.signal, timeoutMs: SCAN_TIMEOUT_MS }
   const contents = await client.history.checkSealedContents({}, call)
@@ -214,7 +214,7 @@ function summarize(
   context: CommandContext,
   { blocks, damaged, states, unknownKey }: ChainSummary,
   place: string,
-  contents: SealedContents | undefined,
+  contents: CheckSealedContentsResponse | undefined,
 ): number {
   // Files that somebody has deleted or purged on purpose are no failure.
   const exitCode = damaged + (contents?.lost ?? 0) === 0 ? 0 : EXIT_PARTLY

@@ -1,6 +1,6 @@
 /** The last step of `cluster remove` and `node remove`. */
 import { DpsError, shellWord } from '../../base/index.js'
-import type { Credential, MemberResponse } from '../../contract/index.js'
+import type { Credential, MemberOutcome } from '../../contract/index.js'
 import type { CommandContext, Options } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
@@ -28,7 +28,7 @@ export async function planRemoval(
   context: CommandContext,
   peer: string,
   choices: Partial<RemovalChoices> = {},
-): Promise<MemberResponse> {
+): Promise<MemberOutcome> {
   const { client } = await context.running()
   const call = { signal: context.signal, timeoutMs: TIMEOUT_MS }
   return client.cluster.remove({ peer, ...choices, dryRun: true }, call)
@@ -71,7 +71,7 @@ export async function removeMember(
 async function confirmRemoval(
   context: CommandContext,
   peer: string,
-  { names, onlyCopies: files, revoked, wasLost }: MemberResponse,
+  { names, onlyCopies: files, revoked, wasLost }: MemberOutcome,
   { force, lost }: RemovalChoices,
 ): Promise<void> {
   if (files > 0) {
@@ -128,7 +128,7 @@ const READABLE = [
 /** Says what the thief still has, and what people must do. */
 function reportLockOut(
   context: CommandContext,
-  removal: MemberResponse,
+  removal: MemberOutcome,
   members: readonly { name: string; peerId: string; state: string }[],
 ): undefined {
   const { authorities } = removal

@@ -2,7 +2,7 @@
 
 import { shellWord } from '../../base/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
-import type { PurgeResponse, SealedContents } from '../../contract/index.js'
+import type { CheckSealedContentsResponse, PurgeResponse } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'
@@ -50,13 +50,13 @@ export const retentionShow: CliCommand = async (context) => {
   if (contents.incompleteStates > 0) context.note('list these files with: dps-node history verify')
 }
 
-export function contentsJson(contents: SealedContents) {
+export function contentsJson(contents: CheckSealedContentsResponse) {
   const { states, unreadStates, incompleteStates, purged, deleted, lost } = contents
   return { states, unreadStates, incompleteStates, purged, deleted, lost }
 }
 
 /** For example `2 files in 1 of 3 kept states can't be restored: 2 deleted`. */
-export function contentsLine(contents: SealedContents): string {
+export function contentsLine(contents: CheckSealedContentsResponse): string {
   const { states, unreadStates, incompleteStates, purged, deleted, lost } = contents
   const unread =
     unreadStates === 0 ? '' : `; this node doesn't have ${count(unreadStates, 'kept state')} yet`

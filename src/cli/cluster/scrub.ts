@@ -1,6 +1,6 @@
 /** The commands `scrub`: the regular check of all chunks on this node. */
 import { formatDuration } from '../../config/index.js'
-import type { ScrubStatusResponse } from '../../contract/index.js'
+import type { ScrubStatus } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { reportVerify } from '../content/content.js'
 import { EXIT_PARTLY } from '../output/errors.js'
@@ -29,7 +29,7 @@ async function pause(context: CommandContext, paused: boolean): Promise<void> {
   showStatus(context, await client.durability.pauseScrub({ paused }, { signal: context.signal }))
 }
 
-function showStatus(context: CommandContext, status: ScrubStatusResponse): void {
+function showStatus(context: CommandContext, status: ScrubStatus): void {
   const { state, periodMs, startedMs, done, checked, damaged, lastEndedMs } = status
   const time = (ms: number) => new Date(ms).toISOString()
   if (context.json) {

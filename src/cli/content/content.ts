@@ -1,6 +1,6 @@
 /** The commands `ls`, `stat`, `pin`, `gc` and `verify`. */
 import { DpsError } from '../../base/index.js'
-import type { FetchEvent, LeasedSpace, Pin, VerifyEvent } from '../../contract/index.js'
+import type { FetchEvent, LeasedSpace, PinListResponse, VerifyEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { nodeNames } from '../api/node-names.js'
 import { canonicalCid, isClusterPath, parseTarget } from '../api/target.js'
@@ -53,8 +53,10 @@ function longPrefix(kind: string, sizeBytes: number): string {
 /** Up to this many pins are sorted by name. Sorting more would take too much memory. */
 const SORTED_MAX = 10_000
 
-async function* sortedByName(pins: AsyncIterable<Pin>): AsyncGenerator<Pin> {
-  let first: Pin[] | undefined = []
+async function* sortedByName(
+  pins: AsyncIterable<PinListResponse>,
+): AsyncGenerator<PinListResponse> {
+  let first: PinListResponse[] | undefined = []
   for await (const pin of pins) {
     if (first === undefined) yield pin
     else if (first.push(pin) > SORTED_MAX) {
@@ -62,7 +64,7 @@ async function* sortedByName(pins: AsyncIterable<Pin>): AsyncGenerator<Pin> {
       first = undefined
     }
   }
-  const key = ({ name, cid }: Pin) => `${name}\0${cid}`
+  const key = ({ name, cid }: PinListResponse) => `${name}\0${cid}`
   yield* first?.sort((a, b) => (key(a) < key(b) ? -1 : 1)) ?? []
 }
 
@@ -81,12 +83,12 @@ async function listPins(context: CommandContext, long: boolean): Promise<void> {
   }
 }
 
-function pinLabel({ cid, name, policy }: Pin): string {
+function pinLabel({ cid, name, policy }: PinListResponse): string {
   const kept = policy === '' ? '' : `  (on the cluster: ${policy})`
   return `${cid}${name === '' ? '' : ` ${shown(name)}`}${kept}`
 }
 
-function pinJson({ cid, name, kind, sizeBytes, createdAt, expiresAt, policy }: Pin) {
+function pinJson({ cid, name, kind, sizeBytes, createdAt, expiresAt, policy }: PinListResponse) {
   const ends = { expiresAt: expiresAt || null }
   return { name, kind, cid, sizeBytes, createdAt, ...ends, policy: policy || null }
 }

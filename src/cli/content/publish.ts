@@ -164,7 +164,7 @@ async function hashOnly(context: CommandContext, init: HashOnlyInit): Promise<vo
   const { paths, sources, recursive, report } = init
   const { chunker, chunkSizeBytes } = context.settings.publish
   const { OnlyHash } = await import('../../sharing/index.js')
-  const { publishEventToWire } = await import('../../gateway/index.js')
+  const { asReceived } = await import('../../gateway/index.js')
   const hasher = new OnlyHash()
   const options = { chunker, chunkSizeBytes, recursive, total: context.progress.enabled }
   const rest = [...sources]
@@ -174,7 +174,7 @@ async function hashOnly(context: CommandContext, init: HashOnlyInit): Promise<vo
         path === '-'
           ? hasher.stream(context.io.stdin, options, context.signal)
           : hasher.paths([rest.shift()!], options, context.signal)
-      await report.follow(map(events, publishEventToWire))
+      await report.follow(map(events, asReceived))
     }
   } finally {
     await hasher.close()

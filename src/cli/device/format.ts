@@ -2,14 +2,14 @@
 import type { PairReport } from '../../contract/index.js'
 import { count, grouped, shown } from '../output/format.js'
 
-type Pair = Omit<PairReport, '$typeName'>
-
-export function pairJson({ path, state, files, pending, conflicts, problems, message }: Pair) {
+export function pairJson(pair: PairReport) {
+  const { path, state, files, pending, conflicts, problems, message } = pair
   return { path, state, files, pending, conflicts, problems, message }
 }
 
 /** For example `/documents: syncing, 1,204 files, 3 pending`. */
-export function pairLine({ path, state, files, pending, conflicts, problems, message }: Pair) {
+export function pairLine(pair: PairReport) {
+  const { path, state, files, pending, conflicts, problems, message } = pair
   const parts = [
     state,
     count(files, 'file'),

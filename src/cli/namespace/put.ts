@@ -5,6 +5,7 @@ import { lstat } from 'node:fs/promises'
 import { toDpsError, withPath } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { localPath, readableName } from '../../content/index.js'
+import type { Chunker } from '../../contract/index.js'
 import {
   attributesOf,
   FolderWalker,
@@ -23,7 +24,7 @@ export interface UploadTreeInit {
   path: string
   policy: string
   chunkSizeBytes: number
-  chunker: string
+  chunker: Chunker
   /** Milliseconds after which the new file or folder expires. */
   ttlMs?: number
   /** The version that the target must have. */

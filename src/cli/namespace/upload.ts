@@ -16,8 +16,10 @@ import {
 import type { ApiClient } from '../../client/index.js'
 import { bytesOfName, isText, localPath, nameOfBytes, readableName } from '../../content/index.js'
 import {
+  type Chunker,
   DIRECTORY_BYTES_MAX,
   DIRECTORY_ENTRIES_MAX,
+  type EntryKind,
   type PublishEvent,
 } from '../../contract/index.js'
 import {
@@ -37,7 +39,7 @@ const OPTIONS_BYTES = 8192
 
 export interface WireOptions {
   chunkSizeBytes: number
-  chunker: string
+  chunker: Chunker
   onlyHash: boolean
   noPin: boolean
   replicate: number
@@ -48,7 +50,7 @@ export interface WireOptions {
 interface NewEntry {
   /** In the form of `nameOfBytes`, because not all names are text. */
   name: string
-  kind: string
+  kind: EntryKind
   cid: string
   sizeBytes: number
   target: string

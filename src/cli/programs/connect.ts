@@ -170,7 +170,7 @@ async function connectDav(
   const { client, url: ownUrl } = await context.running()
   const { signal } = context
   // The program keeps the token in a file, so it must not manage the cluster.
-  const request = { label: 'WebDAV', paths: [folder], readOnly, role: 'writer' }
+  const request = { label: 'WebDAV', paths: [folder], readOnly, role: 'writer' as const }
   const { secret, token, url, ca } = await client.access.createToken(request, { signal })
   const origin = url || ownUrl
   if (needsTls && !origin.startsWith('https:')) {

@@ -248,11 +248,9 @@ export interface SyncPass {
   seen?: LogPosition | undefined
 }
 
-export const SYNC_KINDS = ['mkdir', 'file', 'symlink', 'attributes', 'move', 'remove'] as const
-
 /** `protos/dps/api/v1/sync.proto` describes the fields. */
 export interface SyncChange {
-  kind: (typeof SYNC_KINDS)[number]
+  kind: 'mkdir' | 'file' | 'symlink' | 'attributes' | 'move' | 'remove'
   path: string
   parentId: number
   id?: number | undefined

@@ -1,13 +1,10 @@
 /** The API methods that log browsers in, and manage people and tokens. */
 
-import type { MessageInitShape } from '@bufbuild/protobuf'
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
-import type { AccessService, TokenSchema, UserSchema } from '../../contract/index.js'
+import type { AccessService, Init, Role, Token } from '../../contract/index.js'
 import {
   type AccessToken,
   linkQuota,
-  ROLES,
-  SHARE_KINDS,
   type ShareKind,
   TOKENS_REMOVED_MAX,
   type User,
@@ -21,7 +18,6 @@ import type { AuditLog } from '../audit/audit-log.js'
 import type { PeopleControl } from '../services.js'
 import { type AccountMethodsComponents, accountMethods } from './account-methods.js'
 import type { ServiceOptions } from './api-call.js'
-import { sizeFromWire } from './codec.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 import { endTokensOf, ownTokens, withDescendants } from './own-tokens.js'
 import { LISTING_SIZE, SCRYPT_SIZE } from './sizes.js'
@@ -63,7 +59,7 @@ export function accessService(
       run: (_, { principal }) => ({
         user: principal.user ?? '',
         role: roleOf(principal),
-        paths: [...principal.paths],
+        paths: principal.paths,
       }),
     },
     listUsers: {
@@ -79,7 +75,7 @@ export function accessService(
         const password = request.newPassword ? newPassword() : request.password
         const change = {
           ...({ type: 'setUser', name, isNew } as const),
-          ...(request.role !== '' && { role: roleFromWire(request.role) }),
+          ...(request.role !== '' && { role: request.role }),
           ...(paths.length > 0 && { paths }),
           ...(password !== '' && {
             password: await hashPassword(password),
@@ -129,11 +125,11 @@ export function accessService(
       paths: noPaths,
       size: SCRYPT_SIZE,
       async run(request, call) {
-        const { label, paths, ttlMs, share: kind } = request
+        const { label, paths, ttlMs, limitBytes, limitFiles } = request
         const { principal, options } = call
-        const share = SHARE_KINDS.find((known) => known === kind)
-        if (kind !== '' && (share === undefined || paths.length !== 1)) {
-          throw new DpsError('INVALID_ARGUMENT', 'a link is for one path, and "view" or "drop"')
+        const share = request.share || undefined
+        if (share !== undefined && paths.length !== 1) {
+          throw new DpsError('INVALID_ARGUMENT', 'a link is for one path')
         }
         const rights = {
           role: roleFor(share, request, principal),
@@ -147,7 +143,7 @@ export function accessService(
         const password = share !== undefined && request.newPassword ? newPassword() : ''
         const hash = password === '' ? undefined : await hashPassword(password)
         const token = {
-          ...(share && limitsFromWire(request)),
+          ...(share && { limitBytes, limitFiles }),
           id,
           secretHash,
           user,
@@ -161,7 +157,7 @@ export function accessService(
           {
             type: 'createToken',
             ...token,
-            ttlMs: lifetimeFor(principal, sizeFromWire(ttlMs, 'ttl_ms'), clock),
+            ttlMs: lifetimeFor(principal, ttlMs, clock),
           },
           options,
         )
@@ -172,10 +168,10 @@ export function accessService(
       verb: 'self',
       paths: noPaths,
       size: SCRYPT_SIZE,
-      async run({ id, ttlMs, share: kind, password, ...limits }, call) {
+      async run({ id, ttlMs, share: kind, password, limitBytes, limitFiles }, call) {
         const { principal, options } = call
         const link = (await ownTokens(people, call)).find((token) => token.id === id)
-        const share = SHARE_KINDS.find((known) => known === kind)
+        const share = kind || undefined
         if (link?.share === undefined) {
           throw new DpsError('NOT_FOUND', `there is no link '${id}'`, {
             hint: 'list the links with: dps-node share ls',
@@ -189,11 +185,12 @@ export function accessService(
         await people.change(
           {
             type: 'setLink',
-            ...limitsFromWire(limits),
+            limitBytes,
+            limitFiles,
             id,
             share,
             ...(ttlMs !== undefined && {
-              ttlMs: lifetimeFor(principal, sizeFromWire(ttlMs, 'ttl_ms'), clock),
+              ttlMs: lifetimeFor(principal, ttlMs, clock),
             }),
             ...(password !== undefined && {
               password: password === '' ? 'none' : await hashPassword(password),
@@ -242,7 +239,6 @@ export function accessService(
         return {
           entries: entries.map(({ node, ...entry }) => ({
             ...entry,
-            paths: [...entry.paths],
             nodeName: node?.name ?? '',
             peerId: node?.peerId ?? '',
           })),
@@ -279,48 +275,24 @@ export function lifetimeFor({ expiresAtMs }: Principal, wantedMs: number, clock:
 /** Guests who add files need the rights of a writer. */
 function roleFor(
   share: ShareKind | undefined,
-  { readOnly, role }: { readOnly: boolean; role: string },
+  { readOnly, role }: { readOnly: boolean; role: Role },
   principal: Principal,
 ): UserRole {
   if (share === 'drop') return 'writer'
   if (readOnly || share === 'view') return 'reader'
-  return role === '' ? roleOf(principal) : roleFromWire(role)
+  return role || roleOf(principal)
 }
 
-function limitsFromWire({
-  limitBytes,
-  limitFiles,
-}: {
-  limitBytes?: number | undefined
-  limitFiles?: number | undefined
-}) {
-  return {
-    ...(limitBytes !== undefined && { limitBytes: sizeFromWire(limitBytes, 'limit_bytes') }),
-    ...(limitFiles !== undefined && { limitFiles: sizeFromWire(limitFiles, 'limit_files') }),
-  }
-}
-
-function roleFromWire(text: string): UserRole {
-  const role = ROLES.find((role) => role === text)
-  if (role !== undefined) return role
-  throw new DpsError('INVALID_ARGUMENT', `unknown role '${text}'`, {
-    hint: `choose one of: ${ROLES.join(', ')}`,
-  })
-}
-
-function userToWire(user: User): MessageInitShape<typeof UserSchema> {
+function userToWire(user: User) {
   const { name, role, paths, password, createdAtMs } = user
-  return { name, role, paths: [...paths], hasPassword: password !== undefined, createdAtMs }
+  return { name, role, paths, hasPassword: password !== undefined, createdAtMs }
 }
 
-function tokenToWire(
-  token: Omit<AccessToken, 'secretHash' | 'userId'>,
-): MessageInitShape<typeof TokenSchema> {
-  const { paths, share = '', password, ...rest } = token
+function tokenToWire(token: Omit<AccessToken, 'secretHash' | 'userId'>): Init<Token> {
+  const { share = '', password, ...rest } = token
   return {
     ...rest,
     ...(share !== '' && linkQuota(token)),
-    paths: [...paths],
     share,
     hasPassword: password !== undefined,
   }

@@ -8,7 +8,6 @@ import { withRoom } from '../http/body.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
-import { sizeFromWire } from './codec.js'
 import { itsPath, noPaths, type ServiceMethods } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { WRITTEN_SIZE } from './sizes.js'
@@ -23,14 +22,13 @@ export function bytesService(
     readBytes: {
       verb: 'read',
       paths: itsPath,
-      async *run({ path, ...request }, call) {
+      async *run({ path, at, ...request }, call) {
         const { options } = call
-        const at = sizeFromWire(request.at, 'at')
         const content = await namespace.open(path, { ...options, at })
         try {
           const { sizeBytes, info } = content
-          const offset = Math.min(sizeBytes, sizeFromWire(request.offset, 'offset'))
-          const wanted = sizeFromWire(request.length, 'length') || sizeBytes
+          const offset = Math.min(sizeBytes, request.offset)
+          const wanted = request.length || sizeBytes
           const length = Math.min(sizeBytes - offset, wanted)
           yield { cid: formatCid(info.cid), sizeBytes, version: info.version }
           if (length === 0) return

@@ -1,12 +1,10 @@
 /** The methods of the API that are about the cluster and its members. */
 
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
-import type { ClusterService } from '../../contract/index.js'
-import { kindOf } from '../../metadata/index.js'
+import type { ClusterService, NodeMode } from '../../contract/index.js'
 import type { AddedSpace, AuthorityControl, ClusterControl, SetBackControl } from '../services.js'
 import { newAuthority } from '../tls/certificates.js'
 import type { ApiCall } from './api-call.js'
-import { sizeFromWire } from './codec.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 
 export interface ClusterServiceComponents {
@@ -30,18 +28,14 @@ export function clusterService(
       paths: noPaths,
       async run(_, { options }) {
         const status = await cluster.status(options)
-        return {
-          ...status,
-          members: status.members.map((member) => ({ ...member, addrs: [...member.addrs] })),
-          warnings: status.warnings.map(({ message, hint }) => ({ message, hint })),
-        }
+        // The state has the mode as text.
+        return { ...status, mode: status.mode as NodeMode }
       },
     },
     invite: {
       verb: 'manage',
       async run({ ttlMs, uses }, call) {
-        const ttl = sizeFromWire(ttlMs, 'ttl_ms')
-        const options = { ...(ttl > 0 && { ttlMs: ttl }), ...(uses > 0 && { uses }) }
+        const options = { ...(ttlMs > 0 && { ttlMs }), ...(uses > 0 && { uses }) }
         const invitation = await cluster.invite(options, call.options)
         return { ...invitation, expires: new Date(invitation.expiresAtMs).toISOString() }
       },
@@ -56,7 +50,7 @@ export function clusterService(
             expires: new Date(expiresAtMs).toISOString(),
             usesLeft: usesMax - usedBy.length,
             createdBy,
-            usedBy: [...usedBy],
+            usedBy,
           })),
         }
       },
@@ -74,8 +68,8 @@ export function clusterService(
         const { options } = outliving(call)
         const outcome = await cluster.join(token, {
           ...options,
-          kind: kindOf(kind),
-          capacityBytes: sizeFromWire(capacityBytes, 'capacity_bytes'),
+          kind: kind || 'full-time',
+          capacityBytes,
           ...(importUnder !== '' && { importUnder }),
         })
         // The node has joined, whether this is known or not.
@@ -85,11 +79,7 @@ export function clusterService(
     },
     leave: {
       verb: 'manage',
-      async run({ force }, call) {
-        const { options } = outliving(call)
-        const outcome = await cluster.leave({ force, ...options })
-        return { ...outcome, examples: [...outcome.examples] }
-      },
+      run: ({ force }, call) => cluster.leave({ force, ...outliving(call).options }),
     },
     onlyCopies: { verb: 'read', run: (_, { options }) => cluster.onlyCopies(options) },
     promote: { verb: 'manage', run: ({ peer }, { options }) => cluster.promote(peer, options) },
@@ -130,11 +120,7 @@ export function clusterService(
     },
     recover: {
       verb: 'manage',
-      async run({ force }, call) {
-        const { options } = outliving(call)
-        const outcome = await cluster.recover({ force, ...options })
-        return { ...outcome, lost: [...outcome.lost], warnings: [...outcome.warnings] }
-      },
+      run: ({ force }, call) => cluster.recover({ force, ...outliving(call).options }),
     },
   }
 }

@@ -10,6 +10,7 @@ import {
   DIRECTORY_ENTRIES_MAX,
   type FetchEvent,
   type FetchRequest,
+  type Init,
 } from '../../contract/index.js'
 import type {
   CallOptions,
@@ -23,19 +24,14 @@ import type {
 } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import {
-  collectEventToWire,
   entryFromWire,
   entryToWire,
-  fetchEventToWire,
-  maxEntriesFromWire,
+  eventToWire,
   pinToWire,
   publishBatches,
-  publishEventToWire,
   publishOptionsFromWire,
-  sizeFromWire,
   sourcesFromWire,
   timeoutFromWire,
-  verifyEventToWire,
 } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 import { map, throttleProgress } from './progress.js'
@@ -81,7 +77,7 @@ export function contentService({
           call.options,
         )
         const throttled = throttleProgress(events, request.progressHz)
-        return request.batches ? publishBatches(throttled) : map(throttled, publishEventToWire)
+        return request.batches ? publishBatches(throttled) : map(throttled, eventToWire)
       },
     },
     publishDirectory: {
@@ -94,7 +90,7 @@ export function contentService({
       run(request, call) {
         const entries = request.entries.map(entryFromWire)
         const options = publishOptionsFromWire(request.options)
-        return map(files.publishDirectory(entries, options, call.options), publishEventToWire)
+        return map(files.publishDirectory(entries, options, call.options), eventToWire)
       },
     },
     fetch: { verb: 'read', run: (request, call) => fetch(files, request, call) },
@@ -160,22 +156,21 @@ export function contentService({
       // Everybody may read a pinned content, also if it has a private path.
       verb: 'manage',
       run({ cid, name, ttlMs, timeoutMs, progressHz, maxEntries, policy }, call) {
-        const ttl = sizeFromWire(ttlMs, 'ttl_ms')
-        if (policy !== '' && ttl > 0) {
+        if (policy !== '' && ttlMs > 0) {
           throw new DpsError('INVALID_ARGUMENT', 'a pin with a policy has no end')
         }
         const pin = {
           ...(name !== '' && { name }),
-          ...(ttl > 0 && { ttlMs: ttl }),
+          ...(ttlMs > 0 && { ttlMs }),
           ...timeoutFromWire(timeoutMs),
-          ...maxEntriesFromWire(maxEntries),
+          ...(maxEntries > 0 && { maxEntries }),
         }
         const root = parseCid(cid)
         const events =
           policy === ''
             ? files.pinAdd(root, pin, call.options)
             : pins.add(root, { ...pin, policy }, call.options)
-        return map(throttleProgress(events, progressHz), fetchEventToWire)
+        return map(throttleProgress(events, progressHz), eventToWire)
       },
     },
     pinRemove: {
@@ -219,14 +214,14 @@ export function contentService({
     collect: {
       verb: 'manage',
       run: ({ dryRun, former, all }, call) =>
-        map(collector.collect({ dryRun, former, all, ...call.options }), collectEventToWire),
+        map(collector.collect({ dryRun, former, all, ...call.options }), eventToWire),
     },
     verify: {
       verb: 'manage',
       run({ cid, repair, progressHz }, call) {
         const root = cid === '' ? {} : { cid: parseCid(cid) }
         const events = verifier.verify({ ...root, repair, ...call.options })
-        return map(throttleProgress(events, progressHz), verifyEventToWire)
+        return map(throttleProgress(events, progressHz), eventToWire)
       },
     },
   }
@@ -254,12 +249,12 @@ async function* fetch(
   files: ContentFiles,
   { cid, timeoutMs, progressHz, maxEntries }: FetchRequest,
   call: ApiCall,
-): AsyncGenerator<FetchEvent> {
+): AsyncGenerator<Init<FetchEvent>> {
   const options = { ...timeoutFromWire(timeoutMs), ...call.options }
   const { target, root } = await targetOf(files, cid, options)
-  const limits = maxEntriesFromWire(maxEntries)
+  const limits = maxEntries > 0 && { maxEntries }
   const events = files.fetch(target, { ...options, ...limits, root }, options)
-  yield* map(throttleProgress(events, progressHz), fetchEventToWire)
+  yield* map(throttleProgress(events, progressHz), eventToWire)
 }
 
 /**

@@ -1,10 +1,10 @@
 /** The API methods that invite and list devices, and take their reports. */
 
-import type { MessageInitShape } from '@bufbuild/protobuf'
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import {
-  type DeviceSchema,
+  type Device,
   type DeviceService,
+  type Init,
   type KnownNode,
   PAIR_STATES,
   type PairReport,
@@ -25,7 +25,6 @@ import { isLoopbackAddr } from '../devices/cluster-facts.js'
 import type { DeviceControl, PeopleControl } from '../services.js'
 import { checkCount, lifetimeFor, type NodeAddresses } from './access-service.js'
 import type { ApiCall } from './api-call.js'
-import { sizeFromWire } from './codec.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 import { ownTokens } from './own-tokens.js'
 import { LISTING_SIZE } from './sizes.js'
@@ -75,7 +74,7 @@ export function deviceService(
       verb: 'self',
       paths: noPaths,
       async run(request, call) {
-        const ttlMs = sizeFromWire(request.ttlMs, 'ttl_ms') || CODE_TTL_MS
+        const ttlMs = request.ttlMs || CODE_TTL_MS
         if (ttlMs > CODE_TTL_MS_MAX) {
           throw new DpsError('INVALID_ARGUMENT', 'the code for a device works for at most 30 days')
         }
@@ -183,25 +182,16 @@ function addrsForCode(nodes: readonly KnownNode[]): string[] {
   })
 }
 
-function pairFromWire({ path, state, message, ...counts }: PairReport): PairStatus {
-  if (!PAIR_STATES.some((known) => known === state)) {
-    throw new DpsError('INVALID_ARGUMENT', `unknown state of a pair: '${state.slice(0, 40)}'`)
-  }
-  return {
-    path,
-    state,
-    message,
-    files: sizeFromWire(counts.files, 'files'),
-    pending: sizeFromWire(counts.pending, 'pending'),
-    conflicts: sizeFromWire(counts.conflicts, 'conflicts'),
-    problems: sizeFromWire(counts.problems, 'problems'),
-  }
+function pairFromWire(pair: PairReport): PairStatus {
+  const { path, state, message, files, pending, conflicts, problems } = pair
+  if (state === '') throw new DpsError('INVALID_ARGUMENT', 'the state of a pair is missing')
+  return { path, state, message, files, pending, conflicts, problems }
 }
 
 function deviceToWire(
   token: Omit<AccessToken, 'secretHash' | 'userId'>,
   contact: LastContact | undefined,
-): MessageInitShape<typeof DeviceSchema> {
+): Init<Device> {
   const { id, label: name, user, role, paths, createdAtMs, expiresAtMs } = token
   const { pairs = [], contactAtMs: lastContactMs = 0, isOnline = false } = contact ?? {}
   const urgent = PAIR_STATES.find((known) => pairs.some(({ state }) => state === known))
@@ -213,9 +203,10 @@ function deviceToWire(
     createdAtMs,
     expiresAtMs,
     lastContactMs,
-    pairs,
+    // Members pass states on as text. One that only a newer member knows is sent as unspecified.
+    pairs: pairs as PairReport[],
     readOnly: role === 'reader',
-    paths: [...paths],
+    paths,
     state: token.device === 'invited' ? 'invited' : joinedState,
   }
 }

@@ -2,7 +2,6 @@
 
 import { DpsError } from '../../base/index.js'
 import type { DurabilityService } from '../../contract/index.js'
-import { kindOf } from '../../metadata/index.js'
 import type {
   BalanceControl,
   ClusterControl,
@@ -13,7 +12,7 @@ import type {
   ScrubControl,
 } from '../services.js'
 import type { ApiCall } from './api-call.js'
-import { sizeFromWire, verifyEventToWire } from './codec.js'
+import { eventToWire } from './codec.js'
 import { itsPath, noPaths, type ServiceMethods } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { map, throttleProgress } from './progress.js'
@@ -87,11 +86,7 @@ export function durabilityService({
     estimateRoom: {
       verb: 'read',
       run: async ({ peerId, sizeBytes }, { options }) => ({
-        usableBytes: await policies.additionalBytes(
-          peerId,
-          sizeFromWire(sizeBytes, 'size_bytes'),
-          options,
-        ),
+        usableBytes: await policies.additionalBytes(peerId, sizeBytes, options),
       }),
     },
     setPolicy: {
@@ -129,7 +124,7 @@ export function durabilityService({
     runScrub: {
       verb: 'manage',
       run: ({ progressHz }, { options }) =>
-        map(throttleProgress(scrubber.run(options), progressHz), verifyEventToWire),
+        map(throttleProgress(scrubber.run(options), progressHz), eventToWire),
     },
     pauseScrub: {
       verb: 'manage',
@@ -142,10 +137,8 @@ export function durabilityService({
       verb: 'manage',
       run({ node, kind, capacityBytes, name, zone }, { options }) {
         const changes = {
-          ...(kind !== undefined && { kind: kindOf(kind) }),
-          ...(capacityBytes !== undefined && {
-            capacityBytes: sizeFromWire(capacityBytes, 'capacity_bytes'),
-          }),
+          ...(kind !== '' && { kind }),
+          ...(capacityBytes !== undefined && { capacityBytes }),
           ...(name !== undefined && { name }),
           ...(zone !== undefined && { zone }),
         }

@@ -1,16 +1,15 @@
 /** The methods of the API that read and change open files. */
 
 import { setMaxListeners } from 'node:events'
-import type { MessageInitShape, MessageShape } from '@bufbuild/protobuf'
 import { formatCid } from '../../content/index.js'
 import {
   CALL_BYTES_MAX,
   type EditService,
-  type FileStateSchema,
-  type LockFileRequestSchema,
-  type OpenedFileSchema,
-  type SavedFileSchema,
-  type WrittenRangeSchema,
+  type FileState,
+  type Init,
+  type SavedFile,
+  type WantedLock,
+  type WrittenRange,
 } from '../../contract/index.js'
 import type { Handle } from '../../drive/index.js'
 import {
@@ -23,31 +22,18 @@ import {
 import { authorise, identityOf, mayUse, partyOf } from '../access/principal.js'
 import type { FileEditing } from '../services.js'
 import type { ApiCall } from './api-call.js'
-import { sizeFromWire } from './codec.js'
 import { itsPath, noPaths, type ServiceMethods } from './methods.js'
-import {
-  attributesFromWire,
-  versionFromWire,
-  versionsFromWire,
-  type WireAttributes,
-} from './namespace-codec.js'
+import { attributesFromWire, versionFromWire, type WireAttributes } from './namespace-codec.js'
 import { KIB, MIB, WRITTEN_SIZE } from './sizes.js'
 
-type State = MessageInitShape<typeof FileStateSchema>
-type Opened = MessageInitShape<typeof OpenedFileSchema>
-type SavedFile = MessageShape<typeof SavedFileSchema>
 type LastChanges = WireAttributes & { ranges: readonly WrittenRange[] }
-type WrittenRange = Pick<MessageShape<typeof WrittenRangeSchema>, 'offset' | 'data'>
 
 /**
  * A handle can be used only by the principal that opened it. The methods check the path of the open file, except when
  * it is closed or unlocked.
  */
 export function editService(editing: FileEditing): ServiceMethods<typeof EditService> {
-  const opened = (
-    { handle, created }: { handle: Handle; created: boolean },
-    call: ApiCall,
-  ): Opened => ({
+  const opened = ({ handle, created }: { handle: Handle; created: boolean }, call: ApiCall) => ({
     handle: handle.id,
     file: stateOf(handle, call),
     created,
@@ -131,7 +117,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       },
       async run({ handle, offset, length }, call) {
         const { file } = reads(handle, call).named
-        return { data: await file.read(sizeFromWire(offset, 'offset'), length, call.options) }
+        return { data: await file.read(offset, length, call.options) }
       },
     },
     seekFile: {
@@ -139,7 +125,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       paths: noPaths,
       async run({ handle, offset, hole }, call) {
         const { file } = reads(handle, call).named
-        return { offset: await file.seek(sizeFromWire(offset, 'offset'), hole ? 'hole' : 'data') }
+        return { offset: await file.seek(offset, hole ? 'hole' : 'data') }
       },
     },
     writeFile: {
@@ -160,9 +146,8 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       async run({ handle: id, sizeBytes, growOnly }, call) {
         const handle = writes(id, call)
         const { file } = handle.named
-        const size = sizeFromWire(sizeBytes, 'size_bytes')
-        await editing.checkRoom(handle, size)
-        if (!growOnly || size > file.sizeBytes) file.resize(size)
+        await editing.checkRoom(handle, sizeBytes)
+        if (!growOnly || sizeBytes > file.sizeBytes) file.resize(sizeBytes)
         return stateOf(handle, call)
       },
     },
@@ -170,11 +155,9 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       verb: 'write',
       paths: noPaths,
       audit: 'continued',
-      async run({ handle: id, keepSize, ...range }, call) {
+      async run({ handle: id, keepSize, offset, length: wanted }, call) {
         const handle = writes(id, call)
         const { file } = handle.named
-        const offset = sizeFromWire(range.offset, 'offset')
-        const wanted = sizeFromWire(range.length, 'length')
         const length = keepSize ? Math.min(wanted, file.sizeBytes - offset) : wanted
         await editing.checkRoom(handle, offset + length)
         if (length > 0) await file.write(offset, [{ length }])
@@ -185,14 +168,11 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       verb: 'write',
       paths: noPaths,
       audit: 'continued',
-      async run({ fromHandle, handle: id, ...range }, call) {
+      async run({ fromHandle, fromOffset, handle: id, offset, length }, call) {
         const handle = writes(id, call)
         const source = reads(fromHandle, call).named.file
-        const from = sizeFromWire(range.fromOffset, 'from_offset')
-        const offset = sizeFromWire(range.offset, 'offset')
-        const length = sizeFromWire(range.length, 'length')
         await editing.checkRoom(handle, offset + length)
-        await handle.named.file.copyFrom(source, from, offset, length)
+        await handle.named.file.copyFrom(source, fromOffset, offset, length)
         return stateOf(handle, call)
       },
     },
@@ -304,8 +284,8 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     renamePath: {
       verb: 'write',
       paths: ({ from, to }) => [from, to],
-      run: ({ from, to, noReplace, ...versions }, call) =>
-        editing.rename(from, to, { noReplace, ...versionsFromWire(versions) }, call.options),
+      run: ({ from, to, noReplace, versionFrom, versionTo }, call) =>
+        editing.rename(from, to, { noReplace, versionFrom, versionTo }, call.options),
     },
     unlinkPath: {
       verb: 'write',
@@ -349,13 +329,12 @@ async function write(
 ): Promise<number> {
   const { appends, named } = handle
   const { file } = named
-  const offsets = ranges.map(({ offset }) => sizeFromWire(offset, 'offset'))
-  const ends = ranges.map(({ data }, i) => (appends ? file.sizeBytes : offsets[i]!) + data.length)
+  const ends = ranges.map(({ offset, data }) => (appends ? file.sizeBytes : offset) + data.length)
   const writtenBytes = ranges.reduce((sum, { data }) => sum + data.length, 0)
   await editing.checkRoom(handle, Math.max(0, ...ends), writtenBytes)
-  const first = appends ? file.sizeBytes : (offsets[0] ?? 0)
-  for (const [i, { data }] of ranges.entries()) {
-    const at = appends ? file.sizeBytes : offsets[i]!
+  const first = appends ? file.sizeBytes : (ranges[0]?.offset ?? 0)
+  for (const { offset, data } of ranges) {
+    const at = appends ? file.sizeBytes : offset
     await file.write(at, [{ length: data.length, bytes: compact(data) }], {
       isOwner: ranges.length === 1,
     })
@@ -387,21 +366,19 @@ function writerOf({ options: { caller } }: ApiCall): Caller | undefined {
   return caller && { ...caller, needs: 'write' }
 }
 
-type LockRequest = MessageShape<typeof LockFileRequestSchema>
-
-function kindOf({ flock }: Pick<LockRequest, 'flock'>): LockKind {
+function kindOf({ flock }: Pick<WantedLock, 'flock'>): LockKind {
   return flock ? 'flock' : 'range'
 }
 
 function wantedLock(
-  { owner, exclusive, start, end }: Omit<LockRequest, 'wait'>,
+  { owner, exclusive, start, end }: Omit<WantedLock, 'wait'>,
   { principal }: ApiCall,
 ) {
   return {
     owner: `${identityOf(principal)} ${owner}`,
     isExclusive: exclusive,
-    start: sizeFromWire(start, 'start'),
-    end: sizeFromWire(end, 'end') || END_OF_FILE,
+    start,
+    end: end || END_OF_FILE,
   }
 }
 
@@ -411,7 +388,7 @@ function lockToWire({ owner, isExclusive, start, end }: FileLock) {
 }
 
 /** Tells nothing about a file that has left the caller's folders. */
-function stateOf(handle: Handle, { principal }: ApiCall): State {
+function stateOf(handle: Handle, { principal }: ApiCall): Init<FileState> {
   if (!mayUse(principal, lastPathOf(handle))) return {}
   const { file, path, quotaFolder } = handle.named
   const { committed, sizeBytes, isChanged, attributes } = file

@@ -5,7 +5,6 @@ import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'
 import type { HistoryService } from '../../contract/index.js'
 import type { ContentUse, SignedBlock } from '../../metadata/index.js'
 import type { ArchiveControl, HistoryControl } from '../services.js'
-import { sizeFromWire } from './codec.js'
 import { type ServiceMethods, topFolder } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { LISTING_SIZE } from './sizes.js'
@@ -25,9 +24,7 @@ export function historyService(
       paths: topFolder,
       isScoped: true,
       size: LISTING_SIZE,
-      async *run(request, { options, scope }) {
-        const before = sizeFromWire(request.before, 'before')
-        const limit = sizeFromWire(request.limit, 'limit')
+      async *run({ before, limit }, { options, scope }) {
         const range = { ...(before > 0 && { before }), ...(limit > 0 && { limit }) }
         for await (const page of history.list({ ...range, ...options })) {
           yield {
@@ -51,9 +48,7 @@ export function historyService(
       paths: topFolder,
       isScoped: true,
       size: LISTING_SIZE,
-      async *run(request, { options, scope }) {
-        const before = sizeFromWire(request.before, 'before')
-        const after = sizeFromWire(request.after, 'after')
+      async *run({ before, after }, { options, scope }) {
         for await (const changes of history.diff(before, after, { ...options, scope })) {
           yield { changes: changes.map((change) => ({ from: '', ...change })) }
         }
@@ -66,7 +61,7 @@ export function historyService(
       run({ height, path, target, version }, call) {
         const options = { ...versionFromWire(version), ...call.options }
         const to = target === '' ? {} : { to: target }
-        return history.restore(sizeFromWire(height, 'height'), path, { ...to, ...options })
+        return history.restore(height, path, { ...to, ...options })
       },
     },
     seal: {
@@ -166,7 +161,6 @@ export function historyService(
       async run(request, { options }) {
         const { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs, lockMs } = request
         const given = { allMs, hourlyMs, dailyMs, weeklyMs, monthlyMs, lockMs }
-        for (const [name, ms] of Object.entries(given)) sizeFromWire(ms, name)
         const { force, dryRun } = request
         return { endingStates: await history.setRetention(given, { force, dryRun, ...options }) }
       },
@@ -201,7 +195,7 @@ function blockToWire(block: SignedBlock) {
     folders,
     links,
     sizeBytes: bytes,
-    signers: [...signers],
+    signers,
     voters: voters.length,
   }
 }

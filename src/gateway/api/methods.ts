@@ -10,14 +10,15 @@ import {
   type DescMethodUnary,
   type DescService,
   fromBinary,
-  type MessageInitShape,
   type MessageShape,
   toBinary,
 } from '@bufbuild/protobuf'
 import { MethodOptions_IdempotencyLevel } from '@bufbuild/protobuf/wkt'
 import { DpsError } from '../../base/index.js'
+import { fromWire, type Init, type Plain, toWire } from '../../contract/index.js'
 import { EVERYTHING, type Verb } from '../access/principal.js'
 import type { ApiCall, AuditKind } from './api-call.js'
+import { map } from './progress.js'
 import { checkItems, DEFAULT_SIZE, type MethodSize } from './sizes.js'
 
 /** A service: one record for each of its methods. A new method doesn't compile without its record. */
@@ -29,14 +30,14 @@ interface MethodRecord<M extends DescMethod> {
   /** The right that the caller needs. */
   readonly verb: Verb
   /** The paths of the namespace that a call uses. Without them it concerns everything, so people who may use only some folders can't make it. */
-  readonly paths?: (request: MessageShape<M['input']>) => readonly string[]
+  readonly paths?: (request: Plain<M['input']>) => readonly string[]
   /**
    * True if the method reads only within `call.scope`. Then people who may use only some folders may also ask for the
    * folders that lead to theirs.
    */
   readonly isScoped?: true
   /** @default {@link DEFAULT_SIZE} */
-  readonly size?: Partial<MethodSize<MessageShape<M['input']>>>
+  readonly size?: Partial<MethodSize<Plain<M['input']>>>
   readonly audit?: AuditKind
   /** Does the work. It passes `call.options` on, and throws a `DpsError` when it fails. */
   readonly run: RunOf<M>
@@ -49,22 +50,13 @@ export const itsPath = ({ path }: { path: string }) => [path]
 
 type RunOf<M extends DescMethod> =
   M extends DescMethodUnary<infer I, infer O>
-    ? (
-        request: MessageShape<I>,
-        call: ApiCall,
-      ) => Promise<MessageInitShape<O>> | MessageInitShape<O>
+    ? (request: Plain<I>, call: ApiCall) => Promise<Init<Plain<O>>> | Init<Plain<O>>
     : M extends DescMethodServerStreaming<infer I, infer O>
-      ? (request: MessageShape<I>, call: ApiCall) => AsyncIterable<MessageInitShape<O>>
+      ? (request: Plain<I>, call: ApiCall) => AsyncIterable<Init<Plain<O>>>
       : M extends DescMethodBiDiStreaming<infer I, infer O>
-        ? (
-            requests: AsyncIterable<MessageShape<I>>,
-            call: ApiCall,
-          ) => AsyncIterable<MessageInitShape<O>>
+        ? (requests: AsyncIterable<Plain<I>>, call: ApiCall) => AsyncIterable<Init<Plain<O>>>
         : M extends DescMethodClientStreaming<infer I, infer O>
-          ? (
-              requests: AsyncIterable<MessageShape<I>>,
-              call: ApiCall,
-            ) => Promise<MessageInitShape<O>>
+          ? (requests: AsyncIterable<Plain<I>>, call: ApiCall) => Promise<Init<Plain<O>>>
           : never
 
 type AnyMessage = MessageShape<DescMessage>
@@ -82,6 +74,8 @@ export class ApiMethod {
   readonly verb: Verb
   readonly size: MethodSize
   readonly audit: AuditKind | undefined
+  /** False for gRPC's own services, whose handlers use the messages as they are. */
+  readonly #isMapped: boolean
   readonly #record: AnyRecord
 
   constructor(desc: DescMethod, record: AnyRecord) {
@@ -90,6 +84,7 @@ export class ApiMethod {
     this.size = { ...DEFAULT_SIZE, ...record.size }
     this.verb = record.verb
     this.audit = record.audit
+    this.#isMapped = desc.parent.typeName.startsWith('dps.')
     this.#record = record
   }
 
@@ -112,23 +107,30 @@ export class ApiMethod {
     return this.desc.idempotency === MethodOptions_IdempotencyLevel.NO_SIDE_EFFECTS
   }
 
-  /** Returns a message or a promise of it; for a stream an async iterable. */
-  invoke(request: AnyMessage, call: ApiCall): unknown {
+  /** Returns an answer for {@link toWire}, or a promise of it; for a stream an async iterable. */
+  invoke(received: AnyMessage, call: ApiCall): unknown {
+    const plain = (message: object) => fromWire(this.desc.input.name, message)
+    const convert = this.isUpload ? (all: never) => map(all, plain) : plain
+    const request = this.#isMapped ? (convert(received as never) as AnyMessage) : received
     const { paths, isScoped } = this.#record
     if (!this.isSafe) call.subject = subjectOf(request)
     if (paths !== undefined) call.usePaths(paths(request), isScoped)
     return this.#runWithRoom(request, call)
   }
 
+  toWire(answer: unknown): AnyMessage {
+    const { output } = this.desc
+    if (!this.#isMapped) return create(output, answer as never)
+    return toWire(output.name, answer as object) as AnyMessage
+  }
+
   /** Answers a unary call whose messages are binary. The bytes of `message` are decoded at once. */
   async answer(message: Uint8Array, call: ApiCall): Promise<Uint8Array> {
-    const { output } = this.desc
     checkItems(message, this.size)
     const request = this.#decode(message)
     const waiting = call.memory.reserveRequest(this.size.workBytes, call.options)
     if (waiting !== undefined) await waiting
-    const answer = await this.invoke(request, call)
-    return toBinary(output, create(output, answer as MessageInitShape<DescMessage>))
+    return toBinary(this.desc.output, this.toWire(await this.invoke(request, call)))
   }
 
   /** Runs the method as soon as there is memory for its answer. */

@@ -2,7 +2,6 @@
 
 import type { MonitorService } from '../../contract/index.js'
 import type { ClusterMonitor } from '../services.js'
-import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 import { LISTING_SIZE } from './sizes.js'
 
@@ -15,13 +14,12 @@ export function monitorService(monitor: ClusterMonitor): ServiceMethods<typeof M
     },
     runDrill: {
       verb: 'manage',
-      run: ({ node, durationMs }, { options }) =>
-        monitor.drill(node, sizeFromWire(durationMs, 'duration_ms'), options),
+      run: ({ node, durationMs }, { options }) => monitor.drill(node, durationMs, options),
     },
     readSamples: {
       verb: 'read',
       size: LISTING_SIZE,
-      run: ({ rangeMs }) => monitor.samples(sizeFromWire(rangeMs, 'range_ms')),
+      run: ({ rangeMs }) => monitor.samples(rangeMs),
     },
   }
 }

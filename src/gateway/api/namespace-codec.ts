@@ -1,31 +1,14 @@
 /** Converts between the API's namespace messages and the types of the files module. */
 
-import { create, type MessageInitShape } from '@bufbuild/protobuf'
 import { formatCid } from '../../content/index.js'
-import {
-  type ListPathResponseSchema,
-  type PathEntry,
-  type PutEvent,
-  PutEventSchema,
-  type PutPathRequest,
-} from '../../contract/index.js'
-import type {
-  PutEvent as DomainPutEvent,
-  FileHolders,
-  PathInfo,
-  PutOptions,
-} from '../../drive/index.js'
+import type { Init, ListPathResponse, PathEntry, PutPathRequest } from '../../contract/index.js'
+import type { FileHolders, PathInfo, PutOptions } from '../../drive/index.js'
 import type { PosixAttributes } from '../../metadata/index.js'
-import { chunkerFromWire, eventCase, sizeFromWire } from './codec.js'
 
 /** POSIX attributes to set. Absent ones keep their value, or get the default for a new entry. */
 type NewAttributes = Partial<PosixAttributes>
 
 export type WireAttributes = { [K in keyof NewAttributes]: NewAttributes[K] | undefined }
-
-export function putEventToWire(event: DomainPutEvent): PutEvent {
-  return create(PutEventSchema, { event: eventCase(event) })
-}
 
 export function putOptionsFromWire(request: PutPathRequest): PutOptions & { recursive: boolean } {
   const { recursive, policy, chunkSizeBytes, chunker, forceRead, progressHz } = request
@@ -35,33 +18,19 @@ export function putOptionsFromWire(request: PutPathRequest): PutOptions & { recu
     ...(progressHz > 0 && { total: true }),
     ...(policy !== '' && { policy }),
     ...(chunkSizeBytes > 0 && { chunkSizeBytes }),
-    ...(chunker !== '' && { chunker: chunkerFromWire(chunker) }),
-    ...(request.ttlMs > 0 && { ttlMs: sizeFromWire(request.ttlMs, 'ttl_ms') }),
+    ...(chunker !== '' && { chunker }),
+    ...(request.ttlMs > 0 && { ttlMs: request.ttlMs }),
     ...versionFromWire(request.version),
   }
 }
 
 /** Without a version, the entry is changed whatever its version is. */
 export function versionFromWire(version: number | undefined): { version?: number } {
-  return version === undefined ? {} : { version: sizeFromWire(version, 'version') }
-}
-
-/** The same for a call that has a source and a target. */
-export function versionsFromWire(given: {
-  versionFrom?: number | undefined
-  versionTo?: number | undefined
-}): { versionFrom?: number; versionTo?: number } {
-  const { versionFrom, versionTo } = given
-  return {
-    ...(versionFrom !== undefined && { versionFrom: sizeFromWire(versionFrom, 'version_from') }),
-    ...(versionTo !== undefined && { versionTo: sizeFromWire(versionTo, 'version_to') }),
-  }
+  return version === undefined ? {} : { version }
 }
 
 /** Converts a page of a listing. Files on the same nodes share one placement. */
-export function listedToWire(
-  page: readonly PathInfo[],
-): MessageInitShape<typeof ListPathResponseSchema> {
+export function listedToWire(page: readonly PathInfo[]): Init<ListPathResponse> {
   const placements = new Map<string, { number: number; copies: FileHolders }>()
   const entries = page.map((info) => {
     const entry = pathEntryToWire(info)
@@ -77,13 +46,12 @@ export function listedToWire(
 }
 
 /**
- * Sets each field explicitly, because `create` and spreading take several times as long, and a listing has thousands of
+ * Sets each field explicitly, because spreading takes several times as long, and a listing has thousands of
  * entries.
  */
 export function pathEntryToWire(info: PathInfo): PathEntry {
   const { mode, uid, gid, mtimeNs, user } = info.attributes
   return {
-    $typeName: 'dps.api.v1.PathEntry',
     path: info.path,
     name: info.name,
     kind: info.kind,
@@ -103,9 +71,7 @@ export function pathEntryToWire(info: PathInfo): PathEntry {
     id: info.id,
     sha256: info.sha256 === undefined ? '' : Buffer.from(info.sha256).toString('hex'),
     currentPath: info.currentPath ?? '',
-    userAttributes: [...(user ?? [])].map(([name, value]) => {
-      return { $typeName: 'dps.api.v1.UserAttribute', name, value }
-    }),
+    userAttributes: [...(user ?? [])].map(([name, value]) => ({ name, value })),
   }
 }
 

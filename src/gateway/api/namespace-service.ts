@@ -4,18 +4,16 @@ import { parseCid } from '../../content/index.js'
 import type { NamespaceService } from '../../contract/index.js'
 import { isInScope } from '../../metadata/index.js'
 import type { CopiesControl, NamespaceFiles, QuotaControl } from '../services.js'
-import { sizeFromWire } from './codec.js'
+import { eventToWire } from './codec.js'
 import { itsPath, type ServiceMethods, topFolder } from './methods.js'
 import {
   attributesFromWire,
   listedToWire,
   pathEntryToWire,
-  putEventToWire,
   putOptionsFromWire,
   versionFromWire,
-  versionsFromWire,
 } from './namespace-codec.js'
-import { throttleProgress } from './progress.js'
+import { map, throttleProgress } from './progress.js'
 import { KIB, LISTING_SIZE } from './sizes.js'
 
 /** Default number of results. Nobody reads longer lists. */
@@ -42,9 +40,7 @@ export function namespaceService({
         const options = putOptionsFromWire(request)
         const source = { path, dev, ino }
         const events = namespace.putPath(source, request.path, options, call.options)
-        for await (const event of throttleProgress(events, request.progressHz)) {
-          yield putEventToWire(event)
-        }
+        yield* map(throttleProgress(events, request.progressHz), eventToWire)
       },
     },
     mkdir: {
@@ -54,7 +50,7 @@ export function namespaceService({
         const options = {
           parents,
           attributes: attributesFromWire(given),
-          ...(ttlMs !== 0 && { ttlMs: sizeFromWire(ttlMs, 'ttl_ms') }),
+          ...(ttlMs !== 0 && { ttlMs }),
         }
         return namespace.mkdir(path, options, call.options)
       },
@@ -70,15 +66,15 @@ export function namespaceService({
     move: {
       verb: 'write',
       paths: ({ from, to }) => [from, to],
-      run: ({ from, to, exactly, ...versions }, call) =>
-        namespace.move(from, to, { exactly, ...versionsFromWire(versions) }, call.options),
+      run: ({ from, to, exactly, versionFrom, versionTo }, call) =>
+        namespace.move(from, to, { exactly, versionFrom, versionTo }, call.options),
     },
     setQuota: {
       verb: 'manage',
       paths: itsPath,
       async run({ path, limitBytes, version }, call) {
         const options = { ...versionFromWire(version), ...call.options }
-        await quotas.set(path, sizeFromWire(limitBytes, 'limit_bytes'), options)
+        await quotas.set(path, limitBytes, options)
         return {}
       },
     },
@@ -107,7 +103,7 @@ export function namespaceService({
         const options = {
           ...versionFromWire(version),
           ...(policy !== '' && { policy }),
-          ...(ttlMs !== 0 && { ttlMs: sizeFromWire(ttlMs, 'ttl_ms') }),
+          ...(ttlMs !== 0 && { ttlMs }),
         }
         return namespace.putContent(parseCid(cid), path, options, call.options)
       },
@@ -116,8 +112,8 @@ export function namespaceService({
       verb: 'write',
       paths: ({ from, to }) => [from, to],
       audit: 'stepwise',
-      run: ({ from, to, exactly, ...versions }, call) =>
-        namespace.copy(from, to, { exactly, ...versionsFromWire(versions) }, call.options),
+      run: ({ from, to, exactly, versionFrom, versionTo }, call) =>
+        namespace.copy(from, to, { exactly, versionFrom, versionTo }, call.options),
     },
     removePath: {
       verb: 'write',
@@ -131,7 +127,7 @@ export function namespaceService({
       verb: 'write',
       paths: itsPath,
       run: ({ path, ttlMs, version }, call) =>
-        namespace.setExpiry(path, sizeFromWire(ttlMs, 'ttl_ms'), {
+        namespace.setExpiry(path, ttlMs, {
           ...versionFromWire(version),
           ...call.options,
         }),
@@ -148,8 +144,7 @@ export function namespaceService({
       verb: 'read',
       paths: itsPath,
       isScoped: true,
-      async run({ path, stale, ...request }, call) {
-        const at = sizeFromWire(request.at, 'at')
+      async run({ path, stale, at }, call) {
         const { scope } = call
         const stat = await namespace.stat(path, { ...call.options, stale, at, scope })
         const tolerated = stat.cid && (await copies.failuresToleratedBy(stat.cid, call.options))
@@ -178,14 +173,14 @@ export function namespaceService({
       async *run({ path, stale, after, limit, folderSizes, copies, at, changedSince, id }, call) {
         const options = {
           stale,
-          at: sizeFromWire(at, 'at'),
-          changedSince: sizeFromWire(changedSince, 'changed_since'),
+          at,
+          changedSince,
           folderSizes,
           copies,
           scope: call.scope,
-          ...(id !== undefined && { id: sizeFromWire(id, 'id') }),
+          ...(id !== undefined && { id }),
           ...(after !== '' && { after }),
-          ...(sizeFromWire(limit, 'limit') > 0 && { limit }),
+          ...(limit > 0 && { limit }),
           ...call.options,
         }
         for await (const page of namespace.list(path, options)) yield listedToWire(page)
@@ -238,10 +233,7 @@ export function namespaceService({
       paths: topFolder,
       isScoped: true,
       async *run({ since }, call) {
-        const position = since && {
-          clusterId: since.clusterId,
-          index: sizeFromWire(since.index, 'since.index'),
-        }
+        const position = since && { clusterId: since.clusterId, index: since.index }
         const options = { ...(position && { since: position }), scope: call.scope, ...call.options }
         for await (const { changes, ...page } of namespace.follow(options)) {
           yield { ...page, changes: changes.map((change) => ({ from: '', ...change })) }

@@ -31,7 +31,8 @@ export const SCRYPT_SIZE = { workBytes: 32 * MIB }
 export const WRITTEN_SIZE = { requestBytesMax: CALL_BYTES_MAX }
 
 /**
- * Counts the fields of a binary message without decoding them. No request has lists within lists.
+ * Counts the fields of a binary message without decoding them. No request has lists within lists, or a packed list of
+ * numbers.
  *
  * @throws RESOURCE_EXHAUSTED
  */

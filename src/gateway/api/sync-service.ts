@@ -1,28 +1,21 @@
 /** The methods of the API for clients that keep a local folder and a folder of the cluster equal. */
 
-import type { MessageInitShape } from '@bufbuild/protobuf'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type {
-  ApplyChangesResponseSchema,
+  ApplyChangesResponse,
+  Init,
   SyncFailure,
   SyncService,
   SyncChange as WireChange,
 } from '../../contract/index.js'
-import {
-  type AppliedChanges,
-  type FileVersion,
-  type LogPosition,
-  SYNC_KINDS,
-  type SyncChange,
-} from '../../drive/index.js'
+import type { AppliedChanges, SyncChange } from '../../drive/index.js'
 import { mayUse } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'
 import type { CopiesControl, NamespaceFiles, SetBackControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { audit } from './audited-calls.js'
-import { sizeFromWire } from './codec.js'
 import { itsPath, noPaths, type ServiceMethods } from './methods.js'
 import { pathEntryToWire } from './namespace-codec.js'
 import { LISTING_SIZE, MIB } from './sizes.js'
@@ -45,13 +38,13 @@ export function syncService({
       verb: 'read',
       paths: itsPath,
       async run({ path, seen }, { options, scope, principal }) {
-        const checking = { ...options, scope, seen: positionFromWire(seen) }
+        const checking = { ...options, scope, seen }
         const { folder, ...rest } = await namespace.sync.checkFolder(path, checking)
         // A set-back makes the apps of all people merge, so the caller must have the right to change all files.
         const isTrusted = principal.verbs.has('write') && mayUse(principal, '/')
         const sharedIndex = rest.isInPast
           ? 0
-          : await setBacks.noteLostPosition(checking.seen!, { ...options, isTrusted })
+          : await setBacks.noteLostPosition(seen!, { ...options, isTrusted })
         return { ...rest, sharedIndex, ...(folder && { folder: pathEntryToWire(folder) }) }
       },
     },
@@ -63,7 +56,7 @@ export function syncService({
       size: { requestBytesMax: 6 * MIB, workBytes: UPLOAD_BYTES },
       async run({ pass, seen, changes }, call) {
         const { allowed, merge } = checkEach(changes, changeFromWire, call, log)
-        const options = { ...call.options, pass, seen: positionFromWire(seen) }
+        const options = { ...call.options, pass, seen }
         const applied = await namespace.sync.apply(allowed, options)
         return appliedToWire({ ...applied, outcomes: merge(applied.outcomes) }, call)
       },
@@ -75,7 +68,7 @@ export function syncService({
       // The bytes, and the message that contains them.
       size: { requestBytesMax: 2 * MIB, answerBytes: 8 * MIB },
       async run({ files }, call) {
-        const { allowed, merge } = checkEach(files, fileFromWire, call, log)
+        const { allowed, merge } = checkEach(files, (file) => file, call, log)
         const results = merge(await namespace.sync.readFiles(allowed, call.options))
         const failureOf = failuresToWire(call)
         const outcomes = results.map(async (data) =>
@@ -90,7 +83,7 @@ export function syncService({
       size: LISTING_SIZE,
       async *run(file, { options }) {
         let isFirst = true
-        for await (const { cid, chunks } of namespace.sync.chunks(fileFromWire(file), options)) {
+        for await (const { cid, chunks } of namespace.sync.chunks(file, options)) {
           yield {
             cid: isFirst ? formatCid(cid) : '',
             digests: Buffer.concat(chunks.map(({ digest }) => digest)),
@@ -104,12 +97,8 @@ export function syncService({
       verb: 'read',
       paths: itsPath,
       size: { workBytes: 4 * MIB },
-      async *run({ sizeBytes: given, ...file }, { options }) {
-        const sizeBytes = given === undefined ? undefined : sizeFromWire(given, 'size_bytes')
-        const { cid, sha256 } = await namespace.sync.hash(fileFromWire(file), {
-          ...options,
-          sizeBytes,
-        })
+      async *run({ sizeBytes, ...file }, { options }) {
+        const { cid, sha256 } = await namespace.sync.hash(file, { ...options, sizeBytes })
         // The bytes may have come from this node's cache, which can drop them at any time.
         const unreadable = await copies.whyUnreadable(cid)
         if (unreadable) throw unreadable.error
@@ -164,34 +153,15 @@ function checkEach<W, T extends { path: string; to?: string }>(
   return { allowed, merge }
 }
 
-function changeFromWire({ id, to, toParentId, ...change }: WireChange): SyncChange {
-  const kind = SYNC_KINDS.find((each) => each === change.kind)
-  if (kind === undefined) {
-    const what = `unknown kind of change ${JSON.stringify(change.kind.slice(0, 40))}`
-    throw new DpsError('INVALID_ARGUMENT', what, { hint: `use one of: ${SYNC_KINDS.join(', ')}` })
-  }
-  return {
-    ...change,
-    kind,
-    parentId: sizeFromWire(change.parentId, 'parent_id'),
-    version: sizeFromWire(change.version, 'version'),
-    id: id === undefined ? undefined : sizeFromWire(id, 'id'),
-    ...(kind === 'move' && { to, toParentId: sizeFromWire(toParentId, 'to_parent_id') }),
-  }
-}
-
-function fileFromWire({ path, id, version }: FileVersion): FileVersion {
-  return { path, id: sizeFromWire(id, 'id'), version: sizeFromWire(version, 'version') }
-}
-
-function positionFromWire(seen: LogPosition | undefined): LogPosition | undefined {
-  return seen && { ...seen, index: sizeFromWire(seen.index, 'seen.index') }
+function changeFromWire({ kind, to, toParentId, ...change }: WireChange): SyncChange {
+  if (kind === '') throw new DpsError('INVALID_ARGUMENT', 'the kind of the change is missing')
+  return { ...change, kind, ...(kind === 'move' && { to, toParentId }) }
 }
 
 export async function appliedToWire(
   applied: AppliedChanges,
   call: ApiCall,
-): Promise<MessageInitShape<typeof ApplyChangesResponseSchema>> {
+): Promise<Init<ApplyChangesResponse>> {
   const failureOf = failuresToWire(call)
   const outcomes = applied.outcomes.map(async (outcome) =>
     outcome instanceof DpsError
@@ -204,7 +174,7 @@ export async function appliedToWire(
 /** Explains errors as those of whole calls are explained. Each one only once, because all files of a write may share it. */
 function failuresToWire(call: ApiCall) {
   const explained = new Map<DpsError, unknown>()
-  return async (error: DpsError): Promise<Omit<SyncFailure, '$typeName' | '$unknown'>> => {
+  return async (error: DpsError): Promise<SyncFailure> => {
     if (!explained.has(error)) explained.set(error, call.explain(error))
     const { code, message, reason = '', hint = '' } = toDpsError(await explained.get(error))
     return { code, message, reason, hint }

@@ -3,7 +3,6 @@ import { delay } from '../../base/index.js'
 import type { VaultOptions, VaultService } from '../../contract/index.js'
 import type { VaultChanges, VaultTask } from '../../vault/index.js'
 import type { VaultControl, VaultSetupControl } from '../services.js'
-import { sizeFromWire } from './codec.js'
 import type { ServiceMethods } from './methods.js'
 
 const PROGRESS_EVERY_MS = 500
@@ -74,8 +73,6 @@ function changesOf(options: VaultOptions | undefined): VaultChanges {
     lockMs,
   } = options ?? {}
   const { accessKeyId = '', secretAccessKey = '', sessionToken } = login ?? {}
-  const whole = (value: number | undefined, field: string) =>
-    value === undefined ? undefined : sizeFromWire(value, field)
   return {
     location,
     endpoint,
@@ -83,7 +80,7 @@ function changesOf(options: VaultOptions | undefined): VaultChanges {
     ca,
     login: login && { accessKeyId, secretAccessKey, sessionToken },
     paths: paths.length > 0 ? paths : undefined,
-    limitBytesPerSecond: whole(limitBytesPerSecond, 'limit_bytes_per_second'),
-    lockMs: whole(lockMs, 'lock_ms'),
+    limitBytesPerSecond,
+    lockMs,
   }
 }

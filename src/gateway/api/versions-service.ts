@@ -1,14 +1,12 @@
 /** The methods of the API that list and restore past versions. */
 
-import type { MessageInitShape } from '@bufbuild/protobuf'
 import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import type { PastVersionSchema, VersionsService } from '../../contract/index.js'
+import type { Init, PastVersion, VersionsService } from '../../contract/index.js'
 import type { PastEntry } from '../../drive/index.js'
 import { authorise, EVERYTHING, mayUse, seesEverything } from '../access/principal.js'
 import type { VersionFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
-import { sizeFromWire } from './codec.js'
 import { itsPath, type ServiceMethods, topFolder } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { LISTING_SIZE } from './sizes.js'
@@ -41,8 +39,7 @@ export function versionsService(
       verb: 'write',
       paths: ({ path, to }) => (to === '' ? [path] : [path, to]),
       run({ path, number, to, version }, call) {
-        const wanted = sizeFromWire(number, 'number')
-        const options = { ...(wanted > 0 && { number: wanted }), ...(to !== '' && { to }) }
+        const options = { ...(number > 0 && { number }), ...(to !== '' && { to }) }
         return past.restore(path, { ...options, ...versionFromWire(version), ...optionsOf(call) })
       },
     },
@@ -51,12 +48,8 @@ export function versionsService(
       paths: ({ path }) => [path === '' ? '/' : path],
       size: LISTING_SIZE,
       audit: 'stepwise',
-      async *run({ path, sinceMs, agoMs, change: number }, call) {
-        const since =
-          agoMs === undefined
-            ? sizeFromWire(sinceMs, 'since_ms')
-            : Math.max(1, clock.now() - sizeFromWire(agoMs, 'ago_ms'))
-        const change = sizeFromWire(number, 'change')
+      async *run({ path, sinceMs, agoMs, change }, call) {
+        const since = agoMs === undefined ? sinceMs : Math.max(1, clock.now() - agoMs)
         const options = {
           ...(since > 0 && { sinceMs: since }),
           ...(change > 0 && { change }),
@@ -109,7 +102,7 @@ export function versionsService(
     setUndoWindow: {
       verb: 'manage',
       async run({ windowMs, path, inherit, force, dryRun, version }, call) {
-        const wanted = inherit ? undefined : sizeFromWire(windowMs, 'window_ms')
+        const wanted = inherit ? undefined : windowMs
         const options = { ...versionFromWire(version), ...call.options }
         return past.setWindow(wanted, { path: path || '/', force, dryRun, ...options })
       },
@@ -126,6 +119,6 @@ function optionsOf({ options, principal }: ApiCall) {
   return { ...options, mayUse: (path: string) => mayUse(principal, path) }
 }
 
-function versionToWire({ cid, ...entry }: PastEntry): MessageInitShape<typeof PastVersionSchema> {
+function versionToWire({ cid, ...entry }: PastEntry): Init<PastVersion> {
   return { ...entry, cid: cid === undefined ? '' : formatCid(cid) }
 }

@@ -9,7 +9,7 @@ import {
 import type { UniversalHandler, UniversalServerResponse } from '@connectrpc/connect/protocol'
 import { type connectNodeAdapter, universalRequestFromNodeRequest } from '@connectrpc/connect-node'
 import { DpsError, raceSignal } from '../../base/index.js'
-import { toConnectError } from '../../contract/index.js'
+import { checkJsonEnums, toConnectError } from '../../contract/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { sendConnectError } from '../api/connect-error.js'
 import { type ApiMethod, BINARY_OPTIONS } from '../api/methods.js'
@@ -99,7 +99,9 @@ function connectHandler(method: ApiMethod, init: ConnectInit): UniversalHandler 
     textDecoder: {
       decode(bytes: Uint8Array) {
         checkJsonItems(bytes, method.size)
-        return decoder.decode(bytes)
+        const text = decoder.decode(bytes)
+        checkJsonEnums(method.desc.input.name, JSON.parse(text))
+        return text
       },
     },
   }
@@ -150,7 +152,7 @@ function implementationOf(method: ApiMethod) {
     return async (request: never, context: HandlerContext) => {
       const current = currentOf(context)
       try {
-        return await method.invoke(request, current.call)
+        return method.toWire(await method.invoke(request, current.call))
       } catch (thrown) {
         throw await failed(current, thrown)
       }
@@ -160,7 +162,8 @@ function implementationOf(method: ApiMethod) {
     const current = currentOf(context)
     try {
       const messages = method.invoke(request, current.call) as AsyncIterable<unknown>
-      yield* untilAborted(messages, current.call.options.signal)
+      const { signal } = current.call.options
+      for await (const message of untilAborted(messages, signal)) yield method.toWire(message)
     } catch (thrown) {
       throw await failed(current, thrown)
     }

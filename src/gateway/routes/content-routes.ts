@@ -10,10 +10,10 @@
  */
 import { DpsError } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
-import { publishEventToJson } from '../../contract/index.js'
+import { answerToJson, PublishEventSchema } from '../../contract/index.js'
 import type { PublishOptions } from '../../ingest/index.js'
 import type { ApiCall } from '../api/api-call.js'
-import { chunkerFromWire, publishEventToWire } from '../api/codec.js'
+import { chunkerFromWire, eventToWire } from '../api/codec.js'
 import type { HttpCall } from '../http/http.js'
 import type { ContentFiles } from '../services.js'
 import { allowOnly, type ByteTransfer, flag, parseCount, segments } from './byte-transfer.js'
@@ -90,7 +90,7 @@ async function upload(
     call,
     progressHz,
     (source) => files.publishStream(source, options, call.options),
-    (event) => publishEventToJson(publishEventToWire(event)),
+    (event) => answerToJson(PublishEventSchema, eventToWire(event)),
   )
 }
 

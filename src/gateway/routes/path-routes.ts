@@ -15,12 +15,11 @@
  */
 import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
-import { putEventToJson } from '../../contract/index.js'
+import { answerToJson, PutEventSchema } from '../../contract/index.js'
 import type { PutEvent, PutOptions } from '../../drive/index.js'
 import { mayUse } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
-import { chunkerFromWire } from '../api/codec.js'
-import { putEventToWire } from '../api/namespace-codec.js'
+import { chunkerFromWire, eventToWire } from '../api/codec.js'
 import { type HttpCall, matchesEtag, sendError } from '../http/http.js'
 import type { NamespaceFiles } from '../services.js'
 import { allowOnly, type ByteTransfer, flag, parseCount, segments } from './byte-transfer.js'
@@ -141,7 +140,8 @@ async function put(
     call,
     progressHz,
     (source) => namespace.putStream(source, target, options, call.options),
-    (event) => putEventToJson(putEventToWire(call.scope ? withoutDeduplication(event) : event)),
+    (event) =>
+      answerToJson(PutEventSchema, eventToWire(call.scope ? withoutDeduplication(event) : event)),
   )
 }
 

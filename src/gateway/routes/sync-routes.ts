@@ -3,7 +3,7 @@
  * one file of any size. Its bytes travel as plain HTTP, as those of a put do.
  */
 import { DpsError } from '../../base/index.js'
-import { appliedChangesToJson, decodeParts } from '../../contract/index.js'
+import { ApplyChangesResponseSchema, answerToJson, decodeParts } from '../../contract/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { appliedToWire } from '../api/sync-service.js'
 import { endEarly, type HttpCall } from '../http/http.js'
@@ -69,7 +69,7 @@ async function upload(
   const applied = await transfer.withBody(http, (body) =>
     namespace.sync.upload(change, decodeParts(body), options),
   )
-  const json = appliedChangesToJson(await appliedToWire(applied, call))
+  const json = answerToJson(ApplyChangesResponseSchema, await appliedToWire(applied, call))
   // The call may have been answered with an error meanwhile.
   call.options.signal.throwIfAborted()
   response.setHeader('content-type', 'application/json')

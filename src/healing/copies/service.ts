@@ -2,6 +2,7 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import {
+  type ClusterMember,
   coldHealthOf,
   coldStateOf,
   copiesCount,
@@ -61,8 +62,8 @@ export interface NodeOverview {
   peerId: string
   name: string
   zone: string
-  state: string
-  role: string
+  state: ClusterMember['state'] | 'draining'
+  role: ClusterMember['role']
   kind: NodeKind
   /** These three are undefined until the node has reported. */
   capacityBytes: number | undefined

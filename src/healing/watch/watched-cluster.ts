@@ -83,7 +83,7 @@ export interface WatchedNode extends NodeOverview {
 export interface WatchedDisk {
   id: string
   path: string
-  state: string
+  state: 'ok' | 'full' | 'failing' | 'missing' | 'retiring'
   usedBytes: number
   freeBytes: number
   leftBytes: number
@@ -127,7 +127,8 @@ export function machineOf(report: NodeReport | undefined, nowMs: number): Machin
   return {
     version,
     startedMs: Math.round(startedMs / START_STEP_MS) * START_STEP_MS,
-    disks: disks.map((disk) => ({ ...disk, freeBytes: disk.leftBytes })),
+    // Members report the state of a disk as text.
+    disks: disks.map((disk) => ({ ...disk, freeBytes: disk.leftBytes }) as WatchedDisk),
     links: links.map(({ peerId, latencyUs }) => ({ peerId, latencyMs: rounded(latencyUs / 1000) })),
     clientInRate: rounded(rates.clientInRate),
     clientOutRate: rounded(rates.clientOutRate),

@@ -249,7 +249,7 @@ export class Cluster implements Part {
   }
 
   /** For the node's own status. Sends no requests. */
-  brief(): { id: string; leader: string | undefined; role: string; mode: string } {
+  brief(): { id: string; leader: string | undefined; role: ClusterStatus['role']; mode: string } {
     const { current, leader } = this.#membership
     return {
       id: current.clusterId,

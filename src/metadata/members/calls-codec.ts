@@ -484,8 +484,8 @@ function someAddrs(addrs: readonly string[]): string[] {
   return addrs.filter((addr) => addr.length <= MEMBER_ADDR_CHARS_MAX).slice(0, MEMBER_ADDRS_MAX)
 }
 
-/** Parses a kind of node. The empty text means `full-time`. @throws INVALID_ARGUMENT for an unknown kind */
-export function kindOf(text: string): NodeKind {
+/** @throws INVALID_ARGUMENT for a text that is no kind of node. Empty means full-time. */
+function kindOf(text: string): NodeKind {
   const kind = NODE_KINDS.find((each) => each === (text || 'full-time'))
   if (kind === undefined)
     throw bad(`a node is ${NODE_KINDS.join(', ')}, not ${JSON.stringify(text)}`)

@@ -29,7 +29,6 @@ export {
   encodeStandingRequest,
   encodeToken,
   type JoinApplication,
-  kindOf,
   type MachineReport,
   type MemberAddress,
   type NodeReport,

@@ -3,9 +3,6 @@
 /** Each role may do everything that the roles before it may do. */
 export const ROLES = ['reader', 'writer', 'admin'] as const
 
-/** The kinds of links: with `view` guests read files, with `drop` they add files. */
-export const SHARE_KINDS = ['view', 'drop'] as const
-
 export interface CertificateAuthority {
   name: string
   /** DER. */

@@ -23,7 +23,7 @@ export interface TaskOptions extends VaultTaskRequest {
 }
 
 export interface VaultActivity {
-  task: string
+  task: VaultTask
   doneBytes: number
 }
 

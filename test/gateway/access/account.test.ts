@@ -54,7 +54,8 @@ test('a read-only token changes nothing, and a weak token reaches only what it h
   const peer = await startPeer('a')
   await addMira(peer)
   const mira = await browserAt(peer)
-  const link = (await mira.call('CreateToken', { share: 'view', paths: ['/a/b'] })).token.id
+  const link = (await mira.call('CreateToken', { share: 'SHARE_KIND_VIEW', paths: ['/a/b'] })).token
+    .id
   const tokenWith = async (rights: object) => {
     const { secret, token } = await mira.call('CreateToken', rights)
     return { id: token.id as string, client: clientOf(peer, secret) }
@@ -127,7 +128,7 @@ test('logins and passwords end on every node, with their running calls', async (
   for (const id of ['AAAA', 'BBBB']) await here.call('AddPasskey', { id, publicKey })
   await here.call('RemovePasskey', { id: 'AAAA' })
   expect((await here.call('ShowAccount')).passkeys).toEqual([
-    { id: 'BBBB', name: 'Firefox on Linux', createdAtMs: expect.any(Number) },
+    { id: 'BBBB', name: 'Firefox on Linux', createdAtMs: expect.stringMatching(/^\d{13}$/) },
   ])
 
   const { secret } = await other.call('CreateToken')

@@ -64,24 +64,28 @@ test('a new user gets neither the changes, open files, locks nor uploads of a re
   const first = await addUser('mira')
   await save(first.program, '/a')
   await save(await first.addLaptop(), '/b')
-  const { handle } = await first.call('EditService/OpenRead', { path: '/a' })
+  const { handle } = (await first.call('EditService/OpenRead', { path: '/a' })).opened
   await first.send('MKCOL', upload, { destination: '/remote.php/dav/files/mira/c' })
   const foundBy = async ({ call, send }: typeof first) => [
-    (await call('EditService/StatFile', { handle })).path,
+    (await call('EditService/StatFile', { handle })).file?.path,
     (await send('PROPFIND', upload, { depth: '1' })).status,
   ]
   expect(await foundBy(first)).toEqual(['/a', 207])
 
   const lockBy = async ({ call }: typeof first) => {
-    const { handle } = await call('EditService/OpenWrite', { path: '/a' })
-    return await call('EditService/LockFile', { handle, owner: 'editor', exclusive: true })
+    const { handle } = (await call('EditService/OpenWrite', { path: '/a' })).opened
+    const lock = { handle, owner: 'editor', exclusive: true }
+    return (await call('EditService/LockFile', { lock })).outcome
   }
-  expect(await lockBy(first)).toMatchObject({ state: 'held' })
+  expect(await lockBy(first)).toMatchObject({ state: 'LOCK_STATE_HELD' })
 
   await owner.access.removeUser({ name: 'mira' })
   const second = await addUser('mira')
   expect(await foundBy(second)).toEqual([undefined, 404])
-  expect(await lockBy(second)).toMatchObject({ state: 'refused', conflict: { owner: 'editor' } })
+  expect(await lockBy(second)).toMatchObject({
+    state: 'LOCK_STATE_REFUSED',
+    conflict: { owner: 'editor' },
+  })
   await expect(undo(second.program)).rejects.toThrow('no change of this user')
   await expect(undo(await second.addLaptop())).rejects.toThrow('no change of this device')
 })

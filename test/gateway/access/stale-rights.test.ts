@@ -2,6 +2,7 @@
 import { Readable } from 'node:stream'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'
+import type { Role, ShareKind, SyncChangeKind } from '../../../src/contract/index.js'
 import { newToken } from '../../../src/gateway/access/principals.js'
 import { type Caller, type Command, MetadataClient, placeOf } from '../../../src/metadata/index.js'
 import { type LocalPeer, startPeer } from '../../support/nodes.js'
@@ -109,7 +110,7 @@ describe('a folder that is moved away', () => {
   })
 
   type Writer = Awaited<ReturnType<typeof writer>>
-  async function sync({ client, own }: Writer, change: { kind: string; to?: string }) {
+  async function sync({ client, own }: Writer, change: { kind: SyncChangeKind; to?: string }) {
     const stat = async (path: string) => (await client.namespace.statPath({ path })).entry!
     const [{ id }, { path, version }] = [await stat(`${own}/in`), await stat(`${own}/in/file`)]
     const changes = [{ ...change, path, version, parentId: id, toParentId: id }]
@@ -214,7 +215,8 @@ describe('a link', () => {
 
   test('is for the folder that was shared, and not for the next one with its name', async () => {
     const { own, theirs, moveOut } = await writer()
-    const link = (share: string, path: string) => owner.access.createToken({ share, paths: [path] })
+    const link = (share: ShareKind, path: string) =>
+      owner.access.createToken({ share, paths: [path] })
     const [view, drop, file] = [
       await link('view', `${own}/in`),
       await link('drop', `${own}/in`),
@@ -401,7 +403,7 @@ describe('the state machine', () => {
     const root = new S3Client(await owner.s3.createKey({}))
     await root.send('PUT', '/vault', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
     await root.send('PUT', '/vault/key', { body: 'locked' })
-    const as = async (role: string) => {
+    const as = async (role: Role) => {
       const { token } = await owner.access.createToken({ role })
       return { caller: callerWith(token!.id) }
     }
@@ -454,10 +456,10 @@ test('every protocol names its caller in the commands that change entries', asyn
   await client.edit.unlinkPath({ path: `${own}/b` })
   await client.history.restoreHistory({ height, path: `${own}/in`, target: `${own}/back` })
   const parentId = (await client.namespace.statPath({ path: own })).entry!.id
-  const change = { kind: 'file', path: `${own}/synced`, parentId, version: 0 }
+  const change = { kind: 'file', path: `${own}/synced`, parentId, version: 0 } as const
   const [synced] = (await client.uploadChange({ change }, Readable.from([Buffer.from('s')])))
     .outcomes
-  const chmod = { ...change, kind: 'attributes', version: synced!.version, mode: 0o600 }
+  const chmod = { ...change, kind: 'attributes', version: synced!.version, mode: 0o600 } as const
   await client.sync.applyChanges({ changes: [chmod, { ...change, path: `${own}/small` }] })
   const dav = (method: string, at: string, init: RequestInit = {}) =>
     send('', method, `/dav${own}/${at}`, {

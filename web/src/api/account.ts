@@ -24,7 +24,7 @@ export function changePassword(change: Question<'AccessService/ChangePassword'>)
 }
 
 export const endLogin = (id: string) => call('AccessService/EndLogin', { id })
-export const removePasskey = (id: string) => call('AccessService/RemovePasskey', { id })
+export const removePasskey = (id: Uint8Array) => call('AccessService/RemovePasskey', { id })
 export const removeToken = (id: string) => call('AccessService/RemoveToken', { id })
 export const endTokensOf = (name: string) =>
   call('AccessService/SetUser', { name, endTokens: true })

@@ -1,5 +1,5 @@
 /** The API calls for files, folders, and the state of the node. */
-import type { Answer, Narrowed } from './messages'
+import type { Answer } from './messages'
 import { call, stream } from './rpc'
 
 export interface Entry {
@@ -45,8 +45,8 @@ type WireEntry = Answer<'NamespaceService/ListPath'>['entries'][number]
 
 function entryOf(wire: WireEntry): Entry {
   const { path, name, sizeBytes, sizeIsPartial, version, cid, entries } = wire
-  const kind = wire.kind as Entry['kind']
-  const changedAt = Number(BigInt(wire.mtimeNs) / 1_000_000n)
+  const kind = wire.kind || 'file'
+  const changedAt = Number(wire.mtimeNs / 1_000_000n)
   return { path, name, kind, sizeBytes, sizeIsPartial, changedAt, version, cid, entries }
 }
 
@@ -168,17 +168,11 @@ export function copyPath(from: string, to: string, { replace = false } = {}): Pr
   return call('NamespaceService/Copy', { from, to, exactly: true, ...version })
 }
 
-type WireChanges = Answer<'NamespaceService/FollowChanges'>
-
-export type Change = Narrowed<
-  WireChanges['changes'][number],
-  { kind: 'added' | 'changed' | 'removed' | 'moved' }
->
-
-export type Changes = Narrowed<WireChanges, { changes: Change[] }>
+export type Changes = Answer<'NamespaceService/FollowChanges'>
+export type Change = Changes['changes'][number]
 
 export function followChanges(options: Options): AsyncGenerator<Changes> {
-  return stream('NamespaceService/FollowChanges', {}, options) as AsyncGenerator<Changes>
+  return stream('NamespaceService/FollowChanges', {}, options)
 }
 
 export type Status = Answer<'NodeService/Status'>
@@ -211,8 +205,8 @@ export async function removeInvitation(id: string): Promise<void> {
 }
 
 /** When the file was changed on this machine, in nanoseconds since the epoch. */
-export function mtimeNsOf(file: File): string {
-  return `${BigInt(file.lastModified) * 1_000_000n}`
+export function mtimeNsOf(file: File): bigint {
+  return BigInt(file.lastModified) * 1_000_000n
 }
 
 /** Address of a file's bytes. */

@@ -35,7 +35,7 @@ export async function changesSince(height: number, options: Options): Promise<Ch
   const found: Change[] = []
   const message = { before: height }
   const pages = stream('HistoryService/DiffBlocks', message, options)
-  for await (const { changes } of pages) found.push(...(changes as Change[]))
+  for await (const { changes } of pages) found.push(...changes)
   return found
 }
 
@@ -59,9 +59,9 @@ export interface HistoryCheck {
 export async function verifyHistory(): Promise<HistoryCheck> {
   const damaged: HistoryCheck['damaged'] = []
   let blocks = 0
-  for await (const event of stream('HistoryService/VerifyHistory', {})) {
-    if (event.damaged) damaged.push(event.damaged)
-    if (event.summary) blocks = event.summary.blocks
+  for await (const { event } of stream('HistoryService/VerifyHistory', {})) {
+    if (event.case === 'damaged') damaged.push(event.value)
+    if (event.case === 'summary') blocks = event.value.blocks
   }
   return { blocks, damaged }
 }

@@ -1,30 +1,18 @@
 /** The state of the whole cluster, as the node sends it to dashboards. */
-import type { Answer, Narrowed, Question } from './messages'
+import type { Answer, Question } from './messages'
 import { call, stream } from './rpc'
 
-type Watched = Answer<'MonitorService/WatchCluster'>
-type WatchedCluster = NonNullable<Watched['cluster']>
-
-export type Alert = Narrowed<WatchedCluster['alerts'][number], { level: 'warning' | 'critical' }>
-export type ClusterState = Narrowed<WatchedCluster, { alerts: Alert[] }>
+export type ClusterChanges = Answer<'MonitorService/WatchCluster'>
+export type ClusterState = NonNullable<ClusterChanges['cluster']>
+export type Alert = ClusterState['alerts'][number]
 export type ClusterFiles = NonNullable<ClusterState['files']>
-
-export type NodeState = Narrowed<
-  Watched['nodes'][number],
-  {
-    kind: 'full-time' | 'part-time' | 'witness'
-    state: 'online' | 'suspect' | 'offline' | 'joining' | 'draining' | 'leaving'
-    role: 'voter' | 'learner'
-  }
->
+export type NodeState = ClusterChanges['nodes'][number]
 export type DiskState = NodeState['disks'][number]
 export type SpaceUse = NonNullable<NodeState['space']>
 
-export type ClusterChanges = Narrowed<Watched, { cluster?: ClusterState; nodes: NodeState[] }>
-
 /** Sends everything first, and then whatever has changed. @throws ApiError */
 export function watchCluster(options: { signal: AbortSignal }) {
-  return stream('MonitorService/WatchCluster', {}, options) as AsyncGenerator<ClusterChanges>
+  return stream('MonitorService/WatchCluster', {}, options)
 }
 
 /** The nodes and disks that are assumed to fail at the same time. */
@@ -53,10 +41,7 @@ export async function runDrill(node: string): Promise<number> {
   return (await call('MonitorService/RunDrill', { node })).untilMs
 }
 
-export type EndangeredFile = Narrowed<
-  Answer<'DurabilityService/ListEndangeredFiles'>['files'][number],
-  { state: 'lost' | 'unavailable' | 'at-risk' }
->
+export type EndangeredFile = Answer<'DurabilityService/ListEndangeredFiles'>['files'][number]
 
 const WORST_FIRST = ['lost', 'unavailable', 'at-risk']
 
@@ -68,9 +53,7 @@ export async function readEndangered(limit: number, signal: AbortSignal) {
   let total = 0
   for await (const { files, unlisted } of pages) {
     total += unlisted.reduce((sum, each) => sum + each.files, files.length)
-    worst = [...worst, ...(files as EndangeredFile[])]
-      .sort((a, b) => rank(a) - rank(b))
-      .slice(0, limit)
+    worst = [...worst, ...files].sort((a, b) => rank(a) - rank(b)).slice(0, limit)
   }
   return { worst, total }
 }

@@ -1,5 +1,6 @@
 /** The API calls that change nodes, repair files, and show how the nodes agree. */
 import type { Answer } from './messages'
+import type { NodeState } from './monitor'
 import { call, stream } from './rpc'
 
 interface Options {
@@ -31,7 +32,7 @@ export async function removeNode(peer: string, force: boolean): Promise<void> {
 export interface NodeSettings {
   name?: string
   zone?: string
-  kind?: string
+  kind?: NodeState['kind']
 }
 
 export async function setNode(node: string, changes: NodeSettings): Promise<void> {
@@ -60,11 +61,13 @@ export interface CheckProgress {
 export async function* runScrub(options: Options): AsyncGenerator<CheckProgress> {
   let progress: CheckProgress = { done: 0, damaged: 0, repaired: 0, isFinished: false }
   const events = stream('DurabilityService/RunScrub', { progressHz: 2 }, options)
-  for await (const { progress: at, damaged, summary } of events) {
-    if (at) progress = { ...progress, done: at.checked / Math.max(1, at.total) }
-    if (damaged) progress = { ...progress, damaged: progress.damaged + 1 }
-    if (summary) {
-      const { damaged, repaired } = summary
+  for await (const { event } of events) {
+    if (event.case === 'progress') {
+      progress = { ...progress, done: event.value.checked / Math.max(1, event.value.total) }
+    }
+    if (event.case === 'damaged') progress = { ...progress, damaged: progress.damaged + 1 }
+    if (event.case === 'summary') {
+      const { damaged, repaired } = event.value
       progress = { done: 1, damaged, repaired, isFinished: true }
     }
     yield progress

@@ -28,7 +28,10 @@ export async function addPasskey(user: string): Promise<void> {
   )
   const key = (credential.response as AuthenticatorAttestationResponse).getPublicKey()
   if (key === null) throw new PasskeyError('The drive can’t use this kind of passkey.')
-  await call('AccessService/AddPasskey', { id: base64(credential.rawId), publicKey: base64(key) })
+  await call('AccessService/AddPasskey', {
+    id: new Uint8Array(credential.rawId),
+    publicKey: new Uint8Array(key),
+  })
 }
 
 /** @throws PasskeyError, ApiError `unauthenticated` if the node doesn't know the passkey */

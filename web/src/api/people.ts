@@ -1,5 +1,5 @@
 /** The API calls about people, links for guests, and the audit log. */
-import type { Answer, Narrowed, Question } from './messages'
+import type { Answer, Question } from './messages'
 import { call } from './rpc'
 
 interface Options {
@@ -23,10 +23,10 @@ export async function readPerson(): Promise<Person> {
   return (await call('AccessService/WhoAmI', {})) as Person
 }
 
-export type User = Narrowed<Answer<'AccessService/ListUsers'>['users'][number], { role: Role }>
+export type User = Answer<'AccessService/ListUsers'>['users'][number]
 
 export async function listUsers(options: Options): Promise<User[]> {
-  return (await call('AccessService/ListUsers', {}, options)).users as User[]
+  return (await call('AccessService/ListUsers', {}, options)).users
 }
 
 /** The address of the drive that other people get. */
@@ -121,8 +121,8 @@ export interface LinkChange {
 /** The address stays the same. */
 export async function changeLink(id: string, change: LinkChange): Promise<Link> {
   const { canAdd, ...rest } = change
-  const message = { id, ...rest, ...(canAdd !== undefined && { share: canAdd ? 'drop' : 'view' }) }
-  return linkOf((await call('AccessService/SetLink', message)).token!)
+  const share = canAdd === undefined ? '' : canAdd ? 'drop' : 'view'
+  return linkOf((await call('AccessService/SetLink', { id, ...rest, share })).token!)
 }
 
 export async function removeLink(id: string): Promise<void> {

@@ -1,5 +1,13 @@
 /** Calls the node's API: ConnectRPC's JSON over HTTP. */
-import type { Answer, Question, StreamMethod, UnaryMethod } from './messages'
+import {
+  type Answer,
+  fromJson,
+  methodOf,
+  type Question,
+  type StreamMethod,
+  toJson,
+  type UnaryMethod,
+} from './messages'
 
 export class ApiError extends Error {
   /** One of ConnectRPC's codes, for example `not_found`. `offline` when the node doesn't answer. */
@@ -75,13 +83,14 @@ export async function call<M extends UnaryMethod>(
   options: Options = {},
 ): Promise<Answer<M>> {
   const { signal } = options
-  const response = await request(`/dps.api.v1.${method}`, {
+  const { path, input, output } = methodOf(method)
+  const response = await request(`/${path}`, {
     method: 'POST',
     headers: headersOf('application/json', options),
-    body: JSON.stringify(message),
+    body: JSON.stringify(toJson(input, message)),
     signal: signal ?? null,
   })
-  return await response.json()
+  return fromJson(output, await response.json()) as Answer<M>
 }
 
 /** A message begins with a byte of flags and its length. The last one has this flag. */
@@ -95,11 +104,12 @@ export async function* stream<M extends StreamMethod>(
   options: Options = {},
 ): AsyncGenerator<Answer<M>> {
   const { signal } = options
-  const body = new TextEncoder().encode(JSON.stringify(message))
+  const { path, input, output } = methodOf(method)
+  const body = new TextEncoder().encode(JSON.stringify(toJson(input, message)))
   const framed = new Uint8Array(HEADER_BYTES + body.length)
   new DataView(framed.buffer).setUint32(1, body.length)
   framed.set(body, HEADER_BYTES)
-  const response = await request(`/dps.api.v1.${method}`, {
+  const response = await request(`/${path}`, {
     method: 'POST',
     headers: headersOf('application/connect+json', options),
     body: framed,
@@ -107,7 +117,7 @@ export async function* stream<M extends StreamMethod>(
   })
   for await (const { flags, text } of frames(response.body!, signal)) {
     const value = JSON.parse(text)
-    if ((flags & END_FLAG) === 0) yield value
+    if ((flags & END_FLAG) === 0) yield fromJson(output, value) as Answer<M>
     else if (value.error) throw errorOf(value, 'unknown')
   }
 }

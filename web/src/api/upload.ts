@@ -26,7 +26,7 @@ export async function uploadFile(
   options: UploadOptions,
 ): Promise<boolean> {
   if (file.size >= RESUMABLE_BYTES) return uploadResumable(file, path, options)
-  const query = new URLSearchParams({ mtimeNs: mtimeNsOf(file) })
+  const query = new URLSearchParams({ mtimeNs: `${mtimeNsOf(file)}` })
   if (!options.replace) query.set('version', '0')
   await send('PUT', `${fileUrl(path)}?${query}`, file, {}, options)
   return false
@@ -91,7 +91,11 @@ async function exists(path: string, signal: AbortSignal): Promise<boolean> {
 
 /** @returns the address of the new upload */
 async function begin(file: File, path: string, options: UploadOptions): Promise<string> {
-  const metadata = { path, mtimeNs: mtimeNsOf(file), ...(!options.replace && { version: '0' }) }
+  const metadata = {
+    path,
+    mtimeNs: `${mtimeNsOf(file)}`,
+    ...(!options.replace && { version: '0' }),
+  }
   const response = await request('/v1/uploads', {
     method: 'POST',
     headers: {

@@ -21,8 +21,8 @@ export interface PastVersion {
 
 function versionOf(wire: Answer<'VersionsService/ListVersions'>['versions'][number]): PastVersion {
   const { number, path, sizeBytes, cid, endedAtMs: endedAt, keptUntilMs: keptUntil } = wire
-  const kind = wire.kind as PastVersion['kind']
-  const changedAt = Number(BigInt(wire.mtimeNs) / 1_000_000n)
+  const kind = wire.kind || 'file'
+  const changedAt = Number(wire.mtimeNs / 1_000_000n)
   const putBy = { actor: wire.putActor, node: wire.putBy }
   const endedBy = { actor: wire.endedActor, node: wire.endedBy }
   return { number, path, kind, sizeBytes, cid, changedAt, putBy, endedAt, keptUntil, endedBy }

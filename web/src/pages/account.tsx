@@ -159,7 +159,7 @@ function Passkeys({ user, account, after }: { user: string; account: AccountFact
       <ul className="two-lines">
         {account.passkeys.map(({ id, name, createdAtMs }) => (
           <Line
-            key={id}
+            key={id.join()}
             icon="key"
             name={name}
             timeMs={createdAtMs}

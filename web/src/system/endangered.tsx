@@ -6,7 +6,12 @@ import { formatBytes, plural } from '../ui/format'
 
 const SHOWN_MAX = 8
 const READ_EVERY_MS = 5 * 60_000
-const STATES = { lost: 'Lost', unavailable: 'Unavailable', 'at-risk': 'No copy to spare' }
+const STATES = {
+  '': 'Unknown',
+  lost: 'Lost',
+  unavailable: 'Unavailable',
+  'at-risk': 'No copy to spare',
+}
 
 /** The node reads the whole namespace for this list. It is read again when `situation` changes. */
 export function Endangered({ situation }: { situation: string }) {

@@ -21,7 +21,7 @@ export function NodeCard({ node, isLeader }: { node: NodeState; isLeader: boolea
   return (
     <a className="panel node" href={`#system/nodes/${node.peerId}`} data-away={!!absence}>
       <header>
-        <Icon name={ICONS[kind]} />
+        <Icon name={ICONS[kind || 'full-time']} />
         <b className="cut">{titleOf(node)}</b>
         <NodeTags node={node} isLeader={isLeader} />
         <span className="grow" />

@@ -9,7 +9,7 @@ const KINDS = [
   ['full-time', 'always on, stores files'],
   ['part-time', 'often off, stores extra copies'],
   ['witness', 'votes, stores nothing'],
-]
+] as const
 
 export function NodeSettingsForm({ node }: { node: NodeState }) {
   const { name, zone, kind } = node
@@ -42,7 +42,9 @@ export function NodeSettingsForm({ node }: { node: NodeState }) {
           <span className="caption">Task</span>
           <select
             defaultValue={kind}
-            onChange={({ target }) => setChanges({ ...changes, kind: target.value })}
+            onChange={({ target }) =>
+              setChanges({ ...changes, kind: KINDS[target.selectedIndex]![0] })
+            }
           >
             {KINDS.map(([value, title]) => (
               <option key={value} value={value}>

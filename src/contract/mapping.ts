@@ -1,0 +1,87 @@
+/**
+ * Converts between messages as `@bufbuild/protobuf` has them (bigints, numbers of enums, wrappers) and as all other
+ * code has them (numbers, strings, the message inside). The schema drives it, so no method needs code of its own.
+ */
+import { DpsError } from '../base/index.js'
+import {
+  type ApiField,
+  type ApiMessage,
+  fieldsOf,
+  snakeCase,
+  unwrapped,
+  wrapped,
+} from './schema-codec.js'
+
+/** Converts an answer. It never fails for a number: timers, means and estimates are rounded into the range of their field. */
+export function toWire(type: string, message: object = {}): ApiMessage {
+  return mapped(type, wrapped(type, message), valueToWire)
+}
+
+/** Converts a request. @throws INVALID_ARGUMENT for an integer that is no exact number, and an unknown value of an enum */
+export function fromWire(type: string, message: object): ApiMessage {
+  return unwrapped(type, mapped(type, message as ApiMessage, valueFromWire))
+}
+
+type Convert = (field: ApiField, value: unknown) => unknown
+
+function mapped(type: string, source: ApiMessage, convert: Convert): ApiMessage {
+  const message: ApiMessage = { $typeName: `dps.api.v1.${type}` }
+  const one = (field: ApiField, value: unknown) =>
+    field.isMessage ? mapped(field.type, value as ApiMessage, convert) : convert(field, value)
+  for (const field of fieldsOf(type)) {
+    const { name, oneof } = field
+    const value = source[oneof ?? name] ?? field.fallback
+    if (oneof !== undefined) {
+      const chosen = value as ApiMessage | undefined
+      if (chosen?.case === name) message[oneof] = { case: name, value: one(field, chosen.value) }
+      else message[oneof] ??= { case: undefined }
+    } else if (field.isList) {
+      message[name] = ((value ?? []) as unknown[]).map((item) => one(field, item))
+    } else if (value !== undefined) message[name] = one(field, value)
+  }
+  return message
+}
+
+function valueToWire({ type, range, values }: ApiField, value: unknown): unknown {
+  if (values) return Math.max(0, values.indexOf(value as string))
+  if (range === undefined) return value
+  const whole = Math.min(Math.max(Math.round(value as number) || 0, range[0]), range[1])
+  return type === 'uint64' || type === 'sint64' ? BigInt(whole) : whole
+}
+
+function valueFromWire(field: ApiField, value: unknown): unknown {
+  if (field.values) return field.values[value as number] ?? refuse(field, value)
+  return field.range ? checkedInteger(field, value) : value
+}
+
+/** Returns the number that is sent for an integer or an enum. @throws INVALID_ARGUMENT */
+export function checkedInteger(field: ApiField, value: unknown): number {
+  const number = field.values?.indexOf(value as string) ?? Number(value)
+  const [min, max] = field.range ?? [0, number]
+  return Number.isInteger(number) && number >= min && number <= max ? number : refuse(field, value)
+}
+
+/**
+ * Refuses unknown names of enum values in a request. The parser of JSON would drop them like unknown fields, and
+ * `"role": "reader"` would then create a token with all rights of the caller.
+ *
+ * @throws INVALID_ARGUMENT
+ */
+export function checkJsonEnums(type: string, json: unknown): void {
+  for (const field of fieldsOf(type).filter(({ isMessage, values }) => isMessage || values)) {
+    const given = [field.name, snakeCase(field.name)].map((name) => Object(json)[name] ?? [])
+    for (const value of new Set(given.flat())) {
+      if (field.isMessage) checkJsonEnums(field.type, value)
+      else if (typeof value === 'string' && !field.jsonValues!.includes(value))
+        refuse(field, value, field.jsonValues)
+    }
+  }
+}
+
+function refuse(field: ApiField, value: unknown, values = field.values): never {
+  const shown = typeof value === 'string' ? JSON.stringify(value.slice(0, 40)) : value
+  const wanted = values
+    ? `one of: ${values.slice(1).join(', ')}`
+    : `a whole number from ${field.range!.join(' to ')}`
+  throw new DpsError('INVALID_ARGUMENT', `${snakeCase(field.name)}: ${shown} is not ${wanted}`)
+}
