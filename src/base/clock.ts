@@ -20,13 +20,18 @@ export function confirmedNow(clock: Pick<Clock, 'now' | 'confirmedNow'>, sinceMs
   return clock.confirmedNow?.(sinceMs) ?? clock.now()
 }
 
+/** For parts that only measure durations. */
+export type MonotonicClock = Pick<Clock, 'monotonicMs'>
+/** For parts that only need the date. */
+export type WallClock = Pick<Clock, 'now'>
+
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonicMs: () => performance.now(),
 }
 
 /** The time in nanoseconds since the epoch, as files have it. */
-export function nowNs(clock: Pick<Clock, 'now'> = systemClock): bigint {
+export function nowNs(clock: WallClock = systemClock): bigint {
   return BigInt(Math.floor(clock.now())) * 1_000_000n
 }
 
@@ -87,10 +92,7 @@ export const systemTime = { clock: systemClock, timers: systemTimers }
  * A monotonic clock that leaves out most of the time in which the process was paused or its machine suspended. It must
  * be read regularly: of the time between two readings, at most `gapMsMax` count.
  */
-export function withoutPauses(
-  clock: Pick<Clock, 'monotonicMs'>,
-  gapMsMax: number,
-): Pick<Clock, 'monotonicMs'> {
+export function withoutPauses(clock: MonotonicClock, gapMsMax: number): MonotonicClock {
   let readMs = clock.monotonicMs()
   let totalMs = 0
   return {

@@ -1,11 +1,11 @@
 import { setMaxListeners } from 'node:events'
 import { type AbortOptions, childController } from './abort.js'
-import { type Clock, systemTime, TIMER_MS_MAX, type Timers } from './clock.js'
+import { type MonotonicClock, systemTime, TIMER_MS_MAX, type Timers } from './clock.js'
 import { DpsError } from './errors.js'
 
 export interface DeadlineOptions extends AbortOptions {
   /** @default the system's */
-  time?: { clock: Pick<Clock, 'monotonicMs'>; timers: Pick<Timers, 'after'> }
+  time?: { clock: MonotonicClock; timers: Pick<Timers, 'after'> }
 }
 
 /** Limits the time of a call, over all its attempts. It also passes when its signal aborts. Must be cleared at the end. */

@@ -2,7 +2,7 @@
  * Lets the disks of an idle node sleep. Regular work that needs a disk, but that nobody waits for, is done at the same
  * few times a day. See docs/decisions/0103-idle-nodes-rest.md.
  */
-import { type Clock, HOUR_MS } from './clock.js'
+import { HOUR_MS, type MonotonicClock } from './clock.js'
 
 /**
  * Time between two wake-ups of an idle disk. Drives are rated for some 50,000 starts; four a day stay far below that.
@@ -10,7 +10,7 @@ import { type Clock, HOUR_MS } from './clock.js'
 export const DISK_REST_MS = 6 * HOUR_MS
 
 /** Milliseconds until the monotonic clock reaches the next multiple of `everyMs`. Timers that use this fire together. */
-export function untilMultipleOf(everyMs: number, clock: Pick<Clock, 'monotonicMs'>): number {
+export function untilMultipleOf(everyMs: number, clock: MonotonicClock): number {
   // Rounded up, so that a timer doesn't fire just before that time.
   return Math.ceil(everyMs - (clock.monotonicMs() % everyMs)) + 1
 }
@@ -18,7 +18,7 @@ export function untilMultipleOf(everyMs: number, clock: Pick<Clock, 'monotonicMs
 /** Whether the monotonic clock has reached a multiple of `everyMs` since `sinceMs`. */
 export function hasPassedMultipleOf(
   everyMs: number,
-  clock: Pick<Clock, 'monotonicMs'>,
+  clock: MonotonicClock,
   sinceMs: number,
 ): boolean {
   return Math.floor(clock.monotonicMs() / everyMs) > Math.floor(sinceMs / everyMs)
@@ -29,13 +29,13 @@ export function hasPassedMultipleOf(
  * writes anyway, and otherwise every {@link DISK_REST_MS}.
  */
 export class SaveSchedule {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   readonly #everyMs: number
   #savedMs: number
   #changes: number | undefined
 
   /** @param everyMs time between two saves on a node that writes */
-  constructor(clock: Pick<Clock, 'monotonicMs'>, everyMs: number) {
+  constructor(clock: MonotonicClock, everyMs: number) {
     this.#clock = clock
     this.#everyMs = everyMs
     this.#savedMs = clock.monotonicMs()

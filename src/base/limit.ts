@@ -24,7 +24,7 @@ export class Limit {
 }
 
 /** Runs the work for all items, `max` at a time. Rejects with the first error when all have ended. */
-export async function atOnce<T>(
+export async function forEachConcurrently<T>(
   max: number,
   items: readonly T[],
   work: (item: T) => Promise<void>,

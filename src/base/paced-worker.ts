@@ -1,5 +1,5 @@
 import type { AbortOptions } from './abort.js'
-import { type Clock, TIMER_MS_MAX, type Timers } from './clock.js'
+import { type MonotonicClock, TIMER_MS_MAX, type Timers } from './clock.js'
 import { untilMultipleOf } from './disk-rest.js'
 import { DpsError, toDpsError } from './errors.js'
 import { withoutSecrets } from './secrets.js'
@@ -14,7 +14,7 @@ import type { WorkerRegistry, WorkerState, WorkerStatus } from './worker-registr
 export type Step = (signal: AbortSignal) => Promise<number | undefined>
 
 export interface PacedWorkerComponents {
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: MonotonicClock
   timers: Pick<Timers, 'after'>
   /** The log of the node, or a child of it. It leads to the registry of this node's workers. */
   log: { readonly workers?: WorkerRegistry }

@@ -11,7 +11,7 @@ import {
   NOTICE_EVERY_MS,
   type NodeNotice,
 } from '../contract/index.js'
-import { messagesOf, type PeerLine, type StreamMessages } from '../network/index.js'
+import { messagesOf, type PeerConnection, type StreamMessages } from '../network/index.js'
 
 const NOTICE_BYTES_MAX = 512 * 1024
 /**
@@ -23,14 +23,14 @@ const LOOK_MS = NOTICE_EVERY_MS
 
 export interface SessionRoute {
   node: KnownNode
-  line: PeerLine
+  line: PeerConnection
   /** The member that passes on the connection. */
   relay?: NodeSession | undefined
 }
 
 /** Sends a request, and returns the first notice. */
 export async function ask(
-  line: PeerLine,
+  line: PeerConnection,
   hello: DeviceHello,
   signal: AbortSignal,
 ): Promise<{ notice: NodeNotice; messages: StreamMessages }> {
@@ -41,7 +41,7 @@ export async function ask(
 
 export class NodeSession {
   readonly node: KnownNode
-  readonly line: PeerLine
+  readonly line: PeerConnection
   readonly relay: NodeSession | undefined
   /** The latest one. Its `nodes` are never empty. */
   notice: NodeNotice

@@ -30,12 +30,7 @@ export { ContentHasher, hashOf } from './namespace/content-hasher.js'
 export { Namespace } from './namespace/namespace.js'
 export type { UploadedChunk } from './namespace/part-folders.js'
 export { checkRoom, GarbageBudget, Quotas, type Room } from './namespace/quotas.js'
-export type {
-  NewUpload,
-  ResumableUploads,
-  UploadChecksum,
-  UploadState,
-} from './namespace/resumable-uploads.js'
+export type * from './namespace/resumable-uploads.js'
 export * from './namespace/types.js'
 export type { Handle } from './open/handles.js'
 export { OpenFiles } from './open/open-files.js'

@@ -66,7 +66,7 @@ export interface ChunkServerInit {
 const RETRIEVE_BYTES_GUESS = 256 * 1024
 /** Number of `store` requests whose bytes are hashed and written at the same time. */
 const SLABS = 8
-const PATIENCE_MS_MAX = 50
+const SYNC_DELAY_MS_MAX = 50
 /** Up to this size, somebody waits for each message of a transaction. */
 const SMALL_TRANSACTION_BYTES = 5 * 2 ** 20
 
@@ -241,8 +241,8 @@ export class ChunkServer implements Part {
     }
     if (!request.syncLater) {
       // One barrier for several messages of a large transaction. It delays the end of a transaction by a millisecond for each MiB.
-      const patienceMs = isSmall ? 0 : Math.min(PATIENCE_MS_MAX, transactionBytes / 2 ** 20)
-      await store.barrier({ signal, patienceMs })
+      const maxDelayMs = isSmall ? 0 : Math.min(SYNC_DELAY_MS_MAX, transactionBytes / 2 ** 20)
+      await store.barrier({ signal, maxDelayMs })
     }
     this.#countBytes('in', sizeBytes)
     // A user of the other node waits for this.

@@ -27,8 +27,8 @@ import type {
   CopiesCheck,
   CopiesService,
   Drains,
+  FailureScenario,
   Failures,
-  ImaginedFailure,
   KeptFolders,
   Monitor,
   Move,
@@ -249,7 +249,7 @@ export interface ClusterMonitor
   moves(): Move[]
   /** The samples of the last `rangeMs`. */
   samples(rangeMs: number): ReturnType<Monitor['readSamples']>
-  whatIf(failure: ImaginedFailure, options?: CallOptions): Promise<ReturnType<Failures['imagine']>>
+  whatIf(failure: FailureScenario, options?: CallOptions): Promise<ReturnType<Failures['simulate']>>
   /** Lets a node act as if it had failed. @param durationMs 0 is the default */
   drill(node: string, durationMs: number, call?: CallOptions): ReturnType<Failures['drill']>
 }

@@ -17,7 +17,7 @@ export interface NodeLinkInit {
    */
   connect(onStale: (since: string) => void): Promise<ApiClient | undefined>
   /** @default 30_000 */
-  patienceMs?: number
+  maxWaitMs?: number
 }
 
 export interface CallAttempt {
@@ -49,7 +49,7 @@ export class NodeLink {
     work: (client: ApiClient, attempt: CallAttempt) => Promise<T>,
     options: AbortOptions = {},
   ): Promise<T> {
-    const deadline = performance.now() + (this.#init.patienceMs ?? NODE_TIMEOUT_MS)
+    const deadline = performance.now() + (this.#init.maxWaitMs ?? NODE_TIMEOUT_MS)
     const controller = childController(this.#stopped.signal)
     const { signal } = controller
     try {

@@ -23,7 +23,7 @@ interface DialerServices extends Record<string, unknown> {
 }
 
 /** A connection to a peer that has proved its id. */
-export class PeerLine {
+export class PeerConnection {
   readonly connection: Connection
   readonly #received: { bytes: number }
 
@@ -78,16 +78,20 @@ export class Dialer {
    * @param addrs multiaddrs without the peer id
    * @throws the error of the first address
    */
-  async dial(peerId: string, addrs: readonly string[], signal: AbortSignal): Promise<PeerLine> {
+  async dial(
+    peerId: string,
+    addrs: readonly string[],
+    signal: AbortSignal,
+  ): Promise<PeerConnection> {
     const race = childController(signal)
-    const attempts: Promise<PeerLine>[] = []
+    const attempts: Promise<PeerConnection>[] = []
     let turn: Promise<unknown> = Promise.resolve()
     for (const addr of addrs) {
       const attempt = turn.then(() => this.#dialAt(peerId, addr, race.signal))
       turn = turn.then(() => Promise.race([attempt, delay(NEXT_ADDR_MS, race)])).catch(() => {})
       attempts.push(attempt)
     }
-    let winner: PeerLine | undefined
+    let winner: PeerConnection | undefined
     try {
       winner = await Promise.any(attempts)
       return winner
@@ -103,7 +107,7 @@ export class Dialer {
   }
 
   /** Connects to a member through another one, which acts as a relay. */
-  dialThrough(relay: PeerLine, peerId: string, signal: AbortSignal): Promise<PeerLine> {
+  dialThrough(relay: PeerConnection, peerId: string, signal: AbortSignal): Promise<PeerConnection> {
     return this.#open(peerId, (upgrader) => dialThrough(relay.connection, peerId, upgrader, signal))
   }
 
@@ -111,7 +115,7 @@ export class Dialer {
     await this.#libp2p.stop()
   }
 
-  async #dialAt(peerId: string, text: string, signal: AbortSignal): Promise<PeerLine> {
+  async #dialAt(peerId: string, text: string, signal: AbortSignal): Promise<PeerConnection> {
     signal.throwIfAborted()
     const addr = parseMultiaddr(withPeer(text, peerId))
     const transport = this.#libp2p.services.connector.transportFor(addr)
@@ -135,7 +139,7 @@ export class Dialer {
       return upgrader.upgradeOutbound(socket, options)
     }
     const connection = await dial(withMembers(upgrader, { upgradeOutbound }))
-    if (connection.remotePeer.toString() === peerId) return new PeerLine(connection, received)
+    if (connection.remotePeer.toString() === peerId) return new PeerConnection(connection, received)
     const error = new DpsError('UNAVAILABLE', 'another node answers at its address')
     connection.abort(error)
     throw error

@@ -12,7 +12,7 @@ import {
   LoginRevoker,
   loadApiServer,
 } from '../gateway/index.js'
-import type { ImaginedFailure } from '../healing/index.js'
+import type { FailureScenario } from '../healing/index.js'
 import { namespaceTotals, type PairStatus } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { Control } from './control.js'
@@ -130,9 +130,9 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       },
       moves: () => monitor.moves.list(),
       samples: (rangeMs: number) => monitor.readSamples(rangeMs),
-      whatIf: async (failure: ImaginedFailure, call: CallOptions = {}) => {
+      whatIf: async (failure: FailureScenario, call: CallOptions = {}) => {
         await copies.noteIfStale(call)
-        return failures.imagine(failure)
+        return failures.simulate(failure)
       },
       drill: (node: string, durationMs: number, call?: CallOptions) =>
         failures.drill(node, durationMs, call),

@@ -142,7 +142,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       cluster,
       members,
       network,
-      hasDiskTrouble: () => storage.disks.isHanging || !storage.disks.areCompared,
+      hasDiskTrouble: () => storage.disks.isHanging || !storage.disks.areLossesReported,
       own: async () => ({
         machine: await machine.report(),
         ...(await ownReport(peerId, storage, members)),
@@ -259,7 +259,7 @@ async function ownReport(
   const given = members.records.find((record) => record.peerId === peerId)?.capacityBytes
   const capacityBytes = Math.min(ownBytes, given || ownBytes)
   const freeBytes = Math.max(0, Math.min(leftBytes, capacityBytes - usedBytes))
-  const complete = storage.disks.areCompared && (await storage.references.isComplete())
+  const complete = storage.disks.areLossesReported && (await storage.references.isComplete())
   return { usedBytes, freeBytes, capacityBytes, complete }
 }
 

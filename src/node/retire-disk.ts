@@ -8,7 +8,7 @@ const MARGIN = 1.1
 
 export interface RetireDiskParts {
   disks: Pick<Disks, 'lackingBytes' | 'retire'>
-  balancer: Pick<Balancer, 'relieve'>
+  balancer: Pick<Balancer, 'moveBytesFrom'>
   collector: Pick<Collector, 'collect'>
   peerId: string
 }
@@ -22,7 +22,7 @@ export async function* retireDisk(
   const lackingBytes = await disks.lackingBytes(name)
   let relievedBytes = 0
   if (lackingBytes > 0) {
-    for await (const movedBytes of balancer.relieve(peerId, lackingBytes * MARGIN, options)) {
+    for await (const movedBytes of balancer.moveBytesFrom(peerId, lackingBytes * MARGIN, options)) {
       relievedBytes = movedBytes
       yield { path: name, movedBytes, isEmpty: false }
     }

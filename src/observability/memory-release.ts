@@ -1,8 +1,8 @@
 /** Frees the memory that a load has left, once the process is idle. See docs/decisions/0110-memory-budget.md. */
 import { runInNewContext } from 'node:vm'
 import {
-  type Clock,
   delay,
+  type MonotonicClock,
   PacedWorker,
   type Part,
   systemTime,
@@ -14,7 +14,7 @@ export interface MemoryReleaseComponents {
   /** The CPU time of the process so far, and the size of its heap and buffers. */
   usage(): { cpuMs: number; bytes: number }
   release(): Promise<void>
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: MonotonicClock
   timers: Pick<Timers, 'after'>
   log: Log
 }

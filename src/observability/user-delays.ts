@@ -2,7 +2,7 @@
  * Notices when the requests of users take longer than usual, and slows background work down meanwhile. Without such
  * requests, background work runs at full speed. See docs/decisions/0068-healing-yields-to-users.md.
  */
-import { type AbortOptions, type Clock, raceSignal, type Timers } from '../base/index.js'
+import { type AbortOptions, type MonotonicClock, raceSignal, type Timers } from '../base/index.js'
 
 /** A request is slow if it takes this many times as long as usual, and longer than people can notice. */
 const SLOW_FACTOR = 1.5
@@ -17,7 +17,7 @@ const SHARE = 0.2
 const STEP_MS_MAX = 100
 
 export interface UserDelaysComponents {
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: MonotonicClock
   timers: Pick<Timers, 'after'>
 }
 

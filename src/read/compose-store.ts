@@ -8,7 +8,7 @@ import {
   type LoadManifest,
 } from '../content/index.js'
 import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
-import { getOrDamaged } from './fetch-run.js'
+import { getIfIntact } from './fetch-run.js'
 
 /** New chunks are written together when they have this size, because each write has a fixed cost. */
 const WRITE_BYTES = 2 * 1024 * 1024
@@ -64,7 +64,7 @@ export function composeStoreOf(
     load: async (cid, where) => {
       await settled()
       if (load !== undefined) return load(cid, { ...where, signal })
-      const bytes = await getOrDamaged(store, digestOf(cid), signal)
+      const bytes = await getIfIntact(store, digestOf(cid), signal)
       if (bytes !== undefined) return bytes
       throw new DpsError('UNAVAILABLE', `${formatCid(cid)} is not stored here`)
     },

@@ -22,12 +22,12 @@ import {
   hasBytes,
   isSameFile,
   isSlice,
-  type Metadata,
   readNode,
+  type StateReader,
   segmentsOf,
   type View,
 } from '../metadata/index.js'
-import { getOrDamaged } from './fetch-run.js'
+import { getIfIntact } from './fetch-run.js'
 import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
 import type { OpenExtent, OpenExtents } from './open-extents.js'
 import { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './sliced-extent.js'
@@ -37,7 +37,7 @@ const OPEN_MAX = 4
 
 export interface ExtentSessionComponents extends SlicedExtentComponents {
   network: SlicedExtentComponents['network'] & Pick<FilesNetwork, 'whyUnreadable'>
-  metadata: Pick<Metadata, 'read'>
+  metadata: StateReader
   /** Shared by all sessions. */
   openExtents: Pick<OpenExtents, 'open'>
   isConnected(peerId: string): boolean
@@ -158,7 +158,7 @@ export class ExtentSession implements ContentSession {
       view && contentOf(view, index.fileId) && copiesCount(view, index.fileId) === 0
     if (hasNoHolder) return undefined
     const load = async (block: CID) =>
-      (await getOrDamaged(this.#components.store, digestOf(block))) ??
+      (await getIfIntact(this.#components.store, digestOf(block))) ??
       this.#session.fetch(this.#atHolders({ cid: block }, index))
     layout.index ??= readSegmentIndex(cidOfBytes(index.fileId), load).catch((error) => {
       // The next fetch tries again.

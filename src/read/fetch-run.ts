@@ -249,7 +249,7 @@ export class FetchRun {
       const cid = cidOf('chunk', digest)
       const options = { signal, lease: this.#lease }
       const [here] = isAllMissing ? [false] : await store.has([digest], options)
-      const local = here ? await getOrDamaged(store, digest, signal) : undefined
+      const local = here ? await getIfIntact(store, digest, signal) : undefined
       const bytes = local ?? (await this.#session.fetch({ cid, sizeBytes }, undefined, { signal }))
       if (local === undefined) await store.put([{ digest, kind: 'chunk', bytes }], options)
       all.push(bytes)
@@ -304,7 +304,7 @@ export class FetchRun {
     )
     const fetched = await settled(
       places.map(async ({ digest, into, offset }, i) => {
-        const local = here[i] ? await getOrDamaged(store, digest, signal) : undefined
+        const local = here[i] ? await getIfIntact(store, digest, signal) : undefined
         if (local !== undefined) copyBytes(into, local)
         else {
           const ref = { cid: cidOf('chunk', digest), sizeBytes: into.length, offset }
@@ -325,7 +325,7 @@ export class FetchRun {
 }
 
 /** Returns a stored chunk, or undefined when it is missing or damaged. */
-export async function getOrDamaged(
+export async function getIfIntact(
   store: Pick<ChunkStore, 'get'>,
   digest: Digest,
   signal?: AbortSignal,

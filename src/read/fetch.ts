@@ -13,7 +13,7 @@ import {
 import { requestIdsOf } from '../observability/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
 import { CacheWrites, NOT_CACHED, unlessFull } from './cache-writes.js'
-import { FetchRun, type FetchRunComponents, getOrDamaged } from './fetch-run.js'
+import { FetchRun, type FetchRunComponents, getIfIntact } from './fetch-run.js'
 import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
 import { longerPinNotice } from './pin-notice.js'
 import type { FetchEvent, FetchOptions } from './types.js'
@@ -173,7 +173,7 @@ export class Fetcher {
     const { store } = this.#components
     const { signal, sizeBytes, offset } = options
     const arriving = this.#arriving.get(digestKey(digestOf(cid)))
-    const here = arriving ?? (await getOrDamaged(store, digestOf(cid), signal))
+    const here = arriving ?? (await getIfIntact(store, digestOf(cid), signal))
     if (here !== undefined) return here
     const bytes = await session.fetch(
       {

@@ -3,7 +3,7 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, batches, DpsError, toDpsError } from '../base/index.js'
 import { type Digest, digestOf, eachOnce, formatCid, treeBlocks } from '../content/index.js'
 import type { ChunkStore, Lease } from '../store/index.js'
-import { getOrDamaged } from './fetch-run.js'
+import { getIfIntact } from './fetch-run.js'
 
 const LOOKUP_CHUNKS = 512
 
@@ -35,7 +35,7 @@ export async function missingOf(
   const missing: Missing = { chunks: 0, sizeBytes: 0, isAll: true, isRoot: false }
   const load = async (block: CID) => {
     options.lease?.protect([digestOf(block)])
-    const bytes = await getOrDamaged(store, digestOf(block), signal)
+    const bytes = await getIfIntact(store, digestOf(block), signal)
     if (bytes !== undefined) return bytes
     missing.isAll = false
     missing.isRoot = block.equals(cid)
@@ -48,7 +48,7 @@ export async function missingOf(
       // Manifests were read, so they are here.
       const chunks = batch.filter(({ kind }) => kind === 'chunk')
       const digests = chunks.map(({ digest }) => digest)
-      if (options.reads) for (const digest of digests) await getOrDamaged(store, digest, signal)
+      if (options.reads) for (const digest of digests) await getIfIntact(store, digest, signal)
       const here = await store.has(digests, options)
       for (const [i, { digest, sizeBytes }] of chunks.entries()) {
         if (here[i]) continue

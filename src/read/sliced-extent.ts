@@ -26,7 +26,7 @@ import {
 } from '../content/index.js'
 import type { ExtentCoding } from '../metadata/index.js'
 import type { ChunkStore } from '../store/index.js'
-import { getOrDamaged } from './fetch-run.js'
+import { getIfIntact } from './fetch-run.js'
 import type { ContentSession, FilesNetwork } from './network.js'
 
 /** If no holder sends a byte for this long, the chunk is calculated from other chunks. */
@@ -229,7 +229,7 @@ export class SlicedExtent {
 
   async #fetch(digest: Digest): Promise<Uint8Array | undefined> {
     const { signal } = this.#closing
-    const here = await getOrDamaged(this.#components.store, digest, signal)
+    const here = await getIfIntact(this.#components.store, digest, signal)
     return here ?? this.#fetchFromHolders(digest, undefined, signal)
   }
 
@@ -292,6 +292,6 @@ async function loadFrom(
   cid: CID,
   options: AbortOptions,
 ): Promise<Uint8Array> {
-  const here = await getOrDamaged(store, digestOf(cid), options.signal)
+  const here = await getIfIntact(store, digestOf(cid), options.signal)
   return here ?? (await session.fetch({ cid }, undefined, options))
 }

@@ -14,13 +14,18 @@ import {
   type Unsynced,
 } from '../exchange/index.js'
 import type { CopyResult } from '../ingest/index.js'
-import type { Metadata } from '../metadata/index.js'
+import type { StateReader } from '../metadata/index.js'
 import type { Discovery, Host, Provider } from '../network/index.js'
 import { type Log, type RequestIds, requestIdsOf } from '../observability/index.js'
 import type { ChunkStore, NewChunk } from '../store/index.js'
 import { ExtentSession } from './extent-session.js'
-import type { ContentSession, FilesNetwork, SessionOptions } from './network.js'
-import { ONLY_PEERS, type SessionWrapper } from './network.js'
+import {
+  type ContentSession,
+  type FilesNetwork,
+  ONLY_PEERS,
+  type SessionOptions,
+  type SessionWrapper,
+} from './network.js'
 import { OpenExtents } from './open-extents.js'
 import { providersOf } from './providers.js'
 
@@ -46,7 +51,7 @@ export interface SwarmNetworkComponents {
   reputation: Reputation
   store: Pick<ChunkStore, 'get' | 'has'>
   /** Knows which contents are segmented or erasure coded. Without it, none is. */
-  metadata?: Pick<Metadata, 'read'>
+  metadata?: StateReader
   /** Returns the other nodes that must have a content because the cluster placed it there. */
   holders?: (cid: CID) => Promise<readonly Provider[]>
   /**

@@ -13,11 +13,11 @@ import {
   keyOfWords,
   lastSealed,
   type MemberKeys,
-  type Metadata,
   namesOfPath,
   PastView,
   type PutItem,
   type RebuildOutcome,
+  type StateClient,
   wordsOfKey,
 } from '../metadata/index.js'
 import type { FilesService } from '../sharing/index.js'
@@ -27,7 +27,7 @@ export interface HistoryArchiveComponents {
   history: Pick<History, 'export'>
   memberKeys: Pick<MemberKeys, 'add' | 'create' | 'current' | 'keys'>
   cluster: Pick<Cluster, 'rebuild'>
-  metadata: Pick<Metadata, 'execute' | 'read'>
+  metadata: StateClient
   files: Pick<FilesService, 'complete'>
   references: Pick<References, 'openLease'>
   placementSync: Pick<PlacementSync, 'settled'>

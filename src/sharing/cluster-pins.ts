@@ -12,8 +12,8 @@ import {
   clusterPinOf,
   clusterPins,
   copiesCount,
-  type MetadataClient,
   policyOf,
+  type StateClient,
   type View,
 } from '../metadata/index.js'
 import type { FetchEvent, FetchSummary, PinInfo } from '../read/index.js'
@@ -29,7 +29,7 @@ import type { FilesService } from './service.js'
 
 export interface ClusterPinsComponents {
   writes: Pick<Writes, 'begin' | 'nodes'>
-  metadata: Pick<MetadataClient, 'read' | 'execute'>
+  metadata: StateClient
   files: Pick<FilesService, 'pinAdd' | 'pinRemove'>
   placementSync: Pick<PlacementSync, 'settled'>
   references: Pick<References, 'pinOf'>

@@ -42,7 +42,7 @@ import {
   type FetchOptions,
   type FetchSummary,
   type FilesNetwork,
-  getOrDamaged,
+  getIfIntact,
   HandleMemory,
   type HandleMemoryInit,
   type NewDirectoryEntry,
@@ -338,7 +338,7 @@ export class FilesService {
 
   async #pinned(cid: CID): Promise<{ kind: EntryKind; sizeBytes: number }> {
     const load: LoadManifest = async (cid) => {
-      const bytes = await getOrDamaged(this.#components.store, digestOf(cid))
+      const bytes = await getIfIntact(this.#components.store, digestOf(cid))
       if (bytes === undefined)
         throw new DpsError('NOT_FOUND', `${formatCid(cid)} is not stored here`)
       return bytes

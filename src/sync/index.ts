@@ -12,5 +12,5 @@
  * const report = await new PairSync({ client, files, device: 'laptop' }, files.read(id)!).pass()
  */
 export type { Halt, PassProgress, PassReport, PlannedStep } from './engine/index.js'
-export { answerTo, isAboutPlan, isPattern } from './engine/index.js'
+export { answerTo, isPattern, needsPlanConfirmation } from './engine/index.js'
 export * from './pairs/index.js'

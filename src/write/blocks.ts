@@ -3,7 +3,7 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, copyOf, runs } from '../base/index.js'
 import { cidOf, digestOf, type LoadManifest } from '../content/index.js'
 import { SLAB_BYTES } from '../ingest/index.js'
-import { FETCH_TIMEOUT_MS, type FilesNetwork, getOrDamaged } from '../read/index.js'
+import { FETCH_TIMEOUT_MS, type FilesNetwork, getIfIntact } from '../read/index.js'
 import type { ChunkStore, NewChunk } from '../store/index.js'
 
 export interface BlockLoaderComponents {
@@ -23,7 +23,7 @@ export function blockLoader(
   { signal, holders }: AbortOptions & { holders?: readonly string[] } = {},
 ): LoadManifest {
   return async (cid, where) => {
-    const here = await getOrDamaged(store, digestOf(cid), signal)
+    const here = await getIfIntact(store, digestOf(cid), signal)
     if (here !== undefined) return here
     // Calls that follow each other share the session.
     const session = network.openSession(root, { timeoutMs: FETCH_TIMEOUT_MS, membersOnly: true })

@@ -22,6 +22,7 @@ import {
   putItemBytesMax,
   type ResultOf,
   refusal,
+  type StateClient,
   type View,
   type WrittenContent,
 } from '../metadata/index.js'
@@ -40,7 +41,7 @@ const WAITING_MAX = 4 * PUT_ITEMS_MAX
 
 export interface CommitsComponents {
   holderChoice: Pick<HolderChoice, 'onlineCounter'>
-  metadata: Pick<MetadataClient, 'execute' | 'read'>
+  metadata: StateClient
   placementSync: Pick<LocalPlacements, 'place' | 'placeSoon'>
   store: Pick<ChunkStore, 'barrier'>
   /** Peer id of this node, which makes the changes. */

@@ -7,7 +7,7 @@
  * its own, and this node is only one of the candidates.
  */
 
-import { type Clock, type Random, systemClock, systemRandom } from '../base/index.js'
+import { type MonotonicClock, type Random, systemClock, systemRandom } from '../base/index.js'
 import { type ErasureCode, sliceCount } from '../content/index.js'
 import { copiesCount, EXTENT_BYTES, type Getter } from '../metadata/index.js'
 import { type Disk, layoutOf, placeMore, type Scheme } from '../placement/index.js'
@@ -77,13 +77,13 @@ export interface HolderChoiceComponents {
   /** Returns all nodes of the cluster. */
   nodes(): readonly ClusterNode[]
   random?: Random
-  clock?: Pick<Clock, 'monotonicMs'>
+  clock?: MonotonicClock
 }
 
 export class HolderChoice {
   readonly #nodes: () => readonly ClusterNode[]
   readonly #random: Random
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   readonly #peerId: string
   /** The time until which each node is avoided, by peer id. */
   readonly #avoided = new Map<string, number>()

@@ -4,9 +4,9 @@ import { DpsError } from '../../src/base/index.js'
 import { Buckets, type MultipartUpload, type ObjectDetails } from '../../src/drive/index.js'
 import {
   ROOT_DIRECTORY,
-  S3_UPLOADS_FOLDER,
   statEntry,
   transactions,
+  UPLOADS_FOLDER,
 } from '../../src/metadata/index.js'
 import { randomBytes } from '../content/support.js'
 import { collect, pieces } from '../support/files.js'
@@ -41,7 +41,7 @@ async function startUpload(
   for (const [at, part] of parts.entries()) await put(at + 1, part)
   const complete = async () => {
     const stored = await buckets.multipart.parts(upload, {})
-    const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, id] }
+    const place = { directoryId: ROOT_DIRECTORY, names: [UPLOADS_FOLDER, id] }
     const { directoryId } = statEntry(metadata.state, place)
     // The leader does this soon after a folder is removed.
     const prune = async () => {

@@ -112,7 +112,7 @@ test('balance: a node is relieved although its last report still names a disk th
     clock: { monotonicMs: () => 0 },
   } as unknown as BalancerComponents)
   let looks = 0
-  for await (const _ of balancer.relieve('a', MIB)) {
+  for await (const _ of balancer.moveBytesFrom('a', MIB)) {
     if (++looks === 2) copies.set('a')
     copies.confirm()
   }

@@ -6,7 +6,7 @@ import {
   type ExtentGroup,
   type GroupHolder,
   type Holder,
-  lackingOf,
+  mostHoldersMissing,
 } from '../../src/metadata/index.js'
 import { member } from './copies-support.js'
 
@@ -182,7 +182,8 @@ test('health: files are readable if each holder lacks another one', () => {
     const holders = lacked.map((file, at): Holder => {
       return { peerId: 'abc'[at]!, state: 'confirmed', missing: [Uint8Array.of(file)] }
     })
-    return healthWith(extentOn(['a', 'b', 'c'], lackingOf(holders), false)).failuresTolerated
+    return healthWith(extentOn(['a', 'b', 'c'], mostHoldersMissing(holders), false))
+      .failuresTolerated
   }
   expect([toleratedWith(1, 2, 3), toleratedWith(1, 1, 2), toleratedWith(1, 1, 1)]).toEqual([
     0, 0, -1,

@@ -54,14 +54,14 @@ function failures(drilled: string[] = []) {
 }
 
 test('what if: a zone means its nodes, and the only disk of a node means the node', () => {
-  const { imagine } = { imagine: (what: object) => failures().imagine({ ...NOTHING, ...what }) }
-  expect(imagine({ zone: 'House' }).failed).toEqual(['a', 'b'])
-  expect(imagine({ disk: 'y' }).failed).toEqual(['b'])
-  expect(imagine({ disk: 'x1' })).toMatchObject({ failed: [], votersLeft: 3 })
-  expect(() => imagine({ disk: 'x' })).toThrow('several disks have an id that begins with "x"')
-  expect(() => imagine({ zone: 'Moon' })).toThrow('no node is in the zone "Moon"')
-  expect(() => imagine({ nodes: ['d'] })).toThrow('no member matches d')
-  expect(() => imagine({})).toThrow('nothing was named that fails')
+  const simulate = (what: object) => failures().simulate({ ...NOTHING, ...what })
+  expect(simulate({ zone: 'House' }).failed).toEqual(['a', 'b'])
+  expect(simulate({ disk: 'y' }).failed).toEqual(['b'])
+  expect(simulate({ disk: 'x1' })).toMatchObject({ failed: [], votersLeft: 3 })
+  expect(() => simulate({ disk: 'x' })).toThrow('several disks have an id that begins with "x"')
+  expect(() => simulate({ zone: 'Moon' })).toThrow('no node is in the zone "Moon"')
+  expect(() => simulate({ nodes: ['d'] })).toThrow('no member matches d')
+  expect(() => simulate({})).toThrow('nothing was named that fails')
 })
 
 test('drill: runs for two minutes, and only if another node may fail meanwhile', async () => {
@@ -70,7 +70,7 @@ test('drill: runs for two minutes, and only if another node may fail meanwhile',
   expect(await all.drill('b', 0)).toEqual({ peerId: 'b', untilMs: 121_000 })
   expect(drilled).toEqual(['b'])
   const risky = failures(drilled)
-  risky.imagine = () =>
+  risky.simulate = () =>
     ({ summary: 'bad', votersLeft: 2, votersNeeded: 2, failuresTolerated: 0 }) as never
   await expect(risky.drill('b', 0)).rejects.toThrow('a drill is too dangerous now: bad')
   expect(drilled).toHaveLength(1)

@@ -8,7 +8,7 @@ const GB = 1e9
 const MINUTE_MS = 60_000
 
 /** Extents of 1 GB: `ab?` is confirmed on a and pending on b. Each node has room for 1 TB. */
-function imagine(members: string, extents: string[], failed: string, disk?: string) {
+function simulate(members: string, extents: string[], failed: string, disk?: string) {
   const groups = extents.map((text): ExtentGroup => {
     const holders = [...text.matchAll(/([a-z])(\??)/g)].map(([, peerId, mark]): GroupHolder => {
       const state = mark === '?' ? 'pending' : 'confirmed'
@@ -31,7 +31,7 @@ function imagine(members: string, extents: string[], failed: string, disk?: stri
 const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
   [
     'one of three: all copies are still on two nodes',
-    imagine('abc', ['abc'], 'a'),
+    simulate('abc', ['abc'], 'a'),
     {
       unreadableBytes: 0,
       votersLeft: 2,
@@ -42,7 +42,7 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
   ],
   [
     'one of four: the fourth gets the copies after the time for which a node is waited for',
-    imagine('abcd', ['abc', 'abd'], 'b'),
+    simulate('abcd', ['abc', 'abd'], 'b'),
     {
       unreadableBytes: 0,
       electsLeader: false,
@@ -55,7 +55,7 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
   ],
   [
     'two of three: files can only be read, and nothing is repaired',
-    imagine('abc', ['abc'], 'ab'),
+    simulate('abc', ['abc'], 'ab'),
     {
       summary: 'Nothing is lost, but files could only be read',
       votersLeft: 1,
@@ -67,7 +67,7 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
   ],
   [
     'the only holders of something',
-    imagine('abcde', ['ab', 'cde'], 'ab'),
+    simulate('abcde', ['ab', 'cde'], 'ab'),
     {
       summary: "Some files couldn't be read until it is back",
       unreadableBytes: GB,
@@ -77,7 +77,7 @@ const cases: [string, FailureOutcome, Partial<FailureOutcome>][] = [
   ],
   [
     'a disk: its node goes on, and only the bytes of the disk are copied',
-    imagine('abcd', ['abc'], '', 'b'),
+    simulate('abcd', ['abc'], '', 'b'),
     {
       failed: [],
       votersLeft: 4,
@@ -93,7 +93,7 @@ test.each(cases)('what if: %s', (_, outcome, expected) => {
 })
 
 test('what if: less room is left', () => {
-  const { usableBytes, usableBytesThen } = imagine('abcdef', ['abc'], 'a')
+  const { usableBytes, usableBytesThen } = simulate('abcdef', ['abc'], 'a')
   expect(usableBytes / 1e12).toBeCloseTo(2)
   expect(usableBytesThen / 1e12).toBeCloseTo(5 / 3)
 })

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, test } from 'vitest'
-import { atOnce, DAY_MS } from '../../src/base/index.js'
+import { DAY_MS, forEachConcurrently } from '../../src/base/index.js'
 import type { StoredVersion } from '../../src/vault/stores/store.js'
 import {
   describeTree,
@@ -102,7 +102,7 @@ async function longListing(server: S3Server, isLocked: boolean): Promise<void> {
   const versions = isLocked ? 3 : 1
   const hashes = Array.from({ length: 1050 / versions }, (_, n) => sha256(Buffer.from(`${n}`)))
   const written: StoredVersion[] = []
-  await atOnce(8, hashes, async (hash) => {
+  await forEachConcurrently(8, hashes, async (hash) => {
     const name = `packs/${hash.slice(0, 2)}/${hash}`
     for (let sizeBytes = 1; sizeBytes <= versions; sizeBytes++) {
       const bytes = Buffer.alloc(sizeBytes)

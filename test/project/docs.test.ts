@@ -199,7 +199,9 @@ test('docs: examples of stored and sent data have the number of the current form
       /(?<="(?:dataFormat|format)":)\d+/g,
     )
     // One sentence is about the first format.
-    expect(new Set(numbers?.filter((number) => number !== '1')), page).toEqual(new Set([`${FORMAT}`]))
+    expect(new Set(numbers?.filter((number) => number !== '1')), page).toEqual(
+      new Set([`${FORMAT}`]),
+    )
   }
 })
 

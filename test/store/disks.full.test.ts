@@ -50,7 +50,7 @@ test.skipIf(process.platform === 'win32')(
     }
     disks.watch(async () => {})
     try {
-      await eventually('it is left out', () => !disks.areCompared && !disks.isHanging)
+      await eventually('it is left out', () => !disks.areLossesReported && !disks.isHanging)
       expect(disks.problems().map(({ message }) => message)).toEqual([
         expect.stringContaining(`the disk of ${folder} hangs`),
       ])
@@ -60,6 +60,9 @@ test.skipIf(process.platform === 'win32')(
     } finally {
       await answer()
     }
-    await eventually('it is used again', () => disks.areCompared && disks.problems().length === 0)
+    await eventually(
+      'it is used again',
+      () => disks.areLossesReported && disks.problems().length === 0,
+    )
   },
 )

@@ -152,9 +152,9 @@ test('disks: the loss of a missing disk is reported when it is retired', async (
   const again = await openDisks(root)
   let reports = 0
   again.watch(async () => void reports++)
-  expect(again.areCompared).toBe(false)
+  expect(again.areLossesReported).toBe(false)
   expect(await all(again.retire(folders[1]!))).toMatchObject([{ isEmpty: true }])
-  expect(again.areCompared).toBe(true)
+  expect(again.areLossesReported).toBe(true)
   expect(reports).toBe(1)
   expect(await again.list()).toHaveLength(1)
 })

@@ -4,7 +4,7 @@ import { hash } from 'node:crypto'
 import { closeSync, constants, existsSync, openSync, type Stats, writeFileSync } from 'node:fs'
 import { mkdir, open, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { DpsError, readAhead, syncFolder, toDpsError, turnsOf } from '../../base/index.js'
+import { DpsError, readAhead, syncFolder, toDpsError, yieldEvery } from '../../base/index.js'
 import { fileNameProblem, localPath, readableName } from '../../content/index.js'
 import { readTarget } from '../../ingest/index.js'
 import { isUploadPath, nameOfS3Bucket, namesOfPath } from '../../metadata/index.js'
@@ -45,7 +45,7 @@ export class SavedFilesWriter {
   readonly #out: string
   readonly #links: Item[] = []
   readonly #local: LocalWriter
-  readonly #turn = turnsOf(FILES_AHEAD)
+  readonly #turn = yieldEvery(FILES_AHEAD)
   readonly #incomplete: string[] = []
   readonly #leftOut: string[] = []
   #files = 0

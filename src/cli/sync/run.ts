@@ -2,7 +2,7 @@
 import { DpsError, delay, toDpsError } from '../../base/index.js'
 import {
   haltMessage,
-  isAboutPlan,
+  needsPlanConfirmation,
   type PairSync,
   type PassProgress,
   type PassReport,
@@ -106,10 +106,10 @@ async function showPlan(context: CommandContext, sync: PairSync): Promise<number
     context.noteAsIs(`warning: can't be synced: ${path}: ${reason}`)
   if (halt)
     context.noteAsIs(
-      `warning: ${isAboutPlan(halt) ? 'it would ask first' : 'it would stop'}: ${haltMessage(halt)}`,
+      `warning: ${needsPlanConfirmation(halt) ? 'it would ask first' : 'it would stop'}: ${haltMessage(halt)}`,
     )
   context.note(`${count(changes, 'change')} would be made; this was a dry run`)
-  return halt && !isAboutPlan(halt) ? 1 : 0
+  return halt && !needsPlanConfirmation(halt) ? 1 : 0
 }
 
 function codeOf({ halt, problems, pending, diverged, isSettling }: PassReport): number {

@@ -1,13 +1,13 @@
 /** Creates the buckets that the settings name, so that a new container needs no command. */
 
 import { DpsError, PacedWorker, type Part, withDeadline } from '../../base/index.js'
-import type { Metadata } from '../../metadata/index.js'
+import type { StateReader } from '../../metadata/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import type { Buckets } from './buckets.js'
 import { BUCKET_NAME, bucketIn } from './entries.js'
 
 export interface ConfiguredBucketsComponents extends WorkerComponents {
-  metadata: Pick<Metadata, 'read'>
+  metadata: StateReader
   buckets: Pick<Buckets, 'create'>
   /** True while the node has not joined the cluster that its settings name. */
   isJoining(): boolean

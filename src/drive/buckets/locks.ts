@@ -2,9 +2,9 @@
 import { DpsError } from '../../base/index.js'
 import {
   type EntryInfo,
-  type Metadata,
   ROOT_DIRECTORY,
   S3_LOCK_ATTRIBUTE,
+  type StateClient,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
 import { encodeDetails, type ObjectDetails } from './codec.js'
@@ -21,9 +21,9 @@ export interface BucketLock {
 }
 
 export class ObjectLocks {
-  readonly #metadata: Pick<Metadata, 'execute' | 'read'>
+  readonly #metadata: StateClient
 
-  constructor({ metadata }: { metadata: Pick<Metadata, 'execute' | 'read'> }) {
+  constructor({ metadata }: { metadata: StateClient }) {
     this.#metadata = metadata
   }
 

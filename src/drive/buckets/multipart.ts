@@ -11,7 +11,7 @@ import {
   onlyChange,
   placeOf,
   ROOT_DIRECTORY,
-  S3_UPLOADS_FOLDER,
+  UPLOADS_FOLDER,
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
@@ -142,7 +142,7 @@ export class MultipartUploads {
     const place = (names: readonly string[]) => ({ directoryId: ROOT_DIRECTORY, names })
     const item = {
       from: place(from.names),
-      to: place([S3_UPLOADS_FOLDER, upload.id, nameOf(number)]),
+      to: place([UPLOADS_FOLDER, upload.id, nameOf(number)]),
       expectedFrom: from.version,
       details: encodeDetails(details),
     }
@@ -156,7 +156,7 @@ export class MultipartUploads {
     options: CallOptions = {},
   ): Promise<UploadedPart[]> {
     const view = await this.#components.metadata.read(options)
-    const directoryId = lookUp(view, [S3_UPLOADS_FOLDER, id])?.directoryId
+    const directoryId = lookUp(view, [UPLOADS_FOLDER, id])?.directoryId
     if (directoryId === undefined) return []
     const parts: UploadedPart[] = []
     for await (const page of listEntries(view, directoryId, options)) {
@@ -173,7 +173,7 @@ export class MultipartUploads {
   /** All unfinished uploads to a bucket, sorted by their keys. */
   async list(bucket: string, options: CallOptions = {}): Promise<MultipartUpload[]> {
     const view = await this.#components.metadata.read(options)
-    const { directoryId } = lookUp(view, [S3_UPLOADS_FOLDER]) ?? {}
+    const { directoryId } = lookUp(view, [UPLOADS_FOLDER]) ?? {}
     const found: MultipartUpload[] = []
     if (directoryId === undefined) return found
     for await (const page of listEntries(view, directoryId, options)) {

@@ -2,9 +2,9 @@
 import { DpsError } from '../../base/index.js'
 import {
   type EntryInfo,
-  type Metadata,
   ROOT_DIRECTORY,
   S3_SETTINGS_ATTRIBUTE,
+  type StateClient,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
 import { bucketIn } from './entries.js'
@@ -68,7 +68,7 @@ function parsed(bytes: Uint8Array): unknown {
 
 /** Changes some settings. Undefined removes one. @throws NOT_FOUND, RESOURCE_EXHAUSTED if they are too long */
 export async function changeSettings(
-  metadata: Pick<Metadata, 'execute' | 'read'>,
+  metadata: StateClient,
   bucket: string,
   changes: BucketSettings,
   options: CallOptions,

@@ -6,10 +6,10 @@ import { DpsError, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   isKeptVersion,
-  type Metadata,
   pastVersionOf,
   ROOT_DIRECTORY,
   S3_VERSIONS_ATTRIBUTE,
+  type StateClient,
   undoWindows,
   versioningOf,
 } from '../../metadata/index.js'
@@ -39,7 +39,7 @@ export interface ListVersionsOptions {
 }
 
 export interface ObjectVersionsComponents {
-  metadata: Pick<Metadata, 'execute' | 'read'>
+  metadata: StateClient
   files: Pick<FilesService, 'open'>
   /** Peer id of this node, which makes the changes. */
   peerId: string

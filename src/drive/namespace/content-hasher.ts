@@ -15,7 +15,7 @@ import {
   type LoadManifest,
   openRoot,
 } from '../../content/index.js'
-import { contentOf, hasPath, type MetadataClient, type View } from '../../metadata/index.js'
+import { contentOf, hasPath, type StateClient, type View } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { MetaDb } from '../../store/index.js'
@@ -33,7 +33,7 @@ export interface ContentHasherComponents {
   meta: MetaDb
   files: Pick<FilesService, 'open' | 'withLoader'>
   hashes: Pick<HashPool, 'stream'>
-  metadata: Pick<MetadataClient, 'execute' | 'read'>
+  metadata: StateClient
   log: Log
 }
 

@@ -7,11 +7,11 @@ import {
   type DirectoryId,
   type EntryInfo,
   listEntries,
-  type MetadataClient,
   pathAt,
   placeOf,
   plainPath,
   refusal,
+  type StateClient,
   statEntry,
   type View,
 } from '../../metadata/index.js'
@@ -36,7 +36,7 @@ export interface CopiedPath {
 
 /** Copies an entry. If a folder fails in the middle, the entries that were copied until then stay. */
 export async function copyPath(
-  metadata: Pick<MetadataClient, 'execute' | 'read'>,
+  metadata: StateClient,
   from: string,
   to: string,
   {

@@ -1,13 +1,13 @@
 /** Makes one file of several that the cluster has. It shares their extents, so no bytes are copied. */
-import { type Clock, DpsError, nowNs, toDpsError } from '../../base/index.js'
+import { DpsError, nowNs, toDpsError, type WallClock } from '../../base/index.js'
 import { cidOfBytes, concatenate, type HashPool, type WholeFile } from '../../content/index.js'
 import {
   contentOf,
   DEFAULT_POLICY,
   entryIn,
-  type MetadataClient,
   type PutItem,
   policyOfNew,
+  type StateReader,
   unsetAttributes,
 } from '../../metadata/index.js'
 import { composeStoreOf } from '../../read/index.js'
@@ -23,12 +23,12 @@ import { type ContentHasher, knownHash } from './content-hasher.js'
 
 export interface JoinFilesComponents {
   writes: Pick<Writes, 'begin'>
-  metadata: Pick<MetadataClient, 'read'>
+  metadata: StateReader
   store: Pick<ChunkStore, 'put' | 'get'>
   hashes: HashPool
   hasher: Pick<ContentHasher, 'add'>
   /** The cluster's time, for the times of new files. @default this machine's */
-  clock?: Pick<Clock, 'now'>
+  clock?: WallClock
 }
 
 export type JoinedItem = Pick<PutItem, 'place' | 'parents' | 'expected'> & {

@@ -1,16 +1,16 @@
 /** Gives a published file or folder a path. Bytes that are stored here are not copied. */
 
 import type { CID } from 'multiformats/cid'
-import { atOnce, type Clock, nowNs, toDpsError } from '../../base/index.js'
+import { forEachConcurrently, nowNs, toDpsError, type WallClock } from '../../base/index.js'
 import { directoryEntries, isText, type LoadManifest, openRoot } from '../../content/index.js'
 import {
   type CallerOptions,
   DEFAULT_POLICY,
-  type MetadataClient,
   type Place,
   type PutContent,
   pathAt,
   policyOfNew,
+  type StateReader,
   unsetAttributes,
 } from '../../metadata/index.js'
 import type { FilesService } from '../../sharing/index.js'
@@ -31,11 +31,11 @@ const PAGE_FILES = 512
 
 export interface NameContentComponents {
   writes: Pick<Writes, 'begin'>
-  metadata: Pick<MetadataClient, 'read'>
+  metadata: StateReader
   files: Pick<FilesService, 'complete'>
   hasher: Pick<ContentHasher, 'add'>
   /** The cluster's time, for the times of new files. @default this machine's */
-  clock?: Pick<Clock, 'now'>
+  clock?: WallClock
 }
 
 export interface NamedContent {
@@ -96,7 +96,7 @@ export async function nameContent(
     if (expected !== undefined && file === undefined) await outcome
   }
   const addFiles = (all: FileAt[]) =>
-    atOnce(FILES_AT_ONCE, all, async ([file, sizeBytes, place]) => {
+    forEachConcurrently(FILES_AT_ONCE, all, async ([file, sizeBytes, place]) => {
       const hash = await knownHash(hasher, file, load)
       const content = { kind: 'file' as const, fileId: file.bytes, sizeBytes, policy, ...hash }
       await add(place, content, await write.addStored(file, sizeBytes))

@@ -3,11 +3,11 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
-  type Clock,
   DpsError,
   Limit,
   nowNs,
   RunningOperations,
+  type WallClock,
 } from '../../base/index.js'
 import { cidOfBytes, type HashPool, SlabPool, type WholeFile } from '../../content/index.js'
 import { type KnownFiles, type PublishSource, SLAB_BYTES } from '../../ingest/index.js'
@@ -90,7 +90,7 @@ const FOLDERS_AT_ONCE = 8
 
 export interface NamespaceComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
-  clock?: Pick<Clock, 'now'>
+  clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
   writes: Pick<Writes, 'begin' | 'commitSmall' | 'isBusy' | 'nodes' | 'loader'>
   files: Pick<FilesService, 'open' | 'complete'>

@@ -7,14 +7,14 @@ import {
   type DirectoryId,
   entryIn,
   listEntries,
-  type MetadataClient,
   type Place,
   placeOf,
   policyOf,
   policyOfNew,
   quotasAbove,
   ROOT_DIRECTORY,
-  S3_UPLOADS_FOLDER,
+  type StateClient,
+  UPLOADS_FOLDER,
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
@@ -27,7 +27,7 @@ import type { PutFileOptions } from './types.js'
 const ABOUT = 'about'
 
 export interface PartFolderComponents {
-  metadata: Pick<MetadataClient, 'execute' | 'read'>
+  metadata: StateClient
   namespace: {
     mkdir(
       path: string,
@@ -110,7 +110,7 @@ export async function removePart(
 
 /** Undefined if the upload has ended or expired. `policy` is that of its parts. */
 export function findPartFolder(view: View, id: string) {
-  const all = entryIn(view, ROOT_DIRECTORY, S3_UPLOADS_FOLDER)
+  const all = entryIn(view, ROOT_DIRECTORY, UPLOADS_FOLDER)
   const folder = all && entryIn(view, all.id, id)
   const about = folder && entryIn(view, folder.id, ABOUT)
   if (folder === undefined || about === undefined) return undefined
@@ -144,7 +144,7 @@ export function hashedId(...names: string[]): string {
 }
 
 export function folderOf(id: string): string {
-  return `/${S3_UPLOADS_FOLDER}/${id}`
+  return `/${UPLOADS_FOLDER}/${id}`
 }
 
 /** The parts are outside of the caller's folders. Each commit still checks that the caller exists and may write. */

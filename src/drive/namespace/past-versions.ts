@@ -8,7 +8,6 @@ import {
   historyUntilMs,
   isKeptVersion,
   listEntries,
-  type MetadataClient,
   mayDropEarly,
   type NumberedVersion,
   namesInPath,
@@ -28,6 +27,7 @@ import {
   ROOT_DIRECTORY,
   refusal,
   type SealedFiles,
+  type StateClient,
   sealedAmong,
   sealedBelow,
   statEntry,
@@ -61,7 +61,7 @@ import {
 const TRASH_PAGE = 1000
 
 export interface PastVersionsComponents {
-  metadata: Pick<MetadataClient, 'execute' | 'read'>
+  metadata: StateClient
   files: Pick<FilesService, 'open'>
   /** Peer id of this node, which makes the changes. */
   peerId: string

@@ -1,14 +1,13 @@
 /** Puts a stream of bytes at a path: for every size, and for S3, WebDAV, Nextcloud, links and the API alike. */
 
 import type { CID } from 'multiformats/cid'
-import { type Clock, nowNs, type RunningOperations, raceSignal } from '../../base/index.js'
+import { nowNs, type RunningOperations, raceSignal, type WallClock } from '../../base/index.js'
 import type { Chunking, HashPool, SlabPool } from '../../content/index.js'
 import { chunkingOf, Ingest, type Ingested, StreamReader, smallTree } from '../../ingest/index.js'
 import {
   checkVersion,
   DEFAULT_POLICY,
   isUploadPath,
-  type MetadataClient,
   OWNER_IF_NEW,
   type Place,
   type PosixAttributes,
@@ -16,6 +15,7 @@ import {
   placeOf,
   plainPath,
   policyOfNew,
+  type StateReader,
   unsetAttributes,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
@@ -30,9 +30,9 @@ const SMALL_BYTES_MAX = 64 * 1024
 
 export interface PutFileComponents {
   writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes'>
-  metadata: Pick<MetadataClient, 'read'>
+  metadata: StateReader
   /** The cluster's time, for the times of new files. @default this machine's */
-  clock?: Pick<Clock, 'now'>
+  clock?: WallClock
   store: Pick<ChunkStore, 'put'>
   hashes: HashPool
   slabs: SlabPool

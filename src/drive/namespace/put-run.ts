@@ -23,10 +23,10 @@ import {
   type Caller,
   type EntryChange,
   joinPath,
-  type MetadataClient,
   type Place,
   type PutItem,
   pathAt,
+  type StateReader,
 } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { WantedCopies, Write, Writes, WrittenFile } from '../../write/index.js'
@@ -39,7 +39,7 @@ const REPORTS_AHEAD_MAX = 8192
 
 export interface PutRunComponents {
   writes: Pick<Writes, 'begin' | 'nodes'>
-  metadata: Pick<MetadataClient, 'read'>
+  metadata: StateReader
   store: Pick<ChunkStore, 'put'>
   known: KnownFiles
   hashes: HashPool

@@ -9,7 +9,6 @@ import {
   folderFull,
   limitOf,
   listEntries,
-  type MetadataClient,
   nearestFolder,
   PAST_BUDGET,
   type Place,
@@ -19,11 +18,12 @@ import {
   quotasAbove,
   ROOT_DIRECTORY,
   readEntry,
-  S3_UPLOADS_FOLDER,
   type ScopeOptions,
+  type StateClient,
   scopeOfCaller,
   statEntry,
   UPLOADS_BUDGET,
+  UPLOADS_FOLDER,
   undoWindows,
   usageOf,
   usedOf,
@@ -55,9 +55,9 @@ export interface QuotaState {
 }
 
 export class Quotas {
-  readonly #metadata: Pick<MetadataClient, 'execute' | 'read'>
+  readonly #metadata: StateClient
 
-  constructor(metadata: Pick<MetadataClient, 'execute' | 'read'>) {
+  constructor(metadata: StateClient) {
     this.#metadata = metadata
   }
 
@@ -116,7 +116,7 @@ export class Quotas {
     const isBelow = (id: DirectoryId) =>
       [...chargedFolders(view, id)].includes(folder) && quotasAbove(view, id).length > 0
     const inParts: string[] = []
-    const parts = readEntry(view, ROOT_DIRECTORY, S3_UPLOADS_FOLDER)
+    const parts = readEntry(view, ROOT_DIRECTORY, UPLOADS_FOLDER)
     for await (const page of parts?.kind === 'directory'
       ? listEntries(view, parts.directoryId, options)
       : []) {
@@ -127,7 +127,7 @@ export class Quotas {
     // The parts aren't in the caller's folders.
     const asNode = { ...options, caller: undefined }
     for (const name of inParts) {
-      const place = { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER, name] }
+      const place = { directoryId: ROOT_DIRECTORY, names: [UPLOADS_FOLDER, name] }
       await this.#metadata
         .execute({ type: 'remove', place, recursive: true }, asNode)
         .catch((error) => {

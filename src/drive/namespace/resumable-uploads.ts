@@ -7,7 +7,14 @@
 
 import { createHash, type Hash, randomUUID } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
-import { type Clock, DAY_MS, DpsError, HOUR_MS, systemClock, toDpsError } from '../../base/index.js'
+import {
+  DAY_MS,
+  DpsError,
+  HOUR_MS,
+  systemClock,
+  toDpsError,
+  type WallClock,
+} from '../../base/index.js'
 import {
   AUTO_CHUNKING,
   chunkSizeAt,
@@ -90,12 +97,12 @@ interface Upload {
 /** All methods throw UNAVAILABLE without a quorum. Except for `create`, they throw NOT_FOUND for an unknown or expired id. */
 export class ResumableUploads {
   readonly #components: PartFolderComponents
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #clock: WallClock
   /** The last request of each upload that runs on this node. */
   readonly #requests = new Map<string, { interrupt: AbortController; ended: Promise<unknown> }>()
 
   /** @param clock the cluster's time */
-  constructor(components: PartFolderComponents, clock: Pick<Clock, 'now'> = systemClock) {
+  constructor(components: PartFolderComponents, clock: WallClock = systemClock) {
     this.#components = components
     this.#clock = clock
   }

@@ -1,11 +1,10 @@
 /** The stars of the calling person, by path. The state has them by the ids of entries, so they follow moves. */
-import { DpsError, turnsOf } from '../../base/index.js'
+import { DpsError, yieldEvery } from '../../base/index.js'
 import {
   checkStarsFit,
   currentPathOf,
   entryIn,
   isInScope,
-  type MetadataClient,
   pathAt,
   personOf,
   placeOf,
@@ -15,6 +14,7 @@ import {
   type Scope,
   type ScopeOptions,
   type Star,
+  type StateClient,
   starsFit,
   statEntry,
   type View,
@@ -28,9 +28,9 @@ const PATHS_PER_TURN = 32
 
 /** The entries that the caller has marked as favorites. A star follows its entry through moves. */
 export class Stars {
-  readonly #metadata: Pick<MetadataClient, 'execute' | 'read'>
+  readonly #metadata: StateClient
 
-  constructor(metadata: Pick<MetadataClient, 'execute' | 'read'>) {
+  constructor(metadata: StateClient) {
     this.#metadata = metadata
   }
 
@@ -107,7 +107,7 @@ function pathOf(view: View, star: Star, folders: Scope | undefined): string | un
 }
 
 async function* inTurns<T>(items: readonly T[], { signal }: CallOptions): AsyncGenerator<T> {
-  const turn = turnsOf(PATHS_PER_TURN)
+  const turn = yieldEvery(PATHS_PER_TURN)
   for (const item of items) {
     await turn()
     signal?.throwIfAborted()

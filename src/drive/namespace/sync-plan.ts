@@ -1,6 +1,6 @@
 /** Compares what a sync client has seen with the state, before anything is stored. The commands check the versions again. */
 import type { CID } from 'multiformats/cid'
-import { type Clock, DpsError, nowNs, toDpsError } from '../../base/index.js'
+import { DpsError, nowNs, toDpsError, type WallClock } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   type Attributes,
@@ -54,7 +54,7 @@ export function planPut(
     mode,
     mtimeNs,
   }: SyncChange & { kind: 'mkdir' | 'file' | 'symlink' },
-  clock: Pick<Clock, 'now'> | undefined,
+  clock: WallClock | undefined,
 ): { place: Place; expected: number; attributes: Attributes; replaced: EntryInfo | undefined } {
   if (kind === 'mkdir' && version !== 0) {
     throw new DpsError('INVALID_ARGUMENT', `mkdir with version ${version}: it must be 0`)

@@ -5,11 +5,11 @@ import { LRUCache } from 'lru-cache'
 import type { CID } from 'multiformats/cid'
 import {
   batches,
-  type Clock,
   DpsError,
   Limit,
   type RunningOperations,
   toDpsError,
+  type WallClock,
 } from '../../base/index.js'
 import { AUTO_CHUNKING, chunkSizeAt, type FileChunk, fileChunks } from '../../content/index.js'
 import type { UploadPart } from '../../contract/index.js'
@@ -32,7 +32,7 @@ import {
   type ScopeOptions,
   type View,
 } from '../../metadata/index.js'
-import { type CallOptions, getOrDamaged } from '../../read/index.js'
+import { type CallOptions, getIfIntact } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import { copiesOfPut, SharedChange, type Write, type Writes } from '../../write/index.js'
 import { type ContentHasher, knownHash } from './content-hasher.js'
@@ -67,7 +67,7 @@ const HASHED_BYTES = 4 * 1024 * 1024
 
 export interface SyncComponents extends SyncContentComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
-  clock?: Pick<Clock, 'now'>
+  clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
   writes: Pick<Writes, 'begin' | 'loader'>
   files: Pick<FilesService, 'open'>
@@ -401,7 +401,7 @@ export class Sync {
     const { store } = this.#components
     if (sizeBytes === 0) return new Uint8Array(0)
     // The only chunk of a file has the hash of the file, so its manifest isn't needed.
-    const chunk = sha256 && (await getOrDamaged(store, sha256, signal))
+    const chunk = sha256 && (await getIfIntact(store, sha256, signal))
     if (chunk?.length === sizeBytes) return chunk
     return await this.#reading(cid, signal, (handle) => handle.read(0, sizeBytes, { signal }))
   }

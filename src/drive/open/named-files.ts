@@ -7,18 +7,18 @@ import {
   type EntryInfo,
   entryIn,
   joinPath,
-  type MetadataClient,
   type Place,
   pathAt,
   placeOf,
   ROOT_DIRECTORY,
+  type StateReader,
   statEntry,
   type View,
 } from '../../metadata/index.js'
 import type { EntryPlace, NamedFile } from './named-file.js'
 
 export interface FollowComponents {
-  metadata: Pick<MetadataClient, 'read'>
+  metadata: StateReader
   feed: Pick<ChangeFeed, 'read'>
 }
 

@@ -1,10 +1,10 @@
 /** The locks that clients of this node have on files of the cluster. */
 import {
   type AbortOptions,
-  type Clock,
   DpsError,
   raceSignal,
   toDpsError,
+  type WallClock,
 } from '../../base/index.js'
 import {
   conflictOf,
@@ -31,7 +31,7 @@ const END_MS = 2_000
 export interface NodeLocksComponents {
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'onApplied'>
   /** The cluster's clock. */
-  clock: Pick<Clock, 'now'>
+  clock: WallClock
   peerId: string
 }
 

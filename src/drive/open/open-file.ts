@@ -2,12 +2,12 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
-  type Clock,
   DpsError,
   freeMemory,
   memoryFor,
   nowNs,
   SerialQueue,
+  type WallClock,
 } from '../../base/index.js'
 import {
   AUTO_CHUNKING,
@@ -40,7 +40,7 @@ const PIECES_MAX = 8192
 
 export interface OpenFileComponents extends RemoteBaseComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
-  clock?: Pick<Clock, 'now'>
+  clock?: WallClock
   files: Pick<FilesService, 'open' | 'complete' | 'withLoader'>
   store: Pick<ChunkStore, 'put' | 'get' | 'barrier'>
   references: Pick<References, 'openLease' | 'placements' | 'incomplete'>

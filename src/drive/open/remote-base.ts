@@ -3,7 +3,7 @@
  * one large content may stay on its holders: this is the base.
  */
 import type { CID } from 'multiformats/cid'
-import { contentOf, type MetadataClient, type View } from '../../metadata/index.js'
+import { contentOf, type StateReader, type View } from '../../metadata/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { Lease, References } from '../../store/index.js'
 import { SMALL_BYTES } from '../../write/index.js'
@@ -11,7 +11,7 @@ import { fetchOptionsOf } from './contents.js'
 import type { FileRange, StoredContent } from './layout.js'
 
 export interface RemoteBaseComponents {
-  metadata: Pick<MetadataClient, 'read'>
+  metadata: StateReader
   files: Pick<FilesService, 'complete'>
   references: Pick<References, 'placements' | 'incomplete'>
 }

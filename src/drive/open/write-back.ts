@@ -5,10 +5,10 @@ import {
   DEFAULT_POLICY,
   type EntryInfo,
   entryIn,
-  type MetadataClient,
   ownPolicy,
   policyOfNew,
   SAME_POLICY,
+  type StateClient,
   type View,
 } from '../../metadata/index.js'
 import { copiesOfPut, type Write, type Writes, type WrittenFile } from '../../write/index.js'
@@ -28,7 +28,7 @@ const ATTEMPTS = 10
 
 export interface WriteBackComponents {
   writes: Pick<Writes, 'begin'>
-  metadata: Pick<MetadataClient, 'read' | 'execute'>
+  metadata: StateClient
   hasher: Pick<ContentHasher, 'add'>
 }
 

@@ -6,7 +6,7 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
-import { type Clock, DpsError } from '../../base/index.js'
+import { DpsError, type MonotonicClock } from '../../base/index.js'
 import type { AccessToken } from '../../metadata/index.js'
 
 /** The time to grant a login, as in Nextcloud. */
@@ -34,12 +34,12 @@ export function loginNameOf(user: string | undefined): string {
 }
 
 export class AppLogins {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   readonly #key = randomBytes(32)
   /** By the id of the ticket. An entry stays after its use, so that a ticket works only once. */
   readonly #grants = new LRUCache<string, { invitation?: Invitation }>({ max: GRANTS_MAX })
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(clock: MonotonicClock) {
     this.#clock = clock
   }
 

@@ -10,7 +10,7 @@
 
 import { hash } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
-import type { Clock } from '../../base/index.js'
+import type { MonotonicClock } from '../../base/index.js'
 import { networkOf } from '../../parsing/index.js'
 import { TooManyError } from '../limits/budget.js'
 
@@ -39,7 +39,7 @@ export interface LoginAttempt {
 }
 
 export class LoginLimits {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   /** With `max`, the cache would allocate all its places at once. */
   readonly #failures = new LRUCache<string, Failures>({
     maxSize: SUBJECTS_MAX,
@@ -48,7 +48,7 @@ export class LoginLimits {
   /** Users and the addresses from which they have logged in. */
   readonly #trusted = new LRUCache<string, true>({ max: CLIENTS_MAX })
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(clock: MonotonicClock) {
     this.#clock = clock
   }
 

@@ -6,7 +6,7 @@
  */
 import { LRUCache } from 'lru-cache'
 import type { Configuration } from 'openid-client'
-import { type Clock, DpsError } from '../../base/index.js'
+import { DpsError, type WallClock } from '../../base/index.js'
 
 export interface OpenIdSettings {
   /** Address of the other server, as it names itself. */
@@ -30,12 +30,12 @@ const ATTEMPTS_MAX = 1_000
 
 export class OpenIdLogins {
   readonly #settings: OpenIdSettings
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #clock: WallClock
   /** By their state, which is a random text. */
   readonly #attempts = new LRUCache<string, Attempt>({ max: ATTEMPTS_MAX })
   #configuration: Promise<Configuration> | undefined
 
-  constructor(settings: OpenIdSettings, clock: Pick<Clock, 'now'>) {
+  constructor(settings: OpenIdSettings, clock: WallClock) {
     this.#settings = settings
     this.#clock = clock
   }

@@ -9,7 +9,7 @@ import {
   randomBytes,
   timingSafeEqual,
 } from 'node:crypto'
-import { type Clock, DpsError } from '../../base/index.js'
+import { DpsError, type WallClock } from '../../base/index.js'
 import type { Passkey } from '../../metadata/index.js'
 import type { PasskeyProof } from './webauthn.js'
 
@@ -21,12 +21,12 @@ const NONCE_BYTES = 16
 const HASH_BYTES = 32
 
 export class Passkeys {
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #clock: WallClock
   readonly #key = randomBytes(32)
   /** Challenges with which somebody has logged in, and when they end. All others need no memory. */
   readonly #used = new Map<string, number>()
 
-  constructor(clock: Pick<Clock, 'now'>) {
+  constructor(clock: WallClock) {
     this.#clock = clock
   }
 

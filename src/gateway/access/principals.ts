@@ -3,7 +3,7 @@
  * with the old one are ended.
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto'
-import { type Clock, DpsError } from '../../base/index.js'
+import { DpsError, type WallClock } from '../../base/index.js'
 import {
   type AccessDirectory,
   type AccessToken,
@@ -22,7 +22,7 @@ export type AccessRecords = Pick<AccessDirectory, 'user' | 'token' | 'onChange' 
 
 export interface PrincipalsComponents {
   records: AccessRecords
-  clock: Pick<Clock, 'now'>
+  clock: WallClock
 }
 
 const TOKEN = /^dps_([a-z0-9]{8,32})_([\w-]{43})$/

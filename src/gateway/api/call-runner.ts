@@ -2,7 +2,13 @@
  * The one way that every call takes, whatever its protocol: authenticate, authorise, limit, run,
  * audit, and map the error.
  */
-import { type Clock, DiskFullError, DpsError, type Party, systemClock } from '../../base/index.js'
+import {
+  DiskFullError,
+  DpsError,
+  type Party,
+  systemClock,
+  type WallClock,
+} from '../../base/index.js'
 import { CALLS_MAX, fromConnectError } from '../../contract/index.js'
 import { NOBODY, type Principal, partyOf, seesEverything } from '../access/principal.js'
 import type { StaleReads } from '../access/stale-reads.js'
@@ -21,7 +27,7 @@ export class CallRunner {
   readonly #explainFull: ExplainFull | undefined
   readonly #recorder: CallRecorder
   readonly #budget: MemoryBudget
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #clock: WallClock
   readonly #staleReads: StaleReads | undefined
   readonly #running = new Set<ApiCall>()
   /** Number of running calls by connection. */
@@ -35,7 +41,7 @@ export class CallRunner {
   constructor(
     recorder: CallRecorder,
     budget: MemoryBudget,
-    clock: Pick<Clock, 'now'> = systemClock,
+    clock: WallClock = systemClock,
     explainFull?: ExplainFull,
     staleReads?: StaleReads,
   ) {

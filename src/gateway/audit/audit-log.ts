@@ -8,10 +8,10 @@
 import { join } from 'node:path'
 import {
   CLOCK_TOLERANCE_MS,
-  type Clock,
   type ErrorCode,
-  turnsOf,
+  type WallClock,
   withoutSecrets,
+  yieldEvery,
 } from '../../base/index.js'
 import type { AuditRecord } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
@@ -70,13 +70,13 @@ export interface AuditFilter {
 }
 
 export interface AuditLogComponents {
-  clock: Pick<Clock, 'now'>
+  clock: WallClock
   log: Log
 }
 
 export class AuditLog {
   readonly serviceId = 'audit'
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #clock: WallClock
   readonly #changes: BoundedLog
   readonly #anonymous: BoundedLog
   readonly #refused: BoundedLog
@@ -219,7 +219,7 @@ async function newest(
   endUs: number,
 ): Promise<AuditEntry[]> {
   const found: AuditEntry[] = []
-  const turn = turnsOf(1000)
+  const turn = yieldEvery(1000)
   let laterUs = endUs
   for await (const lines of log.newestFirst()) {
     for (const line of lines) {

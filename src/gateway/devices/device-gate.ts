@@ -4,7 +4,7 @@
  */
 import type { Duplex } from 'node:stream'
 import type { Stream } from '@libp2p/interface'
-import { type Clock, DpsError, type Part, toDpsError, withDeadline } from '../../base/index.js'
+import { DpsError, type Part, toDpsError, type WallClock, withDeadline } from '../../base/index.js'
 import {
   DEVICE_API_PROTOCOL,
   DEVICE_PROTOCOL,
@@ -29,7 +29,7 @@ export interface DeviceGateComponents {
   /** Serves a connection of the API. @param from names the sender in logs and limits */
   serve(socket: Duplex, from: string): void
   /** The cluster's time. */
-  clock: Pick<Clock, 'now'>
+  clock: WallClock
   log: Log
 }
 

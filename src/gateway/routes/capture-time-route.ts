@@ -2,7 +2,7 @@
  * `GET /v1/capture-times?path=&path=` tells when pictures were taken: `{"times":{"<cid>":"2024-07-14T23:30:00"}}`.
  * The time is empty if a file has none. Files that are gone, or can't be read now, are left out.
  */
-import { atOnce, childController, DpsError } from '../../base/index.js'
+import { childController, DpsError, forEachConcurrently } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { type HttpCall, sendJson } from '../http/http.js'
@@ -79,7 +79,7 @@ async function timesOf(
   }
   const timer = setTimeout(() => reading.abort(), READING_MS)
   try {
-    await atOnce(FILES_AT_ONCE, paths, (path) => add(path).catch(leaveOut))
+    await forEachConcurrently(FILES_AT_ONCE, paths, (path) => add(path).catch(leaveOut))
   } finally {
     clearTimeout(timer)
     reading.dispose()

@@ -18,7 +18,7 @@ import {
   type Table,
   toDpsError,
 } from '../../base/index.js'
-import type { Metadata } from '../../metadata/index.js'
+import type { StateClient } from '../../metadata/index.js'
 import { type Call, CallClient, CallServer, type StreamOpener } from '../../network/index.js'
 import type { Log, WorkerComponents } from '../../observability/index.js'
 import type { ChunkStore } from '../../store/index.js'
@@ -41,7 +41,7 @@ const METHOD = { check: 'check', prove: 'prove' } as const
 export interface CopiesCheckComponents extends WorkerComponents {
   verifier: Pick<Verifier, 'verify'>
   store: Pick<ChunkStore, 'get' | 'quarantine'>
-  metadata: Pick<Metadata, 'read' | 'execute'>
+  metadata: StateClient
   overview: Pick<ExtentOverview, 'index'>
   members: { others(): string[]; isMember(peerId: string): boolean }
   /** Undefined without a network. */

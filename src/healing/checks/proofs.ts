@@ -17,7 +17,7 @@ import {
   contentsOfExtents,
   type ExtentIndex,
   type ExtentNumber,
-  type Metadata,
+  type StateReader,
   type View,
 } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
@@ -54,7 +54,7 @@ export interface Audit extends Challenge {
 /** Chooses random ranges that both nodes must have. Slices have no second copy, so they are left out. */
 export async function newAudit(
   store: Store,
-  metadata: Pick<Metadata, 'read'>,
+  metadata: StateReader,
   index: Pick<ExtentIndex, 'groups' | 'extentsIn'>,
   peerIds: readonly string[],
   options: AbortOptions,

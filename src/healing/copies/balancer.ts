@@ -1,15 +1,15 @@
 /** Says how evenly the files are spread over the nodes, and spreads them more evenly at the request of a user. */
-import { type AbortOptions, type Clock, delay } from '../../base/index.js'
-import type { GroupHolder, Metadata } from '../../metadata/index.js'
+import { type AbortOptions, delay, type MonotonicClock } from '../../base/index.js'
+import type { GroupHolder, StateClient } from '../../metadata/index.js'
 import { isSettled, Loads, movesAwayFrom, movingNow, nextMoves, TOLERANCE } from './balance.js'
 import { type CopyMember, countedMembers } from './members.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface BalancerComponents {
-  metadata: Pick<Metadata, 'execute' | 'read'>
+  metadata: StateClient
   overview: Pick<ExtentOverview, 'index' | 'rate'>
   members(): ReadonlyMap<string, CopyMember>
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: MonotonicClock
 }
 
 export interface BalanceStatus {
@@ -27,7 +27,7 @@ export interface BalanceStatus {
 /** The difference between nodes that `run` leaves. */
 const FINE_TOLERANCE = 0.02
 const LOOK_MS = 1_000
-/** How long `relieve` waits for holders that lack files or don't answer. Reports about a disk can be 15 seconds old. */
+/** How long `moveBytesFrom` waits for holders that lack files or don't answer. Reports about a disk can be 15 seconds old. */
 const UNSETTLED_MS = 30_000
 
 export class Balancer {
@@ -67,7 +67,7 @@ export class Balancer {
    *
    * @returns progress: about once a second, the total bytes that have left the node
    */
-  async *relieve(
+  async *moveBytesFrom(
     peerId: string,
     sizeBytes: number,
     options: AbortOptions = {},

@@ -1,14 +1,14 @@
 /** Empties nodes: moves all files that the cluster has placed on a node to others. */
-import { type AbortOptions, type Clock, DpsError, delay } from '../../base/index.js'
-import { type ClusterMembers, extentsPlacedOn, type Metadata } from '../../metadata/index.js'
+import { type AbortOptions, DpsError, delay, type MonotonicClock } from '../../base/index.js'
+import { type ClusterMembers, extentsPlacedOn, type StateClient } from '../../metadata/index.js'
 import { bytesPerHolder } from './health.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface DrainsComponents {
-  metadata: Pick<Metadata, 'execute' | 'read'>
+  metadata: StateClient
   members: Pick<ClusterMembers, 'resolve' | 'records'>
   overview: Pick<ExtentOverview, 'index'>
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: MonotonicClock
 }
 
 export interface DrainProgress {

@@ -9,7 +9,6 @@ import {
   clusterPins,
   DEFAULT_POLICY,
   FolderSizes,
-  type Metadata,
   namesOfPath,
   type Place,
   type Policy,
@@ -19,6 +18,7 @@ import {
   policyNamed,
   policyUses,
   ROOT_DIRECTORY,
+  type StateClient,
   statEntry,
   storedPolicies,
   unknownPolicy,
@@ -30,7 +30,7 @@ import { type HeldBack, heldBackFiles } from './held-back.js'
 import { type CopyMember, countedMembers } from './members.js'
 
 export interface PoliciesComponents {
-  metadata: Pick<Metadata, 'execute' | 'read'>
+  metadata: StateClient
   members(): ReadonlyMap<string, CopyMember>
 }
 

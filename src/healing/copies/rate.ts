@@ -1,5 +1,5 @@
 /** Measures the speed at which copies are made, as an average over the last minute of work. */
-import type { Clock } from '../../base/index.js'
+import type { MonotonicClock } from '../../base/index.js'
 
 /** After a pause of this length, the measurement starts again. */
 const PAUSE_MS = 10_000
@@ -10,13 +10,13 @@ const ENOUGH_MS = 2_000
 const ENOUGH_BYTES = 1024 * 1024
 
 export class CopyRate {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   #startMs = 0
   #lastMs = Number.NEGATIVE_INFINITY
   #bytes = 0
   #bytesPerSecond = 0
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(clock: MonotonicClock) {
     this.#clock = clock
   }
 

@@ -10,8 +10,8 @@ import {
   extentWith,
   type Getter,
   groupHolder,
-  lackingOf,
   type Metadata,
+  mostHoldersMissing,
   type NodeKind,
   type NodeRecord,
   type NodeReport,
@@ -263,7 +263,7 @@ function groupOf({
     needed: coding?.needed ?? 0,
     extents: 1,
     sizeBytes,
-    ...lackingOf(holders),
+    ...mostHoldersMissing(holders),
   }
 }
 

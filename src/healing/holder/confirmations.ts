@@ -22,8 +22,8 @@ import {
   hasBytes,
   holderOn,
   isSameFile,
-  type Metadata,
   readNode,
+  type StateClient,
   sliceNumber,
   type View,
   verifyingHolder,
@@ -32,7 +32,7 @@ import { missingOf } from '../../read/index.js'
 import type { ChunkStore, References } from '../../store/index.js'
 
 export interface ConfirmationsComponents {
-  metadata: Pick<Metadata, 'read' | 'execute'>
+  metadata: StateClient
   references: Pick<References, 'areComplete'>
   store: Pick<ChunkStore, 'get' | 'has'>
 }

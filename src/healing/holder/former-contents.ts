@@ -14,6 +14,7 @@ import {
   isPlacedOn,
   type MetadataClient,
   readCluster,
+  type StateClient,
   sliceNumber,
   type View,
 } from '../../metadata/index.js'
@@ -22,7 +23,7 @@ import type { ChunkStore, References } from '../../store/index.js'
 import type { PlacedContents } from './placed-contents.js'
 
 export interface FormerContentsComponents {
-  metadata: Pick<MetadataClient, 'read' | 'execute'>
+  metadata: StateClient
   references: Pick<References, 'releaseFormer'>
   store: Pick<ChunkStore, 'get' | 'has'>
   placed: Pick<PlacedContents, 'place'>

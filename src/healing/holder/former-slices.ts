@@ -47,7 +47,7 @@ import {
   type ContentSession,
   Fetcher,
   type FilesNetwork,
-  getOrDamaged,
+  getIfIntact,
   SlicedExtent,
   sharedChunks,
 } from '../../read/index.js'
@@ -214,7 +214,7 @@ export class FormerSlices implements Part {
   async #nameOf(cid: CID, signal: AbortSignal): Promise<SliceName | undefined> {
     if (kindOf(cid) === 'chunk') return undefined
     const load = async (block: CID) => {
-      const bytes = await getOrDamaged(this.#components.store, digestOf(block), signal)
+      const bytes = await getIfIntact(this.#components.store, digestOf(block), signal)
       if (bytes !== undefined) return bytes
       throw new DpsError('NOT_FOUND', `${formatCid(block)} is not stored here`)
     }

@@ -14,9 +14,9 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
-  atOnce,
   DiskFullError,
   DpsError,
+  forEachConcurrently,
   PacedWorker,
   type Part,
   RunningOperations,
@@ -308,7 +308,7 @@ export class HolderFetch implements Part {
       const lacking: { cid: CID; missing: Missing }[] = []
       // A content that this replica doesn't place here was released, or the replica is behind.
       const placed = cids.filter((cid) => isPlacedOn(view, this.#peerId, cid.bytes))
-      await atOnce(LOOKUPS_AT_ONCE, placed, async (cid) => {
+      await forEachConcurrently(LOOKUPS_AT_ONCE, placed, async (cid) => {
         const missing = await missingOf(cid, this.#components.store, { lease, signal })
         if (missing === undefined) this.#completed(cid, page)
         else lacking.push({ cid, missing })
@@ -324,7 +324,7 @@ export class HolderFetch implements Part {
         .map((each, i) => ({ ...each, from: sourcesOf(view, each.cid, members[i]!) }))
         .filter(({ cid }) => !this.#confirmations.isLeaving(view, cid))
         .sort((a, b) => a.from.length - b.from.length)
-      await atOnce(CONTENTS_AT_ONCE, order, (each) => this.#complete(each, page))
+      await forEachConcurrently(CONTENTS_AT_ONCE, order, (each) => this.#complete(each, page))
       await page.noting
       await withdrawn
       await this.#confirmations.send({ signal })

@@ -8,9 +8,9 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
-  atOnce,
   DpsError,
   delay,
+  forEachConcurrently,
   PacedWorker,
   type Part,
   RunningOperations,
@@ -25,8 +25,8 @@ import {
   type ChangeFeed,
   type EntryInfo,
   isPublic,
-  type Metadata,
   placeOf,
+  type StateReader,
   statEntry,
   type View,
   walkEntries,
@@ -36,7 +36,7 @@ import { Fetcher, type FilesNetwork } from '../../read/index.js'
 import type { ChunkStore, Lease, References } from '../../store/index.js'
 
 export interface KeptFoldersComponents {
-  metadata: Pick<Metadata, 'read'>
+  metadata: StateReader
   feed: Pick<ChangeFeed, 'read'>
   references: Pick<
     References,
@@ -208,7 +208,7 @@ export class KeptFolders implements Part {
         folder.missingFiles = lacking.length
         this.#report(folder)
         hasFetched ||= lacking.length > 0
-        await atOnce(FILES_AT_ONCE, lacking, async ({ cid }) => {
+        await forEachConcurrently(FILES_AT_ONCE, lacking, async ({ cid }) => {
           if (await this.#fetch(view, cid, { lease, signal })) folder.missingFiles--
           this.#report(folder)
         })

@@ -3,7 +3,7 @@
  * notes which ones are incomplete, and announces the public ones.
  */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, atOnce } from '../../base/index.js'
+import { type AbortOptions, forEachConcurrently } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import { contentOf, isOnlySegment, isPublic, type View } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
@@ -98,7 +98,7 @@ export class PlacedContents {
       const complete: CID[] = []
       const partial: CID[] = []
       const absent: CID[] = []
-      await atOnce(CONTENTS_AT_ONCE, cids, async (cid) => {
+      await forEachConcurrently(CONTENTS_AT_ONCE, cids, async (cid) => {
         const missing = await missingOf(cid, store, { ...options, lease })
         if (missing === undefined) complete.push(cid)
         else (missing.isRoot ? absent : partial).push(cid)

@@ -16,11 +16,11 @@ import {
   manifestChildren,
   parseCid,
 } from '../../content/index.js'
-import { contentOf, type MetadataClient } from '../../metadata/index.js'
+import { contentOf, type StateReader } from '../../metadata/index.js'
 import type { ChunkInfo, ChunkStore, References } from '../../store/index.js'
 
 export interface CachedContentsComponents {
-  metadata: Pick<MetadataClient, 'read'>
+  metadata: StateReader
   store: Pick<ChunkStore, 'get' | 'has' | 'nextSequence'>
   references: Pick<References, 'shared'>
   /** The contents that were read here, by CID. The value is 1 for those of the cluster, else 0. */
@@ -28,7 +28,7 @@ export interface CachedContentsComponents {
 }
 
 /** Whether an unreferenced chunk belongs to the cache. */
-export type IsCached = (chunk: ChunkInfo) => boolean
+export type ChunkPredicate = (chunk: ChunkInfo) => boolean
 
 /** The row with the store's sequence at which the records began. */
 const SINCE = 'since'
@@ -73,7 +73,7 @@ export class CachedContents implements Part {
    * Returns a test for whether a chunk belongs to the cache. Reads all cached manifests, and forgets contents that are
    * no longer stored.
    */
-  async find(options: AbortOptions = {}): Promise<IsCached> {
+  async find(options: AbortOptions = {}): Promise<ChunkPredicate> {
     const { metadata, store, references, table } = this.#components
     // A content that was noted since the last search may still wait for its first block.
     const mayForget = !this.#isNoting
@@ -101,7 +101,7 @@ export class CachedContents implements Part {
   async chunksOf(
     cids: AsyncIterable<CID> | Iterable<CID>,
     options: AbortOptions = {},
-  ): Promise<IsCached> {
+  ): Promise<ChunkPredicate> {
     const found = new Set<number>()
     for await (const cid of cids) await this.#add(cid, found, options)
     return ({ digest }) => found.has(prefixOf(digest))

@@ -2,11 +2,11 @@
 
 import {
   type AbortOptions,
-  type Clock,
   childController,
   DISK_REST_MS,
   DpsError,
   hasPassedMultipleOf,
+  type MonotonicClock,
   PacedWorker,
   type Part,
   SerialQueue,
@@ -85,7 +85,7 @@ export interface CollectorComponents {
   changes?: () => number
   /** Tries to free a little space on a full disk, because a collection begins with writes. */
   makeRoom?: () => Promise<unknown>
-  time?: { clock: Pick<Clock, 'monotonicMs'>; timers: Pick<Timers, 'after'> }
+  time?: { clock: MonotonicClock; timers: Pick<Timers, 'after'> }
   /** True if this node has hardly any space left. Then it keeps no cache. */
   isNearlyFull?: () => boolean
   /** Called after chunks were freed. If it fails, the error is logged. */
@@ -147,7 +147,7 @@ export class Collector implements Part {
    * freeing.
    */
   readonly #collecting = new SerialQueue()
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   #wasRefused = false
   #seen = { changes: 0, endsMs: Number.POSITIVE_INFINITY }
   /** The last background run. */

@@ -16,19 +16,19 @@ import type { References } from '../../store/index.js'
 
 export interface ImaginedRemovalsInit {
   view: View
-  references: Pick<References, 'imagineUnplacing'>
+  references: Pick<References, 'simulateUnplace'>
   peerId: string
 }
 
 export class ImaginedRemovals {
   readonly #init: ImaginedRemovalsInit
-  readonly #unplace: ReturnType<References['imagineUnplacing']>
+  readonly #unplace: ReturnType<References['simulateUnplace']>
   /** For contents that are still needed, the number of references that they have lost. */
   readonly #lost = new Map<string, number>()
 
   constructor(init: ImaginedRemovalsInit) {
     this.#init = init
-    this.#unplace = init.references.imagineUnplacing()
+    this.#unplace = init.references.simulateUnplace()
   }
 
   /** Takes one more file or folder. @returns the bytes that are then free in addition */

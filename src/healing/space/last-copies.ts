@@ -28,7 +28,7 @@ import {
 } from '../../metadata/index.js'
 import type { Log, WorkerComponents } from '../../observability/index.js'
 import type { CopyMember } from '../copies/members.js'
-import type { CachedContents, IsCached } from './cached-contents.js'
+import type { CachedContents, ChunkPredicate } from './cached-contents.js'
 
 export interface LastCopiesComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
@@ -71,7 +71,7 @@ export class LastCopies extends WorkerPart implements Part {
    *
    * @param options.isFull true if this node needs the space. Then the copies on members that are away count too
    */
-  async find({ isFull, ...options }: AbortOptions & { isFull: boolean }): Promise<IsCached> {
+  async find({ isFull, ...options }: AbortOptions & { isFull: boolean }): Promise<ChunkPredicate> {
     const { metadata, cache } = this.#components
     const view = await metadata.read({ ...options, stale: true })
     const members = this.#components.members()

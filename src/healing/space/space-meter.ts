@@ -12,12 +12,12 @@ import {
 import { digestKey, digestOf } from '../../content/index.js'
 import {
   isOnlyForHistory,
-  type MetadataClient,
   pastVersions,
   ROOT_DIRECTORY,
-  S3_UPLOADS_FOLDER,
   type SpaceUse,
+  type StateReader,
   statEntry,
+  UPLOADS_FOLDER,
   type View,
 } from '../../metadata/index.js'
 import type { ChunkInfo, ChunkStore, Lease, References } from '../../store/index.js'
@@ -38,11 +38,11 @@ export interface FolderBytes {
 }
 
 export interface SpaceMeterComponents {
-  metadata: Pick<MetadataClient, 'read'>
+  metadata: StateReader
   store: Pick<ChunkStore, 'list'>
   references: Pick<
     References,
-    'settle' | 'uncounted' | 'referenced' | 'leaseOf' | 'imagineUnplacing'
+    'settle' | 'uncounted' | 'referenced' | 'leaseOf' | 'simulateUnplace'
   >
   cache: Pick<CachedContents, 'find' | 'chunksOf'>
   collector: Pick<Collector, 'exclusive'>
@@ -214,14 +214,14 @@ export class SpaceMeter implements Part {
   /** The referenced chunks that no current file needs. Calls `onPast` for each such content. */
   async #measurePast(view: View, onPast: (cid: CID) => void, options: AbortOptions) {
     const { references, clock } = this.#components
-    const unplace = references.imagineUnplacing()
-    const imagineUnplacing = () => (cid: CID) => {
+    const unplace = references.simulateUnplace()
+    const simulateUnplace = () => (cid: CID) => {
       onPast(cid)
       return unplace(cid)
     }
     const removals = new ImaginedRemovals({
       view,
-      references: { imagineUnplacing },
+      references: { simulateUnplace },
       peerId: this.#peerId,
     })
     const sums = { versionsBytes: 0, historyBytes: 0, partsBytes: 0 }
@@ -241,7 +241,7 @@ export class SpaceMeter implements Part {
 /** The folder with the parts of unfinished S3 uploads, if there is one. */
 function multipartFolder(view: View) {
   try {
-    return statEntry(view, { directoryId: ROOT_DIRECTORY, names: [S3_UPLOADS_FOLDER] })
+    return statEntry(view, { directoryId: ROOT_DIRECTORY, names: [UPLOADS_FOLDER] })
   } catch (error) {
     if (error instanceof DpsError && error.code === 'NOT_FOUND') return undefined
     throw error

@@ -1,7 +1,7 @@
 /** Sends the state of the cluster to dashboards, and then whatever changes. */
 
 import { isDeepStrictEqual } from 'node:util'
-import type { AbortOptions, Clock, Timers } from '../../base/index.js'
+import type { AbortOptions, Timers, WallClock } from '../../base/index.js'
 import {
   type Cluster,
   DEFAULT_POLICY,
@@ -40,7 +40,7 @@ export interface ClusterWatchComponents {
   vaults?(): { vaults: WatchedVault[]; alerts: Alert[] }
   /** Time until the nodes are full, if it is known. */
   fullInMs(freeBytes: number): number | undefined
-  clock: Pick<Clock, 'now'>
+  clock: WallClock
   timers: Pick<Timers, 'after'>
 }
 

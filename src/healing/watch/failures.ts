@@ -1,5 +1,5 @@
 /** Answers the question what would happen if nodes, a zone or a disk failed. */
-import { type AbortOptions, type Clock, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, type WallClock } from '../../base/index.js'
 import type { Cluster, ClusterMembers, Drills } from '../../metadata/index.js'
 import type { CopyMember } from '../copies/members.js'
 import type { ExtentOverview } from '../copies/overview.js'
@@ -13,11 +13,11 @@ export interface FailuresComponents {
   watch: Pick<ClusterWatch, 'nodes'>
   members(): ReadonlyMap<string, CopyMember>
   drills: Pick<Drills, 'run'>
-  clock: Pick<Clock, 'now'>
+  clock: WallClock
 }
 
 /** The nodes and disks that are assumed to fail at the same time. */
-export interface ImaginedFailure {
+export interface FailureScenario {
   /** Names, or beginnings of peer ids. */
   nodes: readonly string[]
   /** All nodes of this zone. Empty: none. */
@@ -45,7 +45,7 @@ export class Failures {
    * @throws INVALID_ARGUMENT if nothing is named, or if a name matches several nodes
    * @throws UNAVAILABLE until all extents were read
    */
-  imagine({ nodes, zone, disk }: ImaginedFailure): FailureOutcome {
+  simulate({ nodes, zone, disk }: FailureScenario): FailureOutcome {
     const { cluster, overview, members: current } = this.#components
     const { index, rate } = overview
     if (index === undefined)
@@ -82,7 +82,7 @@ export class Failures {
    * @param node a name, or the beginning of a peer id
    * @param durationMs from 1 second to 10 minutes; 0 means 2 minutes
    * @throws FAILED_PRECONDITION if the cluster would lose its quorum, or its files would tolerate no further failure
-   * @throws the errors of {@link imagine} and of `Drills.run`
+   * @throws the errors of {@link simulate} and of `Drills.run`
    */
   async drill(
     node: string,
@@ -91,7 +91,7 @@ export class Failures {
   ): Promise<{ peerId: string; untilMs: number }> {
     const { records, drills, clock } = this.#components
     const { peerId } = records.resolve(node)
-    const { summary, votersLeft, votersNeeded, failuresTolerated } = this.imagine({
+    const { summary, votersLeft, votersNeeded, failuresTolerated } = this.simulate({
       nodes: [peerId],
       zone: '',
       disk: '',

@@ -8,6 +8,8 @@ export {
   MetadataClient,
   type MetadataClientInit,
   type ReadOptions,
+  type StateClient,
+  type StateReader,
 } from './metadata-client.js'
 export { type Metadata, MetadataOnDemand } from './on-demand.js'
 export { ClusterClient, ClusterServer, type Peers } from './peers.js'

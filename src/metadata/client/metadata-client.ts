@@ -138,6 +138,11 @@ const STALE_CHECK_MS = 250
 const NO_LEADER = 'the cluster has no leader: too few of its nodes are online'
 const SEE_STATUS = 'see which members are offline: dps-node cluster status'
 
+/** For parts that only read the replicated state. */
+export type StateReader = Pick<MetadataClient, 'read'>
+/** For parts that read and change it. */
+export type StateClient = Pick<MetadataClient, 'execute' | 'read'>
+
 /**
  * Applies each command once, however often it is sent: it has a number in this node's session, and the state
  * stores the answer (Raft dissertation, section 6.3).

@@ -1,7 +1,7 @@
 /** Imports the files and pins that a node had before it joined a cluster. */
 import { type AbortOptions, type Clock, DpsError, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
-import type { MetadataClient } from '../client/index.js'
+import type { StateClient } from '../client/index.js'
 import { importNamespace, importPins } from '../history/index.js'
 import { readMember } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
@@ -9,7 +9,7 @@ import { openWhole } from './recover.js'
 
 interface FormerFilesComponents {
   membership: ClusterMembership
-  metadata: Pick<MetadataClient, 'execute' | 'read'>
+  metadata: StateClient
   clock: Clock
   timers: Timers
   log: Log

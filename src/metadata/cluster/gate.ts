@@ -1,5 +1,5 @@
 /** Limits how often strangers may try to join. This slows down guessing of secrets and floods of requests. */
-import { type Clock, DpsError } from '../../base/index.js'
+import { DpsError, type MonotonicClock } from '../../base/index.js'
 
 export interface JoinGateInit {
   /** Attempts per minute of one peer. @default 10 */
@@ -11,7 +11,7 @@ export interface JoinGateInit {
 const WINDOW_MS = 60_000
 
 export class JoinGate {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   readonly #init: Required<JoinGateInit>
   /**
    * Attempts since the current window began. Cleared with each window, so that many peer ids can't fill the
@@ -21,7 +21,7 @@ export class JoinGate {
   #all = 0
   #sinceMs = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>, init: JoinGateInit = {}) {
+  constructor(clock: MonotonicClock, init: JoinGateInit = {}) {
     this.#clock = clock
     this.#init = { perPeer: 10, overall: 120, ...init }
   }

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { type Clock, DpsError, delay } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { nodeIdOf, peerOf } from '../../raft/index.js'
-import { CLUSTER_METHOD, type ClusterCall, type MetadataClient } from '../client/index.js'
+import { CLUSTER_METHOD, type ClusterCall, type StateClient } from '../client/index.js'
 import { programLevel, readFeatureLevel } from '../machine/index.js'
 import {
   decodeJoinRequest,
@@ -25,7 +25,7 @@ import type { ClusterMembership } from './membership.js'
 
 export interface MemberServerComponents {
   membership: ClusterMembership
-  metadata: Pick<MetadataClient, 'execute' | 'read'>
+  metadata: StateClient
   clock: Pick<Clock, 'monotonicMs' | 'now'>
   log: Log
 }

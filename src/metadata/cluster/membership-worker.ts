@@ -18,12 +18,12 @@ import {
 import type { Log } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, type RaftRunner } from '../../raft/index.js'
 import type { NodeRecord } from '../../wire/state/types.js'
-import type { MetadataClient } from '../client/index.js'
+import type { MetadataClient, StateClient } from '../client/index.js'
 import { isUnseen, listInvitations, listNodes, PRUNE_IDS_MAX } from '../members/index.js'
 import { type MemberFacts, type MembershipStep, nextStep } from './plan.js'
 
 export interface MembershipComponents {
-  metadata: Pick<MetadataClient, 'execute' | 'read'>
+  metadata: StateClient
   /** The Raft runner of this node. Undefined while there is no replica. */
   runner(): Pick<RaftRunner, 'id' | 'status' | 'proposeChange' | 'transfer'> | undefined
   clock: Clock

@@ -12,7 +12,7 @@ import {
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { configurationOf, peerOf } from '../../raft/index.js'
-import type { ClusterNetwork, MemberClient, MetadataClient } from '../client/index.js'
+import type { ClusterNetwork, MemberClient, StateClient } from '../client/index.js'
 import { holdsFiles, holdsPins, type SavedHistory } from '../history/index.js'
 import { programLevel } from '../machine/index.js'
 import {
@@ -39,7 +39,7 @@ import { DIVERGED_HINT } from './status.js'
 
 export interface MovesComponents {
   membership: ClusterMembership
-  metadata: Pick<MetadataClient, 'execute' | 'read'>
+  metadata: StateClient
   network: ClusterNetwork | undefined
   client: MemberClient | undefined
   clock: Clock

@@ -7,7 +7,13 @@
  */
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type AbortOptions, type Clock, DpsError, plural, type Timers } from '../../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  plural,
+  type Timers,
+  type WallClock,
+} from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import {
   type Configuration,
@@ -178,7 +184,7 @@ export interface RecoverySource {
 }
 
 export interface RecoveryParts {
-  clock: Pick<Clock, 'now'>
+  clock: WallClock
   timers: Timers
   log: Log
 }

@@ -8,8 +8,8 @@
 
 import {
   type AbortOptions,
-  type Clock,
   DpsError,
+  type MonotonicClock,
   PacedWorker,
   type Part,
   withoutPauses,
@@ -92,7 +92,7 @@ export class NodeReports implements Part {
   #asking: { sinceMs: number; answered: Promise<void>; isLate?: true } | undefined
   /** True if the disks have answered after the report left. Their answer is then sent at once, without a new question. */
   #hasLateAnswer = false
-  readonly #awake: Pick<Clock, 'monotonicMs'>
+  readonly #awake: MonotonicClock
   #hasFailed = false
   #troubleSinceMs: number | undefined
   /** Hook that finds the file ids of the contents which this node has lost as their last holder. */

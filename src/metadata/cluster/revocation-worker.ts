@@ -7,7 +7,7 @@
 
 import { type AbortOptions, PacedWorker } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
-import type { MetadataClient } from '../client/index.js'
+import type { StateClient } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
 import type { View } from '../machine/index.js'
 import { type ListedCredential, PRUNE_IDS_MAX, readNode } from '../members/index.js'
@@ -19,7 +19,7 @@ import { planRevocation } from './revocation-plan.js'
 
 export interface RevocationWorkerComponents extends WorkerComponents {
   membership: Pick<ClusterMembership, 'members' | 'status'>
-  metadata: Pick<MetadataClient, 'execute' | 'read'>
+  metadata: StateClient
   memberKeys: Pick<MemberKeys, 'createSecret'>
 }
 

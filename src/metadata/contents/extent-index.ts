@@ -188,7 +188,7 @@ function keyOf({ holders, policies, coding }: ExtentRecord): GroupKey {
     ...(coding?.isStale && { isStale: true }),
     holders: all.sort((a, b) => (a.peerId < b.peerId ? -1 : 1)),
     policies: policies.map(({ policy }) => policy),
-    ...lackingOf(holders),
+    ...mostHoldersMissing(holders),
   }
 }
 
@@ -196,7 +196,7 @@ function keyOf({ holders, policies, coding }: ExtentRecord): GroupKey {
  * `lackingMax` is the largest number of holders that lack the same file. It is left out unless several holders lack
  * files. After puts through different nodes, each holder may lack another file, although every file has its copies.
  */
-export function lackingOf(holders: readonly Holder[]): Pick<GroupKey, 'lackingMax'> {
+export function mostHoldersMissing(holders: readonly Holder[]): Pick<GroupKey, 'lackingMax'> {
   const lacking = holders.filter(({ missing }) => missing.length > 0)
   if (lacking.length < 2) return {}
   const counts = new Map<string, number>()

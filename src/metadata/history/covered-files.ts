@@ -1,9 +1,14 @@
 /** Finds the files of a sealed state that are below some chosen folders, and the versions that buckets there keep. */
 
-import { type AbortOptions, toDpsError, turnsOf } from '../../base/index.js'
+import { type AbortOptions, toDpsError, yieldEvery } from '../../base/index.js'
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
-import type { SizedContent } from '../contents/index.js'
-import { contentOf, type FileId, isSameFile, purgeOf } from '../contents/index.js'
+import {
+  contentOf,
+  type FileId,
+  isSameFile,
+  purgeOf,
+  type SizedContent,
+} from '../contents/index.js'
 import { type Getter, PREFIX, textOfKey } from '../machine/index.js'
 import {
   BUCKET_ENTRIES,
@@ -73,7 +78,7 @@ export class CoveredFiles {
     const unread = [...buckets].filter(([id, now]) => base === undefined || base.#omits(id, now))
     if (unread.length > 0) yield* this.#versionsIn(new Map(unread), options)
     if (base === undefined) return
-    const turn = turnsOf(TURN_ROWS)
+    const turn = yieldEvery(TURN_ROWS)
     let last = { directoryId: -1, isInBoth: false }
     for (const { key, before, after } of diffTrees(
       this.#pages,
@@ -116,7 +121,7 @@ export class CoveredFiles {
 
   async *#below(top: DirectoryId, options: AbortOptions): AsyncGenerator<CoveredFile> {
     const todo = [top]
-    const turn = turnsOf(TURN_ROWS)
+    const turn = yieldEvery(TURN_ROWS)
     for (let id = todo.pop(); id !== undefined; id = todo.pop()) {
       const folders: DirectoryId[] = []
       for await (const entries of listEntries(this.#view, id, options)) {

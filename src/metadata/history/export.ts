@@ -1,6 +1,6 @@
 /** Writes the blocks and the stored states as text. */
 
-import { type AbortOptions, DpsError, turnsOf } from '../../base/index.js'
+import { type AbortOptions, DpsError, yieldEvery } from '../../base/index.js'
 import {
   type Block,
   checkSaved,
@@ -72,7 +72,7 @@ export async function* fileIdsOf(
   root: PageName,
   { signal }: AbortOptions = {},
 ): AsyncGenerator<FileId, void, undefined> {
-  const turn = turnsOf(TURN_ROWS)
+  const turn = yieldEvery(TURN_ROWS)
   for (const [, value] of rowsOf(new TreeCursor(pages, root), ALL_ENTRIES)) {
     signal?.throwIfAborted()
     const entry = ENTRIES.decode(value)
@@ -86,7 +86,7 @@ export async function checkExported(
   exported: SavedHistory,
   { signal }: AbortOptions = {},
 ): Promise<void> {
-  const turn = turnsOf(TURN_PAGES)
+  const turn = yieldEvery(TURN_PAGES)
   for (const fault of checkSaved(exported)) {
     signal?.throwIfAborted()
     await turn()

@@ -6,8 +6,8 @@ import {
   confirmedNow,
   DpsError,
   systemClock,
-  turnsOf,
   withDeadline,
+  yieldEvery,
 } from '../../base/index.js'
 import { type ChainFault, type ChainSummary, checkChain } from '../../chain/index.js'
 import type { Metadata, ReadOptions } from '../client/index.js'
@@ -140,7 +140,7 @@ export class History {
       const before = await this.#versionAt(from, opened, options)
       const newest = lastHeight(opened.view)
       const after = await this.#versionAt(to === 0 ? newest : to, opened, options)
-      const turn = turnsOf(TURN_ROWS)
+      const turn = yieldEvery(TURN_ROWS)
       const page: Change[] = []
       for (const change of diffStates(opened.store, before, after, scope)) {
         if (change !== undefined) page.push(change)
@@ -309,7 +309,7 @@ export class History {
         const version = opened?.store.versions.find((stored) => stored.index === index)
         return opened && version && { pages: opened.store, root: version.root }
       })
-      const turn = turnsOf(TURN_PAGES)
+      const turn = yieldEvery(TURN_PAGES)
       let step = steps.next()
       for (; !step.done; step = steps.next()) {
         if (step.value !== undefined) yield { type: 'damaged', ...step.value }
@@ -413,7 +413,7 @@ function keptStates(view: View, store: PageStore): KeptState[] {
 
 /** Runs a search that yields after each row, and lets other work run in between. */
 async function inTurns<T>(steps: Generator<void, T, undefined>, options: AbortOptions): Promise<T> {
-  const turn = turnsOf(TURN_ROWS)
+  const turn = yieldEvery(TURN_ROWS)
   for (;;) {
     const step = steps.next()
     if (step.done) return step.value

@@ -1,7 +1,7 @@
 /** Copies a node's former namespace into the cluster that it joined. */
 
 import { type AbortOptions, DpsError } from '../../base/index.js'
-import type { MetadataClient } from '../client/index.js'
+import type { StateClient } from '../client/index.js'
 import {
   DEFAULT_COPIES,
   isPlacedOn,
@@ -23,15 +23,15 @@ import {
   type PutContent,
   type PutItem,
   ROOT_DIRECTORY,
-  S3_UPLOADS_FOLDER,
   statEntry,
+  UPLOADS_FOLDER,
   walkEntries,
 } from '../namespace/index.js'
 
 const TRANSACTION_TTL_MS = 24 * 3600 * 1000
 
 /** The methods of the target's metadata client that an import needs. */
-export type ImportTarget = Pick<MetadataClient, 'execute' | 'read'>
+export type ImportTarget = StateClient
 
 export interface ImportOptions extends AbortOptions {
   /** Whether the holder has all blocks of a content. @default what `from` says; then files keep their segments */
@@ -174,7 +174,7 @@ async function copy(
     for (const info of entries) {
       const path = [...folder, info.name]
       // Nobody could continue these uploads.
-      if (path[0] === S3_UPLOADS_FOLDER) continue
+      if (path[0] === UPLOADS_FOLDER) continue
       // Buckets are always at the top.
       const above = isBucketName(path[0]) ? [] : names
       const place = { directoryId: ROOT_DIRECTORY, names: [...above, ...path] }

@@ -1,7 +1,7 @@
 /** Destroys files for good: exactly those that `purge-plan.ts` has listed. */
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
-import type { Metadata } from '../client/index.js'
+import type { StateClient } from '../client/index.js'
 import { contentOf, isNamed, isSameFile } from '../contents/index.js'
 import { textOfKey, type View } from '../machine/index.js'
 import { PAST_VERSIONS_MAX, PURGE_ITEMS_MAX, pastVersionOf, readEntry } from '../namespace/index.js'
@@ -25,7 +25,7 @@ export interface Purged {
   planId: string
 }
 
-type Executor = Pick<Metadata, 'execute' | 'read'>
+type Executor = StateClient
 
 /**
  * @param request.by peer id of this node

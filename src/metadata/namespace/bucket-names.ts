@@ -39,7 +39,7 @@ export function nameOfS3Bucket(name: string): string | undefined {
 }
 
 /** The folder of unfinished multipart uploads, below the root. */
-export const S3_UPLOADS_FOLDER = '.s3-uploads'
+export const UPLOADS_FOLDER = '.s3-uploads'
 
 /** Whether only S3 clients should see this path in a listing of the folder above it. */
 export function isForS3Only(path: string): boolean {
@@ -48,7 +48,7 @@ export function isForS3Only(path: string): boolean {
 
 /** Whether this is the folder of unfinished uploads, or a path below it. */
 export function isUploadPath(path: string): boolean {
-  return `${path}/`.startsWith(`/${S3_UPLOADS_FOLDER}/`)
+  return `${path}/`.startsWith(`/${UPLOADS_FOLDER}/`)
 }
 
 /** The attribute of a bucket that keeps all versions of its objects. `versioning.ts` reads it. */

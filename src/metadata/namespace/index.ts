@@ -28,9 +28,9 @@ export {
   pathOfNames,
   S3_LOCK_ATTRIBUTE,
   S3_SETTINGS_ATTRIBUTE,
-  S3_UPLOADS_FOLDER,
   S3_VERSIONS_ATTRIBUTE,
   s3BucketName,
+  UPLOADS_FOLDER,
 } from './bucket-names.js'
 export {
   changeNotes,

@@ -4,7 +4,7 @@ import {
   DpsError,
   nameMatcher,
   SEARCH_CHARACTERS_MAX,
-  turnsOf,
+  yieldEvery,
 } from '../../base/index.js'
 import { contentOf, type FileId, isSameFile } from '../contents/index.js'
 import type { View } from '../machine/index.js'
@@ -46,7 +46,7 @@ export async function* searchEntries(
     )
   }
   if (text.trim() === '') return
-  yield* entriesWhere(view, options, nameMatcher(text), turnsOf(WORK_PER_TURN / text.length))
+  yield* entriesWhere(view, options, nameMatcher(text), yieldEvery(WORK_PER_TURN / text.length))
 }
 
 /** Yields the files with this content, in no particular order. Reads the whole namespace or scope if there are any. */
@@ -122,7 +122,7 @@ async function* entriesWhere(
   view: View,
   options: SearchOptions,
   isWanted: (name: string, value: Uint8Array) => boolean,
-  turn?: ReturnType<typeof turnsOf>,
+  turn?: ReturnType<typeof yieldEvery>,
 ): AsyncGenerator<SearchedEntry[]> {
   let left = options.limit
   for await (const rows of rowsFor(view, options)) {

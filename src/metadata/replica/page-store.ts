@@ -15,7 +15,7 @@
  */
 import { rm } from 'node:fs/promises'
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
-import { assert, DpsError, toDpsError, turnsOf } from '../../base/index.js'
+import { assert, DpsError, toDpsError, yieldEvery } from '../../base/index.js'
 import {
   type HistoryKey,
   type HistoryKeys,
@@ -179,7 +179,7 @@ export class PageStore implements PageSource {
     this.#key = key
     const encrypt = (pages: readonly [number, Uint8Array][]) =>
       this.#files.write(async (batch) => {
-        const turn = turnsOf(TURN_PAGES)
+        const turn = yieldEvery(TURN_PAGES)
         for (const [number, stored] of pages) {
           batch.replacePage(number, this.#pack(this.#readable(stored)))
           await turn()
@@ -259,7 +259,7 @@ export class PageStore implements PageSource {
   async stage(pages: ReadonlyMap<PageName, Uint8Array>): Promise<void> {
     const numbers = new Map<PageName, number>()
     await this.#files.write(async (batch) => {
-      const turn = turnsOf(TURN_PAGES)
+      const turn = yieldEvery(TURN_PAGES)
       for (const [name, bytes] of pages) {
         const number = batch.addPage(this.#pack(bytes))
         batch.freePage(number)
@@ -282,7 +282,7 @@ export class PageStore implements PageSource {
     const pages = [...added].map(([name, bytes]) => ({ name, bytes }))
     await this.#files.write(async (batch) => {
       await this.#putPages(batch, index, pages)
-      const turn = turnsOf(TURN_PAGES)
+      const turn = yieldEvery(TURN_PAGES)
       for (const name of staged) {
         const known = this.#useOf(name)
         const number = known?.number ?? this.#staged.get(name)
@@ -309,7 +309,7 @@ export class PageStore implements PageSource {
     const next = this.#versions.find((version) => version.index > index)
     assert(next !== undefined, 'a newer version is stored')
     await this.#files.write(async (batch) => {
-      const turn = turnsOf(TURN_PAGES)
+      const turn = yieldEvery(TURN_PAGES)
       for (const { name, bytes } of pages) {
         await turn()
         const known = this.#useOf(name)
@@ -350,7 +350,7 @@ export class PageStore implements PageSource {
   }
 
   async #putPages(batch: PageBatch, since: number, pages: Iterable<NewPage>): Promise<void> {
-    const turn = turnsOf(TURN_PAGES)
+    const turn = yieldEvery(TURN_PAGES)
     for (const { name, bytes } of pages) {
       const known = this.#useOf(name)
       const number = known?.number ?? batch.addPage(this.#pack(bytes))
@@ -372,7 +372,7 @@ export class PageStore implements PageSource {
     // Before the oldest version there may be uses of versions whose pages never arrived completely.
     const ended = await this.#endedUses(at === 0 ? 0 : index + 1, next.index)
     await this.#files.write(async (batch) => {
-      const turn = turnsOf(TURN_PAGES)
+      const turn = yieldEvery(TURN_PAGES)
       const left = new Map<PageName, Use>()
       for (const { key, name, since } of ended) {
         await turn()

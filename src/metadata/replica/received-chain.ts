@@ -1,5 +1,5 @@
 /** Compares the chain in a received state with the blocks that this node already has. */
-import { DpsError, turnsOf } from '../../base/index.js'
+import { DpsError, yieldEvery } from '../../base/index.js'
 import {
   type Block,
   linkProblem,
@@ -36,7 +36,7 @@ export async function checkReceivedChain(own: Getter, received: StateGeneration)
   }
   const known = lastHeight(own)
   if (known === 0) return
-  const turn = turnsOf(TURN_BLOCKS)
+  const turn = yieldEvery(TURN_BLOCKS)
   let previous: Block | undefined
   for (let height = 1; height <= Math.max(known, lastHeight(state)); height++) {
     const note = noteAt(state, height)

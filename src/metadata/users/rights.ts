@@ -4,7 +4,7 @@ import { DpsError } from '../../base/index.js'
 import type { User, UserRole } from '../../wire/state/types.js'
 import type { Caller, CallerRights, Credential, Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
-import { isInScope, S3_UPLOADS_FOLDER, type Scope } from '../namespace/index.js'
+import { isInScope, type Scope, UPLOADS_FOLDER } from '../namespace/index.js'
 import { isDisplaced } from './links.js'
 import { readToken, readUser, S3_KEYS } from './records.js'
 import { s3KeyKey } from './s3-commands.js'
@@ -129,7 +129,7 @@ function rightsOf(
   if (value === undefined) return undefined
   const { path, readOnly } = value.record(S3_KEYS)
   // The parts of all uploads are in one folder, which no key of an object can name.
-  return { role: readOnly ? 'reader' : 'writer', paths: [path, `/${S3_UPLOADS_FOLDER}`] }
+  return { role: readOnly ? 'reader' : 'writer', paths: [path, `/${UPLOADS_FOLDER}`] }
 }
 
 function rightsOfToken(state: Getter, id: string, nowMs: number): Rights | undefined {

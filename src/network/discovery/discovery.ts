@@ -17,7 +17,7 @@ import {
   systemRandom,
   systemTimers,
   type Table,
-  turnsOf,
+  yieldEvery,
 } from '../../base/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import { boundedSignal } from '../host/signal.js'
@@ -377,7 +377,7 @@ function textsOf(cids: Iterable<CID>): string[] {
 /** Hashing thousands of keys takes long, so this gives way to other work after every 512 keys. */
 async function keysOf(cids: Iterable<CID>): Promise<ProvideKey[]> {
   const keys: ProvideKey[] = []
-  const turn = turnsOf(512)
+  const turn = yieldEvery(512)
   for (const text of textsOf(cids)) {
     keys.push(provideKey(text))
     await turn()

@@ -1,4 +1,4 @@
-import type { Clock, Timers } from '../../base/index.js'
+import type { MonotonicClock, Timers } from '../../base/index.js'
 import type { Raft } from '../core/raft.js'
 import type { Entry, HardState, Message, Ready } from '../core/types.js'
 import type { LogStore } from '../log/log-store.js'
@@ -20,7 +20,7 @@ export interface CoreDriverComponents {
   sender: Pick<SnapshotSender, 'send'>
   receiver: Pick<SnapshotReceiver, 'generation' | 'adopt'>
   compactor: Pick<Compactor, 'due'>
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: MonotonicClock
   timers: Pick<Timers, 'turn'>
   metrics: RunnerMetrics
 }

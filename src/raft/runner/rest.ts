@@ -1,5 +1,5 @@
 /** Lets a replica wake less often while nothing is committed. The core gets the same ticks, only in groups. */
-import type { Clock } from '../../base/index.js'
+import type { MonotonicClock } from '../../base/index.js'
 import type { Raft } from '../core/raft.js'
 import type { ReadBarriers } from './reads.js'
 import type { RunnerInit } from './types.js'
@@ -11,7 +11,7 @@ const GROUP_MS_MAX = 500
 export interface RestComponents {
   raft: Pick<Raft, 'role' | 'leader' | 'committed' | 'elapsedTicks'>
   reads: Pick<ReadBarriers, 'pending'>
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: MonotonicClock
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { Clock, Timers } from '../../base/index.js'
+import type { MonotonicClock, Timers } from '../../base/index.js'
 
 export interface TickerInit {
   tickMs: number
@@ -19,7 +19,7 @@ export interface TickerInit {
 }
 
 export interface TickerComponents {
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: MonotonicClock
   timers: Timers
 }
 

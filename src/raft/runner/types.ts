@@ -1,4 +1,4 @@
-import type { AbortOptions, Clock, DpsError, Random, Timers } from '../../base/index.js'
+import type { AbortOptions, DpsError, MonotonicClock, Random, Timers } from '../../base/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import type { Configuration, NodeId } from '../core/configuration.js'
 import type { RaftInit } from '../core/settings.js'
@@ -14,7 +14,7 @@ export interface RunnerComponents {
   log: LogStore
   machine: StateMachine
   transport: Transport
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: MonotonicClock
   timers: Timers
   random: Random
   logger: Log

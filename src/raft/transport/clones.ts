@@ -5,7 +5,7 @@
  * one. After a restart, the old instance never returns. If it does, both are running. The instance
  * that was there first then keeps its stream, and the other one is refused.
  */
-import type { Clock } from '../../base/index.js'
+import type { MonotonicClock } from '../../base/index.js'
 import type { NodeId } from '../core/configuration.js'
 
 /** A running node sends a ping, or tries to connect, at least every 15 seconds. */
@@ -24,12 +24,12 @@ interface Instances {
 }
 
 export class Clones {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   readonly #instances = new Map<NodeId, Instances>()
   /** Monotonic time of the last sign of a clone, by member. */
   readonly #noticedMs = new Map<NodeId, number>()
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(clock: MonotonicClock) {
     this.#clock = clock
   }
 

@@ -4,7 +4,7 @@
  */
 import type { Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { type Clock, DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, toDpsError, type WallClock } from '../../base/index.js'
 import { FrameReader, FrameWriter } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
 import type { NodeId } from '../core/configuration.js'
@@ -30,7 +30,7 @@ const WITHOUT_HELLO_MAX = 64
 const HELLO_MS = 5000
 
 export interface IncomingComponents {
-  clock: Pick<Clock, 'now'>
+  clock: WallClock
   log: Log
   clones: Clones
   /** @throws DpsError with the reason why the stream is refused */

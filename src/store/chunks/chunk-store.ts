@@ -84,7 +84,7 @@ export interface BarrierOptions extends AbortOptions {
    * Group commit: the barrier may start this much later, so that more data can share it. Each barrier makes all writers
    * wait for the disk. @default 0
    */
-  patienceMs?: number
+  maxDelayMs?: number
 }
 
 /** A content-addressed store of chunks and manifests, by their digests. It trusts the digests that it is given. */

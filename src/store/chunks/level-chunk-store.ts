@@ -8,8 +8,16 @@
  * is cleared. So the index never lists a missing record, no matter when the process is
  * interrupted.
  */
-import type { AbortOptions, Clock, Part } from '../../base/index.js'
-import { DiskFullError, DpsError, raceSignal, SerialQueue, systemClock } from '../../base/index.js'
+import {
+  type AbortOptions,
+  type Clock,
+  DiskFullError,
+  DpsError,
+  type Part,
+  raceSignal,
+  SerialQueue,
+  systemClock,
+} from '../../base/index.js'
 import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES, sha256 } from '../../content/index.js'
 import { type Log, type Metrics, silentLog } from '../../observability/index.js'
 import { BALLAST_BYTES, DiskSpace, RESERVE_BYTES } from '../disk/disk-space.js'
@@ -18,20 +26,20 @@ import { sharedLookups } from '../lookups.js'
 import { checksums } from './checksums.js'
 import type { IndexEntry } from './chunk-index.js'
 import type { NewRecord, SharedSequence } from './chunk-log.js'
-import type {
-  BarrierOptions,
-  ChunkCollectOptions,
-  ChunkInfo,
-  ChunkPutOptions,
-  ChunkStore,
-  Damage,
-  NewChunk,
-  PartOfChunk,
-  ReclaimOptions,
-  StoredChunk,
-  StoreStats,
+import {
+  type BarrierOptions,
+  type ChunkCollectOptions,
+  type ChunkInfo,
+  type ChunkPutOptions,
+  type ChunkStore,
+  type Damage,
+  isAlmostFull,
+  type NewChunk,
+  type PartOfChunk,
+  type ReclaimOptions,
+  type StoredChunk,
+  type StoreStats,
 } from './chunk-store.js'
-import { isAlmostFull } from './chunk-store.js'
 import { Databases } from './databases.js'
 import { GroupBarrier } from './group-barrier.js'
 import type { Location } from './keys.js'
@@ -287,8 +295,8 @@ export class LevelChunkStore implements ChunkStore, Part {
     return written
   }
 
-  barrier({ signal, patienceMs }: BarrierOptions = {}): Promise<void> {
-    return raceSignal(this.#barrier.wait(patienceMs), signal)
+  barrier({ signal, maxDelayMs }: BarrierOptions = {}): Promise<void> {
+    return raceSignal(this.#barrier.wait(maxDelayMs), signal)
   }
 
   async #runBarrier(): Promise<void> {

@@ -1,14 +1,14 @@
 /** Notices a disk that hangs: its operations neither succeed nor fail. */
 import { statfs, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Clock, DpsError, systemClock, withoutPauses } from '../../base/index.js'
+import { DpsError, type MonotonicClock, systemClock, withoutPauses } from '../../base/index.js'
 
 export interface StallWatchInit {
   /** A folder on the disk. */
   path: string
   /** An operation that runs for this many milliseconds counts as hanging. @default 30_000 */
   hangAfterMs?: number | undefined
-  clock?: Pick<Clock, 'monotonicMs'>
+  clock?: MonotonicClock
 }
 
 /** Longer than a sleeping drive needs to spin up, and than a slow one needs to sync a full buffer. */
@@ -17,7 +17,7 @@ const HANG_AFTER_MS = 30_000
 export class StallWatch {
   readonly #path: string
   readonly #hangAfterMs: number
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   /** The oldest first. */
   readonly #running = new Set<{ sinceMs: number }>()
   #probing: Promise<void> | undefined

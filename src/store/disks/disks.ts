@@ -172,7 +172,7 @@ export class Disks implements Part {
    * Whether all losses were reported to `onLost`. False while a disk is away or was emptied, and the files on it don't
    * count as incomplete yet.
    */
-  get areCompared(): boolean {
+  get areLossesReported(): boolean {
     return this.#disks.every(({ listed, opened }) =>
       opened === undefined ? listed.isLost === true : opened.id === listed.id,
     )

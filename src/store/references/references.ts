@@ -479,7 +479,7 @@ export class References implements Part {
    *
    * @returns a function that takes one more content, each only once, and returns the additional bytes that are freed
    */
-  imagineUnplacing(): (cid: CID) => Promise<number> {
+  simulateUnplace(): (cid: CID) => Promise<number> {
     const release = this.#counts.imagineReleases()
     return async (cid) => ((await this.#roots.isOnlyPlaced(cid)) ? release(digestOf(cid)) : 0)
   }

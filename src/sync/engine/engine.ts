@@ -1,5 +1,5 @@
 /** Keeps one local folder and one folder of the cluster equal: looks at both, plans, acts, and saves what it has seen. */
-import { type AbortOptions, atOnce, type Clock } from '../../base/index.js'
+import { type AbortOptions, type Clock, forEachConcurrently } from '../../base/index.js'
 import { readableName } from '../../content/index.js'
 import {
   changed,
@@ -27,7 +27,7 @@ import { RemoteActions } from './remote-actions.js'
 import { RemoteScan } from './remote-scan.js'
 import {
   type Halt,
-  isAboutPlan,
+  needsPlanConfirmation,
   type PassProgress,
   type PassReport,
   type PlannedStep,
@@ -182,7 +182,7 @@ export class SyncEngine {
       else await this.#save(pass)
     }
     const { halt } = report
-    if (!halt || isAboutPlan(halt) || isDryRun) return report
+    if (!halt || needsPlanConfirmation(halt) || isDryRun) return report
     return (await this.#endHalt(pass, halt)) ? await this.pass(store, options) : report
   }
 
@@ -654,7 +654,7 @@ export class SyncEngine {
     const paths = [...touched]
       .filter((each) => tree.has(each, 'local'))
       .map((each) => tree.pathOf(each, 'local'))
-    await atOnce(FOLDER_SYNCS_AT_ONCE, paths, async (path) => {
+    await forEachConcurrently(FOLDER_SYNCS_AT_ONCE, paths, async (path) => {
       await this.#components.disk.syncFolder(path).catch((error) => {
         if (!isOutdated(error) && error.code !== 'EACCES') throw error
       })

@@ -15,4 +15,4 @@ export {
 } from './local-folder.js'
 export type * from './ports.js'
 export type * from './report.js'
-export { answerTo, isAboutPlan } from './report.js'
+export { answerTo, needsPlanConfirmation } from './report.js'

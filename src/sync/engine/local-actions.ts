@@ -1,6 +1,6 @@
 /** Carries out the actions that change the local folder. Each checks the disk again just before it changes it. */
 import { createHash } from 'node:crypto'
-import { type AbortOptions, type Clock, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, type MonotonicClock } from '../../base/index.js'
 import {
   changed,
   isSameContent,
@@ -36,7 +36,7 @@ export interface LocalActionsComponents {
   local: LocalFolder
   ignoreRules: Pick<IgnoreRules, 'beforePatternsChange' | 'beforeMove'>
   remote: Pick<SyncRemote, 'download' | 'isEqual' | 'hash'>
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: MonotonicClock
   traits: DiskTraits
   stale: StaleFolders
   /** Gets the folders from which names were taken. */

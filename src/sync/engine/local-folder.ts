@@ -1,6 +1,6 @@
 /** Reads and changes the local folder of a pair without losing what a user does meanwhile. */
 import { createHash } from 'node:crypto'
-import { type AbortOptions, type Clock, DpsError, toDpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, toDpsError, type WallClock } from '../../base/index.js'
 import { STATE_FOLDER } from './filter.js'
 import type { DiskFile, DiskStat, Pieces, SyncDisk } from './ports.js'
 
@@ -94,10 +94,10 @@ export function reasonOf(error: unknown): string {
 
 export class LocalFolder {
   readonly disk: SyncDisk
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #clock: WallClock
   #incoming = 0
 
-  constructor(disk: SyncDisk, clock: Pick<Clock, 'now'>) {
+  constructor(disk: SyncDisk, clock: WallClock) {
     this.disk = disk
     this.#clock = clock
   }

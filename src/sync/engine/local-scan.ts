@@ -1,5 +1,5 @@
 /** Finds out what has changed in the local folder, and which of the items there have moved. */
-import { type AbortOptions, turnsOf } from '../../base/index.js'
+import { type AbortOptions, yieldEvery } from '../../base/index.js'
 import { isText } from '../../content/index.js'
 import { changed, type SyncEntry, type SyncItem, type SyncTree } from '../plan/index.js'
 import { isLitter, type PathFilter, STATE_FOLDER } from './filter.js'
@@ -62,7 +62,7 @@ export class LocalScan {
   readonly again: StaleFolders = new Map()
   readonly #components: LocalScanComponents
   readonly #options: AbortOptions
-  readonly #turn = turnsOf(20)
+  readonly #turn = yieldEvery(20)
   readonly #listed = new Set<SyncItem>()
   /** Parents first. */
   readonly #arrivals: Arrival[] = []

@@ -1,5 +1,5 @@
 /** Finds out what has changed in the remote folder. It lists only folders that have another version than before. */
-import { type AbortOptions, atOnce } from '../../base/index.js'
+import { type AbortOptions, forEachConcurrently } from '../../base/index.js'
 import type { SyncEntry, SyncItem, SyncTree } from '../plan/index.js'
 import type { PathFilter } from './filter.js'
 import { isOutdated } from './local-folder.js'
@@ -74,7 +74,7 @@ export class RemoteScan {
     for (let level = first; level.length > 0; ) {
       for (const { id } of level) this.#asked.add(id)
       const next: WantedFolder[] = []
-      await atOnce(LISTINGS_AT_ONCE, level, async (folder) => {
+      await forEachConcurrently(LISTINGS_AT_ONCE, level, async (folder) => {
         for (const { kind, name, id, version, entries } of await this.#list(folder)) {
           if (kind !== 'folder') continue
           const child = {

@@ -49,7 +49,7 @@ export type SyncAnswer = { id: string } & (
 )
 
 /** Whether the halt asks the user to confirm a plan. The report then describes that plan. */
-export function isAboutPlan({ cause }: Halt): boolean {
+export function needsPlanConfirmation({ cause }: Halt): boolean {
   return cause === 'mass-change' || cause === 'unignored'
 }
 

@@ -3,16 +3,16 @@
  * each save. In the folder it is the name of an empty file: a rename needs no free space, and a restore can't skip it as
  * unchanged. The folder gets its number first, so after a crash it is ahead by one.
  */
-import type { Clock } from '../../base/index.js'
+import type { WallClock } from '../../base/index.js'
 import { STATE_FOLDER } from './filter.js'
 import { changedMeanwhile, MARKER, REVISION } from './local-folder.js'
 import type { SyncDisk } from './ports.js'
 
 export class FolderRevision {
   readonly #disk: SyncDisk
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #clock: WallClock
 
-  constructor(disk: SyncDisk, clock: Pick<Clock, 'now'>) {
+  constructor(disk: SyncDisk, clock: WallClock) {
     this.#disk = disk
     this.#clock = clock
   }

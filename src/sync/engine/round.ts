@@ -1,12 +1,12 @@
 /** Carries out one plan: folders, then moves, then contents, then removals. */
 import {
   type AbortOptions,
-  atOnce,
-  type Clock,
   DpsError,
+  forEachConcurrently,
+  type MonotonicClock,
   runs,
   toDpsError,
-  turnsOf,
+  yieldEvery,
 } from '../../base/index.js'
 import { isTransfer, type SyncAction, type SyncItem, type SyncTree } from '../plan/index.js'
 import { type LocalActions, remoteVersionOf } from './local-actions.js'
@@ -30,7 +30,7 @@ export interface RoundComponents {
   localActions: LocalActions
   remoteActions: RemoteActions
   remote: Pick<SyncRemote, 'batchBytes' | 'read'>
-  clock: Pick<Clock, 'monotonicMs'>
+  clock: MonotonicClock
   /** Called after each action, with its error if it has failed. `action` is undefined if the item was only read. */
   onEnd(item: SyncItem, action: SyncAction | undefined, error?: unknown): void
 }
@@ -40,7 +40,7 @@ export class Round {
   readonly #options: AbortOptions
   readonly #endMs: number
   /** Most calls of the disk are synchronous. */
-  readonly #turn = turnsOf(200)
+  readonly #turn = yieldEvery(200)
   /** The first error that concerns no single item. */
   #failure: { error: unknown } | undefined
 
@@ -77,7 +77,7 @@ export class Round {
   async verified(actions: readonly SyncAction[]): Promise<SyncAction[]> {
     const evictions = actions.filter(({ type }) => type === 'evict')
     const unverified = new Set(evictions)
-    await atOnce(VERIFIED_AT_ONCE, evictions, async (action) => {
+    await forEachConcurrently(VERIFIED_AT_ONCE, evictions, async (action) => {
       if (action !== evictions[0] && this.#isOver()) return
       await this.#attempt(action.item, undefined, async () => {
         await this.#components.localActions.verify(action.item)
@@ -126,7 +126,9 @@ export class Round {
     const isAlone = (action: SyncAction) => 'to' in action && action.item.folder !== undefined
     for (const action of remote.filter(isAlone)) await this.#send([action])
     const others = remote.filter((action) => !isAlone(action))
-    await atOnce(BATCHES_AT_ONCE, await this.#batches(others), (batch) => this.#send(batch))
+    await forEachConcurrently(BATCHES_AT_ONCE, await this.#batches(others), (batch) =>
+      this.#send(batch),
+    )
   }
 
   async #transfer(actions: readonly SyncAction[]): Promise<void> {
@@ -142,11 +144,11 @@ export class Round {
     ]
     // The first transfer begins in any case, so that each round makes progress.
     const mayBegin = (work: unknown) => work === (batches[0] ?? large[0]) || !this.#isOver()
-    await atOnce(BATCHES_AT_ONCE, batches, async (batch) => {
+    await forEachConcurrently(BATCHES_AT_ONCE, batches, async (batch) => {
       if (mayBegin(batch))
         await (batch[0]!.side === 'remote' ? this.#send(batch) : this.#fetch(batch))
     })
-    await atOnce(LARGE_FILES_AT_ONCE, large, async (action) => {
+    await forEachConcurrently(LARGE_FILES_AT_ONCE, large, async (action) => {
       if (!mayBegin(action)) return
       await this.#attempt(action.item, action, () =>
         action.side === 'local' ? localActions.run(action) : remoteActions.upload(action),
@@ -183,7 +185,7 @@ export class Round {
       const versions = files.map(({ item }) => remoteVersionOf(tree, item))
       const outcomes = files.length === 0 ? [] : await remote.read(versions, this.#options)
       const contents = new Map(files.map((action, at) => [action, outcomes[at]]))
-      await atOnce(WRITES_AT_ONCE, batch, (action) =>
+      await forEachConcurrently(WRITES_AT_ONCE, batch, (action) =>
         this.#attempt(action.item, action, async () => {
           const bytes = contents.get(action)
           if (bytes instanceof DpsError) throw bytes

@@ -1,5 +1,5 @@
 /** What the engine knows about items beside their states. It is kept in memory only: a restart tries everything again. */
-import { type Clock, MINUTE_MS } from '../../base/index.js'
+import { MINUTE_MS, type MonotonicClock } from '../../base/index.js'
 import type { Side, SyncEntry, SyncItem, SyncTree } from '../plan/index.js'
 import { isOutdated, reasonOf, STILL_OPEN } from './local-folder.js'
 
@@ -24,12 +24,12 @@ interface Failure {
 
 /** Items that have failed. They are left alone for a while, so that they don't hold up the others. */
 export class FailedItems {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   readonly #failures = new Map<SyncItem, Failure>()
   /** In this pass. */
   readonly #attempts = new Map<SyncItem, number>()
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(clock: MonotonicClock) {
     this.#clock = clock
   }
 
@@ -81,12 +81,12 @@ export class FailedItems {
 export class MissingItems {
   readonly #side: Side
   readonly #waitMs: number
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   /** Since when each is missing. Undefined if it is surely gone. */
   #since = new Map<SyncItem, number | undefined>()
 
   /** @param waitMs the least time between the two scans */
-  constructor(side: Side, waitMs: number, clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(side: Side, waitMs: number, clock: MonotonicClock) {
     this.#side = side
     this.#waitMs = waitMs
     this.#clock = clock
@@ -129,11 +129,11 @@ export class MissingItems {
 
 /** Local files that can't be read yet, because they are being written. */
 export class BusyItems {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: MonotonicClock
   /** Since when no plan has found each of them quiet. */
   readonly #since = new Map<SyncItem, number>()
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(clock: MonotonicClock) {
     this.#clock = clock
   }
 

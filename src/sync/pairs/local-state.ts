@@ -8,7 +8,7 @@ import {
   EARLIEST_MS,
   HOUR_MS,
   systemClock,
-  turnsOf,
+  yieldEvery,
 } from '../../base/index.js'
 import { FolderDisk } from '../adapters/index.js'
 import {
@@ -147,7 +147,7 @@ export class LocalTrash {
 
   async *#files(top: string, { signal }: AbortOptions) {
     const { disk } = this.#local
-    const turn = turnsOf(200)
+    const turn = yieldEvery(200)
     const folders = [top]
     for (const above of folders) {
       const folder = disk.stat(above)

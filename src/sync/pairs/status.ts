@@ -2,7 +2,7 @@
 import { plural, toDpsError } from '../../base/index.js'
 import {
   type Halt,
-  isAboutPlan,
+  needsPlanConfirmation,
   type PassProgress,
   type PassReport,
   reasonOf,
@@ -68,7 +68,7 @@ export function statusAfter(before: SyncStatus, report: PassReport, nowMs: numbe
   const { halt, files, pending, diverged, problems, conflicts, isSettling } = report
   const ended = { ...before, halt, progress: undefined, message: halt ? haltMessage(halt) : '' }
   if (halt?.cause === 'restored') return { ...ended, state: 'asking' }
-  if (halt && !isAboutPlan(halt)) return { ...ended, state: 'stopped' }
+  if (halt && !needsPlanConfirmation(halt)) return { ...ended, state: 'stopped' }
   const isComplete = problems.length === 0 && pending === 0 && diverged === 0
   const state = halt ? 'asking' : isSettling ? 'syncing' : isComplete ? 'synced' : 'incomplete'
   // Some problems are for good, for example a socket in the folder.

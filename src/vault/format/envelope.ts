@@ -3,7 +3,7 @@
  * so that neither an object nor a read shows where a chunk ends. See docs/formats.md#vaults.
  */
 import { createCipheriv, createDecipheriv, createHash, hkdfSync, randomBytes } from 'node:crypto'
-import { DpsError, turnsOf } from '../../base/index.js'
+import { DpsError, yieldEvery } from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
 import type { NewObject } from '../stores/store.js'
 
@@ -66,7 +66,7 @@ export async function sealObject(
     hash.update(piece)
     pieces.push(piece)
   }
-  const turn = turnsOf(TURN_PARTS)
+  const turn = yieldEvery(TURN_PARTS)
   let number = 0
   for (const part of partsOf(plain)) {
     const cipher = createCipheriv('aes-256-gcm', secret, nonceOf(parts, number++))

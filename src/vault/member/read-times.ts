@@ -2,11 +2,11 @@
 
 import type { CID } from 'multiformats/cid'
 import {
-  type Clock,
   DAY_MS,
   PacedWorker,
   type Part,
   systemTime,
+  type WallClock,
   WorkerPart,
 } from '../../base/index.js'
 import {
@@ -25,7 +25,7 @@ export interface ReadTimesComponents {
   /** This node's replica, if it is open. */
   state(): Getter | undefined
   /** The cluster's time. */
-  clock: Pick<Clock, 'now'>
+  clock: WallClock
   log: Log
 }
 

@@ -9,7 +9,7 @@ import {
   holdersOf,
   isVaultSound,
   listVaults,
-  type Metadata,
+  type StateReader,
   VAULTS_KEY,
   type VaultRecord,
   type View,
@@ -23,7 +23,7 @@ import type { WriterClient } from './calls.js'
 import type { Repositories } from './repositories.js'
 
 export interface VaultReadsComponents {
-  metadata: Pick<Metadata, 'read'>
+  metadata: StateReader
   repositories: Pick<Repositories, 'of'>
   /** Undefined without a network. */
   client: Pick<WriterClient, 'read'> | undefined

@@ -7,8 +7,8 @@ import {
   emptyVaultState,
   listVaults,
   type MemberKeys,
-  type Metadata,
   retiredObjects,
+  type StateReader,
   type VaultRecord,
   type VaultSettings,
 } from '../../metadata/index.js'
@@ -19,7 +19,7 @@ import { openStore } from '../stores/open-store.js'
 import type { VaultLogin } from '../stores/store.js'
 
 export interface RepositoriesComponents {
-  metadata: Pick<Metadata, 'read'>
+  metadata: StateReader
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
   /** The folder for the indexes. */
   path: string

@@ -5,10 +5,10 @@ import { realpath, rm } from 'node:fs/promises'
 import { basename, dirname, join, sep } from 'node:path'
 import {
   type AbortOptions,
-  type Clock,
   DAY_MS,
   DpsError,
   MINUTE_MS,
+  type WallClock,
   wireBytes,
 } from '../../base/index.js'
 import { blockHash, HISTORY_KEY_BYTES, HistoryKey, parseNote } from '../../chain/index.js'
@@ -22,10 +22,10 @@ import {
   emptyVaultState,
   listVaults,
   type MemberKeys,
-  type Metadata,
   placeOf,
   plainPath,
   type RebuildOutcome,
+  type StateClient,
   statEntry,
   storedPolicies,
   type VaultRecord,
@@ -56,12 +56,12 @@ import { newKey } from '../tasks/turn.js'
 import type { Repositories } from './repositories.js'
 
 export interface VaultSetupComponents {
-  metadata: Pick<Metadata, 'read' | 'execute'>
+  metadata: StateClient
   cluster: Pick<Cluster, 'rebuild'>
   memberKeys: Pick<MemberKeys, 'add' | 'createSecret'>
   repositories: Pick<Repositories, 'encryptLogin' | 'loginOf' | 'indexPath'>
   /** The cluster's time. */
-  clock: Pick<Clock, 'now'>
+  clock: WallClock
   dataDir: string
   peerId: string
 }

@@ -5,8 +5,8 @@
 
 import {
   type AbortOptions,
-  atOnce,
   DpsError,
+  forEachConcurrently,
   PacedWorker,
   type Part,
   systemTime,
@@ -191,7 +191,7 @@ export class Vaults implements Part {
     // At the start, the replica may not have applied its log yet.
     if (this.#ids !== undefined && ids.join() !== this.#ids) await repositories.keepOnly(ids)
     this.#ids = ids.join()
-    await atOnce(1, vaults, async (vault) => {
+    await forEachConcurrently(1, vaults, async (vault) => {
       // Fetched at once, because the member that has made a key may be lost at any time.
       await repositories.loginOf(vault.settings, options)
       if (isLeading(metadata) && needsWriter(view, vault)) await this.#replaceWriter(vault, options)

@@ -11,7 +11,7 @@
  * | `v` | see {@link BlobIndex.verified} |
  */
 import { mkdir, rm } from 'node:fs/promises'
-import { crc32c, DpsError, SerialQueue, toDpsError, turnsOf } from '../../base/index.js'
+import { crc32c, DpsError, SerialQueue, toDpsError, yieldEvery } from '../../base/index.js'
 import type { NewPage, PageName, PageSource } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
 import { type LevelDb, levelDb, levelError, openLevel } from '../../leveldb/index.js'
@@ -99,7 +99,7 @@ export class BlobIndex {
         [keyOf('n'), Buffer.from(String(next + 1))],
         [keyOf('k', pack.name), Buffer.from(JSON.stringify(pack))],
       ]
-      const turn = turnsOf(TURN_LOOKUPS)
+      const turn = yieldEvery(TURN_LOOKUPS)
       for (const [digest, position] of positions) {
         const others = this.copiesOf(digest).filter((copy) => copy.pack.number !== number)
         changes.push([keyOf('b', digest), encodeCopies([{ pack, ...position }, ...others])])
@@ -191,7 +191,7 @@ export class BlobIndex {
     if (changes.length === 0) return
     try {
       const batch = this.#db.batch()
-      const turn = turnsOf(TURN_LOOKUPS)
+      const turn = yieldEvery(TURN_LOOKUPS)
       for (const [key, value] of changes) {
         if (value === undefined) batch.del(key)
         else batch.put(key, withChecksum(value))

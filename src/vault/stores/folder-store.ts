@@ -4,9 +4,9 @@ import { mkdir, open, readdir, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import {
   type AbortOptions,
-  atOnce,
   BandwidthLimit,
   DpsError,
+  forEachConcurrently,
   raceSignal,
   syncFolder,
   toDpsError,
@@ -50,7 +50,7 @@ export class FolderStore implements ObjectStore {
         unlessMissing,
       )
       const files = entries?.filter((entry) => entry.isFile()) ?? []
-      await atOnce(STATS_AT_ONCE, files, async ({ name }) => {
+      await forEachConcurrently(STATS_AT_ONCE, files, async ({ name }) => {
         const version = await this.find(prefix + name, {})
         if (version) found.push(version)
       })

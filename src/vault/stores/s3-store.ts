@@ -23,7 +23,7 @@ import {
   delay,
   raceSignal,
   toDpsError,
-  turnsOf,
+  yieldEvery,
 } from '../../base/index.js'
 import {
   type NewObject,
@@ -494,7 +494,7 @@ function wholeSecond(timeMs: number): Date {
 
 async function md5Of(pieces: readonly Uint8Array[]): Promise<string> {
   const hash = createHash('md5')
-  const turn = turnsOf(TURN_PIECES)
+  const turn = yieldEvery(TURN_PIECES)
   for (const piece of pieces) {
     hash.update(piece)
     await turn()

@@ -1,7 +1,7 @@
 /** Copies files from the cluster into a vault, and reads them back. */
 
 import type { CID } from 'multiformats/cid'
-import { DpsError, readAhead, toDpsError, turnsOf } from '../../base/index.js'
+import { DpsError, readAhead, toDpsError, yieldEvery } from '../../base/index.js'
 import {
   cidOf,
   cidOfBytes,
@@ -20,7 +20,7 @@ import {
   listVaults,
   type View,
 } from '../../metadata/index.js'
-import { getOrDamaged } from '../../read/index.js'
+import { getIfIntact } from '../../read/index.js'
 import type { PackKind } from '../format/pack.js'
 import { type BlobCopy, TURN_LOOKUPS } from '../repository/blob-index.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
@@ -118,7 +118,7 @@ function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
     (holdersOf(view, root.bytes).some((peerId) => member.isConnected(peerId)) ||
       listVaults(view).length > 1)
   return async (cid, where) => {
-    const here = await getOrDamaged(member.store, digestOf(cid), options.signal)
+    const here = await getIfIntact(member.store, digestOf(cid), options.signal)
     if (here !== undefined) return here
     if (coldVaultOf(view, root.bytes) !== undefined || hasOtherSource()) {
       return member.writes.loader(root, options.signal)(cid, where)
@@ -197,7 +197,7 @@ export async function inPackOrder<T extends File>(
   files: readonly T[],
 ): Promise<T[]> {
   const placed: { file: T; pack: number; row: number }[] = []
-  const pace = turnsOf(TURN_LOOKUPS)
+  const pace = yieldEvery(TURN_LOOKUPS)
   for (const file of files) {
     const [copy] = repository.copiesOf(digestOf(cidOfBytes(file.fileId)))
     placed.push({ file, pack: copy?.pack.number ?? -1, row: copy?.row ?? 0 })

@@ -1,7 +1,7 @@
 /** Follows the snapshots and the cold files down to their chunks. It marks the blobs that they need, and notes what is missing. */
 
 import type { CID } from 'multiformats/cid'
-import { turnsOf } from '../../base/index.js'
+import { yieldEvery } from '../../base/index.js'
 import type { PageName, PageSource } from '../../chain/index.js'
 import {
   cidOfBytes,
@@ -20,7 +20,7 @@ import {
   pathsOf,
   type View,
 } from '../../metadata/index.js'
-import { getOrDamaged } from '../../read/index.js'
+import { getIfIntact } from '../../read/index.js'
 import type { Catalog } from '../format/catalog.js'
 import { PACK_COPIES, type PackKind, storedShare } from '../format/pack.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
@@ -66,7 +66,7 @@ export class Survey {
   readonly #turn: VaultTurn
   readonly #view: View
   readonly #local: LocalPages | undefined
-  readonly #pace = turnsOf(TURN_LOOKUPS)
+  readonly #pace = yieldEvery(TURN_LOOKUPS)
 
   private constructor(turn: VaultTurn, view: View, local: LocalPages | undefined) {
     this.#turn = turn
@@ -195,7 +195,7 @@ export class Survey {
     const cid = cidOfBytes(fileId)
     if (this.#has(digestOf(cid), FOLLOWED_AS_FILE)) return 'whole'
     const load = async (block: CID) =>
-      (this.#local && (await getOrDamaged(member.store, digestOf(block)))) ??
+      (this.#local && (await getIfIntact(member.store, digestOf(block)))) ??
       repository.read(digestOf(block), options)
     let isWhole = true
     try {

@@ -2,10 +2,10 @@
 
 import {
   type AbortOptions,
-  atOnce,
   batches,
   confirmedNow,
   DpsError,
+  forEachConcurrently,
   isWrongDate,
   runs,
   toDpsError,
@@ -221,7 +221,7 @@ async function fetchTogether(
   const write = await turn.member.writes.begin({ wanted, caller: undefined, ...turn.options })
   let stop: unknown
   try {
-    await atOnce(RECALLED_AT_ONCE, files, async (file) => {
+    await forEachConcurrently(RECALLED_AT_ONCE, files, async (file) => {
       if (stop !== undefined) return
       try {
         await rewriteContent(write, cidOfBytes(file.fileId), file.content)

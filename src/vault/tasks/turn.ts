@@ -9,8 +9,8 @@ import {
   type History,
   listNodes,
   type MemberKeys,
-  type Metadata,
   readCluster,
+  type StateClient,
   type VaultKey,
   type VaultRecord,
   type VaultSettings,
@@ -29,7 +29,7 @@ import { emptyReport } from './report.js'
 
 /** The parts of a member that tasks use. */
 export interface TurnComponents {
-  metadata: Pick<Metadata, 'read' | 'execute'>
+  metadata: StateClient
   history: Pick<History, 'openStates' | 'seal'>
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
   store: Pick<ChunkStore, 'get'>

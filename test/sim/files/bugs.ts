@@ -130,7 +130,7 @@ export const FILES_BUGS: readonly Mutation[] = [
     name: 'a holder confirms files that it has not fetched',
     patches: patch(
       'healing/holder/holder-fetch.ts',
-      'await atOnce(CONTENTS_AT_ONCE, order, (each) => this.#complete(each, page))',
+      'await forEachConcurrently(CONTENTS_AT_ONCE, order, (each) => this.#complete(each, page))',
       'for (const { cid } of order) this.#completed(cid, page)',
     ),
   },

@@ -38,8 +38,8 @@ export const SYNC_BUGS: readonly Mutation[] = [
     name: 'a base that is saved before its file is durable',
     patches: patch(
       ENGINE,
-      'await atOnce(FOLDER_SYNCS_AT_ONCE, paths,',
-      'await atOnce(FOLDER_SYNCS_AT_ONCE, [],',
+      'await forEachConcurrently(FOLDER_SYNCS_AT_ONCE, paths,',
+      'await forEachConcurrently(FOLDER_SYNCS_AT_ONCE, [],',
     ),
   },
   {

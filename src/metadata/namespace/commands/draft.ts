@@ -46,7 +46,7 @@ import {
   type Span,
   sealedStates,
 } from '../../seals/index.js'
-import { isBucketName, S3_UPLOADS_FOLDER } from '../bucket-names.js'
+import { isBucketName, UPLOADS_FOLDER } from '../bucket-names.js'
 import { identityOf, irreversibleKey, LOG_INDEX } from '../change-notes.js'
 import {
   DIRECTORIES,
@@ -650,7 +650,7 @@ export class NamespaceDraft implements NamespaceTree {
 
   /** Whether it is the folder of all uploads, that of one, or a part. */
   #isOfUpload({ directoryId, name }: EntryName, levels = 2): boolean {
-    if (directoryId === ROOT_DIRECTORY) return name === S3_UPLOADS_FOLDER
+    if (directoryId === ROOT_DIRECTORY) return name === UPLOADS_FOLDER
     const above = levels > 0 ? this.directory(directoryId) : undefined
     return (
       above !== undefined &&

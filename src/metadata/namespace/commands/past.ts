@@ -4,7 +4,7 @@ import { DpsError } from '../../../base/index.js'
 import type { NamespaceEntry, Origin, PastVersion } from '../../../wire/state/types.js'
 import { pastPolicy } from '../../contents/index.js'
 import type { Span } from '../../seals/index.js'
-import { isUploadPath, S3_UPLOADS_FOLDER } from '../bucket-names.js'
+import { isUploadPath, UPLOADS_FOLDER } from '../bucket-names.js'
 import { AUTHOR_BYTES_MAX, TARGET_BYTES_MAX } from '../limits.js'
 import { hasObjectLock, isLockedBucket, isLockedEntry, lockedBucket } from '../object-lock.js'
 import { idOf } from '../records.js'
@@ -185,7 +185,7 @@ export function holdFolder(draft: NamespaceDraft, id: DirectoryId, untilMs: numb
 export function checkMoveTo(draft: NamespaceDraft, { directoryId, name }: Spot): void {
   const path = pathOf(draft, { directoryId, names: [name] })
   if (isUploadPath(path)) {
-    throw new DpsError('PERMISSION_DENIED', `/${S3_UPLOADS_FOLDER} is only for uploads of S3`)
+    throw new DpsError('PERMISSION_DENIED', `/${UPLOADS_FOLDER} is only for uploads of S3`)
   }
   if (!hasObjectLock(draft, directoryId)) return
   throw new DpsError('PERMISSION_DENIED', `${path} is in a bucket with object lock`, {
