@@ -233,6 +233,8 @@ export class ApiListener {
     if (!this.#http1.listening) return
     const closed = new Promise<void>((resolve) => this.#http1.close(() => resolve()))
     this.#http1.closeIdleConnections()
+    // The other connections would stay open after their last answer. Node.js adds a second to this time.
+    this.#http1.keepAliveTimeout = 1
     for (const socket of this.#undetected) socket.destroy()
     for (const session of this.#sessions) session.close()
     const timer = setTimeout(() => {
