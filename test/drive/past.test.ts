@@ -481,7 +481,10 @@ describe('the last copies of files', () => {
   })
 
   test('files that were given up are only a warning while their holder is offline', async () => {
-    const peers = await startPeers(3, { 'cluster.suspect_after': '1s' })
+    const peers = await startPeers(3, {
+      'cluster.suspect_after': 2000,
+      'cluster.offline_after': 4000,
+    })
     const [other, , holder] = peers as [LocalPeer, LocalPeer, LocalPeer]
     const cli = (line: string) => runCli(['--data-dir', other.dataDir, ...line.split(' ')])
     const exits = (line: string, code: number) =>

@@ -8,7 +8,10 @@ const run = ({ dataDir }: LocalPeer, args: string, text = '') =>
   cli([...args.split(' '), '--data-dir', dataDir], { stdin: [Buffer.from(text)] })
 
 test('while a holder is off, a limited token lists its own files, and give-up spares a file that a cache has', async () => {
-  const peers = await startPeers(3, { 'cluster.suspect_after': '1s' })
+  const peers = await startPeers(3, {
+    'cluster.suspect_after': 2000,
+    'cluster.offline_after': 4000,
+  })
   const [reader, , holder] = peers as [LocalPeer, LocalPeer, LocalPeer]
   await eventually('all vote', async () => {
     const { members } = await reader.client.cluster.clusterStatus({})

@@ -11,6 +11,7 @@ export interface LocalPeer {
   dataDir: string
 }
 
+/** `flags` are settings by key, as parsed values: a duration is a number of milliseconds. */
 export async function startPeer(name: string, flags = {}, dataDir = tempDir()): Promise<LocalPeer> {
   const common = {
     'node.name': name,
