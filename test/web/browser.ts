@@ -12,6 +12,19 @@ if (!hasBrowser) {
   console.log(`notice: the tests of the web app are skipped, because ${CHROMIUM} is missing`)
 }
 
+/** Chromium reads only the last list of disabled features, so ours replaces that of Playwright. */
+const DISABLED_FEATURES = [
+  // Each window would render its address bar as a web page, which takes a second of CPU time.
+  'InitialWebUI,PreloadTopChromeWebUI,WebUIReloadButton',
+  'WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,WebUIOmniboxPopup',
+  // From Playwright's list.
+  'AimEnabled,AvoidCorsURLLoaderRestartOnRedirect,AvoidUnnecessaryBeforeUnloadCheckSync',
+  'DestroyProfileOnBrowserClose,HttpsFirstBalancedModeAutoEnable,HttpsUpgrades,LensOverlay',
+  'MediaRouter,NetworkTimeServiceQuerying,OptimizationHints,PaintHolding,PreconnectToSearch',
+  'SuppressFullscreenFromUnfocusedView,ThirdPartyStoragePartitioning',
+]
+const ARGS = ['--no-sandbox', `--disable-features=${DISABLED_FEATURES.join()}`]
+
 let browser: Promise<Browser> | undefined
 
 /** A page with its own cookies, which fails the test for every error that the app causes. */
@@ -19,7 +32,7 @@ export async function openPage(
   url: string,
   options: { width?: number; height?: number; isPhone?: boolean } = {},
 ) {
-  browser ??= chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox'] })
+  browser ??= chromium.launch({ executablePath: CHROMIUM, args: ARGS })
   const { isPhone = false, width = isPhone ? 390 : 1440, height = isPhone ? 844 : 900 } = options
   // Far from UTC, so that a confusion of time zones changes the day.
   const phone = isPhone && { hasTouch: true, isMobile: true, timezoneId: 'Pacific/Auckland' }

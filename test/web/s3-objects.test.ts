@@ -3,17 +3,19 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { expect, test } from 'vitest'
+import { afterAll, expect, test } from 'vitest'
 import { spawnNode } from '../support/processes.js'
 import { S3Client } from '../support/s3-client.js'
 import { cleanUp } from '../support/temp.js'
-import { hasBrowser, openPage } from './browser.js'
+import { closeBrowser, hasBrowser, openPage } from './browser.js'
 
 const OBJECTS = {
   picture: ['image/svg+xml', '<svg xmlns="http://www.w3.org/2000/svg" width="7" height="7"/>'],
   page: ['text/html', '<p>inert</p><script>document.body.textContent = "script"</script>'],
   archive: ['application/zip', 'some bytes'],
 } as const
+
+afterAll(closeBrowser)
 
 test.skipIf(!hasBrowser)('a page of another site shows, frames and downloads objects', async () => {
   const node = await spawnNode()
