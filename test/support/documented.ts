@@ -16,11 +16,14 @@ import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { BIN, ensureBuilt, ROOT } from './processes.js'
 import { cleanUp, tempDir } from './temp.js'
 
 /** Longest time for which a block is repeated. */
 const REPEAT_MS = 60_000
+/** Leaves the CPU to the nodes. */
+const REPEAT_PAUSE_MS = 500
 
 export interface CommandBlock {
   /** Line of the first command in the file. */
@@ -116,6 +119,7 @@ export async function runPage(page: string, { nodes, adapt }: PageInit): Promise
     const deadline = performance.now() + (block.isRepeated ? REPEAT_MS : 0)
     let problem: string | undefined
     do {
+      if (problem !== undefined) await sleep(REPEAT_PAUSE_MS)
       const { code, output } = await run([...command, commands], { cwd: home, env })
       seen += output
       const missing = block.output.find((line) => !hasLine(output, line))

@@ -52,15 +52,19 @@ export function tempDir(prefix = 'dps-test-'): string {
 /** How long a test waits for something that must happen. It only ends a test that hangs: a busy machine needs far less. */
 export const PATIENCE_MS = 60_000
 
+/** An expensive probe must leave the CPU to the nodes, so the pause after it is longer than the probe, within limits. */
+const pauseAfter = (probeMs: number) => Math.min(Math.max(25, 5 * probeMs), 250)
+
 /** Resolves with the first answer that is not undefined or false; bounded, and says what it waited for. */
 export async function eventually<T>(
   what: string,
   probe: () => T | undefined | false | Promise<T | undefined | false>,
-  { timeoutMs = PATIENCE_MS, everyMs = 25 }: { timeoutMs?: number; everyMs?: number } = {},
+  { timeoutMs = PATIENCE_MS, everyMs }: { timeoutMs?: number; everyMs?: number } = {},
 ): Promise<T> {
   const deadline = performance.now() + timeoutMs
   let last: unknown
   for (;;) {
+    const startedAt = performance.now()
     try {
       const answer = await probe()
       if (answer !== undefined && answer !== false) return answer
@@ -71,6 +75,7 @@ export async function eventually<T>(
     if (performance.now() > deadline) {
       throw new Error(`${what}: not within ${timeoutMs} ms`, { cause: last })
     }
-    await new Promise((resolve) => setTimeout(resolve, everyMs))
+    const pauseMs = everyMs ?? pauseAfter(performance.now() - startedAt)
+    await new Promise((resolve) => setTimeout(resolve, pauseMs))
   }
 }
