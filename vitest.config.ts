@@ -20,14 +20,21 @@ const common = {
   hookTimeout: 180_000,
 }
 
-/** The quick tests find no other program, also on a machine that has it. */
-const quick = { ...common, env: { PATH: '' }, testTimeout: 300_000 }
+/** The quick tests find no other program, also on a machine that has it. Only `ensureBuilt` does. */
+const quick = {
+  ...common,
+  env: { PATH: '', DPS_TEST_BUILD_PATH: process.env.PATH ?? '' },
+  testTimeout: 300_000,
+}
 
 /** Loading libp2p takes longer than most files run, so files share a process, one for each core. */
 const sharedProcesses = { isolate: false, maxWorkers: '100%' }
 
-/** These files start many programs. More than two at once would delay elections. */
-const realProcesses = { maxWorkers: 2 }
+/** These files start many programs, and often wait for them. More than three at once would delay elections. */
+const realProcesses = { ...sharedProcesses, maxWorkers: 3 }
+
+/** A browser keeps a core busy. */
+const browsers = { ...realProcesses, maxWorkers: 2 }
 
 const projects = [
   {
@@ -43,7 +50,9 @@ const projects = [
     include: [FULL],
     exclude: [FULL_SIM, OWN_PROJECTS],
     ...common,
-    ...sharedProcesses,
+    ...realProcesses,
+    // Together with the next project, so that no worker idles at the end of either.
+    sequence: { groupOrder: 4 },
   },
   {
     name: 'full:integration',
@@ -51,7 +60,7 @@ const projects = [
     ...common,
     ...realProcesses,
   },
-  { name: 'full:web', include: [tests('web')], ...common, ...realProcesses },
+  { name: 'full:web', include: [tests('web')], ...common, ...browsers },
   {
     name: 'full:sim',
     include: [FULL_SIM],
@@ -65,7 +74,7 @@ const projects = [
 
 /** By the value of `--mode`. */
 const apart: Record<string, object[]> = {
-  clients: [{ name: 'clients', include: [tests('clients')], ...common, ...realProcesses }],
+  clients: [{ name: 'clients', include: [tests('clients')], ...common, maxWorkers: 2 }],
   bugs: [
     {
       name: 'bugs',
@@ -91,7 +100,7 @@ export default defineConfig(({ mode }) => ({
     },
     // They run one after the other, so that each has the cores to itself.
     projects: (apart[mode] ?? projects).map((test, at) => ({
-      test: { ...test, sequence: { groupOrder: at + 1 } },
+      test: { sequence: { groupOrder: at + 1 }, ...test },
     })),
   },
 }))

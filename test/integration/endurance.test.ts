@@ -231,7 +231,11 @@ async function fillDisk(node: TestNode, reader: TestNode): Promise<void> {
   await node.ok(['disk', 'add', folder])
   const source = join(tempDir(), 'source')
   await writeRandomFile(join(source, 'file'), SIZES.large[0]!, 99)
-  const putting = node.ok(['put', '-r', source, '/full'], { timeoutMs: TIMEOUT_MS })
+  // Filling the disk blocks this process.
+  const putting = node.ok(['put', '-r', source, '/full'], {
+    timeoutMs: TIMEOUT_MS,
+    ownProcess: true,
+  })
   fillWith(join(disk, 'others'))
   await putting
   await expectWhole(reader, '/full', await describeTree(source))

@@ -63,7 +63,7 @@ async function collect(node: TestNode): Promise<Freed> {
 }
 
 test('namespace: every command, through a node and on the directory alone', async () => {
-  const node = await spawnNode()
+  const node = await spawnNode({ spawnsCommands: true })
   const source = tempDir('dps-source-')
   mkdirSync(join(source, 'photos', 'old'), { recursive: true })
   writeFileSync(join(source, 'photos', 'a.jpg'), 'a picture')

@@ -54,10 +54,10 @@ beforeAll(async () => {
   for (const [name, sizeBytes] of Object.entries(SMALL)) {
     await writeFile(join(source, name), randomBytes(sizeBytes, 3))
   }
-  a = await spawnNode()
+  a = await spawnNode({ spawnsCommands: true })
   ;[b, c] = await Promise.all([
-    spawnNode({ bootstrap: a.addrs }),
-    spawnNode({ bootstrap: a.addrs }),
+    spawnNode({ bootstrap: a.addrs, spawnsCommands: true }),
+    spawnNode({ bootstrap: a.addrs, spawnsCommands: true }),
   ])
   await Promise.all([b.connectedTo(a), c.connectedTo(a)])
 })

@@ -37,6 +37,7 @@ import {
   jsonLines,
   type RunResult,
   runCli,
+  type SpawnOptions,
   spawnCli,
   spawnNode,
   TestNode,
@@ -46,6 +47,8 @@ import { eventually, tempDir } from '../support/temp.js'
 const VERSION = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
   .version as string
 const CID = /^z[1-9A-HJ-NP-Za-km-z]{40,}$/
+
+const startNode = (options?: SpawnOptions) => spawnNode({ ...options, spawnsCommands: true })
 
 /** `error: <what>`, then at most a hint, and nothing else: no code, no stack trace. */
 function expectError(result: RunResult, exit: number, hint?: string | RegExp): void {
@@ -153,7 +156,7 @@ describe('start', () => {
       expectError(api, 1)
       expect(api.stderr).toContain(String(port))
       // The failed starts let go of everything.
-      const node = await spawnNode({ dataDir })
+      const node = await startNode({ dataDir })
       await node.stop()
     } finally {
       server.close()
@@ -161,7 +164,7 @@ describe('start', () => {
   })
 
   test('start: a second process on the same directory fails with exit code 11', async () => {
-    const node = await spawnNode()
+    const node = await startNode()
     const second = await runCli(['start', ...FREE, '--data-dir', node.dataDir])
     expectError(second, 11)
     await healthy(node)
@@ -222,7 +225,7 @@ describe('start', () => {
     const dataDir = tempDir()
     await runCli(['init', '--data-dir', dataDir])
     await writeFile(join(dataDir, 'config.toml'), '[node]\nname = "file"\nzone = "file"\n')
-    const named = await spawnNode({
+    const named = await startNode({
       dataDir,
       flags: ['--name', 'flag'],
       env: { DPS_NODE_NAME: 'env', DPS_NODE_ZONE: 'env' },
@@ -236,7 +239,7 @@ describe('start', () => {
   })
 
   test('stop: waits until the node has stopped', async () => {
-    const node = await spawnNode()
+    const node = await startNode()
     const { code } = await node.run(['stop'])
     expect(code).toBe(0)
     await eventually('the process is gone', () => !node.running)
@@ -253,7 +256,7 @@ describe('commands', () => {
   beforeAll(async () => {
     source = tempDir('dps-source-')
     out = tempDir('dps-out-')
-    node = await spawnNode()
+    node = await startNode()
   })
 
   test('usage: unknown commands, options and values are exit 2 with the nearest known', async () => {
@@ -641,7 +644,7 @@ describe('commands', () => {
 
 describe('no node', () => {
   test('offline: content commands work without a node', async () => {
-    const node = new TestNode({}, tempDir('dps-node-'))
+    const node = new TestNode({ spawnsCommands: true }, tempDir('dps-node-'))
     const nowhere = await runCli(['ls', '--data-dir', join(tempDir(), 'nothing')])
     expectError(nowhere, 10, /init/)
     await node.ok(['init'])
@@ -696,8 +699,8 @@ describe('verify', () => {
   }
 
   test('verify: reports damaged chunks with exit code 3, and --repair fetches them', async () => {
-    const server = await spawnNode()
-    const node = await spawnNode({ bootstrap: server.addrs })
+    const server = await startNode()
+    const node = await startNode({ bootstrap: server.addrs })
     const source = tempDir()
     const content = randomBytes(2 * MIB, 31)
     writeFileSync(join(source, 'file'), content)
@@ -736,7 +739,7 @@ describe('verify', () => {
   })
 
   test('verify: publishing the bytes again stores the damaged chunk again', async () => {
-    const node = new TestNode({}, tempDir('dps-node-'))
+    const node = new TestNode({ spawnsCommands: true }, tempDir('dps-node-'))
     await node.ok(['init'])
     const source = tempDir()
     const content = randomBytes(MIB, 32)
@@ -755,8 +758,8 @@ describe('verify', () => {
 
 describe('swarm', () => {
   test('swarm: connect, ping, find, provide, disconnect, by prefix and by name', async () => {
-    const a = await spawnNode({ flags: ['--name', 'alpha'] })
-    const b = await spawnNode({ flags: ['--name', 'beta'] })
+    const a = await startNode({ flags: ['--name', 'alpha'] })
+    const b = await startNode({ flags: ['--name', 'beta'] })
     const self = await a.run(['swarm', 'connect', a.addrs[0]!])
     expect(self.code).not.toBe(0)
     await a.ok(['swarm', 'connect', b.addrs[0]!])
@@ -779,11 +782,11 @@ describe('swarm', () => {
   })
 
   test('publish --replicate: reports each copy, and exits with 3 if some are missing', async () => {
-    const a = await spawnNode()
+    const a = await startNode()
     const env = { DPS_EXCHANGE_ALLOW: a.peerId }
     const [willing, unwilling] = await Promise.all([
-      spawnNode({ bootstrap: a.addrs, env }),
-      spawnNode({ bootstrap: a.addrs }),
+      startNode({ bootstrap: a.addrs, env }),
+      startNode({ bootstrap: a.addrs }),
     ])
     await a.connectedTo(willing, unwilling)
     const path = join(tempDir(), 'file')
@@ -805,7 +808,7 @@ describe('swarm', () => {
 })
 
 test('lifecycle: SIGTERM during work ends the node cleanly, without losing data', async () => {
-  const node = await spawnNode()
+  const node = await startNode()
   const source = tempDir()
   await writeRandomFile(join(source, 'small'), MIB, 51)
   await writeRandomFile(join(source, 'big'), 80 * MIB, 52)

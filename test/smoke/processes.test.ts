@@ -6,7 +6,7 @@ import { jsonLines, runCli, spawnNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 
 test('node: starts on free ports, publishes, reads back, stops, starts again', async () => {
-  const node = await spawnNode()
+  const node = await spawnNode({ spawnsCommands: true })
   expect(node.peerId).toMatch(/^12D3KooW/)
   expect(node.addrs[0]).toMatch(/^\/ip4\/127\.0\.0\.1\/tcp\/\d+\/p2p\/12D3KooW/)
   expect(node.api).toMatch(/^http:\/\/127\.0\.0\.1:\d+$/)

@@ -25,6 +25,7 @@ test('no output contains a secret', async () => {
   // With an invitation, the node would do nothing but try to join.
   const { DPS_CLUSTER_JOIN: _, ...ofNode } = env
   const node = await spawnNode({
+    spawnsCommands: true,
     env: { ...ofNode, DPS_ALERTS_MAIL: 'mira@example.org', DPS_LOG_LEVEL: 'debug' },
   })
   const { token } = JSON.parse((await node.ok(['token', 'create', '--json'])).stdout)

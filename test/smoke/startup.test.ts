@@ -41,7 +41,7 @@ const STREAMING = ['_http_client', 'http']
 const OTHERS = ['fs/promises', 'perf_hooks']
 
 test('startup: a command loads one file, and only modules that it uses', async () => {
-  const node = await spawnNode()
+  const node = await spawnNode({ spawnsCommands: true })
   const folder = tempDir()
   const file = join(folder, 'file')
   writeFileSync(file, 'hello')

@@ -156,7 +156,9 @@ export async function untilProvided(
   await eventually(
     `${ids.join(', ')} found as providers of ${cid}`,
     async () => {
-      const { stdout } = await node.run(['routing', 'findprovs', cid, '-n', '100'])
+      const { stdout } = await node.run(['routing', 'findprovs', cid, '-n', '100'], {
+        ownProcess: false,
+      })
       return ids.every((id) => stdout.includes(id))
     },
     { everyMs: 100 },
@@ -190,7 +192,7 @@ export async function status(node: TestNode): Promise<Status> {
 }
 
 export async function healthy(node: TestNode): Promise<void> {
-  await node.ok(['diag', 'healthy'])
+  await node.ok(['diag', 'healthy'], { ownProcess: false })
 }
 
 /** Values of a metric by its labels as written: `name{labels} value`. */

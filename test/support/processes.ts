@@ -1,6 +1,7 @@
 /**
  * Real nodes in real processes, for integration tests: the built executable, free ports, its own
  * data directory. Whatever a test starts is killed and removed when that test (or file) ends.
+ * Most commands for a running node run in the process of the test: see {@link TestNode.run}.
  *
  * @example
  * const a = await spawnNode()
@@ -11,7 +12,9 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { PassThrough } from 'node:stream'
 import { fileURLToPath } from 'node:url'
+import type { Io } from '../../src/cli/output/io.js'
 import { cleanUp, eventually, tempDir } from './temp.js'
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
@@ -23,6 +26,16 @@ const EXIT_TIMEOUT_MS = 60_000
 /** Kept of a node's log, for the message of a failed test. */
 const LOG_BYTES_MAX = 256 * 1024
 const PRINTED_LOG_BYTES = 8_000
+const COMMAND_TIMEOUT_MS = 120_000
+
+/** In a constant, so that the type check of the web app's tests doesn't follow it into the whole node. */
+const CLI = '../../src/cli/run.js'
+
+/** These commands start, end or describe processes, or open a data directory themselves. */
+const NEEDS_PROCESS = /^(start|stop|reset|salvage|mount|umount|sync|service|bench|demo)$/
+
+/** `NODE_EXTRA_CA_CERTS` makes Node.js parse all its certificates at the start, which takes as long as a command. */
+const NOT_INHERITED = /^(DPS_|VITEST|NODE_OPTIONS$|NODE_EXTRA_CA_CERTS$)/
 
 export interface RunOptions {
   /** Written to the command's stdin, which is then closed. */
@@ -33,6 +46,8 @@ export interface RunOptions {
   cwd?: string
   /** A command that becomes the program, see {@link SpawnOptions}. */
   prefix?: readonly string[]
+  /** Starts the built program also for a command that could run in this process. */
+  ownProcess?: boolean
 }
 
 export interface RunResult {
@@ -61,6 +76,8 @@ export interface SpawnOptions {
   prefix?: readonly string[]
   /** The program. @default that of this clone */
   bin?: string
+  /** Starts the built program for each command. For tests whose subject is the command line. */
+  spawnsCommands?: boolean
 }
 
 let built = false
@@ -70,6 +87,8 @@ export function ensureBuilt(): void {
   if (built) return
   const build = spawnSync(process.execPath, [join(ROOT, 'scripts', 'build.mjs'), '--if-stale'], {
     encoding: 'utf8',
+    // Without git, the build wouldn't know its commit, and would replace a current one.
+    env: { ...process.env, PATH: process.env.DPS_TEST_BUILD_PATH ?? process.env.PATH },
   })
   if (build.status !== 0) throw new Error(`the build failed:\n${build.stdout}${build.stderr}`)
   built = true
@@ -77,9 +96,7 @@ export function ensureBuilt(): void {
 
 /** The environment of a child: this one without anything that would configure a node. */
 function childEnv(extra: Record<string, string> = {}): NodeJS.ProcessEnv {
-  const inherited = Object.entries(process.env).filter(
-    ([name]) => !name.startsWith('DPS_') && name !== 'NODE_OPTIONS' && !name.startsWith('VITEST'),
-  )
+  const inherited = Object.entries(process.env).filter(([name]) => !NOT_INHERITED.test(name))
   // `npm run coverage` counts the lines that the children run.
   const { DPS_TEST_COVERAGE: coverage } = process.env
   return {
@@ -129,7 +146,7 @@ export async function runCli(
   args: readonly string[],
   options: RunOptions = {},
 ): Promise<RunResult> {
-  const { input, timeoutMs = 120_000 } = options
+  const { input, timeoutMs = COMMAND_TIMEOUT_MS } = options
   const child = spawnCli(args, options)
   const stdout: Buffer[] = []
   const stderr: Buffer[] = []
@@ -145,18 +162,68 @@ export async function runCli(
   }, timeoutMs)
   const [code, signal] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null]
   clearTimeout(timer)
-  const bytes = Buffer.concat(stdout)
-  const result = {
-    code: code ?? -1,
+  if (late) throw lateError(args, timeoutMs, stderr)
+  return resultOf(code ?? -1, signal, stdout, stderr)
+}
+
+/** As {@link runCli}, but runs the code of the command in this process, which takes a tenth of the CPU time. */
+async function runHere(args: readonly string[], options: RunOptions): Promise<RunResult> {
+  const { input, timeoutMs = COMMAND_TIMEOUT_MS } = options
+  const run: (argv: readonly string[], io: Io) => Promise<number> = (await import(CLI)).run
+  const stdout: Buffer[] = []
+  const stderr: Buffer[] = []
+  let interrupt: ((signal: NodeJS.Signals) => void) | undefined
+  const running = run(args, {
+    stdin: new PassThrough().end(input),
+    // Copies the bytes, because a command may use its buffer again.
+    stdout: new PassThrough().on('data', (bytes) => stdout.push(Buffer.from(bytes))),
+    stderr: new PassThrough().on('data', (bytes) => stderr.push(Buffer.from(bytes))),
+    env: childEnv(),
+    cwd: ROOT,
+    program: 'dps-node',
+    hasBattery: async () => false,
+    onSignal(listener) {
+      interrupt = listener
+      return () => (interrupt = undefined)
+    },
+    exit: () => {},
+  })
+  cleanUp(() => interrupt?.('SIGTERM'))
+  let timer: NodeJS.Timeout | undefined
+  const late = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => {
+      reject(lateError(args, timeoutMs, stderr))
+      interrupt?.('SIGTERM')
+    }, timeoutMs)
+  })
+  const code = await Promise.race([running, late]).finally(() => clearTimeout(timer))
+  return resultOf(code, null, stdout, stderr)
+}
+
+function lateError(args: readonly string[], timeoutMs: number, stderr: Buffer[]): Error {
+  return new Error(
+    `dps-node ${args.join(' ')}: not done in ${timeoutMs} ms\n${Buffer.concat(stderr)}`,
+  )
+}
+
+/** Empties `stdout`: a cleaner may hold it until the test ends. */
+function resultOf(
+  code: number,
+  signal: NodeJS.Signals | null,
+  stdout: Buffer[],
+  stderr: Buffer[],
+): RunResult {
+  const bytes = Buffer.concat(stdout.splice(0))
+  return {
+    code,
     signal,
     bytes,
-    stdout: bytes.toString(),
+    // Decoding a large binary file takes seconds.
+    get stdout() {
+      return bytes.toString()
+    },
     stderr: Buffer.concat(stderr).toString(),
   }
-  if (late) {
-    throw new Error(`dps-node ${args.join(' ')}: not done in ${timeoutMs} ms\n${result.stderr}`)
-  }
-  return result
 }
 
 /** Each line of a `--json` stream as a value. */
@@ -261,10 +328,16 @@ export class TestNode {
     return this.#child
   }
 
-  /** Runs a command on the host of this node (when it is down, on its data directory). */
+  /**
+   * Runs a command on the host of this node (when it is down, on its data directory). A command that only calls the
+   * running node runs in this process, unless it has an environment, a folder or a host of its own.
+   */
   run(args: readonly string[], options: RunOptions = {}): Promise<RunResult> {
-    const { prefix = [] } = this.#options
-    return runCli([...args, '--data-dir', this.dataDir], { prefix, ...options })
+    const { prefix = this.#options.prefix ?? [], env, cwd } = options
+    const { ownProcess = this.#options.spawnsCommands || NEEDS_PROCESS.test(args[0]!) } = options
+    const argv = [...args, '--data-dir', this.dataDir]
+    const isHere = this.running && !ownProcess && prefix.length === 0 && !env && !cwd
+    return isHere ? runHere(argv, options) : runCli(argv, { ...options, prefix })
   }
 
   /** As `run`, but a non-zero exit is a failure of the test that shows both sides' stderr. */
@@ -310,7 +383,7 @@ export class TestNode {
   /** Resolves when the node is connected to every one of these peers. */
   async connectedTo(...others: TestNode[]): Promise<void> {
     await eventually(`${this.peerId} connected to ${others.length} peers`, async () => {
-      const { stdout } = await this.ok(['swarm', 'peers'])
+      const { stdout } = await this.ok(['swarm', 'peers'], { ownProcess: false })
       return others.every((other) => stdout.includes(other.peerId))
     })
   }
