@@ -2,8 +2,8 @@
  * Bundles the simulator and the code under test into one file. A test may patch the code meanwhile;
  * this is how the deliberate bugs get in. They are never part of the package.
  */
-import { readFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 import { VAULT_PATCHES, VAULT_STUBS } from './vaults/patches.js'
@@ -207,7 +207,7 @@ export function bundleVaultsWorker(
 
 async function bundle(entry: string, name: string, plugins: Plugin[]): Promise<string> {
   const outfile = join(ROOT, 'dist', 'sim', `${name}.mjs`)
-  await build({
+  const { outputFiles } = await build({
     entryPoints: [join(ROOT, 'test', 'sim', entry)],
     outfile,
     bundle: true,
@@ -218,6 +218,13 @@ async function bundle(entry: string, name: string, plugins: Plugin[]): Promise<s
     sourcemap: 'linked',
     logLevel: 'silent',
     plugins,
+    write: false,
   })
+  mkdirSync(dirname(outfile), { recursive: true })
+  // Another run of the tests may start the same bundle meanwhile, and must not read half a file.
+  for (const { path, contents } of outputFiles) {
+    writeFileSync(`${path}.${process.pid}`, contents)
+    renameSync(`${path}.${process.pid}`, path)
+  }
   return outfile
 }
