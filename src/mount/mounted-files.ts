@@ -103,17 +103,21 @@ export class MountedFiles {
   async #recover({ node, handle, state }: JournalWriting): Promise<Inode | undefined> {
     const inode = this.#tree.inodes.get(node)
     const isComplete = state === 'sent' || state === 'clean'
-    const file = await this.#link
-      .call(({ edit }, options) =>
-        isComplete
-          ? edit.statFile({ handle }, options)
-          : edit.closeFile({ handle, discard: state !== 'closed' }, options),
-      )
-      .catch((error) => {
-        // The node has restarted too, or an earlier attempt has closed the file.
-        if (toDpsError(error).code !== 'FAILED_PRECONDITION') throw error
-        return undefined
-      })
+    // A new file that the node has never seen has a negative handle.
+    const file =
+      handle < 0
+        ? undefined
+        : await this.#link
+            .call(({ edit }, options) =>
+              isComplete
+                ? edit.statFile({ handle }, options)
+                : edit.closeFile({ handle, discard: state !== 'closed' }, options),
+            )
+            .catch((error) => {
+              // The node has restarted too, or an earlier attempt has closed the file.
+              if (toDpsError(error).code !== 'FAILED_PRECONDITION') throw error
+              return undefined
+            })
     if (isComplete && file !== undefined && inode !== undefined) {
       const edited = this.#attach(inode, { handle, file })
       const { writing } = edited

@@ -3,6 +3,8 @@ import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import { encode } from '../../src/client/codec.js'
+import { type ApiMessage, clientMethodsOf } from '../../src/contract/schema-codec.js'
 import { ChangeFollower } from '../../src/mount/changes.js'
 import { EntryEdits } from '../../src/mount/entry-edits.js'
 import { MountJournal } from '../../src/mount/journal.js'
@@ -31,6 +33,9 @@ const WRITE_ONLY = 1
 const READ_WRITE = 2
 const APPEND = 0o2000
 
+const SERVICES = ['DurabilityService', 'NamespaceService', 'EditService'] as const
+const METHODS = new Map(SERVICES.flatMap((service) => [...clientMethodsOf(service)]))
+
 /** Records the calls. An answer that is an error is thrown, and a function is called with the request. */
 function fakeNode(answers: Record<string, object> = {}) {
   const calls: string[] = []
@@ -41,6 +46,8 @@ function fakeNode(answers: Record<string, object> = {}) {
       get: (_, name: string) => async (request: unknown) => {
         calls.push(name)
         requests[name] = request
+        // Like the real client, it refuses values that the API's types can't carry.
+        encode(METHODS.get(name)!.input, request as ApiMessage)
         const given = answers[name] ?? {}
         const answer = typeof given === 'function' ? given(request) : given
         if (answer instanceof Error) throw answer
