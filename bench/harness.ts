@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import fs from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { ApiClient } from '../src/client/client.js'
 
 export const MIB = 1024 * 1024
@@ -146,6 +147,9 @@ export async function startNode(options: NodeOptions = {}): Promise<BenchNode> {
   child.stdout.destroy()
   const ready = JSON.parse(text) as { peerId: string; addrs: string[]; api: string }
   const { token } = JSON.parse(fs.readFileSync(path.join(dataDir, 'api.json'), 'utf8'))
+  // An earlier build has other messages, which only its own client knows.
+  const library = pathToFileURL(path.join(bin, '../../dist/index.js')).href
+  const Client: typeof ApiClient = bin === BIN ? ApiClient : (await import(library)).ApiClient
   const stop = async () => {
     if (child.exitCode !== null) return
     const ended = once(child, 'exit')
@@ -157,7 +161,7 @@ export async function startNode(options: NodeOptions = {}): Promise<BenchNode> {
     dataDir,
     peerId: ready.peerId,
     addrs: ready.addrs,
-    client: new ApiClient({ url: ready.api, token }),
+    client: new Client({ url: ready.api, token }),
     api: { url: ready.api, token },
     pid: child.pid!,
     readyMs,
