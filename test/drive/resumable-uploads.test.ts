@@ -221,17 +221,20 @@ test('a file that could not be put is put when the client asks again', async () 
   expect(await uploads.state(id)).toMatchObject({ put: { path: '/x' } })
 })
 
-test('an upload that has lost a part ends, and puts no wrong bytes', async () => {
-  const it = await (await NamespaceWorld.create()).start()
-  const { id } = await it.uploads.create({ path: '/x', sizeBytes: 6 })
-  await it.uploads.append(id, 0, sent(Buffer.from('012')))
-  await it.uploads.append(id, 3, sent(Buffer.from('3')))
-  const [folder] = (await collect(it.namespace.list('/.s3-uploads'))).flat()
-  await it.namespace.remove(`${folder!.path}/${'0'.repeat(15)}`)
-  const rest = it.uploads.append(id, 1, sent(Buffer.from('12345')))
-  await expect(rest).rejects.toMatchObject({ code: 'NOT_FOUND' })
-  await expect(it.namespace.stat('/x')).rejects.toMatchObject({ code: 'NOT_FOUND' })
-})
+test.each(['012', '0'])(
+  'an upload that has lost the part %s ends, and puts no wrong bytes',
+  async (first) => {
+    const it = await (await NamespaceWorld.create()).start()
+    const { id } = await it.uploads.create({ path: '/x', sizeBytes: 6 })
+    await it.uploads.append(id, 0, sent(Buffer.from(first)))
+    await it.uploads.append(id, first.length, sent(Buffer.from('3')))
+    const [folder] = (await collect(it.namespace.list('/.s3-uploads'))).flat()
+    await it.namespace.remove(`${folder!.path}/${'0'.repeat(15)}`)
+    const rest = it.uploads.append(id, 1, sent(Buffer.from('12345')))
+    await expect(rest).rejects.toMatchObject({ code: 'NOT_FOUND' })
+    await expect(it.namespace.stat('/x')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  },
+)
 
 test('the file is put also if its client goes after the last byte', async () => {
   const it = await (await NamespaceWorld.create()).start()

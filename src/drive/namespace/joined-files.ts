@@ -39,7 +39,7 @@ export type JoinedItem = Pick<PutItem, 'place' | 'parents' | 'expected'> & {
   sha256?: Uint8Array | undefined
   /** Gives the file the CID of a put. Needs `sha256`, and files whose chunks together are the default ones. */
   isOrdinary?: boolean
-  /** If the entry has this content and a later version than this, an earlier attempt has put it. That is no conflict. */
+  /** If the entry has this content and a later version than this, it stays as it is: an earlier attempt has put it. */
   repeatedSince?: number
   /** @default 'default' */
   policy?: string
@@ -96,6 +96,9 @@ async function join(
       signal,
       sha256: isOrdinary ? sha256 : undefined,
     })
+    const there = entryIn(view, item.place.directoryId, item.place.names.join('/'))
+    if (there?.fileId && there.version > repeatedSince && cid.equals(cidOfBytes(there.fileId)))
+      return { version: there.version, cid, path: undefined }
     const hash = sha256 ? { sha256 } : await knownHash(hasher, cid, store.load)
     const sources = files.map((file) => file.cid)
     const written = await write.addStored(cid, sizeBytes, { sources })
@@ -107,11 +110,7 @@ async function join(
       ...hash,
     }
     const attributes = { ...unsetAttributes('file', nowNs(clock)), ...item.attributes }
-    const there = entryIn(view, item.place.directoryId, item.place.names.join('/'))
-    const isRepeated =
-      there?.fileId && there.version > repeatedSince && cid.equals(cidOfBytes(there.fileId))
-    const expected = isRepeated ? there.version : item.expected
-    const entry = { ...item, expected, attributes, content: { kind: 'file' as const, ...file } }
+    const entry = { ...item, attributes, content: { kind: 'file' as const, ...file } }
     return { ...(await write.commit(entry, written)), cid }
   } finally {
     write.close()

@@ -232,8 +232,9 @@ export class ResumableUploads {
       return (await putPart(this.#components, name, bytes, options, call)).sizeBytes
     } catch (error) {
       const { code } = toDpsError(error)
-      if (code === 'ALREADY_EXISTS') throw continuedElsewhere()
-      throw code === 'NOT_FOUND' ? uploadGone() : error
+      if (code !== 'ALREADY_EXISTS') throw code === 'NOT_FOUND' ? uploadGone() : error
+      const { storedBytes } = (await this.#find(state.id, {})).state
+      throw storedBytes > offset ? continuedElsewhere() : await this.#giveUp(state.id, call)
     }
   }
 
@@ -244,10 +245,7 @@ export class ResumableUploads {
     const { directoryId, name, policy, expected, mode, mtimeNs } = record
     const call = unscoped({ caller })
     const parts = await listParts(view, unfinished.folder.id, {})
-    if (!isGapless(parts, state.sizeBytes)) {
-      await removePart(this.#components, hashedId(id), call)
-      throw uploadGone()
-    }
+    if (!isGapless(parts, state.sizeBytes)) throw await this.#giveUp(id, call)
     const files = parts.map((part, at) => {
       const chunking = fixedChunking(chunkSizeAt(AUTO_CHUNKING, Number(part.name)))
       return at === 0 ? part : { ...part, chunking }
@@ -267,11 +265,21 @@ export class ResumableUploads {
     // The file exists now, so the client mustn't get an error. An upload that stays here expires later.
     const about = { details: () => detailsOf({ ...record, path, version, fileId: cid.bytes }) }
     const result = { id: hashedId(id) + ENDED, view, file: item.place, about, ttlMs: HOUR_MS }
-    await createPartFolder(this.#components, result, call).catch(() => {})
-    // In a folder that a locked history keeps, the only part would keep its content private.
-    for (const name of parts.length === 1 ? [parts[0]!.name, ''] : [''])
-      await removePart(this.#components, `${hashedId(id)}/${name}`, call).catch(() => {})
+    const forget = async () => {
+      await createPartFolder(this.#components, result, call)
+      // In a folder that a locked history keeps, the only part would keep its content private.
+      if (parts.length === 1)
+        await removePart(this.#components, `${hashedId(id)}/${parts[0]!.name}`, call)
+      await removePart(this.#components, hashedId(id), call)
+    }
+    await forget().catch(() => {})
     return { ...state, expires: new Date(this.#clock.now() + HOUR_MS), put: { path, version, cid } }
+  }
+
+  /** Removes an upload of which a person has removed a part. @returns the error for its client */
+  async #giveUp(id: string, call: CallOptions): Promise<DpsError> {
+    await removePart(this.#components, hashedId(id), call)
+    return uploadGone()
   }
 
   async #find(id: string, { signal }: CallOptions): Promise<Upload> {
@@ -294,7 +302,6 @@ export class ResumableUploads {
   }
 }
 
-/** False if a person has removed or changed a part. */
 function isGapless(parts: readonly UploadedChunk[], sizeBytes: number): boolean {
   const ends = [0, ...parts.map((part) => Number(part.name) + part.sizeBytes)]
   return parts.every(({ name }, at) => Number(name) === ends[at]) && ends.at(-1) === sizeBytes
