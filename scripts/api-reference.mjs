@@ -65,7 +65,7 @@ Everything that the commands and the web app do, other programs can do too. Each
 In the examples, \`API\` is the address of the node, and \`TOKEN\` a token:
 
 \`\`\`sh
-dps-node token create my-program --read-only
+dps-node token create my-program --read-only   # S3Service and some other methods need an admin's: leave the option out
 \`\`\`
 
 The examples use these files:
@@ -88,13 +88,13 @@ A method whose answer is a *stream* sends many messages. Over HTTP, each message
 The JSON is [protobuf's own](https://protobuf.dev/programming-guides/json/):
 
 - Fields have names like \`sizeBytes\`. Answers also have those that are 0, false or empty.
-- 64-bit integers, such as sizes, ids, versions and times, are strings: \`"sizeBytes": "1024"\`. Requests may also have numbers. Only nanoseconds may be larger than 2^53 - 1.
-- Enums have the names of their values: \`"kind": "ENTRY_KIND_FILE"\`. A request with an unknown value is refused. An answer of a later version may have one.
+- 64-bit integers, such as sizes, ids, versions and times, are strings: \`"sizeBytes": "1024"\`. Requests may also have numbers. Only nanoseconds may be larger than 2^53 - 1: send them as strings, or they are rounded.
+- Enums have the names of their values: \`"kind": "ENTRY_KIND_FILE"\`. A request with an unknown value or field is refused. An answer of a later version may have one.
 - Each method has a request and a response of its own. A message that methods share is their only field: \`ShowPolicy\` answers \`{"policy": {…}}\`.
 
 The \`ApiClient\` has numbers, strings like \`'file'\`, and the shared message itself.
 
-Errors have a \`code\`, a \`message\`, and often a hint.
+Errors have a \`code\`, a \`message\`, and often a hint: \`{"code": "not_found", "message": "…", "details": [{"debug": {"hint": "…"}}]}\`.
 Messages are for people and may change. Where programs must tell errors of the same code apart, there is also a \`reason\`, in the detail \`ErrorInfo\` or beside the code. Treat an unknown one as none.
 
 | reason | meaning |
@@ -102,7 +102,8 @@ Messages are for people and may change. Where programs must tell errors of the s
 | \`CONTENT_GONE\` | the write counted on stored bytes that were removed or rewritten meanwhile. The file was not changed: repeat the call |
 | \`OTHER_FORMAT\` | data or a peer has another format than this program. It is not damaged, and nothing was changed |
 | \`READ_REFUSED\` | the store of a vault answers, but withholds an object or a part of a listing. Nothing is known to be damaged |
-| \`DISK_FULL\` | a disk has no room for the write. Quotas and rate limits have the same code, without this reason |
+| \`DISK_FULL\` | a disk has no room for the write. Rate limits have the same code, without a reason |
+| \`QUOTA_EXCEEDED\` | the quota of a folder has no room for the change |
 | \`NEEDS_UPLOAD\` | the node can't or may not read the local path that the call names: upload the bytes |
 | \`NODE_STOPPING\` | the node ended the call because it stops: repeat the call when it is back |
 | \`NODE_UNREACHABLE\` | only from \`ApiClient\` and commands: the node refused or closed the connection. A call that was under way may have taken effect |

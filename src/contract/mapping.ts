@@ -62,8 +62,7 @@ export function checkedInteger(field: ApiField, value: unknown): number {
 }
 
 /**
- * Refuses unknown names of enum values in a request. The parser of JSON would drop them like unknown fields, and
- * `"role": "reader"` would then create a token with all rights of the caller.
+ * Refuses unknown names of enum values in a request, and lists the known ones. The parser of JSON doesn't list them.
  *
  * @throws INVALID_ARGUMENT
  */

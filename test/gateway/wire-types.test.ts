@@ -100,11 +100,15 @@ test('JSON has 64-bit integers as strings and enums by name, and requests may ha
   expect(join.mock.calls.map(([, given]) => given)).toMatchObject([options, options])
 })
 
-test('JSON with an unknown name of an enum value is refused, and not read as the default', async () => {
+test('JSON with an unknown field or name of an enum value is refused, and not read as the default', async () => {
   const { post } = await start()
   expect(await post('AccessService/CreateToken', { role: 'reader' })).toMatchObject({
     code: 'invalid_argument',
     message: 'role: "reader" is not one of: ROLE_READER, ROLE_WRITER, ROLE_ADMIN',
+  })
+  expect(await post('AccessService/CreateToken', { readonly: true })).toMatchObject({
+    code: 'invalid_argument',
+    message: expect.stringContaining('"readonly"'),
   })
   const changes = [{ kind: 'SYNC_CHANGE_KIND_FILE' }, { kind: 'file' }]
   expect(await post('SyncService/ApplyChanges', { changes })).toMatchObject({

@@ -39,6 +39,7 @@ test.skipIf(packages === undefined)(
       listed: [{ entries: [{ path: '/from/python', kind: 'ENTRY_KIND_DIRECTORY' }] }],
       streamed: { size: mib * 1024 * 1024, same: true, part: '000000' },
       error: ['NOT_FOUND', '/none does not exist'],
+      refused: 'UNAUTHENTICATED',
     })
     expect(result.services).toContain('dps.api.v1.NamespaceService')
     expect(result.services).toContain('grpc.health.v1.Health')

@@ -94,4 +94,8 @@ try:
     call("NamespaceService", "StatPath", {"path": "/none"})
 except grpc.RpcError as error:
     result["error"] = [error.code().name, error.details()]
+try:
+    channel.unary_unary("/dps.api.v1.NamespaceService/Mkdir")(b"", metadata=[("authorization", "Bearer x")])
+except grpc.RpcError as error:
+    result["refused"] = error.code().name
 print(json.dumps(result))

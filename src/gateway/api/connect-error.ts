@@ -17,10 +17,11 @@ export function sendConnectError(http: HttpCall, thrown: DpsError): void {
   const error = toConnectError(thrown)
   const type = http.request.headers['content-type'] ?? ''
   if (type.startsWith('application/grpc')) {
-    // An answer without a message has its status in the headers.
-    setTrailerStatus(new Headers(), error).forEach((value, name) => {
-      http.response.setHeader(name, value)
-    })
+    // gRPC-Web finds the status in the headers. gRPC needs it in the last frame, which Node.js makes of the trailers.
+    const status = Object.fromEntries(setTrailerStatus(new Headers(), error))
+    for (const [name, value] of Object.entries(status)) http.response.setHeader(name, value)
+    if ('stream' in http.response && !type.startsWith('application/grpc-web'))
+      http.response.addTrailers(status)
     sendBytes(http, 200, type, NOTHING)
   } else if (type.startsWith('application/connect+')) {
     sendBytes(http, 200, type, endOfStream(error))

@@ -95,7 +95,8 @@ function connectHandler(method: ApiMethod, init: ConnectInit): UniversalHandler 
   const jsonOptions = {
     // Includes default values, so that JSON clients see every field.
     alwaysEmitImplicit: true,
-    ignoreUnknownFields: true,
+    // A misspelt `dryRun` or `readOnly` must not be dropped.
+    ignoreUnknownFields: false,
     textDecoder: {
       decode(bytes: Uint8Array) {
         checkJsonItems(bytes, method.size)
