@@ -1,12 +1,27 @@
-/** Joins whole files to one. Their manifests become its leaves, so neither chunks nor manifests are read. */
+/** Joins whole files to one. Their manifests become its leaves, so only tiny ones are read. */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import { FileTreeBuilder } from './builders.js'
-import { AUTO_CHUNKING, chunkCount, type FixedChunking, MAX_CONTENT_BYTES } from './chunking.js'
-import { type Digest, digestOf, kindOf } from './cid.js'
+import {
+  AUTO_CHUNKING,
+  chunkCount,
+  type FixedChunking,
+  MAX_CONTENT_BYTES,
+  MIN_CHUNK_BYTES,
+} from './chunking.js'
+import { cidOf, type Digest, digestOf, kindOf } from './cid.js'
 import { type Composed, type ComposeStore, composeFile } from './compose.js'
 import { ComposedTreeBuilder, openFile } from './composed-tree.js'
-import { MANIFEST_CHILDREN_MAX } from './manifest.js'
+import { type LoadManifest, MANIFEST_CHILDREN_MAX } from './manifest.js'
+
+/** Neighbours that are both shorter than this become one chunk. Decoders refuse a manifest with many tiny ones. */
+const TINY_BYTES = 8 * 1024
+
+interface ConcatenateOptions extends AbortOptions {
+  sha256?: Digest | undefined
+  /** Loads the chunks of one of the files. @default like the store */
+  loaderOf?(file: CID): LoadManifest
+}
 
 export interface WholeFile {
   cid: CID
@@ -28,7 +43,7 @@ export interface WholeFile {
 export async function concatenate(
   files: readonly WholeFile[],
   store: ComposeStore,
-  { signal, sha256 }: AbortOptions & { sha256?: Digest | undefined } = {},
+  { signal, sha256, loaderOf = () => store.load }: ConcatenateOptions = {},
 ): Promise<Composed> {
   const filled = files.filter(({ sizeBytes }) => sizeBytes > 0)
   if (filled.length === 1) return composeFile([{ cid: filled[0]!.cid }], store)
@@ -40,18 +55,28 @@ export async function concatenate(
     return file.finish(sha256)
   }
   const tree = new ComposedTreeBuilder(load, emit)
-  for (const { cid, sizeBytes, chunking = AUTO_CHUNKING } of filled) {
+  const isTiny = (at: number) => (filled[at]?.sizeBytes ?? TINY_BYTES) < TINY_BYTES
+  let gathered: Uint8Array = new Uint8Array(0)
+  for (const [at, { cid, sizeBytes, chunking = AUTO_CHUNKING }] of filled.entries()) {
     signal?.throwIfAborted()
     if (tree.sizeBytes + sizeBytes > MAX_CONTENT_BYTES) {
       throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
     }
     const chunks = chunkCount(chunking, sizeBytes)
-    if (kindOf(cid) === 'manifest' && chunks <= MANIFEST_CHILDREN_MAX) {
+    if (isTiny(at) && (isTiny(at - 1) || isTiny(at + 1))) {
+      const [chunk] = await openFile(cid, load)
+      gathered = Buffer.concat([gathered, await loaderOf(cid)(cidOf('chunk', chunk!.digest))])
+      if (isTiny(at + 1) && gathered.length < MIN_CHUNK_BYTES) continue
+      const digest = await store.addChunk(gathered)
+      await tree.add({ digest, level: -1, sizeBytes: gathered.length, chunks: 1 })
+      gathered = new Uint8Array(0)
+    } else if (kindOf(cid) === 'manifest' && chunks <= MANIFEST_CHILDREN_MAX) {
       const added = tree.addLeaf({ digest: digestOf(cid), level: 0, sizeBytes, chunks })
       if (added !== undefined) await added
     } else {
       for (const subtree of await openFile(cid, load)) await tree.add(subtree)
     }
   }
+  await store.settled?.()
   return tree.finish()
 }

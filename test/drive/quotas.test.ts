@@ -217,6 +217,22 @@ test('undo passes over the parts of uploads, and takes back the file of one', as
   expect(await (await ann.send('GET', '/v1/files/ann/g')).text()).toBe('012345')
 })
 
+test('a person without rights to its path cannot end an upload, and a damaged first request is refused', async () => {
+  const peer = await startPeer('a')
+  const { client, ann } = await withQuota(peer)
+  const { secret } = await client.access.createToken({ paths: ['/bob'], role: 'writer' })
+  const upload = await ann.begin('/ann/f', 1)
+  const { status } = await through(peer, secret).send('DELETE', upload.headers.get('location')!)
+  expect([status, await ann.append(upload, 'x')]).toEqual([403, 204])
+  const damaged = await ann.send('POST', '/v1/uploads', 'x', {
+    'upload-length': '1',
+    'upload-metadata': `path ${btoa('/ann/g')}`,
+    'upload-checksum': `sha1 ${randomBytes(20).toString('base64')}`,
+    'content-type': 'application/offset+octet-stream',
+  })
+  expect(damaged.status).toBe(460)
+})
+
 test('people below a quota, and guests, learn no figures and get hints that they can follow', async () => {
   const { client, node } = await withQuota(await startPeer('a'))
   await client.namespace.mkdir({ path: '/ann/bob' })

@@ -105,6 +105,24 @@ test('large uploads are sent to their holders while they arrive', async () => {
   expect((await it.namespace.stat('/large')).holders).toEqual([SELF, 'm0'])
 })
 
+test.each([
+  ['single bytes', Array(10).fill(1)],
+  ['more than a chunk of small requests', Array(70).fill(1000)],
+  ['small and large requests', [1, 1, 5 * MIB, 1, 8192, 1, 1, 1, 1, 1, 1, 8192, 1]],
+])('a file is made of %s', async (_, sizes: number[]) => {
+  const it = await (await NamespaceWorld.create()).start()
+  const bytes = randomBytes(sizes.reduce((sum, size) => sum + size))
+  const { id } = await it.uploads.create({ path: '/x', sizeBytes: bytes.length })
+  let at = 0
+  for (const size of sizes)
+    at = (await it.uploads.append(id, at, sent(bytes.subarray(at, at + size)))).storedBytes
+  await it.placementSync.settled()
+  await collected(it)
+  expect((await contentOf(it, '/x')).equals(bytes)).toBe(true)
+  const again = it.uploads.create({ path: '/x', sizeBytes: 1, version: 0 })
+  await expect(again).rejects.toMatchObject({ code: 'ALREADY_EXISTS' })
+})
+
 test('a crash loses only the part that was arriving', async () => {
   const world = await NamespaceWorld.create()
   let it = await world.start()

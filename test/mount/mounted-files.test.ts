@@ -33,7 +33,7 @@ const WRITE_ONLY = 1
 const READ_WRITE = 2
 const APPEND = 0o2000
 
-const SERVICES = ['DurabilityService', 'NamespaceService', 'EditService'] as const
+const SERVICES = ['NodeService', 'DurabilityService', 'NamespaceService', 'EditService'] as const
 const METHODS = new Map(SERVICES.flatMap((service) => [...clientMethodsOf(service)]))
 
 /** Records the calls. An answer that is an error is thrown, and a function is called with the request. */

@@ -94,6 +94,7 @@ async function join(
     const store = composeStoreOf(components, { lease: write.lease, load, signal })
     const { cid, sizeBytes } = await concatenate(files, store, {
       signal,
+      loaderOf: (file) => write.loader(file),
       sha256: isOrdinary ? sha256 : undefined,
     })
     const there = entryIn(view, item.place.directoryId, item.place.names.join('/'))

@@ -23,6 +23,7 @@ import {
   MAX_CONTENT_BYTES,
 } from '../../content/index.js'
 import {
+  checkVersion,
   DEFAULT_POLICY,
   type EntryInfo,
   EXTENT_BYTES,
@@ -107,7 +108,7 @@ export class ResumableUploads {
     this.#clock = clock
   }
 
-  /** @throws NOT_FOUND or FAILED_PRECONDITION when the directory doesn't exist, RESOURCE_EXHAUSTED if a quota has no room */
+  /** @throws NOT_FOUND or FAILED_PRECONDITION when the directory doesn't exist, RESOURCE_EXHAUSTED if a quota has no room, ABORTED or ALREADY_EXISTS for another version */
   async create(init: NewUpload, call: CallOptions = {}): Promise<UploadState> {
     const { sizeBytes, policy = DEFAULT_POLICY, version: expected, attributes } = init
     if (!(sizeBytes <= MAX_CONTENT_BYTES)) {
@@ -115,6 +116,7 @@ export class ResumableUploads {
     }
     const view = await this.#components.metadata.read(call)
     const { place: file, path } = destinationOf(view, init.path, init.name ?? '')
+    if (expected !== undefined) checkVersion(view, file, expected)
     checkReservation(view, file, sizeBytes, call)
     const { directoryId, names } = file
     const record = {

@@ -98,6 +98,7 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
       verb: 'write',
       paths: (http) => [newUpload(http).path],
       handler: create,
+      sendError: sendUploadError,
     }),
     route('HEAD', one, {
       name: 'Http/uploadState',
@@ -110,14 +111,13 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
       audit: 'continued',
       ...begun,
       handler: patch,
-      sendError: (http, error) =>
-        sendError(http, error, isMismatch(http, error) ? CHECKSUM_MISMATCH : undefined),
+      sendError: sendUploadError,
     }),
     route('DELETE', one, {
       name: 'Http/uploadRemove',
       ...begun,
       handler: async (http, call) => {
-        await uploads.remove(idOf(http), call.options)
+        await uploads.remove(await authorisedId(http, call), call.options)
         http.response.statusCode = 204
         http.response.end()
       },
@@ -143,8 +143,9 @@ function isAlgorithm(name: string): name is UploadChecksum['algorithm'] {
   return Object.hasOwn(CHECKSUM_BYTES, name)
 }
 
-function isMismatch({ request }: HttpCall, { code }: DpsError): boolean {
-  return request.headers['upload-checksum'] !== undefined && code === 'DATA_LOSS'
+function sendUploadError(http: HttpCall, error: DpsError): void {
+  const isMismatch = 'upload-checksum' in http.request.headers && error.code === 'DATA_LOSS'
+  sendError(http, error, isMismatch ? CHECKSUM_MISMATCH : undefined)
 }
 
 function checkVersion({ request, response }: HttpCall): void {
