@@ -1,4 +1,5 @@
 /** A put stores its files on several nodes at once. The other nodes are simulated. */
+
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -6,7 +7,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type AbortOptions, DpsError, raceSignal, systemClock } from '../../src/base/index.js'
 import { digestKey, parseCid } from '../../src/content/index.js'
 import type { PutEvent, PutOptions } from '../../src/drive/index.js'
-import { extentWith, ROOT_DIRECTORY, storedAs } from '../../src/metadata/index.js'
+import { extentWith, pendingHoldersOf, ROOT_DIRECTORY, storedAs } from '../../src/metadata/index.js'
 import type { FilesNetwork } from '../../src/read/index.js'
 import { missingOf } from '../../src/read/missing.js'
 import { randomBytes } from '../support/data.js'
@@ -253,18 +254,17 @@ describe('put: copies on other nodes', () => {
     const { signal } = new AbortController()
     const { id } = await node.uploads.create({ path: '/a', sizeBytes: bytes.length })
     await node.uploads.append(id, 0, pieces(bytes.subarray(0, 65 * MIB), MIB), { signal })
-    // A slow holder may delay a put by a tenth of its time: now six minutes.
+    // A slow holder may delay a put by a tenth of its time. The hour between two requests doesn't count.
     const now = performance.now.bind(performance)
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + 3_600_000)
     onTestFinished(() => clock.mockRestore())
     isSlow = true
     const rest = pieces(bytes.subarray(65 * MIB), MIB)
     const { put: uploaded } = await node.uploads.append(id, 65 * MIB, rest, { signal })
-    expect(holdersOf(it, uploaded!.cid)).toEqual({
-      [SELF]: 'confirmed',
-      n1: 'confirmed',
-      n2: 'pending',
-    })
+    // The last part may share its extent with the one before, which n2 has.
+    const last = storedAs(it.metadata.state, uploaded!.cid.bytes).at(-1)!
+    expect(Object.keys(holdersOf(it, uploaded!.cid)).sort()).toEqual([SELF, 'n1', 'n2'])
+    expect(pendingHoldersOf(it.metadata.state, last)).toEqual(['n2'])
     expect(sent.size).toBeGreaterThan(66 * 4)
   })
 
