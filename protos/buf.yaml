@@ -8,7 +8,7 @@ lint:
     # A manifest's bytes are part of CIDs, so its kinds keep their numbers.
     ENUM_ZERO_VALUE_SUFFIX: [dps/content/v1/manifest.proto]
     ENUM_VALUE_PREFIX: [dps/content/v1/manifest.proto]
-    # protons 9 can't generate from a file that names a package.
+    # protons 9.0.2 can't generate from a file whose package has a dot (findings/protons-dotted-package.sh).
     PACKAGE_DEFINED: &peers
       - dps/call
       - dps/cluster
