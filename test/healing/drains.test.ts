@@ -15,7 +15,14 @@ test('drain: gives up if other nodes fetch a file for a long time and never get 
       resolve: () => ({ peerId: 'a', incarnation: 1 }),
       records: ['a', 'b'].map((peerId) => ({ ...node, peerId })),
     },
-    overview: { index: { groups: () => [{ holders, sizeBytes: 5e6 }] } },
+    overview: {
+      index: {
+        groups: () => [
+          { holders, sizeBytes: 1e6, needed: 0 },
+          { holders, sizeBytes: 16e6, needed: 4 },
+        ],
+      },
+    },
     clock: { monotonicMs: () => (nowMs += 11 * 60_000) },
   } as unknown as DrainsComponents)
   let looks = 0

@@ -74,9 +74,6 @@ test.each([
     pattern: /type: '(openTransaction|addSegments|rewriteExtent|rewriteContent)'( as const)?,/,
     except: [
       // A node that joins has its bytes already, and sends none.
-
-      // Its transactions only reserve room under a quota.
-      'drive/uploads/uploads.ts',
       'metadata/history/import.ts',
       // They define the commands.
       'metadata/namespace/commands/transactions.ts',

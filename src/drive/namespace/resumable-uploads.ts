@@ -25,7 +25,6 @@ import {
 import {
   checkVersion,
   DEFAULT_POLICY,
-  type EntryInfo,
   EXTENT_BYTES,
   entryIn,
   placeOf,
@@ -33,7 +32,7 @@ import {
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
-import { ObjectDetails, type ResumableUpload } from '../../wire/metadata/buckets.js'
+import { decodeUpload, encodeUpload, type ResumableUpload } from './codec.js'
 import { InterruptibleBody } from './interruptible-body.js'
 import {
   createPartFolder,
@@ -128,7 +127,7 @@ export class ResumableUploads {
       expected,
       ...attributes,
     }
-    const about = { policy: policyOfParts(view, file, policy), details: () => detailsOf(record) }
+    const about = { policy: policyOfParts(view, file, policy), details: () => encodeUpload(record) }
     const id = randomUUID()
     const folder = { id: hashedId(id), view, file, about, reservedBytes: sizeBytes, ttlMs: TTL_MS }
     await createPartFolder(this.#components, folder, unscoped(call))
@@ -176,7 +175,7 @@ export class ResumableUploads {
       while (await body.hasMore()) {
         if (at > offset) upload = await this.#find(id, {})
         const part = checksum ? checked(body, checksum) : body.take(PART_BYTES - (at % PART_BYTES))
-        const details = () => detailsOf({ sha256: whole!.copy().digest() })
+        const details = () => encodeUpload({ sha256: whole!.copy().digest() })
         const bytes = whole ? hashed(part, whole) : part
         at += await this.#putPart(upload, at, bytes, whole && details, unscoped({ caller }))
       }
@@ -254,7 +253,7 @@ export class ResumableUploads {
     })
     const last =
       parts.length > 1 ? entryIn(view, unfinished.folder.id, parts.at(-1)!.name) : undefined
-    const sha256 = recordOf(last)?.sha256
+    const sha256 = decodeUpload(last?.details)?.sha256
     const attributes = {
       ...(mode !== undefined && { mode }),
       ...(mtimeNs !== undefined && { mtimeNs }),
@@ -265,7 +264,7 @@ export class ResumableUploads {
     const { cid, version, path = record.path } = joined
 
     // The file exists now, so the client mustn't get an error. An upload that stays here expires later.
-    const about = { details: () => detailsOf({ ...record, path, version, fileId: cid.bytes }) }
+    const about = { details: () => encodeUpload({ ...record, path, version, fileId: cid.bytes }) }
     const result = { id: hashedId(id) + ENDED, view, file: item.place, about, ttlMs: HOUR_MS }
     const forget = async () => {
       await createPartFolder(this.#components, result, call)
@@ -288,7 +287,7 @@ export class ResumableUploads {
     const view = await this.#components.metadata.read({ signal })
     const ended = findPartFolder(view, hashedId(id) + ENDED)
     const found = ended ?? findPartFolder(view, hashedId(id))
-    const record = recordOf(found?.about)
+    const record = decodeUpload(found?.about.details)
     if (found === undefined || record === undefined) throw uploadGone()
     const { path, sizeBytes, version, fileId } = record
     const storedBytes = ended ? sizeBytes : usageOf(view, found.folder.id).files.bytes
@@ -307,14 +306,6 @@ export class ResumableUploads {
 function isGapless(parts: readonly UploadedChunk[], sizeBytes: number): boolean {
   const ends = [0, ...parts.map((part) => Number(part.name) + part.sizeBytes)]
   return parts.every(({ name }, at) => Number(name) === ends[at]) && ends.at(-1) === sizeBytes
-}
-
-function detailsOf(resumable: Partial<ResumableUpload>): Uint8Array {
-  return ObjectDetails.encode({ resumable: resumable as ResumableUpload })
-}
-
-function recordOf(entry: EntryInfo | undefined): ResumableUpload | undefined {
-  return entry?.details && ObjectDetails.decode(entry.details).resumable
 }
 
 async function* hashed(source: AsyncIterable<Uint8Array>, hash: Hash): AsyncGenerator<Uint8Array> {
