@@ -51,6 +51,12 @@ function wipeMetadata(node: TestNode): void {
   }
 }
 
+/** The output of `history verify`, once the node has all kept states. */
+async function verified(node: TestNode): Promise<string | false> {
+  const { stdout } = await node.ok(['history', 'verify'])
+  return !stdout.includes("doesn't have") && stdout
+}
+
 test('rebuild: all files are read again after every node has lost its metadata', async () => {
   const cluster = await TestCluster.start(3)
   const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode]
@@ -66,7 +72,8 @@ test('rebuild: all files are read again after every node has lost its metadata',
   for (const path of files.keys()) ids.set(path, await fileIdOf(cluster, b, path))
   await a.ok(['history', 'seal'])
   const file = join(tempDir(), 'history.jsonl')
-  await b.ok(['history', 'export', file])
+  // Without a process of its own, it comes before b has stored the state.
+  await b.ok(['history', 'export', file], { ownProcess: false })
   const before = await blocksOf(b)
 
   for (const node of cluster.nodes) await node.kill()
@@ -100,8 +107,7 @@ test('rebuild: all files are read again after every node has lost its metadata',
   const after = await blocksOf(b)
   expect(after.length).toBe(before.length + 1)
   expect(after.slice(1)).toEqual(before)
-  const { stdout } = await b.ok(['history', 'verify'])
-  expect(stdout).toMatch(
+  expect(await eventually('b has all states', () => verified(b))).toMatch(
     new RegExp(
       `^checked ${after.length} blocks: all are intact\nthe cluster has all files of .*\n$`,
     ),

@@ -5,6 +5,7 @@ import {
   type Clock,
   confirmedNow,
   DpsError,
+  delay,
   systemClock,
   withDeadline,
   yieldEvery,
@@ -67,6 +68,9 @@ interface OpenStates {
 
 const HASH_CHARS_MIN = 6
 const ISO_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+Z$/
+/** An export waits up to five seconds for the newest sealed state. */
+const STATE_LOOK_MS = 50
+const STATE_LOOKS_MAX = 100
 /** Checking this many pages takes about two milliseconds. */
 const TURN_PAGES = 32
 /** The same for comparing rows. */
@@ -331,6 +335,11 @@ export class History {
   async *export(options: AbortOptions = {}): AsyncGenerator<string[], void, undefined> {
     const { view, store, done } = await this.openStates(options)
     try {
+      // Each member stores its copy of a state a moment after the seal. A rebuild needs the newest one.
+      const newest = blockAt(view, lastHeight(view))
+      const isMissing = () => newest && !store.versions.some(({ index }) => index === newest.index)
+      for (let looks = 0; looks < STATE_LOOKS_MAX && isMissing(); looks++)
+        await delay(STATE_LOOK_MS, options)
       const key = await this.#components.memberKeys?.current(view, options)
       yield* exportLines(view, store, { ...options, key })
     } finally {
