@@ -1,7 +1,7 @@
 /**
  * Real nodes in real processes, for integration tests: the built executable, free ports, its own
  * data directory. Whatever a test starts is killed and removed when that test (or file) ends.
- * Most commands for a running node run in the process of the test: see {@link TestNode.run}.
+ * Commands that poll or set up run in the process of the test: see {@link TestNode.run}.
  *
  * @example
  * const a = await spawnNode()
@@ -15,7 +15,7 @@ import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import type { Io } from '../../src/cli/output/io.js'
-import { cleanUp, eventually, tempDir } from './temp.js'
+import { cleanUp, eventually, isPolling, tempDir } from './temp.js'
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 export const BIN = join(ROOT, 'bin', 'dps-node.cjs')
@@ -33,6 +33,9 @@ const CLI = '../../src/cli/run.js'
 
 /** These commands start, end or describe processes, or open a data directory themselves. */
 const NEEDS_PROCESS = /^(start|stop|reset|salvage|mount|umount|sync|service|bench|demo)$/
+
+/** These commands only read or change the replicated state. */
+const SETS_UP = /^(mkdir|mv|cp|rm|ls|token|user|s3|quota)$/
 
 /** `NODE_EXTRA_CA_CERTS` makes Node.js parse all its certificates at the start, which takes as long as a command. */
 const NOT_INHERITED = /^(DPS_|VITEST|NODE_OPTIONS$|NODE_EXTRA_CA_CERTS$)/
@@ -329,12 +332,13 @@ export class TestNode {
   }
 
   /**
-   * Runs a command on the host of this node (when it is down, on its data directory). A command that only calls the
-   * running node runs in this process, unless it has an environment, a folder or a host of its own.
+   * Runs a command on the host of this node (when it is down, on its data directory). A command that polls or sets up
+   * runs in this process, unless it has an environment, a folder or a host of its own.
    */
   run(args: readonly string[], options: RunOptions = {}): Promise<RunResult> {
     const { prefix = this.#options.prefix ?? [], env, cwd } = options
-    const { ownProcess = this.#options.spawnsCommands || NEEDS_PROCESS.test(args[0]!) } = options
+    const isCheap = SETS_UP.test(args[0]!) || (isPolling() && !NEEDS_PROCESS.test(args[0]!))
+    const { ownProcess = this.#options.spawnsCommands || !isCheap } = options
     const argv = [...args, '--data-dir', this.dataDir]
     const isHere = this.running && !ownProcess && prefix.length === 0 && !env && !cwd
     return isHere ? runHere(argv, options) : runCli(argv, { ...options, prefix })

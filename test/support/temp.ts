@@ -66,11 +66,14 @@ export async function eventually<T>(
   for (;;) {
     const startedAt = performance.now()
     try {
+      probes++
       const answer = await probe()
       if (answer !== undefined && answer !== false) return answer
       last = undefined
     } catch (error) {
       last = error
+    } finally {
+      probes--
     }
     if (performance.now() > deadline) {
       throw new Error(`${what}: not within ${timeoutMs} ms`, { cause: last })
@@ -78,4 +81,11 @@ export async function eventually<T>(
     const pauseMs = everyMs ?? pauseAfter(performance.now() - startedAt)
     await new Promise((resolve) => setTimeout(resolve, pauseMs))
   }
+}
+
+let probes = 0
+
+/** Whether a probe of {@link eventually} runs now. */
+export function isPolling(): boolean {
+  return probes > 0
 }
