@@ -12,10 +12,11 @@ import {
 import { cidOf, type Digest, digestOf, kindOf } from './cid.js'
 import { type Composed, type ComposeStore, composeFile } from './compose.js'
 import { ComposedTreeBuilder, openFile } from './composed-tree.js'
+import { fileChunks } from './file-map.js'
 import { type LoadManifest, MANIFEST_CHILDREN_MAX } from './manifest.js'
 
 /** Neighbours that are both shorter than this become one chunk. Decoders refuse a manifest with many tiny ones. */
-const TINY_BYTES = 8 * 1024
+const TINY_BYTES = MIN_CHUNK_BYTES / 8
 
 interface ConcatenateOptions extends AbortOptions {
   sha256?: Digest | undefined
@@ -64,8 +65,8 @@ export async function concatenate(
     }
     const chunks = chunkCount(chunking, sizeBytes)
     if (isTiny(at) && (isTiny(at - 1) || isTiny(at + 1))) {
-      const [chunk] = await openFile(cid, load)
-      gathered = Buffer.concat([gathered, await loaderOf(cid)(cidOf('chunk', chunk!.digest))])
+      for await (const { digest } of fileChunks(cid, load))
+        gathered = Buffer.concat([gathered, await loaderOf(cid)(cidOf('chunk', digest))])
       if (isTiny(at + 1) && gathered.length < MIN_CHUNK_BYTES) continue
       const digest = await store.addChunk(gathered)
       await tree.add({ digest, level: -1, sizeBytes: gathered.length, chunks: 1 })
