@@ -369,6 +369,8 @@ describe('uploadChange', () => {
       yield randomBytes(5 * MIB, 9)
       await owner.make([file(path, 'theirs')])
     }
+    // The node may not have noticed the end of the upload before, whose bytes count for the quota until then.
+    await peer.client.namespace.setQuota({ path: top, limitBytes: 16 * MIB })
     expect(await codeOf(path, overtaken())).toBe('ABORTED')
     expect(`${await device.read(path)}`).toBe('theirs')
   })

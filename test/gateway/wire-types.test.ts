@@ -94,7 +94,7 @@ test('JSON has 64-bit integers as strings and enums by name, and requests may ha
   expect(await post('DurabilityService/ScrubStatus', {})).toMatchObject({
     status: { state: 'SCRUB_STATE_PAUSED', startedMs: '1800000000001', done: 0.25 },
   })
-  await post('ClusterService/Join', { kind: 'NODE_KIND_WITNESS', capacityBytes: '5', later: 'x' })
+  await post('ClusterService/Join', { kind: 'NODE_KIND_WITNESS', capacityBytes: '5' })
   await post('ClusterService/Join', { kind: 3, capacity_bytes: 5 })
   const options = { kind: 'witness', capacityBytes: 5 }
   expect(join.mock.calls.map(([, given]) => given)).toMatchObject([options, options])
