@@ -30,11 +30,8 @@ const quick = {
 /** Loading libp2p takes longer than most files run, so files share a process, one for each core. */
 const sharedProcesses = { isolate: false, maxWorkers: '100%' }
 
-/** These files start many programs, and often wait for them. More than three at once would delay elections. */
-const realProcesses = { ...sharedProcesses, maxWorkers: 3 }
-
-/** A browser keeps a core busy. */
-const browsers = { ...realProcesses, maxWorkers: 2 }
+/** These files start many programs. More than two at once would delay elections, and be no faster. */
+const realProcesses = { ...sharedProcesses, maxWorkers: 2 }
 
 const projects = [
   {
@@ -60,7 +57,7 @@ const projects = [
     ...common,
     ...realProcesses,
   },
-  { name: 'full:web', include: [tests('web')], ...common, ...browsers },
+  { name: 'full:web', include: [tests('web')], ...common, ...realProcesses },
   {
     name: 'full:sim',
     include: [FULL_SIM],
