@@ -284,6 +284,19 @@ async function hasAllStates(node: LocalNode, blocks: number): Promise<void> {
   })
 }
 
+test('history: an export has the state that other members have just sealed', async () => {
+  const { nodes, a, b } = await threeNodes()
+  const { cut } = nodes.networkOf(a.metadata.status().clusterId)
+  await seal(a, 3)
+  cut.add(b.metadata.status().nodeId)
+  await seal(a, 2)
+  cut.clear()
+  let text = ''
+  for await (const lines of new History(b).export()) text += lines.join('')
+  expect(text.match(/"block":/g)).toHaveLength(2)
+  expect(text).not.toContain('"hasState":false')
+})
+
 test('history: a member that was away gets the missing states from the others', async () => {
   // The log is too short for the member, so it receives the current state instead of the commands.
   const { nodes, a, b, c } = await threeNodes({ keepLogBytes: 0 })

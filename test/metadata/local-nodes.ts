@@ -118,7 +118,7 @@ export class LocalNodes {
                 sealing: { metadata, signer: signerOf(peerId), others: pageCalls },
               }),
               makeTransport: () =>
-                new LocalTransport(this.#messages(clusterId), nodeId, (id) =>
+                new LocalTransport(this.networkOf(clusterId), nodeId, (id) =>
                   members.mayBeMember(id),
                 ),
             },
@@ -172,7 +172,7 @@ export class LocalNodes {
     })
   }
 
-  #messages(clusterId: string): LocalNetwork {
+  networkOf(clusterId: string): LocalNetwork {
     const network = this.#networks.get(clusterId) ?? new LocalNetwork()
     this.#networks.set(clusterId, network)
     return network

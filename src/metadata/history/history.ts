@@ -333,6 +333,8 @@ export class History {
    * @throws DATA_LOSS if something is damaged
    */
   async *export(options: AbortOptions = {}): AsyncGenerator<string[], void, undefined> {
+    // The block that another member has just sealed may not be here yet. Without a quorum, the local blocks must do.
+    await this.#components.metadata.read({ ...options, onStale: () => {} })
     const { view, store, done } = await this.openStates(options)
     try {
       // Each member stores its copy of a state a moment after the seal. A rebuild needs the newest one.
