@@ -13,11 +13,13 @@ export type LevelDb = Level<Uint8Array, Uint8Array> & {
   approximateSize(start: Uint8Array, end: Uint8Array): Promise<number>
 }
 
-/** LevelDB's options of the same names. All are bytes. */
+/** LevelDB's options of the same names. Sizes are bytes. */
 export interface LevelDbInit {
   writeBufferSize: number
   maxFileSize: number
   cacheSize: number
+  /** @default true */
+  createIfMissing?: boolean
 }
 
 /** Creates a database without compression. It opens itself one turn later, so create it through {@link openLevel}. */

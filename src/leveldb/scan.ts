@@ -90,10 +90,11 @@ function fileReader(): (path: string) => Promise<Buffer> {
   }
 }
 
-/** The first and the last key of a table. */
+/** The first and the last key of a table, and the size of its file. */
 export interface TableKeys {
   first: Uint8Array
   last: Uint8Array
+  sizeBytes: number
 }
 
 interface LiveFiles {
@@ -143,10 +144,10 @@ function readEdit(reader: VarintReader, live: LiveFiles): void {
       case NEW_FILE: {
         reader.number()
         const number = reader.number()
-        reader.number()
+        const sizeBytes = reader.number()
         const first = keyOf(reader.bytes(reader.number()))
         const last = keyOf(reader.bytes(reader.number()))
-        live.tables.set(number, { first, last })
+        live.tables.set(number, { first, last, sizeBytes })
         break
       }
       default:
@@ -156,6 +157,6 @@ function readEdit(reader: VarintReader, live: LiveFiles): void {
 }
 
 /** LevelDB appends a sequence number and a type to each key in its files. */
-export function keyOf(internalKey: Uint8Array): Uint8Array {
+function keyOf(internalKey: Uint8Array): Uint8Array {
   return internalKey.subarray(0, -8)
 }

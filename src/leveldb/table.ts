@@ -1,5 +1,5 @@
 /**
- * Checks LevelDB's tables without LevelDB. A table consists of blocks, each followed by a u8 type
+ * Reads and checks LevelDB's tables without LevelDB. A table consists of blocks, each followed by a u8 type
  * and a u32 masked CRC-32C of both. A footer points to the index of all blocks. (google/leveldb,
  * doc/table_format.md)
  */
@@ -9,17 +9,16 @@ import { VarintReader } from './varint.js'
 
 export const FOOTER_BYTES = 48
 const TABLE_MAGIC = Buffer.from('57fb808b247547db', 'hex')
+/** LevelDB appends a tag to each key: a type and a sequence number. */
+const TAG_BYTES = 8
+/** The type of an entry that is no deletion. */
+const VALUE = 1
+const NO_KEY: Buffer = Buffer.alloc(0)
 
 /** Where a block is in its file. */
 export interface BlockHandle {
   offset: number
   size: number
-}
-
-export interface BlockEntry {
-  /** No key in the block is larger, and all keys in later blocks are. */
-  last: Uint8Array
-  block: BlockHandle
 }
 
 /** Whether every block in the table's index is undamaged. */
@@ -30,8 +29,8 @@ export function isWholeTable(file: Buffer): boolean {
     const { filters, index } = readFooter(file.subarray(footer))
     return [filters, index].every((handle) => {
       if (!blockAt(file, handle)) return false
-      const entries = readIndex(file.subarray(handle.offset, handle.offset + handle.size))
-      return entries.every(({ block }) => blockAt(file, block))
+      const list = file.subarray(handle.offset, handle.offset + handle.size)
+      return [...entriesOf(list)].every(({ value }) => blockAt(file, handleOf(value)))
     })
   } catch {
     return false
@@ -50,23 +49,64 @@ export function readFooter(footer: Buffer): { filters: BlockHandle; index: Block
   return { filters: handleAt(reader), index: handleAt(reader) }
 }
 
-/** Reads a block that lists other blocks: the table's index, or its list of filters. */
-export function readIndex(block: Buffer): BlockEntry[] {
-  const restarts = block.readUInt32LE(block.length - 4)
-  const end = block.length - 4 * (restarts + 1)
-  const reader = new VarintReader(block)
-  const entries: BlockEntry[] = []
-  while (reader.at < end) {
-    // In these blocks, LevelDB writes each key completely. So nothing is shared with the key before.
-    reader.number()
-    const keyBytes = reader.number()
-    const valueBytes = reader.number()
-    const last = reader.bytes(keyBytes)
-    const next = reader.at + valueBytes
-    entries.push({ last, block: handleAt(reader) })
-    reader.skip(next - reader.at)
+/**
+ * Finds the only block that may have a key.
+ *
+ * @param index the table's index. Each entry has a key that no key in its block exceeds
+ */
+export function findBlock(index: Buffer, key: Uint8Array): BlockHandle | undefined {
+  const { restarts, end } = layoutOf(index)
+  let found: Buffer | undefined
+  // In an index, each entry is a restart point, so a binary search needs no others.
+  for (let from = 0, to = restarts; from < to; ) {
+    const middle = (from + to) >> 1
+    const entry = entryAt(new VarintReader(index, index.readUInt32LE(end + 4 * middle)), NO_KEY)
+    if (Buffer.compare(entry.key.subarray(0, -TAG_BYTES), key) < 0) from = middle + 1
+    else [to, found] = [middle, entry.value]
   }
-  return entries
+  return found && handleOf(found)
+}
+
+/** The value of a key in a block. Deletions are ignored. */
+export function findValue(block: Buffer, key: Uint8Array): Uint8Array | undefined {
+  for (const entry of entriesOf(block)) {
+    const isValue = entry.key[key.length] === VALUE && entry.key.length === key.length + TAG_BYTES
+    if (isValue && entry.key.compare(key, 0, key.length, 0, key.length) === 0) return entry.value
+  }
+  return undefined
+}
+
+interface Entry {
+  /** With its tag. */
+  key: Buffer
+  value: Buffer
+}
+
+/** A block ends with the positions of its restart points, and their number. */
+function layoutOf(block: Buffer): { restarts: number; end: number } {
+  const restarts = block.readUInt32LE(block.length - 4)
+  return { restarts, end: block.length - 4 * (restarts + 1) }
+}
+
+function* entriesOf(block: Buffer): Generator<Entry> {
+  const { end } = layoutOf(block)
+  for (let reader = new VarintReader(block), key = NO_KEY; reader.at < end; ) {
+    const entry = entryAt(reader, key)
+    key = entry.key
+    yield entry
+  }
+}
+
+/** An entry omits the beginning of its key that it shares with the key before. */
+function entryAt(reader: VarintReader, before: Buffer): Entry {
+  const [shared, own, valueBytes] = [reader.number(), reader.number(), reader.number()]
+  const end = reader.bytes(own)
+  const key = shared === 0 ? end : Buffer.concat([before.subarray(0, shared), end])
+  return { key, value: reader.bytes(valueBytes) }
+}
+
+function handleOf(value: Buffer): BlockHandle {
+  return handleAt(new VarintReader(value))
 }
 
 function handleAt(reader: VarintReader): BlockHandle {

@@ -33,7 +33,7 @@ export class VarintReader {
     this.#at += bytes
   }
 
-  bytes(length: number): Uint8Array {
+  bytes(length: number): Buffer {
     this.#at += length
     return this.#bytes.subarray(this.#at - length, this.#at)
   }

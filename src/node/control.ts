@@ -55,7 +55,7 @@ export interface ControlComponents {
   host: Host | undefined
   discovery: Discovery | undefined
   store: Pick<ChunkStore, 'stats' | 'damaged' | 'has'>
-  disks: Pick<Disks, 'list' | 'problems' | 'isHanging'>
+  disks: Pick<Disks, 'damagedVolumes' | 'list' | 'problems' | 'isHanging'>
   meta: { problem(): DpsError | undefined }
   references: Pick<References, 'countKeptRoots' | 'pinOf' | 'placements' | 'share'>
   cluster: Pick<Cluster, 'brief' | 'timeWarnings' | 'problems' | 'failure' | 'open' | 'isElecting'>
@@ -285,6 +285,7 @@ export class Control implements NodeControl {
     const find = async () => {
       const found: NodeHealth['problems'] = []
       const add = (message: string, hint = '') => found.push({ serviceId: 'store', message, hint })
+      for (const { message, hint } of this.#components.disks.damagedVolumes()) add(message, hint)
       let damaged = 0
       for await (const { reason } of this.#components.store.damaged()) {
         damaged++

@@ -19,7 +19,7 @@ export interface NodeSettings {
    * without a node.
    */
   offline: boolean
-  /** Rebuilds a damaged chunk database before it is opened. Set by `verify --repair`. */
+  /** Rebuilds damaged volumes of chunks at the start. Set by `verify --repair`. */
   repair: boolean
   /** True when the command itself reports damaged chunks, so the log doesn't. Set by `verify`. */
   reportsDamage?: boolean

@@ -35,11 +35,10 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
   const { storage, metadataParts, data, collector, lastCopies, changes } = init
   const { disks, store, references } = storage
   const { metadata, clock, reports } = metadataParts
-  const folders = async () =>
-    folderBytes(
-      dir.paths,
-      (await disks.list()).map(({ path }) => path),
-    )
+  const folders = async () => {
+    const paths = (await disks.list()).map(({ path }) => path)
+    return { ...(await folderBytes(dir.paths, paths)), chunks: await disks.volumeBytes() }
+  }
   const hasEnded = (view: View, { purpose, subject }: Lease) =>
     purpose === PEER_TRANSACTION_PURPOSE && isEnded(view, metadata.status().clusterId, subject)
   const meter = new SpaceMeter(
@@ -117,18 +116,18 @@ const MORE_SPACE = 'give the node more space'
 
 const NO_BALLAST = 'first free 32 MiB on that disk: the node needs them to delete its own data'
 
-/** Adds up the files in the data directory and on the other disks. */
+/** Adds up the files in the data directory and on the other disks, without the volumes of chunks. */
 async function folderBytes(paths: DataDirPaths, disks: readonly string[]): Promise<FolderBytes> {
   const sums = { chunks: 0, history: 0, ballast: 0, other: 0 }
   const kinds = new Map<string, keyof FolderBytes>([[join(paths.raft, PAGES_DIRECTORY), 'history']])
-  for (const disk of disks)
-    kinds.set(join(disk, 'chunks'), 'chunks').set(join(disk, 'ballast'), 'ballast')
+  for (const disk of disks) kinds.set(join(disk, 'ballast'), 'ballast')
   const roots = new Set([paths.root, ...disks])
+  const skipped = new Set([...roots, ...disks.map((disk) => join(disk, 'chunks'))])
   const add = async (folder: string, inherited: keyof FolderBytes): Promise<void> => {
     // Files may be deleted meanwhile.
     for (const name of await readdir(folder).catch((): string[] => [])) {
       const path = join(folder, name)
-      if (roots.has(path)) continue
+      if (skipped.has(path)) continue
       const kind = kinds.get(path) ?? inherited
       const stats = await lstat(path).catch(() => undefined)
       if (stats?.isDirectory()) await add(path, kind)

@@ -4,9 +4,11 @@
  *
  * `npm run endurance` does the same with 5 GiB, in which 10,000 files are small and others have 1 GiB.
  */
+
 import { mkdir, open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { volumesOf } from '../store/level-support.js'
 import type { VerifySummary } from '../support/commands.js'
 import {
   CHUNK_BYTES,
@@ -98,10 +100,10 @@ async function flipBytes(node: TestNode, secondDisk: string, count: number) {
   await node.stop()
   const bytes = randomBytes(count * CHUNK_BYTES, 0)
   const left = new Set(Array.from({ length: count }, (_, chunk) => chunk))
-  for (const disk of [join(node.dataDir, 'disk'), secondDisk]) {
-    for (const name of await readdir(join(disk, 'chunks'))) {
+  for (const volume of [join(node.dataDir, 'disk'), secondDisk].flatMap(volumesOf)) {
+    for (const name of await readdir(volume)) {
       if (!/\.(ldb|log)$/.test(name) || left.size === 0) continue
-      const file = await open(join(disk, 'chunks', name), 'r+')
+      const file = await open(join(volume, name), 'r+')
       const stored = await file.readFile()
       for (const chunk of left) {
         // Blocks of LevelDB's log interrupt a chunk, but not its first bytes.

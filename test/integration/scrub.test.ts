@@ -1,7 +1,9 @@
 /** Damage on a disk is found and repaired from the other nodes. */
+
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { lastVolume } from '../store/level-support.js'
 import type { VerifySummary } from '../support/commands.js'
 import { describeTree, KIB, randomBytes, writeRandomFile } from '../support/data.js'
 import { jsonLines, type TestNode } from '../support/processes.js'
@@ -22,7 +24,7 @@ const FILE_BYTES = 60 * KIB
 
 /** Changes a byte of each of these files in the tables of a running node. */
 function damageFiles(node: TestNode, seeds: readonly number[]): void {
-  const folder = join(node.dataDir, 'disk', 'chunks')
+  const folder = lastVolume(join(node.dataDir, 'disk'))
   const tables = readdirSync(folder)
     .filter((name) => name.endsWith('.ldb'))
     .map((name) => ({ path: join(folder, name), bytes: readFileSync(join(folder, name)) }))

@@ -101,7 +101,12 @@ test('node: only stored content is announced', async () => {
       host: undefined,
       reputation: undefined,
       discovery: discovery as Discovery,
-      disks: { list: async () => [], problems: () => [], isHanging: false },
+      disks: {
+        list: async () => [],
+        problems: () => [],
+        damagedVolumes: () => [],
+        isHanging: false,
+      },
       store,
       meta: { problem: () => undefined },
       references: {

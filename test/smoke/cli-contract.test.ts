@@ -1,4 +1,5 @@
 /** The command line against real nodes, held to its contract: words, JSON shapes, exit codes. */
+
 import {
   existsSync,
   mkdirSync,
@@ -13,6 +14,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { FORMAT } from '../../src/base/index.js'
+import { lastVolume } from '../store/level-support.js'
 import {
   errorOf,
   get,
@@ -683,7 +685,7 @@ describe('verify', () => {
     // Opening the database moves what is in its log into a table, where nothing but our own
     // checksum watches over it.
     await node.ok(['ls'])
-    const chunks = join(node.dataDir, 'disk', 'chunks')
+    const chunks = lastVolume(join(node.dataDir, 'disk'))
     let hits = 0
     for (const name of await readdir(chunks)) {
       if (!name.endsWith('.ldb')) continue

@@ -1,7 +1,9 @@
 /** `salvage` writes files from the disks of killed nodes. */
+
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { lastVolume } from '../store/level-support.js'
 import { describeTree, MIB, writeRandomFile } from '../support/data.js'
 import { jsonLines, runCli, type TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -47,7 +49,7 @@ test('salvage: reads killed nodes, joins what damaged and old disks have, and co
   await writeRandomFile(join(folder, 'late'), 2 * MIB, 4)
   await a.ok(['put', join(folder, 'late'), '/folder/late'])
   await Promise.all([a.kill(), b.kill()])
-  await damage(join(a.dataDir, 'disk', 'chunks'))
+  await damage(lastVolume(join(a.dataDir, 'disk')))
 
   const dirs = [a, b, c].map(({ dataDir }) => dataDir)
   const disks = await filesOf(dirs)

@@ -22,7 +22,7 @@ async function openLog(path = join(tempDir(), 'chunks')) {
   const log = new ChunkLog(path)
   await log.open()
   cleanUp(() => log.close().catch(() => {}))
-  return { log, path }
+  return { log, path: log.volumes.last.path }
 }
 
 function record(log: ChunkLog, bytes: Uint8Array): NewRecord {

@@ -2,11 +2,15 @@
  * Puts chunks without end, and prints each digest once a barrier has covered it. The parent kills
  * it.
  */
-import { createHash } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
+import { Readable } from 'node:stream'
 import { LevelChunkStore } from '../../src/store/index.js'
 
 const [path, seed] = process.argv.slice(2)
-const store = new LevelChunkStore({}, { path: path!, ballastBytes: 0 })
+/** Then most of the time goes into beginning, clearing and deleting volumes. */
+const hasSmallVolumes = Number(seed) % 2 === 1
+const layout = hasSmallVolumes ? { volumeBytes: 2 ** 20, tableBytes: 2 ** 18 } : {}
+const store = new LevelChunkStore({}, { path: path!, ballastBytes: 0, layout })
 
 /** Derives the bytes from the name, so that the parent can check them. */
 export function bytesOf(name: string, sizeBytes: number): Buffer {
@@ -29,6 +33,18 @@ async function writer(id: number): Promise<void> {
   }
 }
 
+/** Stores and erases garbage, so that the chunks around it are moved. */
+async function eraser(): Promise<void> {
+  while (hasSmallVolumes) {
+    const bytes = randomBytes(1000)
+    const digest = new Uint8Array(createHash('sha256').update(bytes).digest())
+    await store.put([{ digest, kind: 'chunk', bytes }])
+    const [info] = await store.info([digest])
+    await store.collect(Readable.from([digest]), { isGarbage: () => true })
+    await store.reclaim({ erase: [info!.sequence] })
+  }
+}
+
 await store.start()
 process.stdout.write('ready\n')
-await Promise.all([0, 1, 2, 3].map(writer))
+await Promise.all([eraser(), ...[0, 1, 2, 3].map(writer)])

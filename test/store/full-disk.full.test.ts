@@ -4,9 +4,10 @@ import { mkdirSync, statfsSync } from 'node:fs'
 import { rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import type { LevelChunkStore, NewChunk } from '../../src/store/index.js'
-import { each, randomChunk } from '../support/chunk-store-suite.js'
+import type { ChunkStore, LevelChunkStore, NewChunk } from '../../src/store/index.js'
+import { all, each, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
+import { OWNER, openDisks } from './disks-support.js'
 import { openStore } from './level-support.js'
 
 const MIB = 1024 * 1024
@@ -56,7 +57,7 @@ async function fill(store: LevelChunkStore): Promise<{ kept: NewChunk[]; error: 
   }
 }
 
-async function expectAll(store: LevelChunkStore, chunks: readonly NewChunk[]): Promise<void> {
+async function expectAll(store: ChunkStore, chunks: readonly NewChunk[]): Promise<void> {
   for (const { digest, bytes } of chunks) {
     const got = await store.get(digest)
     expect(got).toBeDefined()
@@ -168,5 +169,48 @@ test.runIf(mountable)(
     await store.collect(each(kept.map(({ digest }) => digest)), { isGarbage: () => true })
     await store.reclaim()
     expect(await ballastBytes()).toBe(48 * MIB)
+  },
+)
+
+test.runIf(mountable)('full disk: earlier volumes are read without a free byte', async () => {
+  const path = smallDisk(40)
+  const init = { reserveBytes: 0, layout: { volumeBytes: MIB, tableBytes: MIB } }
+  const chunks = Array.from({ length: 60 }, (_, i) => randomChunk(i % 2 === 0 ? 900 : 300_000))
+  const first = await openStore(path, init)
+  await first.put(chunks)
+  await first.stop()
+  const store = await openStore(path, init)
+  cleanUp(() => store.stop())
+  await expect(writeFile(join(path, 'filler'), Buffer.alloc(40 * MIB))).rejects.toThrow('ENOSPC')
+  await expectAll(store, chunks)
+  await rm(join(path, 'filler'))
+})
+
+test.runIf(mountable)(
+  'a read-only disk is read, frees nothing, and works again later',
+  async () => {
+    const [root, path] = [tempDir(), smallDisk(200)]
+    const options = { checkMs: 20, layout: { volumeBytes: MIB, tableBytes: MIB } }
+    const first = await openDisks(root, 10_000, options)
+    await first.add(path, OWNER)
+    await all(first.retire(join(root, 'disk')))
+    const chunks = Array.from({ length: 30 }, (_, i) => randomChunk(i % 2 === 0 ? 900 : 300_000))
+    await first.chunks.put(chunks)
+    await first.add(tempDir(), OWNER)
+    await first.stop()
+    execFileSync('mount', ['-o', 'remount,ro', path])
+    const disks = await openDisks(root, 10_000, options)
+    disks.watch(() => Promise.reject(new Error('nothing is lost')))
+    expect(disks.problems()).toMatchObject([{ message: expect.stringContaining('read-only') }])
+    await expectAll(disks.chunks, chunks)
+    chunks.push(randomChunk())
+    await disks.chunks.put(chunks.slice(-1))
+    await disks.chunks.barrier()
+    const free = () => disks.chunks.collect(each([chunks[0]!.digest]), { isGarbage: () => true })
+    expect(await free()).toMatchObject({ chunks: 0 })
+    execFileSync('mount', ['-o', 'remount,rw', path])
+    await eventually('it can be written', () => disks.problems().length === 0)
+    await expectAll(disks.chunks, chunks)
+    expect(await free()).toMatchObject({ chunks: 1 })
   },
 )

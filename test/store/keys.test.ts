@@ -43,7 +43,7 @@ test('store keys: golden bytes', () => {
   expect(Buffer.from(chunkKey(digest, at)).toString('hex')).toMatch(
     /^0000010000000007010200000000010200010203[0-9a-f]{56}deadbeef[0-9a-f]{8}$/,
   )
-  expect(Buffer.from(quarantineKey(digest)).toString('hex')).toMatch(/^71000102/)
+  expect(Buffer.from(quarantineKey(digest)).toString('hex')).toMatch(/^(ff){8}71000102/)
 })
 
 test('store keys: are decoded unchanged, and sort by sequence', () => {

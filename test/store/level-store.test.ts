@@ -2,10 +2,11 @@ import { appendFile, cp, readdir, readFile, readlink, rm, stat, writeFile } from
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { FORMAT } from '../../src/base/index.js'
+import { STATE_KEY } from '../../src/store/chunks/keys.js'
 import { LevelChunkStore } from '../../src/store/index.js'
 import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
-import { openStore, withLevel } from './level-support.js'
+import { lastVolume, openStore, withLevel } from './level-support.js'
 
 async function diskBytes(path: string): Promise<number> {
   let bytes = 0
@@ -65,8 +66,7 @@ for (const [what, hurt] of [
   ['with a damaged CURRENT', (index: string) => writeFile(join(index, 'CURRENT'), 'MANIFEST-9\n')],
   [
     'with a damaged state',
-    (index: string) =>
-      withLevel(index, (db) => db.put(new TextEncoder().encode('state'), Uint8Array.of(1))),
+    (index: string) => withLevel(index, (db) => db.put(STATE_KEY, Uint8Array.of(1))),
   ],
   ['reported damaged by a read', (index: string) => writeFile(`${index}.rebuild`, '')],
 ] as const) {
@@ -88,29 +88,6 @@ for (const [what, hurt] of [
     expect(await readdir(path)).not.toContain('index.rebuild')
   })
 }
-
-test('level store: a chunk database without its CURRENT file is an error, not an empty store', async () => {
-  const path = tempDir()
-  const store = await openStore(path)
-  const chunk = randomChunk(100_000)
-  await store.put([chunk])
-  await store.stop()
-  await (await openStore(path)).stop() // turns its log into a table
-  const current = join(path, 'chunks', 'CURRENT')
-  const text = await readFile(current)
-  await rm(current)
-  const names = await readdir(join(path, 'chunks'))
-  await expect(openStore(path)).rejects.toMatchObject({
-    code: 'DATA_LOSS',
-    hint: expect.stringContaining('verify --repair'),
-  })
-  expect((await readdir(join(path, 'chunks'))).sort()).toEqual(names.sort())
-  // The documented way to repair it.
-  const repaired = await openStore(path, { repair: true })
-  expect(Buffer.compare((await repaired.get(chunk.digest))!.bytes, chunk.bytes)).toBe(0)
-  await repaired.stop()
-  expect(text.toString()).toContain('MANIFEST')
-})
 
 test('level store: a second process is refused with exit code 11', async () => {
   const path = tempDir()
@@ -149,8 +126,8 @@ test('level store: a log that a power cut interrupted opens with the records bef
   await store.put([chunk])
   await store.barrier()
   await cp(path, crashed, { recursive: true })
-  const logs = (await readdir(join(crashed, 'chunks'))).filter((name) => name.endsWith('.log'))
-  await appendFile(join(crashed, 'chunks', logs.at(-1)!), Buffer.alloc(5000, 7))
+  const logs = (await readdir(lastVolume(crashed))).filter((name) => name.endsWith('.log'))
+  await appendFile(join(lastVolume(crashed), logs.at(-1)!), Buffer.alloc(5000, 7))
   const again = await openStore(crashed)
   cleanUp(() => again.stop())
   expect((await again.get(chunk.digest))?.bytes.length).toBe(1000)
@@ -160,15 +137,15 @@ test('level store: freed space is returned to the disk', async () => {
   const path = tempDir()
   const store = await openStore(path)
   cleanUp(() => store.stop())
-  // 120 MiB, of which one in five chunks stays: two segments, one of them still being written.
+  // 120 MiB, of which one in five chunks stays: two regions, one of them still being written.
   const chunks = Array.from({ length: 240 }, () => randomChunk(512 * 1024))
   for (const chunk of chunks) await store.put([chunk])
   await store.barrier()
-  const before = await diskBytes(join(path, 'chunks'))
+  const before = await diskBytes(lastVolume(path))
   const dead = chunks.filter((_, i) => i % 5 !== 0)
   await store.collect(each(dead.map(({ digest }) => digest)), { isGarbage: () => true })
   const { reclaimedBytes } = await store.reclaim()
-  const after = await diskBytes(join(path, 'chunks'))
+  const after = await diskBytes(lastVolume(path))
   expect(before).toBeGreaterThan(120 * 1024 ** 2)
   // The remaining fifth, and at most as much again in a log that is not a table yet.
   expect(after).toBeLessThan(60 * 1024 ** 2)
@@ -220,7 +197,7 @@ test('level store: a part with a flipped bit is not returned, the others are', a
   const { digest, bytes } = first!
   await store.put([first!, ...others])
   await store.stop()
-  await flipInTables(join(path, 'chunks'), bytes.subarray(500_000, 500_032))
+  await flipInTables(lastVolume(path), bytes.subarray(500_000, 500_032))
   const again = await openStore(path)
   cleanUp(() => again.stop())
   const parts = [0, 500_000, 900_000].map((offset) => again.getPart(digest, { offset, length: 9 }))
@@ -293,14 +270,14 @@ test('level store: the next start completes an interrupted reclaim', async () =>
   // The state after such a crash: live records have been moved, and the clearing was recorded but
   // not done.
   await withLevel(join(crashed, 'index'), async (db) => {
-    const key = new TextEncoder().encode('state')
+    const key = STATE_KEY
     const state = JSON.parse(Buffer.from((await db.get(key))!).toString())
     const clearing = { from: 0, to: 64 * 1024 ** 2 }
     await db.put(key, Buffer.from(JSON.stringify({ ...state, clearing })))
   })
   const again = await openStore(crashed)
   await again.stop() // waits for the work in the background
-  expect(await diskBytes(join(crashed, 'chunks'))).toBeLessThan(40 * 1024 ** 2)
+  expect(await diskBytes(lastVolume(crashed))).toBeLessThan(40 * 1024 ** 2)
   const last = await openStore(crashed)
   cleanUp(() => last.stop())
   for (const { digest } of chunks.slice(150)) expect(await last.get(digest)).toBeDefined()

@@ -1,6 +1,7 @@
 /** A chunk store on a real disk, and functions that damage it. */
 
-import { join } from 'node:path'
+import { readdirSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { Level } from 'level'
 import type { LevelDb } from '../../src/leveldb/index.js'
 import { LevelChunkStore, type LevelChunkStoreInit } from '../../src/store/index.js'
@@ -12,6 +13,18 @@ export async function openStore(
   const store = new LevelChunkStore({}, { path, ballastBytes: 0, ...init })
   await store.start()
   return store
+}
+
+/** The folders of a disk's volumes, the oldest first. */
+export function volumesOf(disk: string): string[] {
+  return readdirSync(join(disk, 'chunks'))
+    .sort()
+    .map((name) => join(disk, 'chunks', name))
+}
+
+/** The folder of the volume that takes a disk's appends. */
+export function lastVolume(disk: string): string {
+  return volumesOf(disk).at(-1)!
 }
 
 export async function withLevel<T>(
@@ -33,17 +46,20 @@ export async function withLevel<T>(
 
 /** Flips a bit of a record. The store must be stopped. */
 export function damageOnDisk(path: string, digest: Uint8Array, sequence: number): Promise<void> {
-  return withLevel(join(path, 'chunks'), async (db) => {
-    for await (const [key, value] of db.iterator()) {
-      const at = Number(Buffer.from(key).readBigUInt64BE(0))
-      if (at !== sequence || Buffer.from(key).indexOf(digest) < 0) continue
-      const flipped = Uint8Array.from(value)
-      flipped[flipped.length >> 1]! ^= 1
-      await db.put(key, flipped)
-      // Replaces the old record in its table, because the store reads tables directly.
-      await (db as LevelDb).compactRange(key, key)
-      return
-    }
-    throw new Error('no such record')
-  })
+  return withLevel(
+    volumesOf(path).findLast((each) => Number(basename(each)) <= sequence)!,
+    async (db) => {
+      for await (const [key, value] of db.iterator()) {
+        const at = Number(Buffer.from(key).readBigUInt64BE(0))
+        if (at !== sequence || Buffer.from(key).indexOf(digest) < 0) continue
+        const flipped = Uint8Array.from(value)
+        flipped[flipped.length >> 1]! ^= 1
+        await db.put(key, flipped)
+        // Replaces the old record in its table, because the store reads tables directly.
+        await (db as LevelDb).compactRange(key, key)
+        return
+      }
+      throw new Error('no such record')
+    },
+  )
 }

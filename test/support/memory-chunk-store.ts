@@ -182,6 +182,10 @@ export class MemoryChunkStore implements ChunkStore {
     return { reclaimedBytes }
   }
 
+  async recount(): Promise<boolean> {
+    return false
+  }
+
   async stats(): Promise<StoreStats> {
     return {
       chunks: this.#chunks.size,

@@ -234,7 +234,7 @@ export class CommandContext {
 
   /**
    * Connects to the running node. If there is none, starts a node inside this process that works only on the
-   * data directory. With `repair`, a chunk database that is too damaged to be opened is rebuilt first. With
+   * data directory. With `repair`, volumes of chunks that are too damaged to be opened are rebuilt first. With
    * `reportsDamage`, the command reports damaged chunks itself, so the log doesn't.
    */
   async node({ repair = false, reportsDamage = false } = {}): Promise<Connection> {
@@ -251,24 +251,18 @@ export class CommandContext {
     if (!['flag', 'env'].includes(this.sources.get('log.level') ?? '')) {
       settings.log = { ...settings.log, level: 'warn' }
     }
-    const start = async (repair: boolean) => {
+    const start = async () => {
       const node = await createNode({ ...settings, repair })
       this.#closers.push(() => node.stop())
       await node.start()
       return node
     }
-    const node = await start(false)
-      .catch((error) => {
-        if (!repair || toDpsError(error).code !== 'DATA_LOSS') throw error
-        this.note('the chunk database is damaged; it is being rebuilt from its readable parts')
-        return start(true)
-      })
-      .catch(async (error) => {
-        // Another command has just opened the data directory.
-        if (toDpsError(error).exitCode === 11 && (await processUsing(dataDir)) !== undefined)
-          return undefined
-        throw error
-      })
+    const node = await start().catch(async (error) => {
+      // Another command has just opened the data directory.
+      if (toDpsError(error).exitCode === 11 && (await processUsing(dataDir)) !== undefined)
+        return undefined
+      throw error
+    })
     if (node === undefined) return await this.node({ repair, reportsDamage })
     return await this.#connect(node.api, true)
   }

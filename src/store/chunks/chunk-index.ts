@@ -1,5 +1,5 @@
 /**
- * The `index/` database: where each chunk is stored, and the totals.
+ * The `index/` database: where each chunk is stored, and counts that change in the same writes.
  *
  * It can be rebuilt from the keys of the chunk log, so its writes are not synced one by one. An
  * entry is written only after its record is durable (see LevelChunkStore). So after a power loss
@@ -11,21 +11,37 @@ import { writeFile } from 'node:fs/promises'
 import type { AbortOptions } from '../../base/index.js'
 import { DpsError, memoryFor, SerialQueue } from '../../base/index.js'
 import { DIGEST_BYTES, type Digest, digestKey } from '../../content/index.js'
-import { type LevelDb, levelDb, levelError, openLevel, writeBatch } from '../../leveldb/index.js'
 import {
+  type LevelDb,
+  levelBytes,
+  levelDb,
+  levelError,
+  openLevel,
+  writeBatch,
+} from '../../leveldb/index.js'
+import {
+  decodeCounts,
   decodeLocation,
   decodeQuarantine,
+  encodeCounts,
   encodeLocation,
   encodeQuarantine,
   type Location,
   QUARANTINE_KEY_BYTES,
   quarantineKey,
+  regionKey,
+  regionOfKey,
+  type SequenceRange,
   STATE_KEY,
+  TOTALS_KEY,
 } from './keys.js'
+import { gradeOf, RegionChanges, type RegionUse } from './regions.js'
+import type { VolumeNotes } from './volumes.js'
 
 /** The index of a million chunks takes 60 MB, so a larger buffer would bring nothing. */
 const WRITE_BUFFER_BYTES = 4 * 1024 * 1024
 const LIST_BATCH = 1000
+const REGIONS_MAX = Number.MAX_SAFE_INTEGER
 const AFTER_ALL = new Uint8Array(DIGEST_BYTES + 2).fill(0xff)
 
 export interface IndexState {
@@ -34,16 +50,21 @@ export interface IndexState {
   checkpoint: number
   /** This sequence and all larger ones were never used. */
   nextSequence: number
-  /** Totals. They are only correct after a clean stop; otherwise they are counted again. */
-  chunks: number
-  bytes: number
+  /** True after a clean stop: no record follows the checkpoint. */
   clean: boolean
+  volumes: VolumeNotes
   /** A range of the log without live records that is being cleared. The next start finishes it. */
-  clearing?: { from: number; to: number }
+  clearing?: SequenceRange
 }
 
 /** The part of the state that the caller of a checkpoint provides. */
-export type Checkpoint = Omit<IndexState, 'format' | 'chunks' | 'bytes'>
+export type Checkpoint = Omit<IndexState, 'format'>
+
+/** The number and the bytes of the chunks, without quarantined ones. */
+export interface Totals {
+  chunks: number
+  bytes: number
+}
 
 export interface IndexEntry {
   digest: Digest
@@ -60,12 +81,12 @@ type IndexOp =
   | { type: 'del'; digest: Digest; before: Location | undefined }
   | { type: 'quarantine'; digest: Digest; before: Location; reason: string }
 
+type Write = { type: 'put'; key: Uint8Array; value: Uint8Array } | { type: 'del'; key: Uint8Array }
+
 export class ChunkIndex {
   readonly #path: string
   #opened: LevelDb | undefined
-  #chunks = 0
-  #bytes = 0
-  #counted: Promise<void> = Promise.resolve()
+  #totals: Totals = { chunks: 0, bytes: 0 }
   /** Runs changes one at a time, because each one reads, decides and writes. */
   readonly #changing = new SerialQueue()
   /** The records that {@link quarantined} lists, by the keys of their digests. */
@@ -89,15 +110,13 @@ export class ChunkIndex {
         cacheSize: memoryFor('indexBlocks'),
       })
     this.#opened = await openLevel(make, this.#path)
-    const value = await this.#guard(this.#db.get(STATE_KEY))
-    if (value === undefined) return undefined
-    const state = parseState(value)
-    if (state === undefined) {
+    const [value, totals] = await this.#guard(this.#db.getMany([STATE_KEY, TOTALS_KEY]))
+    const state = value && parseState(value)
+    if (value !== undefined && state === undefined) {
       await this.#db.close()
       throw new DpsError('DATA_LOSS', `${this.#path}: its state is damaged`)
     }
-    this.#chunks = state.chunks
-    this.#bytes = state.bytes
+    this.#totals = totalsOf(totals)
     for await (const { digest, at } of this.quarantined())
       this.#quarantine.set(digestKey(digest), at)
     return state
@@ -122,8 +141,7 @@ export class ChunkIndex {
   }
 
   async #save(part: Checkpoint): Promise<void> {
-    if (part.clean) await this.#counted
-    const state: IndexState = { format: 1, chunks: this.#chunks, bytes: this.#bytes, ...part }
+    const state: IndexState = { format: 1, ...part }
     const value = Buffer.from(JSON.stringify(state))
     await this.#guard(this.#db.put(STATE_KEY, value, { sync: true }))
   }
@@ -156,15 +174,16 @@ export class ChunkIndex {
 
   async #add(entries: readonly IndexEntry[], applied?: () => void): Promise<void> {
     const before = await this.find(entries.map(({ digest }) => digest))
-    const latest = new Map<string, Extract<IndexOp, { type: 'put' }>>()
+    const latest = new Map<string, Location>()
+    const ops: IndexOp[] = []
     for (const [i, { digest, at }] of entries.entries()) {
       const key = digestKey(digest)
-      const seen = latest.get(key)
-      const known = seen?.at ?? before[i]
+      const known = latest.get(key) ?? before[i]
       if (known !== undefined && known.sequence >= at.sequence) continue
-      latest.set(key, { type: 'put', digest, at, before: before[i] })
+      latest.set(key, at)
+      ops.push({ type: 'put', digest, at, before: known })
     }
-    await this.#apply([...latest.values()])
+    await this.#apply(ops)
     applied?.()
   }
 
@@ -175,11 +194,16 @@ export class ChunkIndex {
   move(entries: readonly IndexMove[]): Promise<void> {
     return this.#changing.run(async () => {
       const now = await this.find(entries.map(({ digest }) => digest))
-      const ops = entries.flatMap(({ digest, at, from }, i): IndexOp[] => {
-        const before = now[i]
-        return before?.sequence === from ? [{ type: 'put', digest, at, before }] : []
-      })
-      await this.#apply(ops)
+      const ops: IndexOp[] = []
+      const regions = new RegionChanges()
+      for (const [i, { digest, at, from }] of entries.entries()) {
+        if (now[i]?.sequence === from) ops.push({ type: 'put', digest, at, before: now[i] })
+        else {
+          regions.stored(at)
+          regions.freed(at)
+        }
+      }
+      await this.#apply(ops, regions)
     })
   }
 
@@ -211,37 +235,81 @@ export class ChunkIndex {
     })
   }
 
-  async #apply(ops: readonly IndexOp[]): Promise<void> {
-    if (ops.length === 0) return
-    const batch: (
-      | { type: 'put'; key: Uint8Array; value: Uint8Array }
-      | { type: 'del'; key: Uint8Array }
-    )[] = []
-    let chunks = 0
-    let bytes = 0
+  async #apply(ops: readonly IndexOp[], regions = new RegionChanges()): Promise<void> {
+    const writes: Write[] = []
+    const totals = { chunks: 0, bytes: 0 }
     for (const op of ops) {
-      if (op.before !== undefined) {
-        chunks--
-        bytes -= op.before.sizeBytes
-      }
+      if (op.before !== undefined) count(totals, op.before, -1)
       if (op.type === 'put') {
-        chunks++
-        bytes += op.at.sizeBytes
-        batch.push({ type: 'put', key: op.digest, value: encodeLocation(op.at) })
+        count(totals, op.at, 1)
+        regions.stored(op.at)
+        writes.push({ type: 'put', key: op.digest, value: encodeLocation(op.at) })
       } else {
-        batch.push({ type: 'del', key: op.digest })
+        writes.push({ type: 'del', key: op.digest })
       }
       if (op.type === 'quarantine') {
         const value = encodeQuarantine(op.before, op.reason)
-        batch.push({ type: 'put', key: quarantineKey(op.digest), value })
+        writes.push({ type: 'put', key: quarantineKey(op.digest), value })
         this.#quarantine.set(digestKey(op.digest), op.before)
-      } else if (this.#quarantine.delete(digestKey(op.digest))) {
-        batch.push({ type: 'del', key: quarantineKey(op.digest) })
+        continue
       }
+      if (op.before !== undefined) regions.freed(op.before)
+      const quarantined = this.findQuarantined(op.digest)
+      if (quarantined === undefined) continue
+      regions.freed(quarantined)
+      this.#quarantine.delete(digestKey(op.digest))
+      writes.push({ type: 'del', key: quarantineKey(op.digest) })
     }
-    await this.#guard(writeBatch(this.#db, batch))
-    this.#chunks += chunks
-    this.#bytes += bytes
+    await this.#write(writes, totals, regions)
+  }
+
+  /** Writes rows together with the changes of the counts. */
+  async #write(writes: Write[], added: Totals, regions: RegionChanges): Promise<void> {
+    if (writes.length === 0 && regions.size === 0 && !added.chunks && !added.bytes) return
+    const uses = await this.uses([...regions.keys()])
+    for (const [i, [region, change]] of [...regions].entries()) {
+      const before = uses[i]!
+      const liveBytes = Math.max(0, before.liveBytes + change.liveBytes)
+      const deadBytes = Math.max(0, before.deadBytes + change.deadBytes)
+      const value = encodeCounts(liveBytes, deadBytes)
+      const [oldGrade, grade] = [gradeOf(before), gradeOf({ liveBytes, deadBytes })]
+      if (oldGrade !== undefined) writes.push({ type: 'del', key: regionKey(region, oldGrade) })
+      if (grade !== undefined) writes.push({ type: 'put', key: regionKey(region, grade), value })
+      const key = regionKey(region)
+      writes.push(liveBytes + deadBytes === 0 ? { type: 'del', key } : { type: 'put', key, value })
+    }
+    const { chunks, bytes } = this.#totals
+    const value = encodeCounts(chunks + added.chunks, bytes + added.bytes)
+    writes.push({ type: 'put', key: TOTALS_KEY, value })
+    await this.#guard(writeBatch(this.#db, writes))
+    this.#totals = totalsOf(value)
+  }
+
+  /** The counts of these regions. */
+  async uses(regions: readonly number[]): Promise<RegionUse[]> {
+    const values = await this.#guard(this.#db.getMany(regions.map((each) => regionKey(each))))
+    return values.map(useOf)
+  }
+
+  /** The regions that are worth clearing, up to this grade, with their counts. */
+  async nominated(gradeMax: number): Promise<Map<number, RegionUse>> {
+    const range = { gte: regionKey(0, 0), lt: regionKey(REGIONS_MAX, gradeMax) }
+    const rows = await this.#guard(this.#db.iterator(range).all())
+    return new Map(rows.map(([key, value]) => [regionOfKey(key), useOf(value)]))
+  }
+
+  /** Notes that these regions have no dead records any more. @returns their dead bytes until now */
+  cleared(regions: readonly number[]): Promise<number> {
+    return this.#changing.run(async () => {
+      const changes = new RegionChanges()
+      let bytes = 0
+      for (const [i, { deadBytes }] of (await this.uses(regions)).entries()) {
+        changes.add(regions[i]!, { liveBytes: 0, deadBytes: -deadBytes })
+        bytes += deadBytes
+      }
+      await this.#write([], { chunks: 0, bytes: 0 }, changes)
+      return bytes
+    })
   }
 
   /** Lists entries in digest order, as they were when the iteration began. */
@@ -285,25 +353,55 @@ export class ChunkIndex {
   }
 
   /**
-   * Counts the entries in the background. Changes that happen meanwhile are added to the result.
+   * Reads all entries, and corrects the counts. Changes go on meanwhile.
+   *
+   * @param pace called after each thousand entries
+   * @returns whether a count was wrong
    */
-  recount(): void {
-    this.#chunks = 0
-    this.#bytes = 0
-    // The iterator reads a snapshot of this moment, whatever is written while it runs.
-    const entries = this.list()
-    this.#counted = (async () => {
-      for await (const batch of entries) {
-        this.#chunks += batch.length
-        for (const { at } of batch) this.#bytes += at.sizeBytes
+  async recount(pace: () => Promise<void>): Promise<boolean> {
+    const lacking = { chunks: 0, bytes: 0 }
+    const regions = new RegionChanges()
+    // No other rows follow those of the regions.
+    const firstRegion = regionKey(0)
+    // One iterator sees the entries and the counts of the same moment.
+    const iterator = this.#db.iterator({ fillCache: false })
+    try {
+      for (;;) {
+        const rows = await this.#guard(iterator.nextv(LIST_BATCH))
+        if (rows.length === 0) break
+        for (const [key, value] of rows) {
+          if (key.length === DIGEST_BYTES || key.length === QUARANTINE_KEY_BYTES) {
+            const at = decodeLocation(value)
+            if (at !== undefined) regions.stored(at)
+            if (at !== undefined && key.length === DIGEST_BYTES) count(lacking, at, 1)
+          } else if (Buffer.compare(key, TOTALS_KEY) === 0) {
+            lacking.chunks -= totalsOf(value).chunks
+            lacking.bytes -= totalsOf(value).bytes
+          } else if (Buffer.compare(key, firstRegion) >= 0) {
+            regions.add(regionOfKey(key), { liveBytes: -useOf(value).liveBytes, deadBytes: 0 })
+          }
+        }
+        await pace()
       }
-    })()
-    this.#counted.catch(() => {})
+    } finally {
+      await iterator.close()
+    }
+    for (const [region, change] of regions) {
+      if (change.liveBytes === 0) regions.delete(region)
+      // What was wrongly counted as live is dead.
+      else change.deadBytes = Math.max(0, -change.liveBytes)
+    }
+    await this.#changing.run(() => this.#write([], lacking, regions))
+    return regions.size > 0 || lacking.chunks !== 0 || lacking.bytes !== 0
   }
 
-  async totals(): Promise<{ chunks: number; bytes: number }> {
-    await this.#counted
-    return { chunks: this.#chunks, bytes: this.#bytes }
+  get totals(): Totals {
+    return this.#totals
+  }
+
+  /** The size of its files. */
+  usedBytes(): Promise<number> {
+    return levelBytes(this.#opened, this.#path)
   }
 
   async #guard<T>(work: Promise<T>): Promise<T> {
@@ -324,10 +422,30 @@ export class ChunkIndex {
 export const REBUILD_SUFFIX = '.rebuild'
 const AFTER_QUARANTINE = quarantineKey(new Uint8Array(DIGEST_BYTES).fill(0xff))
 
+function count(totals: Totals, { sizeBytes }: Location, chunks: 1 | -1): void {
+  totals.chunks += chunks
+  totals.bytes += chunks * sizeBytes
+}
+
+function totalsOf(value: Uint8Array | undefined): Totals {
+  const [chunks, bytes] = decodeCounts(value)
+  return { chunks, bytes }
+}
+
+function useOf(value: Uint8Array | undefined): RegionUse {
+  const [liveBytes, deadBytes] = decodeCounts(value)
+  return { liveBytes, deadBytes }
+}
+
 function parseState(value: Uint8Array): IndexState | undefined {
   try {
     const state = JSON.parse(new TextDecoder().decode(value)) as Partial<IndexState>
-    const numbers = [state.checkpoint, state.nextSequence, state.chunks, state.bytes]
+    const numbers = [
+      state.checkpoint,
+      state.nextSequence,
+      ...state.volumes!.sizes.flat(),
+      ...state.volumes!.damaged,
+    ]
     const valid = numbers.every((each) => Number.isSafeInteger(each)) && state.format === 1
     return valid ? (state as IndexState) : undefined
   } catch {

@@ -1,23 +1,26 @@
 /**
- * The `chunks/` database, used as a log of records with growing keys and a barrier.
+ * The volumes of `chunks/`, used as one log of records with growing keys and a barrier.
  *
  * Because keys only grow, LevelDB's tables never overlap, and its compactions are renames. So
  * this class only appends. The exception is a reclaim, which pauses all writes meanwhile.
  */
-import { DpsError, memoryFor, SerialQueue } from '../../base/index.js'
-import { type Digest, decodeRecordHeader, MAX_CHUNK_BYTES } from '../../content/index.js'
-import { type LevelDb, levelDb, levelError, openLevel, PartReader } from '../../leveldb/index.js'
+import { type AbortOptions, DpsError, memoryFor, SerialQueue } from '../../base/index.js'
+import { type Digest, MAX_CHUNK_BYTES } from '../../content/index.js'
+import { type LevelDb, levelError } from '../../leveldb/index.js'
+import type { PartOfChunk } from './chunk-store.js'
 import {
   AFTER_ALL_CHUNKS,
   CHUNK_KEY_BYTES,
   chunkKey,
-  headerOfKey,
   type Location,
   recordBytes,
+  recordOfKey,
+  type SequenceRange,
   sequenceKey,
   sequenceOfKey,
 } from './keys.js'
-import { sharedReads } from './shared-reads.js'
+import type { Volume } from './volume.js'
+import { type Layout, VOLUME_BYTES, Volumes } from './volumes.js'
 
 /**
  * Memory that one record costs in the memtable beside its bytes. Estimated high; see
@@ -43,6 +46,8 @@ const WRITES_IN_FLIGHT_MAX = 2
  * Bytes by which a marker advances the sequence. Any number except zero makes the markers' keys differ.
  */
 const MARKER_BYTES = 64
+/** The largest range that is cleared in one step. It bounds the time of one compaction. */
+const CLEAR_BYTES_MAX = 1024 ** 3
 
 /** The next position in the logs of all disks of a node. A record that is stored later has a larger one. */
 export interface SharedSequence {
@@ -71,18 +76,13 @@ interface Group {
 }
 
 export class ChunkLog {
+  readonly volumes: Volumes
   readonly #path: string
-  /**
-   * Also the size of a table. Below 32 MiB, a large disk has so many tables that LevelDB's bookkeeping takes
-   * noticeable time.
-   */
-  readonly #writeBufferBytes = memoryFor('chunkWrites')
   /**
    * Up to this many bytes since the last flush, all appends are certainly in one log file: LevelDB
    * starts the next file when the memtable (bytes and a skip list) is larger than the write buffer.
    */
-  readonly #oneLogBytes = 0.75 * this.#writeBufferBytes
-  #opened: LevelDb | undefined
+  readonly #oneLogBytes: number
   #queue: Queued[] = []
   #head = 0
   #inFlight = 0
@@ -99,13 +99,14 @@ export class ChunkLog {
   /** Sequence of the last record passed to LevelDB. */
   #lastWritten = 0
   #failure: DpsError | undefined
-  readonly #reads = sharedReads(async (keys) => this.#db.getMany(keys, { fillCache: false }))
-  readonly #parts: PartReader
   readonly #shared: SharedSequence
 
-  constructor(path: string, shared: SharedSequence = { next: 1 }) {
+  /** @param layout by default, tables are as large as the memory budget allows */
+  constructor(path: string, shared: SharedSequence = { next: 1 }, layout?: Partial<Layout>) {
+    const { volumeBytes = VOLUME_BYTES, tableBytes = memoryFor('chunkWrites') } = layout ?? {}
+    this.volumes = new Volumes(path, { volumeBytes, tableBytes })
     this.#path = path
-    this.#parts = new PartReader(path)
+    this.#oneLogBytes = 0.75 * tableBytes
     this.#shared = shared
   }
 
@@ -118,8 +119,7 @@ export class ChunkLog {
   }
 
   get #db(): LevelDb {
-    if (this.#opened === undefined) throw new DpsError('UNAVAILABLE', `${this.#path} is not open`)
-    return this.#opened
+    return this.volumes.last.db
   }
 
   /** The first error of a write. After it, every write and every sync fails. */
@@ -128,26 +128,19 @@ export class ChunkLog {
   }
 
   async open(): Promise<void> {
-    const make = () =>
-      levelDb(this.#path, {
-        writeBufferSize: this.#writeBufferBytes,
-        maxFileSize: this.#writeBufferBytes,
-        // Large chunks are read without the cache, so it holds little worth keeping.
-        cacheSize: 1024 * 1024,
-      })
-    this.#opened = await openLevel(make, this.#path, {
-      hint: `stop the node, copy ${this.#path} aside, then run: dps-node verify --repair`,
-    })
-    const [last] = await this.keys({ reverse: true, limit: 1 })
-    if (last !== undefined) {
-      this.skipTo(sequenceOfKey(last) + lengthOfKey(last))
-    }
+    await this.volumes.open()
+    const { first } = this.volumes.last
+    const range = { lt: AFTER_ALL_CHUNKS, reverse: true, limit: 1, fillCache: false }
+    const [last] = await this.#db.keys(range).all()
+    this.#lastWritten = last === undefined ? first : sequenceOfKey(last)
+    this.skipTo(this.#lastWritten + (last === undefined ? 0 : lengthOfKey(last)))
   }
 
   async close(): Promise<void> {
     this.#fail(new DpsError('UNAVAILABLE', 'the chunk store is closed'))
-    await this.#parts.close()
-    await this.#opened?.close()
+    // A new volume may be opening.
+    await this.#syncing.settled()
+    await this.volumes.close()
   }
 
   /**
@@ -184,6 +177,11 @@ export class ChunkLog {
       this.#inFlight < WRITES_IN_FLIGHT_MAX &&
       this.#head < this.#queue.length
     ) {
+      if (this.volumes.isBeyondLast(this.#queue[this.#head]!.sequence)) {
+        // A failure rejects the queued records.
+        this.#whilePaused(() => this.#beginVolume()).catch(() => {})
+        return
+      }
       const items = this.#next()
       const bytes = items.reduce((sum, item) => sum + item.bytes.length + RECORD_OVERHEAD_BYTES, 0)
       this.#appendedBytes += bytes
@@ -208,6 +206,16 @@ export class ChunkLog {
     }
   }
 
+  /** Later barriers sync only the new volume, so all records of the last one become durable first. */
+  async #beginVolume(): Promise<void> {
+    const { sequence } = this.#queue[this.#head]!
+    await this.#flush()
+    await this.#writeMarker()
+    await this.volumes.begin({ from: this.#lastWritten + 1, to: sequence })
+    this.#appendedBytes = 0
+    this.#lastWritten = Math.max(this.#lastWritten, sequence - 1)
+  }
+
   /** Takes one large record, or a group of small ones, from the queue. */
   #next(): Queued[] {
     const items: Queued[] = []
@@ -215,7 +223,8 @@ export class ChunkLog {
     while (this.#head < this.#queue.length && items.length < GROUP_RECORDS_MAX) {
       const item = this.#queue[this.#head]!
       const single = item.bytes.length >= SINGLE_PUT_BYTES
-      if (items.length > 0 && (single || bytes + item.bytes.length > GROUP_BYTES_MAX)) break
+      const isApart = single || this.volumes.isBeyondLast(item.sequence)
+      if (items.length > 0 && (isApart || bytes + item.bytes.length > GROUP_BYTES_MAX)) break
       items.push(item)
       bytes += item.bytes.length
       this.#head++
@@ -325,9 +334,19 @@ export class ChunkLog {
     })
   }
 
-  /** Returns the bytes without checking them. The buffer belongs to the caller. */
-  read(digest: Digest, at: Location): Promise<Uint8Array | undefined> {
-    return this.#reads.add({ key: chunkKey(digest, at), sizeBytes: at.sizeBytes })
+  /**
+   * Returns the bytes without checking them. The buffer belongs to the caller.
+   *
+   * @throws the errors of {@link Volume.read}
+   */
+  async read(digest: Digest, at: Location): Promise<Uint8Array | undefined> {
+    const volume = this.volumes.of(at.sequence)
+    return volume && this.volumes.read(volume, chunkKey(digest, at), at.sizeBytes)
+  }
+
+  /** Whether {@link readSync} is possible for this record. */
+  canReadSync({ sequence }: Location): boolean {
+    return sequence >= this.volumes.last.first
   }
 
   /** Like {@link read}, but blocks the event loop. */
@@ -339,90 +358,71 @@ export class ChunkLog {
    * Like {@link read}, for a part of the bytes. Returns `undefined` if the record isn't in a table
    * yet.
    */
-  readPart(
-    digest: Digest,
-    at: Location,
-    range: { offset: number; length: number },
-  ): Promise<Uint8Array | undefined> {
-    return this.#parts.read(chunkKey(digest, at), at.sizeBytes, range)
-  }
-
-  /** Size of a range on disk, counting only tables. */
-  sizeBytes(from: number, to: number): Promise<number> {
-    return this.#db.approximateSize(sequenceKey(from), sequenceKey(to))
+  async readPart(digest: Digest, at: Location, part: PartOfChunk): Promise<Uint8Array | undefined> {
+    const volume = this.volumes.of(at.sequence)
+    return volume?.readPart(chunkKey(digest, at), { ...part, valueBytes: at.sizeBytes })
   }
 
   /**
    * Continues at `sequence`, leaving a gap, so that everything before it can be cleared as a
-   * whole segment.
+   * whole region.
    */
   skipTo(sequence: number): void {
     this.nextSequence = Math.max(this.nextSequence, sequence)
   }
 
-  /** Lists the keys of the records in a range, without markers. */
-  async *keysFrom(from: number, to?: number): AsyncGenerator<Uint8Array[]> {
-    const lt = to === undefined ? AFTER_ALL_CHUNKS : sequenceKey(to)
-    const iterator = this.#db.keys({ gte: sequenceKey(from), lt, fillCache: false })
-    try {
-      while (true) {
-        const keys = await iterator.nextv(1000)
-        if (keys.length === 0) return
-        yield keys.filter((key) => key.length === CHUNK_KEY_BYTES)
-      }
-    } finally {
-      await iterator.close()
+  /** Lists the keys of the records in a range, without markers, and without those of damaged volumes. */
+  async *keysFrom(from: number, to = Number.MAX_SAFE_INTEGER): AsyncGenerator<Uint8Array[]> {
+    for (const { volume, ...range } of this.volumes.within({ from, to })) {
+      yield* this.volumes.keys(volume, range)
     }
   }
 
-  /** Lists keys, markers included. */
-  async keys(range: {
-    gte?: number
-    lt?: number
-    reverse?: boolean
-    limit: number
-  }): Promise<Uint8Array[]> {
-    const { gte = 0, lt, reverse = false, limit } = range
-    return this.#db
-      .keys({
-        gte: sequenceKey(gte),
-        lt: lt === undefined ? AFTER_ALL_CHUNKS : sequenceKey(lt),
-        reverse,
-        limit,
-        fillCache: false,
-      })
-      .all()
+  /**
+   * Deletes a range of sequences and gives its space back. It must not contain live records. Damaged volumes stay as
+   * they are.
+   */
+  async clear(range: SequenceRange, { signal }: AbortOptions = {}): Promise<void> {
+    for (const { volume, from, to } of this.volumes.within(range)) {
+      if (await this.volumes.deleteIfWithin(volume, { from, to })) continue
+      for (let at = from; at < to && volume.damage === undefined; at += CLEAR_BYTES_MAX) {
+        signal?.throwIfAborted()
+        const step = { from: at, to: Math.min(to, at + CLEAR_BYTES_MAX) }
+        await this.volumes.use(volume, (db) => this.#clearIn(volume, db, step))
+      }
+    }
   }
 
   /**
-   * Deletes a range of sequences and gives its space back. It must not contain live records.
-   *
    * The deletions must not share a table with appends, whose keys are far away. Such a table
    * would overlap everything between them, and LevelDB would rewrite all of it. So the deletions
    * get a memtable of their own. Appends wait meanwhile, for two flushes of almost nothing.
    */
-  async clear(from: number, to: number): Promise<void> {
-    // Flushes most of the memtable while appends can go on.
-    await this.flush()
-    await this.#pauseWrites()
-    try {
-      await this.#exclusive(async () => {
+  async #clearIn(volume: Volume, db: LevelDb, { from, to }: SequenceRange): Promise<void> {
+    const keys = { gte: sequenceKey(from), lt: sequenceKey(to) }
+    if (volume === this.volumes.last) {
+      // Flushes most of the memtable while appends can go on.
+      await this.flush()
+      await this.#whilePaused(async () => {
         await this.#flush()
-        await this.#db.clear({ gte: sequenceKey(from), lt: sequenceKey(to) })
+        await db.clear(keys)
         await this.#flush()
       })
+    } else await db.clear(keys)
+    await db.compactRange(keys.gte, keys.lt)
+    await volume.forgetTables()
+  }
+
+  /** Runs `work` while nothing else writes or syncs. */
+  async #whilePaused(work: () => Promise<void>): Promise<void> {
+    this.#pauses++
+    try {
+      while (this.#inFlight > 0) await new Promise<void>((wake) => this.#idleWaiters.push(wake))
+      await this.#exclusive(work)
     } finally {
       this.#pauses--
       this.#pump()
     }
-    await this.#db.compactRange(sequenceKey(from), sequenceKey(to))
-    // The deleted tables free their space only when nobody has them open.
-    await this.#parts.close()
-  }
-
-  async #pauseWrites(): Promise<void> {
-    this.#pauses++
-    while (this.#inFlight > 0) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve))
   }
 
   #fail(error: DpsError): DpsError {
@@ -439,9 +439,5 @@ export class ChunkLog {
 /** Size of a record by its key. For a damaged header, the largest possible size. */
 function lengthOfKey(key: Uint8Array): number {
   if (key.length !== CHUNK_KEY_BYTES) return MARKER_BYTES
-  try {
-    return recordBytes(decodeRecordHeader(headerOfKey(key)).sizeBytes)
-  } catch {
-    return recordBytes(MAX_CHUNK_BYTES)
-  }
+  return recordBytes(recordOfKey(key)?.at.sizeBytes ?? MAX_CHUNK_BYTES)
 }

@@ -44,7 +44,7 @@ export interface StoreStats {
   chunks: number
   /** Total size of the chunks, without headers. */
   bytes: number
-  /** Size of the data directory's chunk databases on disk. */
+  /** Size of the volumes and the index on disk. */
   usedBytes: number
   /** Free space of the file system, including the reserve. */
   freeBytes: number
@@ -69,6 +69,11 @@ export interface ChunkPutOptions extends AbortOptions {
 export interface ReclaimOptions extends AbortOptions {
   /** Sequences of freed chunks whose bytes must leave the store's files, even if that gains little space. */
   erase?: readonly number[]
+}
+
+export interface RecountOptions {
+  /** Called after each thousand chunks. It may wait, and throw to end the work. */
+  pace(): Promise<void>
 }
 
 export interface ChunkCollectOptions extends AbortOptions {
@@ -156,7 +161,15 @@ export interface ChunkStore {
   /** Gives the space of freed chunks back to the disk. */
   reclaim(options?: ReclaimOptions): Promise<{ reclaimedBytes: number }>
 
+  /** Reads counters, so it costs the same at any size. */
   stats(options?: AbortOptions): Promise<StoreStats>
+
+  /**
+   * Reads the whole index, and corrects the counters behind {@link stats} and {@link reclaim}.
+   *
+   * @returns whether one was wrong
+   */
+  recount(options: RecountOptions): Promise<boolean>
 }
 
 /** Whether less than 1 GiB, or a tenth of a small disk, can still be stored. */

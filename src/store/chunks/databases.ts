@@ -1,20 +1,20 @@
 /**
- * Opens a disk's two databases: after a clean stop, after a crash, without an index, or on a full
- * disk. Opens them again after an I/O error.
+ * Opens a disk's log and index: after a clean stop, after a crash, without an index, on a full
+ * disk, or on a read-only one. Opens them again after an I/O error.
  */
 import { randomUUID } from 'node:crypto'
 import { mkdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, OWN_STAMP, parseStamp } from '../../base/index.js'
-import { decodeRecordHeader, digestKey } from '../../content/index.js'
-import { repairLevel } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
 import { checkDiskFormat } from '../disk/disk-list.js'
 import { BALLAST_BYTES, type DiskSpace } from '../disk/disk-space.js'
 import { writeFileDurably } from '../disk/write-file.js'
-import { ChunkIndex, type IndexEntry, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
+import { ChunkIndex, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
 import { ChunkLog, type SharedSequence } from './chunk-log.js'
-import { headerOfKey, locationOf, sequenceOfKey } from './keys.js'
+import { recordOfKey, type SequenceRange } from './keys.js'
+import { isReadOnly, linkDisk, ReadOnlyError } from './read-only.js'
+import type { Layout } from './volumes.js'
 
 /**
  * Shortest time between two attempts to reopen. An attempt is made only when a caller needs the
@@ -33,15 +33,18 @@ export interface DatabasesInit {
   path: string
   repair: boolean
   sequence: SharedSequence | undefined
+  layout: Partial<Layout> | undefined
+  scratch: string | undefined
 }
 
 export class Databases {
   readonly #components: DatabasesComponents
   readonly #path: string
-  readonly #repair: boolean
-  readonly #sequence: SharedSequence | undefined
+  readonly #init: DatabasesInit
   #log: ChunkLog
   #index: ChunkIndex
+  /** Set while the disk is read-only: the folder where the databases were opened instead. */
+  #copy: string | undefined
   #opened = false
   #closed = false
   #checkpoint = 0
@@ -52,13 +55,16 @@ export class Databases {
   #lastAttemptMs = Number.NEGATIVE_INFINITY
   #clearing: Promise<void> = Promise.resolve()
 
-  constructor(components: DatabasesComponents, { path, repair, sequence }: DatabasesInit) {
+  constructor(components: DatabasesComponents, init: DatabasesInit) {
     this.#components = components
-    this.#path = path
-    this.#repair = repair
-    this.#sequence = sequence
-    this.#log = new ChunkLog(this.#chunksPath, this.#sequence)
+    this.#path = init.path
+    this.#init = init
+    this.#log = this.#newLog()
     this.#index = new ChunkIndex(this.#indexPath)
+  }
+
+  #newLog(): ChunkLog {
+    return new ChunkLog(this.#chunksPath, this.#init.sequence, this.#init.layout)
   }
 
   get log(): ChunkLog {
@@ -80,7 +86,9 @@ export class Databases {
 
   async open(): Promise<void> {
     await this.#checkMarker()
-    if (this.#repair) await this.#repairChunks()
+    const { scratch } = this.#init
+    await this.#removeCopy()
+    if (scratch !== undefined && (await isReadOnly(this.#path))) return this.#openCopy(scratch)
     // Recovery writes to the disk. When the disk is full, deleting the ballast file makes space
     // for that.
     const { space } = this.#components
@@ -93,6 +101,37 @@ export class Databases {
       await this.#openBoth(0)
     }
     this.#opened = true
+  }
+
+  /** Opening LevelDB writes, so the index and the last volume are opened in a copy with links to their tables. */
+  async #openCopy(scratch: string): Promise<void> {
+    await linkDisk(this.#path, scratch, { linksVolumes: true })
+    this.#copy = scratch
+    this.#renew()
+    await this.#openBoth(0)
+    this.#failure = new ReadOnlyError(this.#path)
+    this.#opened = true
+  }
+
+  async #removeCopy(): Promise<void> {
+    this.#copy = undefined
+    const { scratch } = this.#init
+    if (scratch !== undefined) await rm(scratch, { recursive: true, force: true })
+  }
+
+  /** @throws UNAVAILABLE if only a copy is open: records that a reclaim moves there would be lost */
+  checkFreeing(): void {
+    if (this.#copy !== undefined) throw new ReadOnlyError(this.#path)
+  }
+
+  #renew(): void {
+    this.#log = this.#newLog()
+    this.#index = new ChunkIndex(this.#indexPath)
+  }
+
+  /** The folders of the databases that write log files. */
+  get writtenPaths(): string[] {
+    return [this.#log.volumes.lastPath, this.#indexPath]
   }
 
   /** Resolves when the store can be written; rejects with the reason when it can't. */
@@ -130,6 +169,7 @@ export class Databases {
 
   #unavailable(): DpsError {
     const cause = this.#failure
+    if (cause instanceof ReadOnlyError) return cause
     if (cause instanceof DpsError && cause.code === 'RESOURCE_EXHAUSTED') return cause
     return new DpsError('UNAVAILABLE', 'the chunk store failed and is not open again yet', {
       cause,
@@ -156,14 +196,16 @@ export class Databases {
     if ((await this.#readMarker()) !== this.#marker) {
       throw new DpsError('UNAVAILABLE', `the disk of ${this.#path} is missing`)
     }
+    // It can be read for as long as its databases stay open.
+    if (await isReadOnly(this.#path)) throw new ReadOnlyError(this.#path)
     // Recovery writes to the disk, so without free space it would only fail again.
-    if (!(await space.makeRoomToReopen(['chunks', 'index']))) return
+    if (!(await space.makeRoomToReopen(this.writtenPaths))) return
     const { nextSequence } = this.#log
     this.#opened = false
     await this.#log.close().catch(() => {})
     await this.#index.close().catch(() => {})
-    this.#log = new ChunkLog(this.#chunksPath, this.#sequence)
-    this.#index = new ChunkIndex(this.#indexPath)
+    await this.#removeCopy()
+    this.#renew()
     await this.#openBoth(nextSequence)
     await this.#components.reopened()
     this.#opened = true
@@ -172,8 +214,8 @@ export class Databases {
   }
 
   async #openBoth(nextSequence: number): Promise<void> {
-    await this.#log.open()
     try {
+      await this.#log.open()
       const state = await this.#openIndex()
       const used = Math.max(nextSequence, state?.nextSequence ?? 0)
       this.#log.nextSequence = Math.max(this.#log.nextSequence, used)
@@ -181,8 +223,7 @@ export class Databases {
     } catch (error) {
       await this.#index.close().catch(() => {})
       await this.#log.close().catch(() => {})
-      this.#log = new ChunkLog(this.#chunksPath, this.#sequence)
-      this.#index = new ChunkIndex(this.#indexPath)
+      this.#renew()
       throw error
     }
   }
@@ -215,65 +256,80 @@ export class Databases {
    * index entry.
    */
   async #recover(state: IndexState | undefined): Promise<void> {
-    const checkpoint = state?.checkpoint ?? 0
-    const found = state?.clean ? 0 : await this.#indexTail(checkpoint)
-    if (!state?.clean) this.#index.recount()
-    const next = { checkpoint: this.nextSequence, nextSequence: this.nextSequence, clean: false }
+    this.#checkpoint = state?.checkpoint ?? 0
     const { clearing } = state ?? {}
-    const part = clearing ? { ...next, clearing } : next
+    let found = await this.#recoverVolumes(state)
+    if (!state?.clean) found += await this.#indexRecords({ from: this.#checkpoint })
+    const part = { ...this.#state(this.nextSequence), ...(clearing && { clearing }) }
     if (found > 0) {
-      this.#components.log.info(
-        { records: found },
-        'added the records of an unclean stop to the index',
-      )
+      this.#components.log.info({ records: found }, 'added records to the index again')
       await this.#index.checkpoint(part)
     } else {
       await this.#index.save(part)
     }
-    if (clearing !== undefined) this.#finishClearing(clearing)
+    this.#checkpoint = part.checkpoint
+    if (clearing !== undefined && this.#copy === undefined) this.#finishClearing(clearing)
   }
 
-  async #indexTail(from: number): Promise<number> {
+  /**
+   * Indexes the volumes that were damaged and are not any more, because their records may have been left out.
+   *
+   * @returns the number of records
+   */
+  async #recoverVolumes(state: IndexState | undefined): Promise<number> {
+    const { volumes } = this.#log
+    if (state !== undefined) await volumes.recall(state.volumes)
+    if (this.#init.repair) await volumes.check()
+    const damaged = [...new Set([...(state?.volumes.damaged ?? []), ...volumes.notes.damaged])]
+    // Saved first, so that they are indexed also if the process ends after the repair.
+    if (this.#init.repair && state !== undefined) {
+      await this.#index.save({ ...state, volumes: { sizes: [], damaged } })
+    }
     let found = 0
-    for await (const keys of this.#log.keysFrom(from)) {
-      const latest = new Map<string, IndexEntry>()
-      for (const key of keys) {
-        const entry = entryOfKey(key)
-        // A header that fails its CRC has no digest to index the record under.
-        if (entry === undefined) continue
-        latest.set(digestKey(entry.digest), entry)
+    for (const { volume, ...range } of volumes.within({ from: 0, to: this.nextSequence })) {
+      if (!damaged.includes(volume.first)) continue
+      if (this.#init.repair) {
+        this.#components.log.warn({ path: volume.path }, 'rebuilding a volume from its tables')
+        await volumes.repair(volume)
       }
-      if (latest.size > 0) await this.#index.add([...latest.values()])
-      found += latest.size
+      found += await this.#indexRecords(range)
     }
     return found
+  }
+
+  async #indexRecords({ from, to }: { from: number; to?: number }): Promise<number> {
+    let found = 0
+    for await (const keys of this.#log.keysFrom(from, to)) {
+      const entries = keys.flatMap((key) => recordOfKey(key) ?? [])
+      await this.#index.add(entries)
+      found += entries.length
+    }
+    return found
+  }
+
+  #state(checkpoint: number) {
+    const { nextSequence } = this
+    return { checkpoint, nextSequence, clean: false, volumes: this.#log.volumes.notes }
   }
 
   /**
    * Finishes a reclaim that was interrupted after it had moved all live records: only the
    * deletion is left.
    */
-  #finishClearing({ from, to }: { from: number; to: number }): void {
+  #finishClearing(range: SequenceRange): void {
     const log = this.#log
     this.#clearing = (async () => {
-      await log.clear(from, to)
-      const { nextSequence } = this
-      await this.#index.save({ checkpoint: this.#checkpoint, nextSequence, clean: false })
+      await log.clear(range)
+      await this.#index.save(this.#state(this.#checkpoint))
     })().catch((error) => {
       this.#components.log.warn({ err: error }, 'could not finish an interrupted reclaim')
     })
   }
 
   /** Saves that every record below `checkpoint` is durable in the log and in the index. */
-  async checkpoint(checkpoint: number, clearing?: { from: number; to: number }): Promise<void> {
+  async checkpoint(checkpoint: number, clearing?: SequenceRange): Promise<void> {
     this.#checkpoint = checkpoint
-    const { nextSequence } = this
-    await this.#index.checkpoint({
-      checkpoint,
-      nextSequence,
-      clean: false,
-      ...(clearing && { clearing }),
-    })
+    await this.#index.checkpoint({ ...this.#state(checkpoint), ...(clearing && { clearing }) })
   }
 
   async close({ checkpoint }: { checkpoint: number }): Promise<void> {
@@ -282,21 +338,14 @@ export class Databases {
     if (!this.#opened) return
     this.#opened = false
     await this.#clearing
-    const { nextSequence } = this
     const clean = this.#failure === undefined && this.#log.failure === undefined
     try {
-      if (clean) await this.#index.checkpoint({ checkpoint, nextSequence, clean })
+      if (clean) await this.#index.checkpoint({ ...this.#state(checkpoint), clean })
     } finally {
       await this.#log.close()
       await this.#index.close()
+      await this.#removeCopy()
     }
-  }
-
-  async #repairChunks(): Promise<void> {
-    if (!(await exists(this.#chunksPath))) return
-    this.#components.log.warn('rebuilding the chunk database from its tables')
-    await repairLevel(this.#chunksPath)
-    await this.#moveIndexAside()
   }
 
   /** Checks `disk.json`, which marks a directory as a disk of dps-node. */
@@ -324,20 +373,11 @@ export class Databases {
   }
 
   get #chunksPath(): string {
-    return join(this.#path, 'chunks')
+    return join(this.#copy ?? this.#path, 'chunks')
   }
 
   get #indexPath(): string {
-    return join(this.#path, 'index')
-  }
-}
-
-function entryOfKey(key: Uint8Array): IndexEntry | undefined {
-  try {
-    const header = decodeRecordHeader(headerOfKey(key))
-    return { digest: header.digest, at: locationOf(header, sequenceOfKey(key)) }
-  } catch {
-    return undefined
+    return join(this.#copy ?? this.#path, 'index')
   }
 }
 

@@ -1,20 +1,20 @@
 /**
- * Keys and values of the two chunk databases. Integers are big-endian.
+ * Keys and values of a disk's volumes and of its index. Integers are big-endian.
  *
  * `chunks/` has one record for each chunk. Key: u64 sequence ‖ record header (48 bytes, see the
  * record format in content). Value: the bytes. The header is part of the key, so that a chunk can
  * be written without copying it behind a header first, and so that the keys alone are enough to
  * rebuild the index. A key of 8 bytes (only a sequence) is the marker of a barrier.
  *
- * `index/` has three kinds of rows:
- * - sha2-256 → u64 sequence, u8 kind, u32 length, u32 CRC-32 of the bytes, checksums of its parts
- * - `q` ‖ sha2-256 → for a damaged chunk the same without the parts, then the reason (UTF-8)
- * - `state` → JSON
+ * In `index/`, the key of a chunk is its sha2-256. Value: u64 sequence, u8 kind, u32 length, u32
+ * CRC-32 of the bytes, checksums of its parts. The other rows are behind those, so that listing
+ * them reads no chunk's row: see {@link ROW}.
  */
 import {
   type ChunkKind,
   DIGEST_BYTES,
   type Digest,
+  decodeRecordHeader,
   encodeRecordHeader,
   RECORD_HEADER_BYTES,
   type RecordHeader,
@@ -37,12 +37,21 @@ export interface Location {
   partCrcs?: Uint8Array
 }
 
+/** The sequences from `from` up to, but without, `to`. */
+export interface SequenceRange {
+  from: number
+  to: number
+}
+
 const SEQUENCE_BYTES = 8
 export const CHUNK_KEY_BYTES = SEQUENCE_BYTES + RECORD_HEADER_BYTES
 const LOCATION_BYTES = 17
-const QUARANTINE_PREFIX = 0x71
-export const QUARANTINE_KEY_BYTES = 1 + DIGEST_BYTES
-export const STATE_KEY = new TextEncoder().encode('state')
+/** The keys of the index that are no digests begin with eight bytes 0xff and a letter. */
+const ROW = { quarantine: 'q', state: 's', totals: 't', region: 'u', grade: 'g' } as const
+const ROW_PREFIX_BYTES = 9
+export const QUARANTINE_KEY_BYTES = ROW_PREFIX_BYTES + DIGEST_BYTES
+export const STATE_KEY = rowKey('state')
+export const TOTALS_KEY = rowKey('totals')
 /** Larger than every key of `chunks/`, because sequences stay below 2^53. */
 export const AFTER_ALL_CHUNKS = new Uint8Array(SEQUENCE_BYTES).fill(0xff)
 
@@ -107,11 +116,34 @@ export function decodeLocation(value: Uint8Array): Location | undefined {
   }
 }
 
+function rowKey(row: keyof typeof ROW, ...parts: Uint8Array[]): Uint8Array {
+  return Buffer.concat([Buffer.alloc(ROW_PREFIX_BYTES - 1, 0xff), Buffer.from(ROW[row]), ...parts])
+}
+
 export function quarantineKey(digest: Digest): Uint8Array {
-  const key = new Uint8Array(QUARANTINE_KEY_BYTES)
-  key[0] = QUARANTINE_PREFIX
-  key.set(digest, 1)
-  return key
+  return rowKey('quarantine', digest)
+}
+
+/** The key of a region's counts. With `grade`, that of their copy among the regions of this grade. */
+export function regionKey(region: number, grade?: number): Uint8Array {
+  const number = sequenceKey(region)
+  return grade === undefined
+    ? rowKey('region', number)
+    : rowKey('grade', Uint8Array.of(grade), number)
+}
+
+export function regionOfKey(key: Uint8Array): number {
+  return readU64(key, key.length - SEQUENCE_BYTES)
+}
+
+/** The value of the totals, and of a region. Negative counts are stored as 0. */
+export function encodeCounts(first: number, second: number): Uint8Array {
+  return Buffer.concat([first, second].map((count) => sequenceKey(Math.max(0, count))))
+}
+
+/** A missing or damaged value counts as zeros, until scrubbing corrects it. */
+export function decodeCounts(value: Uint8Array | undefined): [number, number] {
+  return value?.length === 2 * SEQUENCE_BYTES ? [readU64(value, 0), readU64(value, 8)] : [0, 0]
 }
 
 export function encodeQuarantine(at: Location, reason: string): Uint8Array {
@@ -126,7 +158,17 @@ export function decodeQuarantine(
   const at = decodeLocation(value.subarray(0, LOCATION_BYTES))
   if (at === undefined) return undefined
   const reason = new TextDecoder().decode(value.subarray(LOCATION_BYTES))
-  return { digest: key.slice(1), at, reason }
+  return { digest: Uint8Array.from(key.subarray(ROW_PREFIX_BYTES)), at, reason }
+}
+
+/** The digest and the place of a record. Undefined if its header is damaged: then it can't be in the index either. */
+export function recordOfKey(key: Uint8Array): { digest: Digest; at: Location } | undefined {
+  try {
+    const header = decodeRecordHeader(headerOfKey(key))
+    return { digest: header.digest, at: locationOf(header, sequenceOfKey(key)) }
+  } catch {
+    return undefined
+  }
 }
 
 function writeU64(out: Uint8Array, offset: number, value: number): void {

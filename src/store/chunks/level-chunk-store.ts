@@ -1,5 +1,5 @@
 /**
- * Stores one disk's chunks in LevelDB: a log of records with growing keys (`chunks/`), an index
+ * Stores one disk's chunks in LevelDB: a log of records with growing keys (the volumes in `chunks/`), an index
  * that can be rebuilt from the log (`index/`), and a list in memory of chunks that are not
  * durable yet.
  *
@@ -24,7 +24,7 @@ import { BALLAST_BYTES, DiskSpace, RESERVE_BYTES } from '../disk/disk-space.js'
 import { StallWatch } from '../disk/stall-watch.js'
 import { sharedLookups } from '../lookups.js'
 import { checksums } from './checksums.js'
-import type { IndexEntry } from './chunk-index.js'
+import type { IndexEntry, Totals } from './chunk-index.js'
 import type { NewRecord, SharedSequence } from './chunk-log.js'
 import {
   type BarrierOptions,
@@ -37,6 +37,7 @@ import {
   type NewChunk,
   type PartOfChunk,
   type ReclaimOptions,
+  type RecountOptions,
   type StoredChunk,
   type StoreStats,
 } from './chunk-store.js'
@@ -50,6 +51,7 @@ import { type RecentChunk, RecentChunks } from './recent-chunks.js'
 import { reclaim } from './reclaim.js'
 import { RecordReader } from './record-reader.js'
 import { storeMetrics } from './store-metrics.js'
+import type { Layout } from './volumes.js'
 
 export interface LevelChunkStoreComponents {
   log?: Log
@@ -75,7 +77,7 @@ export interface LevelChunkStoreInit {
    * that this process wrote less than `trustMs` ago are not checked. @default 1 hour
    */
   trustMs?: number
-  /** Rebuild a damaged chunk database from its tables before opening it. @default false */
+  /** Rebuild damaged volumes from their tables at the start. @default false */
   repair?: boolean
   /**
    * True for the disk of the data directory. The node waits for that disk anyway, so small reads from it may block the
@@ -84,6 +86,10 @@ export interface LevelChunkStoreInit {
   isOwn?: boolean
   /** Shared by all disks of a node. @default one of its own */
   sequence?: SharedSequence
+  /** A folder on another disk, which the store may replace. With it, a read-only disk is opened for reading. */
+  scratch?: string
+  /** Smaller volumes and tables give a small store the counts of a large one. @default 32 GiB; by the memory budget */
+  layout?: Partial<Layout> | undefined
 }
 
 const TRUST_MS = 3600 * 1000
@@ -97,8 +103,9 @@ const INDEXED_TOGETHER = 512
 const CHECKPOINT_CHUNKS = 8192
 /** Number of candidates that are looked up, checked and freed together. */
 const COLLECT_BATCH = 256
+const REPAIR_HINT = 'stop the node, then run: dps-node verify --repair'
 
-/** The chunks of one disk, in two LevelDB databases. See docs/formats.md#chunk-records. */
+/** The chunks of one disk, in LevelDB databases. See docs/formats.md#chunk-records. */
 export class LevelChunkStore implements ChunkStore, Part {
   readonly serviceId = 'store'
   readonly #init: LevelChunkStoreInit
@@ -149,7 +156,13 @@ export class LevelChunkStore implements ChunkStore, Part {
           return this.#lost.afterOpen(this.#databases.index, this.#recent.clear())
         },
       },
-      { path: init.path, repair: init.repair ?? false, sequence: init.sequence },
+      {
+        path: init.path,
+        repair: init.repair ?? false,
+        sequence: init.sequence,
+        layout: init.layout,
+        scratch: init.scratch,
+      },
     )
     this.#barrier = new GroupBarrier({
       run: () => this.#runBarrier(),
@@ -169,12 +182,26 @@ export class LevelChunkStore implements ChunkStore, Part {
     return this.#stalls.problem() ?? this.#databases.problem() ?? this.#lost.problem()
   }
 
+  /**
+   * The volumes that were found damaged. Their chunks count as absent, so that they are stored again, but
+   * {@link get} still tries to read them. Nothing in them is deleted.
+   */
+  damagedVolumes(): DpsError[] {
+    return this.#databases.log.volumes.damaged.map(
+      ({ damage }) => new DpsError('DATA_LOSS', damage!.message, { hint: REPAIR_HINT }),
+    )
+  }
+
+  #isInDamagedVolume({ sequence }: Location): boolean {
+    return this.#databases.log.volumes.of(sequence)?.damage !== undefined
+  }
+
   get nextSequence(): number {
     return this.#databases.nextSequence
   }
 
   /**
-   * @throws FAILED_PRECONDITION if the disk is in use (exit 11) or has another format, DATA_LOSS if a database is
+   * @throws FAILED_PRECONDITION if the disk is in use (exit 11) or has another format, DATA_LOSS if its marker is
    * damaged, RESOURCE_EXHAUSTED if the disk is too full to open it
    */
   async start(): Promise<void> {
@@ -218,7 +245,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     const hits = await Promise.all(
       chunks.map(async ({ digest }, i) => {
         const at = found[i]
-        if (at === undefined || isDeleting[i]) return false
+        if (at === undefined || isDeleting[i] || this.#isInDamagedVolume(at)) return false
         if (this.#recent.has(keys[i]!)) return true
         if (this.#ownWrites.has(at.sequence, this.nextSequence)) return true
         const reason = await this.#reads.check(digest, at)
@@ -269,7 +296,7 @@ export class LevelChunkStore implements ChunkStore, Part {
       }
       bytes += each.length
     }
-    await this.#space.checkSpace(bytes, async () => (await this.#totals()).bytes, { isCache })
+    await this.#space.checkSpace(bytes, () => this.#totals().bytes, { isCache })
   }
 
   #write(
@@ -355,7 +382,9 @@ export class LevelChunkStore implements ChunkStore, Part {
     lease?.protect(digests)
     const isDeleting = digests.map((digest) => this.#deleting.has(digestKey(digest)))
     const found = this.#locateNow(digests) ?? (await this.#lookUp(digests))
-    const present = found.map((at, i) => at !== undefined && !isDeleting[i])
+    const present = found.map(
+      (at, i) => at !== undefined && !isDeleting[i] && !this.#isInDamagedVolume(at),
+    )
     if (lease !== undefined) lease.unprotect(digests.filter((_, i) => !present[i]))
     return present
   }
@@ -376,11 +405,15 @@ export class LevelChunkStore implements ChunkStore, Part {
     const read = await this.#stalls.track(this.#reads.read(digest, at))
     if (read === undefined) return undefined
     if ('bytes' in read) return { kind: read.at.kind, bytes: read.bytes }
-    await this.#indexDurable()
-    await this.#databases.index.quarantine(digest, read.at, read.reason)
-    this.#reportDamage(digest, read.at, read.reason)
+    // A volume may have millions of chunks, so they aren't quarantined one by one.
+    const isOfVolume = this.#isInDamagedVolume(read.at)
+    if (!isOfVolume) {
+      await this.#indexDurable()
+      await this.#databases.index.quarantine(digest, read.at, read.reason)
+      this.#reportDamage(digest, read.at, read.reason)
+    }
     throw new DpsError('DATA_LOSS', `chunk ${digestHex(digest)} is damaged: ${read.reason}`, {
-      hint: 'run: dps-node verify --repair',
+      hint: isOfVolume ? REPAIR_HINT : 'run: dps-node verify --repair',
     })
   }
 
@@ -478,8 +511,9 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   #whileFreeing<T>(options: AbortOptions, work: () => Promise<T>): Promise<T> {
     return this.#freeing.run(async () => {
+      this.#databases.checkFreeing()
       // Freeing begins by writing the log files as tables, as opening does.
-      await this.#space.makeRoomToReopen(['chunks', 'index']).catch(() => {})
+      await this.#space.makeRoomToReopen(this.#databases.writtenPaths).catch(() => {})
       await this.#settle(options)
       return work().catch((error) => {
         if (error instanceof DiskFullError) this.#databases.reportFailure(error)
@@ -513,16 +547,30 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   async stats(options: AbortOptions = {}): Promise<StoreStats> {
     options.signal?.throwIfAborted()
-    const usedBytes = await this.#space.usedBytes(['chunks', 'index'])
+    const usedBytes = await this.#space.usedBytes(async () => {
+      return (await this.volumeBytes()) + (await this.#databases.index.usedBytes())
+    })
     const freeBytes = await this.#space.freeBytes()
     const capacityBytes = this.#init.capacityBytes || usedBytes + freeBytes
     const { reserveBytes } = this.#space
     const leftBytes = Math.max(0, Math.min(freeBytes - reserveBytes, capacityBytes - usedBytes))
-    return { ...(await this.#totals()), usedBytes, freeBytes, leftBytes, capacityBytes }
+    return { ...this.#totals(), usedBytes, freeBytes, leftBytes, capacityBytes }
   }
 
-  async #totals(): Promise<{ chunks: number; bytes: number }> {
-    const totals = await this.#databases.index.totals()
+  /** The size of the files in `chunks/`. */
+  volumeBytes(): Promise<number> {
+    return this.#databases.log.volumes.usedBytes()
+  }
+
+  async recount(options: RecountOptions): Promise<boolean> {
+    await this.#databases.readable()
+    const { log, index } = this.#databases
+    await log.volumes.measure()
+    return index.recount(options.pace)
+  }
+
+  #totals(): Totals {
+    const { totals } = this.#databases.index
     const { chunks, bytes } = this.#recent.totals
     return { chunks: totals.chunks + chunks, bytes: totals.bytes + bytes }
   }

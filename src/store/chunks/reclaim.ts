@@ -2,38 +2,28 @@
  * Gives disk space back: copies the live records of sparse ranges of the log to its end, then
  * clears and compacts only those ranges.
  *
- * The dead bytes of a range are its size on this disk minus its live records, which the index can tell.
+ * The counts of the regions say where to look. Whether a record is live is asked of the index, for each one.
  * Quarantined records stay where they are, because a later read may succeed.
  */
-import { type Digest, decodeRecordHeader } from '../../content/index.js'
+import type { AbortOptions } from '../../base/index.js'
+import type { Digest } from '../../content/index.js'
 import type { IndexMove } from './chunk-index.js'
 import type { NewRecord } from './chunk-log.js'
 import type { ReclaimOptions } from './chunk-store.js'
 import type { Databases } from './databases.js'
-import { headerOfKey, type Location, locationOf, recordBytes, sequenceOfKey } from './keys.js'
+import { type Location, recordBytes, recordOfKey, type SequenceRange } from './keys.js'
 import type { Damaged, RecordReader } from './record-reader.js'
+import { GRADE, REGION_BYTES, regionOf } from './regions.js'
 
-/**
- * Ranges are whole segments. A segment is as large as two tables, because clearing also rewrites
- * the tables at both edges.
- */
-const SEGMENT_BYTES = 64 * 1024 * 1024
-/**
- * A segment is cleared when at most this share of it is live: at most two bytes are copied for
- * each byte gained.
- */
-const LIVE_SHARE_MAX = 2 / 3
-/** The same on a disk that is nearly full. */
-const LIVE_SHARE_MAX_IF_FULL = 0.9
 /** Free space that copying leaves for the databases. */
 const SPARE_BYTES = 4 * 1024 * 1024
 /**
- * The segment that is being written is closed early only when it has at least this many dead
+ * The region that is being written is closed early only when it has at least this many dead
  * bytes.
  */
-const OPEN_SEGMENT_DEAD_BYTES_MIN = 1024 * 1024
-/** Largest number of adjacent segments cleared together. It bounds the time of one compaction. */
-const SEGMENTS_AT_ONCE = 16
+const OPEN_REGION_DEAD_BYTES_MIN = 1024 * 1024
+/** Largest number of adjacent regions that are cleared together, unless nothing in them is live. */
+const REGIONS_AT_ONCE = 16
 const COPY_BYTES_AT_ONCE = 8 * 1024 * 1024
 
 export interface ReclaimComponents {
@@ -51,114 +41,82 @@ export interface ReclaimComponents {
 
 export async function reclaim(
   components: ReclaimComponents,
-  { signal, erase = [] }: ReclaimOptions,
+  { erase = [], ...options }: ReclaimOptions,
 ): Promise<{ reclaimedBytes: number }> {
-  // Data that is only in the memtable takes no measurable disk space, so it is written to tables
-  // first.
-  await components.databases.log.flush()
   let reclaimedBytes = 0
-  const erased = new Set(erase.map((sequence) => Math.floor(sequence / SEGMENT_BYTES)))
-  const ranges = await sparseRanges(components, erased, signal)
+  const ranges = await sparseRanges(components, new Set(erase.map(regionOf)))
   // The emptiest first, because they make room for the copies of the others.
   for (const range of ranges.sort((a, b) => a.liveBytes - b.liveBytes)) {
-    signal?.throwIfAborted()
+    options.signal?.throwIfAborted()
     const neededBytes = range.liveBytes + SPARE_BYTES
     // Clearing may also rewrite the tables at both edges.
-    await components.makeRoom(neededBytes + SEGMENT_BYTES)
+    await components.makeRoom(neededBytes + REGION_BYTES)
     if (range.liveBytes > 0 && (await components.freeBytes()) < neededBytes) break
-    reclaimedBytes += await clearRange(components, range, signal)
+    reclaimedBytes += await clearRange(components, range, options)
   }
   return { reclaimedBytes }
 }
 
-interface Range {
-  from: number
-  to: number
-}
-
-interface SparseRange extends Range {
+interface SparseRange extends SequenceRange {
+  regions: number[]
   liveBytes: number
 }
 
-/** @param erased segments that count as sparse in any case */
+/** @param erased regions that count as sparse in any case */
 async function sparseRanges(
-  { databases, indexedBelow, freeBytes, isAlmostFull }: ReclaimComponents,
+  { databases: { log, index }, indexedBelow, freeBytes, isAlmostFull }: ReclaimComponents,
   erased: ReadonlySet<number>,
-  signal: AbortSignal | undefined,
 ): Promise<SparseRange[]> {
-  const shareMax = isAlmostFull ? LIVE_SHARE_MAX_IF_FULL : LIVE_SHARE_MAX
-  const isSparse = (liveBytes: number, bytes: number, deadBytesMin: number) =>
-    liveBytes <= bytes * shareMax && bytes - liveBytes > deadBytesMin
+  const sparse = await index.nominated(isAlmostFull ? GRADE.holey : GRADE.sparse)
+  for (const { sequence } of index.quarantinedRecords()) sparse.delete(regionOf(sequence))
+  const uses = await index.uses([...erased])
+  for (const [i, region] of [...erased].entries()) sparse.set(region, uses[i]!)
+  const open = regionOf(log.nextSequence)
+  if (erased.has(open) || (sparse.get(open)?.deadBytes ?? 0) > OPEN_REGION_DEAD_BYTES_MIN) {
+    log.skipTo((open + 1) * REGION_BYTES)
+  }
+  const end = regionOf(Math.min(indexedBelow(), log.nextSequence))
   const copiedBytesMax = (await freeBytes()) / 2
-  const { log, index } = databases
-  const live = new Map<number, number>()
-  for await (const entries of index.list({ ...(signal && { signal }) })) {
-    for (const { at } of entries) {
-      const segment = Math.floor(at.sequence / SEGMENT_BYTES)
-      live.set(segment, (live.get(segment) ?? 0) + recordBytes(at.sizeBytes))
-    }
-  }
-  const openSegment = Math.floor(log.nextSequence / SEGMENT_BYTES)
-  const openBytes = await log.sizeBytes(openSegment * SEGMENT_BYTES, log.nextSequence)
-  if (
-    erased.has(openSegment) ||
-    isSparse(live.get(openSegment) ?? 0, openBytes, OPEN_SEGMENT_DEAD_BYTES_MIN)
-  ) {
-    log.skipTo((openSegment + 1) * SEGMENT_BYTES)
-  }
-  const end = Math.floor(Math.min(indexedBelow(), log.nextSequence) / SEGMENT_BYTES)
-  const quarantined = new Set(
-    index.quarantinedRecords().map(({ sequence }) => Math.floor(sequence / SEGMENT_BYTES)),
-  )
   const ranges: SparseRange[] = []
-  let segment = 0
-  while (true) {
-    // Finds the next segment that has any record, and so skips segments that were cleared before.
-    const [key] = await log.keys({
-      gte: segment * SEGMENT_BYTES,
-      lt: end * SEGMENT_BYTES,
-      limit: 1,
-    })
-    if (key === undefined) return ranges
-    segment = Math.floor(sequenceOfKey(key) / SEGMENT_BYTES)
-    const from = segment * SEGMENT_BYTES
-    const to = from + SEGMENT_BYTES
-    // Other disks of the node have the rest of the segment.
-    const bytes = Math.min(SEGMENT_BYTES, await log.sizeBytes(from, to))
-    const liveBytes = live.get(segment) ?? 0
-    if (erased.has(segment) || (isSparse(liveBytes, bytes, 0) && !quarantined.has(segment))) {
-      const last = ranges.at(-1)
-      const isNext = last?.to === from && to - last.from <= SEGMENTS_AT_ONCE * SEGMENT_BYTES
-      if (isNext && last.liveBytes + liveBytes <= copiedBytesMax) {
-        last.to = to
-        last.liveBytes += liveBytes
-      } else ranges.push({ from, to, liveBytes })
-    }
-    segment++
+  for (const [region, { liveBytes }] of [...sparse].sort(([a], [b]) => a - b)) {
+    if (region >= end) break
+    const from = region * REGION_BYTES
+    const to = from + REGION_BYTES
+    const last = ranges.at(-1)
+    const joinedBytes = (last?.liveBytes ?? 0) + liveBytes
+    const fits = (last?.regions.length ?? 0) < REGIONS_AT_ONCE && joinedBytes <= copiedBytesMax
+    // A long range of dead records may contain a whole volume, which is deleted without a compaction.
+    if (last?.to === from && (fits || joinedBytes === 0)) {
+      Object.assign(last, { to, liveBytes: joinedBytes }).regions.push(region)
+    } else ranges.push({ from, to, liveBytes, regions: [region] })
   }
+  return ranges
 }
 
-/** @returns the number of bytes gained: the size of the range's tables minus the copied bytes. */
+/** @returns the number of bytes gained: those of the dead records */
 async function clearRange(
   components: ReclaimComponents,
-  { from, to }: Range,
-  signal: AbortSignal | undefined,
+  { from, to, regions }: SparseRange,
+  options: AbortOptions,
 ): Promise<number> {
   const { databases, indexedBelow } = components
-  const { log } = databases
-  const before = await log.sizeBytes(from, to)
-  const moved = await copyLive(components, { from, to }, signal)
+  const { log, index } = databases
+  const movedBytes = await copyLive(components, { from, to }, options)
   // The order matters, and each step is durable before the next: copies, index entries, deletion.
-  for (const gap of gapsBetween(databases.index.quarantinedRecords(), { from, to })) {
+  for (const gap of gapsBetween(index.quarantinedRecords(), { from, to })) {
     await databases.checkpoint(indexedBelow(), gap)
-    await log.clear(gap.from, gap.to)
+    await log.clear(gap, options)
   }
+  const deadBytes = await index.cleared(regions)
   await databases.checkpoint(indexedBelow())
-  return Math.max(0, before - moved)
+  return Math.max(0, deadBytes - movedBytes)
 }
 
 /** The parts of a range without these records, which are in ascending order. */
-function* gapsBetween(records: readonly Location[], range: Range): Generator<Range> {
+function* gapsBetween(
+  records: readonly Location[],
+  range: SequenceRange,
+): Generator<SequenceRange> {
   let { from } = range
   for (const { sequence, sizeBytes } of records) {
     if (sequence < range.from || sequence >= range.to) continue
@@ -170,8 +128,8 @@ function* gapsBetween(records: readonly Location[], range: Range): Generator<Ran
 
 async function copyLive(
   components: ReclaimComponents,
-  { from, to }: Range,
-  signal: AbortSignal | undefined,
+  { from, to }: SequenceRange,
+  { signal }: AbortOptions,
 ): Promise<number> {
   const { databases, reads } = components
   const { log, index } = databases
@@ -197,15 +155,7 @@ async function copyLive(
   }
   for await (const keys of log.keysFrom(from, to)) {
     signal?.throwIfAborted()
-    const entries = keys.flatMap((key) => {
-      try {
-        const header = decodeRecordHeader(headerOfKey(key))
-        return [{ digest: header.digest, at: locationOf(header, sequenceOfKey(key)) }]
-      } catch {
-        // A damaged header has no digest, so the record can't be in the index.
-        return []
-      }
-    })
+    const entries = keys.flatMap((key) => recordOfKey(key) ?? [])
     const current = await index.find(entries.map(({ digest }) => digest))
     for (const [i, { digest, at }] of entries.entries()) {
       const indexed = current[i]

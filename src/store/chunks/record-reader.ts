@@ -1,5 +1,5 @@
 /** Reads records from the log, a limited number at a time, and checks their CRC. */
-import { crc32, Limit } from '../../base/index.js'
+import { crc32, DpsError, Limit } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import { levelCode, levelMessage } from '../../leveldb/index.js'
 import { arePartsIntact, PART_BYTES } from './checksums.js'
@@ -95,7 +95,8 @@ export class RecordReader {
       const direct = at.sizeBytes < PART_BYTES ? undefined : await this.readPart(digest, at, whole)
       if (direct !== undefined) return { at, bytes: direct }
       const { log } = this.#databases
-      const isQuick = at.sizeBytes <= QUICK_BYTES_MAX && this.#quick.allows(1)
+      const isQuick =
+        at.sizeBytes <= QUICK_BYTES_MAX && log.canReadSync(at) && this.#quick.allows(1)
       const bytes = isQuick
         ? this.#quick.run(() => log.readSync(digest, at))
         : await log.read(digest, at)
@@ -107,6 +108,8 @@ export class RecordReader {
       return { at, bytes }
     } catch (error) {
       const code = levelCode(error)
+      const isLoss = error instanceof DpsError && error.code === 'DATA_LOSS'
+      if (isLoss) return { at, reason: `its table cannot be read: ${error.message}` }
       if (code !== 'LEVEL_CORRUPTION' && code !== 'LEVEL_IO_ERROR') throw error
       return { at, reason: `its table cannot be read: ${levelMessage(error)}` }
     }

@@ -1,8 +1,9 @@
 /** Watches the free disk space: puts leave a reserve, and a ballast file can be deleted in need. */
 import { existsSync } from 'node:fs'
-import { open, readdir, rm, stat, statfs, truncate } from 'node:fs/promises'
+import { open, rm, stat, statfs, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DiskFullError, DpsError } from '../../base/index.js'
+import { fileBytes } from '../../leveldb/index.js'
 
 /**
  * Space that LevelDB may need besides the records: the logs of both memtables and their tables,
@@ -75,14 +76,14 @@ export class DiskSpace {
    */
   async checkSpace(
     bytes: number,
-    storedBytes: () => Promise<number>,
+    storedBytes: () => number,
     { isCache = false } = {},
   ): Promise<void> {
     const { capacityBytes } = this.#init
     const headroomOf = (totalBytes: number) =>
       isCache ? Math.min(HEADROOM_BYTES_MAX, HEADROOM_SHARE * totalBytes) : 0
     this.noteWrite()
-    const used = capacityBytes === 0 ? 0 : await storedBytes()
+    const used = capacityBytes === 0 ? 0 : storedBytes()
     if (capacityBytes > 0 && used + bytes > capacityBytes - headroomOf(capacityBytes)) {
       throw new DiskFullError(`the store is full: ${used} of ${capacityBytes} bytes are used`, {
         hint: 'raise store.capacity, or run: dps-node gc',
@@ -129,23 +130,20 @@ export class DiskSpace {
     this.#writtenAtMs = performance.now()
   }
 
-  /** Size of the files in these directories. The value may be two seconds old, or a minute if nothing is written. */
-  async usedBytes(directories: readonly string[]): Promise<number> {
+  /** The result of `measure`. It may be two seconds old, or a minute if nothing is written. */
+  async usedBytes(measure: () => Promise<number>): Promise<number> {
     const now = performance.now()
     const everyMs = now - this.#writtenAtMs > USED_IDLE_MS ? USED_IDLE_MS : USED_EVERY_MS
     if (this.#used === undefined || now - this.#used.atMs > everyMs) {
-      const sizes = directories.map((name) => directoryBytes(join(this.#init.path, name)))
-      const bytes = Promise.all(sizes).then((all) => all.reduce((sum, each) => sum + each, 0))
-      this.#used = { atMs: now, bytes }
+      this.#used = { atMs: now, bytes: measure() }
     }
     return this.#used.bytes
   }
 
-  /** Whether the databases in these directories can be opened again. Shrinks the ballast file if that is needed. */
-  async makeRoomToReopen(directories: readonly string[]): Promise<boolean> {
+  /** Whether the databases at these paths can be opened again. Shrinks the ballast file if that is needed. */
+  async makeRoomToReopen(paths: readonly string[]): Promise<boolean> {
     let bytes = OPENING_BYTES
-    for (const name of directories)
-      bytes += await directoryBytes(join(this.#init.path, name), '.log')
+    for (const path of paths) bytes += await fileBytes(path, (name) => name.endsWith('.log'))
     await this.makeRoom(bytes + TIGHT_BYTES)
     return (await this.freeBytes()) >= bytes
   }
@@ -242,17 +240,6 @@ export async function makeRoom(diskPath: string, neededBytes = BALLAST_BYTES): P
 function ballastShareOf(diskBytes: number): number {
   if (diskBytes < TINY_DISK_BYTES) return 0
   return diskBytes < SMALL_DISK_BYTES ? 0.5 : 1
-}
-
-async function directoryBytes(path: string, ending = ''): Promise<number> {
-  let bytes = 0
-  for (const name of await readdir(path).catch((): string[] => [])) {
-    if (!name.endsWith(ending)) continue
-    // A table may be deleted between readdir and stat.
-    const stats = await stat(join(path, name)).catch(() => undefined)
-    if (stats?.isFile()) bytes += stats.size
-  }
-  return bytes
 }
 
 function megabytes(bytes: number): string {

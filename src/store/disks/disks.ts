@@ -5,7 +5,7 @@
  * must have are completed from other nodes.
  */
 import { stat } from 'node:fs/promises'
-import { resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import {
   type AbortOptions,
   DiskFullError,
@@ -22,7 +22,9 @@ import type { Log, Metrics } from '../../observability/index.js'
 import type { SharedSequence } from '../chunks/chunk-log.js'
 import type { Damage } from '../chunks/chunk-store.js'
 import { LevelChunkStore } from '../chunks/level-chunk-store.js'
+import { isReadOnly } from '../chunks/read-only.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
+import type { Layout } from '../chunks/volumes.js'
 import type { DataDirPaths } from '../disk/data-dir.js'
 import {
   checkDiskFormat,
@@ -52,6 +54,7 @@ export interface DisksInit {
   capacityBytes: number
   reserveBytes: number
   repair: boolean
+  layout?: Partial<Layout> | undefined
   /** Bytes that go to one disk before another is chosen. @default 64 MiB */
   runBytes?: number
   /** A disk hangs if an operation takes this many milliseconds. @default 30_000 */
@@ -74,6 +77,8 @@ export interface DiskInfo extends DriveState {
 interface Opened extends JoinedDisk {
   id: string
   store: LevelChunkStore
+  /** The number of its damaged volumes that were reported as a loss. */
+  lostVolumes: number
   leave(): void
 }
 
@@ -174,7 +179,9 @@ export class Disks implements Part {
    */
   get areLossesReported(): boolean {
     return this.#disks.every(({ listed, opened }) =>
-      opened === undefined ? listed.isLost === true : opened.id === listed.id,
+      opened === undefined
+        ? listed.isLost === true
+        : opened.id === listed.id && !hasNewDamage(opened),
     )
   }
 
@@ -187,6 +194,18 @@ export class Disks implements Part {
     const isNamed = this.#disks.some(({ listed, stalls }) => isOwn(listed) && stalls.problem())
     const ofRoot = isNamed ? undefined : this.#rootStalls.problem()
     return ofRoot === undefined ? found : [ofRoot, ...found]
+  }
+
+  /** The volumes that are damaged. Their disks work, and their chunks are fetched from other nodes. */
+  damagedVolumes(): DpsError[] {
+    return this.#disks.flatMap(({ opened }) => opened?.store.damagedVolumes() ?? [])
+  }
+
+  /** The size of the files of all volumes on the disks that are open. */
+  async volumeBytes(): Promise<number> {
+    let bytes = 0
+    for (const { opened } of this.#disks) bytes += (await opened?.store.volumeBytes()) ?? 0
+    return bytes
   }
 
   /** True while a disk that is in use doesn't answer. Each call of the store or a database may then hang too. */
@@ -386,7 +405,7 @@ export class Disks implements Part {
   async #open(disk: Disk): Promise<void> {
     const { listed } = disk
     const { log, onDamage } = this.#components
-    const { reserveBytes, repair, capacityBytes } = this.#init
+    const { reserveBytes, repair, capacityBytes, layout } = this.#init
     const path = this.#list.pathOf(listed)
     try {
       if (!isOwn(listed) && (await readMarker(path))?.id !== listed.id) {
@@ -400,6 +419,8 @@ export class Disks implements Part {
           path,
           reserveBytes,
           repair,
+          layout,
+          ...(!isOwn(listed) && { scratch: join(this.#init.paths.root, `read-only-${listed.id}`) }),
           capacityBytes: isOwn(listed) ? capacityBytes : (listed.capacityBytes ?? 0),
           isOwn: isOwn(listed),
           sequence: this.#sequence,
@@ -410,7 +431,7 @@ export class Disks implements Part {
       // From now on, a disk with another id was emptied or replaced.
       listed.id ??= id
       const joined = { store, takesNew: true }
-      disk.opened = Object.assign(joined, { id, leave: this.chunks.add(joined) })
+      disk.opened = Object.assign(joined, { id, lostVolumes: 0, leave: this.chunks.add(joined) })
       disk.problem = undefined
     } catch (error) {
       disk.problem = toDpsError(error)
@@ -453,10 +474,12 @@ export class Disks implements Part {
   ): Promise<void> {
     const path = this.#list.pathOf(disk.listed)
     const isEmptied = found !== undefined && found.id !== id
-    // A single disk opens itself again, and so does a full one. Until then its chunks can be read.
+    // A single disk opens itself again, and so does a full or read-only one. Until then its chunks can be read.
     const hasOther = this.#disks.some((each) => each !== disk && !each.stalls.problem())
     const problem = hasOther ? store.problem() : undefined
-    const isBroken = problem !== undefined && problem.code !== 'RESOURCE_EXHAUSTED'
+    const isReadOnlyDisk = async () => found !== undefined && isReadOnly(path)
+    const isBroken =
+      problem !== undefined && problem.code !== 'RESOURCE_EXHAUSTED' && !(await isReadOnlyDisk())
     if (!isEmptied && !isBroken) return
     const what = isEmptied ? 'a disk was emptied or removed' : 'a disk fails'
     this.#components.log.error({ disk: path, err: problem }, what)
@@ -471,7 +494,7 @@ export class Disks implements Part {
     if (disk.stalls.problem() === undefined) await disk.closing
   }
 
-  /** Reports a disk that was emptied or stays away, once. */
+  /** Reports a disk that was emptied or stays away, and a damaged volume, once. */
   async #compare({ listed, opened, downSinceMs }: Disk): Promise<void> {
     if (opened === undefined) {
       if (listed.isLost || now() - downSinceMs < LOST_AFTER_MS) return
@@ -482,6 +505,12 @@ export class Disks implements Part {
       listed.id = opened.id
     } else if (listed.isLost) {
       delete listed.isLost
+    } else if (hasNewDamage(opened)) {
+      const damage = opened.store.damagedVolumes()
+      this.#components.log.error({ err: damage.at(-1) }, 'a volume is damaged')
+      await this.#onLost()
+      opened.lostVolumes = damage.length
+      return
     } else return
     await this.#save()
   }
@@ -492,6 +521,10 @@ export interface RetireProgress {
   movedBytes: number
   /** True in the last message: nothing is left on the disk. */
   isEmpty: boolean
+}
+
+function hasNewDamage({ store, lostVolumes }: Opened): boolean {
+  return store.damagedVolumes().length > lostVolumes
 }
 
 function deviceOf(path: string): Promise<number | undefined> {

@@ -27,6 +27,7 @@ import type {
   NewChunk,
   PartOfChunk,
   ReclaimOptions,
+  RecountOptions,
   StoredChunk,
   StoreStats,
 } from '../chunks/chunk-store.js'
@@ -376,6 +377,10 @@ export class JoinedChunkStore implements ChunkStore {
   async reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
     const all = await this.#onEach((store) => store.reclaim(options))
     return { reclaimedBytes: all.reduce((sum, each) => sum + each.reclaimedBytes, 0) }
+  }
+
+  async recount(options: RecountOptions): Promise<boolean> {
+    return (await this.#onEach((store) => store.recount(options))).includes(true)
   }
 
   /**

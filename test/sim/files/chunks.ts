@@ -132,6 +132,7 @@ export function chunksOf(disk: ChunkDisk, life: Life): ChunkStore {
       return store.collect(candidates, { ...options, isGarbage })
     },
     reclaim: async () => store.reclaim(),
+    recount: () => store.recount(),
     stats: async () => {
       if (disk.hang !== undefined) await check()
       const stats = await store.stats()

@@ -1,0 +1,160 @@
+/** Reads values from LevelDB's table files, without LevelDB. */
+import { close, open, read } from 'node:fs'
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { LRUCache } from 'lru-cache'
+import { DpsError } from '../base/index.js'
+import { readLevelLog } from './log-format.js'
+import { liveFiles, type TableKeys } from './scan.js'
+import { type BlockHandle, FOOTER_BYTES, findBlock, findValue, readFooter } from './table.js'
+
+/** LevelDB ends a block at this size. So a value of this size is the last one in its block. */
+const BLOCK_BYTES = 4096
+/**
+ * A block with up to 16 entries ends with a position and a count, 4 bytes each, after the last value. Blocks with more
+ * entries are rare beside large values, and get a wrong result here.
+ */
+const BLOCK_END_BYTES = 8
+/** The end of a table that is read first. With large values, it contains the whole index. */
+const TAIL_BYTES = 8192
+const OPEN_TABLES_MAX = 64
+
+// With callbacks, because file handles take twice as much processor time.
+const openFile = promisify(open)
+const closeFile = promisify(close)
+
+export interface TableFile {
+  path: string
+  sizeBytes: number
+}
+
+/**
+ * Lists the tables of a database by their numbers.
+ *
+ * @throws DATA_LOSS if CURRENT or MANIFEST is missing or damaged, and other errors of the file system
+ */
+export async function readManifest(path: string): Promise<Map<number, TableKeys>> {
+  const damage = (what: string) => new DpsError('DATA_LOSS', `${path} is damaged: ${what}`)
+  const bytesOf = (name: string) =>
+    readFile(join(path, name)).catch((error: NodeJS.ErrnoException) => {
+      throw error.code === 'ENOENT' ? damage(`its file ${name} is missing`) : error
+    })
+  const name = (await bytesOf('CURRENT')).toString().trim()
+  if (!/^MANIFEST-\d+$/.test(name)) throw damage('its file CURRENT names no MANIFEST')
+  const { records, damagedAt } = readLevelLog(await bytesOf(name))
+  if (damagedAt !== undefined || records.length === 0) throw damage(`${name} can't be read`)
+  return liveFiles(records).tables
+}
+
+/** One table. Its methods throw the errors of the file system, and RangeError if it is damaged or compressed. */
+class Table {
+  readonly #file: number
+  readonly #sizeBytes: number
+  #index: Buffer = Buffer.alloc(0)
+
+  private constructor(file: number, sizeBytes: number) {
+    this.#file = file
+    this.#sizeBytes = sizeBytes
+  }
+
+  static async open({ path, sizeBytes }: TableFile): Promise<Table> {
+    const table = new Table(await openFile(path, 'r'), sizeBytes)
+    try {
+      const offset = Math.max(0, sizeBytes - TAIL_BYTES)
+      const tail = await table.#read({ offset, size: sizeBytes - offset })
+      const { index } = readFooter(tail.subarray(-FOOTER_BYTES))
+      const at = index.offset - offset
+      table.#index = at >= 0 ? tail.subarray(at, at + index.size) : await table.#read(index)
+      return table
+    } catch (error) {
+      await table.close()
+      throw error
+    }
+  }
+
+  /** Checks no checksum. */
+  async read(key: Uint8Array): Promise<Uint8Array | undefined> {
+    const block = findBlock(this.#index, key)
+    if (block === undefined) return undefined
+    // The byte after a block says how it is compressed.
+    const bytes = await this.#read({ offset: block.offset, size: block.size + 1 })
+    if (bytes[block.size] !== 0) throw new RangeError('the block is compressed')
+    return findValue(bytes.subarray(0, -1), key)
+  }
+
+  /** Doesn't even check that the table has the key. Undefined for values below 4 KiB. */
+  async readPart(
+    key: Uint8Array,
+    { valueBytes, offset, length }: { valueBytes: number; offset: number; length: number },
+  ): Promise<Uint8Array | undefined> {
+    const block = valueBytes < BLOCK_BYTES ? undefined : findBlock(this.#index, key)
+    if (block === undefined) return undefined
+    const valueAt = block.offset + block.size - BLOCK_END_BYTES - valueBytes
+    return this.#read({ offset: valueAt + offset, size: length })
+  }
+
+  close(): Promise<void> {
+    return closeFile(this.#file)
+  }
+
+  #read({ offset, size }: BlockHandle): Promise<Buffer> {
+    return new Promise((resolve, reject) => {
+      if (offset < 0 || offset + size > this.#sizeBytes) throw new RangeError('no such block')
+      const buffer = Buffer.allocUnsafeSlow(size)
+      read(this.#file, buffer, 0, size, offset, (error, bytesRead) => {
+        if (error || bytesRead < size) reject(error ?? new RangeError('the file is too short'))
+        else resolve(buffer)
+      })
+    })
+  }
+}
+
+interface Shared {
+  table: Promise<Table>
+  /** The readers, and the cache. The last one closes the file. */
+  users: number
+}
+
+/** Keeps the 64 tables open that were read last. */
+export class OpenTables {
+  readonly #closing = new Set<Promise<void>>()
+  readonly #tables = new LRUCache<string, Shared>({
+    max: OPEN_TABLES_MAX,
+    dispose: (shared) => this.#leave(shared),
+  })
+
+  /** Opens a table, and keeps it open at least until `work` has ended. */
+  async use<T>(file: TableFile, work: (table: Table) => Promise<T>): Promise<T> {
+    let shared = this.#tables.get(file.path)
+    if (shared === undefined) {
+      shared = { table: Table.open(file), users: 1 }
+      this.#tables.set(file.path, shared)
+    }
+    shared.users++
+    try {
+      return await work(await shared.table)
+    } catch (error) {
+      // The failure may pass, so the next reader opens it again.
+      if (this.#tables.peek(file.path) === shared) this.#tables.delete(file.path)
+      throw error
+    } finally {
+      this.#leave(shared)
+    }
+  }
+
+  /** Closes the tables. Those that are being read are closed afterwards. Later reads open them again. */
+  async close(): Promise<void> {
+    this.#tables.clear()
+    await Promise.all(this.#closing)
+  }
+
+  #leave(shared: Shared): void {
+    if (--shared.users > 0) return
+    const closing = shared.table
+      .then((table) => table.close())
+      .catch(() => {})
+      .finally(() => this.#closing.delete(closing))
+    this.#closing.add(closing)
+  }
+}

@@ -1,0 +1,28 @@
+/** Measures the files of a database. */
+import { readdir, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { LevelDb } from './database.js'
+
+const FIRST_KEY = Uint8Array.of(0)
+const LAST_KEY = new Uint8Array(64).fill(0xff)
+
+/** The bytes of a database on its disk. While it is open, this doesn't look at each table, because LevelDB knows their sizes. */
+export async function levelBytes(db: LevelDb | undefined, path: string): Promise<number> {
+  const tables = await db?.approximateSize(FIRST_KEY, LAST_KEY).catch(() => undefined)
+  if (tables === undefined) return fileBytes(path)
+  return tables + (await fileBytes(path, (name) => !name.endsWith('.ldb')))
+}
+
+/** The bytes of the files in a folder, without those of folders in it. 0 if the folder can't be read. */
+export async function fileBytes(
+  path: string,
+  counts: (name: string) => boolean = () => true,
+): Promise<number> {
+  let bytes = 0
+  for (const name of (await readdir(path).catch((): string[] => [])).filter(counts)) {
+    // A file may be deleted meanwhile.
+    const stats = await stat(join(path, name)).catch(() => undefined)
+    if (stats?.isFile()) bytes += stats.size
+  }
+  return bytes
+}

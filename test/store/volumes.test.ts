@@ -1,0 +1,249 @@
+/** A disk whose chunks are in many volumes. */
+import { cp, readdir, rm, stat, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Level } from 'level'
+import { expect, test, vi } from 'vitest'
+import { ChunkIndex } from '../../src/store/chunks/chunk-index.js'
+import { encodeCounts, regionKey, TOTALS_KEY } from '../../src/store/chunks/keys.js'
+import type { LevelChunkStore, LevelChunkStoreInit, NewChunk } from '../../src/store/index.js'
+import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
+import { openDisks } from './disks-support.js'
+import { lastVolume, openStore, volumesOf, withLevel } from './level-support.js'
+
+const MIB = 2 ** 20
+const LAYOUT = { volumeBytes: MIB, tableBytes: 2 ** 17 }
+const NO_PAUSE = { pace: async () => {} }
+
+async function open(path: string, init: Partial<LevelChunkStoreInit> = {}) {
+  const store = await openStore(path, { layout: LAYOUT, ...init })
+  cleanUp(() => store.stop())
+  return store
+}
+
+/** A stopped disk with five volumes, and chunks of many sizes. Some compress well. */
+async function filledDisk(path = tempDir()) {
+  const sizes = [0, 9, 700, 4090, 4096, 20_000, 140_000]
+  const chunks = Array.from({ length: 200 }, (_, i) => {
+    if (i % 10 === 9) return newChunk(Buffer.alloc(5000, `text ${i}`))
+    return randomChunk(sizes[i % sizes.length]! + i)
+  })
+  const store = await open(path)
+  await Promise.all(chunks.map((chunk) => store.put([chunk])))
+  await store.stop()
+  expect(volumesOf(path)).toHaveLength(5)
+  return { path, chunks }
+}
+
+/** The chunks that can't be read, or have other bytes. */
+async function unreadable(store: LevelChunkStore, chunks: readonly NewChunk[]) {
+  const got = await Promise.all(
+    chunks.map(({ digest }) => store.get(digest).catch(() => undefined)),
+  )
+  return chunks.filter(({ bytes }, i) => !got[i] || Buffer.compare(got[i].bytes, bytes) !== 0)
+}
+
+/** Names, sizes and times of all files in these folders. */
+async function filesOf(folders: readonly string[]): Promise<string[]> {
+  const files: string[] = []
+  for (const folder of folders) {
+    for (const name of await readdir(folder)) {
+      const { size, mtimeMs } = await stat(join(folder, name))
+      files.push(`${size} ${folder} ${name} ${mtimeMs}`)
+    }
+  }
+  return files
+}
+
+const free = (store: LevelChunkStore, chunks: readonly NewChunk[]) =>
+  store.collect(each(chunks.map(({ digest }) => digest)), { isGarbage: () => true })
+
+test('volumes: a start, reads and new chunks write nothing to the earlier ones', async () => {
+  const { path, chunks } = await filledDisk()
+  const earlier = volumesOf(path).slice(0, -1)
+  const before = await filesOf(earlier)
+  const store = await open(path)
+  expect(await unreadable(store, chunks)).toEqual([])
+  await store.put([randomChunk()])
+  await store.stats()
+  await store.reclaim()
+  await store.stop()
+  expect(await filesOf(earlier)).toEqual(before)
+})
+
+test('volumes: their size may change between two starts', async () => {
+  const { path, chunks } = await filledDisk()
+  for (const volumeBytes of [8 * MIB, 100_000, 3 * MIB]) {
+    const store = await open(path, { layout: { ...LAYOUT, volumeBytes } })
+    for (let i = 0; i < 10; i++) await store.put([chunks[chunks.push(randomChunk(90_000)) - 1]!])
+    expect(await unreadable(store, chunks)).toEqual([])
+    await store.stop()
+  }
+  await rm(join(path, 'index'), { recursive: true })
+  expect(await unreadable(await open(path), chunks)).toEqual([])
+})
+
+test('volumes: the used bytes are those of the files', async () => {
+  const { path } = await filledDisk()
+  const store = await open(path)
+  const sizes = (await filesOf(volumesOf(path))).map((line) => Number.parseInt(line, 10))
+  expect(await store.volumeBytes()).toBe(sizes.reduce((sum, each) => sum + each))
+})
+
+test('volumes: those without a live record are deleted, while reads go on', async () => {
+  const { path, chunks } = await filledDisk()
+  const store = await open(path)
+  const kept = chunks.filter((_, i) => i % 50 < 7)
+  await free(
+    store,
+    chunks.filter((chunk) => !kept.includes(chunk)),
+  )
+  const old = volumesOf(path)
+  let isDone = false
+  const reclaimed = store.reclaim().finally(() => {
+    isDone = true
+  })
+  while (!isDone) expect(await unreadable(store, kept)).toEqual([])
+  expect((await reclaimed).reclaimedBytes).toBeGreaterThan(3 * MIB)
+  expect(volumesOf(path).filter((volume) => old.includes(volume))).toEqual([])
+  expect(await unreadable(store, kept)).toEqual([])
+  expect(await all(store.damaged())).toEqual([])
+  expect(await store.recount(NO_PAUSE), 'the counts are right').toBe(false)
+})
+
+test('volumes: one with a quarantined record stays', async () => {
+  const { path, chunks } = await filledDisk()
+  const store = await open(path)
+  const [first, ...others] = chunks.slice(1)
+  await store.quarantine(first!.digest, 'a test')
+  await free(store, others)
+  await store.reclaim({ erase: [0] })
+  expect(await store.volumeBytes()).toBeLessThan(100_000)
+  expect(await unreadable(store, [first!, chunks[0]!])).toEqual([])
+})
+
+for (const [which, at] of [
+  ['an earlier', 1],
+  ['the last', -1],
+] as const) {
+  for (const [what, hurt] of [
+    ['without CURRENT', (volume: string) => rm(join(volume, 'CURRENT'))],
+    [
+      'with a wrong CURRENT',
+      (volume: string) => writeFile(join(volume, 'CURRENT'), 'MANIFEST-0\n'),
+    ],
+  ] as const) {
+    test(`volumes: ${which} one ${what} costs only its own chunks, until it is repaired`, async () => {
+      const { path, chunks } = await filledDisk()
+      const volume = volumesOf(path).at(at)!
+      await hurt(volume)
+      const tables = async () =>
+        (await filesOf([volume])).filter((line) => /\.(ldb|log) /.test(line))
+      const before = await tables()
+      let store = await open(path)
+      const lost = await unreadable(store, chunks)
+      expect(lost.length).toBeGreaterThan(5)
+      expect(lost.length).toBeLessThan(60)
+      await expect(store.get(lost[0]!.digest)).rejects.toMatchObject({
+        code: 'DATA_LOSS',
+        hint: expect.stringContaining('verify --repair'),
+      })
+      await store.stop()
+
+      // The damage is remembered, and also a new index doesn't make the volume look empty.
+      store = await open(path)
+      expect(store.damagedVolumes()).toMatchObject([{ message: expect.stringContaining(volume) }])
+      expect(await store.has([lost[0]!.digest])).toEqual([false])
+      expect(await store.put([lost[0]!])).toEqual([{ stored: true }])
+      await store.stop()
+      await rm(join(path, 'index'), { recursive: true })
+      store = await open(path)
+      await store.reclaim({ erase: [0] })
+      expect(await unreadable(store, chunks)).toEqual(lost.slice(1))
+      await store.stop()
+      expect(await tables()).toEqual(before)
+
+      store = await open(path, { repair: true })
+      expect(store.damagedVolumes()).toEqual([])
+      expect(await unreadable(store, chunks)).toEqual([])
+    })
+  }
+}
+
+test('volumes: a damaged one is reported as a loss, so that its chunks are fetched', async () => {
+  const root = tempDir()
+  const { path } = await filledDisk(join(root, 'disk'))
+  await rm(join(lastVolume(path), 'CURRENT'))
+  const disks = await openDisks(root, undefined, { checkMs: 10 })
+  expect([disks.problems(), disks.damagedVolumes().length]).toEqual([[], 1])
+  expect(disks.areLossesReported).toBe(false)
+  const onLost = vi.fn(async () => {})
+  disks.watch(onLost)
+  await eventually('the loss is reported', () => disks.areLossesReported)
+  expect(onLost).toHaveBeenCalledTimes(1)
+})
+
+test('volumes: a copy of one that was still written is read, with its log file', async () => {
+  const path = tempDir()
+  const [volume, early] = [join(path, 'chunks', '0'.repeat(16)), tempDir()]
+  const chunks = [randomChunk(100), randomChunk(MIB), randomChunk(100)]
+  const layout = { ...LAYOUT, tableBytes: 4 * MIB }
+  const store = await open(path, { layout })
+  await store.put(chunks.slice(0, 2))
+  await cp(volume, early, { recursive: true })
+  await store.put(chunks.slice(2))
+  await store.stop()
+  await rm(volume, { recursive: true })
+  await cp(early, volume, { recursive: true })
+  expect(await unreadable(await open(path), chunks)).toEqual([])
+})
+
+test('counts: a start after a crash, the statistics and a reclaim read no other entries', async () => {
+  const [path, crashed] = [tempDir(), tempDir()]
+  const first = await open(path)
+  const chunks = Array.from({ length: 5000 }, (_, i) => newChunk(Buffer.from(`chunk ${i}`)))
+  await first.put(chunks)
+  await free(first, chunks.slice(0, 1))
+  await cp(path, crashed, { recursive: true })
+  const rows: unknown[] = []
+  const { iterator } = Level.prototype
+  const spy = vi.spyOn(Level.prototype, 'iterator')
+  cleanUp(() => spy.mockRestore())
+  spy.mockImplementation(function (this: Level, options) {
+    rows.push(iterator.call(this, options).all())
+    return iterator.call(this, options)
+  })
+  const find = vi.spyOn(ChunkIndex.prototype, 'find')
+  cleanUp(() => find.mockRestore())
+  const store = await open(crashed)
+  expect(await store.stats()).toMatchObject({ chunks: 4999 })
+  await all(store.damaged())
+  await store.reclaim()
+  expect((await Promise.all(rows)).flat(), 'only the last key of the log').toHaveLength(1)
+  expect(find).not.toHaveBeenCalled()
+})
+
+test('counts: wrong ones delete nothing, and a recount corrects them', async () => {
+  const { path, chunks } = await filledDisk()
+  const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes.length, 0)
+  await withLevel(join(path, 'index'), async (db) => {
+    await db.put(TOTALS_KEY, encodeCounts(1, 1))
+    for (const grade of [undefined, 0]) await db.put(regionKey(0, grade), encodeCounts(0, 9 * MIB))
+  })
+  const store = await open(path)
+  const old = volumesOf(path)
+  await store.reclaim()
+  expect(volumesOf(path)).not.toContain(old[0])
+  expect(await unreadable(store, chunks)).toEqual([])
+  const added = randomChunk(77)
+  const pace = vi.fn(async () => {})
+  pace.mockImplementationOnce(() =>
+    store
+      .put([added])
+      .then(() => all(store.list()))
+      .then(() => {}),
+  )
+  expect(await store.recount({ pace })).toBe(true)
+  expect(await store.stats()).toMatchObject({ chunks: 201, bytes: bytes + 77 })
+  expect(await store.recount(NO_PAUSE)).toBe(false)
+})
