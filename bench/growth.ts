@@ -90,6 +90,13 @@ const TINY_CHUNKS = {
   'SMALL_FILE_BYTES=32*1024': 'SMALL_FILE_BYTES=512',
 }
 
+/** LevelDB's smallest write buffer. A larger write would make a larger table. */
+const TINY_TABLES = {
+  'tableBytes=memoryFor("chunkWrites")': 'tableBytes=65536',
+  'GROUP_BYTES_MAX=1024*1024': 'GROUP_BYTES_MAX=16384',
+  'WRITES_IN_FLIGHT_MAX=2': 'WRITES_IN_FLIGHT_MAX=1',
+}
+
 /** Files that are deleted in turn are equal, so that each part of the log loses half of its bytes. */
 function chunksOf(file: number): number {
   if (IS_REAL) return FILE_CHUNKS
@@ -240,7 +247,7 @@ export async function run(): Promise<void> {
   const volumeBytes = Math.floor((CHUNKS * CHUNK_BYTES) / STEP / VOLUMES)
   const scaled = programWith({
     'volumeBytes=VOLUME_BYTES': `volumeBytes=${volumeBytes}`,
-    ...(!IS_REAL && { ...TINY_CHUNKS, 'tableBytes=memoryFor("chunkWrites")': 'tableBytes=65536' }),
+    ...(!IS_REAL && { ...TINY_CHUNKS, ...TINY_TABLES }),
   })
   await fill(small, bin)
   note(`filled in ${Math.ceil((await timedMs(() => fill(large, scaled))) / 1000)} s`)
