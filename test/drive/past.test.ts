@@ -15,7 +15,7 @@ import { Readable } from 'node:stream'
 import { describe, expect, test } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'
 import { type CliOptions, jsonLines, cli as runCli } from '../cli/support.js'
-import { lastVolume } from '../store/level-support.js'
+import { volumesOf } from '../store/level-support.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { type LocalPeer, startPeer, startPeers } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
@@ -568,10 +568,11 @@ test("a purged file leaves the store's files, and get of a sealed state says so"
   await put('/dir/secret', secret)
   await put('/dir/other', 'stays')
   const height = await seal()
-  const chunks = lastVolume(join(dataDir, 'disk'))
   // A file that vanishes meanwhile may have a successor that is not listed.
   const hasSecret = async () =>
-    readdirSync(chunks).some((name) => readFileSync(join(chunks, name)).includes(secret))
+    volumesOf(join(dataDir, 'disk')).some((volume) =>
+      readdirSync(volume).some((name) => readFileSync(join(volume, name)).includes(secret)),
+    )
   expect(await hasSecret()).toBe(true)
   await ok('purge /dir/secret --force')
   await eventually('the bytes are gone', async () => !(await hasSecret().catch(() => true)))

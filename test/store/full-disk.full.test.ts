@@ -198,6 +198,8 @@ test.runIf(mountable)(
     await first.chunks.put(chunks)
     await first.add(tempDir(), OWNER)
     await first.stop()
+    // So the earlier volumes must be opened, too.
+    await rm(join(path, 'index'), { recursive: true })
     execFileSync('mount', ['-o', 'remount,ro', path])
     const disks = await openDisks(root, 10_000, options)
     disks.watch(() => Promise.reject(new Error('nothing is lost')))

@@ -6,11 +6,13 @@ import { STATE_KEY } from '../../src/store/chunks/keys.js'
 import { LevelChunkStore } from '../../src/store/index.js'
 import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
-import { lastVolume, openStore, withLevel } from './level-support.js'
+import { lastVolume, openStore, volumesOf, withLevel } from './level-support.js'
 
-async function diskBytes(path: string): Promise<number> {
+async function diskBytes(disk: string): Promise<number> {
   let bytes = 0
-  for (const name of await readdir(path)) bytes += (await stat(join(path, name))).size
+  for (const volume of volumesOf(disk)) {
+    for (const name of await readdir(volume)) bytes += (await stat(join(volume, name))).size
+  }
   return bytes
 }
 
@@ -141,11 +143,11 @@ test('level store: freed space is returned to the disk', async () => {
   const chunks = Array.from({ length: 240 }, () => randomChunk(512 * 1024))
   for (const chunk of chunks) await store.put([chunk])
   await store.barrier()
-  const before = await diskBytes(lastVolume(path))
+  const before = await diskBytes(path)
   const dead = chunks.filter((_, i) => i % 5 !== 0)
   await store.collect(each(dead.map(({ digest }) => digest)), { isGarbage: () => true })
   const { reclaimedBytes } = await store.reclaim()
-  const after = await diskBytes(lastVolume(path))
+  const after = await diskBytes(path)
   expect(before).toBeGreaterThan(120 * 1024 ** 2)
   // The remaining fifth, and at most as much again in a log that is not a table yet.
   expect(after).toBeLessThan(60 * 1024 ** 2)
@@ -277,7 +279,7 @@ test('level store: the next start completes an interrupted reclaim', async () =>
   })
   const again = await openStore(crashed)
   await again.stop() // waits for the work in the background
-  expect(await diskBytes(lastVolume(crashed))).toBeLessThan(40 * 1024 ** 2)
+  expect(await diskBytes(crashed)).toBeLessThan(40 * 1024 ** 2)
   const last = await openStore(crashed)
   cleanUp(() => last.stop())
   for (const { digest } of chunks.slice(150)) expect(await last.get(digest)).toBeDefined()

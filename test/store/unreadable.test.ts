@@ -8,7 +8,7 @@ import { type NewChunk, openMeta, References } from '../../src/store/index.js'
 import { all, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
-import { damageOnDisk, lastVolume, openStore, withLevel } from './level-support.js'
+import { damageOnDisk, openStore, volumesOf, withLevel } from './level-support.js'
 
 /** Chunks of this size are always read by `ChunkLog.read`. */
 const SIZE_BYTES = 20_000
@@ -44,7 +44,8 @@ async function world() {
 }
 
 async function bytesInLog(path: string): Promise<number> {
-  return Buffer.concat(await withLevel(lastVolume(path), (db) => db.values().all())).length
+  const read = (volume: string) => withLevel(volume, (db) => db.values().all())
+  return Buffer.concat((await Promise.all(volumesOf(path).map(read))).flat()).length
 }
 
 test('a chunk that could not be read outlasts a collection, and returns with its disk', async () => {

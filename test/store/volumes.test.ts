@@ -1,14 +1,15 @@
 /** A disk whose chunks are in many volumes. */
-import { cp, readdir, rm, stat, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { appendFile, cp, readdir, rename, rm, stat, truncate, writeFile } from 'node:fs/promises'
+import { basename, join } from 'node:path'
 import { Level } from 'level'
 import { expect, test, vi } from 'vitest'
 import { ChunkIndex } from '../../src/store/chunks/chunk-index.js'
+import { ChunkLog } from '../../src/store/chunks/chunk-log.js'
 import { encodeCounts, regionKey, TOTALS_KEY } from '../../src/store/chunks/keys.js'
 import type { LevelChunkStore, LevelChunkStoreInit, NewChunk } from '../../src/store/index.js'
 import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
-import { openDisks } from './disks-support.js'
+import { OWNER, openDisks } from './disks-support.js'
 import { lastVolume, openStore, volumesOf, withLevel } from './level-support.js'
 
 const MIB = 2 ** 20
@@ -159,6 +160,7 @@ for (const [which, at] of [
       await rm(join(path, 'index'), { recursive: true })
       store = await open(path)
       await store.reclaim({ erase: [0] })
+      await expect(store.reclaim({ erase: [Number(basename(volume))] })).rejects.toThrow('may stay')
       expect(await unreadable(store, chunks)).toEqual(lost.slice(1))
       await store.stop()
       expect(await tables()).toEqual(before)
@@ -169,6 +171,82 @@ for (const [which, at] of [
     })
   }
 }
+
+/** Changes the last byte of one table, so that LevelDB refuses it. @param at its place among those of the volume */
+async function spoilTable(volume: string, at: number): Promise<() => Promise<void>> {
+  const name = (await readdir(volume))
+    .filter((each) => each.endsWith('.ldb'))
+    .sort()
+    .at(at)!
+  const [table, saved] = [join(volume, name), join(tempDir(), name)]
+  await cp(table, saved)
+  await truncate(table, (await stat(table)).size - 1)
+  await appendFile(table, 'x')
+  return () => cp(saved, table)
+}
+
+test('volumes: a table that LevelDB skips in a long listing is not taken for garbage', async () => {
+  const path = tempDir()
+  let store = await open(path)
+  const chunks = Array.from({ length: 6000 }, () => randomChunk(200))
+  for (let at = 0; at < chunks.length; at += 100) await store.put(chunks.slice(at, at + 100))
+  await store.stop()
+  const restore = await spoilTable(volumesOf(path)[0]!, 1)
+  store = await open(path)
+  const [crashed, { clear }] = [tempDir(), ChunkLog.prototype]
+  const spy = vi.spyOn(ChunkLog.prototype, 'clear')
+  cleanUp(() => spy.mockRestore())
+  spy.mockImplementationOnce(async function (this: ChunkLog, ...args) {
+    await cp(join(path, 'index'), crashed, { recursive: true })
+    return clear.apply(this, args)
+  })
+  await expect(store.reclaim({ erase: [1] })).rejects.toThrow('may stay')
+  await store.stop()
+  // As after a crash while the range was cleared, and then the damage passes.
+  await rm(join(path, 'index'), { recursive: true })
+  await rename(crashed, join(path, 'index'))
+  await restore()
+  await (await open(path)).stop()
+  expect(await unreadable(await open(path), chunks)).toEqual([])
+})
+
+test('volumes: a bad table costs only its chunks, and no start', async () => {
+  const { path, chunks } = await filledDisk()
+  await (await open(path)).stop()
+  await spoilTable(lastVolume(path), -1)
+  const table = (await readdir(volumesOf(path)[1]!)).find((name) => name.endsWith('.ldb'))!
+  await truncate(join(volumesOf(path)[1]!, table), 10)
+  const store = await open(path)
+  expect((await unreadable(store, chunks)).length).toBeLessThan(20)
+  expect(store.damagedVolumes()).toHaveLength(1)
+  await store.put([randomChunk()])
+})
+
+test('volumes: a missing one is noticed, and a disk that is away has no damage', async () => {
+  const { path, chunks } = await filledDisk()
+  const [volume, aside] = [volumesOf(path)[1]!, join(tempDir(), 'aside')]
+  await rename(volume, aside)
+  let store = await open(path)
+  expect(store.damagedVolumes()).toMatchObject([{ message: `${volume} is missing` }])
+  expect(await store.has(chunks.map(({ digest }) => digest))).toContain(false)
+  await store.stop()
+  await rename(aside, volume)
+  store = await open(path)
+  await rename(path, aside)
+  await expect(store.get(chunks[1]!.digest)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  await rename(aside, path)
+  expect([await unreadable(store, chunks), store.damagedVolumes()]).toEqual([[], []])
+})
+
+test('volumes: a disk with a damaged one is not erased, even if its index lacks those chunks', async () => {
+  const root = tempDir()
+  const { path } = await filledDisk(join(root, 'disk'))
+  await rm(join(volumesOf(path)[1]!, 'CURRENT'))
+  await rm(join(path, 'index'), { recursive: true })
+  const disks = await openDisks(root)
+  await disks.add(tempDir(), OWNER)
+  await expect(all(disks.retire(path))).rejects.toThrow('was not erased')
+})
 
 test('volumes: a damaged one is reported as a loss, so that its chunks are fetched', async () => {
   const root = tempDir()
@@ -219,7 +297,7 @@ test('counts: a start after a crash, the statistics and a reclaim read no other 
   expect(await store.stats()).toMatchObject({ chunks: 4999 })
   await all(store.damaged())
   await store.reclaim()
-  expect((await Promise.all(rows)).flat(), 'only the last key of the log').toHaveLength(1)
+  expect((await Promise.all(rows)).flat(), 'only the last key of the log').toHaveLength(2)
   expect(find).not.toHaveBeenCalled()
 })
 

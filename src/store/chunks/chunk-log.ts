@@ -20,7 +20,7 @@ import {
   sequenceOfKey,
 } from './keys.js'
 import type { Volume } from './volume.js'
-import { type Layout, VOLUME_BYTES, Volumes } from './volumes.js'
+import { type Layout, type OpenOptions, VOLUME_BYTES, Volumes } from './volumes.js'
 
 /**
  * Memory that one record costs in the memtable beside its bytes. Estimated high; see
@@ -127,11 +127,9 @@ export class ChunkLog {
     return this.#failure
   }
 
-  async open(): Promise<void> {
-    await this.volumes.open()
+  async open(options?: OpenOptions): Promise<void> {
+    const last = await this.volumes.open(options)
     const { first } = this.volumes.last
-    const range = { lt: AFTER_ALL_CHUNKS, reverse: true, limit: 1, fillCache: false }
-    const [last] = await this.#db.keys(range).all()
     this.#lastWritten = last === undefined ? first : sequenceOfKey(last)
     this.skipTo(this.#lastWritten + (last === undefined ? 0 : lengthOfKey(last)))
   }

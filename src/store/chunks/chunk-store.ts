@@ -158,7 +158,11 @@ export interface ChunkStore {
     options: ChunkCollectOptions,
   ): Promise<{ chunks: number; bytes: number }>
 
-  /** Gives the space of freed chunks back to the disk. */
+  /**
+   * Gives the space of freed chunks back to the disk.
+   *
+   * @throws DATA_LOSS at the end, if a record that should be erased may be in a damaged volume
+   */
   reclaim(options?: ReclaimOptions): Promise<{ reclaimedBytes: number }>
 
   /** Reads counters, so it costs the same at any size. */

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import { mkdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DpsError, OWN_STAMP, parseStamp } from '../../base/index.js'
+import { type AbortOptions, DpsError, OWN_STAMP, parseStamp } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { checkDiskFormat } from '../disk/disk-list.js'
 import { BALLAST_BYTES, type DiskSpace } from '../disk/disk-space.js'
@@ -53,6 +53,8 @@ export class Databases {
   #marker: string | undefined
   #reopening: Promise<void> | undefined
   #lastAttemptMs = Number.NEGATIVE_INFINITY
+  /** Part of each checkpoint until it is cleared. */
+  #clearingRange: SequenceRange | undefined
   #clearing: Promise<void> = Promise.resolve()
 
   constructor(components: DatabasesComponents, init: DatabasesInit) {
@@ -103,9 +105,9 @@ export class Databases {
     this.#opened = true
   }
 
-  /** Opening LevelDB writes, so the index and the last volume are opened in a copy with links to their tables. */
+  /** Opening LevelDB writes, so the databases are opened in a copy with links to their tables. */
   async #openCopy(scratch: string): Promise<void> {
-    await linkDisk(this.#path, scratch, { linksVolumes: true })
+    await linkDisk(this.#path, scratch)
     this.#copy = scratch
     this.#renew()
     await this.#openBoth(0)
@@ -215,8 +217,8 @@ export class Databases {
 
   async #openBoth(nextSequence: number): Promise<void> {
     try {
-      await this.#log.open()
       const state = await this.#openIndex()
+      await this.#log.open({ notes: state?.volumes, clearing: state?.clearing })
       const used = Math.max(nextSequence, state?.nextSequence ?? 0)
       this.#log.nextSequence = Math.max(this.#log.nextSequence, used)
       await this.#recover(state)
@@ -257,10 +259,11 @@ export class Databases {
    */
   async #recover(state: IndexState | undefined): Promise<void> {
     this.#checkpoint = state?.checkpoint ?? 0
-    const { clearing } = state ?? {}
+    const clearing = state?.clearing
+    this.#clearingRange = clearing
     let found = await this.#recoverVolumes(state)
     if (!state?.clean) found += await this.#indexRecords({ from: this.#checkpoint })
-    const part = { ...this.#state(this.nextSequence), ...(clearing && { clearing }) }
+    const part = this.#state(this.nextSequence)
     if (found > 0) {
       this.#components.log.info({ records: found }, 'added records to the index again')
       await this.#index.checkpoint(part)
@@ -278,12 +281,11 @@ export class Databases {
    */
   async #recoverVolumes(state: IndexState | undefined): Promise<number> {
     const { volumes } = this.#log
-    if (state !== undefined) await volumes.recall(state.volumes)
     if (this.#init.repair) await volumes.check()
     const damaged = [...new Set([...(state?.volumes.damaged ?? []), ...volumes.notes.damaged])]
     // Saved first, so that they are indexed also if the process ends after the repair.
     if (this.#init.repair && state !== undefined) {
-      await this.#index.save({ ...state, volumes: { sizes: [], damaged } })
+      await this.#index.save({ ...state, volumes: { ...volumes.notes, damaged } })
     }
     let found = 0
     for (const { volume, ...range } of volumes.within({ from: 0, to: this.nextSequence })) {
@@ -309,7 +311,8 @@ export class Databases {
 
   #state(checkpoint: number) {
     const { nextSequence } = this
-    return { checkpoint, nextSequence, clean: false, volumes: this.#log.volumes.notes }
+    const [volumes, clearing] = [this.#log.volumes.notes, this.#clearingRange]
+    return { checkpoint, nextSequence, clean: false, volumes, ...(clearing && { clearing }) }
   }
 
   /**
@@ -320,6 +323,7 @@ export class Databases {
     const log = this.#log
     this.#clearing = (async () => {
       await log.clear(range)
+      if (this.#clearingRange === range) this.#clearingRange = undefined
       await this.#index.save(this.#state(this.#checkpoint))
     })().catch((error) => {
       this.#components.log.warn({ err: error }, 'could not finish an interrupted reclaim')
@@ -327,9 +331,18 @@ export class Databases {
   }
 
   /** Saves that every record below `checkpoint` is durable in the log and in the index. */
-  async checkpoint(checkpoint: number, clearing?: SequenceRange): Promise<void> {
+  async checkpoint(checkpoint: number): Promise<void> {
     this.#checkpoint = checkpoint
-    await this.#index.checkpoint({ ...this.#state(checkpoint), ...(clearing && { clearing }) })
+    await this.#index.checkpoint(this.#state(checkpoint))
+  }
+
+  /** Deletes a range without live records, after a {@link checkpoint}. If that is interrupted, the next start finishes it. */
+  async clear(range: SequenceRange, checkpoint: number, options: AbortOptions): Promise<void> {
+    await this.#clearing
+    this.#clearingRange = range
+    await this.checkpoint(checkpoint)
+    await this.#log.clear(range, options)
+    this.#clearingRange = undefined
   }
 
   async close({ checkpoint }: { checkpoint: number }): Promise<void> {

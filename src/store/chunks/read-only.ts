@@ -1,7 +1,7 @@
 /** Opens a disk that can't be written, or must not be. */
 import { constants } from 'node:fs'
-import { access, mkdir, symlink } from 'node:fs/promises'
-import { join, resolve } from 'node:path'
+import { access, mkdir } from 'node:fs/promises'
+import { join } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import { linkedCopy } from '../../leveldb/index.js'
 import { Volume } from './volume.js'
@@ -22,23 +22,12 @@ export function isReadOnly(path: string): Promise<boolean> {
   )
 }
 
-/**
- * Copies the databases of a disk to a new folder, with links in place of their tables.
- *
- * @param options.linksVolumes links the earlier volumes whole. That is faster, but doesn't protect them from writes
- */
-export async function linkDisk(
-  path: string,
-  copy: string,
-  { linksVolumes = false } = {},
-): Promise<void> {
-  const [from, to] = [resolve(path, 'chunks'), join(copy, 'chunks')]
+/** Copies the databases of a disk to a new folder, with links in place of their tables. */
+export async function linkDisk(path: string, copy: string): Promise<void> {
+  const [from, to] = [join(path, 'chunks'), join(copy, 'chunks')]
   await mkdir(to, { recursive: true, mode: 0o700 })
-  const volumes = await Volume.list(from)
-  for (const first of volumes) {
-    const paths = [Volume.pathOf(from, first), Volume.pathOf(to, first)] as const
-    if (linksVolumes && first !== volumes.at(-1)) await symlink(...paths, 'junction')
-    else await linkedCopy(...paths)
+  for (const first of await Volume.list(from)) {
+    await linkedCopy(Volume.pathOf(from, first), Volume.pathOf(to, first))
   }
   // A missing index is built again from the chunks.
   await linkedCopy(join(path, 'index'), join(copy, 'index')).catch(() => {})

@@ -5,13 +5,13 @@
  * The counts of the regions say where to look. Whether a record is live is asked of the index, for each one.
  * Quarantined records stay where they are, because a later read may succeed.
  */
-import type { AbortOptions } from '../../base/index.js'
+import { type AbortOptions, DpsError } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import type { IndexMove } from './chunk-index.js'
-import type { NewRecord } from './chunk-log.js'
+import type { ChunkLog, NewRecord } from './chunk-log.js'
 import type { ReclaimOptions } from './chunk-store.js'
 import type { Databases } from './databases.js'
-import { type Location, recordBytes, recordOfKey, type SequenceRange } from './keys.js'
+import { recordBytes, recordOfKey, type SequenceRange } from './keys.js'
 import type { Damaged, RecordReader } from './record-reader.js'
 import { GRADE, REGION_BYTES, regionOf } from './regions.js'
 
@@ -54,7 +54,16 @@ export async function reclaim(
     if (range.liveBytes > 0 && (await components.freeBytes()) < neededBytes) break
     reclaimedBytes += await clearRange(components, range, options)
   }
-  return { reclaimedBytes }
+  const { volumes } = components.databases.log
+  const holder = erase.map((sequence) => volumes.of(sequence)).find((volume) => volume?.damage)
+  if (holder === undefined) return { reclaimedBytes }
+  throw new DpsError(
+    'DATA_LOSS',
+    `bytes that should be erased may stay in ${holder.path}, which is damaged`,
+    {
+      hint: 'stop the node, then run: dps-node verify --repair',
+    },
+  )
 }
 
 interface SparseRange extends SequenceRange {
@@ -69,6 +78,7 @@ async function sparseRanges(
 ): Promise<SparseRange[]> {
   const sparse = await index.nominated(isAlmostFull ? GRADE.holey : GRADE.sparse)
   for (const { sequence } of index.quarantinedRecords()) sparse.delete(regionOf(sequence))
+  for (const region of sparse.keys()) if (isDamaged(log, region)) sparse.delete(region)
   const uses = await index.uses([...erased])
   for (const [i, region] of [...erased].entries()) sparse.set(region, uses[i]!)
   const open = regionOf(log.nextSequence)
@@ -102,26 +112,31 @@ async function clearRange(
   const { databases, indexedBelow } = components
   const { log, index } = databases
   const movedBytes = await copyLive(components, { from, to }, options)
+  const damaged = log.volumes.damagedWithin({ from, to })
+  const quarantined = index
+    .quarantinedRecords()
+    .map(({ sequence, sizeBytes }) => ({ from: sequence, to: sequence + recordBytes(sizeBytes) }))
   // The order matters, and each step is durable before the next: copies, index entries, deletion.
-  for (const gap of gapsBetween(index.quarantinedRecords(), { from, to })) {
-    await databases.checkpoint(indexedBelow(), gap)
-    await log.clear(gap, options)
+  for (const gap of gapsBetween([...damaged, ...quarantined], { from, to })) {
+    await databases.clear(gap, indexedBelow(), options)
   }
-  const deadBytes = await index.cleared(regions)
+  const deadBytes = await index.cleared(regions.filter((region) => !isDamaged(log, region)))
   await databases.checkpoint(indexedBelow())
   return Math.max(0, deadBytes - movedBytes)
 }
 
-/** The parts of a range without these records, which are in ascending order. */
-function* gapsBetween(
-  records: readonly Location[],
-  range: SequenceRange,
-): Generator<SequenceRange> {
+function isDamaged(log: ChunkLog, region: number): boolean {
+  const from = region * REGION_BYTES
+  return log.volumes.damagedWithin({ from, to: from + REGION_BYTES }).length > 0
+}
+
+/** The parts of a range that are outside of all of `kept`. */
+function* gapsBetween(kept: SequenceRange[], range: SequenceRange): Generator<SequenceRange> {
   let { from } = range
-  for (const { sequence, sizeBytes } of records) {
-    if (sequence < range.from || sequence >= range.to) continue
-    if (from < sequence) yield { from, to: sequence }
-    from = sequence + recordBytes(sizeBytes)
+  for (const each of kept.sort((a, b) => a.from - b.from)) {
+    if (each.from >= range.to) break
+    if (from < each.from) yield { from, to: each.from }
+    from = Math.max(from, each.to)
   }
   if (from < range.to) yield { from, to: range.to }
 }

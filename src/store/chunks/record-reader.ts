@@ -107,11 +107,10 @@ export class RecordReader {
       if (crc32(bytes) !== at.dataCrc) return { at, reason: 'its checksum is wrong' }
       return { at, bytes }
     } catch (error) {
-      const code = levelCode(error)
-      const isLoss = error instanceof DpsError && error.code === 'DATA_LOSS'
-      if (isLoss) return { at, reason: `its table cannot be read: ${error.message}` }
-      if (code !== 'LEVEL_CORRUPTION' && code !== 'LEVEL_IO_ERROR') throw error
-      return { at, reason: `its table cannot be read: ${levelMessage(error)}` }
+      const code = error instanceof DpsError ? error.code : levelCode(error)
+      if (!['DATA_LOSS', 'LEVEL_CORRUPTION', 'LEVEL_IO_ERROR'].includes(code ?? '')) throw error
+      const why = error instanceof DpsError ? error.message : levelMessage(error)
+      return { at, reason: `its table cannot be read: ${why}` }
     }
   }
 }

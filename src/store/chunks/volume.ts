@@ -1,6 +1,7 @@
 /** One LevelDB database with a range of the chunk log. It can be read whether it is open or not. */
+import { existsSync } from 'node:fs'
 import { readdir, rename, rm } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
 import {
   fileBytes,
@@ -85,7 +86,9 @@ export class Volume {
         createIfMissing,
       })
     await this.#switch(async () => {
-      const db = await openLevel(make, this.path).catch((error) => this.fail(error))
+      const db = await openLevel(make, this.path).catch((error) => {
+        throw this.noteFailure(error)
+      })
       const reads = sharedReads(async (keys) => db.getMany(keys, { fillCache: false }))
       this.#opened = { db, reads }
       this.closedBytes = undefined
@@ -123,14 +126,20 @@ export class Volume {
     })
   }
 
-  /** Throws an error of LevelDB as `levelError` does, and notes it if the volume is damaged. */
-  fail(error: unknown): never {
-    const failure = levelError(error, this.path)
+  /** Converts an error as `levelError` does, and notes it if the volume is damaged. */
+  noteFailure(error: unknown): DpsError {
+    const failure = this.#unlessAway(levelError(error, this.path))
     if (failure.code === 'DATA_LOSS') this.damage ??= failure
-    throw failure
+    return failure
   }
 
-  /** @throws LevelDB's own errors while it is open, and otherwise DATA_LOSS for all that can't be read */
+  /** On a disk that isn't mounted, a missing file is no damage. */
+  #unlessAway(cause: DpsError): DpsError {
+    if (existsSync(dirname(this.path))) return cause
+    return new DpsError('UNAVAILABLE', `the disk of ${this.path} is missing`, { cause })
+  }
+
+  /** @throws LevelDB's own errors while it is open, and otherwise DATA_LOSS for all that can't be read on a disk that is there */
   async read(key: Uint8Array, sizeBytes: number): Promise<Uint8Array | undefined> {
     for (;;) {
       while (this.#switching !== undefined) await this.#switching
@@ -147,8 +156,8 @@ export class Volume {
         if (value !== undefined || switches === this.#switches) return value
       } catch (cause) {
         if (switches !== this.#switches) continue
-        if (cause instanceof DpsError) this.fail(cause)
-        throw new DpsError('DATA_LOSS', toDpsError(cause).message, { cause })
+        if (cause instanceof DpsError) throw this.noteFailure(cause)
+        throw this.#unlessAway(new DpsError('DATA_LOSS', toDpsError(cause).message, { cause }))
       }
     }
   }

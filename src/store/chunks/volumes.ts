@@ -3,10 +3,11 @@
  * appends. The others stay closed, and are read from their tables. To list or delete its records, one of them at a time
  * is opened. See docs/decisions/0125-volumes.md.
  */
+import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { DpsError, SerialQueue, syncFolder } from '../../base/index.js'
 import { type LevelDb, OpenTables, repairLevel } from '../../leveldb/index.js'
-import { CHUNK_KEY_BYTES, type SequenceRange, sequenceKey } from './keys.js'
+import { AFTER_ALL_CHUNKS, CHUNK_KEY_BYTES, type SequenceRange, sequenceKey } from './keys.js'
 import { Volume } from './volume.js'
 
 /** The range of sequences of one volume. It then has about 1,400 tables. */
@@ -22,12 +23,19 @@ export interface Layout {
   tableBytes: number
 }
 
-/** What a start would otherwise have to find out by looking into each volume. */
+/** What a start could only find out by looking into each volume, or not at all. */
 export interface VolumeNotes {
-  /** Pairs of the first sequence of a closed volume and the bytes of its files. */
+  /** For each volume, its first sequence and the bytes of its files. 0 bytes: not known. */
   sizes: [number, number][]
   /** The first sequences of the damaged ones. */
   damaged: number[]
+}
+
+export interface OpenOptions {
+  /** From the last checkpoint. A volume that is noted and absent counts as damaged. */
+  notes?: VolumeNotes | undefined
+  /** The range that was being cleared then. Its volumes may be absent. */
+  clearing?: SequenceRange | undefined
 }
 
 export class Volumes {
@@ -64,23 +72,54 @@ export class Volumes {
 
   get notes(): VolumeNotes {
     return {
-      sizes: this.#all.flatMap(({ first, closedBytes }): [number, number][] =>
-        closedBytes === undefined ? [] : [[first, closedBytes]],
-      ),
+      sizes: this.#all.map(({ first, closedBytes = 0 }) => [first, closedBytes]),
       damaged: this.damaged.map(({ first }) => first),
     }
   }
 
-  /** Opens the last volume. If it is damaged, a new one begins after all sequences that it may have. */
-  async open(): Promise<void> {
+  /**
+   * Opens the last volume. If it is damaged, a new one begins after all sequences that it may have.
+   *
+   * @returns the last key, if the last volume has one
+   */
+  async open({ notes, clearing }: OpenOptions = {}): Promise<Uint8Array | undefined> {
     await mkdir(this.#path, { recursive: true })
     await Volume.sweep(this.#path)
-    this.#all = (await Volume.list(this.#path)).map((first) => this.#volumeAt(first))
-    if (this.#all.length === 0) return this.#create(0)
-    await this.last.open({ ...this.#layout, createIfMissing: true }).catch((error) => {
-      if (this.last.damage === undefined) throw error
-      return this.#create(this.last.first + VOLUME_BYTES)
-    })
+    const present = new Set(await Volume.list(this.#path))
+    const sizes = new Map(notes?.sizes)
+    const firsts = [...new Set([...present, ...sizes.keys()])].sort((a, b) => a - b)
+    this.#all = firsts.map((first) => this.#volumeAt(first))
+    const cleared = clearing === undefined ? [] : this.within(clearing).map(({ volume }) => volume)
+    this.#all = this.#all.filter((each) => present.has(each.first) || !cleared.includes(each))
+    for (const volume of this.#all) {
+      if (present.has(volume.first)) volume.closedBytes = sizes.get(volume.first) || undefined
+      else volume.damage = new DpsError('DATA_LOSS', `${volume.path} is missing`)
+    }
+    const last = this.#all.at(-1)
+    const key = last && (await this.#openLast(last))
+    if (last === undefined) await this.#create(0)
+    else if (last.damage !== undefined) await this.#create(last.first + VOLUME_BYTES)
+    for (const volume of this.#all) {
+      if (notes?.damaged.includes(volume.first)) await this.#check(volume)
+    }
+    return key
+  }
+
+  async #openLast(volume: Volume): Promise<Uint8Array | undefined> {
+    if (volume.damage !== undefined) return undefined
+    try {
+      await volume.open({ ...this.#layout, createIfMissing: true })
+      const range = { lt: AFTER_ALL_CHUNKS, reverse: true, limit: 1, fillCache: false }
+      const [key] = await volume.db.keys(range).all()
+      // See `keys`.
+      await volume.db.keys({ gte: key ?? sequenceKey(0), fillCache: false }).all()
+      return key
+    } catch (error) {
+      const failure = volume.noteFailure(error)
+      if (volume.damage === undefined) throw failure
+      await volume.close()
+      return undefined
+    }
   }
 
   async close(): Promise<void> {
@@ -146,7 +185,9 @@ export class Volumes {
     if (volume.isOpen || volume.damage !== undefined) return volume.read(key, sizeBytes)
     const direct = volume.read(key, sizeBytes)
     const found = await direct.catch(() => undefined)
-    return found ?? this.use(volume, (db) => db.get(key)).catch(() => direct)
+    if (found !== undefined || volume.damage !== undefined) return direct
+    // If a full disk keeps it from opening, nothing is known about the record.
+    return (await this.#unlessDamaged(volume, (db) => db.get(key).catch(() => undefined))) ?? direct
   }
 
   /** Runs `work` with the open database of a volume. Resolves with undefined if the volume was deleted. */
@@ -155,11 +196,12 @@ export class Volumes {
       if (!this.#all.includes(volume)) return undefined
       if (volume !== this.last) await this.#openEarlier(volume)
       try {
-        return await work(volume.db).catch((error) => volume.fail(error))
+        return await work(volume.db)
       } catch (error) {
+        const failure = volume.noteFailure(error)
         // After a failed write, LevelDB may confirm further ones and lose them.
         await this.#closeEarlier()
-        throw error
+        throw failure
       } finally {
         this.#closeSoon()
       }
@@ -185,6 +227,11 @@ export class Volumes {
     this.#closeTimer = setTimeout(close, CLOSE_AFTER_MS).unref()
   }
 
+  /** The parts of a range that are in damaged volumes. */
+  damagedWithin(range: SequenceRange): SequenceRange[] {
+    return this.within(range).filter(({ volume }) => volume.damage !== undefined)
+  }
+
   /** The volumes that have sequences of a range, each with its own part of the range. */
   within({ from, to }: SequenceRange): (SequenceRange & { volume: Volume })[] {
     return this.#all
@@ -198,9 +245,15 @@ export class Volumes {
 
   /** Lists the keys of the records in a range of a volume, without markers. Ends early if the volume is damaged. */
   async *keys(volume: Volume, { from, to }: SequenceRange): AsyncGenerator<Uint8Array[]> {
-    const page = { lt: sequenceKey(to), limit: KEYS_AT_ONCE, fillCache: false }
     let start: { gte: Uint8Array } | { gt: Uint8Array } = { gte: sequenceKey(from) }
-    const next = (db: LevelDb): Promise<Uint8Array[]> => db.keys({ ...page, ...start }).all()
+    const next = async (db: LevelDb): Promise<Uint8Array[]> => {
+      const page = { ...start, fillCache: false }
+      const keys = await db.keys({ ...page, lt: sequenceKey(to), limit: KEYS_AT_ONCE }).all()
+      if (keys.length < KEYS_AT_ONCE) return keys
+      // An iterator skips tables that it can't read. classic-level 3.0.0 reports that only at the end of the range, and
+      // not at a limit.
+      return db.keys({ ...page, lte: keys.at(-1)! }).all()
+    }
     while (volume.damage === undefined) {
       const keys = await this.#unlessDamaged(volume, next)
       if (keys === undefined) return
@@ -229,22 +282,13 @@ export class Volumes {
     return true
   }
 
-  /** Takes the sizes from notes, and looks whether the volumes that were damaged still are. */
-  async recall({ sizes, damaged }: VolumeNotes): Promise<void> {
-    const bytes = new Map(sizes)
-    for (const volume of this.#all) {
-      if (!volume.isOpen) volume.closedBytes = bytes.get(volume.first)
-      if (damaged.includes(volume.first)) await this.#check(volume)
-    }
-  }
-
   /** Opens each volume, to find those that are damaged. */
   async check(): Promise<void> {
     for (const volume of this.#all) await this.#check(volume)
   }
 
   async #check(volume: Volume): Promise<void> {
-    await this.#unlessDamaged(volume, async () => {})
+    if (volume.damage === undefined) await this.#unlessDamaged(volume, async () => {})
   }
 
   #unlessDamaged<T>(volume: Volume, work: (db: LevelDb) => Promise<T>): Promise<T | undefined> {
@@ -254,10 +298,14 @@ export class Volumes {
     })
   }
 
-  /** Rebuilds a damaged volume from its tables. What can't be read is moved to its folder `lost/`. */
+  /** Rebuilds a damaged volume from its tables. What can't be read is moved to its folder `lost/`. A missing one is given up. */
   repair(volume: Volume): Promise<void> {
     return this.#using.run(async () => {
       await volume.close()
+      if (!existsSync(volume.path)) {
+        this.#all = this.#all.filter((each) => each !== volume)
+        return
+      }
       await repairLevel(volume.path)
       await volume.forgetTables()
       volume.damage = undefined

@@ -22,7 +22,7 @@ import type { Log, Metrics } from '../../observability/index.js'
 import type { SharedSequence } from '../chunks/chunk-log.js'
 import type { Damage } from '../chunks/chunk-store.js'
 import { LevelChunkStore } from '../chunks/level-chunk-store.js'
-import { isReadOnly } from '../chunks/read-only.js'
+import { isReadOnly, ReadOnlyError } from '../chunks/read-only.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
 import type { Layout } from '../chunks/volumes.js'
 import type { DataDirPaths } from '../disk/data-dir.js'
@@ -319,6 +319,12 @@ export class Disks implements Part {
           yield { path, movedBytes, isEmpty: false }
         }
       }
+      // The index may lack its chunks.
+      const [damage] = opened.store.damagedVolumes()
+      if (damage !== undefined) {
+        const what = `${path} was not erased: ${damage.message}`
+        throw new DpsError('FAILED_PRECONDITION', what, { hint: damage.hint! })
+      }
       await this.#changing.run(async () => {
         await this.#remove(disk)
         await opened.store.stop()
@@ -477,7 +483,8 @@ export class Disks implements Part {
     // A single disk opens itself again, and so does a full or read-only one. Until then its chunks can be read.
     const hasOther = this.#disks.some((each) => each !== disk && !each.stalls.problem())
     const problem = hasOther ? store.problem() : undefined
-    const isReadOnlyDisk = async () => found !== undefined && isReadOnly(path)
+    const isReadOnlyDisk = async () =>
+      problem instanceof ReadOnlyError || (found !== undefined && isReadOnly(path))
     const isBroken =
       problem !== undefined && problem.code !== 'RESOURCE_EXHAUSTED' && !(await isReadOnlyDisk())
     if (!isEmptied && !isBroken) return
