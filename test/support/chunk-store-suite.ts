@@ -177,6 +177,23 @@ export function chunkStoreSuite(name: string, open: () => Promise<StoreUnderTest
       expect(rest.map(({ digest }) => digestHex(digest))).toEqual(wanted.slice(10).map(digestHex))
     })
 
+    scenario('listStored has the chunks of a range of sequences', async ({ store }) => {
+      const chunks = Array.from({ length: 5 }, () => randomChunk(100))
+      for (const chunk of chunks) await store.put([chunk])
+      const infos = await store.info(chunks.map(({ digest }) => digest))
+      await store.quarantine(chunks[2]!.digest, 'a test')
+      const listed = async (from: number, to: number) =>
+        (await all(store.listStored({ from, to })))
+          .sort((a, b) => a.sequence - b.sequence)
+          .map(({ digest }) => digestHex(digest))
+      const hexOf = (at: number) => digestHex(chunks[at]!.digest)
+      expect(await listed(infos[1]!.sequence, infos[4]!.sequence)).toEqual([1, 3].map(hexOf))
+      const end = store.nextSequence
+      await store.put([chunks[2]!])
+      expect(await listed(0, end)).toEqual([0, 1, 3, 4].map(hexOf))
+      expect(await listed(end, store.nextSequence)).toEqual([hexOf(2)])
+    })
+
     scenario('a chunk above 4 MiB is refused', async ({ store }) => {
       await expect(store.put([randomChunk(4 * 1024 ** 2 + 1)])).rejects.toMatchObject({
         code: 'INVALID_ARGUMENT',

@@ -137,6 +137,11 @@ export class MemoryChunkStore implements ChunkStore {
     }
   }
 
+  async *listStored({ from, to }: { from: number; to: number }): AsyncGenerator<ChunkInfo> {
+    const keys = [...this.#chunks].filter(([, { sequence }]) => sequence >= from && sequence < to)
+    yield* keys.map(([key]) => this.#info(digestOfKey(key))!)
+  }
+
   async *damaged(): AsyncGenerator<Damage> {
     yield* [...this.#damaged.values()]
   }

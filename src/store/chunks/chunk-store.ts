@@ -143,6 +143,12 @@ export interface ChunkStore {
   /** Lists the index in digest order, starting after the digest `after`. */
   list(options?: AbortOptions & { after?: Digest }): AsyncIterable<ChunkInfo>
 
+  /**
+   * Lists the chunks whose sequence is at least `from` and below `to`, in any order. Includes all that were put before
+   * the call. A chunk that is on two disks may come twice.
+   */
+  listStored(options: AbortOptions & { from: number; to: number }): AsyncIterable<ChunkInfo>
+
   /** Lists chunks that were found damaged and have not been stored again since. */
   damaged(options?: AbortOptions): AsyncIterable<Damage>
 

@@ -43,7 +43,7 @@ import {
 } from './chunk-store.js'
 import { Databases } from './databases.js'
 import { GroupBarrier } from './group-barrier.js'
-import type { Location } from './keys.js'
+import { type Location, recordOfKey } from './keys.js'
 import { LostChunks } from './lost-chunks.js'
 import { OwnWrites } from './own-writes.js'
 import { QuickReads } from './quick-reads.js'
@@ -438,6 +438,19 @@ export class LevelChunkStore implements ChunkStore, Part {
     await this.#settle(options)
     for await (const entries of this.#databases.index.list(options)) {
       for (const entry of entries) yield infoOf(entry)
+    }
+  }
+
+  async *listStored(
+    options: AbortOptions & { from: number; to: number },
+  ): AsyncGenerator<ChunkInfo> {
+    await this.#settle(options)
+    const { log, index } = this.#databases
+    for await (const keys of log.keysFrom(options.from, options.to)) {
+      options.signal?.throwIfAborted()
+      const entries = keys.flatMap((key) => recordOfKey(key) ?? [])
+      const found = await index.find(entries.map(({ digest }) => digest))
+      yield* entries.filter(({ at }, i) => found[i]?.sequence === at.sequence).map(infoOf)
     }
   }
 

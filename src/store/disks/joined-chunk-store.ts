@@ -321,6 +321,20 @@ export class JoinedChunkStore implements ChunkStore {
     }
   }
 
+  async *listStored(
+    options: AbortOptions & { from: number; to: number },
+  ): AsyncGenerator<ChunkInfo> {
+    const only = this.#only
+    if (only !== undefined) return yield* only.listStored(options)
+    for (const { store } of this.#members) {
+      try {
+        yield* store.listStored(options)
+      } catch (error) {
+        if (!isOfDisk(error)) throw error
+      }
+    }
+  }
+
   async *damaged(options: AbortOptions = {}): AsyncGenerator<Damage> {
     const only = this.#only
     for (const { store } of this.#members) {

@@ -117,6 +117,10 @@ export function chunksOf(disk: ChunkDisk, life: Life): ChunkStore {
         yield info
       }
     },
+    listStored: async function* (options) {
+      await check()
+      yield* store.listStored(options)
+    },
     damaged: async function* () {
       await check()
       yield* store.damaged()
