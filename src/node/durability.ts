@@ -114,11 +114,13 @@ export function durabilityPlane(
       nowMs: clock.now(),
       graceMs: settings.cluster.repairAfterMs,
     })
+  const overview = new ExtentOverview({ metadata, log, ...systemTime })
   const lastCopies: LastCopies = new LastCopies(
     {
       metadata,
       members,
       cache,
+      overview,
       isComplete: async (fileId, options) => {
         if ((await missingOf(cidOfBytes(fileId), store, options)) !== undefined) return false
         await store.barrier(options)
@@ -145,7 +147,7 @@ export function durabilityPlane(
         const own = reports.of(peerId)
         return own !== undefined && isNearlyFull(own)
       },
-      onFreed: async () => discovery?.forgetMissing(),
+      onFreed: async (cids) => discovery?.forgetFreed(cids),
     },
     { intervalMs: settings.gc.intervalMs, cacheBytesMax: settings.store.cacheMaxBytes },
   )
@@ -177,8 +179,23 @@ export function durabilityPlane(
     checkPurged: (cid, options) => purged.check(cid, options),
   })
   const table = tableOf(environment, 'durability')
-  const scrubber = new Scrubber({ store, verifier, table, log, ...systemTime }, settings.scrub)
-  const overview = new ExtentOverview({ metadata, log, ...systemTime })
+  const scrubber = new Scrubber(
+    {
+      store,
+      verifier,
+      table,
+      log,
+      ...systemTime,
+      findGarbage: (digests) => references.unreferenced.check(digests),
+      recount: async (options) => {
+        await references.recountKeptRoots(options)
+        await cache.check(options)
+        await space.meter.forgetPast()
+        await collector.exclusive(() => references.unreferenced.recount(options))
+      },
+    },
+    settings.scrub,
+  )
   const worker = copiesWorker({ metadata, overview, members, log, ...systemTime })
   const copies = new CopiesService({
     metadata,

@@ -14,7 +14,7 @@ import { PAGES_DIRECTORY, type SpaceUse, type View } from '../metadata/index.js'
 import { type DataDirPaths, isAlmostFull, type Lease, TIGHT_BYTES } from '../store/index.js'
 import { isEnded } from '../write/index.js'
 import type { DataPlane } from './data.js'
-import type { Environment } from './environment.js'
+import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
 import type { Storage } from './storage.js'
 
@@ -51,6 +51,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       hasEnded,
       cache: data.cache,
       lastCopies,
+      table: tableOf(environment, 'durability'),
       folders,
       changes,
     },

@@ -20,7 +20,9 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
     },
   )
   const store = disks.chunks
-  const references = new References({ meta, store, clock, log }, { serves: isOnline })
+  // A disk that is only full can still be read.
+  const hasAllDisks = () => disks.problems().every(({ code }) => code === 'RESOURCE_EXHAUSTED')
+  const references = new References({ meta, store, hasAllDisks, clock, log }, { serves: isOnline })
   const hashes = new HashPool()
   const known = new KnownFiles({ meta, store })
   const hashing: Part = { serviceId: 'hashes', stop: async () => hashes.close() }

@@ -2,6 +2,7 @@
 import { DiskFullError } from '../base/index.js'
 import type { Notice } from '../ingest/index.js'
 import type { ChunkStore } from '../store/index.js'
+import type { ContentSession } from './network.js'
 
 type Store = Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
 
@@ -15,6 +16,18 @@ export const NOT_CACHED: Notice = {
 /** Throws every error except that of a full disk. */
 export function unlessFull(error: unknown): void {
   if (!(error instanceof DiskFullError)) throw error
+}
+
+/** Returns a session that calls `note` before it fetches a block. */
+export function notingFetches(session: ContentSession, note: () => void): ContentSession {
+  return {
+    fetch: (ref, into, options) => {
+      note()
+      return session.fetch(ref, into, options)
+    },
+    peers: () => session.peers(),
+    close: () => session.close(),
+  }
 }
 
 /** A chunk store that skips writes once its disk was full. */

@@ -12,7 +12,7 @@ import {
 } from '../content/index.js'
 import { requestIdsOf } from '../observability/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
-import { CacheWrites, NOT_CACHED, unlessFull } from './cache-writes.js'
+import { CacheWrites, NOT_CACHED, notingFetches, unlessFull } from './cache-writes.js'
 import { FetchRun, type FetchRunComponents, getIfIntact } from './fetch-run.js'
 import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
 import { longerPinNotice } from './pin-notice.js'
@@ -73,15 +73,17 @@ export class Fetcher {
         const isOptional = options.pin === undefined
         const cache = isOptional ? new CacheWrites(this.#components.store) : undefined
         const store = cache ?? this.#components.store
-        if (isOptional) noteCached?.(options.root ?? cid)
+        const note = () => isOptional && noteCached?.(options.root ?? cid)
+        note()
         const init = { ttlMs: LEASE_TTL_MS, purpose: 'get', subject, isOptional }
         const lease = await references.openLease(init)
-        const session = network.openSession(options.root ?? cid, {
+        const opened = network.openSession(options.root ?? cid, {
           timeoutMs: options.timeoutMs || FETCH_TIMEOUT_MS,
           ...(options.from !== undefined && { from: options.from }),
           ...(options.membersOnly !== undefined && { membersOnly: options.membersOnly }),
           ...requestIdsOf(options),
         })
+        const session = notingFetches(opened, note)
         try {
           const run = new FetchRun(
             (cid, abort) => this.loadBlock(cid, session, lease, { ...abort, cache }),

@@ -5,6 +5,8 @@
  * Callers don't notice whether chunks come from this disk, from a holder or from erasure coded slices.
  * Non-goals: the protocol between peers (exchange), finding peers (network), paths (drive).
  */
+
+export { notingFetches } from './cache-writes.js'
 export { type ChunkPlace, chunkPlaces } from './chunk-places.js'
 export { composeStoreOf } from './compose-store.js'
 export { describe } from './describe.js'

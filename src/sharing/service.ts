@@ -46,6 +46,7 @@ import {
   HandleMemory,
   type HandleMemoryInit,
   type NewDirectoryEntry,
+  notingFetches,
   type PinInfo,
   type StatResult,
 } from '../read/index.js'
@@ -440,16 +441,7 @@ export class FilesService {
       ...requestIdsOf(options),
       ...(membersOnly !== undefined && { membersOnly }),
     })
-    let isNoted = false
-    return {
-      fetch: (ref, into, abort) => {
-        if (!isNoted) noteCached?.(root ?? cid)
-        isNoted = true
-        return session.fetch(ref, into, abort)
-      },
-      peers: () => session.peers(),
-      close: () => session.close(),
-    }
+    return notingFetches(session, () => noteCached?.(root ?? cid))
   }
 
   async #withSession<T>(

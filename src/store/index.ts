@@ -22,9 +22,14 @@ export { makeRoom, TIGHT_BYTES } from './disk/disk-space.js'
 export { writeFileDurably } from './disk/write-file.js'
 export { Disks, type RetireProgress } from './disks/disks.js'
 export type { Lease } from './lease.js'
-export { garbage } from './references/garbage.js'
 export { type MetaDb, openMeta } from './references/meta.js'
 export { References } from './references/references.js'
 export type { KeptRoot, Pin } from './references/roots.js'
 export type { Sweep } from './references/sweep.js'
 export type { Uncollected } from './references/uncollected.js'
+export {
+  addChunk,
+  type ChunkTotals,
+  type GroupOf,
+  type UnreferencedChunk,
+} from './references/unreferenced.js'

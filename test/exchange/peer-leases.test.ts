@@ -1,8 +1,9 @@
 /** Chunks that peers store here during their transactions, with real references and their garbage. */
 import { expect, test, vi } from 'vitest'
 import { PeerLeases } from '../../src/exchange/index.js'
-import { garbage, openMeta, References } from '../../src/store/index.js'
-import { all, newChunk } from '../support/chunk-store-suite.js'
+import { openMeta, References } from '../../src/store/index.js'
+import { newChunk } from '../support/chunk-store-suite.js'
+import { garbageOf } from '../support/garbage.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
@@ -57,12 +58,7 @@ async function world() {
     },
     async garbage(): Promise<number> {
       await world.references.expire()
-      const sweep = world.references.sweep()
-      try {
-        return (await all(garbage(store, world.references, sweep))).length
-      } finally {
-        sweep.end()
-      }
+      return (await garbageOf(store, world.references)).length
     },
   }
   cleanUp(() => world.close())

@@ -22,9 +22,10 @@ async function world() {
   const table = memoryTable()
   const repairs: object[] = []
   const verifier = {
-    async *verify(options: object): AsyncGenerator<VerifyEvent> {
+    async *verify(): AsyncGenerator<VerifyEvent> {},
+    async repairDamaged(options: object) {
       repairs.push(options)
-      yield { type: 'summary', checked: 0, damaged: 1, repaired: 1 }
+      return { checked: 0, damaged: 1, repaired: 1 }
     },
   }
   const scrubber = () =>
@@ -90,6 +91,6 @@ test('scrub: damaged chunks are counted, and repaired at once', async () => {
   await one.start()
   await until(29.9)
   expect(one.status().damaged).toBe(20)
-  expect(repairs[0]).toMatchObject({ quick: true, repair: true })
+  expect(repairs).not.toEqual([])
   await one.stop()
 })

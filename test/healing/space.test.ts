@@ -4,25 +4,20 @@ import { DiskFullError, type Table } from '../../src/base/index.js'
 import { cidOf, parseCid } from '../../src/content/index.js'
 import { CachedContents, Collector, SpaceMeter } from '../../src/healing/index.js'
 import { pastVersions } from '../../src/metadata/index.js'
+import { openMeta } from '../../src/store/index.js'
 import { randomChunk } from '../support/chunk-store-suite.js'
 import { randomBytes } from '../support/data.js'
 import { collect, pieces } from '../support/files.js'
 import { ManualTime } from '../support/manual-time.js'
 import { NamespaceWorld, SELF } from '../support/namespace.js'
-import { cleanUp, eventually } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
 const CHUNK = 64 * 1024
 
-function memoryTable(): Table {
-  const rows = new Map<string, Uint8Array>()
-  return {
-    get: async (key: string) => rows.get(key),
-    put: async (key: string, value: Uint8Array) => void rows.set(key, value),
-    del: async (key: string) => void rows.delete(key),
-    iterator: async function* () {
-      yield* [...rows]
-    },
-  } as unknown as Table
+async function newTable(): Promise<Table> {
+  const meta = await openMeta(tempDir())
+  cleanUp(() => meta.close())
+  return meta
 }
 
 async function setUp(last: readonly { digest: Uint8Array }[] = []) {
@@ -34,7 +29,7 @@ async function setUp(last: readonly { digest: Uint8Array }[] = []) {
   const { references, namespace, collector, placementSync } = process
   const time = new ManualTime()
   const clock = { ...time.clock, now: () => state.timeMs }
-  const cache = new CachedContents({ metadata, store, references, table: memoryTable() })
+  const cache = new CachedContents({ metadata, store, references, clock, table: await newTable() })
   await cache.start()
   const shared = { metadata, store, references, collector, cache, clock }
   const folders = async () => ({
@@ -45,8 +40,15 @@ async function setUp(last: readonly { digest: Uint8Array }[] = []) {
   })
   const isLast = (chunk: { digest: Uint8Array }) =>
     last.some(({ digest }) => Buffer.compare(digest, chunk.digest) === 0)
-  const lastCopies = { find: async () => isLast }
-  const ofMeter = { ...shared, folders, lastCopies, hasEnded: () => false, changes: () => 0 }
+  const lastCopies = { find: async () => ({ id: '1', chunks: async () => isLast }) }
+  const ofMeter = {
+    ...shared,
+    folders,
+    lastCopies,
+    table: await newTable(),
+    hasEnded: () => false,
+    changes: () => 0,
+  }
   const meter = new SpaceMeter(ofMeter, { peerId: SELF })
   const put = async (path: string, bytes: Uint8Array) => {
     const events = namespace.putStream(pieces(bytes, CHUNK), path, { chunkSizeBytes: CHUNK })
@@ -137,6 +139,25 @@ test('space: new files are no garbage when a full disk keeps them from being cou
   expect(await chunksUsed()).toEqual({ filesBytes: 5, versionsBytes: 3, garbageBytes: 1 })
 })
 
+test('space: a large past is read again only after a large change, also after a restart', async () => {
+  const { namespace, references, placementSync, ofMeter, put } = await setUp()
+  const remove = async (folder: string, files: number) => {
+    await namespace.mkdir(folder, {})
+    for (let i = 0; i < files; i++)
+      await put(`${folder}/${i}`, Buffer.from(`${folder}/${i}`.padEnd(1000)))
+    await namespace.remove(folder, { recursive: true })
+    await placementSync.settled()
+    return (await new SpaceMeter(ofMeter, { peerId: SELF }).measure()).versionsBytes
+  }
+  const reads = vi.spyOn(references, 'simulateUnplace')
+  const bytesOfFile = (await remove('/a', 260)) / 260
+  expect(bytesOfFile).toBeGreaterThanOrEqual(1000)
+  expect(await remove('/b', 2)).toBeGreaterThanOrEqual(260 * bytesOfFile + 2000)
+  expect(reads).toHaveBeenCalledTimes(1)
+  expect(await remove('/c', 50)).toBe(312 * bytesOfFile)
+  expect(reads).toHaveBeenCalledTimes(2)
+})
+
 describe('background collections', () => {
   async function running(isNearlyFull = () => false) {
     const all = await setUp()
@@ -169,6 +190,20 @@ describe('background collections', () => {
     expect(await chunksUsed()).toEqual({ cacheBytes: 1 })
   })
 
+  test('free a cached file that the cluster deletes later', async () => {
+    const { namespace, references, shared, put, chunksUsed, pass } = await running()
+    const cid = await put('/read', chunks(2, 1))
+    await chunksUsed()
+    // As on a node that has only read it.
+    await references.unplace([cid])
+    await shared.cache.note(cid)
+    await pass(5 * 60_000)
+    expect(await chunksUsed()).toEqual({ cacheBytes: 2 })
+    await namespace.remove('/read')
+    await namespace.past.empty()
+    expect(await chunksUsed()).toEqual({ garbageBytes: 2 })
+  })
+
   test('free the cache within seconds after the disk became full', async () => {
     let isFull = false
     const { store, cache, chunksUsed, pass } = await running(() => isFull)
@@ -186,7 +221,7 @@ describe('background collections', () => {
     const { shared, store } = await setUp()
     const [before, after] = [randomChunk(10), randomChunk(10)]
     await store.put([before])
-    const cache = new CachedContents({ ...shared, table: memoryTable() })
+    const cache = new CachedContents({ ...shared, table: await newTable() })
     await cache.start()
     await store.put([after])
     const infos = await store.info([before.digest, after.digest])

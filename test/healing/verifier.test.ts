@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import {
   cidOf,
   digestOf,
@@ -155,4 +155,47 @@ test('verify: a private file is checked and named by its path, and repaired from
   await references.pin(cid)
   await all(verifier.verify({ repair: true }))
   expect(asked).toEqual([true, true, false])
+})
+
+test('verify: damage is repaired without a look at all roots, which only a failed repair needs once', async () => {
+  const { store, references, cid, chunks, refetch } = await world()
+  const allRoots = vi.spyOn(references, 'keptRoots')
+  const fetch = vi.fn(async (wanted: CID, { root }: { root: CID }) => {
+    if (!root.equals(cid)) throw new Error('nobody has it')
+    await refetch(wanted)
+  })
+  const verifier = new Verifier({ store, references, refetch: fetch })
+  await store.quarantine(chunks[0]!.digest, 'a test')
+  expect(await verifier.repairDamaged()).toMatchObject({ damaged: 1, repaired: 1 })
+  expect(allRoots).not.toHaveBeenCalled()
+  // Stored again far from its manifest.
+  await store.quarantine(chunks[1]!.digest, 'a test')
+  store.nextSequence += 2 ** 30
+  await store.put([chunks[1]!])
+  await store.quarantine(chunks[1]!.digest, 'a test')
+  expect(await verifier.repairDamaged()).toMatchObject({ damaged: 1, repaired: 1 })
+  expect(allRoots).toHaveBeenCalledTimes(1)
+})
+
+test('verify: the roots can be checked in parts, each root once', async () => {
+  const { store, references, chunks, refetch } = await world()
+  const lease = await references.openLease({ ttlMs: 1000, purpose: 'keep' })
+  const cids = chunks.map(({ digest }) => cidOf('chunk', digest))
+  await references.pin(cids[0]!)
+  await references.place(cids)
+  await references.keep(cids, lease)
+  await store.quarantine(chunks[2]!.digest, 'a test')
+  const verifier = new Verifier({ store, references, refetch })
+  const sums = { calls: 0, checked: 0, repaired: 0 }
+  for (
+    let after: Awaited<ReturnType<Verifier['repairNext']>>['last'];
+    sums.calls === 0 || after;
+  ) {
+    const { last, checked, repaired } = await verifier.repairNext({ after, chunksMax: 1 })
+    sums.calls++
+    sums.checked += checked
+    sums.repaired += repaired
+    after = last
+  }
+  expect(sums).toEqual({ calls: 9, checked: 4 + 1 + 3 + 3, repaired: 1 })
 })

@@ -1,8 +1,9 @@
 import { expect, test, vi } from 'vitest'
 import { cidOf, FileTreeBuilder, fixedChunking, sha256 } from '../../src/content/index.js'
-import { garbage, openMeta, References } from '../../src/store/index.js'
+import { openMeta, References } from '../../src/store/index.js'
 import { Roots } from '../../src/store/references/roots.js'
 import { all, newChunk } from '../support/chunk-store-suite.js'
+import { garbageOf } from '../support/garbage.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
@@ -33,12 +34,7 @@ async function world() {
       await world.restart()
     },
     async garbage(): Promise<number> {
-      const sweep = world.references.sweep()
-      try {
-        return (await all(garbage(store, world.references, sweep))).length
-      } finally {
-        sweep.end()
-      }
+      return (await garbageOf(store, world.references)).length
     },
     /** Stores a file of one chunk, and its manifest. */
     async file(text: string) {
@@ -65,9 +61,15 @@ test('placed: a content that is pinned and placed counts once', async () => {
   expect(await it.references.countKeptRoots()).toBe(3)
   await it.references.unplace([one])
   expect(await it.references.countKeptRoots()).toBe(2)
+  await it.references.place([three])
+  await it.references.unplace([two])
+  await it.references.unpin(three)
+  expect(await it.references.countKeptRoots()).toBe(2)
+  await it.references.unpin(two)
+  expect(await it.references.countKeptRoots()).toBe(1)
 })
 
-test('placed: the placements are counted once, and the count follows their changes', async () => {
+test('placed: the count follows the changes, and no placements are read for it', async () => {
   const it = await world()
   const [one, two, three] = [await it.file('one'), await it.file('two'), await it.file('three')]
   await it.references.place([one])
@@ -81,16 +83,16 @@ test('placed: the placements are counted once, and the count follows their chang
   await references.unplace([two, two, three])
   await references.unplace([two])
   expect(await references.countKeptRoots()).toBe(1)
-  expect(readAll).toHaveBeenCalledTimes(1)
+  expect(readAll).not.toHaveBeenCalled()
 })
 
-test('placed: counting reads many pins at once', async () => {
+test('placed: counting reads no pins', async () => {
   const { references } = await world()
   const digests = Array.from({ length: 25 }, (_, i) => newChunk(Buffer.from(`${i}`)).digest)
   for (const digest of digests) await references.pin(cidOf('chunk', digest))
   const lookUp = vi.spyOn(Roots.prototype, 'placements')
   expect(await references.countKeptRoots()).toBe(25)
-  expect(lookUp).toHaveBeenCalledTimes(1)
+  expect(lookUp).not.toHaveBeenCalled()
 })
 
 test('placed: a placed content stays, also after restarts, until its placement is removed', async () => {

@@ -11,8 +11,9 @@ import {
   fixedChunking,
   sha256,
 } from '../../src/content/index.js'
-import { garbage, openMeta, References } from '../../src/store/index.js'
+import { openMeta, References } from '../../src/store/index.js'
 import { all, newChunk, randomChunk } from '../support/chunk-store-suite.js'
+import { garbageOf } from '../support/garbage.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
@@ -43,13 +44,8 @@ async function world({ clock }: { clock?: Clock } = {}) {
     },
     /** Returns the digests that a collector would free now. */
     async garbage(): Promise<Set<string>> {
-      const sweep = world.references.sweep()
-      try {
-        const found = await all(garbage(store, world.references, sweep))
-        return new Set(found.map(({ digest }) => Buffer.from(digest).toString('hex')))
-      } finally {
-        sweep.end()
-      }
+      const found = await garbageOf(store, world.references)
+      return new Set(found.map(({ digest }) => Buffer.from(digest).toString('hex')))
     },
   }
   return world
@@ -163,7 +159,9 @@ test('references: pins are listed with their names and times, and survive a rest
   expect(await it.garbage()).toEqual(new Set())
   now.value = 2500
   expect(await it.references.pinOf(b.cid)).toBeUndefined()
+  expect(await it.references.countKeptRoots()).toBe(1)
   expect(await it.references.expire()).toBe(1)
+  expect(await it.references.countKeptRoots()).toBe(1)
   expect(await it.garbage()).toEqual(b.digests)
 })
 
@@ -275,13 +273,14 @@ test('references: nothing counts as garbage while a pin is being written or coun
   sweep.end()
 })
 
-test('references: a lease with very many chunks protects everything', async () => {
-  const { store, references, garbage } = await world()
-  const old = randomChunk(100)
-  await store.put([old])
-  const lease = await references.openLease({ ttlMs: 60_000, purpose: 'publish' })
-  expect((await garbage()).size).toBe(1)
+test('references: a lease with very many chunks protects them, and after a restart everything', async () => {
+  const it = await world()
+  const [early, late, other] = [randomChunk(100), randomChunk(100), newChunk(Buffer.from('other'))]
+  await it.store.put([early, late, other])
+  const lease = await it.references.openLease({ ttlMs: 60_000, purpose: 'publish' })
+  expect((await it.garbage()).size).toBe(3)
   // These chunks are stored already, and the lease must protect each of them.
+  lease.protect([early.digest])
   for (let at = 0; at < 210_000; at += 1000) {
     lease.protect(
       Array.from({ length: 1000 }, (_, i) => {
@@ -291,11 +290,13 @@ test('references: a lease with very many chunks protects everything', async () =
       }),
     )
   }
-  lease.protect([old.digest])
-  lease.unprotect([old.digest])
-  expect((await garbage()).size).toBe(0)
-  await lease.release()
-  expect((await garbage()).size).toBe(1)
+  lease.protect([late.digest])
+  expect(await it.garbage()).toEqual(new Set([hex(other.digest)]))
+  await lease.flush()
+  await it.restart()
+  expect((await it.garbage()).size).toBe(0)
+  await it.references.suspendedLeases()[0]!.release()
+  expect((await it.garbage()).size).toBe(3)
 })
 
 test('references: leases of a crashed process protect its chunks until they expire', async () => {

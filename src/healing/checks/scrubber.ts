@@ -1,5 +1,6 @@
 /**
- * Reads every stored chunk once in each period, so that silent damage is found while other copies exist.
+ * Reads every stored chunk once in each period, so that silent damage is found while other copies exist. It also finds
+ * garbage that the queue has missed, and corrects the counters.
  *
  * Chunks are read in the order of their digests. Digests are random, so a pass that is at half of all possible
  * digests has read half of the chunks. Every few hours this class reads as far as the time since the beginning of the
@@ -8,6 +9,7 @@
 
 import {
   type AbortOptions,
+  batches,
   type Clock,
   DISK_REST_MS,
   PacedWorker,
@@ -19,11 +21,15 @@ import type { Digest } from '../../content/index.js'
 import type { Log, WorkerComponents } from '../../observability/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { readChunk } from './read-chunk.js'
-import { repairMissing, type Verifier, type VerifyEvent } from './verifier.js'
+import type { Verifier, VerifyEvent } from './verifier.js'
 
 export interface ScrubberComponents extends WorkerComponents {
   store: Pick<ChunkStore, 'list' | 'get' | 'quarantine'>
-  verifier: Pick<Verifier, 'verify'>
+  verifier: Pick<Verifier, 'verify' | 'repairDamaged'>
+  /** Called with the chunks that were read. */
+  findGarbage?(digests: readonly Digest[]): Promise<void>
+  /** Called at the end of each pass. */
+  recount?(options: AbortOptions): Promise<void>
   /** Stores the progress. */
   table: Pick<Table, 'get' | 'put'>
   clock: Pick<Clock, 'now' | 'monotonicMs'>
@@ -65,6 +71,8 @@ const BURSTS_MIN = 4
 const RETRY_MS = 10 * 60_000
 /** The worker rests after this many bytes, so that users' requests stay fast. */
 const STEP_BYTES = 64 * 1024 * 1024
+/** The same for small chunks. */
+const STEP_CHUNKS = 8192
 const SHARE = 0.1
 /** Bytes of a digest that are enough to tell how far a pass is. */
 const POSITION_BYTES = 6
@@ -124,7 +132,11 @@ export class Scrubber implements Part {
   /** Reads all chunks now, and repairs damaged ones from other nodes. The next pass then begins. */
   async *run(options: AbortOptions = {}): AsyncGenerator<VerifyEvent> {
     for await (const event of this.#components.verifier.verify({ ...options, repair: true })) {
-      if (event.type === 'summary') await this.#endPass()
+      if (event.type === 'summary') {
+        for await (const chunks of batches(this.#components.store.list(options), STEP_CHUNKS))
+          await this.#findGarbage(chunks.map(({ digest }) => digest))
+        await this.#endPass(options)
+      }
       yield event
     }
   }
@@ -143,34 +155,49 @@ export class Scrubber implements Part {
     const due = (clock.now() - progress.startedMs) / this.#periodMs
     let { after, checked, damaged } = progress
     let bytes = 0
+    const digests: Digest[] = []
+    const isStepDone = () => bytes >= STEP_BYTES || digests.length >= STEP_CHUNKS
     let isEnd = true
     const range =
       after === '' ? { signal } : { signal, after: new Uint8Array(Buffer.from(after, 'hex')) }
     for await (const { digest, sizeBytes } of store.list(range)) {
-      isEnd = positionOf(digest) <= due && bytes < STEP_BYTES
+      isEnd = positionOf(digest) <= due && !isStepDone()
       if (!isEnd) break
       const reason = await readChunk(store, digest, { signal })
       if (typeof reason === 'string') damaged++
       after = Buffer.from(digest).toString('hex')
+      digests.push(digest)
       checked++
       bytes += sizeBytes
     }
+    await this.#findGarbage(digests)
     // Another pass has begun meanwhile.
     if (this.#progress !== progress) return 0
     const found = damaged - progress.damaged
     if (bytes > 0) await this.#save({ after, checked, damaged })
     if (found > 0) await this.#repair(found, signal)
-    if (isEnd && due >= 1) await this.#endPass()
-    if (bytes >= STEP_BYTES) return 0
+    if (isEnd && due >= 1) await this.#endPass({ signal })
+    if (isStepDone()) return 0
     return untilMultipleOf(Math.min(DISK_REST_MS, this.#periodMs / BURSTS_MIN), clock)
   }
 
   async #repair(found: number, signal: AbortSignal): Promise<void> {
-    const { repaired } = await repairMissing(this.#components.verifier, { signal })
+    const { repaired } = await this.#components.verifier.repairDamaged({ signal })
     this.#log.warn({ damaged: found, repaired }, 'found damaged chunks')
   }
 
-  async #endPass(): Promise<void> {
+  /** A failure, for example on a full disk, must not stop the search for damage. */
+  async #findGarbage(digests: readonly Digest[]): Promise<void> {
+    await this.#components.findGarbage?.(digests).catch((err) => {
+      this.#log.warn({ err }, 'could not look for garbage')
+    })
+  }
+
+  async #endPass(options: AbortOptions): Promise<void> {
+    await this.#components.recount?.(options).catch((err) => {
+      options.signal?.throwIfAborted()
+      this.#log.warn({ err }, 'could not check the counters')
+    })
     const nowMs = this.#components.clock.now()
     await this.#save({ startedMs: nowMs, after: '', checked: 0, damaged: 0, lastEndedMs: nowMs })
   }

@@ -3,7 +3,7 @@
  * follows all kept roots to find missing chunks, and the files that need damaged ones.
  */
 import type { CID } from 'multiformats/cid'
-import type { AbortOptions } from '../../base/index.js'
+import { type AbortOptions, batches } from '../../base/index.js'
 import {
   type ChunkKind,
   cidOf,
@@ -15,7 +15,7 @@ import {
   kindOf,
   manifestChildren,
 } from '../../content/index.js'
-import type { ChunkStore, KeptRoot, References } from '../../store/index.js'
+import type { ChunkInfo, ChunkStore, KeptRoot, References } from '../../store/index.js'
 import { readChunk } from './read-chunk.js'
 
 /** `checked` and `total` count chunks. `bytes` is the size of those that were checked. */
@@ -41,8 +41,11 @@ export interface RefetchOptions extends AbortOptions {
 }
 
 export interface VerifierComponents {
-  store: Pick<ChunkStore, 'get' | 'has' | 'list' | 'stats' | 'damaged' | 'quarantine' | 'barrier'>
-  references: Pick<References, 'keptRoots' | 'settle' | 'arePublic'>
+  store: Pick<
+    ChunkStore,
+    'get' | 'has' | 'list' | 'listStored' | 'stats' | 'damaged' | 'quarantine' | 'barrier'
+  >
+  references: Pick<References, 'keptRoots' | 'keptAmong' | 'areReferenced' | 'settle' | 'arePublic'>
   /** Fetches one chunk or manifest from peers and stores it. Rejects when no peer has it. */
   refetch?(cid: CID, options: RefetchOptions): Promise<void>
   /** Called with roots that the cluster has placed here, and that still lack chunks after a repair. */
@@ -76,6 +79,8 @@ const FILES_MAX = 10
  * until its timeout.
  */
 const ROOTS_MAX = 3
+/** The first block of a file is usually stored within this distance from its chunks: the size of an extent. */
+const NEAR_BYTES = 64 * 1024 * 1024
 const MISSING = 'it is not stored here'
 
 interface Ref {
@@ -91,15 +96,22 @@ interface Damage {
   repaired: boolean
 }
 
-/** Looks for missing chunks without reading the others, and repairs what it finds. */
-export async function repairMissing(
+/** Where a check of the kept roots goes on. */
+export type RootPosition = Pick<KeptRoot, 'cid' | 'reason'>
+
+type Roots = AsyncIterable<KeptRoot> | Iterable<KeptRoot>
+
+/** Looks for missing chunks below all roots without reading the others, and repairs what it finds. */
+export function repairMissing(
   verifier: Pick<Verifier, 'verify'>,
   options: AbortOptions,
 ): Promise<VerifySummary> {
+  return summaryOf(verifier.verify({ ...options, quick: true, repair: true }))
+}
+
+async function summaryOf(events: AsyncIterable<VerifyEvent>): Promise<VerifySummary> {
   let found: VerifySummary = { checked: 0, damaged: 0, repaired: 0 }
-  for await (const event of verifier.verify({ ...options, quick: true, repair: true })) {
-    if (event.type === 'summary') found = event
-  }
+  for await (const event of events) if (event.type === 'summary') found = event
   return found
 }
 
@@ -119,15 +131,106 @@ export class Verifier {
 
   /**
    * The roots that need a chunk which an earlier read has found damaged. Reads all manifests only if there is new
-   * damage.
+   * damage to a referenced chunk.
    */
   async damagedRoots(options: AbortOptions = {}): Promise<CID[]> {
-    const keys: string[] = []
-    for await (const { digest } of this.#components.store.damaged(options))
-      keys.push(digestKey(digest))
+    const keys = (await this.#neededDamage(options)).map(({ digest }) => digestKey(digest))
     if (keys.some((key) => !this.#needing.has(key)))
       this.#needing = await new VerifyRun(this.#components, { ...options, quick: true }).findRoots()
     return keys.flatMap((key) => this.#needing.get(key) ?? [])
+  }
+
+  async #neededDamage(options: AbortOptions): Promise<ChunkInfo[]> {
+    const { store, references } = this.#components
+    const damaged: ChunkInfo[] = []
+    for await (const chunk of store.damaged(options)) damaged.push(chunk)
+    if (damaged.length === 0) return []
+    // Without complete counts, each chunk may be needed.
+    const isCounted = await references.settle(options).then(
+      (unreadable) => unreadable.length === 0,
+      () => false,
+    )
+    const isReferenced = await references.areReferenced(damaged.map(({ digest }) => digest))
+    return damaged.filter((_, i) => !isCounted || isReferenced[i])
+  }
+
+  /**
+   * Repairs the chunks that earlier reads have found damaged. It looks for their files among those that were stored at
+   * about the same time, and among all files only if the repair fails.
+   */
+  async repairDamaged(options: AbortOptions = {}): Promise<VerifySummary> {
+    const { references } = this.#components
+    const repair = (roots: Roots) => summaryOf(this.#quickRepair(options).run(roots))
+    const likely = await this.#likelyRoots(options)
+    const first = await repair(likely)
+    if (first.damaged === first.repaired) return first
+    const tried = new Set(likely.map(({ cid }) => formatCid(cid)))
+    const needing = await this.damagedRoots(options)
+    if (needing.every((cid) => tried.has(formatCid(cid)))) return first
+    const second = await repair(await references.keptAmong(needing))
+    return {
+      checked: first.checked + second.checked,
+      damaged: first.repaired + second.damaged,
+      repaired: first.repaired + second.repaired,
+    }
+  }
+
+  /** The roots that are known to need damaged chunks, and those that are near the other damaged chunks in the log. */
+  async #likelyRoots(options: AbortOptions): Promise<KeptRoot[]> {
+    const { store, references } = this.#components
+    const known = new Map<string, CID>()
+    const steps = new Set<number>()
+    for (const { digest, kind, sequence } of await this.#neededDamage(options)) {
+      const needing = this.#needing.get(digestKey(digest))
+      const step = Math.floor(sequence / NEAR_BYTES)
+      if (needing === undefined)
+        for (const near of [Math.max(0, step - 1), step, step + 1]) steps.add(near)
+      for (const cid of needing ?? [cidOf(kind, digest)]) known.set(formatCid(cid), cid)
+    }
+    const roots = await references.keptAmong([...known.values()])
+    for (const step of steps) {
+      const near = store.listStored({
+        ...options,
+        from: step * NEAR_BYTES,
+        to: (step + 1) * NEAR_BYTES,
+      })
+      for await (const chunks of batches(near, LOOKUP_CHUNKS)) {
+        const manifests = chunks.filter(({ kind }) => kind === 'manifest')
+        roots.push(
+          ...(await references.keptAmong(manifests.map(({ kind, digest }) => cidOf(kind, digest)))),
+        )
+      }
+    }
+    return roots
+  }
+
+  /**
+   * Like {@link repairMissing} for the next roots, until they have `chunksMax` chunks together.
+   *
+   * @returns `last`: the value of `after` for the next call. Undefined after the last root
+   */
+  async repairNext({
+    after,
+    chunksMax,
+    ...options
+  }: AbortOptions & { after: RootPosition | undefined; chunksMax: number }) {
+    const { references } = this.#components
+    const run = this.#quickRepair(options)
+    let last: RootPosition | undefined
+    async function* next() {
+      for await (const root of references.keptRoots({ ...options, after })) {
+        yield root
+        if (run.followed < chunksMax) continue
+        last = root
+        return
+      }
+    }
+    const summary = await summaryOf(run.run(next(), { withKnownDamage: false }))
+    return { ...summary, last }
+  }
+
+  #quickRepair(options: AbortOptions): VerifyRun {
+    return new VerifyRun(this.#components, { ...options, quick: true, repair: true })
   }
 }
 
@@ -139,6 +242,8 @@ class VerifyRun {
   /** The CID to verify; undefined for everything. */
   readonly #asked: CID | undefined
   readonly #damages = new Map<string, Damage>()
+  /** The number of blocks that were found below the roots so far. */
+  followed = 0
   #checked = 0
   #bytes = 0
   #reportedAtMs = performance.now()
@@ -151,12 +256,13 @@ class VerifyRun {
     this.#options = signal === undefined ? {} : { signal }
   }
 
-  async *run(): AsyncGenerator<VerifyEvent> {
-    if (this.#asked === undefined) yield* this.#checkStored()
-    else yield* this.#checkTree(this.#asked)
+  /** @param roots those to follow. @default all */
+  async *run(roots?: Roots, { withKnownDamage = true } = {}): AsyncGenerator<VerifyEvent> {
+    if (this.#asked !== undefined) yield* this.#checkTree(this.#asked)
+    else if (withKnownDamage) yield* this.#checkStored()
     // A content that is missing completely is not in the index. Only following the kept roots
     // finds it.
-    if (this.#asked === undefined || this.#damages.size > 0) await this.#followKept()
+    if (this.#asked === undefined || this.#damages.size > 0) await this.#followKept(roots)
     const names = await this.#namesOfRoots()
     let repaired = 0
     for (const damage of this.#damages.values()) {
@@ -221,13 +327,9 @@ class VerifyRun {
    * for it.
    */
   async #rootOf(cid: CID): Promise<KeptRoot> {
-    const root: KeptRoot = { cid, reason: 'pinned', name: '', isPublic: true }
-    for await (const kept of this.#components.references.keptRoots(this.#options)) {
-      if (!kept.cid.equals(cid)) continue
-      if (kept.isPublic) return kept
-      root.isPublic = false
-    }
-    return root
+    const kept = await this.#components.references.keptAmong([cid])
+    const other: KeptRoot = { cid, reason: 'pinned', name: '', isPublic: kept.length === 0 }
+    return kept.find(({ isPublic }) => isPublic) ?? other
   }
 
   async *#checkEach(refs: AsyncIterable<Ref>, total: () => number): AsyncGenerator<VerifyEvent> {
@@ -265,7 +367,7 @@ class VerifyRun {
   }
 
   /** Finds chunks that are missing below the kept roots, and the roots that need damaged chunks. */
-  async #followKept(): Promise<void> {
+  async #followKept(roots?: Roots): Promise<void> {
     let batch: { ref: Ref; root: KeptRoot }[] = []
     const look = async () => {
       const digests = batch.map(({ ref }) => ref.digest)
@@ -278,8 +380,9 @@ class VerifyRun {
       }
       batch = []
     }
-    for await (const root of this.#components.references.keptRoots(this.#options)) {
+    for await (const root of roots ?? this.#components.references.keptRoots(this.#options)) {
       for await (const ref of this.#walk(root)) {
+        this.followed++
         batch.push({ ref, root })
         if (batch.length >= LOOKUP_CHUNKS) await look()
       }

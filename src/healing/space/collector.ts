@@ -1,9 +1,11 @@
 /** Garbage collection: frees unneeded chunks on demand and at regular intervals. */
 
+import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
   childController,
   DISK_REST_MS,
+  DiskFullError,
   DpsError,
   hasPassedMultipleOf,
   type MonotonicClock,
@@ -13,21 +15,18 @@ import {
   systemTime,
   type Timers,
 } from '../../base/index.js'
-import type { Digest } from '../../content/index.js'
+import { cidOf, type Digest } from '../../content/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
+import type { ChunkInfo, ChunkStore, ChunkTotals, References, Sweep } from '../../store/index.js'
 import {
-  type ChunkInfo,
-  type ChunkStore,
-  garbage,
-  type Lease,
-  type References,
-  type Sweep,
-} from '../../store/index.js'
-import type { CachedContents } from './cached-contents.js'
-import type { LastCopies } from './last-copies.js'
+  type GarbageComponents,
+  GarbageSearch,
+  type GarbageSearchInit,
+  type UnreferencedSpace,
+} from './garbage.js'
 
 /**
- * `checked` and `total` count chunks. In the summary, `chunks` and `bytes` are what was freed (in a dry run: what would
+ * `checked` and `total` count chunks; until the end, `total` is only an upper limit. In the summary, `chunks` and `bytes` are what was freed (in a dry run: what would
  * be), and `reclaimedBytes` is the space that went back to the disk.
  */
 export type CollectEvent =
@@ -56,19 +55,13 @@ export interface LeasedSpace {
   isRunning: boolean
 }
 
-export interface CollectorComponents {
-  store: Pick<ChunkStore, 'list' | 'damaged' | 'collect' | 'reclaim' | 'stats'>
-  references: Pick<
-    References,
-    | 'settle'
-    | 'referenced'
-    | 'sweep'
-    | 'expire'
-    | 'former'
-    | 'releaseFormer'
-    | 'suspendedLeases'
-    | 'endShares'
-  >
+export interface CollectorComponents extends GarbageComponents {
+  store: Pick<ChunkStore, 'damaged' | 'collect' | 'reclaim' | 'stats'>
+  references: GarbageComponents['references'] &
+    Pick<
+      References,
+      'sweep' | 'expire' | 'former' | 'releaseFormer' | 'suspendedLeases' | 'endShares'
+    >
   log?: Log
   /**
    * Resolves when the references are complete, as far as this node can know. Rejects when that is
@@ -77,10 +70,6 @@ export interface CollectorComponents {
   settled?: (options: AbortOptions) => Promise<void>
   /** Called before a collection. Throws if the node must not free anything yet. @default always allowed */
   check?: (options: AbortOptions) => Promise<void>
-  /** Tells which unreferenced chunks background runs may keep. @default all */
-  cache?: Pick<CachedContents, 'find'>
-  /** Tells which unreferenced chunks no collection may free, because files can't be read without them. @default none */
-  lastCopies?: Pick<LastCopies, 'find'>
   /** Returns another number whenever there may be new garbage. Then the next background run comes sooner. */
   changes?: () => number
   /** Tries to free a little space on a full disk, because a collection begins with writes. */
@@ -88,8 +77,8 @@ export interface CollectorComponents {
   time?: { clock: MonotonicClock; timers: Pick<Timers, 'after'> }
   /** True if this node has hardly any space left. Then it keeps no cache. */
   isNearlyFull?: () => boolean
-  /** Called after chunks were freed. If it fails, the error is logged. */
-  onFreed?: () => Promise<void>
+  /** Called with chunks that were probably freed. If it fails, the error is logged. */
+  onFreed?: (cids: readonly CID[]) => Promise<void>
 }
 
 export interface CollectOptions extends AbortOptions {
@@ -125,14 +114,9 @@ const QUIET_MS = 10_000
 /** Runs that come sooner take at most this share of the time. */
 const SHARE = 0.02
 const SHARE_IF_FULL = 0.2
-/** Garbage is summed up for each such part of the log, to find out how much of it is how old. */
-const AGE_STEP = 64 * 1024 * 1024
 const PROGRESS_EVERY_CHUNKS = 4096
 
-interface Totals {
-  chunks: number
-  bytes: number
-}
+type Freed = ChunkTotals & { reclaimedBytes: number }
 
 export class Collector implements Part {
   readonly serviceId = 'collector'
@@ -195,7 +179,7 @@ export class Collector implements Part {
   }
 
   async #collectInBackground(signal: AbortSignal): Promise<number> {
-    const { references, settled, changes = () => 0 } = this.#components
+    const { settled, changes = () => 0 } = this.#components
     const isDue = this.#isDue(changes())
     const haveEnded = !isDue && this.#haveChangesEnded(changes())
     if (isDue || haveEnded) {
@@ -205,12 +189,12 @@ export class Collector implements Part {
     if (haveEnded) {
       // If this fails, for example on a full disk, the next run tries again and reports it.
       await this.#collecting
-        .run(() => references.settle({ signal }))
+        .run(() => this.#search({ signal }).sort())
         .catch(() => signal.throwIfAborted())
     }
     if (isDue) {
       const startedMs = this.#clock.monotonicMs()
-      const before = { changes: changes(), wasFull: this.#isNearlyFull }
+      const before = { changes: changes(), wasFull: this.isNearlyFull }
       const summary = await this.#collecting.run(() => this.#trim(signal))
       if (summary.chunks > 0) this.#log.info({ ...summary }, 'collected garbage')
       if (before.wasFull) this.#wasRefused = false
@@ -220,7 +204,7 @@ export class Collector implements Part {
     return Math.min(LOOK_MS, this.#intervalMs)
   }
 
-  /** True once after changes. Leases and reference counts that are written then don't wake the disk later. */
+  /** True once after changes. Leases, reference counts and groups that are written then don't wake the disk later. */
   #haveChangesEnded(changes: number): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (changes !== this.#seen.changes) this.#seen = { changes, endsMs: nowMs + QUIET_MS }
@@ -233,7 +217,7 @@ export class Collector implements Part {
     const { endedMs, tookMs, ...last } = this.#last
     const hasChanged = changes !== last.changes
     let waitMs = this.#intervalMs
-    if (this.#isNearlyFull) {
+    if (this.isNearlyFull) {
       const isUrgent = hasChanged || !last.wasFull
       waitMs = Math.max(isUrgent ? LOOK_MS : FULL_INTERVAL_MS, tookMs / SHARE_IF_FULL)
     } else if (hasChanged) waitMs = Math.max(CHANGED_INTERVAL_MS, tookMs / SHARE)
@@ -242,7 +226,8 @@ export class Collector implements Part {
     return this.#clock.monotonicMs() - endedMs >= Math.min(waitMs, this.#intervalMs)
   }
 
-  get #isNearlyFull(): boolean {
+  /** True if the node needs its space, so that it keeps no cache. */
+  get isNearlyFull(): boolean {
     return this.#wasRefused || this.#components.isNearlyFull?.() === true
   }
 
@@ -286,7 +271,7 @@ export class Collector implements Part {
     signal: AbortSignal,
     progress: LatestProgress,
     { dryRun = false, former = false, all = false, erases = false }: CollectOptions,
-  ): Promise<Totals & { reclaimedBytes: number; leased: LeasedSpace[] }> {
+  ): Promise<Freed & { leased: LeasedSpace[] }> {
     const { store, references, settled, check, makeRoom } = this.#components
     await makeRoom?.()
     if (!dryRun) await check?.({ signal })
@@ -295,135 +280,123 @@ export class Collector implements Part {
     await references.expire({ signal })
     if (all && !dryRun) for (const lease of references.suspendedLeases()) await lease.release()
     if (!dryRun) await references.endShares({ signal })
-    const leased = new Map<Lease, LeasedSpace>()
     progress.total = (await store.stats({ signal })).chunks
-    return this.#sweep(signal, async (sweep) => {
-      const onChecked = (chunks: number) => progress.add(chunks)
-      const onLeased = ({ sizeBytes }: ChunkInfo, lease: Lease) => {
-        const space = leased.get(lease) ?? spaceOf(lease)
-        leased.set(lease, space)
-        space.chunks++
-        space.bytes += sizeBytes
-      }
-      const candidates = garbage(store, references, sweep, { signal, onChecked, onLeased })
+    const onChecked = (chunks: number) => progress.add(chunks)
+    return this.#sweep(async (sweep) => {
+      const search = this.#search({ signal, onChecked, keepsCache: dryRun, sortsAll: dryRun })
       if (!dryRun) {
-        const freed = await this.#free(candidates, sweep, signal, erases)
-        return { ...freed, leased: [...leased.values()] }
+        const freed = await this.#free(search, sweep, { signal, erases, mustReclaim: true })
+        return { ...freed, leased: leasedSpaces(await search.space()) }
       }
-      const found: Totals = { chunks: 0, bytes: 0 }
-      for await (const { sizeBytes } of candidates) {
+      await search.sort()
+      const space = await search.spaceToFree(sweep)
+      const found = { ...space.garbage, reclaimedBytes: 0, leased: leasedSpaces(space) }
+      for (const chunk of await this.#quarantined(search, signal)) {
+        if (!sweep.mayFree(chunk)) continue
         found.chunks++
-        found.bytes += sizeBytes
+        found.bytes += chunk.sizeBytes
       }
-      const spaces = [...leased.values()]
-      if (!all) return { ...found, reclaimedBytes: 0, leased: spaces }
-      for (const { chunks, bytes, isRunning } of spaces) {
+      if (!all) return found
+      for (const { chunks, bytes, isRunning } of found.leased) {
         if (isRunning) continue
         found.chunks += chunks
         found.bytes += bytes
       }
-      const running = spaces.filter(({ isRunning }) => isRunning)
-      return { ...found, reclaimedBytes: 0, leased: running }
+      return { ...found, leased: found.leased.filter(({ isRunning }) => isRunning) }
     })
+  }
+
+  #search(init: Omit<GarbageSearchInit, 'isFull'>): GarbageSearch {
+    return new GarbageSearch(this.#components, { ...init, isFull: this.isNearlyFull })
   }
 
   /** Frees all garbage, and the oldest chunks of the cache until the rest fits. */
-  async #trim(signal: AbortSignal): Promise<Totals & { reclaimedBytes: number }> {
-    const { store, references, check, cache } = this.#components
+  async #trim(signal: AbortSignal): Promise<Freed> {
+    const { store, references, check } = this.#components
     await check?.({ signal })
     await references.expire({ signal })
-    return this.#sweep(signal, async (sweep) => {
+    return this.#sweep(async (sweep) => {
       const { capacityBytes } = await store.stats({ signal })
-      const cacheBytes = this.#cacheBytesMax || Math.floor(capacityBytes / CACHE_SHARE)
-      const isFull = this.#isNearlyFull
-      const keepBytes = isFull ? 0 : cacheBytes
-      const isCached = (await cache?.find({ signal })) ?? (() => true)
-      let hasGarbage = false
-      const ages = new Map<number, number>()
-      let bytes = 0
-      for await (const chunk of garbage(store, references, sweep, { signal })) {
-        const { sequence, sizeBytes } = chunk
-        hasGarbage ||= !isCached(chunk)
-        if (!isCached(chunk)) continue
-        const age = Math.floor(sequence / AGE_STEP)
-        ages.set(age, (ages.get(age) ?? 0) + sizeBytes)
-        bytes += sizeBytes
-      }
-      let before = 0
-      for (const [age, ageBytes] of [...ages].sort(([a], [b]) => a - b)) {
-        if (bytes <= keepBytes) break
-        bytes -= ageBytes
-        before = (age + 1) * AGE_STEP
-      }
-      if (before === 0 && !hasGarbage) {
-        // A full disk is worth the space that earlier runs have left between the chunks.
-        const reclaimed =
-          isFull && !this.#last.wasFull ? await store.reclaim({ signal }) : undefined
-        sweep.collected()
-        return { chunks: 0, bytes: 0, reclaimedBytes: reclaimed?.reclaimedBytes ?? 0 }
-      }
-      const goes = (chunk: ChunkInfo) => chunk.sequence < before || !isCached(chunk)
-      await references.endShares({ signal, ends: goes })
-      return this.#free(only(garbage(store, references, sweep, { signal }), goes), sweep, signal)
+      const isFull = this.isNearlyFull
+      const cacheBytes = isFull ? 0 : this.#cacheBytesMax || Math.floor(capacityBytes / CACHE_SHARE)
+      // A full disk is worth the space that earlier runs have left between the chunks.
+      const mustReclaim = isFull && !this.#last.wasFull
+      return this.#free(this.#search({ signal }), sweep, { signal, cacheBytes, mustReclaim })
     })
   }
 
+  /** @param options.mustReclaim also if nothing is freed. An earlier run may have been interrupted before that step */
   async #free(
-    candidates: AsyncIterable<ChunkInfo>,
+    search: GarbageSearch,
     sweep: Sweep,
-    signal: AbortSignal,
-    erases = false,
-  ): Promise<Totals & { reclaimedBytes: number }> {
-    const { store } = this.#components
+    options: { signal: AbortSignal; mustReclaim: boolean; cacheBytes?: number; erases?: boolean },
+  ): Promise<Freed> {
+    const { store, references, onFreed } = this.#components
+    const { signal, cacheBytes = 0, erases = false } = options
+    const freed = { chunks: 0, bytes: 0, reclaimedBytes: 0 }
     const erase: number[] = []
     const isGarbage = (chunk: ChunkInfo) => {
       const mayFree = sweep.mayFree(chunk)
       if (mayFree && erases) erase.push(chunk.sequence)
       return mayFree
     }
-    const freed = await store.collect(digestsOf(candidates), { isGarbage, signal })
-    if (freed.chunks > 0) {
-      await this.#components.onFreed?.().catch((err) => {
+    const free = async (candidates: readonly ChunkInfo[]) => {
+      if (candidates.length === 0) return
+      const { chunks, bytes } = await store.collect(digestsOf(candidates), { isGarbage, signal })
+      freed.chunks += chunks
+      freed.bytes += bytes
+      await onFreed?.(candidates.map(({ kind, digest }) => cidOf(kind, digest))).catch((err) => {
         this.#log.warn({ err }, 'could not stop announcing deleted contents')
       })
     }
-    // Runs even when nothing was freed, because an earlier run may have been interrupted before
-    // this step.
-    const { reclaimedBytes } = await store.reclaim({ signal, erase })
+    const reclaim = async () => {
+      const { reclaimedBytes } = await store.reclaim({ signal, erase: erase.splice(0) })
+      freed.reclaimedBytes += reclaimedBytes
+    }
+    for (let isSorted = false; !isSorted; ) {
+      const before = freed.chunks
+      try {
+        isSorted = await search.sort()
+        await search.free(cacheBytes, free)
+        await free(await this.#quarantined(search, signal))
+        await references.unreferenced.noteFreed()
+      } catch (error) {
+        // The space of what was freed so far lets the next run go on.
+        if (error instanceof DiskFullError) await reclaim().catch(() => {})
+        throw error
+      }
+      if (freed.chunks > before || options.mustReclaim) await reclaim()
+      if (freed.chunks === before) break
+    }
     sweep.collected()
-    return { ...freed, reclaimedBytes }
+    return freed
   }
 
-  async #sweep<T>(signal: AbortSignal, work: (sweep: Sweep) => Promise<T>): Promise<T> {
-    const { references, lastCopies } = this.#components
-    const sweep = references.sweep()
+  /** The damaged chunks that nothing needs. They are not in the index, so they are in no group. */
+  async #quarantined(search: GarbageSearch, signal: AbortSignal): Promise<ChunkInfo[]> {
+    const damaged: ChunkInfo[] = []
+    for await (const chunk of this.#components.store.damaged({ signal })) damaged.push(chunk)
+    return search.garbageAmong(damaged)
+  }
+
+  async #sweep<T>(work: (sweep: Sweep) => Promise<T>): Promise<T> {
+    const sweep = this.#components.references.sweep()
     try {
-      const isLast = await lastCopies?.find({ signal, isFull: this.#isNearlyFull })
-      return await work({
-        mayFree: (chunk) => !isLast?.(chunk) && sweep.mayFree(chunk),
-        leaseOf: (chunk) => sweep.leaseOf(chunk),
-        collected: () => sweep.collected(),
-        end: () => sweep.end(),
-      })
+      return await work(sweep)
     } finally {
       sweep.end()
     }
   }
 }
 
-function spaceOf({ purpose, subject, expiresAt, isSuspended }: Lease): LeasedSpace {
-  return { purpose, subject, chunks: 0, bytes: 0, untilMs: expiresAt, isRunning: !isSuspended }
+function leasedSpaces({ leased }: UnreferencedSpace): LeasedSpace[] {
+  return [...leased].map(([{ purpose, subject, expiresAt, isSuspended }, totals]) => {
+    return { purpose, subject, ...totals, untilMs: expiresAt, isRunning: !isSuspended }
+  })
 }
 
-async function* digestsOf(chunks: AsyncIterable<ChunkInfo>): AsyncGenerator<Digest> {
-  for await (const { digest } of chunks) yield digest
-}
-
-async function* only(
-  chunks: AsyncIterable<ChunkInfo>,
-  isWanted: (chunk: ChunkInfo) => boolean,
-): AsyncGenerator<ChunkInfo> {
-  for await (const chunk of chunks) if (isWanted(chunk)) yield chunk
+async function* digestsOf(chunks: readonly ChunkInfo[]): AsyncGenerator<Digest> {
+  for (const { digest } of chunks) yield digest
 }
 
 /**
@@ -457,8 +430,8 @@ class LatestProgress implements AsyncIterable<CollectEvent> {
         if (this.#ended) break
       }
       this.#reported = this.#checked
-      yield { type: 'progress', checked: this.#checked, total: this.total }
+      yield { type: 'progress', checked: this.#checked, total: Math.max(this.#checked, this.total) }
     }
-    yield { type: 'progress', checked: this.#checked, total: this.total }
+    yield { type: 'progress', checked: this.#checked, total: this.#checked }
   }
 }

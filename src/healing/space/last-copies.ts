@@ -7,6 +7,7 @@
  * copies again like any other.
  */
 
+import { createHash } from 'node:crypto'
 import {
   type AbortOptions,
   DpsError,
@@ -28,16 +29,27 @@ import {
 } from '../../metadata/index.js'
 import type { Log, WorkerComponents } from '../../observability/index.js'
 import type { CopyMember } from '../copies/members.js'
+import type { ExtentOverview } from '../copies/overview.js'
 import type { CachedContents, ChunkPredicate } from './cached-contents.js'
 
 export interface LastCopiesComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   members(): ReadonlyMap<string, CopyMember>
   cache: Pick<CachedContents, 'chunksOf'>
+  /** Without it, and until it has its index, all extents are read. */
+  overview?: Pick<ExtentOverview, 'index'>
   /** Whether all chunks of a content are on this disk, and durable. */
   isComplete(fileId: FileId, options: AbortOptions): Promise<boolean>
   /** Runs `work` while no collection runs, and until this node keeps what `work` has placed on it. */
   protecting(work: () => Promise<void>, options: AbortOptions): Promise<void>
+}
+
+/** Files that can't be read from their holders. */
+export interface UnreadableFiles {
+  /** Changes when their extents change. */
+  id: string
+  /** Returns a test for whether a chunk may be a last copy, which the collector must not free. Reads their manifests. */
+  chunks(): Promise<ChunkPredicate>
 }
 
 const LOOK_MS = 2_000
@@ -67,44 +79,54 @@ export class LastCopies extends WorkerPart implements Part {
   }
 
   /**
-   * Returns a test for whether a chunk may be a last copy, which the collector must not free. Reads all extents.
+   * Returns undefined if all files can be read.
    *
    * @param options.isFull true if this node needs the space. Then the copies on members that are away count too
    */
-  async find({ isFull, ...options }: AbortOptions & { isFull: boolean }): Promise<ChunkPredicate> {
-    const { metadata, cache } = this.#components
+  async find({
+    isFull,
+    ...options
+  }: AbortOptions & { isFull: boolean }): Promise<UnreadableFiles | undefined> {
+    const { metadata, cache, overview } = this.#components
     const view = await metadata.read({ ...options, stale: true })
     const members = this.#components.members()
     const counts = (peerId: string) =>
       peerId === this.#peerId ||
       (isFull ? members.has(peerId) : members.get(peerId)?.answers === true)
+    const found = await unreadableExtents(view, counts, { ...options, index: overview?.index })
+    if (found.length === 0) return undefined
+    const hash = createHash('sha256')
+    for (const { extent, record } of found)
+      hash.update(`${extent} ${record.version} ${record.contents} ${record.sizeBytes},`)
     async function* unreadable() {
-      const extents = (await unreadableExtents(view, counts, options)).map(({ extent }) => extent)
-      if (extents.length === 0) return
+      const extents = found.map(({ extent }) => extent)
       for await (const page of contentsOfExtents(view, extents, options))
         yield* page.map(cidOfBytes)
       for await (const { fileId } of segmentedFiles(view, options)) {
         if (copiesCount(view, fileId, counts) === 0) yield cidOfBytes(fileId)
       }
     }
-    return cache.chunksOf(unreadable(), options)
+    const id = hash.digest('hex').slice(0, 16)
+    return { id, chunks: () => cache.chunksOf(unreadable(), options) }
   }
 
   async #look(options: AbortOptions): Promise<number> {
-    const { metadata } = this.#components
+    const { metadata, overview } = this.#components
     const members = this.#components.members()
     const peerIds = [...members.keys()].sort().join()
     if (peerIds === this.#looked || !members.has(this.#peerId)) return LOOK_MS
+    if (overview !== undefined && overview.index === undefined) return LOOK_MS
     const view = await metadata.read(options)
     const isMember = (peerId: string) => members.has(peerId)
-    for (const { extent, record } of await unreadableExtents(view, isMember, options)) {
+    const found = await unreadableExtents(view, isMember, { ...options, index: overview?.index })
+    for (const { extent, record } of found) {
       // The read may have waited long for a quorum. If a holder has joined meanwhile, the next look decides.
       const now = this.#components.members()
       if (record.holders.some(({ peerId }) => now.has(peerId) && !members.has(peerId))) continue
       await this.#rescue(await filesOf(view, extent, options), options)
     }
     // A reader has the blocks of a segmented file, but not those of its segments.
-    for await (const { fileId } of segmentedFiles(view, options)) {
+    for await (const { fileId } of found.length > 0 ? segmentedFiles(view, options) : []) {
       const now = this.#components.members()
       if (copiesCount(view, fileId, (peerId) => now.has(peerId)) === 0)
         await this.#rescue([fileId], options)

@@ -93,39 +93,39 @@ export class PurgedContents extends WorkerPart implements Part {
   async #delete(options: AbortOptions): Promise<number | undefined> {
     const { collector, log, forgetPicture, table } = this.#components
     const { made, done } = this.#requests
-    const latest = await this.#latestPurge(options)
-    for (const cid of await this.#gone(options)) await forgetPicture(formatCid(cid))
+    const { latest, gone } = await this.#purges(options)
+    for (const cid of gone) await forgetPicture(formatCid(cid))
     // The holders of an erasure coded file don't have its first block, so each purge needs a collection.
     const isNew = made > done || !latest.equals((await table.get(KEY)) ?? NO_PURGE)
-    if (!isNew && (await this.#stored(options)) === 0) return undefined
+    if (!isNew && (await this.#stored(gone, options)) === 0) return undefined
     // Also frees the cache, because chunks don't know to which contents they belong.
     for await (const _ of collector.collect({ ...options, erases: true }));
     await table.put(KEY, latest)
     this.#requests.done = made
-    const left = await this.#stored(options)
+    const left = await this.#stored((await this.#purges(options)).gone, options)
     if (left === 0) return undefined
     log.warn({ left }, 'purged contents are still pinned, published or in use on this node')
     return RETRY_MS
   }
 
-  /** Changes with each purge, as it is stored in the table. The latest time would not, after a clock that was ahead. */
-  async #latestPurge(options: AbortOptions): Promise<Buffer> {
-    const all = await purges(await this.#components.metadata.read({ ...options, stale: true }))
-    const sum = all.reduce((sum, { timeMs }) => sum + BigInt(timeMs), 0n)
-    return all.length === 0 ? NO_PURGE : Buffer.from(String(sum))
-  }
-
-  /** Counts the purged contents that are still on this disk. */
-  async #stored(options: AbortOptions): Promise<number> {
-    const digests = (await this.#gone(options)).map(digestOf)
-    return (await this.#components.store.has(digests, options)).filter(Boolean).length
-  }
-
-  /** Returns the purged contents that nobody has put again. */
-  async #gone(options: AbortOptions): Promise<CID[]> {
+  /**
+   * @returns `gone`: the purged contents that nobody has put again. `latest` changes with each purge, as it is stored in
+   * the table. The latest time would not, after a clock that was ahead
+   */
+  async #purges(options: AbortOptions): Promise<{ latest: Buffer; gone: CID[] }> {
     const view = await this.#components.metadata.read({ ...options, stale: true })
-    const gone = (await purges(view)).filter(({ fileId }) => contentOf(view, fileId) === undefined)
-    return gone.map(({ fileId }) => cidOfBytes(fileId))
+    const all = await purges(view)
+    const sum = all.reduce((sum, { timeMs }) => sum + BigInt(timeMs), 0n)
+    const gone = all.filter(({ fileId }) => contentOf(view, fileId) === undefined)
+    return {
+      latest: all.length === 0 ? NO_PURGE : Buffer.from(String(sum)),
+      gone: gone.map(({ fileId }) => cidOfBytes(fileId)),
+    }
+  }
+
+  /** Counts those of the contents that are still on this disk. */
+  async #stored(cids: readonly CID[], options: AbortOptions): Promise<number> {
+    return (await this.#components.store.has(cids.map(digestOf), options)).filter(Boolean).length
   }
 }
 

@@ -1,4 +1,4 @@
-/** Explains every byte that this node has on its disks. */
+/** Explains every byte that this node has on its disks, from counters. It reads only what has changed. */
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
@@ -10,21 +10,12 @@ import {
   raceSignal,
 } from '../../base/index.js'
 import { digestKey, digestOf } from '../../content/index.js'
-import {
-  isOnlyForHistory,
-  pastVersions,
-  ROOT_DIRECTORY,
-  type SpaceUse,
-  type StateReader,
-  statEntry,
-  UPLOADS_FOLDER,
-  type View,
-} from '../../metadata/index.js'
+import type { SpaceUse, StateReader, View } from '../../metadata/index.js'
 import type { ChunkInfo, ChunkStore, Lease, References } from '../../store/index.js'
 import type { CachedContents } from './cached-contents.js'
 import type { Collector } from './collector.js'
-import { ImaginedRemovals } from './imagined-removals.js'
-import type { LastCopies } from './last-copies.js'
+import { type GarbageComponents, GarbageSearch } from './garbage.js'
+import { PastMeter, type PastMeterComponents } from './past-meter.js'
 
 /** The sizes of the node's files, in bytes. */
 export interface FolderBytes {
@@ -37,17 +28,13 @@ export interface FolderBytes {
   other: number
 }
 
-export interface SpaceMeterComponents {
+export interface SpaceMeterComponents extends GarbageComponents, PastMeterComponents {
   metadata: StateReader
-  store: Pick<ChunkStore, 'list'>
-  references: Pick<
-    References,
-    'settle' | 'uncounted' | 'referenced' | 'leaseOf' | 'simulateUnplace'
-  >
-  cache: Pick<CachedContents, 'find' | 'chunksOf'>
-  collector: Pick<Collector, 'exclusive'>
-  /** Chunks that no collection frees count as files. @default none */
-  lastCopies?: Pick<LastCopies, 'find'>
+  store: Pick<ChunkStore, 'stats'>
+  references: GarbageComponents['references'] &
+    Pick<References, 'settle' | 'uncounted' | 'simulateUnplace'>
+  cache: NonNullable<GarbageComponents['cache']> & Pick<CachedContents, 'chunksOf'>
+  collector: Pick<Collector, 'exclusive' | 'isNearlyFull'>
   /** Whether a lease belongs to a peer's upload that has ended. It is released by the next collection. */
   hasEnded(view: View, lease: Lease): boolean
   folders(): Promise<FolderBytes>
@@ -57,7 +44,7 @@ export interface SpaceMeterComponents {
   clock: Clock
 }
 
-/** A measurement reads the index of all chunks. Those for dashboards take at most this share of the time. */
+/** A measurement after large changes is slow. Those for dashboards take at most this share of the time. */
 const SHARE = 0.01
 /** The same for slow measurements that callers ask for. */
 const SHARE_ON_DEMAND = 0.2
@@ -67,12 +54,11 @@ const CHANGED_MS = 15_000
 const WAIT_MS = 2_000
 /** The key and the framing of one chunk in its database, about. */
 const RECORD_BYTES = 100
-const RUN_CHUNKS = 512
 
 export class SpaceMeter implements Part {
   readonly serviceId = 'space-meter'
   readonly #components: SpaceMeterComponents
-  readonly #peerId: string
+  readonly #past: PastMeter
   readonly #stopping = new AbortController()
   #use: SpaceUse | undefined
   #last: { endedMs: number; tookMs: number; changes: number | undefined }
@@ -80,7 +66,7 @@ export class SpaceMeter implements Part {
 
   constructor(components: SpaceMeterComponents, { peerId }: { peerId: string }) {
     this.#components = components
-    this.#peerId = peerId
+    this.#past = new PastMeter(components, { peerId })
     this.#last = { endedMs: components.clock.monotonicMs(), tookMs: 0, changes: undefined }
   }
 
@@ -100,6 +86,11 @@ export class SpaceMeter implements Part {
     const { changes, clock } = this.#components
     const last = this.#last
     return last.changes !== changes() || hasPassedMultipleOf(DISK_REST_MS, clock, last.endedMs)
+  }
+
+  /** Lets the next measurement read all past versions, instead of estimating their size. For scrubbing. */
+  forgetPast(): Promise<void> {
+    return this.#past.forget()
   }
 
   /** The time since the last result, in milliseconds. */
@@ -123,14 +114,15 @@ export class SpaceMeter implements Part {
   #refresh(): Promise<void> {
     const { collector, clock } = this.#components
     const { signal } = this.#stopping
-    this.#running ??= collector
-      .exclusive(async () => {
-        const startedMs = clock.monotonicMs()
-        const changes = this.#components.changes()
-        this.#use = await this.measure({ signal }).catch(() => undefined)
-        const endedMs = clock.monotonicMs()
-        this.#last = { endedMs, tookMs: endedMs - startedMs, changes: this.#use && changes }
-      })
+    const refresh = async () => {
+      // The time in which a collection runs doesn't count.
+      const startedMs = await collector.exclusive(async () => clock.monotonicMs())
+      const changes = this.#components.changes()
+      this.#use = await this.measure({ signal }).catch(() => undefined)
+      const endedMs = clock.monotonicMs()
+      this.#last = { endedMs, tookMs: endedMs - startedMs, changes: this.#use && changes }
+    }
+    this.#running ??= refresh()
       .catch(() => {})
       .finally(() => {
         this.#running = undefined
@@ -140,110 +132,69 @@ export class SpaceMeter implements Part {
 
   /** The parts add up to the size of the node's files. */
   async measure(options: AbortOptions = {}): Promise<SpaceUse> {
-    const { references, folders } = this.#components
+    const { metadata, collector, cache, folders, hasEnded } = this.#components
     options.signal?.throwIfAborted()
-    // On a full disk, the counts can't be brought up to date. The newest contents are then missing in them.
-    const uncounted = await references.settle(options).then(
-      (): CID[] => [],
-      () => references.uncounted(),
+    const { stored, space, uncounted } = await collector.exclusive(() =>
+      this.#readCounters(options),
     )
-    const view = await this.#components.metadata.read({ ...options, stale: true })
-    const current = new Map(uncounted.map((cid) => [digestKey(digestOf(cid)), cid]))
+    const view = await metadata.read({ ...options, stale: true })
+    const loose = { uploads: 0, cache: space.cache.bytes, garbage: space.garbage.bytes }
+    for (const [lease, { bytes }] of space.leased)
+      loose[hasEnded(view, lease) ? 'garbage' : 'uploads'] += bytes
+    // The counters may include chunks of a disk that is away. No part takes more than the others have left.
+    let leftBytes = stored.bytes
+    const take = (bytes: number) => {
+      const taken = Math.min(bytes, leftBytes)
+      leftBytes -= taken
+      return taken
+    }
+    const [leasedBytes, cacheBytes, garbageBytes] = [
+      take(loose.uploads),
+      take(loose.cache),
+      take(loose.garbage),
+    ]
+    const current = new Map(uncounted.cids.map((cid) => [digestKey(digestOf(cid)), cid]))
     const onPast = (cid: CID) => current.delete(digestKey(digestOf(cid)))
-    const past = await this.#measurePast(view, onPast, options)
-    const chunks = await this.#sortChunks(
-      view,
-      { all: uncounted, current: [...current.values()] },
-      options,
-    )
+    const past = await this.#past.measure(view, leftBytes, { ...options, onPast })
+    const isCurrent = await cache.chunksOf(current.values(), options)
+    const uncountedPast = uncounted.chunks.filter((chunk) => !isCurrent(chunk))
     const files = await folders()
-    const besideBytes = Math.max(0, files.chunks - chunks.allBytes)
-    const recordBytes = Math.min(besideBytes, chunks.count * RECORD_BYTES)
-    const pastBytes = past.versionsBytes + past.historyBytes + past.partsBytes
+    const besideBytes = Math.max(0, files.chunks - stored.bytes)
+    const recordBytes = Math.min(besideBytes, stored.chunks * RECORD_BYTES)
+    const versionsBytes = take(uncountedPast.reduce((sum, each) => sum + each.sizeBytes, past.past))
+    const historyBytes = take(past.history) + files.history
+    const uploadsBytes = take(past.uploads) + leasedBytes
     return {
-      filesBytes: Math.max(0, chunks.referencedBytes - pastBytes),
-      versionsBytes: past.versionsBytes + chunks.uncountedPastBytes,
-      historyBytes: past.historyBytes + files.history,
-      uploadsBytes: past.partsBytes + chunks.leasedBytes,
-      cacheBytes: chunks.cacheBytes,
-      garbageBytes: chunks.garbageBytes + besideBytes - recordBytes,
+      filesBytes: leftBytes,
+      versionsBytes,
+      historyBytes,
+      uploadsBytes,
+      cacheBytes,
+      garbageBytes: garbageBytes + besideBytes - recordBytes,
       metadataBytes: files.other + recordBytes,
       ballastBytes: files.ballast,
     }
   }
 
-  async #sortChunks(view: View, uncounted: { all: CID[]; current: CID[] }, options: AbortOptions) {
-    const { store, references, cache, hasEnded, lastCopies } = this.#components
-    const isLeased = (chunk: ChunkInfo) => {
-      const lease = references.leaseOf(chunk)
-      return lease !== undefined && !hasEnded(view, lease)
-    }
-    const isCached = await cache.find(options)
-    const isLast = await lastCopies?.find({ ...options, isFull: true })
-    const isUncounted = await cache.chunksOf(uncounted.all, options)
-    const isUncountedFile = await cache.chunksOf(uncounted.current, options)
-    const sums = {
-      count: 0,
-      allBytes: 0,
-      referencedBytes: 0,
-      uncountedPastBytes: 0,
-      leasedBytes: 0,
-      cacheBytes: 0,
-      garbageBytes: 0,
-    }
-    const run: ChunkInfo[] = []
-    const sort = async () => {
-      const referenced = await references.referenced(run.map(({ digest }) => digest))
-      for (const chunk of run.splice(0)) {
-        const { digest, sizeBytes } = chunk
-        sums.count++
-        sums.allBytes += sizeBytes
-        if (referenced.has(digestKey(digest)) || isUncountedFile(chunk) || isLast?.(chunk))
-          sums.referencedBytes += sizeBytes
-        else if (isUncounted(chunk)) sums.uncountedPastBytes += sizeBytes
-        else if (isCached(chunk)) sums.cacheBytes += sizeBytes
-        else if (isLeased(chunk)) sums.leasedBytes += sizeBytes
-        else sums.garbageBytes += sizeBytes
-      }
-    }
-    for await (const chunk of store.list(options)) if (run.push(chunk) === RUN_CHUNKS) await sort()
-    if (run.length > 0) await sort()
-    return sums
-  }
-
-  /** The referenced chunks that no current file needs. Calls `onPast` for each such content. */
-  async #measurePast(view: View, onPast: (cid: CID) => void, options: AbortOptions) {
-    const { references, clock } = this.#components
-    const unplace = references.simulateUnplace()
-    const simulateUnplace = () => (cid: CID) => {
-      onPast(cid)
-      return unplace(cid)
-    }
-    const removals = new ImaginedRemovals({
-      view,
-      references: { simulateUnplace },
-      peerId: this.#peerId,
+  async #readCounters(options: AbortOptions) {
+    const { store, references, cache, collector } = this.#components
+    const search = new GarbageSearch(this.#components, {
+      ...options,
+      isFull: collector.isNearlyFull,
     })
-    const sums = { versionsBytes: 0, historyBytes: 0, partsBytes: 0 }
-    const parts = multipartFolder(view)
-    if (parts !== undefined) sums.partsBytes = await removals.remove(parts, options)
-    for await (const page of pastVersions(view, options)) {
-      for (const version of page) {
-        const isHistory = isOnlyForHistory(view, version, clock.now())
-        const bytes = await removals.remove(version.entry, options)
-        sums[isHistory ? 'historyBytes' : 'versionsBytes'] += bytes
-      }
+    // On a full disk, the counts and the groups can't be brought up to date. The newest contents are then missing in them.
+    const cids = await references.settle(options).then(
+      (): CID[] => [],
+      () => references.uncounted(),
+    )
+    const isSorted = await search.sort().catch(() => false)
+    const isUncounted = await cache.chunksOf(cids, options)
+    const chunks: ChunkInfo[] = []
+    const counts = (chunk: ChunkInfo) => {
+      if (isUncounted(chunk)) chunks.push(chunk)
+      return !isUncounted(chunk)
     }
-    return sums
-  }
-}
-
-/** The folder with the parts of unfinished S3 uploads, if there is one. */
-function multipartFolder(view: View) {
-  try {
-    return statEntry(view, { directoryId: ROOT_DIRECTORY, names: [UPLOADS_FOLDER] })
-  } catch (error) {
-    if (error instanceof DpsError && error.code === 'NOT_FOUND') return undefined
-    throw error
+    const space = await (isSorted ? search.space() : search.spaceWithUnsorted(counts))
+    return { stored: await store.stats(options), space, uncounted: { cids, chunks } }
   }
 }

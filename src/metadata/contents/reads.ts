@@ -1,9 +1,10 @@
 /** Functions that read the ledger from a view of the state. */
 
-import type { AbortOptions } from '../../base/index.js'
+import { type AbortOptions, yieldEvery } from '../../base/index.js'
 import type { ContentRecord, ExtentRecord, Holder, Segment } from '../../wire/state/types.js'
 import { type Getter, PREFIX, rangeOf, textOfKey, type View } from '../machine/index.js'
 import { CONTENTS, EXTENTS, SEGMENTS } from './codec.js'
+import type { ExtentIndex } from './extent-index.js'
 import { copiesOn, hasBytes, isReadableFrom, joinedPages, sliceNumber } from './extents.js'
 import {
   ALL_EXTENTS,
@@ -134,33 +135,58 @@ export function sliceSourcesOf(state: Getter, fileId: FileId): string[] {
 }
 
 /**
- * The extents of which at least one file can't be read, in ascending order. Reads all extents.
+ * The extents of which at least one file can't be read, in ascending order. Without `options.index`, it reads all extents.
  *
  * @param counts whether the bytes on a node count, for example because it is online
  */
 export async function unreadableExtents(
   view: View,
   counts: (peerId: string) => boolean,
-  options: AbortOptions = {},
+  { index, ...options }: AbortOptions & { index?: GroupedExtents | undefined } = {},
 ): Promise<{ extent: ExtentNumber; record: ExtentRecord }[]> {
   const found: { extent: ExtentNumber; record: ExtentRecord }[] = []
+  const check = (extent: ExtentNumber, record: ExtentRecord | undefined) => {
+    if (record === undefined) return
+    const holders = record.holders.filter(({ peerId }) => counts(peerId))
+    const isReadable = (fileId: FileId) =>
+      isReadableFrom(
+        record,
+        holders.filter((each) => hasBytes(each, fileId)),
+      )
+    const lacking = holders.flatMap(({ missing }) => missing)
+    if (!isReadableFrom(record, holders) || !lacking.every(isReadable))
+      found.push({ extent, record })
+  }
+  if (index !== undefined) {
+    const turn = yieldEvery(1024)
+    for (const extent of doubtfulExtents(index, counts)) {
+      check(extent, extentOf(view, extent))
+      await turn()
+    }
+    return found
+  }
   for await (const rows of view.range(ALL_EXTENTS, options)) {
     for (const [key, value] of rows) {
       const extent = extentOfKey(textOfKey(key))
-      if (extent === undefined) continue
-      const record = EXTENTS.decode(value)
-      const holders = record.holders.filter(({ peerId }) => counts(peerId))
-      const isReadable = (fileId: FileId) =>
-        isReadableFrom(
-          record,
-          holders.filter((each) => hasBytes(each, fileId)),
-        )
-      const lacking = holders.flatMap(({ missing }) => missing)
-      if (!isReadableFrom(record, holders) || !lacking.every(isReadable))
-        found.push({ extent, record })
+      if (extent !== undefined) check(extent, EXTENTS.decode(value))
     }
   }
   return found
+}
+
+type GroupedExtents = Pick<ExtentIndex, 'groups' | 'extentsIn'>
+
+/** The extents that can't be read from those holders alone that have all of their files. */
+function doubtfulExtents(
+  index: GroupedExtents,
+  counts: (peerId: string) => boolean,
+): ExtentNumber[] {
+  const groups = index.groups().filter(({ holders, needed }) => {
+    const complete = holders.filter(({ peerId, isComplete }) => isComplete && counts(peerId))
+    return !isReadableFrom({ coding: { needed } }, complete)
+  })
+  if (groups.length === 0) return []
+  return index.extentsIn(new Set(groups), Number.POSITIVE_INFINITY).sort((a, b) => a - b)
 }
 
 /** Whether the node must have all blocks of this content. Never true for a segmented or erasure coded file. */

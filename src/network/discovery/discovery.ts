@@ -220,7 +220,14 @@ export class Discovery implements Part {
     await this.#host.store.deleteProvider(texts, this.#host.peerId)
   }
 
-  /** Stops announcing content that is no longer stored here. Call it after garbage collection. */
+  /** Stops announcing those of the CIDs that are no longer stored here. Call it after garbage collection. */
+  async forgetFreed(cids: Iterable<CID>): Promise<void> {
+    const texts = textsOf(cids)
+    const isAnnounced = await this.#queue.has(texts)
+    await this.#dropMissing(texts.filter((_, i) => isAnnounced[i]).map((text) => provideKey(text)))
+  }
+
+  /** Stops announcing all content that is no longer stored here. */
   async forgetMissing(): Promise<void> {
     for await (const keys of this.#queue.all()) await this.#dropMissing(keys)
   }

@@ -38,10 +38,14 @@ export class HeldContents {
     return this.#hasAny ? this.#rows.getMany(cids.map(({ bytes }) => bytes)) : []
   }
 
-  /** Lists the CIDs in batches: all, or only those with the note `of`. */
-  async *list({ of, signal }: AbortOptions & { of?: string } = {}): AsyncGenerator<CID[]> {
+  /** Lists the CIDs in batches: all, or only those with the note `of`. @param options.after begins after it */
+  async *list({
+    of,
+    after,
+    signal,
+  }: AbortOptions & { of?: string; after?: CID | undefined } = {}): AsyncGenerator<CID[]> {
     let cids: CID[] = []
-    for await (const [key, note] of this.#rows.iterator()) {
+    for await (const [key, note] of this.#rows.iterator(after ? { gt: after.bytes } : {})) {
       signal?.throwIfAborted()
       if (of !== undefined && note !== of) continue
       cids.push(cidOfBytes(key))

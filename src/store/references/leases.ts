@@ -7,6 +7,7 @@ import { type Clock, confirmedNow, DiskFullError, isWrongDate } from '../../base
 import { type Digest, digestHex, digestKey } from '../../content/index.js'
 import type { ChunkInfo } from '../chunks/chunk-store.js'
 import type { Lease } from '../lease.js'
+import { DigestFilter } from './digest-filter.js'
 import type { MetaDb } from './meta.js'
 import type { SequenceRange } from './uncollected.js'
 
@@ -23,7 +24,8 @@ interface Row {
 /**
  * Largest number of digests that one lease holds in memory, at about 300 bytes each. A publish of
  * a hundred million chunks that are all stored already must not take gigabytes. Beyond this
- * number the lease covers the whole disk, and the collector frees nothing while it lives.
+ * number they move into a Bloom filter. That isn't saved: after a restart, such a lease covers all
+ * chunks that were stored before.
  */
 const PROTECTED_MAX = 200_000
 
@@ -76,6 +78,10 @@ export class Leases {
     return lease
   }
 
+  withId(id: string): Lease | undefined {
+    return this.#held.get(id)
+  }
+
   /** Leases of an earlier process, and of interrupted operations. */
   suspended(): Lease[] {
     return [...this.#held.values()].filter(({ isSuspended }) => isSuspended)
@@ -96,7 +102,7 @@ export class Leases {
   // loses the unsynced chunks that it protects.
   #save(lease: HeldLease): Promise<void> {
     lease.hasRow = true
-    return this.#rows.put(lease.id, JSON.stringify(lease.row))
+    return this.#rows.put(lease.id, JSON.stringify(lease.savedRow))
   }
 
   async #flush(lease: HeldLease): Promise<void> {
@@ -108,7 +114,7 @@ export class Leases {
           type: 'put' as const,
           sublevel: this.#rows,
           key: lease.id,
-          value: JSON.stringify(lease.row),
+          value: JSON.stringify(lease.savedRow),
         },
         ...digests.map((digest) => ({
           type: 'put' as const,
@@ -195,6 +201,8 @@ class HeldLease implements Lease {
   readonly #owner: LeaseOwner
   readonly #protected = new Set<string>()
   readonly #unsaved = new Map<string, Digest>()
+  /** The digests for which `#protected` had no room. */
+  #overflow: DigestFilter | undefined
   /** False while the lease is only in memory. */
   hasRow = false
   /** True when the database has digests of this lease. */
@@ -204,6 +212,10 @@ class HeldLease implements Lease {
     this.id = id
     this.row = row
     this.#owner = owner
+  }
+
+  get savedRow(): Row {
+    return this.#overflow === undefined ? this.row : { ...this.row, startSequence: 0 }
   }
 
   get purpose(): string {
@@ -239,10 +251,11 @@ class HeldLease implements Lease {
       const key = digestKey(digest)
       if (this.#protected.has(key)) continue
       this.#protected.add(key)
-      this.#unsaved.set(key, digest.slice())
+      if (this.#overflow === undefined) this.#unsaved.set(key, digest.slice())
     }
     if (this.#protected.size <= PROTECTED_MAX) return
-    this.row.startSequence = 0
+    this.#overflow ??= new DigestFilter()
+    for (const key of this.#protected) this.#overflow.add(key)
     this.#protected.clear()
     this.#unsaved.clear()
   }
@@ -258,12 +271,13 @@ class HeldLease implements Lease {
   covers(digest: Digest, sequence: number): boolean {
     const { startSequence, endSequence = Number.POSITIVE_INFINITY } = this.row
     if (sequence >= startSequence && sequence < endSequence) return true
-    return this.#protected.has(digestKey(digest))
+    const key = digestKey(digest)
+    return this.#protected.has(key) || this.#overflow?.mayHave(key) === true
   }
 
   /** Whether it covers nothing that was stored before `sequence`. */
   isEmpty(sequence: number): boolean {
-    return this.row.startSequence >= sequence && this.#protected.size === 0
+    return this.savedRow.startSequence >= sequence && this.#protected.size === 0
   }
 
   takeUnsaved(): Digest[] {

@@ -2,10 +2,24 @@
  * The `meta/` database: small records of one node, in sublevels (pins, reference counts, leases).
  * Other modules get their own sublevels from the composition root.
  */
+import type { AbstractBatchOperation } from 'abstract-level'
 import { openLevel, type ReopeningLevel, reopeningLevel } from '../../leveldb/index.js'
 
 /** The `meta/` database of a node, with UTF-8 keys. See docs/formats.md#meta. */
 export type MetaDb = ReopeningLevel<string, Uint8Array>
+
+/** One write of a batch. Each sublevel encodes its own keys and values. */
+export type MetaRow = AbstractBatchOperation<MetaDb, string | Uint8Array, string | Uint8Array>
+
+/** A sublevel whose keys and values are bytes. */
+export function bytesTable(meta: MetaDb, name: string) {
+  return meta.sublevel<Uint8Array, Uint8Array>(name, { keyEncoding: 'view', valueEncoding: 'view' })
+}
+
+/** A sublevel whose keys and values are text. */
+export function textTable(meta: MetaDb, name: string) {
+  return meta.sublevel<string, string>(name, { keyEncoding: 'utf8', valueEncoding: 'utf8' })
+}
 
 /**
  * Opens the database, and creates it if needed. Close it with `db.close()`.

@@ -26,7 +26,7 @@ import {
   manifestChildren,
 } from '../../content/index.js'
 import type { ChunkStore } from '../chunks/chunk-store.js'
-import type { MetaDb } from './meta.js'
+import { bytesTable, type MetaDb, type MetaRow } from './meta.js'
 
 /** Limits of one round: they bound the size of its batch and the memory for its manifests. */
 const ROUND_ITEMS_MAX = 256
@@ -45,6 +45,8 @@ interface Entry {
   isRoot: boolean
   expanded: boolean
   manifest: boolean
+  /** False if the table has no entry. */
+  isSaved: boolean
 }
 
 /** A digest that is kept or public by itself, not because a manifest refers to it. */
@@ -65,6 +67,8 @@ export interface ReferenceCountsInit {
   exclusive<T>(work: () => Promise<T>): Promise<T>
   /** Called when a digest that nothing referred to is referenced now. */
   onReferenced?(key: string): void
+  /** Returns further rows for the batch in which these digests lose their last reference, or get their first one. */
+  rowsFor?(released: readonly Digest[], referenced: readonly Digest[]): Promise<MetaRow[]>
   /**
    * Whether each round is synced to disk. Needed where a power cut that loses an earlier round
    * but keeps a later one could lead to the deletion of a needed chunk.
@@ -92,8 +96,8 @@ export class ReferenceCounts {
   readonly #meta: MetaDb
   readonly #store: CountsStore
   readonly #init: ReferenceCountsInit
-  readonly #entries: ReturnType<typeof bytesOf>
-  readonly #work: ReturnType<typeof bytesOf>
+  readonly #entries: ReturnType<typeof bytesTable>
+  readonly #work: ReturnType<typeof bytesTable>
   /**
    * True when a manifest was deleted before its edges were subtracted: everything must be
    * recounted.
@@ -104,8 +108,8 @@ export class ReferenceCounts {
     this.#meta = meta
     this.#store = store
     this.#init = init
-    this.#entries = bytesOf(meta, init.name)
-    this.#work = bytesOf(meta, `${init.name}-work`)
+    this.#entries = bytesTable(meta, init.name)
+    this.#work = bytesTable(meta, `${init.name}-work`)
   }
 
   /** Adds to `batch`, which changes a root, a request to count that root again. */
@@ -244,11 +248,15 @@ export class ReferenceCounts {
   ): Promise<Digest[]> {
     const finished = new Set(done)
     const newWork: Digest[] = []
-    const rows: Row[] = []
+    const rows: MetaRow[] = []
+    const released: Digest[] = []
+    const referenced: Digest[] = []
     for (const key of touched) {
       const entry = entries.get(key)!
       const digest = digestOfKey(key)
       const unused = entry.edges === 0 && !entry.isRoot && !entry.expanded
+      if (unused) released.push(digest)
+      else if (!entry.isSaved) referenced.push(digest)
       rows.push(
         unused
           ? { type: 'del', sublevel: this.#entries, key: digest }
@@ -263,7 +271,8 @@ export class ReferenceCounts {
         rows.push({ type: 'del', sublevel: this.#work, key: digest })
       }
     }
-    if (rows.length > 0) await this.#meta.batch(rows, { sync: this.#init.sync })
+    const further = (await this.#init.rowsFor?.(released, referenced)) ?? []
+    if (rows.length > 0) await this.#meta.batch(rows.concat(further), { sync: this.#init.sync })
     return newWork
   }
 
@@ -322,14 +331,6 @@ export class ReferenceCounts {
     }
   }
 
-  /** Returns the keys of those digests that something refers to. `sorted` must not be empty. */
-  async referenced(sorted: readonly Digest[]): Promise<Set<string>> {
-    const keys = new Set<string>()
-    const range = { gte: sorted[0]!, lte: sorted.at(-1)! }
-    for await (const key of this.#entries.keys(range)) keys.add(digestKey(key))
-    return keys
-  }
-
   async areReferenced(digests: readonly Digest[]): Promise<boolean[]> {
     const entries = await this.#entries.getMany([...digests])
     return entries.map((entry) => entry !== undefined)
@@ -354,11 +355,6 @@ export class ReferenceCounts {
   }
 }
 
-type Bytes = ReturnType<typeof bytesOf>
-type Row =
-  | { type: 'put'; sublevel: Bytes; key: Digest; value: Uint8Array }
-  | { type: 'del'; sublevel: Bytes; key: Digest }
-
 function workOf(manifest: boolean): Uint8Array {
   return Uint8Array.of(manifest ? MANIFEST : 0)
 }
@@ -378,7 +374,8 @@ function encode({ edges, manifestEdges, isRoot, expanded, manifest }: Entry): Ui
 
 function decode(value: Uint8Array | undefined): Entry {
   if (value === undefined || value.length !== ENTRY_BYTES) {
-    return { edges: 0, manifestEdges: 0, isRoot: false, expanded: false, manifest: false }
+    const flags = { isRoot: false, expanded: false, manifest: false, isSaved: false }
+    return { edges: 0, manifestEdges: 0, ...flags }
   }
   const flags = value[0]!
   const view = new DataView(value.buffer, value.byteOffset)
@@ -388,11 +385,8 @@ function decode(value: Uint8Array | undefined): Entry {
     isRoot: (flags & ROOT) !== 0,
     expanded: (flags & EXPANDED) !== 0,
     manifest: (flags & MANIFEST) !== 0,
+    isSaved: true,
   }
-}
-
-function bytesOf(meta: MetaDb, name: string) {
-  return meta.sublevel<Uint8Array, Uint8Array>(name, { keyEncoding: 'view', valueEncoding: 'view' })
 }
 
 function batchOf(meta: MetaDb) {

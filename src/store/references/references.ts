@@ -12,11 +12,10 @@ import {
   EARLIEST_MS,
   isWrongDate,
   type Part,
-  raceSignal,
   SerialQueue,
   systemClock,
 } from '../../base/index.js'
-import { type Digest, digestKey, digestOf } from '../../content/index.js'
+import { cidOf, type Digest, digestKey, digestOf } from '../../content/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
 import type { ChunkInfo, ChunkStore } from '../chunks/chunk-store.js'
 import type { Lease } from '../lease.js'
@@ -24,7 +23,7 @@ import { Callers } from './callers.js'
 import type { HeldContents } from './held-contents.js'
 import { IncompleteContents } from './incomplete.js'
 import { type LeaseInit, Leases } from './leases.js'
-import type { MetaDb } from './meta.js'
+import { type MetaDb, textTable } from './meta.js'
 import type { PinOptions, PlaceOptions, ReleaseOptions, UnplaceOptions } from './options.js'
 import { PublicContents } from './public-contents.js'
 import { Readers } from './readers.js'
@@ -32,19 +31,22 @@ import { type MetaBatch, ReferenceCounts } from './reference-counts.js'
 import {
   isFile,
   type KeptRoot,
+  type KeptRootsOptions,
   type Pin,
   type PinRow,
   type Placement,
   Roots,
   rootDigest,
 } from './roots.js'
-import { RunningCount } from './running-count.js'
 import type { Sweep } from './sweep.js'
 import { Uncollected } from './uncollected.js'
+import { UnreferencedChunks } from './unreferenced.js'
 
 export interface ReferencesComponents {
   meta: MetaDb
-  store: Pick<ChunkStore, 'get' | 'info' | 'nextSequence'>
+  store: Pick<ChunkStore, 'get' | 'info' | 'nextSequence' | 'listStored' | 'stats'>
+  /** False while a disk of the store is away or fails. @default always true */
+  hasAllDisks?(): boolean
   clock?: Clock
   log?: Log
 }
@@ -65,13 +67,15 @@ export class References implements Part {
    * only here: they are not kept before {@link References.place}.
    */
   readonly incomplete: IncompleteContents
+  /** The stored chunks that nothing refers to. */
+  readonly unreferenced: UnreferencedChunks
   readonly #meta: MetaDb
   readonly #store: ReferencesComponents['store']
   readonly #clock: Clock
   readonly #serves: boolean
   readonly #roots: Roots
   readonly #public: PublicContents
-  readonly #flags: ReturnType<typeof flagsOf>
+  readonly #flags: ReturnType<typeof textTable>
   readonly uncollected: Uncollected
   readonly #leases: Leases
   readonly #counts: ReferenceCounts
@@ -90,11 +94,17 @@ export class References implements Part {
   // When a reader ends, its content must be counted again.
   readonly #readers = new Readers(() => this.#changes++)
   readonly #newReferences = new Set<string>()
-  readonly #placedFiles = new RunningCount(this.#changing, () => this.#roots.countPlaced())
+  readonly #onShare = new Set<(cid: CID) => Promise<void>>()
   #sweeps = 0
 
   constructor(
-    { meta, store, clock = systemClock, log = silentLog }: ReferencesComponents,
+    {
+      meta,
+      store,
+      hasAllDisks = () => true,
+      clock = systemClock,
+      log = silentLog,
+    }: ReferencesComponents,
     { serves = false }: ReferencesInit = {},
   ) {
     this.#meta = meta
@@ -103,7 +113,7 @@ export class References implements Part {
     this.#serves = serves
     const roots = new Roots(meta, clock)
     this.#roots = roots
-    this.#flags = flagsOf(meta)
+    this.#flags = textTable(meta, 'refs-flags')
     this.incomplete = new IncompleteContents(meta)
     this.#leases = new Leases(meta, clock, () => store.nextSequence)
     this.uncollected = new Uncollected(() => store.nextSequence)
@@ -113,12 +123,21 @@ export class References implements Part {
       exclusive: (work) => this.#changing.run(work),
       log,
     })
+    this.unreferenced = new UnreferencedChunks({
+      meta,
+      store,
+      hasAllDisks,
+      settle: (options) => this.settleOrThrow(options),
+      areReferenced: (digests) => this.areReferenced(digests),
+      exclusive: (work) => this.#changing.run(work),
+    })
     this.#counts = new ReferenceCounts(meta, store, {
       name: 'refs',
       sync: true,
       areRoots: (digests) => roots.areKept(digests),
       isRead: (key) => this.#readers.keepUnreferenced(key),
       exclusive: (work) => this.#changing.run(work),
+      rowsFor: (released, referenced) => this.unreferenced.rowsFor(released, referenced),
       onReferenced: (key) => {
         if (this.#sweeps > 0) this.#newReferences.add(key)
       },
@@ -130,6 +149,7 @@ export class References implements Part {
     await this.#leases.load()
     await this.#roots.load()
     await this.incomplete.load()
+    await this.unreferenced.load()
     await this.incomplete.checkDisk(this.#store.nextSequence, this.placed())
     if ((await this.#flags.get(RECOUNT)) !== undefined) await this.#recount()
     if (this.#serves) this.#public.start()
@@ -159,7 +179,7 @@ export class References implements Part {
       }
       const forEver = ttlMs === 0 || (before !== undefined && before.expiresAt === undefined)
       if (!forEver) row.expiresAt = Math.max(now + ttlMs, before?.expiresAt ?? 0)
-      await this.#write([cid], (batch) => this.#roots.putPin(batch, cid, row))
+      await this.#setPin(cid, row)
       const isLonger = ttlMs !== 0 && (forEver || row.expiresAt! > now + ttlMs)
       return isLonger ? before : undefined
     })
@@ -185,16 +205,21 @@ export class References implements Part {
     signal?.throwIfAborted()
     return this.#change(async () => {
       const before = await this.pinOf(cid)
-      await this.#unpin(cid)
+      await this.#setPin(cid, undefined)
       return before !== undefined
     })
   }
 
-  async #unpin(cid: CID): Promise<void> {
-    await this.#write([cid], (batch) => {
-      this.#roots.deletePin(batch, cid)
-      this.#roots.deleteShared(batch, cid)
-    })
+  /** @param row undefined removes the pin, and ends the sharing */
+  async #setPin(cid: CID, row: PinRow | undefined): Promise<void> {
+    const before = await this.#roots.pinRow(cid)
+    const [placement] = await this.placements([cid])
+    const files = isFile(placement) ? 0 : Number(row !== undefined) - Number(before !== undefined)
+    const set = (batch: MetaBatch) => {
+      this.#roots.setPin(batch, cid, before, row)
+      if (row === undefined) this.#roots.deleteShared(batch, cid)
+    }
+    await this.#write([cid], set, { files })
   }
 
   /** Lists pins in the order of the CIDs' text, without expired ones. */
@@ -208,8 +233,13 @@ export class References implements Part {
   }
 
   /** Lists everything that must be complete on this node, for verification and announcements. */
-  keptRoots(options: AbortOptions = {}): AsyncGenerator<KeptRoot> {
+  keptRoots(options: KeptRootsOptions = {}): AsyncGenerator<KeptRoot> {
     return this.#roots.keptRoots(options)
+  }
+
+  /** What {@link keptRoots} lists for these contents. */
+  keptAmong(cids: readonly CID[]): Promise<KeptRoot[]> {
+    return this.#roots.keptAmong(cids)
   }
 
   /**
@@ -220,29 +250,30 @@ export class References implements Part {
     signal?.throwIfAborted()
     if (cids.length === 0) return
     await this.#change(() => this.#write(cids, (batch, cid) => this.#roots.putShared(batch, cid)))
+    await Promise.all([...this.#onShare].flatMap((listener) => cids.map(listener)))
   }
 
-  /**
-   * Ends the sharing of fetched copies, because the collector is about to free them.
-   *
-   * @param options.ends chooses the copies by their first block. @default all
-   */
-  async endShares({
-    ends = () => true,
-    ...options
-  }: AbortOptions & { ends?: (root: ChunkInfo) => boolean } = {}): Promise<void> {
-    for await (const cids of this.#roots.shared(options)) {
-      const infos = await this.#store.info(cids.map(digestOf))
-      const ended = cids.filter((_, i) => infos[i] === undefined || ends(infos[i]))
-      if (ended.length === 0) continue
-      const remove = (batch: MetaBatch, cid: CID) => this.#roots.deleteShared(batch, cid)
-      await this.#change(() => this.#write(ended, remove))
-    }
+  /** {@link share} calls the listener, and waits for it. @returns a function that removes the listener */
+  onShare(listener: (cid: CID) => Promise<void>): () => void {
+    this.#onShare.add(listener)
+    return () => void this.#onShare.delete(listener)
   }
 
-  /** Lists the fetched copies that {@link share} has made public, in batches. */
-  shared(options: AbortOptions = {}): AsyncGenerator<CID[]> {
-    return this.#roots.shared(options)
+  /** Ends the sharing of all fetched copies, because the collector is about to free them. */
+  async endShares(options: AbortOptions = {}): Promise<void> {
+    for await (const cids of this.#roots.shared(options)) await this.#endShares(cids)
+  }
+
+  /** The same for the copies whose first block is one of these chunks. */
+  async endSharesOf(chunks: readonly ChunkInfo[]): Promise<void> {
+    const cids = chunks.map(({ kind, digest }) => cidOf(kind, digest))
+    const isShared = await this.#roots.areShared(cids)
+    await this.#endShares(cids.filter((_, i) => isShared[i]))
+  }
+
+  async #endShares(cids: readonly CID[]): Promise<void> {
+    const remove = (batch: MetaBatch, cid: CID) => this.#roots.deleteShared(batch, cid)
+    if (cids.length > 0) await this.#change(() => this.#write(cids, remove))
   }
 
   /** Whether the CID is public as a root, not only because a public manifest refers to it. */
@@ -286,9 +317,9 @@ export class References implements Part {
         if (isComplete === true) this.incomplete.delete(batch, cid)
         if (isComplete === false) this.incomplete.put(batch, cid)
       }
-      const added = countDistinct(cids, (i) => !isSegment && !isFile(before[i]))
-      const removed = countDistinct(cids, (i) => isSegment && isFile(before[i]))
-      await this.#placedFiles.change(added - removed, this.#write(cids, put, { changesPublic }))
+      const isPinned = await this.#roots.arePinned(cids)
+      const changed = countDistinct(cids, (i) => !isPinned[i] && isFile(before[i]) === isSegment)
+      await this.#write(cids, put, { changesPublic, files: isSegment ? -changed : changed })
       return { werePublic }
     })
   }
@@ -308,18 +339,26 @@ export class References implements Part {
         this.incomplete.delete(batch, cid)
         if (former !== undefined && wasPlaced.has(cid)) this.#roots.former.put(batch, cid, former)
       }
-      const removed = countDistinct(cids, (i) => isFile(before[i]))
-      await this.#placedFiles.change(-removed, this.#write(cids, remove, { changesPublic }))
+      const isPinned = await this.#roots.arePinned(cids)
+      const removed = countDistinct(cids, (i) => !isPinned[i] && isFile(before[i]))
+      await this.#write(cids, remove, { changesPublic, files: -removed })
     })
   }
 
-  /** Changes roots and requests their recount, in one synced write. */
+  /**
+   * Changes roots and requests their recount, in one synced write.
+   *
+   * @param options.files the change of the number of files
+   */
   async #write(
     cids: readonly CID[],
     into: (batch: MetaBatch, cid: CID) => void,
-    { changesPublic = true } = {},
+    { changesPublic = true, files = 0 } = {},
   ): Promise<void> {
+    // Read each time, because a write that has failed may have reached the disk all the same.
+    const before = files === 0 ? 0 : await this.#roots.files()
     const batch = this.#meta.batch()
+    if (files !== 0) this.#roots.setFiles(batch, before + files)
     for (const cid of cids) {
       const root = rootDigest(cid)
       this.#counts.requestCount(batch, root)
@@ -404,18 +443,37 @@ export class References implements Part {
     )
   }
 
-  /**
-   * Counts the files that are pinned or placed here, without segments. A file that is both counts once. Only the first call
-   * reads all placements.
-   */
-  async countKeptRoots(options: AbortOptions = {}): Promise<number> {
-    const placed = await raceSignal(this.#placedFiles.get(), options.signal)
-    return placed + (await this.#roots.countOnlyPinned(options))
+  /** The number of files that are pinned or placed here, without segments. A file that is both counts once. */
+  async countKeptRoots({ signal }: AbortOptions = {}): Promise<number> {
+    let files = await this.#roots.files()
+    for await (const cid of this.#roots.duePins()) {
+      signal?.throwIfAborted()
+      const [pin, [placement]] = await Promise.all([this.pinOf(cid), this.placements([cid])])
+      if (pin === undefined && !isFile(placement)) files--
+    }
+    return Math.max(0, files)
+  }
+
+  /** Corrects the counter behind {@link countKeptRoots}. Reads all pins and placements, so it is for scrubbing. */
+  async recountKeptRoots(options: AbortOptions = {}): Promise<void> {
+    // Changes wait only for the pins. The placements are counted as they were at that moment.
+    const { rest, placed } = await this.#changing.run(async () => ({
+      rest: (await this.#roots.files()) - (await this.#roots.countOnlyPinned(options)),
+      placed: this.#roots.countPlaced(),
+    }))
+    const files = (await placed) - rest
+    if (files === 0) return
+    await this.#changing.run(() => this.#write([], () => {}, { changesPublic: false, files }))
   }
 
   /** Forbids freeing any chunk until the returned function is called. */
   keepEverything(): () => void {
     return this.#keepers.add()
+  }
+
+  /** True while a caller of {@link keepEverything} doesn't know yet what must be kept. */
+  get keepsEverything(): boolean {
+    return !this.#keepers.areNone
   }
 
   /** Returns true if this node certainly has all contents that the cluster has placed on it. */
@@ -456,7 +514,13 @@ export class References implements Part {
     })
   }
 
-  /** Lists the contents that are kept, but that {@link referenced} may miss because {@link settle} has failed. */
+  /** Like {@link settle}. @throws DATA_LOSS if a referenced manifest can't be read */
+  async settleOrThrow(options: AbortOptions = {}): Promise<void> {
+    const [unreadable] = await this.settle(options)
+    if (unreadable !== undefined) throw unreadable
+  }
+
+  /** Lists the contents that are kept, but that {@link areReferenced} may miss because {@link settle} has failed. */
   uncounted(): Promise<CID[]> {
     return this.#counts.uncounted()
   }
@@ -466,12 +530,14 @@ export class References implements Part {
     const flag = { sublevel: this.#flags }
     await this.#meta.batch().put(RECOUNT, '1', flag).write({ sync: true })
     await this.#counts.recount(this.#roots.allKeptRoots())
+    // Nobody knows which chunks have lost their last reference.
+    await this.unreferenced.readAgain()
     await this.#meta.batch().del(RECOUNT, flag).write({ sync: true })
   }
 
-  /** Returns the `digestKey` of each digest that is referenced. @param sorted in byte order, and not empty */
-  referenced(sorted: readonly Digest[]): Promise<Set<string>> {
-    return this.#counts.referenced(sorted)
+  /** Whether something refers to each digest, as far as {@link settle} has counted. */
+  areReferenced(digests: readonly Digest[]): Promise<boolean[]> {
+    return this.#counts.areReferenced(digests)
   }
 
   /**
@@ -495,6 +561,11 @@ export class References implements Part {
     return this.#leases.leaseOf(chunk)
   }
 
+  /** Returns undefined if the lease has ended. */
+  leaseWithId(id: string): Lease | undefined {
+    return this.#leases.withId(id)
+  }
+
   /** Grows with each change of the pins and placements. */
   get changes(): number {
     return this.#changes
@@ -508,14 +579,17 @@ export class References implements Part {
   /** Removes expired leases and pins. @returns the number of removed pins. */
   async expire(options: AbortOptions = {}): Promise<number> {
     await this.#leases.expire()
-    const now = this.#clock.now()
+    for await (const cid of this.#roots.misdatedPins()) await this.#redate(cid)
     let expired = 0
-    for await (const { cid, ...row } of this.#roots.allPins()) {
+    for await (const cid of this.#roots.duePins()) {
       options.signal?.throwIfAborted()
-      if (row.expiresAt !== undefined && isWrongDate(row.createdAt, now)) await this.#redate(cid)
-      if (!this.#roots.isExpired(row)) continue
-      await this.#change(() => this.#unpin(cid))
-      expired++
+      if ((await this.pinOf(cid)) !== undefined) continue
+      await this.#change(async () => {
+        // It may have been renewed meanwhile.
+        if ((await this.pinOf(cid)) !== undefined) return
+        await this.#setPin(cid, undefined)
+        expired++
+      })
     }
     return expired
   }
@@ -524,13 +598,13 @@ export class References implements Part {
   #redate(cid: CID): Promise<void> {
     return this.#change(async () => {
       const pin = await this.pinOf(cid)
-      if (pin?.expiresAt === undefined) return
       const createdAt = this.#clock.now()
+      if (pin?.expiresAt === undefined || !isWrongDate(pin.createdAt, createdAt)) return
       // It may have been extended after the clock was set.
       const isExtended = pin.createdAt < EARLIEST_MS && pin.expiresAt >= EARLIEST_MS
       const expiresAt = isExtended ? pin.expiresAt : createdAt + pin.expiresAt - pin.createdAt
       const row = { name: pin.name, createdAt, expiresAt }
-      await this.#write([cid], (batch) => this.#roots.putPin(batch, cid, row))
+      await this.#setPin(cid, row)
     })
   }
 
@@ -556,7 +630,6 @@ export class References implements Part {
         this.#newReferences.size < NEW_REFERENCES_MAX &&
         !this.#newReferences.has(digestKey(chunk.digest)) &&
         this.#leases.leaseOf(chunk) === undefined,
-      leaseOf: (chunk) => this.#leases.leaseOf(chunk),
       collected: () => {
         if (this.#keepers.areNone) forget()
       },
@@ -577,10 +650,6 @@ export class References implements Part {
 
 const RECOUNT = 'recount'
 const PLACED_BY = 'placed-by'
-
-function flagsOf(meta: MetaDb) {
-  return meta.sublevel<string, string>('refs-flags', { keyEncoding: 'utf8', valueEncoding: 'utf8' })
-}
 
 function countDistinct(cids: readonly CID[], isCounted: (at: number) => boolean): number {
   const counted = cids.filter((_, i) => isCounted(i))

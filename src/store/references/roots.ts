@@ -10,9 +10,12 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
+  batches,
+  CLOCK_TOLERANCE_MS,
   type Clock,
   confirmedNow,
   DpsError,
+  EARLIEST_MS,
   isWrongDate,
 } from '../../base/index.js'
 import {
@@ -25,7 +28,7 @@ import {
   parseCid,
 } from '../../content/index.js'
 import { HeldContents } from './held-contents.js'
-import type { MetaDb } from './meta.js'
+import { bytesTable, type MetaDb, textTable } from './meta.js'
 import type { MetaBatch, RootDigest } from './reference-counts.js'
 
 export interface Pin {
@@ -50,6 +53,11 @@ export interface KeptRoot {
   isPublic: boolean
 }
 
+export interface KeptRootsOptions extends AbortOptions {
+  /** Continues an earlier list after this root. */
+  after?: Pick<KeptRoot, 'cid' | 'reason'> | undefined
+}
+
 /** How the cluster has placed a content on this node. */
 export interface Placement {
   /** Whether peers outside of the cluster may read it. */
@@ -58,40 +66,58 @@ export interface Placement {
   isSegment: boolean
 }
 
+type ListOptions = AbortOptions & { after?: CID | undefined }
+
 const EMPTY = new Uint8Array(0)
 const FLAG = { public: 1, segment: 2 }
 const LISTED_TOGETHER = 512
 const COUNTED_TOGETHER = 10_000
+/** The order in which {@link Roots.keptRoots} lists the roots. */
+const REASONS = ['pinned', 'placed', 'former', 'kept'] as const
+const CREATED = 'c'
+const EXPIRES = 'e'
+const TIME_DIGITS = 16
+const FILES = 'files'
 
 export class Roots {
   readonly former: HeldContents
   readonly kept: HeldContents
   readonly #clock: Clock
-  readonly #pins: ReturnType<typeof textOf>
+  readonly #pins: ReturnType<typeof textTable>
+  /** The pins that expire, by the times at which they were created and expire; see {@link timeKeys}. */
+  readonly #pinTimes: ReturnType<typeof textTable>
+  /** False while there is no pin, which is the usual case: then {@link arePinned} makes no lookup. */
+  #hasPins = false
+  readonly #flags: ReturnType<typeof textTable>
   /** Keys are CIDs in binary form. The value is one byte with the bits of {@link FLAG}, or empty if none is set. */
-  readonly #placed: ReturnType<typeof bytesOf>
+  readonly #placed: ReturnType<typeof bytesTable>
   /** Keys are CIDs in binary form. The values are empty. */
-  readonly #shared: ReturnType<typeof bytesOf>
+  readonly #shared: ReturnType<typeof bytesTable>
 
   constructor(meta: MetaDb, clock: Clock) {
     this.#clock = clock
-    this.#pins = textOf(meta, 'pins')
-    this.#placed = bytesOf(meta, 'placed')
-    this.#shared = bytesOf(meta, 'shared')
+    this.#pins = textTable(meta, 'pins')
+    this.#pinTimes = textTable(meta, 'pin-times')
+    this.#flags = textTable(meta, 'refs-flags')
+    this.#placed = bytesTable(meta, 'placed')
+    this.#shared = bytesTable(meta, 'shared')
     this.former = new HeldContents(meta, 'former')
     this.kept = new HeldContents(meta, 'kept')
   }
 
   async load(): Promise<void> {
     await Promise.all([this.former.load(), this.kept.load()])
+    this.#hasPins = (await this.#pins.keys({ limit: 1 }).all()).length > 0
   }
 
-  putPin(batch: MetaBatch, cid: CID, row: PinRow): void {
+  /** Replaces, adds or removes a pin. @param before the result of {@link pinRow} */
+  setPin(batch: MetaBatch, cid: CID, before: PinRow | undefined, row: PinRow | undefined): void {
+    const times = { sublevel: this.#pinTimes }
+    for (const key of before ? timeKeys(cid, before) : []) batch.del(key, times)
+    if (row === undefined) return void batch.del(formatCid(cid), { sublevel: this.#pins })
+    this.#hasPins = true
     batch.put(formatCid(cid), JSON.stringify(row), { sublevel: this.#pins })
-  }
-
-  deletePin(batch: MetaBatch, cid: CID): void {
-    batch.del(formatCid(cid), { sublevel: this.#pins })
+    for (const key of timeKeys(cid, row)) batch.put(key, '', times)
   }
 
   putPlaced(batch: MetaBatch, cid: CID, { isPublic, isSegment }: Placement): void {
@@ -111,24 +137,51 @@ export class Roots {
     batch.del(cid.bytes, { sublevel: this.#shared })
   }
 
-  async pinOf(cid: CID): Promise<Pin | undefined> {
+  /** The row of a pin, also of an expired one. */
+  async pinRow(cid: CID): Promise<PinRow | undefined> {
     const key = formatCid(cid)
     const text = await this.#pins.get(key)
-    if (text === undefined) return undefined
-    const row = rowOf(key, text)
-    return this.isExpired(row) ? undefined : { cid, ...row }
+    return text === undefined ? undefined : rowOf(key, text)
+  }
+
+  async pinOf(cid: CID): Promise<Pin | undefined> {
+    const row = await this.pinRow(cid)
+    return row === undefined || this.isExpired(row) ? undefined : { cid, ...row }
+  }
+
+  /** Whether each content has a pin, also an expired one. */
+  async arePinned(cids: readonly CID[]): Promise<boolean[]> {
+    return this.#hasPins ? this.#pins.hasMany(cids.map(formatCid)) : cids.map(() => false)
   }
 
   /** Lists pins in the order of the CIDs' text, including expired ones. */
-  async *allPins({ signal }: AbortOptions = {}): AsyncGenerator<Pin> {
-    for await (const [key, text] of this.#pins.iterator()) {
+  async *allPins({ signal, after }: ListOptions = {}): AsyncGenerator<Pin> {
+    for await (const [key, text] of this.#pins.iterator(after ? { gt: formatCid(after) } : {})) {
       signal?.throwIfAborted()
       yield { cid: parseCid(key), ...rowOf(key, text) }
     }
   }
 
-  async *pins(options: AbortOptions = {}): AsyncGenerator<Pin> {
+  async *pins(options: ListOptions = {}): AsyncGenerator<Pin> {
     for await (const pin of this.allPins(options)) if (!this.isExpired(pin)) yield pin
+  }
+
+  /** Lists the pins whose time may be over. */
+  duePins(): AsyncGenerator<CID> {
+    return this.#pinsBetween(EXPIRES, timeKey(EXPIRES, this.#clock.now() + 1))
+  }
+
+  /** Lists the pins that expire and may have been made while the clock was wrong. */
+  async *misdatedPins(): AsyncGenerator<CID> {
+    const nowMs = this.#clock.now()
+    if (nowMs < EARLIEST_MS) return
+    yield* this.#pinsBetween(CREATED, timeKey(CREATED, EARLIEST_MS))
+    yield* this.#pinsBetween(timeKey(CREATED, nowMs + CLOCK_TOLERANCE_MS), EXPIRES)
+  }
+
+  async *#pinsBetween(gte: string, lt: string): AsyncGenerator<CID> {
+    for await (const key of this.#pinTimes.keys({ gte, lt }))
+      yield parseCid(key.slice(1 + TIME_DIGITS))
   }
 
   isExpired({ createdAt, expiresAt }: PinRow): boolean {
@@ -137,28 +190,33 @@ export class Roots {
   }
 
   /** Lists placed contents in byte order of their CIDs. */
-  async *placed({ signal }: AbortOptions = {}): AsyncGenerator<{ cid: CID; isPublic: boolean }> {
-    for await (const [key, value] of this.#placed.iterator()) {
+  async *placed({
+    signal,
+    after,
+  }: ListOptions = {}): AsyncGenerator<{ cid: CID; isPublic: boolean }> {
+    for await (const [key, value] of this.#placed.iterator(after ? { gt: after.bytes } : {})) {
       signal?.throwIfAborted()
       yield { cid: cidOfBytes(key), isPublic: placementOf(value).isPublic }
     }
   }
 
-  /** Counts the pinned contents that {@link countPlaced} leaves out. */
+  /** The saved number of files that are pinned or placed, without segments. A file that is both counts once. */
+  async files(): Promise<number> {
+    return Number((await this.#flags.get(FILES)) ?? 0)
+  }
+
+  setFiles(batch: MetaBatch, files: number): void {
+    batch.put(FILES, String(Math.max(0, files)), { sublevel: this.#flags })
+  }
+
+  /** Counts the pinned contents that {@link countPlaced} leaves out. Reads all pins. */
   async countOnlyPinned(options: AbortOptions): Promise<number> {
-    let kept = 0
-    let pinned: CID[] = []
-    const countPinned = async () => {
-      const placed = await this.placements(pinned)
-      kept += placed.filter((placement) => !isFile(placement)).length
-      pinned = []
+    let count = 0
+    for await (const pins of batches(this.allPins(options), COUNTED_TOGETHER)) {
+      const placed = await this.placements(pins.map(({ cid }) => cid))
+      count += placed.filter((placement) => !isFile(placement)).length
     }
-    for await (const { cid } of this.pins(options)) {
-      pinned.push(cid)
-      if (pinned.length === COUNTED_TOGETHER) await countPinned()
-    }
-    await countPinned()
-    return kept
+    return count
   }
 
   /** Counts the files that are placed here at the time of the call, without segments. Reads all placements. */
@@ -194,6 +252,10 @@ export class Roots {
     return this.#placed.hasMany(cids.map(({ bytes }) => bytes))
   }
 
+  areShared(cids: readonly CID[]): Promise<boolean[]> {
+    return this.#shared.hasMany(cids.map(({ bytes }) => bytes))
+  }
+
   async *shared({ signal }: AbortOptions = {}): AsyncGenerator<CID[]> {
     let cids: CID[] = []
     for await (const key of this.#shared.keys()) {
@@ -210,16 +272,40 @@ export class Roots {
    * Lists everything that must be complete here. A content that is both pinned and placed comes
    * twice.
    */
-  async *keptRoots(options: AbortOptions = {}): AsyncGenerator<KeptRoot> {
-    for await (const { cid, name } of this.pins(options)) {
-      yield { cid, reason: 'pinned', name, isPublic: true }
-    }
-    for await (const placed of this.placed(options)) yield { ...placed, reason: 'placed', name: '' }
-    for (const reason of ['former', 'kept'] as const) {
-      for await (const cids of this[reason].list(options)) {
-        for (const cid of cids) yield { cid, reason, name: '', isPublic: false }
+  async *keptRoots({ after, ...abort }: KeptRootsOptions = {}): AsyncGenerator<KeptRoot> {
+    for (const reason of REASONS.slice(after ? REASONS.indexOf(after.reason) : 0)) {
+      const options = { ...abort, after: after?.reason === reason ? after.cid : undefined }
+      if (reason === 'pinned') {
+        for await (const { cid, name } of this.pins(options))
+          yield { cid, reason, name, isPublic: true }
+      } else if (reason === 'placed') {
+        for await (const placed of this.placed(options)) yield { ...placed, reason, name: '' }
+      } else {
+        for await (const cids of this[reason].list(options))
+          for (const cid of cids) yield { cid, reason, name: '', isPublic: false }
       }
     }
+  }
+
+  /** What {@link keptRoots} lists for these contents. */
+  async keptAmong(cids: readonly CID[]): Promise<KeptRoot[]> {
+    const [isPinned, placed, former, kept] = await Promise.all([
+      this.arePinned(cids),
+      this.placements(cids),
+      this.former.notesOf(cids),
+      this.kept.notesOf(cids),
+    ])
+    const roots: KeptRoot[] = []
+    for (const [i, cid] of cids.entries()) {
+      const add = (reason: KeptRoot['reason'], isPublic = false, name = '') =>
+        roots.push({ cid, reason, name, isPublic })
+      const pin = isPinned[i] ? await this.pinOf(cid) : undefined
+      if (pin !== undefined) add('pinned', true, pin.name)
+      if (isThere(placed[i])) add('placed', placed[i]!.isPublic)
+      if (isThere(former[i])) add('former')
+      if (isThere(kept[i])) add('kept')
+    }
+    return roots
   }
 
   /**
@@ -308,10 +394,17 @@ function rowOf(key: string, text: string): PinRow {
   }
 }
 
-function bytesOf(meta: MetaDb, name: string) {
-  return meta.sublevel<Uint8Array, Uint8Array>(name, { keyEncoding: 'view', valueEncoding: 'view' })
+/** The keys of a pin in `pin-times`. A pin that never expires has none. */
+function timeKeys(cid: CID, { createdAt, expiresAt }: PinRow): string[] {
+  if (expiresAt === undefined) return []
+  return [timeKey(CREATED, createdAt), timeKey(EXPIRES, expiresAt)].map(
+    (key) => key + formatCid(cid),
+  )
 }
 
-function textOf(meta: MetaDb, name: string) {
-  return meta.sublevel<string, string>(name, { keyEncoding: 'utf8', valueEncoding: 'utf8' })
+function timeKey(prefix: string, timeMs: number): string {
+  return (
+    prefix +
+    Math.max(0, Math.floor(timeMs)).toString(16).padStart(TIME_DIGITS, '0').slice(-TIME_DIGITS)
+  )
 }

@@ -1,5 +1,4 @@
 import type { ChunkInfo } from '../chunks/chunk-store.js'
-import type { Lease } from '../lease.js'
 
 /** One run of the collector, as seen by the references. */
 export interface Sweep {
@@ -16,8 +15,6 @@ export interface Sweep {
    * - a lease covers the chunk, or covered it at some time since the sweep began
    */
   mayFree(chunk: ChunkInfo): boolean
-  /** Returns the lease that protects the chunk, if there is one. */
-  leaseOf(chunk: ChunkInfo): Lease | undefined
   /** Call it when all garbage that this sweep may free has been freed. */
   collected(): void
   /** Ends the sweep. Call it exactly once, also after a failure. */

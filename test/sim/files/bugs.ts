@@ -138,8 +138,16 @@ export const FILES_BUGS: readonly Mutation[] = [
     name: 'garbage collection ignores references',
     patches: patch(
       'store/references/references.ts',
-      'return this.#counts.referenced(sorted)',
-      'return Promise.resolve(new Set<string>())',
+      'return this.#counts.areReferenced(digests)',
+      'return Promise.resolve(digests.map(() => false))',
+    ),
+  },
+  {
+    name: 'a chunk that loses its last reference is not queued',
+    patches: patch(
+      'store/references/reference-counts.ts',
+      'if (unused) released.push(digest)',
+      'if (unused) released.length = 0',
     ),
   },
   {
@@ -195,7 +203,11 @@ export const FILES_BUGS: readonly Mutation[] = [
         'if (this.#isWaiting) return',
       ),
       // The collector also spares the last copies of files, which would hide the bug.
-      ...patch('healing/space/collector.ts', '!isLast?.(chunk) && ', ''),
+      ...patch(
+        'healing/space/garbage.ts',
+        'if (last === undefined) return',
+        'if (last !== null) return',
+      ),
     ],
   },
   {

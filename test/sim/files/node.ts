@@ -287,9 +287,7 @@ export class SimNode {
       cluster: cluster as never,
     })
     const peerLeases = new PeerLeases({ references, store, ended: paths.endedTransactions })
-    const cached = new CachedContents({ metadata, store, references, table })
-    // Nothing is noted as cached here, so all garbage counts as cache.
-    const cache = { chunksOf: cached.chunksOf.bind(cached), find: async () => () => true }
+    const cache = new CachedContents({ metadata, store, references, table })
     const vaultReading = vaults?.reading ?? { log, reads: { read() {} } }
     const durability = durabilityPlane(
       {

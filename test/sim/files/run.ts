@@ -5,7 +5,15 @@
 
 import type { CID } from 'multiformats/cid'
 import { CLOCK_TOLERANCE_MS, DAY_MS, DpsError, toDpsError } from '../../../src/base/index.js'
-import { cidOfBytes, erasureCodeOf, formatCid, parseCid } from '../../../src/content/index.js'
+import {
+  cidOfBytes,
+  type Digest,
+  digestKey,
+  digestOfKey,
+  erasureCodeOf,
+  formatCid,
+  parseCid,
+} from '../../../src/content/index.js'
 import { purgeFiles } from '../../../src/metadata/history/purge.js'
 import {
   type Command,
@@ -956,6 +964,31 @@ class FilesRun {
     }
     world.run(world.nowUs + 120_000_000, () => left === 0)
     if (world.failure === undefined && left > 0) this.#fail('readable', 'a read never ends')
+    if (world.failure === undefined) this.#checkGarbage()
+  }
+
+  /** A collection must know each chunk that has no reference. */
+  #checkGarbage(): void {
+    const { world } = this
+    const nodes = this.#up().filter(({ process }) => process !== undefined)
+    let left = nodes.length
+    for (const { peerId, process, chunks } of nodes) {
+      this.#go('garbage', async () => {
+        const { unreferenced } = process!.references
+        const stored: Digest[] = []
+        for await (const { digest } of chunks.store.list()) stored.push(digest)
+        await process!.durability.collector.exclusive(async () => {
+          const loose = await unreferenced.among(stored)
+          const ungrouped = loose.filter(({ group }) => group === undefined)
+          const missed = new Set(ungrouped.map(({ digest }) => digestKey(digest)))
+          for await (const { digest } of unreferenced.unsorted()) missed.delete(digestKey(digest))
+          const [first] = await unreferenced.among([...missed].map(digestOfKey))
+          if (first !== undefined) this.#fail('garbage', `${peerId} never frees a chunk`)
+        })
+        left--
+      })
+    }
+    world.run(world.nowUs + 10_000_000, () => left === 0)
   }
 
   /** Some extents never get complete after a surge. The files in them that are left get their copies all the same. */
