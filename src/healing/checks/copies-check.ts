@@ -3,7 +3,8 @@
  *
  * Each node compares its disk with what the cluster has placed there, and fetches what is missing. In addition, nodes
  * with the same files ask each other to prove that random parts of them can be read. A copy that fails counts as
- * lost until its holder has confirmed it again. All of this also runs once a day.
+ * lost until its holder has confirmed it again. All of this also runs once a day; a large disk is then compared in
+ * thirty parts, one each day.
  */
 
 import {
@@ -18,6 +19,7 @@ import {
   type Table,
   toDpsError,
 } from '../../base/index.js'
+import { formatCid, parseCid } from '../../content/index.js'
 import type { StateClient } from '../../metadata/index.js'
 import { type Call, CallClient, CallServer, type StreamOpener } from '../../network/index.js'
 import type { Log, WorkerComponents } from '../../observability/index.js'
@@ -33,20 +35,20 @@ import {
   encodeProofs,
 } from './codec.js'
 import { failedExtents, newAudit, prove } from './proofs.js'
-import { repairMissing, type Verifier } from './verifier.js'
+import { type RootPosition, repairMissing, type Verifier } from './verifier.js'
 
 const DURABILITY_PROTOCOL = protocolId('durability')
 const METHOD = { check: 'check', prove: 'prove' } as const
 
 export interface CopiesCheckComponents extends WorkerComponents {
-  verifier: Pick<Verifier, 'verify'>
-  store: Pick<ChunkStore, 'get' | 'quarantine'>
+  verifier: Pick<Verifier, 'verify' | 'repairDamaged' | 'repairNext'>
+  store: Pick<ChunkStore, 'get' | 'quarantine' | 'stats'>
   metadata: StateClient
   overview: Pick<ExtentOverview, 'index'>
   members: { others(): string[]; isMember(peerId: string): boolean }
   /** Undefined without a network. */
   streams: StreamOpener | undefined
-  /** Stores when the last daily check ended. */
+  /** Stores when and where the last daily check ended. */
   table: Pick<Table, 'get' | 'put'>
   /** Called with the number of ranges that this node has proven to another one. */
   onProven(ranges: number): void
@@ -64,6 +66,10 @@ export interface NodeCheck extends CheckCounts {
 
 const RETRY_MS = 60_000
 const KEY = 'daily-check'
+const AFTER_KEY = 'daily-check-after'
+/** The daily check looks up this share of the chunks, and at least so many. */
+const DAILY_SHARE = 1 / 30
+const DAILY_CHUNKS_MIN = 100_000
 const CHECK_TIMEOUT_MS = 10 * 60_000
 const PROVE_TIMEOUT_MS = 30_000
 /** Each proof has a whole chunk in memory, and a check reads the manifests of all files. */
@@ -138,7 +144,7 @@ export class CopiesCheck implements Part {
     const { table, clock, members } = this.#components
     if (this.#hasFailed) {
       this.#hasFailed = false
-      await this.#repairOwn(signal)
+      this.#logRepairs(await repairMissing(this.#components.verifier, { signal }))
     }
     const stored = await table.get(KEY)
     const lastMs = stored === undefined ? clock.now() : Number(Buffer.from(stored).toString())
@@ -146,7 +152,7 @@ export class CopiesCheck implements Part {
     // More than a day is left if the clock was ahead at the last check.
     if (stored !== undefined && leftMs > 0 && leftMs <= DAY_MS + CLOCK_TOLERANCE_MS) return leftMs
     if (stored !== undefined) {
-      await this.#repairOwn(signal)
+      await this.#repairPart(signal)
       for (const peerId of members.others()) {
         await this.#audit(peerId, { signal }).catch((err) => {
           signal.throwIfAborted()
@@ -158,8 +164,21 @@ export class CopiesCheck implements Part {
     return DAY_MS
   }
 
-  async #repairOwn(signal: AbortSignal): Promise<void> {
-    const { missing, repaired } = await this.#checkOwn({ signal })
+  async #repairPart(signal: AbortSignal): Promise<void> {
+    const { verifier, store, table } = this.#components
+    this.#logRepairs(await verifier.repairDamaged({ signal }))
+    const [reason, cid] = Buffer.from((await table.get(AFTER_KEY)) ?? '')
+      .toString()
+      .split(' ')
+    const after = cid === undefined ? undefined : ({ reason, cid: parseCid(cid) } as RootPosition)
+    const { chunks } = await store.stats({ signal })
+    const chunksMax = Math.max(DAILY_CHUNKS_MIN, chunks * DAILY_SHARE)
+    const { last, ...found } = await verifier.repairNext({ after, chunksMax, signal })
+    this.#logRepairs(found)
+    await table.put(AFTER_KEY, Buffer.from(last ? `${last.reason} ${formatCid(last.cid)}` : ''))
+  }
+
+  #logRepairs({ damaged: missing, repaired }: { damaged: number; repaired: number }): void {
     if (missing > 0) this.#log.warn({ missing, repaired }, 'chunks were missing on this node')
   }
 
