@@ -34,8 +34,8 @@ import {
   purgeOf,
   readNode,
   type Segment,
-  segmentedFiles,
   sliceNumber,
+  untidyFiles,
   type View,
 } from '../metadata/index.js'
 import type { WorkerComponents } from '../observability/index.js'
@@ -54,7 +54,7 @@ import { checkCopies } from './wanted-copies.js'
 import type { Write, WriteInit, Writes } from './write.js'
 
 const LOOK_MS = 2_000
-/** After changes, the segments of all files are read at this interval, or less often if that takes more than `SCAN_SHARE` of the time. */
+/** After changes, the segments of edited and of public large files are read at this interval, or less often if that takes more than `SCAN_SHARE` of the time. */
 const SCAN_MS = 10_000
 const SCAN_SHARE = 0.02
 /** Extents per look, for each group of extents. */
@@ -195,7 +195,7 @@ export function rewriter(
       const run = (signal: AbortSignal) => rewriteFile(view, cid, without, signal)
       jobs.push({ key: `${cid} ${cidOfBytes(first)} ${without.length} ${waitMs}`, waitMs, run })
     }
-    for await (const { fileId, segments } of segmentedFiles(view, { signal })) {
+    for await (const { fileId, segments } of untidyFiles(view, { signal })) {
       const { without, isUrgent } = compactionOf(view, fileId, segments) ?? {}
       if (without !== undefined) add(fileId, segments[0]!.fileId, without, isUrgent ? 0 : REST_MS)
     }

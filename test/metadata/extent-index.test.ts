@@ -1,7 +1,12 @@
 /** The index counts extents by their holders, however the state changes. */
 import { expect, test } from 'vitest'
 import { extentOfKey } from '../../src/metadata/contents/keys.js'
-import { EXTENTS, type ExtentGroup, ExtentIndex } from '../../src/metadata/index.js'
+import {
+  EXTENTS,
+  type ExtentGroup,
+  ExtentIndex,
+  latestLedgerPage,
+} from '../../src/metadata/index.js'
 import { NamespaceState } from './namespace-support.js'
 import { seeds } from './random.js'
 import { RandomCommands } from './random-commands.js'
@@ -39,6 +44,12 @@ test.each(seeds(20))('any history of commands, counted while it is read (%i)', a
   })
   for (let step = 0; step < 60 || !isLoaded; step++) await commands.step()
   await loading
+  // As after a restart, it hears nothing of the next commands.
+  const saved = index.toBytes(latestLedgerPage(state))
+  const followed = index
+  for (let step = 0; step < 20; step++) await commands.step()
+  index = ExtentIndex.fromBytes(saved, state)!
+  expect(new Set(index.groups())).toEqual(new Set(followed.groups()))
   const groups = index.groups()
   expect(new Map(groups.map((each) => [shownGroup(each), [each.extents, each.sizeBytes]]))).toEqual(
     counted(state),

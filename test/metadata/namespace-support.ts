@@ -11,6 +11,7 @@ import {
   POLICY_USES,
   SEGMENTS,
 } from '../../src/metadata/contents/codec.js'
+import { isPinPolicy, isPublicPolicy } from '../../src/metadata/contents/index.js'
 import { PAGE_SEGMENTS } from '../../src/metadata/contents/limits.js'
 import {
   type Change,
@@ -22,6 +23,7 @@ import {
   isSegmentPolicy,
   type KeyRange,
   keepingPolicies,
+  mustConfirm,
   type PageRange,
   type PlacedHolder,
   type Row,
@@ -220,6 +222,7 @@ export function checkLedger(state: NamespaceState): void {
   const extents = new Map<string, Omit<ExtentRecord, 'version' | 'holders'>>()
   const members = new Set<string>()
   const segmented: string[] = []
+  const untidy: string[] = []
   /** The references that files and transactions must have to segments, and those that the segments count. */
   const [toSegments, counted]: [string[], string[]] = [[], []]
   for (const key of state.keys('u/')) {
@@ -236,6 +239,11 @@ export function checkLedger(state: NamespaceState): void {
       counted.push(...Array(references).fill(`${policy} ${id}`))
     }
     if (content.extent === undefined) {
+      const mayBePublic = content.policies.some(
+        ({ policy }) => isPinPolicy(policy) || isPublicPolicy(state, policy),
+      )
+      if (mayBePublic || segmentsOf(state, bytesOfKey(id))!.some((each) => each.usedPercent < 100))
+        untidy.push(`Z/${id}`)
       for (const [at, segment] of segmentsOf(state, bytesOfKey(id))!.entries()) {
         if (at % PAGE_SEGMENTS === 0)
           segmented.push(`P/${id}${String.fromCharCode(at / PAGE_SEGMENTS)}`)
@@ -262,9 +270,11 @@ export function checkLedger(state: NamespaceState): void {
     })
   }
   expect(state.keys('P/')).toEqual(segmented)
+  expect(state.keys('Z/')).toEqual(untidy)
   expect(counted.sort()).toEqual(toSegments.sort())
   expect(state.keys('f/')).toEqual([...members].sort())
   const assigned: string[] = []
+  const unconfirmed: string[] = []
   for (const key of state.keys('x/')) {
     if (key === 'x/next') continue
     const { version, holders, coding, ...record } = EXTENTS.decode(state.rows.get(key)![1])
@@ -274,10 +284,13 @@ export function checkLedger(state: NamespaceState): void {
     expect(version).toBeLessThanOrEqual(state.appliedIndex)
     const peerIds = new Set(holders.map(({ peerId }) => peerId))
     for (const peerId of peerIds) assigned.push(`a/${peerId}/${key.slice(2)}`)
+    for (const peerId of peerIds)
+      if (mustConfirm(holders, peerId)) unconfirmed.push(`z/${peerId}/${key.slice(2)}`)
     extents.delete(key)
   }
   expect([...extents.keys()]).toEqual([])
   expect(state.keys('a/')).toEqual(assigned.sort())
+  expect(state.keys('z/')).toEqual(unconfirmed.sort())
 }
 
 export function place(path: string, directoryId = 0): Place {

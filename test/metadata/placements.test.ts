@@ -5,8 +5,11 @@ import {
   type Command,
   contentsOfExtents,
   contentsPlacedOn,
+  endOfPage,
   extentOf,
   isPlacedOn,
+  latestLedgerPage,
+  ledgerKeysSince,
   PlacementChanges,
 } from '../../src/metadata/index.js'
 import { encodeEntry, encodeProposal } from '../../src/metadata/machine/codec.js'
@@ -71,6 +74,29 @@ test.each(seeds(20))('any history of commands, followed by keys alone (%i)', asy
     expect([...follower.disk].sort()).toEqual([...held].sort())
   }
 })
+
+test.each(seeds(10))(
+  'any history of commands, followed from saved positions (%i)',
+  async (seed) => {
+    const state = new NamespaceState()
+    const commands = new RandomCommands(state, seed, (command) => void state.run(command))
+    const followers = PEERS.map((peerId) => new Follower(peerId))
+    const positions = PEERS.map(() => endOfPage(latestLedgerPage(state)))
+    for (let step = 0; step < 80; step++) {
+      await commands.step()
+      if (commands.random(3) > 0) continue
+      const i = commands.random(PEERS.length)
+      const follower = followers[i]!
+      follower.changes.add(ledgerKeysSince(state, positions[i]!)!, state)
+      positions[i] = endOfPage(latestLedgerPage(state))
+      await follower.look(state)
+      const held = new Set<string>()
+      for await (const page of contentsPlacedOn(state, PEERS[i]!))
+        for (const id of page) held.add(hex(id))
+      expect(follower.disk).toEqual(held)
+    }
+  },
+)
 
 test('a file that leaves an extent while its former holder looks at it is not forgotten', async () => {
   const state = new NamespaceState()

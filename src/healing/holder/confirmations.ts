@@ -3,7 +3,7 @@
  *
  * The replicated state names the holders of each extent. A new holder is pending, and a confirmed one
  * may lack files that were added. When all files of an extent are complete here, one command reports
- * many extents. A crash before that loses nothing, because each start looks at all extents again.
+ * many extents. A crash before that loses nothing, because the state lists the unconfirmed extents of each node.
  */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
@@ -15,18 +15,17 @@ import {
   type ExtentNumber,
   type ExtentRecord,
   extentOf,
-  extentsPlacedOn,
   extentWith,
   type FileId,
   type Holder,
   hasBytes,
-  holderOn,
   isSameFile,
+  mustConfirm,
   readNode,
   type StateClient,
   sliceNumber,
+  unconfirmedExtents,
   type View,
-  verifyingHolder,
 } from '../../metadata/index.js'
 import { missingOf } from '../../read/index.js'
 import type { ChunkStore, References } from '../../store/index.js'
@@ -150,14 +149,13 @@ export class Confirmations {
   }
 
   #isOpen(record: ExtentRecord | undefined): record is ExtentRecord {
-    const own = record && holderOn(record, this.#peerId)
-    return own !== undefined && (isUnconfirmed(own) || own === verifyingHolder(record!.holders))
+    return record !== undefined && mustConfirm(record.holders, this.#peerId)
   }
 
   async #findAll(options: AbortOptions): Promise<void> {
     const view = await this.#components.metadata.read(options)
-    for await (const page of extentsPlacedOn(view, this.#peerId, options)) {
-      for (const { extent, record } of page) if (this.#isOpen(record)) this.#extents.add(extent)
+    for await (const page of unconfirmedExtents(view, this.#peerId, options)) {
+      for (const extent of page) this.#extents.add(extent)
     }
     this.#isFirst = false
   }
@@ -201,8 +199,4 @@ function releasesCopy(view: View, { holders }: ExtentRecord): boolean {
   return holders.some(
     ({ peerId, state }) => state === 'leaving' && readNode(view, peerId)?.state !== 'removed',
   )
-}
-
-function isUnconfirmed({ state, missing }: Holder): boolean {
-  return state === 'pending' || (state === 'confirmed' && missing.length > 0)
 }

@@ -3,9 +3,10 @@
  * safe the files are and which extents need another holder. The index takes 12 bytes for each extent.
  */
 
-import type { AbortOptions } from '../../base/index.js'
-import type { ExtentRecord, Holder, HolderState } from '../../wire/state/types.js'
+import { type AbortOptions, crc32c } from '../../base/index.js'
+import type { ExtentRecord, Holder, HolderState, LedgerPage } from '../../wire/state/types.js'
 import { type Getter, type KeyText, textOfKey, type View } from '../machine/index.js'
+import { endOfPage, type LedgerPosition, ledgerKeysSince } from './changes.js'
 import { EXTENTS } from './codec.js'
 import { ALL_EXTENTS, extentOfKey } from './keys.js'
 import { PolicyTable } from './policies.js'
@@ -48,6 +49,16 @@ interface Page {
   extents: number
 }
 
+/** The text in the bytes of a saved index. */
+interface SavedHead {
+  position: LedgerPosition
+  /** By number. */
+  groups: (ExtentGroup | null)[]
+  pages: [at: number, extents: number][]
+}
+
+const PAGE_BYTES = 12 * PAGE_EXTENTS
+
 export class ExtentIndex {
   /** By number. The first number is never used. */
   readonly #groups: (ExtentGroup | undefined)[] = [undefined]
@@ -74,6 +85,53 @@ export class ExtentIndex {
       }
     }
     this.#changed = undefined
+  }
+
+  /** The size of the index in memory, and about that of {@link toBytes}. */
+  get sizeBytes(): number {
+    return this.#pages.size * PAGE_BYTES
+  }
+
+  /** For {@link fromBytes}. See docs/formats.md#meta. @param followed ends with a change that the index has followed */
+  toBytes(followed: LedgerPage): Uint8Array {
+    const head: SavedHead = {
+      position: endOfPage(followed),
+      groups: this.#groups.map((group) => group ?? null),
+      pages: [...this.#pages].map(([at, { extents }]) => [at, extents]),
+    }
+    const arrays = [...this.#pages.values()].flatMap(({ groups, sizes }) => [groups, sizes])
+    const text = Buffer.from(`${JSON.stringify(head)}\n`)
+    const bytes = Buffer.concat([Buffer.alloc(4), text, ...arrays.map(bytesOf)])
+    bytes.writeUInt32BE(crc32c(bytes.subarray(4)))
+    return bytes
+  }
+
+  /**
+   * A saved index, with the changes that the state has had since. `update` must be called for all further ones, and
+   * `policies` must still be loaded.
+   *
+   * @returns undefined if the bytes are damaged, or if the state doesn't have their position
+   */
+  static fromBytes(saved: Uint8Array, state: Getter): ExtentIndex | undefined {
+    const bytes = Buffer.from(saved.buffer, saved.byteOffset, saved.byteLength)
+    if (bytes.length < 4 || bytes.readUInt32BE() !== crc32c(bytes.subarray(4))) return undefined
+    let offset = bytes.indexOf('\n', 4) + 1
+    const head = JSON.parse(bytes.toString('utf8', 4, offset)) as SavedHead
+    const keys = ledgerKeysSince(state, head.position)
+    if (keys === undefined) return undefined
+    const index = new ExtentIndex()
+    for (const [number, group] of head.groups.entries()) {
+      index.#groups[number] = group ?? undefined
+      if (group !== null) index.#numbers.set(textOf(group), number)
+      else if (number > 0) index.#unused.push(number)
+    }
+    for (const [at, extents] of head.pages) {
+      const page = { ...newPage(), extents }
+      for (const array of [page.groups, page.sizes]) offset += bytes.copy(bytesOf(array), 0, offset)
+      index.#pages.set(at, page)
+    }
+    index.update(keys, state)
+    return index
   }
 
   /**
@@ -169,6 +227,10 @@ function copiedBytes({ holders }: ExtentGroup, after: ExtentRecord): number {
   const isConfirmed = ({ peerId, state }: Holder) =>
     state === 'confirmed' && pending.includes(peerId)
   return after.sizeBytes * after.holders.filter(isConfirmed).length
+}
+
+function bytesOf({ buffer }: Uint32Array | Float64Array): Uint8Array {
+  return new Uint8Array(buffer)
 }
 
 function newPage(): Page {

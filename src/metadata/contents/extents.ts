@@ -135,7 +135,10 @@ export function sliceNumber({ coding }: ExtentRecord, fileId: FileId): number | 
  * The record of a node among the holders of an extent. A node has one for each of its slices.
  * This prefers a record that is pending, then one that stays.
  */
-export function holderOn({ holders }: ExtentRecord, peerId: string): Holder | undefined {
+export function holderOn(
+  { holders }: Pick<ExtentRecord, 'holders'>,
+  peerId: string,
+): Holder | undefined {
   const own = holders.filter((each) => each.peerId === peerId)
   const pending = own.find(({ state }) => state === 'pending')
   return pending ?? own.find(({ state }) => state !== 'leaving') ?? own[0]
@@ -236,6 +239,13 @@ export function verifyingHolder(holders: readonly Holder[]): Holder | undefined 
   const staying = holders.filter(({ state }) => state !== 'leaving')
   const isWhole = staying.every((each) => hasEverything(each) && each.slice === undefined)
   return isWhole && staying.length < holders.length ? staying[0] : undefined
+}
+
+/** Whether the cluster waits for this node to confirm the extent. */
+export function mustConfirm(holders: readonly Holder[], peerId: string): boolean {
+  const own = holderOn({ holders }, peerId)
+  if (own === undefined) return false
+  return (own.state !== 'leaving' && !hasEverything(own)) || own === verifyingHolder(holders)
 }
 
 /** The same holders, none of which leaves. */

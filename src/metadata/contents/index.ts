@@ -16,6 +16,7 @@ export type {
   ExtentPlacement,
   ExtentRecord,
   Holder,
+  LedgerPage,
   PlacedHolder,
   Policy,
   Segment,
@@ -23,6 +24,7 @@ export type {
   WrittenContent,
   WrittenExtent,
 } from '../../wire/state/types.js'
+export { endOfPage, type LedgerPosition, latestLedgerPage, ledgerKeysSince } from './changes.js'
 export {
   CONTENTS,
   EXTENTS,
@@ -49,7 +51,6 @@ export {
   copiesOn,
   hasBytes,
   hasRepeatedNode,
-  holderOn,
   isNamed,
   isOnlyPast,
   isOnlySegment,
@@ -61,6 +62,7 @@ export {
   keepingPolicies,
   lossesOfSlices,
   lossesToDestroy,
+  mustConfirm,
   pastPolicy,
   pinPolicy,
   plainPolicy,
@@ -78,7 +80,12 @@ export {
   EXTENT_BYTES,
   SEGMENTS_MAX,
 } from './limits.js'
-export { contentsOfExtents, extentsPlacedOn, PlacementChanges } from './placements.js'
+export {
+  contentsOfExtents,
+  extentsPlacedOn,
+  PlacementChanges,
+  unconfirmedExtents,
+} from './placements.js'
 export {
   builtInPolicy,
   codeWanted,

@@ -82,6 +82,18 @@ export function placedExtentOf(peerId: string, key: KeyText): ExtentNumber | und
   return key.startsWith(`${PREFIX.placements}${peerId}/`) ? readU64(bytesOfKey(key), at) : undefined
 }
 
+export function unconfirmedKey(peerId: string, extent: ExtentNumber): KeyText {
+  return keyOf(PREFIX.unconfirmed, peerId, '/', extent)
+}
+
+export function unconfirmedRange(peerId: string): Range {
+  return rangeOf(PREFIX.unconfirmed, peerId, '/')
+}
+
+export function untidyFileKey(fileId: FileId): KeyText {
+  return keyOf(PREFIX.untidyFiles, fileId)
+}
+
 export function policyKey(name: string): KeyText {
   return keyOf(PREFIX.policies, name)
 }

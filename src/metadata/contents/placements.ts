@@ -1,6 +1,6 @@
 /**
  * Lists the contents that are placed on a node, so that callers need no keys of the state. A holder reads all
- * of its placements when it starts, and then follows the changes.
+ * of its placements once, and then follows the changes.
  */
 
 import type { AbortOptions } from '../../base/index.js'
@@ -15,6 +15,7 @@ import {
   placedExtentOf,
   placementKey,
   placementRange,
+  unconfirmedRange,
 } from './keys.js'
 import type { ExtentNumber, FileId } from './types.js'
 
@@ -33,10 +34,11 @@ export interface PlacedExtent {
 export async function* extentsPlacedOn(
   view: View,
   peerId: string,
-  options: AbortOptions & { after?: ExtentNumber } = {},
+  options: AbortOptions & { after?: ExtentNumber; limit?: number } = {},
 ): AsyncGenerator<PlacedExtent[]> {
-  const { after, ...abort } = options
-  for await (const rows of view.range(placementRange(peerId, after), abort)) {
+  const { after, limit, ...abort } = options
+  const range = { ...placementRange(peerId, after), ...(limit && { limit }) }
+  for await (const rows of view.range(range, abort)) {
     yield rows.flatMap(([key]) => {
       const extent = readU64(key, key.byteLength - 8)
       // The placement may have ended since the page was read.
@@ -44,6 +46,17 @@ export async function* extentsPlacedOn(
       const own = record && holderOn(record, peerId)
       return record === undefined || own === undefined ? [] : [{ extent, record, own }]
     })
+  }
+}
+
+/** The extents that a node must still confirm, in pages. */
+export async function* unconfirmedExtents(
+  view: View,
+  peerId: string,
+  options: AbortOptions = {},
+): AsyncGenerator<ExtentNumber[]> {
+  for await (const rows of view.range(unconfirmedRange(peerId), options)) {
+    yield rows.map(([key]) => readU64(key, key.byteLength - 8))
   }
 }
 

@@ -82,6 +82,20 @@ export async function* segmentedFiles(
   }
 }
 
+/** Those of {@link segmentedFiles} that need only a part of some segment, or may be public. */
+export async function* untidyFiles(
+  view: View,
+  options: AbortOptions = {},
+): AsyncGenerator<{ fileId: FileId; segments: readonly Segment[] }> {
+  for await (const rows of view.range(rangeOf(PREFIX.untidyFiles), options)) {
+    for (const [key] of rows) {
+      const fileId = key.slice(PREFIX.untidyFiles.length)
+      const segments = segmentsOf(view, fileId)
+      if (segments !== undefined) yield { fileId, segments }
+    }
+  }
+}
+
 /** The peer ids of the chosen holders of all extents with blocks of the content, each once. */
 function holdersWhere(
   state: Getter,

@@ -52,6 +52,12 @@ export const PREFIX = {
   extentContents: 'f/',
   /** The extents placed on each node. */
   placements: 'a/',
+  /** The extents that each node must still confirm. */
+  unconfirmed: 'z/',
+  /** The latest changes of extents, of their contents and of their placements, in pages. */
+  ledgerChanges: 'X/',
+  /** The segmented files that may have to be written anew, by file id. */
+  untidyFiles: 'Z/',
   /** The extents that each node still fills with small files. */
   openExtents: 'o/',
   /** Policies by name. */

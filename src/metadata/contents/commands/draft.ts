@@ -9,10 +9,19 @@ import type {
   Policy,
   Segment,
 } from '../../../wire/state/types.js'
-import type { ApplyContext, Draft, RecordDraft } from '../../machine/index.js'
+import type { ApplyContext, Draft, KeyText, RecordDraft } from '../../machine/index.js'
+import { noteChange } from '../changes.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
 import { COLD_TOTALS, coldTotalsKey, countCold } from '../cold.js'
-import { isPinPolicy, joinedPages, plainPolicy, recalled, verifyingHolder } from '../extents.js'
+import {
+  areSamePolicies,
+  isPinPolicy,
+  joinedPages,
+  mustConfirm,
+  plainPolicy,
+  recalled,
+  verifyingHolder,
+} from '../extents.js'
 import {
   contentKey,
   extentContentKey,
@@ -21,9 +30,17 @@ import {
   policyKey,
   policyUsesKey,
   segmentsKey,
+  unconfirmedKey,
+  untidyFileKey,
 } from '../keys.js'
 import { PAGE_SEGMENTS } from '../limits.js'
-import { builtInPolicy, copiesWanted, policiesOf, SLICE_POLICY } from '../policies.js'
+import {
+  builtInPolicy,
+  copiesWanted,
+  isPublicPolicy,
+  policiesOf,
+  SLICE_POLICY,
+} from '../policies.js'
 import type { ExtentNumber, FileId } from '../types.js'
 
 export class LedgerDraft {
@@ -33,8 +50,13 @@ export class LedgerDraft {
   extentChanges = 0
   /** The log index of the command. */
   readonly #version: number
+  readonly #timeMs: number
 
-  constructor(records: RecordDraft, { view, index }: Pick<ApplyContext, 'view' | 'index'>) {
+  constructor(
+    records: RecordDraft,
+    { view, index, timeMs = 0 }: Pick<ApplyContext, 'view' | 'index'> & { timeMs?: number },
+  ) {
+    this.#timeMs = timeMs
     this.records = records
     this.view = view
     this.#version = index
@@ -46,9 +68,12 @@ export class LedgerDraft {
 
   setContent(fileId: FileId, record: ContentRecord | undefined): void {
     const slot = this.records.slot(contentKey(fileId), CONTENTS)
-    this.#countCold(slot.now, -1)
+    const before = slot.now
+    this.#countCold(before, -1)
     this.#countCold(record, 1)
     this.records.set(slot, record)
+    if (before === undefined || record === undefined || record.extent !== undefined) return
+    if (!areSamePolicies(before.policies, record.policies)) this.#noteUntidy(fileId)
   }
 
   #countCold(content: ContentRecord | undefined, by: 1 | -1): void {
@@ -71,6 +96,17 @@ export class LedgerDraft {
         at < segments.length ? segments.slice(at, at + PAGE_SEGMENTS) : undefined,
       )
     }
+    this.#noteUntidy(fileId)
+  }
+
+  /** Lists a segmented file for the rewriter if it doesn't need all of its segments, or may be public. */
+  #noteUntidy(fileId: FileId): void {
+    const segments = this.segments(fileId) ?? []
+    const mayBePublic = this.content(fileId)?.policies.some(
+      ({ policy }) => isPinPolicy(policy) || isPublicPolicy(this.view, policy),
+    )
+    const isUntidy = segments.some(({ usedPercent }) => mayBePublic || usedPercent < 100)
+    this.records.flag(untidyFileKey(fileId), isUntidy)
   }
 
   policy(name: string): Policy | undefined {
@@ -114,6 +150,8 @@ export class LedgerDraft {
     const slot = this.records.newSlot(extentKey(extent), EXTENTS)
     this.records.set(slot, { ...record, version: this.#version })
     for (const { peerId } of record.holders) this.#assign(extent, peerId, true)
+    this.#noteUnconfirmed(extent, [], record.holders)
+    this.#note(slot.key)
   }
 
   /** Changes an extent, and notifies the holders that are new, changed or removed. */
@@ -145,6 +183,7 @@ export class LedgerDraft {
     const before = slot.now?.holders ?? []
     if (before !== record.holders) this.#notify(extent, before, record.holders)
     this.records.set(slot, record)
+    this.#note(slot.key)
   }
 
   #notify(extent: ExtentNumber, before: readonly Holder[], after: readonly Holder[]): void {
@@ -158,14 +197,29 @@ export class LedgerDraft {
     // It must confirm again, although its own record may be the same.
     const verifying = verifyingHolder(after)
     if (verifying !== undefined) this.#assign(extent, verifying.peerId, true)
+    this.#noteUnconfirmed(extent, before, after)
+  }
+
+  #noteUnconfirmed(
+    extent: ExtentNumber,
+    before: readonly Holder[],
+    after: readonly Holder[],
+  ): void {
+    for (const { peerId } of [...before, ...after]) {
+      const isOpen = mustConfirm(after, peerId)
+      if (isOpen !== mustConfirm(before, peerId))
+        this.records.flag(unconfirmedKey(peerId, extent), isOpen)
+    }
   }
 
   removeExtent(extent: ExtentNumber): void {
     this.extentChanges++
     const slot = this.records.slot(extentKey(extent), EXTENTS)
     for (const { peerId } of slot.now?.holders ?? []) this.#assign(extent, peerId, false)
+    this.#noteUnconfirmed(extent, slot.now?.holders ?? [], [])
     this.removeSlices(extent, slot.now?.coding)
     this.records.set(slot, undefined)
+    this.#note(slot.key)
   }
 
   addSlice(extent: ExtentNumber, fileId: FileId, sizeBytes: number): void {
@@ -182,12 +236,21 @@ export class LedgerDraft {
   }
 
   #assign(extent: ExtentNumber, peerId: string, isHolder: boolean): void {
-    this.records.flag(placementKey(peerId, extent), isHolder)
+    this.#flag(placementKey(peerId, extent), isHolder)
   }
 
   /** Writes the key even if nothing changes: the holders of the extent then check the content again. */
   setExtentContent(extent: ExtentNumber, fileId: FileId, isIn: boolean): void {
-    this.records.flag(extentContentKey(extent, fileId), isIn)
+    this.#flag(extentContentKey(extent, fileId), isIn)
+  }
+
+  #flag(key: KeyText, isSet: boolean): void {
+    this.records.flag(key, isSet)
+    this.#note(key)
+  }
+
+  #note(key: KeyText): void {
+    noteChange(this.records, { key, index: this.#version, timeMs: this.#timeMs })
   }
 }
 
