@@ -1,16 +1,18 @@
 /** Announces, at the start of a node, contents that became public while no node was running. */
 
-import { batches, PacedWorker, systemTime } from '../base/index.js'
+import { batches, delay, PacedWorker, systemTime } from '../base/index.js'
 import type { Discovery } from '../network/index.js'
 import type { Log } from '../observability/index.js'
 import type { References } from '../store/index.js'
 
 // Each batch is one write to the announcing queue.
 const ROOTS_PER_BATCH = 256
+/** After each batch. Announcing takes much longer anyway. */
+const PAUSE_MS = 100
 const RETRY_MS = 60_000
 
 export interface PinAnnouncerComponents {
-  references: Pick<References, 'keptRoots'>
+  references: Pick<References, 'announcedRoots'>
   /** Contents that are in the queue already keep their place. */
   discovery: Pick<Discovery, 'provideLater'>
   log: Log
@@ -22,9 +24,9 @@ export interface PinAnnouncerComponents {
  */
 export function pinAnnouncer({ references, discovery, log }: PinAnnouncerComponents): PacedWorker {
   const announceAll = async (signal: AbortSignal) => {
-    for await (const roots of batches(references.keptRoots({ signal }), ROOTS_PER_BATCH)) {
-      const publicOnes = roots.filter(({ isPublic }) => isPublic)
-      await discovery.provideLater(publicOnes.map(({ cid }) => cid))
+    for await (const cids of batches(references.announcedRoots({ signal }), ROOTS_PER_BATCH)) {
+      await discovery.provideLater(cids)
+      await delay(PAUSE_MS, { signal })
     }
     return undefined
   }

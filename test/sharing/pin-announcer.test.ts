@@ -12,17 +12,12 @@ const cids = Array.from({ length: 600 }, (_, i) => {
   return cidOf('chunk', digest)
 })
 
-const secret = cidOf('chunk', new Uint8Array(32).fill(255))
-
 test('pins: announces everything public at the start, with few writes', async () => {
   const announced: (readonly CID[])[] = []
   const announcer = pinAnnouncer({
     references: {
-      async *keptRoots() {
-        for (const cid of cids) {
-          yield { cid, reason: 'pinned' as const, name: '', isPublic: true }
-          yield { cid: secret, reason: 'placed' as const, name: '', isPublic: false }
-        }
+      async *announcedRoots() {
+        yield* cids
       },
     },
     discovery: { provideLater: async (batch) => void announced.push([...batch]) },
@@ -39,12 +34,12 @@ test("pins: stopping doesn't wait for the remaining announcements", async () => 
   let read = 0
   const announcer = pinAnnouncer({
     references: {
-      async *keptRoots({ signal }: AbortOptions = {}) {
+      async *announcedRoots({ signal }: AbortOptions = {}) {
         for (;;) {
           await new Promise(setImmediate)
           signal?.throwIfAborted()
           read++
-          yield { cid: cids[0]!, reason: 'pinned' as const, name: '', isPublic: true }
+          yield cids[0]!
         }
       },
     },

@@ -95,6 +95,22 @@ test('placed: counting reads no pins', async () => {
   expect(lookUp).not.toHaveBeenCalled()
 })
 
+test('placed: only pins and public placements are announced', async () => {
+  const { references, file } = await world()
+  const [pinned, open, closed, gone, secret] = [
+    await file('a'),
+    await file('b'),
+    await file('c'),
+    await file('d'),
+    await file('e'),
+  ]
+  await references.pin(pinned)
+  await references.place([open, closed, gone], { isPublic: true })
+  await references.place([closed, secret])
+  await references.unplace([gone])
+  expect(await all(references.announcedRoots())).toEqual([pinned, open])
+})
+
 test('placed: a placed content stays, also after restarts, until its placement is removed', async () => {
   const it = await world()
   const [one, two] = [await it.file('one'), await it.file('two')]

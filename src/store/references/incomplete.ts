@@ -37,11 +37,11 @@ export class IncompleteContents {
     if (this.#hasAny) batch.del(cid.bytes, { sublevel: this.#rows })
   }
 
-  /** Not synced: if a power cut loses it, the next comparison with the cluster's state adds it again. */
+  /** Synced, because the next start may not look at these contents again. */
   async add(cids: readonly CID[]): Promise<void> {
     const batch = this.#meta.batch()
     for (const cid of cids) this.put(batch, cid)
-    await batch.write()
+    await batch.write({ sync: true })
   }
 
   /** Lists the first `limit` contents after `after`, in byte order of their CIDs. */

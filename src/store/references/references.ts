@@ -232,7 +232,7 @@ export class References implements Part {
     return this.#roots.pinOf(cid)
   }
 
-  /** Lists everything that must be complete on this node, for verification and announcements. */
+  /** Lists everything that must be complete on this node, for verification. */
   keptRoots(options: KeptRootsOptions = {}): AsyncGenerator<KeptRoot> {
     return this.#roots.keptRoots(options)
   }
@@ -240,6 +240,11 @@ export class References implements Part {
   /** What {@link keptRoots} lists for these contents. */
   keptAmong(cids: readonly CID[]): Promise<KeptRoot[]> {
     return this.#roots.keptAmong(cids)
+  }
+
+  /** Lists the pins and the public placements, without reading the private ones. */
+  announcedRoots(options: AbortOptions = {}): AsyncGenerator<CID> {
+    return this.#roots.announced(options)
   }
 
   /**
@@ -314,6 +319,7 @@ export class References implements Part {
       const changesPublic = isPublic || werePublic.length > 0
       const put = (batch: MetaBatch, cid: CID) => {
         this.#roots.putPlaced(batch, cid, { isPublic, isSegment })
+        if (changesPublic) this.#roots.notePublic(batch, cid, isPublic)
         if (isComplete === true) this.incomplete.delete(batch, cid)
         if (isComplete === false) this.incomplete.put(batch, cid)
       }
@@ -336,6 +342,7 @@ export class References implements Part {
       const changesPublic = before.some((placement) => placement?.isPublic)
       const remove = (batch: MetaBatch, cid: CID) => {
         this.#roots.deletePlaced(batch, cid)
+        if (changesPublic) this.#roots.notePublic(batch, cid, false)
         this.incomplete.delete(batch, cid)
         if (former !== undefined && wasPlaced.has(cid)) this.#roots.former.put(batch, cid, former)
       }
@@ -426,7 +433,9 @@ export class References implements Part {
   }
 
   /** Lists the contents placed here at the time of the call, in byte order of their CIDs. */
-  placed(options: AbortOptions = {}): AsyncGenerator<{ cid: CID; isPublic: boolean }> {
+  placed(
+    options: AbortOptions & { after?: CID } = {},
+  ): AsyncGenerator<{ cid: CID; isPublic: boolean }> {
     return this.#roots.placed(options)
   }
 

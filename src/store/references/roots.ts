@@ -91,6 +91,8 @@ export class Roots {
   readonly #flags: ReturnType<typeof textTable>
   /** Keys are CIDs in binary form. The value is one byte with the bits of {@link FLAG}, or empty if none is set. */
   readonly #placed: ReturnType<typeof bytesTable>
+  /** The keys of `#placed` that are public. The values are empty. */
+  readonly #placedPublic: ReturnType<typeof bytesTable>
   /** Keys are CIDs in binary form. The values are empty. */
   readonly #shared: ReturnType<typeof bytesTable>
 
@@ -100,6 +102,7 @@ export class Roots {
     this.#pinTimes = textTable(meta, 'pin-times')
     this.#flags = textTable(meta, 'refs-flags')
     this.#placed = bytesTable(meta, 'placed')
+    this.#placedPublic = bytesTable(meta, 'placed-public')
     this.#shared = bytesTable(meta, 'shared')
     this.former = new HeldContents(meta, 'former')
     this.kept = new HeldContents(meta, 'kept')
@@ -127,6 +130,21 @@ export class Roots {
 
   deletePlaced(batch: MetaBatch, cid: CID): void {
     batch.del(cid.bytes, { sublevel: this.#placed })
+  }
+
+  /** Call it with each change of a placement that is or was public. */
+  notePublic(batch: MetaBatch, cid: CID, isPublic: boolean): void {
+    if (isPublic) batch.put(cid.bytes, EMPTY, { sublevel: this.#placedPublic })
+    else batch.del(cid.bytes, { sublevel: this.#placedPublic })
+  }
+
+  /** Lists the pins and the public placements. A content that is both comes twice. */
+  async *announced(options: AbortOptions = {}): AsyncGenerator<CID> {
+    for await (const { cid } of this.pins(options)) yield cid
+    for await (const key of this.#placedPublic.keys()) {
+      options.signal?.throwIfAborted()
+      yield cidOfBytes(key)
+    }
   }
 
   putShared(batch: MetaBatch, cid: CID): void {
