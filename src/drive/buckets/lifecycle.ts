@@ -4,6 +4,7 @@ import {
   type AbortOptions,
   confirmedNow,
   DAY_MS,
+  delay,
   type PacedWorker,
   toDpsError,
 } from '../../base/index.js'
@@ -20,11 +21,13 @@ export interface LifecycleComponents extends LeaderWorkerComponents {
 const INTERVAL_MS = 3_600_000
 /** A node that has just started has more urgent work. */
 const FIRST_MS = 60_000
-/** Half of the time stays free for other commands. */
-const SHARE = 0.5
 const PAGE = 256
+/** Pause between two pages of a listing. A million objects take a quarter of an hour. */
+const PAUSE_MS = 200
+/** The time until the next look for each page that a look has listed. It reaches a day at 370,000 objects. */
+const REST_MS_PER_PAGE = 60_000
 
-/** Returns the worker that applies the lifecycle rules of all buckets once an hour. It acts only on the leader. */
+/** Returns the worker that applies the lifecycle rules of all buckets once an hour, or for large buckets up to once a day. It acts only on the leader. */
 export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
   return leaderWorker(components, (signal) => look({ signal }), {
     name: 's3-lifecycle',
@@ -32,19 +35,24 @@ export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
     everyMs: INTERVAL_MS,
     delayMs: FIRST_MS,
     retryMinMs: FIRST_MS,
-    share: SHARE,
   })
 
   async function look(options: { signal: AbortSignal }): Promise<number> {
     const { buckets } = components
+    let pages = 0
+    const pause = async () => {
+      pages++
+      await delay(PAUSE_MS, options)
+    }
     for (const { name } of await buckets.list(options)) {
       const { lifecycle = [] } = await buckets.settings(name, options)
-      for (const rule of lifecycle) if (rule.isEnabled) await apply(name, rule, options)
+      for (const rule of lifecycle)
+        if (rule.isEnabled) await apply(name, rule, { ...options, pause })
     }
-    return INTERVAL_MS
+    return Math.min(DAY_MS, Math.max(INTERVAL_MS, pages * REST_MS_PER_PAGE))
   }
 
-  async function apply(bucket: string, rule: LifecycleRule, options: AbortOptions): Promise<void> {
+  async function apply(bucket: string, rule: LifecycleRule, options: Paced): Promise<void> {
     const nowMs = confirmedNow(components.clock)
     await expireObjects(components.buckets, bucket, rule, { nowMs, ...options })
     await expireVersions(components, bucket, rule, { nowMs, ...options })
@@ -53,13 +61,16 @@ export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
   }
 }
 
-type At = AbortOptions & { nowMs: number }
+/** `pause` is called between two pages. */
+type Paced = AbortOptions & { pause(): Promise<void> }
+
+type At = Paced & { nowMs: number }
 
 async function expireObjects(
   buckets: Buckets,
   bucket: string,
   { prefix, days, dateMs = Number.POSITIVE_INFINITY }: LifecycleRule,
-  { nowMs, ...options }: At,
+  { nowMs, pause, ...options }: At,
 ): Promise<void> {
   if (days === undefined && dateMs > nowMs) return
   const oldestMs = dateMs <= nowMs ? Number.POSITIVE_INFINITY : nowMs - days! * DAY_MS
@@ -72,6 +83,7 @@ async function expireObjects(
       await buckets.delete(bucket, key, { version: info.version, ...options }).catch(ifChanged)
     }
     after = isTruncated ? items.at(-1)?.key : undefined
+    if (after !== undefined) await pause()
   }
 }
 
@@ -83,7 +95,7 @@ async function expireVersions(
   { metadata, buckets }: Pick<LifecycleComponents, 'metadata' | 'buckets'>,
   bucket: string,
   { prefix, earlierDays }: LifecycleRule,
-  { nowMs, ...options }: At,
+  { nowMs, pause, ...options }: At,
 ): Promise<void> {
   if (earlierDays === undefined) return
   const oldestMs = nowMs - earlierDays * DAY_MS
@@ -98,6 +110,7 @@ async function expireVersions(
     if (versions.length > 0) await metadata.execute(drop, options)
     const last = page.items.at(-1)
     after = page.isTruncated && last !== undefined && 'id' in last ? last : undefined
+    if (after !== undefined) await pause()
   }
 }
 
@@ -106,7 +119,7 @@ async function expireMarkers(
   { versions }: Buckets,
   bucket: string,
   { prefix, dropsMarkers, days }: LifecycleRule,
-  options: AbortOptions,
+  { pause, ...options }: Paced,
 ): Promise<void> {
   if (!dropsMarkers && days === undefined) return
   if ((await versions.status(bucket, options)) === undefined) return
@@ -118,6 +131,7 @@ async function expireMarkers(
       await versions.remove(bucket, marker, options)
     }
     after = page.isTruncated ? { key: listed.at(-1)!.key, id: listed.at(-1)!.id } : undefined
+    if (after !== undefined) await pause()
   }
 }
 
@@ -125,7 +139,7 @@ async function expireUploads(
   buckets: Buckets,
   bucket: string,
   { prefix, uploadDays }: LifecycleRule,
-  { nowMs, ...options }: At,
+  { nowMs, pause: _, ...options }: At,
 ): Promise<void> {
   if (uploadDays === undefined) return
   for (const upload of await buckets.multipart.list(bucket, options)) {

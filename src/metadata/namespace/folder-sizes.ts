@@ -22,7 +22,6 @@ export interface FolderSize {
 export class FolderSizes {
   readonly #view: View
   readonly #folderMax: number
-  readonly #isRemoved: boolean
   #left: number
 
   constructor(
@@ -30,19 +29,17 @@ export class FolderSizes {
     {
       folderEntriesMax = FOLDER_ENTRIES_MAX,
       listingEntriesMax = LISTING_ENTRIES_MAX,
-      isRemoved = false,
-    }: { folderEntriesMax?: number; listingEntriesMax?: number; isRemoved?: boolean } = {},
+    }: { folderEntriesMax?: number; listingEntriesMax?: number } = {},
   ) {
     this.#view = view
     this.#folderMax = folderEntriesMax
     this.#left = listingEntriesMax
-    this.#isRemoved = isRemoved
   }
 
   async below(folder: DirectoryId, options: AbortOptions = {}): Promise<FolderSize> {
     let sizeBytes = 0
     let left = Math.min(this.#folderMax, this.#left)
-    // Not with `walkEntries`, because its pages could be larger than the limits, and it ends at a removed folder.
+    // Not with `walkEntries`, because its pages could be larger than the limits.
     const todo = [folder]
     for (let id = todo.pop(); id !== undefined; id = todo.pop()) {
       if (Math.min(left, this.#left) <= 0) return { sizeBytes, sizeIsPartial: true }
@@ -51,7 +48,7 @@ export class FolderSizes {
       this.#left--
       try {
         // One entry more than allowed shows whether there are more.
-        const listing = { ...options, limit: left + 1, isRemoved: this.#isRemoved }
+        const listing = { ...options, limit: left + 1 }
         for await (const page of listEntries(this.#view, id, listing)) {
           for (const entry of page) {
             if (Math.min(left, this.#left) <= 0) return { sizeBytes, sizeIsPartial: true }

@@ -3,7 +3,7 @@
 import type { AbortOptions } from '../../base/index.js'
 import type { PastVersion, Place } from '../../wire/state/types.js'
 import { contentOf, isOnlyPast, isPastPolicy, referencesOf, segmentsOf } from '../contents/index.js'
-import type { Getter, KeyRange, View } from '../machine/index.js'
+import { bytesOfKey, type Getter, type KeyRange, type View } from '../machine/index.js'
 import {
   isRetained,
   lockedBlocks,
@@ -13,7 +13,6 @@ import {
 } from '../seals/index.js'
 import { PAST_VERSIONS } from './codec.js'
 import { spanOf } from './commands/past.js'
-import { FolderSizes } from './folder-sizes.js'
 import {
   nameOfPastName,
   numberOfKey,
@@ -22,25 +21,33 @@ import {
   pastIdRange,
   pastNameRange,
   pastNamesRange,
+  pastVersionKey,
 } from './keys.js'
 import { isLockedEntry } from './object-lock.js'
 import { namespaceTree } from './reads.js'
 import { idOf, pastVersionOf } from './records.js'
 import type { DirectoryId, NumberedVersion } from './types.js'
 import { undoWindows } from './undo-windows.js'
+import { usageOf } from './usage.js'
 import { isKeptVersion, isOnlyMarker, versioningOf } from './versioning.js'
 import { spotAt } from './walk.js'
 
-/** All past versions in pages, in the order in which they ended. Includes those that only the history keeps. */
+/**
+ * All past versions in pages, in the order in which they ended. Includes those that only the history keeps.
+ *
+ * @param options.from the lowest number
+ */
 export async function* pastVersions(
   view: View,
   {
     newestFirst = false,
     limit,
+    from = 0,
     ...abort
-  }: AbortOptions & { newestFirst?: boolean; limit?: number } = {},
+  }: AbortOptions & { newestFirst?: boolean; limit?: number; from?: number } = {},
 ): AsyncGenerator<NumberedVersion[]> {
-  const range = { ...PAST_VERSIONS_RANGE, reverse: newestFirst, ...(limit && { limit }) }
+  const gte = bytesOfKey(pastVersionKey(from))
+  const range = { ...PAST_VERSIONS_RANGE, gte, reverse: newestFirst, ...(limit && { limit }) }
   for await (const rows of view.range(range, abort)) {
     yield rows.map(([key, value]) => ({ ...PAST_VERSIONS.decode(value), number: numberOfKey(key) }))
   }
@@ -169,10 +176,10 @@ export interface PastSpace {
   isPartial: boolean
 }
 
-/** Adds up the contents that only past versions need. */
+/** Adds up the contents that only past versions need. Each `status` calls it, so it reads only the oldest ones. */
 export async function pastSpace(
   view: View,
-  { versionsMax = 10_000, ...abort }: AbortOptions & { versionsMax?: number } = {},
+  { versionsMax = 1_000, ...abort }: AbortOptions & { versionsMax?: number } = {},
 ): Promise<PastSpace> {
   const space: PastSpace = {
     removed: 0,
@@ -182,7 +189,6 @@ export async function pastSpace(
     historyUntilMs: 0,
     isPartial: false,
   }
-  const folders = new FolderSizes(view, { listingEntriesMax: versionsMax, isRemoved: true })
   for await (const page of pastVersions(view, { ...abort, limit: versionsMax + 1 })) {
     for (const version of page) {
       const { entry, isReplaced } = version
@@ -191,11 +197,7 @@ export async function pastSpace(
       if (isReplaced) space.replaced++
       else space.removed++
       let bytes = entry.kind === 'file' ? shareOf(view, entry) : 0
-      if (entry.kind === 'directory') {
-        const { sizeBytes, sizeIsPartial } = await folders.below(entry.directoryId, abort)
-        bytes = sizeBytes
-        space.isPartial ||= sizeIsPartial
-      }
+      if (entry.kind === 'directory') bytes = usageOf(view, entry.directoryId).files.bytes
       space.sizeBytes += bytes
       const untilMs = historyUntilMs(view, version)
       if (bytes === 0 || untilMs === 0) continue

@@ -12,31 +12,24 @@ import {
   EXPIRED_MAX,
   expiredEntries,
   isExpiryKey,
-  isKeptVersion,
   namesOf,
   PRUNE_NAMES_MAX,
-  pastVersions,
-  quotasAbove,
   readExpiryKey,
-  spanOf,
   transactions,
-  undoWindows,
-  versioningOf,
 } from '../namespace/index.js'
-import { isRetained, retainedBlocks } from '../seals/index.js'
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
+import { VersionExpiry, type VersionExpiryComponents } from './version-expiry.js'
 
 /** Time between two searches for expired transactions. */
 const INTERVAL_MS = 60_000
 /** Number of directories to prune before searching for more. */
 const DIRECTORIES_AT_ONCE = 64
-/** Number of past versions that one step drops. */
-const DROPPED_AT_ONCE = 256
 /** Deleting a large folder takes long, so half of the time stays free for other commands. */
 const PRUNE_SHARE = 0.5
 
 /** @returns the workers by their tasks. `pruning.settled()` resolves when a leader has no directory left to prune. */
-export function namespaceJanitor(components: LeaderWorkerComponents) {
+export function namespaceJanitor(components: LeaderWorkerComponents & VersionExpiryComponents) {
+  const versionExpiry = new VersionExpiry(components)
   /** When the expiries were set that are younger than an unconfirmed jump of the clock, by their keys. */
   const expirySetMs = new Map<KeyText, number>()
   return {
@@ -51,13 +44,17 @@ export function namespaceJanitor(components: LeaderWorkerComponents) {
       task: 'close expired transactions',
       everyMs: INTERVAL_MS,
     }),
-    dropping: leaderWorker(components, (signal) => dropVersions({ signal }), {
-      name: 'version-expiry',
-      task: 'drop old past versions',
-      everyMs: INTERVAL_MS,
-      retryMinMs: 1_000,
-      share: PRUNE_SHARE,
-    }),
+    dropping: leaderWorker(
+      components,
+      async (signal) => ((await versionExpiry.step({ signal })) ? 0 : INTERVAL_MS),
+      {
+        name: 'version-expiry',
+        task: 'drop old past versions',
+        everyMs: INTERVAL_MS,
+        retryMinMs: 1_000,
+        share: PRUNE_SHARE,
+      },
+    ),
     expiring: leaderWorker(components, (signal) => expire({ signal }), {
       name: 'entry-expiry',
       task: 'remove expired entries',
@@ -87,45 +84,6 @@ export function namespaceJanitor(components: LeaderWorkerComponents) {
       }
     }
     return done ? 0 : undefined
-  }
-
-  /**
-   * Drops expired past versions, the oldest first. Versions whose content a kept block needs stay longer. Under a quota they
-   * leave the trash all the same, so that they take none of its room.
-   */
-  async function dropVersions(options: { signal: AbortSignal }): Promise<number> {
-    const { metadata, clock } = components
-    const view = await metadata.read({ stale: true })
-    const nowMs = clock.now()
-    const windows = undoWindows(view)
-    const [unneeded, onlySealed]: [number[], number[]] = [[], []]
-    let isLeft = false
-    const drop = async (waiting: number[]) => {
-      const versions = waiting.splice(0)
-      const keepsHistory = waiting === onlySealed
-      const command = { type: 'dropVersions' as const, versions, expiredOnly: true, keepsHistory }
-      const { dropped } = await metadata.execute(command, options)
-      // A command with large files ends early.
-      isLeft ||= dropped > 0 && dropped < versions.length
-    }
-    const blocks = retainedBlocks(view)
-    for await (const page of pastVersions(view, options)) {
-      for (const version of page) {
-        if (windows.keptUntilMs(version) > confirmedNow(clock, version.endedAtMs)) continue
-        if (isKeptVersion(versioningOf(view, version.directoryId), version)) continue
-        const isSealed = isRetained(blocks, spanOf(version))
-        if (
-          isSealed &&
-          (version.isHistoryOnly || quotasAbove(view, version.directoryId).length === 0)
-        )
-          continue
-        const waiting = isSealed ? onlySealed : unneeded
-        if (waiting.push(version.number) === DROPPED_AT_ONCE) await drop(waiting)
-      }
-      if (page.at(-1)!.endedAtMs > nowMs - windows.shortestMs) break
-    }
-    for (const waiting of [unneeded, onlySealed]) if (waiting.length > 0) await drop(waiting)
-    return isLeft ? 0 : INTERVAL_MS
   }
 
   function noteExpiries(keys: readonly KeyText[] | 'all', state: Getter): void {
