@@ -1,5 +1,5 @@
 /**
- * Observes the cluster in the background: takes samples for charts, checks the history once a day, and reports
+ * Observes the cluster in the background: takes samples for charts, checks the history once a day or less, and reports
  * alerts.
  */
 
@@ -32,6 +32,13 @@ const SAVE_EVERY_MS = 5 * 60_000
 const VERIFY_EVERY_MS = 24 * 3_600_000
 /** The history is checked for the first time when the start is long over. */
 const VERIFY_FIRST_MS = 10 * 60_000
+/** The check reads all sealed states. It takes at most this part of the time. */
+const VERIFY_SHARE = 0.1
+/** After a check that took longer and found nothing, the next one waits for a multiple of that time, also over restarts. */
+const VERIFY_LONG_MS = 10_000
+const VERIFY_REST_FACTOR = 2_000
+const VERIFY_REST_MS_MAX = 30 * VERIFY_EVERY_MS
+const VERIFIED_KEY = 'history-check-due'
 
 export class Monitor implements Part {
   readonly serviceId = 'monitor'
@@ -101,10 +108,21 @@ export class Monitor implements Part {
   }
 
   async #verify(options: AbortOptions): Promise<number> {
-    for await (const event of this.#components.history.verify(options)) {
-      if (event.type === 'summary') this.damagedBlocks = event.damaged
+    const { history, table, clock } = this.#components
+    const dueMs = Number(Buffer.from((await table.get(VERIFIED_KEY)) ?? '').toString())
+    const leftMs = dueMs - clock.now()
+    // More is left only if the clock was ahead.
+    if (!(leftMs > 0 && leftMs <= VERIFY_REST_MS_MAX)) {
+      const startedMs = clock.monotonicMs()
+      for await (const event of history.verify({ ...options, share: VERIFY_SHARE })) {
+        if (event.type === 'summary') this.damagedBlocks = event.damaged
+      }
+      const tookMs = clock.monotonicMs() - startedMs
+      const restMs = Math.min(VERIFY_REST_MS_MAX, tookMs * VERIFY_REST_FACTOR)
+      if (tookMs > VERIFY_LONG_MS && this.damagedBlocks === 0)
+        await table.put(VERIFIED_KEY, Buffer.from(`${clock.now() + restMs}`))
     }
     // Together with the other work that wakes the disks.
-    return untilMultipleOf(VERIFY_EVERY_MS, this.#components.clock)
+    return untilMultipleOf(VERIFY_EVERY_MS, clock)
   }
 }

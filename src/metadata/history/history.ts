@@ -73,6 +73,8 @@ const STATE_LOOK_MS = 50
 const STATE_LOOKS_MAX = 100
 /** Checking this many pages takes about two milliseconds. */
 const TURN_PAGES = 32
+/** A check with a `share` of the time rests after it has worked for so long. */
+const VERIFY_BURST_MS = 200
 /** The same for comparing rows. */
 const TURN_ROWS = 128
 
@@ -303,8 +305,11 @@ export class History {
     }
   }
 
-  /** Checks all blocks, and the sealed states that this node has. */
-  async *verify(options: AbortOptions = {}): AsyncGenerator<HistoryVerifyEvent, void, undefined> {
+  /** Checks all blocks, and the sealed states that this node has. @param options.share the largest part of the time that it takes */
+  async *verify({
+    share = 1,
+    ...options
+  }: AbortOptions & { share?: number } = {}): AsyncGenerator<HistoryVerifyEvent, void, undefined> {
     const view = await this.#read(options)
     // Opening creates the store's files, which would wake the disk of an idle node for nothing.
     const opened = lastHeight(view) === 0 ? undefined : await this.openStates(options)
@@ -314,11 +319,16 @@ export class History {
         return opened && version && { pages: opened.store, root: version.root }
       })
       const turn = yieldEvery(TURN_PAGES)
+      let restedMs = performance.now()
       let step = steps.next()
       for (; !step.done; step = steps.next()) {
         if (step.value !== undefined) yield { type: 'damaged', ...step.value }
         options.signal?.throwIfAborted()
         await turn()
+        const workedMs = performance.now() - restedMs
+        if (share === 1 || workedMs < VERIFY_BURST_MS) continue
+        await delay(workedMs * (1 / share - 1), options)
+        restedMs = performance.now()
       }
       for (const purge of await purges(view)) if (!purge.isPart) yield { type: 'purged', ...purge }
       yield { type: 'summary', ...step.value }
