@@ -114,7 +114,12 @@ export function durabilityPlane(
       nowMs: clock.now(),
       graceMs: settings.cluster.repairAfterMs,
     })
-  const overview = new ExtentOverview({ metadata, log, ...systemTime })
+  const overview = new ExtentOverview({
+    metadata,
+    table: tableOf(environment, 'durability'),
+    log,
+    ...systemTime,
+  })
   const lastCopies: LastCopies = new LastCopies(
     {
       metadata,

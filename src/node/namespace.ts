@@ -51,6 +51,7 @@ import { HistoryArchive } from '../recovery/index.js'
 import { ClusterPins, type FilesService } from '../sharing/index.js'
 import type { ChunkStore, MetaDb, References } from '../store/index.js'
 import { type ClusterNode, isEnded, Writes } from '../write/index.js'
+import { tableOf } from './environment.js'
 
 export interface NamespacePartsInit {
   metadata: Metadata
@@ -118,7 +119,15 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   const { metadata, cluster, clock, references, store, network, peerId, log, lazy } = init
   const { files, known, hashes, feed, history, memberKeys, nodes, userDelays } = init
   const placementSync = new PlacementSync(
-    { metadata, references, store, network, log, importing: () => cluster.importing },
+    {
+      metadata,
+      references,
+      store,
+      network,
+      log,
+      table: tableOf(init, 'placements'),
+      importing: () => cluster.importing,
+    },
     { peerId, lazy },
   )
   const holderFetch = new HolderFetch(
@@ -138,7 +147,13 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     { metadata, references, store, hashes, network, log, placementSync },
     { peerId },
   )
-  const janitor = namespaceJanitor({ metadata, clock, timers: systemTimers, log })
+  const janitor = namespaceJanitor({
+    metadata,
+    clock,
+    timers: systemTimers,
+    log,
+    table: tableOf(init, 'janitor'),
+  })
   const folderPolicies = folderPolicyWorker({ metadata, clock, timers: systemTimers, log })
   const hasher = new ContentHasher({ meta: init.meta, files, hashes, metadata, log })
   const writes = new Writes({

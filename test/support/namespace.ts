@@ -249,6 +249,7 @@ export class NamespaceWorld {
         store,
         network,
         log: silentLog,
+        table: meta.sublevel('placements', { keyEncoding: 'utf8', valueEncoding: 'view' }),
         importing: () => this.importing,
       } as never,
       { peerId: SELF },

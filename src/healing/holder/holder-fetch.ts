@@ -36,6 +36,7 @@ import {
   isSlice,
   type KeyText,
   type Metadata,
+  namespaceTotals,
   pathsOf,
   sliceSourcesOf,
   type View,
@@ -84,6 +85,8 @@ export interface HolderFetchComponents {
 
 /** Incomplete files that are reported one by one. */
 const NAMED_MAX = 3
+/** In a namespace with more files they are reported by their CIDs, because finding a path reads all entries. */
+const SEARCHED_FILES_MAX = 20_000
 
 interface Incomplete {
   cid: CID
@@ -418,14 +421,15 @@ export class HolderFetch implements Part {
     this.#failures.set(key, { ...before, cid, missing, attempts, againAtMs })
   }
 
-  /** Looks up a path of each reported file. This may read the whole namespace. */
+  /** Looks up a path of each reported file. */
   async #findPaths(signal: AbortSignal): Promise<void> {
     const failures = [...this.#failures.values()].slice(0, NAMED_MAX)
     if (failures.every(({ paths }) => paths !== undefined)) return
     const view = await this.#components.metadata.read({ stale: true, signal })
     const cids = failures.map(({ cid }) => cid)
-    const paths = await pathsOf(view, cids, { signal, limit: 1 })
-    for (const failure of failures) failure.paths = paths.get(formatCid(failure.cid)) ?? []
+    const isLarge = namespaceTotals(view).files > SEARCHED_FILES_MAX
+    const paths = isLarge ? undefined : await pathsOf(view, cids, { signal, limit: 1 })
+    for (const failure of failures) failure.paths = paths?.get(formatCid(failure.cid)) ?? []
   }
 
   /** Fetches damaged chunks from members. They are found when they are read. */

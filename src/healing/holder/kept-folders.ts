@@ -9,7 +9,6 @@ import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
   DpsError,
-  delay,
   forEachConcurrently,
   PacedWorker,
   type Part,
@@ -72,8 +71,12 @@ const LEASE_TTL_MS = 3600_000
 const RETRY_MS = 30_000
 /** Several changes are looked at together. */
 const QUIET_MS = 200
-/** Looking at a folder again takes at most this part of the time. */
-const REST_FACTOR = 10
+/** Looking at whole folders takes at most this part of the time. In between, only changed paths are looked at. */
+const REST_FACTOR = 100
+/** Folders with so few files together are looked at after each change. */
+const SMALL_FILES_MAX = 2_000
+/** After more changed paths, the whole folders are looked at. */
+const CHANGED_MAX = 10_000
 
 const UNKNOWN = { files: 0, sizeBytes: 0, missingFiles: 0, isBusy: true }
 
@@ -89,15 +92,17 @@ export class KeptFolders implements Part {
   readonly #stopping = new AbortController()
   #following: Promise<void> | undefined
   #waiting: (() => void)[] = []
-  /** How long the last look took without fetching anything. */
-  #lookMs = 0
+  /** The paths that have changed since the last look. */
+  #changed = new Set<string>()
+  /** The monotonic time from which on the whole folders may be looked at again. */
+  #lookAtMs = 0
 
   constructor(components: KeptFoldersComponents) {
     this.#components = components
     this.#log = components.log.child({ component: 'files', service_id: this.serviceId })
     this.#fetcher = new Fetcher({ ...components, slabs: this.#slabs, running: this.#running })
     const context = { ...systemTime, log: this.#log }
-    this.#worker = new PacedWorker(context, (signal) => this.#look(signal), {
+    this.#worker = new PacedWorker(context, (signal) => this.#step(signal), {
       name: 'kept-folders',
       retryMinMs: RETRY_MS,
       onError: (err) => this.#log.debug({ err }, 'could not look at the kept folders'),
@@ -116,6 +121,7 @@ export class KeptFolders implements Part {
     this.#following ??= this.#follow(this.#stopping.signal).catch((err) => {
       if (!this.#stopping.signal.aborted) this.#log.warn({ err }, 'stopped following changes')
     })
+    this.#lookAtMs = 0
     this.#worker.start()
     this.#worker.wake()
   }
@@ -174,44 +180,96 @@ export class KeptFolders implements Part {
 
   async #follow(signal: AbortSignal): Promise<void> {
     for await (const { isReset, changes } of this.#components.feed.read({ signal })) {
-      if (!isReset && !changes.some((change) => this.#concerns(change))) continue
-      await delay(Math.max(QUIET_MS, this.#lookMs * REST_FACTOR), { signal })
-      this.#worker.wake()
+      const paths = changes.flatMap((change) => this.#keptPathsOf(change))
+      if (!isReset && paths.length === 0) continue
+      if (isReset || this.#changed.size >= CHANGED_MAX) this.#lookAtMs = 0
+      else for (const path of paths) this.#changed.add(path)
+      this.#worker.wakeWithin(QUIET_MS)
     }
   }
 
-  #concerns({ path, from = path }: Change): boolean {
-    return [...this.#folders.keys()].some((folder) => {
-      return [path, from].some((each) => isWithin(each, folder) || isWithin(folder, each))
-    })
+  /** The paths in kept folders that a change concerns. */
+  #keptPathsOf({ path, from = path }: Change): string[] {
+    return [...this.#folders.keys()].flatMap((folder) =>
+      [path, from].flatMap((each) => {
+        if (isWithin(each, folder)) return each
+        return isWithin(folder, each) ? folder : []
+      }),
+    )
+  }
+
+  /** New files are fetched at once. Counting and releasing need a look at the whole folders, so they may have to wait. */
+  async #step(signal: AbortSignal): Promise<number | undefined> {
+    const changed = this.#changed
+    this.#changed = new Set()
+    if (performance.now() >= this.#lookAtMs) return this.#look(signal)
+    const { metadata, references } = this.#components
+    const view = await metadata.read({ stale: true, signal })
+    const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'keep' })
+    let isComplete = false
+    try {
+      let missing = 0
+      for (const path of changed) missing += await this.#fetchBelow(view, path, { lease, signal })
+      isComplete = missing === 0
+    } finally {
+      // That look reports them as missing.
+      if (!isComplete) this.#lookAtMs = Math.min(this.#lookAtMs, performance.now() + RETRY_MS)
+      await lease.release()
+    }
+    return Math.max(1, this.#lookAtMs - performance.now())
+  }
+
+  /** @returns the number of files that are still missing */
+  async #fetchBelow(
+    view: View,
+    path: string,
+    options: { lease: Lease; signal: AbortSignal },
+    onFetched: (cid: CID) => void = () => {},
+  ): Promise<number> {
+    let missing = 0
+    for await (const files of filesBelow(view, path, { signal: options.signal })) {
+      await forEachConcurrently(FILES_AT_ONCE, await this.#lacking(files), async ({ cid }) => {
+        if (await this.#fetch(view, cid, options)) onFetched(cid)
+        else missing++
+      })
+    }
+    return missing
+  }
+
+  async #lacking(files: readonly File[]): Promise<File[]> {
+    const areKept = await this.#components.references.areKept(files.map(({ cid }) => cid))
+    return files.filter((_, i) => !areKept[i])
   }
 
   async #look(signal: AbortSignal): Promise<number | undefined> {
     const { metadata, references } = this.#components
-    const startedMs = performance.now()
     const view = await metadata.read({ stale: true, signal })
     const wanted = new Set<number>()
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'keep' })
     let missing = 0
-    let hasFetched = false
+    let walkedMs = 0
+    // A later request for another look sets it to 0.
+    this.#lookAtMs = performance.now()
     try {
       for (const path of [...this.#folders.keys()]) {
         const folder: KeptFolder = { path, ...UNKNOWN }
-        const lacking: File[] = []
+        const startedMs = performance.now()
         for await (const files of filesBelow(view, path, { signal })) {
           for (const { cid } of files) wanted.add(keyOf(cid))
           folder.files += files.length
           folder.sizeBytes += files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-          const areKept = await references.areKept(files.map(({ cid }) => cid))
-          lacking.push(...files.filter((_, i) => !areKept[i]))
+          folder.missingFiles += (await this.#lacking(files)).length
         }
-        folder.missingFiles = lacking.length
+        walkedMs += performance.now() - startedMs
         this.#report(folder)
-        hasFetched ||= lacking.length > 0
-        await forEachConcurrently(FILES_AT_ONCE, lacking, async ({ cid }) => {
-          if (await this.#fetch(view, cid, { lease, signal })) folder.missingFiles--
-          this.#report(folder)
-        })
+        if (folder.missingFiles > 0) {
+          folder.missingFiles = await this.#fetchBelow(view, path, { lease, signal }, (cid) => {
+            // It may be newer than the count.
+            wanted.add(keyOf(cid))
+            folder.missingFiles = Math.max(0, folder.missingFiles - 1)
+            this.#report(folder)
+          })
+        }
         missing += folder.missingFiles
         this.#report({ ...folder, isBusy: false })
       }
@@ -220,8 +278,9 @@ export class KeptFolders implements Part {
     } finally {
       await lease.release()
     }
-    if (!hasFetched) this.#lookMs = performance.now() - startedMs
-    return missing > 0 ? RETRY_MS : undefined
+    const restMs = wanted.size > SMALL_FILES_MAX ? walkedMs * REST_FACTOR : 0
+    if (this.#lookAtMs !== 0) this.#lookAtMs = performance.now() + restMs
+    return missing > 0 ? Math.max(RETRY_MS, restMs) : undefined
   }
 
   #report(folder: KeptFolder): void {

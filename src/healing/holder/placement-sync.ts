@@ -3,8 +3,9 @@
  *
  * The state says which contents are placed on this node, and the store's references keep their
  * chunks. Each change of the state is followed here. At each start, and when the state was
- * replaced as a whole, everything is compared, so that a crash in between neither loses chunks
- * nor leaves unneeded ones.
+ * replaced as a whole, the changes since the saved position are followed first, so that a crash in
+ * between neither loses chunks nor leaves unneeded ones. If the state doesn't have that position,
+ * everything is compared. Besides, all placements are checked in the background, a few at a time.
  *
  * A content is only dropped after a linearizable read has confirmed that the cluster doesn't want
  * it any more. Nothing at all is freed until the first comparison is complete. When this node
@@ -15,12 +16,15 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
+  DISK_REST_MS,
   DpsError,
   delay,
   PacedWorker,
   type Part,
   raceSignal,
   systemTime,
+  type Table,
+  untilMultipleOf,
 } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
@@ -31,17 +35,21 @@ import {
   isPlacedOn,
   isPublic,
   type MetadataClient,
+  namespaceTotals,
   PlacementChanges,
   transactions,
+  type View,
 } from '../../metadata/index.js'
 import type { Lease, References } from '../../store/index.js'
 import type { LocalPlacements, TransactionName } from '../../write/index.js'
+import { FollowedPosition } from './followed-position.js'
 import { claimFormerContents } from './former-contents.js'
 import {
   type AddedListener,
   PlacedContents,
   type PlacedContentsComponents,
 } from './placed-contents.js'
+import { PlacementCheck } from './placement-check.js'
 
 /** Number of contents that are written together, in one synced write. */
 const BATCH = 512
@@ -51,11 +59,20 @@ const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 10_000
 /** Interval for checking whether a running import has ended. */
 const IMPORT_POLL_MS = 500
+/** Steps of the background check at each wake-up of the disks. A round through a million files takes ten days. */
+const CHECK_STEPS = 100
+const CHECK_SHARE = 0.05
+/** With so few contents, the first step of the check is part of the start. It costs next to nothing. */
+const CHECKED_AT_START_MAX = 100
+/** The background check begins when the start is long over. */
+const CHECK_FIRST_MS = 10 * 60_000
 
 export interface PlacementSyncComponents extends PlacedContentsComponents {
   metadata: Pick<MetadataClient, 'read' | 'execute' | 'onApplied' | 'status'>
   references: PlacedContentsComponents['references'] &
     Pick<References, 'placed' | 'placedBy' | 'setPlacedBy' | 'releaseFormer' | 'keepEverything'>
+  /** Stores how far the state was followed and checked. It must be in the database of the references. */
+  table: Pick<Table, 'get' | 'put' | 'del'>
   /** True while contents are imported into another cluster, which doesn't list them yet. */
   importing?: () => boolean
 }
@@ -83,12 +100,14 @@ export class PlacementSync implements Part, LocalPlacements {
   #stopListening: () => void = () => {}
   /** Changes of this node's placements that were not processed yet. */
   readonly #changes: PlacementChanges
-  /** True when everything must be compared with the state. */
+  readonly #position: FollowedPosition
+  readonly #check: PlacementCheck
+  /** True when changes of the state may have been missed. */
   #compare = true
   #allowFreeing: (() => void) | undefined
   #ended: EndedWrite[] = []
   /** What was passed to `placeSoon`. */
-  #committed: { cids: readonly CID[]; lease: Lease; index: number }[] = []
+  #committed: { cids: readonly CID[]; lease: Lease; index: number; endHold(): void }[] = []
   /** Contents that puts have placed since the current comparison began. */
   readonly #placedMeanwhile = new Set<string>()
   /** Contents that a put is placing now. It also looks whether their placement has changed since. */
@@ -101,6 +120,8 @@ export class PlacementSync implements Part, LocalPlacements {
   #steps = 0
   #followedStep = 0
   readonly #worker: PacedWorker
+  readonly #checker: PacedWorker
+  #checkSteps = 0
   #waiting: (() => void)[] = []
 
   constructor(components: PlacementSyncComponents, { peerId, lazy = false }: PlacementSyncInit) {
@@ -110,6 +131,8 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#placed = new PlacedContents({ references, store, network, log })
     this.#peerId = peerId
     this.#changes = new PlacementChanges(peerId)
+    this.#position = new FollowedPosition(components.table)
+    this.#check = new PlacementCheck(components, peerId)
     this.#lazy = lazy
     const context = { ...systemTime, log }
     this.#worker = new PacedWorker(context, (signal) => this.#work({ signal }), {
@@ -121,6 +144,13 @@ export class PlacementSync implements Part, LocalPlacements {
           { err, wait_ms: retryMs },
           'could not compare the stored files with the cluster state',
         ),
+    })
+    this.#checker = new PacedWorker(context, (signal) => this.#checkSome({ signal }), {
+      name: 'placement-check',
+      delayMs: CHECK_FIRST_MS,
+      share: CHECK_SHARE,
+      retryMinMs: CHECK_FIRST_MS,
+      onError: (err) => log.debug({ err }, 'could not check the placements'),
     })
   }
 
@@ -142,13 +172,15 @@ export class PlacementSync implements Part, LocalPlacements {
       offApplied()
       offLoss()
     }
-    if (!this.#lazy) this.#worker.start()
+    if (this.#lazy) return
+    this.#worker.start()
+    this.#checker.start()
   }
 
   async stop(): Promise<void> {
     this.#stopListening()
     this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
-    await this.#worker.stop()
+    await Promise.all([this.#worker.stop(), this.#checker.stop()])
     // After a failure, the next start does it.
     await this.#placeCommitted().catch(() => {})
     this.#notifyWaiting()
@@ -178,6 +210,7 @@ export class PlacementSync implements Part, LocalPlacements {
     for (const cid of cids) this.#placedMeanwhile.add(keyOf(cid))
     const keys = lease === undefined ? [] : cids.map(keyOf)
     for (const key of keys) this.#placing.add(key)
+    const endHold = this.#holdPosition()
     try {
       await this.#place(cids, lease, index, isComplete)
     } catch (error) {
@@ -186,6 +219,7 @@ export class PlacementSync implements Part, LocalPlacements {
       throw error
     } finally {
       for (const key of keys) this.#placing.delete(key)
+      endHold()
     }
     if (this.#isIdle()) this.#notifyWaiting()
     else this.#wakeSoon()
@@ -217,7 +251,7 @@ export class PlacementSync implements Part, LocalPlacements {
 
   placeSoon(cids: readonly CID[], lease: Lease, index: number): void {
     if (cids.length === 0) return
-    this.#committed.push({ cids, lease, index })
+    this.#committed.push({ cids, lease, index, endHold: this.#holdPosition() })
     for (const cid of cids) this.#placing.add(keyOf(cid))
     this.#wakeSoon()
   }
@@ -229,10 +263,19 @@ export class PlacementSync implements Part, LocalPlacements {
 
   /** After the loss of a disk, the chunks of these contents must be looked for like those of any other. */
   #doubtCommitted(): void {
-    for (const cid of this.#committed.splice(0).flatMap(({ cids }) => cids)) {
-      this.#placing.delete(keyOf(cid))
-      this.#changes.addContent(cid.bytes)
+    for (const { cids, endHold } of this.#committed.splice(0)) {
+      for (const cid of cids) {
+        this.#placing.delete(keyOf(cid))
+        this.#changes.addContent(cid.bytes)
+      }
+      endHold()
     }
+  }
+
+  #holdPosition(): () => void {
+    const end = this.#position.hold()
+    // A running step may have taken what the put has left, and may still fail.
+    return () => end(!this.#changes.isEmpty || this.#busy)
   }
 
   #wakeSoon(): void {
@@ -257,10 +300,12 @@ export class PlacementSync implements Part, LocalPlacements {
     if (keys === 'all') {
       this.#compare = true
       this.#keepEverything()
+      this.#position.doubt()
     } else {
       this.#changes.add(keys, state)
+      if (!this.#compare) this.#position.hear(state)
     }
-    if (!this.#isIdle()) this.#wakeSoon()
+    if (!this.#isIdle() || this.#position.isBehind) this.#wakeSoon()
   }
 
   #keepEverything(): void {
@@ -290,6 +335,7 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#busy = true
     this.#steps++
     await this.#step(options)
+    if (!this.#compare) await this.#position.save()
     this.#busy = false
     this.#notifyWaiting()
     if (this.#isIdle()) return undefined
@@ -304,7 +350,7 @@ export class PlacementSync implements Part, LocalPlacements {
     if (this.#oldTransactions === undefined) await this.#findOldTransactions(options)
     else if (this.#oldTransactions.length > 0)
       await this.#endOldTransactions(this.#oldTransactions, options)
-    else if (this.#compare) await this.#compareAll(options)
+    else if (this.#compare) await this.#catchUp(options)
     else await this.#follow(ended, options)
   }
 
@@ -326,29 +372,26 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#oldTransactions = []
   }
 
-  /** Compares what the state lists with what is kept on disk, in both directions. */
-  async #compareAll(options: { signal: AbortSignal }): Promise<void> {
+  /** Finds out what has changed while the state was not followed. */
+  async #catchUp(options: { signal: AbortSignal }): Promise<void> {
     const { metadata, references } = this.#components
     // Reset before the state is read, so that later changes cause another comparison.
     this.#compare = false
     this.#placedMeanwhile.clear()
     try {
+      await this.#position.load()
+      const placedBy = await references.placedBy()
       const view = await metadata.read(options)
       const { clusterId } = metadata.status()
-      for await (const fileIds of contentsPlacedOn(view, this.#peerId, options)) {
-        const own = fileIds.filter((fileId) => isPlacedOn(view, this.#peerId, fileId))
-        await this.#placed.place(view, own.map(cidOfBytes), options)
+      const keys = placedBy === clusterId ? this.#position.keysSince(view) : undefined
+      this.#position.hear(view)
+      if (keys === undefined) await this.#compareAll(view, clusterId, options)
+      else {
+        this.#changes.add(keys, view)
+        if (namespaceTotals(view).contents <= CHECKED_AT_START_MAX)
+          await this.#addChecked(view, options)
+        await this.#applyChanges(options)
       }
-      const extra = new Batch((cids) => this.#drop(cids, options))
-      for await (const { cid } of references.placed(options)) {
-        if (!isPlacedOn(view, this.#peerId, cid.bytes)) await extra.add(cid)
-      }
-      await this.#eachIncomplete(async (cid) => {
-        if (!isPlacedOn(view, this.#peerId, cid.bytes)) await extra.add(cid)
-      })
-      await extra.flush()
-      // Skipped when this node has moved to another cluster meanwhile.
-      if (!this.#compare) await this.#adoptPlacements(clusterId, options)
     } catch (error) {
       this.#compare = true
       throw error
@@ -357,6 +400,48 @@ export class PlacementSync implements Part, LocalPlacements {
     if (this.#compare) return
     this.#allowFreeing?.()
     this.#allowFreeing = undefined
+  }
+
+  /** Compares what the state lists with what is kept on disk, in both directions. */
+  async #compareAll(
+    view: View,
+    clusterId: string,
+    options: { signal: AbortSignal },
+  ): Promise<void> {
+    const { references } = this.#components
+    const noteFollowed = this.#position.begin()
+    await this.#position.forget()
+    for await (const fileIds of contentsPlacedOn(view, this.#peerId, options)) {
+      const own = fileIds.filter((fileId) => isPlacedOn(view, this.#peerId, fileId))
+      await this.#placed.place(view, own.map(cidOfBytes), options)
+    }
+    const extra = new Batch((cids) => this.#drop(cids, options))
+    for await (const { cid } of references.placed(options)) {
+      if (!isPlacedOn(view, this.#peerId, cid.bytes)) await extra.add(cid)
+    }
+    await this.#eachIncomplete(async (cid) => {
+      if (!isPlacedOn(view, this.#peerId, cid.bytes)) await extra.add(cid)
+    })
+    await extra.flush()
+    // Skipped when this node has moved to another cluster meanwhile.
+    if (!this.#compare) await this.#adoptPlacements(clusterId, options)
+    if (!this.#compare) noteFollowed()
+  }
+
+  /** Treats the next contents of the check as changed. @returns whether its round has ended */
+  async #addChecked(view: View, options: AbortOptions): Promise<boolean> {
+    const { fileIds, isEnd } = await this.#check.next(view, options)
+    for (const fileId of fileIds) this.#changes.addContent(fileId)
+    return isEnd
+  }
+
+  async #checkSome(options: { signal: AbortSignal }): Promise<number> {
+    const { metadata } = this.#components
+    if (this.#allowFreeing !== undefined) return CHECK_FIRST_MS
+    const isEnd = await this.#addChecked(await metadata.read({ ...options, stale: true }), options)
+    await this.caughtUp(options)
+    if (!isEnd && ++this.#checkSteps % CHECK_STEPS !== 0) return 0
+    return untilMultipleOf(DISK_REST_MS, systemTime.clock)
   }
 
   async #eachIncomplete(work: (cid: CID) => Promise<void>): Promise<void> {
@@ -404,11 +489,16 @@ export class PlacementSync implements Part, LocalPlacements {
     if (last === undefined) return
     const index = committed.reduce((most, each) => Math.max(most, each.index), 0)
     const cids = committed.flatMap(({ cids }) => cids)
-    await this.place(cids, last.lease, index)
+    try {
+      await this.place(cids, last.lease, index)
+    } finally {
+      for (const { endHold } of committed) endHold()
+    }
   }
 
   async #applyChanges(options: { signal: AbortSignal }): Promise<void> {
-    if (this.#changes.isEmpty) return
+    const noteFollowed = this.#position.begin()
+    if (this.#changes.isEmpty) return noteFollowed()
     const { extents, contents, end } = this.#changes.take()
     this.#placedMeanwhile.clear()
     try {
@@ -429,6 +519,7 @@ export class PlacementSync implements Part, LocalPlacements {
       await placed.flush()
       await gone.flush()
       end(true)
+      if (!this.#compare) noteFollowed()
     } catch (error) {
       end(false)
       throw error
@@ -445,9 +536,11 @@ export class PlacementSync implements Part, LocalPlacements {
     const hasLeft = placedBy !== '' && placedBy !== metadata.status().clusterId
     const isGone = (cid: CID) =>
       !isPlacedOn(view, this.#peerId, cid.bytes) && !this.#placedMeanwhile.has(keyOf(cid))
+    const unwanted = cids.filter(isGone)
+    if (unwanted.length > 0) await this.#position.beforeDropping(view)
     // Checked and dropped without an `await` in between, so that a put can't place them between
     // the two.
-    const gone = cids.filter(isGone)
+    const gone = unwanted.filter(isGone)
     await this.#placed.unplace(gone, hasLeft ? { former: placedBy } : {})
   }
 

@@ -1,0 +1,328 @@
+/** A start reads what has changed, not what is stored. These tests count the rows that are read. */
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { PacedWorker, systemTime } from '../../src/base/index.js'
+import { cidOfBytes } from '../../src/content/index.js'
+import { PlacementCheck } from '../../src/healing/holder/placement-check.js'
+import { ExtentOverview, HolderFetch, KeptFolders } from '../../src/healing/index.js'
+import { noteChange } from '../../src/metadata/contents/changes.js'
+import {
+  contentsPlacedOn,
+  EXTENT_BYTES,
+  ExtentIndex,
+  endOfPage,
+  extentOf,
+  latestLedgerPage,
+  ledgerKeysSince,
+  type Row,
+} from '../../src/metadata/index.js'
+import { Draft } from '../../src/metadata/machine/draft.js'
+import { bytesOfKey, RecordDraft } from '../../src/metadata/machine/index.js'
+import { PAST_VERSIONS } from '../../src/metadata/namespace/codec.js'
+import { pastVersionKey } from '../../src/metadata/namespace/keys.js'
+import { PASSED_AT_ONCE, VersionExpiry } from '../../src/metadata/workers/version-expiry.js'
+import { silentLog } from '../../src/observability/index.js'
+import { Roots } from '../../src/store/references/roots.js'
+import {
+  ATTRIBUTES,
+  fileId,
+  NamespaceState,
+  place,
+  putText,
+} from '../metadata/namespace-support.js'
+import { collect } from '../support/files.js'
+import { NamespaceWorld, type Process, SELF, SoloMetadata } from '../support/namespace.js'
+import { eventually } from '../support/temp.js'
+
+/** Counts the rows of a state that are read from now on. */
+function readsOf(state: NamespaceState): () => number {
+  let rows = 0
+  const [get, range] = [state.get.bind(state), state.range.bind(state)]
+  state.get = (key) => {
+    rows++
+    return get(key)
+  }
+  state.range = async function* (keys) {
+    for await (const page of range(keys)) {
+      rows += page.length
+      yield page
+    }
+  }
+  return () => rows
+}
+
+function fill(state: NamespaceState, files: number, { sizeBytes = 1, name = 'file' } = {}): void {
+  for (let at = 0; at < files; at += 250) {
+    const { transactionId } = state.run({ type: 'openTransaction', holder: SELF, ttlMs: 1000 })
+    const items = Array.from({ length: Math.min(250, files - at) }, (_, i) => ({
+      place: place(`/file ${at + i}`),
+      content: {
+        kind: 'file' as const,
+        fileId: fileId(`${name} ${at + i}`),
+        sizeBytes,
+        policy: '',
+      },
+      attributes: ATTRIBUTES,
+    }))
+    state.run({ type: 'put', transactionId, items, closes: true, by: SELF })
+  }
+}
+
+function memoryTable() {
+  const rows = new Map<string, Uint8Array>()
+  return {
+    rows,
+    get: async (key: string) => rows.get(key),
+    put: async (key: string, value: Uint8Array) => void rows.set(key, value),
+  }
+}
+
+/** Without the check, which would mend a small store whatever else goes wrong. */
+function withoutCheck(): void {
+  const next = vi.spyOn(PlacementCheck.prototype, 'next')
+  next.mockResolvedValue({ fileIds: [], isEnd: true })
+  onTestFinished(() => next.mockRestore())
+}
+
+/** The node has no chunks, so all that it must hold is incomplete. */
+async function awaitedBy({ references, placementSync }: Process): Promise<string[]> {
+  await placementSync.settled()
+  return (await references.incomplete.list({ limit: 100_000 })).map(String).sort()
+}
+
+async function placedIn(state: NamespaceState): Promise<string[]> {
+  const fileIds = (await collect(contentsPlacedOn(state, SELF))).flat()
+  return fileIds.map((each) => `${cidOfBytes(each)}`).sort()
+}
+
+/** A node that only follows its placements. */
+async function follower(world: NamespaceWorld): Promise<Process> {
+  const fetching = vi.spyOn(HolderFetch.prototype, 'start').mockResolvedValue()
+  const node = await world.start().finally(() => fetching.mockRestore())
+  await node.placementSync.settled()
+  return node
+}
+
+test('placements: a start reads the same at any size, and finds what has changed meanwhile', async () => {
+  const readsAt = async (files: number) => {
+    const world = await NamespaceWorld.create()
+    const { state } = world.metadata
+    fill(state, files)
+    const first = await follower(world)
+    await first.references.place(
+      (await collect(contentsPlacedOn(state, SELF))).flat().map(cidOfBytes),
+      { isComplete: true },
+    )
+    await first.stop()
+    putText(state, '/new', 'new')
+    state.run({ type: 'remove', place: place('/file 0'), recursive: false })
+    const [reads, lookUps] = [readsOf(state), vi.spyOn(Roots.prototype, 'placements')]
+    const node = await follower(world)
+    expect(await awaitedBy(node)).toEqual([`${cidOfBytes(fileId('new'))}`])
+    expect(await node.references.countKeptRoots()).toBe(files - 1)
+    const rows = reads() + lookUps.mock.calls.flat(2).length
+    lookUps.mockRestore()
+    return rows
+  }
+  expect(await readsAt(4_200)).toBeLessThan(1.2 * (await readsAt(1_050)))
+})
+
+test('placements: neither a restart nor a snapshot compares everything', async () => {
+  withoutCheck()
+  const world = await NamespaceWorld.create()
+  const { state } = world.metadata
+  let node = await follower(world)
+  const reads = readsOf(state)
+  fill(state, 300, { sizeBytes: EXTENT_BYTES })
+  world.metadata.replaced()
+  expect(await awaitedBy(node)).toHaveLength(300)
+  for (let round = 0; round < 4; round++) {
+    if (round % 2 === 0) await node.stop()
+    putText(state, `/new ${round}`, `new ${round}`)
+    state.run({ type: 'remove', place: place(`/file ${round}`), recursive: false })
+    const before = reads()
+    if (round % 2 === 0) node = await follower(world)
+    else world.metadata.replaced()
+    const awaited = await awaitedBy(node)
+    expect(reads() - before).toBeLessThan(100)
+    expect(awaited).toEqual(await placedIn(state))
+  }
+})
+
+test.each([
+  ['is restored from a backup', 0],
+  ['has another past of the same length', 1],
+  ['has another, longer past', 3],
+])('placements: everything is compared if the state %s', async (_, others) => {
+  withoutCheck()
+  const world = await NamespaceWorld.create()
+  const { state } = world.metadata
+  putText(state, '/a', 'a')
+  const backup = new NamespaceState()
+  backup.install(state)
+  state.run({ type: 'remove', place: place('/a'), recursive: false })
+  putText(state, '/b', 'b')
+  await (await follower(world)).stop()
+  state.install(backup)
+  for (let i = 0; i < 2 * others; i++) putText(state, `/c${i}`, `c${i}`)
+  expect(await awaitedBy(await follower(world))).toEqual(await placedIn(state))
+})
+
+test('placements: a content that a put has failed to place is not behind the saved position', async () => {
+  withoutCheck()
+  const world = await NamespaceWorld.create()
+  const { metadata } = world
+  const node = await follower(world)
+  const cid = cidOfBytes(fileId('a'))
+  // The process ends while the put is still at it.
+  node.references.place = () => new Promise(() => {})
+  putText(metadata.state, '/a', 'a')
+  void node.placementSync.place([cid], {} as never, metadata.state.appliedIndex)
+  metadata.applied(metadata.state.written)
+  await node.placementSync.caughtUp()
+  await node.stop()
+  expect(await awaitedBy(await follower(world))).toEqual([`${cid}`])
+})
+
+test('placements: the check goes on after a restart, and comes to every content', async () => {
+  const world = await NamespaceWorld.create()
+  const { state } = world.metadata
+  fill(state, 600, { sizeBytes: EXTENT_BYTES })
+  let node = await follower(world)
+  const all = (await collect(contentsPlacedOn(state, SELF))).flat().map(cidOfBytes)
+  await node.references.unplace(all)
+  await node.references.place([cidOfBytes(fileId('stray'))])
+  const found: number[] = []
+  for (let start = 0; start < 3; start++) {
+    await node.stop()
+    const starts = vi.spyOn(PacedWorker.prototype, 'start')
+    node = await follower(world)
+    const workers = starts.mock.contexts as PacedWorker[]
+    const checker = workers.find(({ serviceId }) => serviceId === 'placement-check')!
+    starts.mockRestore()
+    checker.wake()
+    await checker.settled()
+    found.push((await awaitedBy(node)).length)
+  }
+  expect(found).toEqual([256, 512, 600])
+  expect(await collect(node.references.placed())).toEqual([])
+})
+
+test('changes: the state keeps a limited number, and says so if it lacks some', () => {
+  const state = new NamespaceState()
+  const start = endOfPage(latestLedgerPage(state))
+  putText(state, '/a', 'a')
+  expect(ledgerKeysSince(state, start)).toHaveLength(3)
+  const draft = new Draft(state)
+  const changing = new RecordDraft(draft)
+  for (let index = 0; index < 70_000; index++) noteChange(changing, { key: 'x', index, timeMs: 0 })
+  changing.save()
+  expect(draft.writes.size).toBe(2_049)
+  expect(ledgerKeysSince(draft, start)).toBeUndefined()
+  expect(ledgerKeysSince(draft, endOfPage(latestLedgerPage(draft)))).toEqual([])
+})
+
+test('extents: a start reads only the changed ones, unless the saved index does not fit', async () => {
+  const metadata = new SoloMetadata()
+  const { state } = metadata
+  const backup = new NamespaceState()
+  fill(state, 500, { sizeBytes: EXTENT_BYTES })
+  backup.install(state)
+  putText(state, '/a', 'a')
+  const table = memoryTable()
+  const reads = readsOf(state)
+  const readsOfStart = async () => {
+    const before = reads()
+    const overview = new ExtentOverview({ metadata, table, log: silentLog, ...systemTime })
+    await overview.start()
+    await eventually('the extents are known', () => overview.index !== undefined)
+    await overview.stop()
+    const rows = reads() - before
+    const truth = new ExtentIndex()
+    await truth.load(state)
+    const shown = (index: typeof overview.index) =>
+      new Set(index!.groups().map((group) => [group, index!.extentsIn(new Set([group]), Infinity)]))
+    expect(shown(overview.index)).toEqual(shown(truth))
+    return rows
+  }
+  expect(await readsOfStart()).toBeGreaterThan(500)
+  state.run({ type: 'remove', place: place('/file 7'), recursive: false })
+  const extents = [{ extent: 3, version: extentOf(state, 3)!.version, holders: ['other'] }]
+  state.run({ type: 'placeExtents', extents })
+  expect(await readsOfStart()).toBeLessThan(20)
+  table.rows.get('extents')![1_000]! ^= 1
+  expect(await readsOfStart()).toBeGreaterThan(500)
+  state.install(backup)
+  expect(await readsOfStart()).toBeGreaterThan(500)
+})
+
+test('past versions: a step passes over some that stay, and continues there after a restart', async () => {
+  const metadata = new SoloMetadata()
+  const { state } = metadata
+  state.run({ type: 'setUndoWindow', windowMs: 1_000 })
+  for (const text of ['one', 'two']) putText(state, '/a', text)
+  const [[, expired]] = state.keys('v/').map((each) => state.rows.get(each)!) as [Row]
+  const kept = PAST_VERSIONS.encode({ ...PAST_VERSIONS.decode(expired), windowMs: 1e9 })
+  const count = 2 * PASSED_AT_ONCE
+  const rows = Array.from({ length: count }, (_, i) => pastVersionKey(i + 1))
+  state.follow(
+    [...rows, pastVersionKey(count + 1)].map((each, i) => [
+      each,
+      [bytesOfKey(each), i < count ? kept : expired],
+    ]),
+  )
+  state.timeMs += 1e6
+  const execute = vi.fn(async () => ({ dropped: 1 }))
+  const components = {
+    metadata: { read: async () => state, execute } as never,
+    clock: { now: () => state.timeMs, monotonicMs: () => 0 },
+    table: memoryTable(),
+  }
+  const options = { signal: new AbortController().signal }
+  await new VersionExpiry(components).step(options)
+  expect(execute).not.toHaveBeenCalled()
+  const expiry = new VersionExpiry(components)
+  await expiry.step(options)
+  expect(execute).toHaveBeenCalledWith(expect.objectContaining({ versions: [count + 1] }), options)
+  for (let step = 0; step < 2; step++) await expiry.step(options)
+  const reads = readsOf(state)
+  await expiry.step(options)
+  expect(reads(), 'nothing has changed since the round began').toBe(0)
+  state.timeMs += 1e9
+  await expiry.step(options)
+  expect(reads()).toBeGreaterThan(count)
+})
+
+test('kept folders: a new file in a large one is fetched without a look at the others', async () => {
+  const metadata = new SoloMetadata()
+  fill(metadata.state, 2_100)
+  const added = cidOfBytes(fileId('new'))
+  const openSession = vi.fn((_cid: unknown) => ({ close: () => {} }))
+  // The first look takes a minute.
+  const now = performance.now.bind(performance)
+  let laterMs = 0
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + laterMs)
+  onTestFinished(() => clock.mockRestore())
+  const folders = new KeptFolders({
+    metadata,
+    feed: metadata.feed,
+    references: {
+      openLease: () => new Promise((resolve) => setImmediate(resolve, { release: async () => {} })),
+      areKept: async (cids: unknown[]) => {
+        laterMs = 60_000
+        return cids.map((cid) => !added.equals(cid))
+      },
+      releaseKept: async () => {},
+    },
+    network: { openSession },
+    table: memoryTable(),
+    log: silentLog,
+  } as never)
+  onTestFinished(() => folders.stop())
+  expect((await collect(folders.add('/'))).at(-1)).toMatchObject({ files: 2_100, isBusy: false })
+  putText(metadata.state, '/new', 'new')
+  const reads = readsOf(metadata.state)
+  metadata.feed.add(metadata.state.changes)
+  await eventually('it is fetched', () => openSession.mock.calls.length > 0)
+  expect(openSession.mock.calls[0]![0]).toEqual(added)
+  expect(reads()).toBeLessThan(50)
+})
