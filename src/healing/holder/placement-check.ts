@@ -103,7 +103,9 @@ function cursorsOf(text: string): Cursors {
   try {
     const { extent, placed, incomplete } = JSON.parse(text) as Cursors
     for (const cid of [placed, incomplete]) rangeAfter(cid)
-    return { extent, placed, incomplete }
+    return Number.isSafeInteger(extent ?? 0) && (extent ?? 0) >= 0
+      ? { extent, placed, incomplete }
+      : {}
   } catch {
     return {}
   }

@@ -66,6 +66,8 @@ export function endOfPage({ number, before, changes }: LedgerPage): LedgerPositi
  * @returns undefined if this state has not passed the position, or no longer has all changes since
  */
 export function ledgerKeysSince(state: Getter, from: LedgerPosition): KeyText[] | undefined {
+  // A saved position may be damaged.
+  if (!Number.isSafeInteger(from.page) || from.page < 0) return undefined
   const latest = latestLedgerPage(state)
   const pageAt = (number: number) =>
     number === latest.number ? latest : state.get(pageKey(number))?.record(LEDGER_PAGES)

@@ -44,7 +44,7 @@ export class VersionExpiry {
   /** @returns true if more versions can be dropped at once */
   async step(options: { signal: AbortSignal }): Promise<boolean> {
     const { metadata, clock, table } = this.#components
-    this.#from ??= Number(Buffer.from((await table?.get(KEY)) ?? '').toString()) || 0
+    this.#from ??= Number(/^\d{1,15}$/.exec(`${Buffer.from((await table?.get(KEY)) ?? '')}`) ?? 0)
     const from = this.#from
     const view = await metadata.read({ stale: true })
     const nowMs = clock.now()
