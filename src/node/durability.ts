@@ -7,6 +7,7 @@ import {
   type AbortOptions,
   DiskFullError,
   DpsError,
+  delay,
   type Part,
   systemClock,
   systemTime,
@@ -57,6 +58,9 @@ export interface DurabilityPlaneInit {
   metadataParts: MetadataPlane
   data: DataPlane
 }
+
+/** After each thousand entries of the chunk index, which take about two milliseconds. */
+const RECOUNT_REST_MS = 10
 
 export type DurabilityPlane = ReturnType<typeof durabilityPlane>
 
@@ -193,6 +197,9 @@ export function durabilityPlane(
       ...systemTime,
       findGarbage: (digests) => references.unreferenced.check(digests),
       recount: async (options) => {
+        if (await store.recount({ pace: () => delay(RECOUNT_REST_MS, options) })) {
+          log.warn({ component: 'store' }, 'corrected the counters of the chunk index')
+        }
         await references.recountKeptRoots(options)
         await cache.check(options)
         await space.meter.forgetPast()
