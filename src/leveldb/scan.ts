@@ -26,6 +26,8 @@ const DELETED_FILE = 6
 const NEW_FILE = 7
 const PREVIOUS_LOG_NUMBER = 9
 
+const TABLE_NAME = /^\d+\.(ldb|sst)$/
+
 export interface LevelDamage {
   /** LevelDB would not report the loss of their data. */
   logs: string[]
@@ -39,21 +41,22 @@ export interface LevelDamage {
  *
  * @returns descriptions of the damaged files. Both lists are empty if there is no database
  */
-export async function damagedLevelFiles(path: string): Promise<LevelDamage> {
+export async function damagedLevelFiles(
+  path: string,
+  { skipsTables = false } = {},
+): Promise<LevelDamage> {
   const damage: LevelDamage = { logs: [], tables: [] }
-  const manifest = (await readFile(join(path, 'CURRENT'), 'utf8').catch(() => '')).trim()
-  if (!/^MANIFEST-\d+$/.test(manifest)) return damage
-  const bytes = await readFile(join(path, manifest)).catch(() => undefined)
+  const manifest = await readManifest(path)
   // LevelDB itself reports a missing MANIFEST.
-  if (bytes === undefined) return damage
-  const { damagedAt, records } = readLevelLog(bytes)
-  if (damagedAt !== undefined) damage.logs.push(`${manifest} at byte ${damagedAt}`)
+  if (manifest === undefined) return damage
+  const { damagedAt, records } = manifest
+  if (damagedAt !== undefined) damage.logs.push(`${manifest.name} at byte ${damagedAt}`)
   const { tables, log } = liveFiles(records)
   const names = (await readdir(path)).sort()
   const read = fileReader()
   for (const name of names) {
     const number = Number.parseInt(name, 10)
-    if (/^\d+\.(ldb|sst)$/.test(name) && tables.has(number)) {
+    if (TABLE_NAME.test(name) && tables.has(number) && !skipsTables) {
       if (!isWholeTable(await read(join(path, name)))) damage.tables.push(name)
     } else if (/^\d+\.log$/.test(name) && number >= log) {
       const found = readLevelLog(await read(join(path, name))).damagedAt
@@ -65,11 +68,36 @@ export async function damagedLevelFiles(path: string): Promise<LevelDamage> {
   return damage
 }
 
+async function readManifest(path: string) {
+  const name = (await readFile(join(path, 'CURRENT'), 'utf8').catch(() => '')).trim()
+  if (!/^MANIFEST-\d+$/.test(name)) return undefined
+  const bytes = await readFile(join(path, name)).catch(() => undefined)
+  return bytes && { name, ...readLevelLog(bytes) }
+}
+
+export interface LiveTable {
+  name: string
+  number: number
+  bytes: number
+}
+
+/** The tables that a database uses, the newest first. It may be open: LevelDB names only complete tables in MANIFEST. */
+export async function liveTables(path: string): Promise<LiveTable[]> {
+  const { tables } = liveFiles((await readManifest(path))?.records ?? [])
+  const names = tables.size === 0 ? [] : await readdir(path)
+  const found = names.flatMap((name) => {
+    const number = Number.parseInt(name, 10)
+    const table = TABLE_NAME.test(name) ? tables.get(number) : undefined
+    return table === undefined ? [] : [{ name, number, bytes: table.bytes }]
+  })
+  return found.sort((a, b) => b.number - a.number)
+}
+
 /**
  * Reads files into one buffer, so the bytes of a file are valid only until the next is read. With a buffer for each, a large
  * database would fill the memory faster than it is collected.
  */
-function fileReader(): (path: string) => Promise<Buffer> {
+export function fileReader(): (path: string) => Promise<Buffer> {
   let buffer = Buffer.alloc(0)
   return async (path) => {
     const file = await open(path)
@@ -90,16 +118,15 @@ function fileReader(): (path: string) => Promise<Buffer> {
   }
 }
 
-/** The first and the last key of a table, and the size of its file. */
+/** The first and the last key of a table. */
 export interface TableKeys {
   first: Uint8Array
   last: Uint8Array
-  sizeBytes: number
 }
 
 interface LiveFiles {
   /** The tables in use, by their numbers. */
-  tables: Map<number, TableKeys>
+  tables: Map<number, TableKeys & { bytes: number }>
   /** Number of the first log whose content is not in the tables yet. */
   log: number
 }
@@ -144,10 +171,10 @@ function readEdit(reader: VarintReader, live: LiveFiles): void {
       case NEW_FILE: {
         reader.number()
         const number = reader.number()
-        const sizeBytes = reader.number()
+        const bytes = reader.number()
         const first = keyOf(reader.bytes(reader.number()))
         const last = keyOf(reader.bytes(reader.number()))
-        live.tables.set(number, { first, last, sizeBytes })
+        live.tables.set(number, { first, last, bytes })
         break
       }
       default:

@@ -3,14 +3,14 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, memoryFor } from '../../base/index.js'
 import {
-  damagedLevelFiles,
   type LevelDb,
-  levelDb,
   levelError,
-  openLevel,
+  type OpenChecked,
+  openFullyChecked,
 } from '../../leveldb/index.js'
 import type {
   CursorRange,
+  OpenOptions,
   StateGeneration,
   StateStore,
   StoreCursor,
@@ -38,8 +38,10 @@ type LevelSnapshot = ReturnType<LevelDb['snapshot']>
 
 export class LevelStateStore implements StateStore {
   readonly #directory: string
+  readonly #openChecked: OpenChecked
 
-  constructor(directory: string) {
+  constructor(directory: string, openChecked = openFullyChecked) {
+    this.#openChecked = openChecked
     this.#directory = directory
   }
 
@@ -56,22 +58,15 @@ export class LevelStateStore implements StateStore {
       .sort((a, b) => a - b)
   }
 
-  async open(generation: number): Promise<StateGeneration> {
+  async open(generation: number, { onDamage }: OpenOptions = {}): Promise<StateGeneration> {
     const path = this.#pathOf(generation)
     await mkdir(path, { recursive: true })
-    // Checks the files first: LevelDB skips log records that it can't replay and continues with later ones,
-    // and a damaged table can crash the process.
-    const { logs, tables } = await damagedLevelFiles(path)
-    const [damage] = [...tables, ...logs]
-    if (damage !== undefined) {
-      throw new DpsError('DATA_LOSS', `the replicated state in ${path} is damaged: ${damage}`)
-    }
-    let made: LevelDb | undefined
-    await openLevel(() => {
-      made = levelDb(path, levelInit())
-      return made
-    }, path)
-    return new LevelGeneration(generation, path, made!)
+    const db = await this.#openChecked(path, levelInit(), (error) => {
+      opened.fail(error)
+      onDamage?.(error)
+    })
+    const opened = new LevelGeneration(generation, path, db)
+    return opened
   }
 
   async remove(generation: number): Promise<void> {
@@ -101,6 +96,11 @@ class LevelGeneration implements StateGeneration {
     this.generation = generation
     this.#path = path
     this.#db = db
+  }
+
+  /** Every later write rejects with this error. */
+  fail(error: DpsError): void {
+    this.#failure ??= error
   }
 
   get(key: Uint8Array): Uint8Array | undefined {

@@ -156,7 +156,7 @@ export class MetadataMachine implements StateMachine, View {
     for (const other of await store.generations(options)) {
       if (other !== generation) await store.remove(other, options)
     }
-    const current = await store.open(generation, options).catch((error) => {
+    const current = await this.#openGeneration(generation, options).catch((error) => {
       throw this.#fail(error)
     })
     try {
@@ -168,6 +168,13 @@ export class MetadataMachine implements StateMachine, View {
     this.#durable = this.#mark
     this.#current = current
     this.#components.feed?.restart(this.#mark.index, this)
+  }
+
+  #openGeneration(generation: number, options: AbortOptions): Promise<StateGeneration> {
+    const onDamage = (error: DpsError) => {
+      if (this.#current?.generation === generation) this.#fail(error)
+    }
+    return this.#components.store.open(generation, { ...options, onDamage })
   }
 
   async #readMark(store: StateGeneration): Promise<StateMark> {
@@ -452,7 +459,7 @@ export class MetadataMachine implements StateMachine, View {
     const { store, checkReceived } = this.#components
     const { generation: current } = this.#generation()
     const generation = Math.max(current, ...(await store.generations(options))) + 1
-    const opened = await store.open(generation, options)
+    const opened = await this.#openGeneration(generation, options)
     const abort = async () => {
       // Does nothing after the install was adopted: a slower transfer of the same state may still call this.
       if (this.#install !== install) return

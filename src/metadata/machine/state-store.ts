@@ -5,7 +5,7 @@
  * A state is stored in a numbered generation. A state received from another replica is written to a new
  * generation beside the current one, so a complete state exists at every moment.
  */
-import type { AbortOptions } from '../../base/index.js'
+import type { AbortOptions, DpsError } from '../../base/index.js'
 import type { KeyRange, Row } from './view.js'
 
 export interface StateStore {
@@ -18,7 +18,7 @@ export interface StateStore {
    * @throws DATA_LOSS if it is damaged, FAILED_PRECONDITION if another process has it open,
    * RESOURCE_EXHAUSTED
    */
-  open(generation: number, options?: AbortOptions): Promise<StateGeneration>
+  open(generation: number, options?: OpenOptions): Promise<StateGeneration>
   /** Deletes a generation that is not open. Idempotent. */
   remove(generation: number, options?: AbortOptions): Promise<void>
   /**
@@ -26,6 +26,11 @@ export interface StateStore {
    * kept.
    */
   setAside(generation: number, options?: AbortOptions): Promise<void>
+}
+
+export interface OpenOptions extends AbortOptions {
+  /** Called if the files turn out to be damaged while the generation is open. Its writes then reject. */
+  onDamage?(error: DpsError): void
 }
 
 export interface StoreWrite {

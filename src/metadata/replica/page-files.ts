@@ -14,15 +14,8 @@
  * | index | others | those of the page store |
  */
 import { join } from 'node:path'
-import { DpsError, memoryFor } from '../../base/index.js'
-import {
-  damagedLevelFiles,
-  type LevelDb,
-  type LevelDbInit,
-  levelDb,
-  levelError,
-  openLevel,
-} from '../../leveldb/index.js'
+import { memoryFor } from '../../base/index.js'
+import { type LevelDb, type LevelDbInit, levelError } from '../../leveldb/index.js'
 import { bytesOfKey, keyOf, rangeOf, readU64 } from '../machine/index.js'
 
 /** In the directory of the pages. */
@@ -62,6 +55,8 @@ export interface PageBatch {
   keepPage(number: number): void
 }
 
+export type OpenDb = (path: string, init: LevelDbInit) => Promise<LevelDb>
+
 export class PageFiles {
   readonly #path: string
   readonly #pages: LevelDb
@@ -75,10 +70,10 @@ export class PageFiles {
   }
 
   /** @throws DATA_LOSS if the files are damaged, RESOURCE_EXHAUSTED if the disk is full */
-  static async open(path: string): Promise<PageFiles> {
-    const pages = await openWhole(path, PAGES_INIT)
+  static async open(path: string, openDb: OpenDb): Promise<PageFiles> {
+    const pages = await openDb(path, PAGES_INIT)
     try {
-      const index = await openWhole(join(path, INDEX_DIRECTORY), indexInit())
+      const index = await openDb(join(path, INDEX_DIRECTORY), indexInit())
       const files = new PageFiles(path, pages, index)
       await files.#prepare().catch(async (error) => {
         await index.close()
@@ -210,14 +205,6 @@ export class PageFiles {
   async close(): Promise<void> {
     await Promise.all([this.#pages.close(), this.#index.close()])
   }
-}
-
-async function openWhole(path: string, init: LevelDbInit): Promise<LevelDb> {
-  // LevelDB hides damage in its logs, and a damaged table can crash the process.
-  const { logs, tables } = await damagedLevelFiles(path)
-  const [damage] = [...tables, ...logs]
-  if (damage !== undefined) throw new DpsError('DATA_LOSS', `${path} is damaged: ${damage}`)
-  return openLevel(() => levelDb(path, init), path)
 }
 
 function keyOfPage(number: number): Uint8Array {

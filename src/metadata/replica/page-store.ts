@@ -26,9 +26,9 @@ import {
   pageName,
   type TreeUpdate,
 } from '../../chain/index.js'
-import { levelError } from '../../leveldb/index.js'
+import { levelError, openFullyChecked } from '../../leveldb/index.js'
 import { bytesOfKey, type KeyPart, keyOf, rangeOf, readU64, textOfKey } from '../machine/index.js'
-import { type PageBatch, PageFiles } from './page-files.js'
+import { type OpenDb, type PageBatch, PageFiles } from './page-files.js'
 
 /** A sealed state whose pages are all stored. */
 export interface SealedVersion {
@@ -98,9 +98,16 @@ export class PageStore implements PageSource {
     this.#versions = versions
   }
 
-  /** @throws DATA_LOSS if the files are damaged, RESOURCE_EXHAUSTED if the disk is full */
-  static async open(path: string, keys?: HistoryKeys): Promise<PageStore> {
-    const files = await PageFiles.open(path)
+  /**
+   * @param openDb opens each of its databases
+   * @throws DATA_LOSS if the files are damaged, RESOURCE_EXHAUSTED if the disk is full
+   */
+  static async open(
+    path: string,
+    keys?: HistoryKeys,
+    openDb: OpenDb = (path, init) => openFullyChecked(path, init, () => {}),
+  ): Promise<PageStore> {
+    const files = await PageFiles.open(path, openDb)
     try {
       const versions: SealedVersion[] = []
       for await (const [key, value] of files.iterator(rangeOf(KEY.versions))) {

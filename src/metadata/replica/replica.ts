@@ -9,6 +9,7 @@ import {
   type Timers,
   toDpsError,
 } from '../../base/index.js'
+import { TableScrubber } from '../../leveldb/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import {
   type Configuration,
@@ -75,6 +76,7 @@ export class Replica implements Part {
   #noted: Promise<void> | undefined
   /** The sealed states of the past. */
   readonly pages: StoredPages
+  readonly #scrubber: TableScrubber
   readonly #sealer: StateSealer | undefined
   /** Says how this node's state differs from that of the other members. Undefined if it doesn't. */
   divergence: string | undefined
@@ -92,8 +94,12 @@ export class Replica implements Part {
       this.#reportDamage = resolve
     })
     const { sealing, clock, timers, log } = components
+    this.#scrubber = new TableScrubber(components, {
+      name: 'metadata-scrub',
+      onError: (err) => log.warn({ component: 'metadata', err }, 'could not check the metadata'),
+    })
     const pages = new StoredPages(
-      { log, keys: sealing?.memberKeys?.keys },
+      { log, keys: sealing?.memberKeys?.keys, openChecked: this.#scrubber.open },
       join(init.path, PAGES_DIRECTORY),
     )
     this.pages = pages
@@ -139,7 +145,7 @@ export class Replica implements Part {
   #makeMachine(): MetadataMachine {
     const { timers, log, feed } = this.#components
     const { path, boot, clusterId } = this.#init
-    const store = new LevelStateStore(path)
+    const store = new LevelStateStore(path, this.#scrubber.open)
     const sealer = this.#sealer
     const components: MachineComponents = {
       handlerOf,
@@ -214,6 +220,7 @@ export class Replica implements Part {
     }
     this.#machine.onDurable(() => this.#checkState())
     this.#checkState()
+    this.#scrubber.start()
     await this.#sealer?.start()
   }
 
@@ -229,6 +236,7 @@ export class Replica implements Part {
   }
 
   async stop(): Promise<void> {
+    await this.#scrubber.stop()
     await this.#sealer?.stop()
     await this.pages.close()
     await this.#runner.stop()

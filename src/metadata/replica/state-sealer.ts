@@ -53,7 +53,7 @@ export interface StateSealerComponents {
   state(): Getter & Pick<MetadataMachine, 'snapshot'>
   /** Called when a majority has signed another root than this node has computed for the same block. */
   onDiverged(message: string): void
-  pages: Pick<StoredPages, 'open' | 'reopen'>
+  pages: Pick<StoredPages, 'open' | 'reopen' | 'fileDamage'>
   clock: Clock
   timers: Timers
   log: Log
@@ -127,6 +127,8 @@ export class StateSealer implements Part {
   }
 
   async #step(signal: AbortSignal): Promise<number | undefined> {
+    const { pages } = this.#components
+    if (pages.fileDamage !== undefined) await pages.reopen(pages.fileDamage)
     await this.#encrypt(signal)
     const sealed = this.#waiting
     this.#waiting = undefined

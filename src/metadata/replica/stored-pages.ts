@@ -1,26 +1,37 @@
 /** The pages that one replica has stored. Opened at the first use, because short commands rarely need them. */
 import { rename, rm } from 'node:fs/promises'
-import { toDpsError } from '../../base/index.js'
+import { type DpsError, toDpsError } from '../../base/index.js'
 import type { HistoryKeys } from '../../chain/index.js'
+import type { OpenChecked } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
 import { asideOf, PageStore } from './page-store.js'
 
 /** The name of the folder with the pages of sealed states. It is beside the state of the replica. */
 export const PAGES_DIRECTORY = 'pages'
 
+export interface StoredPagesComponents {
+  log: Log
+  keys: HistoryKeys | undefined
+  openChecked: OpenChecked
+}
+
 /** Damaged pages are moved aside. The next seal builds new ones from the state. */
 export class StoredPages {
   readonly #log: Log
   readonly #path: string
   readonly #keys: HistoryKeys | undefined
+  readonly #openChecked: OpenChecked
   #opened: Promise<PageStore> | undefined
-  /** Called when a reader has found a damaged page. */
+  /** Set when the check of the open files has found damage, until {@link reopen}. */
+  fileDamage: DpsError | undefined
+  /** Called when a reader has found a damaged page, and when `fileDamage` is set. */
   onDamage: () => void = () => {}
 
   /** @param path the directory of the pages */
-  constructor({ log, keys }: { log: Log; keys?: HistoryKeys | undefined }, path: string) {
+  constructor({ log, keys, openChecked }: StoredPagesComponents, path: string) {
     this.#log = log
     this.#keys = keys
+    this.#openChecked = openChecked
     this.#path = path
   }
 
@@ -34,7 +45,9 @@ export class StoredPages {
     const failed = this.#opened
     const reopen = async () => {
       await (await failed?.catch(() => undefined))?.close()
-      if (isDamage(failure)) await this.#moveAside(failure)
+      const reason = this.fileDamage ?? failure
+      this.fileDamage = undefined
+      if (isDamage(reason)) await this.#moveAside(reason)
       return this.#open()
     }
     return this.#keep(reopen())
@@ -53,12 +66,20 @@ export class StoredPages {
   }
 
   async #open(): Promise<PageStore> {
+    const onDamage = (error: DpsError) => {
+      this.fileDamage = error
+      this.onDamage()
+    }
+    const open = () =>
+      PageStore.open(this.#path, this.#keys, (path, init) =>
+        this.#openChecked(path, init, onDamage),
+      )
     try {
-      return await PageStore.open(this.#path, this.#keys)
+      return await open()
     } catch (error) {
       if (!isDamage(error)) throw error
       await this.#moveAside(error)
-      return PageStore.open(this.#path, this.#keys)
+      return open()
     }
   }
 

@@ -87,8 +87,8 @@ export class TableReader {
     })
     const list = new Float64Array(FIELDS * tables.size)
     let at = 0
-    for (const [number, { first, last, sizeBytes }] of tables) {
-      list.set([sequenceOfKey(first), sequenceOfKey(last), number, sizeBytes], at)
+    for (const [number, { first, last, bytes }] of tables) {
+      list.set([sequenceOfKey(first), sequenceOfKey(last), number, bytes], at)
       at += FIELDS
     }
     return list

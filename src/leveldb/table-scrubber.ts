@@ -1,0 +1,269 @@
+/**
+ * Checks the tables of open databases little by little, so that a start doesn't have to read them all. See
+ * docs/decisions/0127-starts-seals-and-joins.md.
+ */
+import { readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import {
+  type Clock,
+  DAY_MS,
+  DISK_REST_MS,
+  DpsError,
+  PacedWorker,
+  type PacedWorkerComponents,
+  SerialQueue,
+  untilMultipleOf,
+} from '../base/index.js'
+import { type LevelDb, type LevelDbInit, levelDb, openLevel } from './database.js'
+import { damagedLevelFiles, fileReader, type LiveTable, liveTables } from './scan.js'
+import { isWholeTable } from './table.js'
+
+/**
+ * Opens a database after a check of its files, because LevelDB hides damage in its logs, and a damaged table can end
+ * the process.
+ *
+ * @param onDamage called at most once, if a table turns out to be damaged while the database is open
+ * @throws DATA_LOSS, and the other errors of `levelError`
+ */
+export type OpenChecked = (
+  path: string,
+  init: LevelDbInit,
+  onDamage: (error: DpsError) => void,
+) => Promise<LevelDb>
+
+/** Reads all files first. For commands that read the whole database anyway. */
+export const openFullyChecked: OpenChecked = async (path, init) => {
+  const { logs, tables } = await damagedLevelFiles(path)
+  const [where] = [...tables, ...logs]
+  if (where !== undefined) throw damaged(path, where)
+  return openLevel(() => levelDb(path, init), path)
+}
+
+export interface TableScrubberComponents extends PacedWorkerComponents {
+  clock: Clock
+}
+
+export interface TableScrubberInit {
+  /** Names the worker. */
+  name: string
+  /** Called if a table can't be read. */
+  onError?(error: unknown): void
+  /** Bytes of one database that a start checks, and one step in the background. @default 16 MiB */
+  stepBytes?: number
+}
+
+/** Time in which each table is checked once. */
+const PERIOD_MS = 7 * DAY_MS
+/** A node that was off catches up after this time. */
+const FIRST_STEP_MS = 60_000
+const SHARE = 0.1
+/** After so many crashes in a row, a table may be their cause. */
+const CRASHES_SUSPECT = 2
+/** With each further crash, the start checks this many times more. */
+const CRASH_FACTOR = 4
+/** In the directory of the database. LevelDB ignores it. */
+const PROGRESS_FILE = 'SCRUB'
+const NEWEST = Number.MAX_SAFE_INTEGER
+
+export class TableScrubber {
+  readonly #clock: Clock
+  readonly #stepBytes: number
+  readonly #worker: PacedWorker
+  readonly #scrubs = new Map<Scrub, (error: DpsError) => void>()
+
+  constructor(
+    components: TableScrubberComponents,
+    { stepBytes = 16 * 2 ** 20, ...init }: TableScrubberInit,
+  ) {
+    this.#clock = components.clock
+    this.#stepBytes = stepBytes
+    this.#worker = new PacedWorker(components, () => this.#step(), {
+      ...init,
+      share: SHARE,
+      retryMinMs: DISK_REST_MS,
+    })
+  }
+
+  start(): void {
+    const isHurried = [...this.#scrubs.keys()].some((scrub) => scrub.isHurried)
+    this.#worker.start(isHurried ? 0 : FIRST_STEP_MS)
+  }
+
+  stop(): Promise<void> {
+    return this.#worker.stop()
+  }
+
+  /** Checks the logs, MANIFEST and the next few tables. The others follow until the database is closed. */
+  readonly open: OpenChecked = async (path, init, onDamage) => {
+    const { logs } = await damagedLevelFiles(path, { skipsTables: true })
+    const scrub = new Scrub(path, this.#clock, this.#stepBytes)
+    const where = logs[0] ?? (await scrub.begin())
+    if (where !== undefined) throw damaged(path, where)
+    const close = () => {
+      this.#scrubs.delete(scrub)
+      return scrub.end()
+    }
+    const db = await openLevel(() => levelDb(path, init), path).catch(async (error) => {
+      await close()
+      throw error
+    })
+    db.attachResource({ close, [Symbol.asyncDispose]: close })
+    this.#scrubs.set(scrub, onDamage)
+    if (scrub.isHurried) this.#worker.wake()
+    return db
+  }
+
+  async #step(): Promise<number> {
+    let hasMore = false
+    let failure: unknown
+    for (const [scrub, onDamage] of this.#scrubs) {
+      try {
+        const { where, isDone } = await scrub.step()
+        if (where === undefined) hasMore ||= !isDone
+        else if (this.#scrubs.delete(scrub)) onDamage(damaged(scrub.path, where))
+      } catch (error) {
+        // An unreadable table must not keep the other databases from being checked.
+        failure = error
+      }
+    }
+    if (hasMore) return 0
+    if (failure !== undefined) throw failure
+    return untilMultipleOf(DISK_REST_MS, this.#clock)
+  }
+}
+
+interface Progress {
+  /** A pass goes from the newest table to the oldest. It continues below the table with this number. */
+  below: number
+  /** The checks that were due until this time are done. Milliseconds since the epoch. */
+  doneUntilMs: number
+  /** True in the file that a crash leaves. */
+  isOpen: boolean
+  /** Crashes since the database was last closed, or a pass has ended after them. */
+  crashes: number
+}
+
+interface Checked {
+  /** The name of a damaged table. The next check begins with it again. */
+  where?: string
+  /** True if nothing more is due now. */
+  isDone: boolean
+}
+
+/** The passes over one database. */
+class Scrub {
+  readonly path: string
+  readonly #clock: Clock
+  readonly #stepBytes: number
+  readonly #queue = new SerialQueue()
+  #progress: Progress
+
+  constructor(path: string, clock: Clock, stepBytes: number) {
+    this.path = path
+    this.#clock = clock
+    this.#stepBytes = stepBytes
+    this.#progress = { below: NEWEST, doneUntilMs: clock.now(), isOpen: false, crashes: 0 }
+  }
+
+  /** True while a whole pass is due at once. */
+  get isHurried(): boolean {
+    return this.#progress.crashes >= CRASHES_SUSPECT
+  }
+
+  /**
+   * Call it before LevelDB opens the files. Nothing tells a damaged table from `kill -9` or a power cut. So after
+   * repeated crashes a pass runs at once, and if the process keeps ending before it does, the starts take it over.
+   *
+   * @returns the name of a damaged table
+   */
+  async begin(): Promise<string | undefined> {
+    const before = { ...this.#progress, ...(await this.#load()) }
+    const crashes = before.isOpen ? before.crashes + 1 : 0
+    const below = crashes === CRASHES_SUSPECT ? NEWEST : before.below
+    this.#progress = { ...before, below, crashes, isOpen: true }
+    const bytes = this.#stepBytes * CRASH_FACTOR ** Math.max(0, crashes - CRASHES_SUSPECT)
+    const { where } = await this.#check(bytes, () => true)
+    if (where === undefined) await this.#save()
+    return where
+  }
+
+  /** Checks the next tables, if they are due. */
+  step(): Promise<Checked> {
+    return this.#queue.run(async () => {
+      const before = JSON.stringify(this.#progress)
+      const isDue = (dueMs: number) => this.isHurried || dueMs <= this.#clock.now()
+      const checked = await this.#check(this.#stepBytes, isDue)
+      if (JSON.stringify(this.#progress) !== before) await this.#save()
+      return checked
+    })
+  }
+
+  async end(): Promise<void> {
+    await this.#queue.close()
+    this.#progress.isOpen = false
+    await this.#save()
+  }
+
+  /** Reads tables until it has `bytesMax` or all of them. Each table takes its share of the period. */
+  async #check(bytesMax: number, isDue: (dueMs: number) => boolean): Promise<Checked> {
+    const progress = this.#progress
+    const tables = await liveTables(this.path)
+    const allBytes = tables.reduce((sum, { bytes }) => sum + bytes, 0)
+    const nowMs = this.#clock.now()
+    const read = fileReader()
+    let bytes = 0
+    for (let table = this.#next(tables); table !== undefined; table = this.#next(tables)) {
+      // The clock may have been set back, and a long pause is worth one pass at most.
+      const fromMs = Math.max(nowMs - PERIOD_MS, Math.min(nowMs, progress.doneUntilMs))
+      const dueMs = fromMs + Math.ceil((PERIOD_MS * table.bytes) / allBytes)
+      if (progress.doneUntilMs > nowMs) progress.doneUntilMs = nowMs
+      if (bytes >= allBytes || !isDue(dueMs)) break
+      if (bytes >= bytesMax) return { isDone: false }
+      const file = await read(join(this.path, table.name)).catch(unlessMissing)
+      // LevelDB has replaced a missing table meanwhile, or it reports the loss itself.
+      if (file !== undefined && !isWholeTable(file)) return { where: table.name, isDone: true }
+      bytes += table.bytes
+      progress.below = table.number
+      progress.doneUntilMs = Math.min(nowMs, dueMs)
+    }
+    return { isDone: true }
+  }
+
+  /** Begins the next pass if this one has ended. */
+  #next(tables: readonly LiveTable[]): LiveTable | undefined {
+    const progress = this.#progress
+    const next = tables.find(({ number }) => number < progress.below)
+    if (next !== undefined) return next
+    progress.below = NEWEST
+    if (this.isHurried) progress.crashes = 0
+    return tables[0]
+  }
+
+  async #load(): Promise<Partial<Progress>> {
+    try {
+      const text = await readFile(join(this.path, PROGRESS_FILE), 'utf8')
+      const { below, doneUntilMs, isOpen, crashes } = JSON.parse(text) as Progress
+      if ([below, doneUntilMs, crashes].every(Number.isFinite)) {
+        return { below, doneUntilMs, isOpen, crashes }
+      }
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {}
+    }
+    // Nothing is known about the last pass, so the next one is due.
+    return { doneUntilMs: 0 }
+  }
+
+  /** Needs no sync and may fail: a check that was not noted is repeated. */
+  async #save(): Promise<void> {
+    await writeFile(join(this.path, PROGRESS_FILE), JSON.stringify(this.#progress)).catch(() => {})
+  }
+}
+
+function unlessMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code === 'ENOENT') return undefined
+  throw error
+}
+
+function damaged(path: string, where: string): DpsError {
+  return new DpsError('DATA_LOSS', `${path} is damaged: ${where}`)
+}
