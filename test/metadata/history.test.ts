@@ -22,7 +22,6 @@ import { entryKey } from '../../src/metadata/namespace/keys.js'
 import { ChangedKeys } from '../../src/metadata/replica/changed-keys.js'
 import { nextTree } from '../../src/metadata/replica/next-tree.js'
 import { PageStore } from '../../src/metadata/replica/page-store.js'
-import { type SealedState, withSkipped } from '../../src/metadata/replica/sealing-machine.js'
 import { readSeal } from '../../src/metadata/seals/seal.js'
 import { type Log, silentLog } from '../../src/observability/index.js'
 import { buildTree, rowsOfState, SECRET, SIGNERS, type State } from '../chain/support.js'
@@ -145,15 +144,13 @@ test.each([
   }
   const cut = cutRule(SECRET)
   const before = buildTree(cut, rowsOfState(state))
-  const change = (since: number, changes: [string, string | undefined][]): SealedState => {
-    const keys = new ChangedKeys(keysMax)
+  const keys = new ChangedKeys(keysMax)
+  const change = (changes: [string, string | undefined][]) => {
     for (const [key, value] of changes) {
       if (value === undefined) state.delete(key)
       else state.set(key, value)
       keys.add(key)
     }
-    const { snapshot } = countingSnapshot(since + 1, state)
-    return { snapshot, changes: keysMax === undefined ? undefined : { since, keys } }
   }
   const files = (folder: number, count: number, value?: string) =>
     Array.from({ length: count }, (_, n): [string, typeof value] => [
@@ -162,15 +159,15 @@ test.each([
     ])
   // The first key is the beginning of the second one.
   const policies = ['a', 'ab'].map((name): [string, string] => [PREFIX.policies + name, name])
-  const skipped = change(1, [...files(255, 50), ...policies])
+  change([...files(255, 50), ...policies])
   const added = [300, 301, 302, 303, 304, 305].flatMap((folder) => files(folder, 6, 'new'))
-  const later = change(2, [...files(256, 40, 'new'), ...added])
+  change([...files(256, 40, 'new'), ...added])
   const { counts, snapshot } = countingSnapshot(3, state)
 
   const store = await PageStore.open(tempDir())
   await store.add(1, { root: before.root, added: before.pages, removed: new Set() })
   const init = { pages: store, cut, pace: () => undefined, changesTogether: 20 }
-  const sealed = withSkipped({ ...later, snapshot }, skipped)
+  const sealed = { snapshot, changes: keysMax === undefined ? undefined : keys }
   const next = await nextTree(store.versions[0]!, sealed, init)
   // Only the pages of the last few changes are still in memory.
   expect(next.staged?.size).toBeGreaterThan(0)

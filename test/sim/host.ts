@@ -26,6 +26,7 @@ import type { Network } from './network.js'
 import type { Plan } from './plan.js'
 import { type ClockFault, SimProcess } from './process.js'
 import type { Rng } from './random.js'
+import { Roots } from './seals.js'
 import { type DurableState, SimStateStore } from './state-store.js'
 import { SimTransport, type TransportEndpoint } from './transport.js'
 import type { World } from './world.js'
@@ -70,6 +71,7 @@ export class Host implements TransportEndpoint {
   #logArea: DiskArea
   #stateArea: DiskArea
   #state: DurableState = new Map()
+  #roots = new Roots()
 
   constructor(
     name: string,
@@ -106,6 +108,7 @@ export class Host implements TransportEndpoint {
     this.boot = boot
     this.log = new DurableLog()
     this.#state = new Map()
+    this.#roots = new Roots()
     this.#checks.disks.set(id, this.log)
   }
 
@@ -118,6 +121,7 @@ export class Host implements TransportEndpoint {
       this.#checks.setBacks.add(this.id!)
       this.log.restore(log)
       this.#state = state
+      this.#roots = new Roots()
       for (const rows of state.values()) rows.open()
     }
   }
@@ -147,6 +151,7 @@ export class Host implements TransportEndpoint {
         log: SILENT,
       },
       { boot, flushDelayMs: plan.flushDelayMs, overlayBytesMax: plan.overlayBytesMax },
+      this.#roots,
     )
     const random = this.#world.stream(`${id} ${this.lives}`)
     machine.watch(this.#checks, id, async () => {

@@ -2,10 +2,12 @@
 
 import { bytesOfKey, textOfKey } from '../../src/metadata/machine/keys.js'
 import type { MachineComponents, MachineInit } from '../../src/metadata/machine/machine.js'
-import { type SealedState, SealingMachine } from '../../src/metadata/replica/sealing-machine.js'
+import type { StoredSnapshot } from '../../src/metadata/machine/snapshot.js'
+import { ChangeJournal } from '../../src/metadata/replica/change-journal.js'
+import { SealingMachine } from '../../src/metadata/replica/sealing-machine.js'
 import type { Entry, NodeId, StateInstall } from '../../src/raft/index.js'
 import type { Checks } from './checks.js'
-import { Roots } from './seals.js'
+import type { Roots } from './seals.js'
 
 /** The FNV-1a hash. */
 function hashOf(bytes: Uint8Array, seed: number): number {
@@ -50,21 +52,27 @@ export class WatchedMachine extends SealingMachine {
   /** Waits as long as applying a batch should take. */
   #delay: () => Promise<void> = async () => {}
   readonly #digest = new Digest()
-  readonly #roots = new Roots()
+  readonly #roots: Roots
+  readonly #journal: ChangeJournal
   /** Computes one root after the other. */
   #sealed: Promise<void> = Promise.resolve()
 
-  constructor(components: MachineComponents, init: MachineInit) {
-    super(components, init, (sealed) => {
+  /** @param roots outlive the process, as the pages do */
+  constructor(components: MachineComponents, init: MachineInit, roots: Roots) {
+    const journal = new ChangeJournal()
+    super({ ...components, journal }, init, (sealed) => {
       this.#sealed = this.#sealed.then(() => this.#checkRoot(sealed))
     })
+    this.#roots = roots
+    this.#journal = journal
   }
 
-  async #checkRoot(sealed: SealedState): Promise<void> {
+  async #checkRoot(sealed: StoredSnapshot): Promise<void> {
     const root = await this.#roots.next(sealed)
     this.checks.sealed++
-    this.checks.reached(this.id, sealed.snapshot.meta.index, 'root', root)
-    await sealed.snapshot.close()
+    this.checks.reached(this.id, sealed.meta.index, 'root', root)
+    this.#journal.noteStored(sealed.meta.index)
+    await sealed.close()
   }
 
   watch(checks: Checks, id: NodeId, delay: () => Promise<void>): void {

@@ -7,8 +7,9 @@ import {
   updateTree,
 } from '../../src/chain/index.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
+import type { StoredSnapshot } from '../../src/metadata/machine/snapshot.js'
+import { changedSince } from '../../src/metadata/replica/change-journal.js'
 import { sealedRows } from '../../src/metadata/replica/sealed-rows.js'
-import type { SealedState } from '../../src/metadata/replica/sealing-machine.js'
 import type { Rng } from './random.js'
 import type { Simulation } from './simulation.js'
 
@@ -39,19 +40,21 @@ export class Seals {
   }
 }
 
-/** The roots of the states that one process has sealed. */
+/** The roots of the states that one machine has sealed. */
 export class Roots {
   readonly #pages = new Map<PageName, Uint8Array>()
   #last: { index: number; root: PageName } | undefined
 
   /** @throws if the known changes since the last state don't lead to this one */
-  async next({ snapshot, changes }: SealedState): Promise<PageName> {
+  async next(snapshot: StoredSnapshot): Promise<PageName> {
     const builder = new TreeBuilder(CUT, ({ name, bytes }) => this.#pages.set(name, bytes))
     for await (const row of sealedRows(snapshot)) builder.add(row)
     const root = builder.finish()
     const last = this.#last
-    if (last !== undefined && changes?.since === last.index) {
-      const rows = changes.keys.sorted()
+    const isLater = last !== undefined && last.index < snapshot.meta.index
+    const changes = isLater ? await changedSince(snapshot, last.index) : undefined
+    if (last !== undefined && changes !== undefined) {
+      const rows = changes.sorted()
       const updated = this.#updated(
         last.root,
         rows.map((key) => [bytesOfKey(key), snapshot.get(key)]),

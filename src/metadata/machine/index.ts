@@ -55,6 +55,7 @@ export {
   prefixEnd,
   rangeOf,
   readU64,
+  STATE_RANGE,
   showKey,
   textOfKey,
 } from './keys.js'
@@ -77,5 +78,5 @@ export type {
   StoreWrite,
 } from './state-store.js'
 export { StateValue } from './state-value.js'
-export { checkedValue } from './values.js'
+export { checkedValue, storeWrite } from './values.js'
 export type { Getter, KeyRange, PageRange, Row, View } from './view.js'

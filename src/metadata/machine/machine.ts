@@ -45,6 +45,19 @@ export interface MachineComponents {
   feed?: { restart(index: number, opened?: Getter): void; add(changes: readonly Change[]): void }
   /** Called with a complete state from another member. If it throws, this replica keeps its own. */
   checkReceived?(received: StateGeneration): Promise<void>
+  /** Adds rows to each batch that only this replica has. Their keys must be outside of `STATE_RANGE`. */
+  journal?: { writesFor(batch: LocalBatch): StoreWrite[] }
+}
+
+/** A batch that is about to be written. */
+export interface LocalBatch {
+  /** The state before the batch. */
+  store: Pick<StateGeneration, 'get'>
+  /** The keys that it writes or removes. */
+  keys: readonly KeyText[]
+  /** The index of the state before and after it. */
+  from: number
+  through: number
 }
 
 export interface MachineInit {
@@ -415,8 +428,15 @@ export class MetadataMachine implements StateMachine, View {
   }
 
   async #batch(mark: StateMark): Promise<StoreWrite[]> {
-    const batch: StoreWrite[] = []
-    for (const { key, value } of this.#overlay.take()) {
+    const writes = [...this.#overlay.take()]
+    const batch =
+      this.#components.journal?.writesFor({
+        store: this.#generation(),
+        keys: writes.map(({ key }) => key),
+        from: this.#durable.index,
+        through: mark.index,
+      }) ?? []
+    for (const { key, value } of writes) {
       batch.push(storeWrite(key, value))
       if (batch.length % FLUSH_TURN_WRITES === 0) await this.#components.timers.settle()
     }

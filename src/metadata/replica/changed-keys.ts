@@ -31,11 +31,6 @@ export class ChangedKeys {
     while (this.#keys.size > this.#keysMax / 2) this.#cut(Math.min(FOLDER_CHARS, this.#chars - 1))
   }
 
-  addAll(other: ChangedKeys): void {
-    if (other.#chars < this.#chars) this.#cut(other.#chars)
-    for (const key of other.#keys) this.add(key)
-  }
-
   /** No prefix begins with another one. */
   sorted(): KeyText[] {
     const keys = [...this.#keys].sort()

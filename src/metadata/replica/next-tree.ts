@@ -9,16 +9,31 @@ import {
   TreeCursor,
   updateTree,
 } from '../../chain/index.js'
-import { bytesOfKey, compareKeys, rangeOf, type StoredSnapshot } from '../machine/index.js'
+import {
+  bytesOfKey,
+  compareKeys,
+  type KeyRange,
+  type KeyText,
+  rangeOf,
+  STATE_RANGE,
+  type StoredSnapshot,
+  textOfKey,
+} from '../machine/index.js'
+import type { ChangedKeys } from './changed-keys.js'
 import type { NextVersion, PageStore, SealedVersion } from './page-store.js'
-import { SEALED, sealedRows, sealedValueOf } from './sealed-rows.js'
-import type { SealedState } from './sealing-machine.js'
+import { sealedRows, sealedValueOf } from './sealed-rows.js'
 
 /** Changed rows that are in memory together. Their pages are written before the next ones are changed. */
 const CHANGES_TOGETHER = 10_000
 
 /** Called after each small piece of work. It may rest. */
 export type Pace = () => Promise<void> | undefined
+
+export interface SealedState {
+  readonly snapshot: StoredSnapshot
+  /** The keys that may differ from the version before. Undefined if they are not known. */
+  readonly changes: ChangedKeys | undefined
+}
 
 export interface NextTreeInit {
   pages: PageSource & Pick<PageStore, 'stage'>
@@ -61,26 +76,53 @@ async function* changesSince(
   { snapshot, changes }: SealedState,
   pace: Pace,
 ): AsyncGenerator<RowChange> {
-  const known = changes?.since === last.index ? changes.keys : undefined
   const cursor = new TreeCursor(pages, last.root)
-  for (const key of known?.sorted() ?? SEALED) {
-    if (known?.areWhole) yield [bytesOfKey(key), sealedValueOf(snapshot, key)]
-    else yield* differences(cursor, snapshot, key, pace)
+  if (changes === undefined) return yield* differences(cursor, snapshot, STATE_RANGE, pace)
+  for (const key of changes.sorted()) {
+    if (changes.areWhole) yield [bytesOfKey(key), sealedValueOf(snapshot, key)]
+    else yield* differences(cursor, snapshot, rangeOf(bytesOfKey(key)), pace)
     await pace()
   }
 }
 
-/** Compares the rows whose keys have a prefix. */
+/**
+ * Compares some rows of the last version with the state, and adds those that differ to `changes`. So a record that is
+ * wrong on one member gets into its root, although no command has changed it.
+ *
+ * @param part so many rows from this key on
+ * @returns the key after the part. Empty after the last row
+ */
+export async function comparePart(
+  last: SealedVersion,
+  { snapshot, changes }: SealedState & { changes: ChangedKeys },
+  part: { from: KeyText; rows: number },
+  { pages, pace }: Pick<NextTreeInit, 'pages' | 'pace'>,
+): Promise<KeyText> {
+  const gte = bytesOfKey(part.from)
+  let end: Uint8Array | undefined
+  let left = part.rows
+  for (const [key] of rowsOf(new TreeCursor(pages, last.root), { gte })) {
+    if (left-- === 0) end = key
+    if (end !== undefined) break
+    await pace()
+  }
+  const cursor = new TreeCursor(pages, last.root)
+  const range = { gte, lt: end ?? STATE_RANGE.lt }
+  for await (const [key] of differences(cursor, snapshot, range, pace)) changes.add(textOfKey(key))
+  return end === undefined ? '' : textOfKey(end)
+}
+
+/** Compares the rows in a range. */
 async function* differences(
   cursor: TreeCursor,
   snapshot: StoredSnapshot,
-  prefix: string,
+  range: Pick<KeyRange, 'gte' | 'lt'>,
   pace: Pace,
 ): AsyncGenerator<RowChange> {
   // Both lists are sorted by key.
-  const before = rowsOf(cursor, rangeOf(bytesOfKey(prefix)))
+  const before = rowsOf(cursor, range)
   let old = before.next().value
-  for await (const [key, value] of sealedRows(snapshot, [prefix])) {
+  for await (const [key, value] of sealedRows(snapshot, range)) {
     for (; old && compareKeys(old[0], key) < 0; old = before.next().value) {
       yield [old[0], undefined]
       await pace()

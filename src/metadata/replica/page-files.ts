@@ -4,13 +4,13 @@
  * keys. So its tables are merged again and again, but they are small.
  *
  * Deleting some pages makes LevelDB write most of the others again. So pages are only noted as free, and deleted
- * together once there are more than twice as many as the others.
+ * once there are more than twice as many as the others: one window of numbers after the other, so that no seal writes all pages.
  *
  * | database | key | value |
  * |---|---|---|
  * | pages | `p/` number | a page |
  * | index | `f/` number | empty: this page is free |
- * | index | `n/` | u64 number of the next page, u64 pages in use, u64 free pages |
+ * | index | `n/` | u64 number of the next page, u64 pages in use, u64 free pages, u64 number at which the next window begins |
  * | index | others | those of the page store |
  */
 import { join } from 'node:path'
@@ -30,8 +30,10 @@ const MIB = 2 ** 20
 const PAGES_INIT = { writeBufferSize: 4 * MIB, maxFileSize: 8 * MIB, cacheSize: 4 * MIB }
 /** Each time the buffer is full, LevelDB writes most of the index again. */
 const indexInit = () => ({ ...PAGES_INIT, writeBufferSize: memoryFor('historyWrites') })
-/** Records that are deleted in one write. */
-const WRITTEN_TOGETHER = 10_000
+/** Stored pages in one window. They fill about two tables. */
+const WINDOW_PAGES = 8192
+/** Pages in the windows of one call, for each page that was freed. So a round ends before the free pages have doubled. */
+const VISITED_FACTOR = 4
 const SYNC = { sync: true } as object
 
 interface Counts {
@@ -39,6 +41,8 @@ interface Counts {
   next: number
   used: number
   free: number
+  /** The number at which the next window begins. */
+  window: number
 }
 
 /** Changes that are written together. */
@@ -61,7 +65,7 @@ export class PageFiles {
   readonly #path: string
   readonly #pages: LevelDb
   readonly #index: LevelDb
-  #counts: Counts = { next: 1, used: 0, free: 0 }
+  #counts: Counts = { next: 1, used: 0, free: 0, window: 0 }
 
   private constructor(path: string, pages: LevelDb, index: LevelDb) {
     this.#path = path
@@ -90,7 +94,7 @@ export class PageFiles {
     const counts = this.get(COUNTS)
     if (counts !== undefined) {
       const [next, used, free] = [readU64(counts, 0), readU64(counts, 8), readU64(counts, 16)]
-      this.#counts = { next, used, free }
+      this.#counts = { next, used, free, window: counts.length > 24 ? readU64(counts, 24) : 0 }
       // A crash can leave pages that the index doesn't know.
       await this.#pages.clear({ gte: keyOfPage(next), lt: PAGES.lt })
       return
@@ -165,36 +169,51 @@ export class PageFiles {
     }
   }
 
-  /** Deletes the free pages, if there are many. */
-  async deleteFree(): Promise<void> {
-    const { used, free } = this.#counts
-    if (free <= Math.max(FREE_MIN, FREE_FACTOR * used)) return
+  /**
+   * Deletes some of the free pages, if there are many.
+   *
+   * @param freed the number of pages that became free since the last call
+   */
+  async deleteFree(freed: number, windowPages = WINDOW_PAGES): Promise<void> {
+    const counts = this.#counts
     try {
-      await this.#deleteFree()
+      for (let visited = 0; visited <= VISITED_FACTOR * freed; visited += windowPages) {
+        if (counts.free <= Math.max(FREE_MIN, FREE_FACTOR * counts.used)) return
+        await this.#deleteInWindow(windowPages)
+      }
     } catch (error) {
       throw levelError(error, this.#path)
     }
   }
 
-  async #deleteFree(): Promise<void> {
-    for (;;) {
-      const keys = await this.#index.keys({ ...FREE, limit: WRITTEN_TOGETHER }).all()
-      if (keys.length === 0) break
-      const deletions = keys.map((key) => ({ type: 'del' as const, key }))
-      const ofPages = keys.map((key) => ({ type: 'del' as const, key: keyOfPage(readU64(key, 2)) }))
-      await this.#pages.batch(ofPages, SYNC)
-      await this.#index.batch(deletions, SYNC)
-    }
-    this.#counts.free = 0
-    await this.#index.put(COUNTS, encodeCounts(this.#counts), SYNC)
-    await this.compactPages()
+  async #deleteInWindow(limit: number): Promise<void> {
+    const counts = this.#counts
+    const from = counts.window
+    const stored = await this.#pages.keys({ gte: keyOfPage(from), lt: PAGES.lt, limit }).all()
+    const isLast = stored.length < limit
+    const end = isLast ? counts.next : readU64(stored.at(-1)!, 2) + 1
+    const free = await this.#index.keys({ gte: keyOfFree(from), lt: keyOfFree(end) }).all()
+    // Otherwise LevelDB would write more than it frees.
+    const deleted = free.length < stored.length / 2 ? [] : free
+    const del = (key: Uint8Array) => ({ type: 'del' as const, key })
+    // Writes the newest pages to a table. In one table with the deletions, they would widen the compaction.
+    if (deleted.length > 0) await this.#pages.compactRange(PAGES.lt, PAGES.lt)
+    await this.#pages.batch(
+      deleted.map((key) => del(keyOfPage(readU64(key, 2)))),
+      SYNC,
+    )
+    counts.free -= deleted.length
+    counts.window = isLast ? 0 : end
+    const put = { type: 'put' as const, key: COUNTS, value: encodeCounts(counts) }
+    await this.#index.batch([...deleted.map(del), put], SYNC)
+    if (deleted.length > 0) await this.#pages.compactRange(keyOfPage(from), keyOfPage(end))
   }
 
   /** Deletes everything. */
   async clear(): Promise<void> {
     await this.#index.clear()
     await this.#pages.clear()
-    this.#counts = { next: 1, used: 0, free: 0 }
+    this.#counts = { next: 1, used: 0, free: 0, window: 0 }
   }
 
   /** Writes all pages again, so that the files contain no deleted or replaced ones. */
@@ -215,6 +234,6 @@ function keyOfFree(number: number): Uint8Array {
   return bytesOfKey(keyOf('f/', number))
 }
 
-function encodeCounts({ next, used, free }: Counts): Uint8Array {
-  return bytesOfKey(keyOf('', next, used, free))
+function encodeCounts({ next, used, free, window }: Counts): Uint8Array {
+  return bytesOfKey(keyOf('', next, used, free, window))
 }

@@ -6,6 +6,7 @@
  * | key | value |
  * |---|---|
  * | `v/` version | root (32 bytes) |
+ * | `l/` | u64 index and name of the epoch that the state of the newest version had reached |
  * | `k/` | the id of the key with which all pages are encrypted |
  * | `i/` name (32 bytes) | u64 number, u64 version in which its latest use began, u32 uses |
  * | `e/` version, name | u64 version in which the use began that ended before this version |
@@ -27,7 +28,15 @@ import {
   type TreeUpdate,
 } from '../../chain/index.js'
 import { levelError, openFullyChecked } from '../../leveldb/index.js'
-import { bytesOfKey, type KeyPart, keyOf, rangeOf, readU64, textOfKey } from '../machine/index.js'
+import {
+  bytesOfKey,
+  type EpochPosition,
+  type KeyPart,
+  keyOf,
+  rangeOf,
+  readU64,
+  textOfKey,
+} from '../machine/index.js'
 import { type OpenDb, type PageBatch, PageFiles } from './page-files.js'
 
 /** A sealed state whose pages are all stored. */
@@ -41,6 +50,8 @@ export interface SealedVersion {
 export interface NextVersion extends TreeUpdate {
   /** Further pages that only the new version has. They were passed to `stage`. */
   readonly staged?: ReadonlySet<PageName>
+  /** Tells later whether the version is in the past of a state. */
+  readonly position?: EpochPosition
 }
 
 interface Use {
@@ -56,7 +67,7 @@ interface Use {
 }
 
 /** This store has a database of its own, so these prefixes are not in the list of the state's. */
-const KEY = { versions: 'v/', uses: 'i/', ended: 'e/', key: 'k/' } as const
+const KEY = { versions: 'v/', uses: 'i/', ended: 'e/', key: 'k/', latest: 'l/' } as const
 const USES_HEX = Buffer.from(KEY.uses).toString('hex')
 const PAGE_BYTES_MAX = 2 ** 16
 const NAME_BYTES = 32
@@ -141,6 +152,12 @@ export class PageStore implements PageSource {
   /** The stored versions, the oldest first. */
   get versions(): readonly SealedVersion[] {
     return this.#versions
+  }
+
+  /** The position of the newest version, if it is known. */
+  get position(): EpochPosition | undefined {
+    const value = this.#read(KEY.latest)
+    return value && { index: readU64(value, 0), epoch: textOfKey(value.subarray(8)) }
   }
 
   get(name: PageName): Uint8Array | undefined {
@@ -284,7 +301,7 @@ export class PageStore implements PageSource {
    */
   async add(
     index: number,
-    { root, added, removed, staged = new Set() }: NextVersion,
+    { root, added, removed, staged = new Set(), position }: NextVersion,
   ): Promise<void> {
     const pages = [...added].map(([name, bytes]) => ({ name, bytes }))
     await this.#files.write(async (batch) => {
@@ -303,6 +320,8 @@ export class PageStore implements PageSource {
         await turn()
       }
       put(batch, [KEY.versions, index], bytesOfHex(root))
+      if (position === undefined) batch.del(bytesOfKey(KEY.latest))
+      else put(batch, [KEY.latest], bytesOfKey(keyOf(position.index, position.epoch)))
     })
     this.#versions = [...this.#versions, { index, root }]
     this.#staged.clear()
@@ -378,9 +397,9 @@ export class PageStore implements PageSource {
     this.#versions = this.#versions.toSpliced(at, 1)
     // Before the oldest version there may be uses of versions whose pages never arrived completely.
     const ended = await this.#endedUses(at === 0 ? 0 : index + 1, next.index)
+    const left = new Map<PageName, Use>()
     await this.#files.write(async (batch) => {
       const turn = yieldEvery(TURN_PAGES)
-      const left = new Map<PageName, Use>()
       for (const { key, name, since } of ended) {
         await turn()
         // An earlier version is still in this use.
@@ -400,7 +419,7 @@ export class PageStore implements PageSource {
       batch.del(bytesOfKey(keyOf(KEY.versions, index)))
     })
     this.#staged.clear()
-    await this.#files.deleteFree()
+    await this.#files.deleteFree(left.size)
     // Nobody needs the damaged pages that only this version had.
     for (const name of this.#damaged)
       if (this.#useOf(name) === undefined) this.#damaged.delete(name)

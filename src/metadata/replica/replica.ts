@@ -33,6 +33,7 @@ import {
 } from '../machine/index.js'
 import { lastChangeOf } from '../namespace/index.js'
 import { HISTORY_KEY_KEY, RETAINED_KEY } from '../seals/index.js'
+import { ChangeJournal } from './change-journal.js'
 import { checkReceivedChain } from './received-chain.js'
 import { SealingMachine } from './sealing-machine.js'
 import { StateSealer, type StateSealerComponents } from './state-sealer.js'
@@ -76,6 +77,7 @@ export class Replica implements Part {
   #noted: Promise<void> | undefined
   /** The sealed states of the past. */
   readonly pages: StoredPages
+  readonly #journal = new ChangeJournal()
   readonly #scrubber: TableScrubber
   readonly #sealer: StateSealer | undefined
   /** Says how this node's state differs from that of the other members. Undefined if it doesn't. */
@@ -107,6 +109,7 @@ export class Replica implements Part {
       this.#sealer = new StateSealer({
         ...sealing,
         pages,
+        journal: this.#journal,
         clock,
         timers,
         log,
@@ -164,7 +167,7 @@ export class Replica implements Part {
     if (sealer === undefined) return new MetadataMachine(components, { boot })
     const checkReceived = (received: StateGeneration) => this.#checkReceived(machine, received)
     const machine: SealingMachine = new SealingMachine(
-      { ...components, checkReceived },
+      { ...components, checkReceived, journal: this.#journal },
       { boot },
       (sealed) => sealer.seal(sealed),
     )

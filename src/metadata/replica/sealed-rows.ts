@@ -1,11 +1,13 @@
 /** Selects the part of the state that blocks seal: all records that users may want to restore. */
 import { ROW_BYTES_MAX, type TreeRow } from '../../chain/index.js'
 import {
-  bytesOfKey,
+  compareKeys,
   type Getter,
+  type KeyRange,
   type KeyText,
   PREFIX,
   rangeOf,
+  STATE_RANGE,
   type StoredSnapshot,
   showKey,
   textOfKey,
@@ -42,13 +44,17 @@ export function isSealed(key: KeyText): boolean {
   return SEALED.some((prefix) => key.startsWith(prefix))
 }
 
-/** @param prefixes only the rows whose keys begin with one of these. They must be sealed and sorted */
+/** The sealed rows in a range, in the order of their keys. */
 export async function* sealedRows(
   snapshot: StoredSnapshot,
-  prefixes: readonly KeyText[] = SEALED,
+  within: Pick<KeyRange, 'gte' | 'lt'> = STATE_RANGE,
 ): AsyncGenerator<TreeRow, void, undefined> {
-  for (const prefix of prefixes) {
-    for await (const [key, value] of snapshot.rows(rangeOf(bytesOfKey(prefix)))) {
+  for (const prefix of SEALED) {
+    const range = rangeOf(prefix)
+    if (compareKeys(within.gte, range.gte) > 0) range.gte = within.gte
+    if (compareKeys(within.lt, range.lt) < 0) range.lt = within.lt
+    if (compareKeys(range.gte, range.lt) >= 0) continue
+    for await (const [key, value] of snapshot.rows(range)) {
       const sealed = sealedValue(prefix, value)
       if (sealed !== undefined) yield [key, sealed]
     }

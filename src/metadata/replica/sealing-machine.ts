@@ -9,40 +9,18 @@ import {
   tagOfEntry,
 } from '../machine/index.js'
 import { readSeal, SEAL_TAG } from '../seals/index.js'
-import { ChangedKeys } from './changed-keys.js'
-import { isSealed } from './sealed-rows.js'
-
-export interface SealedState {
-  /** The state after the command `seal`. The receiver closes it. */
-  readonly snapshot: StoredSnapshot
-  /** The sealed keys that were written since the seal before. Undefined if they are not known. */
-  readonly changes: { readonly since: number; readonly keys: ChangedKeys } | undefined
-}
-
-/** Returns the later state, with the changes of an earlier one that is skipped. */
-export function withSkipped(later: SealedState, { snapshot, changes }: SealedState): SealedState {
-  if (changes === undefined || later.changes?.since !== snapshot.meta.index) return later
-  changes.keys.addAll(later.changes.keys)
-  return { ...later, changes }
-}
 
 export class SealingMachine extends MetadataMachine {
-  readonly #onSeal: (sealed: SealedState) => void
-  #since: number | undefined
-  #changed = new ChangedKeys()
+  readonly #onSeal: (snapshot: StoredSnapshot) => void
 
+  /** @param onSeal gets the state after the command `seal`, and closes it */
   constructor(
     components: MachineComponents,
     init: MachineInit,
-    onSeal: (sealed: SealedState) => void,
+    onSeal: (snapshot: StoredSnapshot) => void,
   ) {
     super(components, init)
     this.#onSeal = onSeal
-    this.onApplied((keys) => {
-      if (this.#since === undefined) return
-      if (keys === 'all') this.#follow(undefined)
-      else for (const key of keys) if (isSealed(key)) this.#changed.add(key)
-    })
   }
 
   override async apply(entries: readonly Entry[]): Promise<(Uint8Array | undefined)[]> {
@@ -65,18 +43,7 @@ export class SealingMachine extends MetadataMachine {
   async #seal(index: number): Promise<void> {
     // The command was refused, or repeated after its answer was lost.
     if (readSeal(this)?.block.index !== index) return
-    const snapshot = await this.snapshot()
-    const since = this.#since
-    this.#onSeal({
-      snapshot,
-      changes: since === undefined ? since : { since, keys: this.#changed },
-    })
-    this.#follow(index)
-  }
-
-  #follow(since: number | undefined): void {
-    this.#since = since
-    this.#changed = new ChangedKeys()
+    this.#onSeal(await this.snapshot())
   }
 }
 

@@ -5,6 +5,7 @@
 import {
   type AbortOptions,
   type Clock,
+  DAY_MS,
   DpsError,
   delay,
   PacedWorker,
@@ -22,8 +23,17 @@ import {
   TreeBuilder,
 } from '../../chain/index.js'
 import type { Log } from '../../observability/index.js'
+import type { SealRecord } from '../../wire/state/types.js'
 import type { MetadataClient } from '../client/index.js'
-import type { Getter, MetadataMachine } from '../machine/index.js'
+import {
+  epochPosition,
+  type Getter,
+  hasPassed,
+  type MetadataMachine,
+  StateValue,
+  type StoredSnapshot,
+  type View,
+} from '../machine/index.js'
 import {
   blockAt,
   blockText,
@@ -35,10 +45,15 @@ import {
   SEALS,
   type SignedBlock,
 } from '../seals/index.js'
-import { nextTree, type Pace } from './next-tree.js'
+import {
+  type ChangeJournal,
+  type ComparedUpTo,
+  changedSince,
+  comparedUpTo,
+} from './change-journal.js'
+import { comparePart, nextTree, type Pace } from './next-tree.js'
 import type { PageStore } from './page-store.js'
 import { nameOfKey, sealedRows } from './sealed-rows.js'
-import { type SealedState, withSkipped } from './sealing-machine.js'
 import { type OtherMembers, StateFetcher } from './state-fetcher.js'
 import type { StoredPages } from './stored-pages.js'
 
@@ -54,6 +69,7 @@ export interface StateSealerComponents {
   /** Called when a majority has signed another root than this node has computed for the same block. */
   onDiverged(message: string): void
   pages: Pick<StoredPages, 'open' | 'reopen' | 'fileDamage'>
+  journal: Pick<ChangeJournal, 'noteStored'>
   clock: Clock
   timers: Timers
   log: Log
@@ -78,6 +94,10 @@ const SLICE_MS = 4
 const REST_FACTOR = 3
 /** New pages are written when there are this many, while the first tree is built. */
 const PAGES_MAX = 512
+/** Seals compare each row that has not changed with its page about once in this time. */
+const COMPARE_PERIOD_MS = 30 * DAY_MS
+/** Each seal compares at least so many, and at most those of a day. */
+const COMPARED_ROWS_MIN = 1000
 /** The longest time until the next attempt to get a state that no member could send. */
 const RETRY_MAX_MS = 10 * 60_000
 
@@ -87,7 +107,7 @@ export class StateSealer implements Part {
   readonly #components: StateSealerComponents
   readonly #worker: PacedWorker
   readonly #fetcher: StateFetcher | undefined
-  #waiting: SealedState | undefined
+  #waiting: StoredSnapshot | undefined
   /** Why the stored states can't be encrypted. Logged once. */
   #keyProblem = ''
   /** Interrupts the fetching of older states, because a new block must not wait for them. */
@@ -110,13 +130,14 @@ export class StateSealer implements Part {
 
   async stop(): Promise<void> {
     await this.#worker.stop()
-    await this.#waiting?.snapshot.close()
+    await this.#waiting?.close()
     this.#waiting = undefined
   }
 
-  seal(sealed: SealedState): void {
-    void this.#waiting?.snapshot.close()
-    this.#waiting = this.#waiting === undefined ? sealed : withSkipped(sealed, this.#waiting)
+  /** @param sealed the state after the command `seal`. It is closed here */
+  seal(sealed: StoredSnapshot): void {
+    void this.#waiting?.close()
+    this.#waiting = sealed
     this.#interrupt.abort()
     this.#worker.wake()
   }
@@ -148,7 +169,7 @@ export class StateSealer implements Part {
       const { log } = this.#components
       log.warn({ component: 'history', err }, 'could not seal the metadata')
     } finally {
-      await sealed.snapshot.close()
+      await sealed.close()
     }
     return 0
   }
@@ -208,7 +229,7 @@ export class StateSealer implements Part {
     if (seal === undefined) return
     const snapshot = await state.snapshot({ signal })
     try {
-      await this.#store({ snapshot, changes: undefined }, cutRule(seal.secret), signal)
+      await this.#store(snapshot, seal, signal)
     } finally {
       await snapshot.close()
     }
@@ -226,15 +247,15 @@ export class StateSealer implements Part {
     onDiverged(message)
   }
 
-  async #seal(sealed: SealedState, signal: AbortSignal): Promise<void> {
+  async #seal(sealed: StoredSnapshot, signal: AbortSignal): Promise<void> {
     const { metadata, signer } = this.#components
-    const record = sealed.snapshot.get(SEAL_KEY)
+    const record = sealed.get(SEAL_KEY)
     if (record === undefined) return
     const seal = SEALS.decode(record)
-    const retained = sealed.snapshot.get(RETAINED_KEY)
+    const retained = sealed.get(RETAINED_KEY)
     const blocks = retained === undefined ? [] : RETAINED.decode(retained)
     const attempt = async () => {
-      const root = await this.#store(sealed, cutRule(seal.secret), signal)
+      const root = await this.#store(sealed, seal, signal)
       await this.#release(sealed, new Set(blocks.map(({ index }) => index)))
       return root
     }
@@ -260,26 +281,37 @@ export class StateSealer implements Part {
    * @returns its root, or undefined if a later state is stored already
    */
   async #store(
-    sealed: SealedState,
-    cut: CutRule,
+    snapshot: StoredSnapshot,
+    seal: SealRecord,
     signal: AbortSignal,
   ): Promise<PageName | undefined> {
-    const { index } = sealed.snapshot.meta
+    const { index } = snapshot.meta
+    const cut = cutRule(seal.secret)
     const store = await this.#components.pages.open()
     const last = store.versions.at(-1)
-    if (last === undefined) return this.#build(store, sealed, cut, signal)
+    if (last === undefined) return this.#build(store, snapshot, cut, signal)
     // After a crash, the log may repeat a seal.
     if (last.index >= index) return store.versions.find((version) => version.index === index)?.root
-    const update = await nextTree(last, sealed, { pages: store, cut, pace: this.#pace(signal) })
-    await store.add(index, update)
+    const init = { pages: store, cut, pace: this.#pace(signal) }
+    const view = viewOf(snapshot)
+    // The pages may be from another past, if the files were restored from a backup.
+    const isPast = store.position !== undefined && hasPassed(view, store.position)
+    const changes = isPast ? await changedSince(snapshot, last.index, init.pace) : undefined
+    const part = partToCompare(seal.block, comparedUpTo(snapshot))
+    const key = changes ? await comparePart(last, { snapshot, changes }, part, init) : ''
+    const update = await nextTree(last, { snapshot, changes }, init)
+    await store.add(index, { ...update, position: epochPosition(view) })
+    this.#components.journal.noteStored(index, { timeMs: seal.block.timeMs, key })
     return update.root
   }
 
   /** Opens the pages again, because LevelDB refuses all writes after one has failed. Damaged ones are replaced. */
-  async #repair({ snapshot }: SealedState, failure: unknown, signal: AbortSignal): Promise<void> {
+  async #repair(snapshot: StoredSnapshot, failure: unknown, signal: AbortSignal): Promise<void> {
     const pace = this.#pace(signal)
     // If the replica's own state is damaged, and not the pages, this throws.
-    for await (const _ of sealedRows(snapshot)) await pace()
+    if (toDpsError(failure).code === 'DATA_LOSS') {
+      for await (const _ of sealedRows(snapshot)) await pace()
+    }
     const { others, pages } = this.#components
     const store = await pages.open()
     if (others?.canAsk === true && store.damaged.size > 0) {
@@ -293,7 +325,7 @@ export class StateSealer implements Part {
   }
 
   /** Deletes the states that the cluster no longer keeps, unless somebody reads: then the next seal does it. */
-  async #release({ snapshot }: SealedState, retained: ReadonlySet<number>): Promise<void> {
+  async #release(snapshot: StoredSnapshot, retained: ReadonlySet<number>): Promise<void> {
     const store = await this.#components.pages.open()
     for (const { index } of store.versions) {
       if (store.isRead) return
@@ -304,7 +336,7 @@ export class StateSealer implements Part {
   /** Builds the first tree. */
   async #build(
     store: PageStore,
-    { snapshot }: SealedState,
+    snapshot: StoredSnapshot,
     cut: CutRule,
     signal: AbortSignal,
   ): Promise<PageName> {
@@ -319,7 +351,9 @@ export class StateSealer implements Part {
     }
     const root = builder.finish()
     await store.addPages(index, pages)
-    await store.add(index, { root, added: new Map(), removed: new Set() })
+    const position = epochPosition(viewOf(snapshot))
+    await store.add(index, { root, added: new Map(), removed: new Set(), position })
+    this.#components.journal.noteStored(index)
     return root
   }
 
@@ -336,4 +370,21 @@ export class StateSealer implements Part {
       return tookMs < SLICE_MS ? undefined : rest(tookMs)
     }
   }
+}
+
+function partToCompare(
+  { files, folders, links, timeMs }: SealRecord['block'],
+  before: ComparedUpTo = { timeMs, key: '' },
+): { from: string; rows: number } {
+  const share = Math.min(DAY_MS, timeMs - before.timeMs) / COMPARE_PERIOD_MS
+  const rows = Math.ceil((files + folders + links) * share)
+  return { from: before.key, rows: Math.max(COMPARED_ROWS_MIN, rows) }
+}
+
+function viewOf(snapshot: StoredSnapshot): Pick<View, 'get' | 'appliedIndex'> {
+  const get = (key: string) => {
+    const bytes = snapshot.get(key)
+    return bytes && StateValue.ofBytes(bytes)
+  }
+  return { get, appliedIndex: snapshot.meta.index }
 }
