@@ -7,8 +7,8 @@ import type { Entry, SnapshotMeta } from './core/types.js'
 
 export interface StateMachine {
   /**
-   * Opens the data of this generation (0 at first) and deletes every other generation: those belong
-   * to installs that were never adopted, or that were replaced.
+   * Opens the data of this generation (0 at first) and deletes the generations that it has replaced.
+   * The data of an install that was never adopted may stay for the next one.
    */
   open(generation: number, options?: AbortOptions): Promise<void>
   /**
@@ -40,7 +40,7 @@ export interface StateMachine {
   /**
    * Starts to receive another node's state, in a new generation beside the current one. Only one
    * install exists at a time: an unfinished install of the same snapshot is continued, any other
-   * one is aborted.
+   * one ends. The new install may begin with the data of that one and of the current state, see `summary`.
    */
   install(meta: SnapshotMeta, options?: AbortOptions): Promise<StateInstall>
   /**
@@ -55,9 +55,11 @@ export interface StateSnapshot {
   readonly meta: SnapshotMeta
   /**
    * The state in pieces of at most 1 MiB, with checksums. Each call cuts the state into the same
-   * pieces, so an interrupted transfer can continue at piece `from`. @default 0
+   * pieces for the same summary, so an interrupted transfer can continue at piece `from`.
+   *
+   * @param summary that of the receiver's install. The pieces leave out what it has
    */
-  chunks(from?: number): AsyncIterable<Uint8Array>
+  chunks(from?: number, summary?: Uint8Array): AsyncIterable<Uint8Array>
   close(): Promise<void>
 }
 
@@ -66,6 +68,8 @@ export interface StateInstall {
   readonly generation: number
   /** Number of pieces stored so far; the next `write` stores the piece with this number. */
   readonly received: number
+  /** Tells the sender what the install had before its first piece. Only state machines read it. */
+  readonly summary?: Uint8Array
   write(chunk: Uint8Array): Promise<void>
   /**
    * Resolves when the state is durable. @throws DATA_LOSS when pieces are missing or inconsistent

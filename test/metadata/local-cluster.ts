@@ -85,7 +85,7 @@ export class LocalTransport implements Transport {
       const install = await receiver.beginInstall(message)
       if (install !== undefined) {
         let sent = 0
-        for await (const chunk of snapshot.chunks(install.received)) {
+        for await (const chunk of snapshot.chunks(install.received, install.summary)) {
           if (!network.reaches(this.#id, message.to)) return 'interrupted'
           if (network.breakAfterPieces === sent++) {
             network.breakAfterPieces = undefined

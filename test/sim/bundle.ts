@@ -47,6 +47,20 @@ byType.set(SIM_REGISTER.type, SIM_REGISTER as never)
 byTag.set(SIM_REGISTER.tag, SIM_REGISTER as never)
 `
 
+/** Lets the receiver of a tiny state have several ranges, and the sender make several pieces of them. */
+const TINY_RANGES: Patch[] = [
+  {
+    file: 'metadata/machine/held-ranges.ts',
+    find: 'RANGE_FACTOR_MIN = 256',
+    replace: 'RANGE_FACTOR_MIN = 2',
+  },
+  {
+    file: 'metadata/machine/snapshot-pieces.ts',
+    find: 'KEPT_RANGES_MAX = 256',
+    replace: 'KEPT_RANGES_MAX = 4',
+  },
+]
+
 /** Lets tiny files have several chunks and extents, so that runs are fast. */
 const TINY_CHUNKS: Patch[] = [
   {
@@ -177,7 +191,10 @@ function patching(patches: readonly Patch[]): Plugin {
 
 /** Bundles the simulator of the agreement. Returns the path of the bundle. */
 export function bundleWorker(patches: readonly Patch[] = [], name = 'worker'): Promise<string> {
-  return bundle('worker.ts', name, [stubs, patching([OPTIONAL_ASSERTS, ...patches])])
+  return bundle('worker.ts', name, [
+    stubs,
+    patching([OPTIONAL_ASSERTS, ...TINY_RANGES, ...patches]),
+  ])
 }
 
 /** Bundles the simulator of files and their copies. Returns the path of the bundle. */

@@ -94,7 +94,7 @@ export class SimTransport implements Transport {
     const { transport, install, only } = taken
     try {
       if (install !== undefined) {
-        for await (const chunk of snapshot.chunks(install.received)) {
+        for await (const chunk of snapshot.chunks(install.received, install.summary)) {
           const at = install.received
           await this.#network.pieceDelay()
           const write = async () => {

@@ -4,6 +4,7 @@ import {
   type AbortOptions,
   assert,
   DpsError,
+  raceSignal,
   SerialQueue,
   type Timers,
   toDpsError,
@@ -25,7 +26,7 @@ import type { HandlerLookup } from './command.js'
 import { epochWrites } from './epochs.js'
 import { requiredLevel } from './feature-level.js'
 import type { Change } from './feed.js'
-import { GenerationInstall } from './install.js'
+import { GenerationInstall, prepareInstall } from './install.js'
 import { bytesOfKey, type KeyText, keyAfter, STATE_RANGE } from './keys.js'
 import { type AppliedListener, AppliedListeners } from './listeners.js'
 import { bootMark, checkLevel, MARK_KEY, markAt, timeOfCommand } from './mark.js'
@@ -111,6 +112,8 @@ export class MetadataMachine implements StateMachine, View {
   #flushing = false
   #cancelFlush: (() => void) | undefined
   #install: GenerationInstall | undefined
+  /** The generation of `#install`, or one that an earlier install has left. Never one that is being adopted. */
+  #unfinished: number | undefined
   /** Resolves when no install is being started. */
   readonly #beginning = new SerialQueue()
   #failure: DpsError | undefined
@@ -166,8 +169,10 @@ export class MetadataMachine implements StateMachine, View {
 
   async open(generation: number, options: AbortOptions = {}): Promise<void> {
     const { store } = this.#components
-    for (const other of await store.generations(options)) {
-      if (other !== generation) await store.remove(other, options)
+    const found = await store.generations(options)
+    this.#unfinished = found.findLast((other) => other > generation)
+    for (const other of found) {
+      if (other !== generation && other !== this.#unfinished) await store.remove(other, options)
     }
     const current = await this.#openGeneration(generation, options).catch((error) => {
       throw this.#fail(error)
@@ -327,7 +332,18 @@ export class MetadataMachine implements StateMachine, View {
     }
     this.#announce(keys)
     this.#scheduleFlush()
+    if (entries.length > 0 && this.#isInstallNeedless) {
+      // After a failure, the next start finds the generation again.
+      void this.#beginning
+        .run(async () => (this.#isInstallNeedless ? this.#discardInstall() : undefined))
+        .catch(() => {})
+    }
     return results
+  }
+
+  /** Only for a replica that applies entries: it needs no state that it has reached, or that nobody sends any more. */
+  get #isInstallNeedless(): boolean {
+    return this.#unfinished !== undefined && (this.#install?.meta.index ?? 0) <= this.#mark.index
   }
 
   #applyOne(entry: Entry, keys: KeyText[]): Uint8Array | undefined {
@@ -467,29 +483,51 @@ export class MetadataMachine implements StateMachine, View {
     return snapshot
   }
 
-  /** Starts installs one after the other, because each one takes the next free generation. */
-  install(meta: SnapshotMeta, options: AbortOptions = {}): Promise<StateInstall> {
-    return this.#beginning.run(() => this.#beginInstall(meta, options))
+  /**
+   * Starts installs one after the other, because they share one generation. After an abort of the signal, the preparation
+   * continues for the next call: it reads all rows that this replica has.
+   */
+  install(meta: SnapshotMeta, { signal }: AbortOptions = {}): Promise<StateInstall> {
+    return raceSignal(
+      this.#beginning.run(() => this.#beginInstall(meta)),
+      signal,
+    )
   }
 
-  async #beginInstall(meta: SnapshotMeta, options: AbortOptions): Promise<StateInstall> {
+  async #beginInstall(meta: SnapshotMeta): Promise<StateInstall> {
     const begun = this.#install
     if (begun?.meta.index === meta.index && begun.meta.term === meta.term) return begun
-    await begun?.abort()
-    const { store, checkReceived } = this.#components
-    const { generation: current } = this.#generation()
-    const generation = Math.max(current, ...(await store.generations(options))) + 1
-    const opened = await this.#openGeneration(generation, options)
-    const abort = async () => {
-      // Does nothing after the install was adopted: a slower transfer of the same state may still call this.
-      if (this.#install !== install) return
-      this.#install = undefined
-      await opened.close()
-      await store.remove(generation)
+    const { store, checkReceived: check } = this.#components
+    const own = { store: this.#generation(), open: this.#open.bind(this) }
+    this.#install = undefined
+    await begun?.close()
+    const generation =
+      this.#unfinished ?? Math.max(own.store.generation, ...(await store.generations())) + 1
+    this.#unfinished = generation
+    let opened: StateGeneration | undefined
+    try {
+      opened = await this.#openGeneration(generation, {})
+      const summary = await prepareInstall(opened, own, () => this.#generation())
+      // Does nothing after the install was adopted or replaced: a slower transfer may still call this.
+      const onAbort = async () => (this.#install === install ? this.#discardInstall() : undefined)
+      const install = new GenerationInstall(opened, { meta, summary, onAbort, check })
+      this.#install = install
+      return install
+    } catch (error) {
+      await opened?.close()
+      // A stop keeps the rows. After other failures they are damaged, or a full disk needs their space.
+      if (this.#current !== undefined) await this.#discardInstall()
+      throw error
     }
-    const install = new GenerationInstall(meta, opened, abort, checkReceived)
-    this.#install = install
-    return install
+  }
+
+  async #discardInstall(): Promise<void> {
+    const install = this.#install
+    const generation = this.#unfinished
+    this.#install = undefined
+    this.#unfinished = undefined
+    await install?.close()
+    if (generation !== undefined) await this.#components.store.remove(generation)
   }
 
   async adopt(install: StateInstall): Promise<void> {
@@ -498,6 +536,7 @@ export class MetadataMachine implements StateMachine, View {
     assert(mark !== undefined, 'only a finished install is adopted')
     // From here on the install can't be aborted.
     this.#install = undefined
+    this.#unfinished = undefined
     while (this.#flushing) await this.#flushOnce()
     if (this.#failure !== undefined) {
       await store.close()
@@ -527,7 +566,7 @@ export class MetadataMachine implements StateMachine, View {
     while (this.#flushing) await this.#flushOnce()
     this.#current = undefined
     await this.#beginning.settled()
-    await this.#install?.store.close()
+    await this.#install?.close()
     this.#install = undefined
     await current.close()
   }

@@ -6,7 +6,7 @@
  * Piece 0 is the head (a `SnapshotHead`). Then come the records in the order of their keys (u32 key length,
  * u32 value length, key, value), with as many in each piece as fit. The last piece is the tail (a
  * `SnapshotTail`) with the chained hash of all pieces before it. Equal states give equal pieces on every
- * replica.
+ * replica. A record with an empty key stands for a range of rows that the receiver has, see `held-ranges.ts`.
  */
 import { createHash } from 'node:crypto'
 import { crc32c, DpsError } from '../../base/index.js'
@@ -16,7 +16,9 @@ import type { Row } from './view.js'
 
 export const PIECE_BYTES_MAX = 2 ** 20
 const HEAD_BYTES = 9
-const RECORD_HEAD_BYTES = 8
+export const RECORD_HEAD_BYTES = 8
+/** Ranges that one piece may keep. The sender has to read them, and an interruption must not undo much of that. */
+const KEPT_RANGES_MAX = 256
 
 export const PIECE_KINDS = ['head', 'records', 'tail'] as const
 export type PieceKind = (typeof PIECE_KINDS)[number]
@@ -62,6 +64,7 @@ export function decodePiece(piece: Uint8Array): Piece {
 export class PiecePacker {
   #bytes = new Uint8Array(PIECE_BYTES_MAX)
   #at = HEAD_BYTES
+  #keptRanges = 0
   records = 0
 
   get isEmpty(): boolean {
@@ -69,14 +72,10 @@ export class PiecePacker {
   }
 
   /** @returns false if the record doesn't fit: call `seal` first */
-  add([key, value]: Row): boolean {
-    const size = RECORD_HEAD_BYTES + key.byteLength + value.byteLength
-    if (this.#at + size > PIECE_BYTES_MAX) return false
-    writeU32(this.#bytes, this.#at, key.byteLength)
-    writeU32(this.#bytes, this.#at + 4, value.byteLength)
-    this.#bytes.set(key, this.#at + RECORD_HEAD_BYTES)
-    this.#bytes.set(value, this.#at + RECORD_HEAD_BYTES + key.byteLength)
-    this.#at += size
+  add(row: Row): boolean {
+    if (this.#at + sizeOf(row) > PIECE_BYTES_MAX) return false
+    if (row[0].byteLength === 0 && ++this.#keptRanges > KEPT_RANGES_MAX) return false
+    this.#at = writeRecord(this.#bytes, this.#at, row)
     this.records++
     return true
   }
@@ -86,9 +85,31 @@ export class PiecePacker {
     const piece = sealPiece(this.#bytes.subarray(0, this.#at), 'records', number)
     this.#bytes = new Uint8Array(PIECE_BYTES_MAX)
     this.#at = HEAD_BYTES
+    this.#keptRanges = 0
     this.records = 0
     return piece
   }
+}
+
+function sizeOf([key, value]: Row): number {
+  return RECORD_HEAD_BYTES + key.byteLength + value.byteLength
+}
+
+/** @returns the position after the record */
+function writeRecord(into: Uint8Array, at: number, [key, value]: Row): number {
+  writeU32(into, at, key.byteLength)
+  writeU32(into, at + 4, value.byteLength)
+  into.set(key, at + RECORD_HEAD_BYTES)
+  into.set(value, at + RECORD_HEAD_BYTES + key.byteLength)
+  return at + RECORD_HEAD_BYTES + key.byteLength + value.byteLength
+}
+
+/** The opposite of {@link recordsOf}. */
+export function encodeRecords(rows: readonly Row[]): Uint8Array {
+  const bytes = new Uint8Array(rows.reduce((sum, row) => sum + sizeOf(row), 0))
+  let at = 0
+  for (const row of rows) at = writeRecord(bytes, at, row)
+  return bytes
 }
 
 /** The rows are views of the payload. @throws DATA_LOSS */

@@ -1,5 +1,6 @@
 import type { SnapshotMeta, StateSnapshot } from '../../raft/index.js'
 import { encodeSnapshotHead, encodeSnapshotTail, type StateMark } from './codec.js'
+import { type HeldRange, keptRecord, RowsDigest, rangesIn } from './held-ranges.js'
 import { bytesOfKey, compareKeys, type KeyText, STATE_RANGE } from './keys.js'
 import { MARK_KEY } from './mark.js'
 import { chainDigest, encodePiece, PiecePacker, START_DIGEST } from './snapshot-pieces.js'
@@ -17,6 +18,12 @@ interface Start {
   records: number
 }
 
+interface Part {
+  records: AsyncIterable<Row> | Iterable<Row>
+  /** Set if the only record stands for a range that begins at this key. */
+  keptFrom?: Uint8Array
+}
+
 /**
  * The state at one moment, read from disk while it is sent. Several transfers may read it at the same time.
  */
@@ -25,8 +32,8 @@ export class StoredSnapshot implements StateSnapshot {
   readonly #mark: StateMark
   readonly #store: StoreSnapshot
   readonly #open: (key: Uint8Array, stored: Uint8Array) => Uint8Array
-  /** Piece n is at index n - 1. The list grows as pieces are made. */
-  readonly #starts: Start[] = []
+  /** The pieces for the last summary. Piece n is at index n - 1. The list grows as pieces are made. */
+  #cut: { summary: Uint8Array; starts: Start[] } | undefined
 
   /** @param open checks a stored value and returns its content */
   constructor(
@@ -41,32 +48,33 @@ export class StoredSnapshot implements StateSnapshot {
     this.#store = store
   }
 
-  async *chunks(from = 0): AsyncGenerator<Uint8Array, void, undefined> {
+  async *chunks(
+    from = 0,
+    summary: Uint8Array = new Uint8Array(0),
+  ): AsyncGenerator<Uint8Array, void, undefined> {
     const head = encodePiece({
       kind: 'head',
       number: 0,
       payload: encodeSnapshotHead(this.#mark),
     })
     if (from === 0) yield head
-    if (this.#starts.length === 0) {
-      this.#starts.push({
-        key: STATE_RANGE.gte,
-        digest: chainDigest(START_DIGEST, head),
-        records: 0,
-      })
+    if (this.#cut === undefined || compareKeys(this.#cut.summary, summary) !== 0) {
+      const first = { key: STATE_RANGE.gte, digest: chainDigest(START_DIGEST, head), records: 0 }
+      this.#cut = { summary, starts: [first] }
     }
-    let number = Math.min(Math.max(from, 1), this.#starts.length)
-    let { key, digest, records } = this.#starts[number - 1]!
+    const { starts } = this.#cut
+    let number = Math.min(Math.max(from, 1), starts.length)
+    let { key, digest, records } = starts[number - 1]!
     const packer = new PiecePacker()
-    for await (const row of this.rows({ gte: key, lt: STATE_RANGE.lt })) {
-      if (!packer.add(row)) {
+    for await (const part of this.#parts(key, rangesIn(summary))) {
+      for await (const row of part.records) {
+        if (packer.add(row)) continue
         records += packer.records
         const piece = packer.seal(number)
         if (number >= from) yield piece
         digest = chainDigest(digest, piece)
-        key = row[0]
         number++
-        this.#starts[number - 1] ??= { key, digest, records }
+        starts[number - 1] ??= { key: part.keptFrom ?? row[0], digest, records }
         packer.add(row)
       }
     }
@@ -80,6 +88,26 @@ export class StoredSnapshot implements StateSnapshot {
     if (number >= from) {
       yield encodePiece({ kind: 'tail', number, payload: encodeSnapshotTail({ records, digest }) })
     }
+  }
+
+  /** The records from this key on. Each part is a range that the receiver has, or the rows of another one. */
+  async *#parts(key: Uint8Array, held: readonly HeldRange[]): AsyncGenerator<Part> {
+    let gte = key
+    for (const range of held) {
+      if (compareKeys(range.lt, gte) <= 0) continue
+      // A piece begins inside of a range only if the range differs.
+      const isKept = compareKeys(range.gte, gte) === 0 && (await this.#hasSame(range))
+      if (isKept) yield { records: [keptRecord(range)], keptFrom: gte }
+      else yield { records: this.rows({ gte, lt: range.lt }) }
+      gte = range.lt
+    }
+    yield { records: this.rows({ gte, lt: STATE_RANGE.lt }) }
+  }
+
+  async #hasSame({ gte, lt, digest }: HeldRange): Promise<boolean> {
+    const own = new RowsDigest()
+    for await (const row of this.rows({ gte, lt })) own.add(row)
+    return compareKeys(own.finish(), digest) === 0
   }
 
   get(key: KeyText): Uint8Array | undefined {

@@ -21,7 +21,6 @@ import { bytesOfKey, keyOf, rangeOf, readU64 } from '../machine/index.js'
 /** In the directory of the pages. */
 const INDEX_DIRECTORY = 'index'
 const PAGES = rangeOf('p/')
-const FREE = rangeOf('f/')
 const COUNTS = bytesOfKey(keyOf('n/'))
 const FREE_FACTOR = 2
 /** So few take little space, and deleting them takes as long as a few seals. */

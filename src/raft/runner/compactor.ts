@@ -1,15 +1,12 @@
 import type { Raft } from '../core/raft.js'
 import type { SnapshotMeta } from '../core/types.js'
 import type { StateMachine } from '../state-machine.js'
+import type { SnapshotSender } from './snapshots.js'
 
 export interface CompactorComponents {
   raft: Raft
   machine: Pick<StateMachine, 'durableIndex'>
-  /**
-   * Lowest index of the snapshots that are being sent. Their receivers will need the entries after
-   * it.
-   */
-  oldestSent: () => number | undefined
+  sender: Pick<SnapshotSender, 'limitCompaction'>
 }
 
 export interface CompactorInit {
@@ -64,10 +61,11 @@ export class Compactor {
   }
 
   #through(meta: SnapshotMeta): number {
-    const { raft, oldestSent } = this.#components
+    const { raft, sender } = this.#components
     const { keepLogBytes, holdLogBytesMax } = this.#init
     const through = Math.min(meta.index, raft.indexBefore(keepLogBytes))
-    const held = raft.logBytes < holdLogBytesMax ? oldestSent() : undefined
-    return Math.min(through, held ?? through)
+    return raft.logBytes < holdLogBytesMax
+      ? sender.limitCompaction(through, raft.status())
+      : through
   }
 }

@@ -66,7 +66,7 @@ export function partsOf(
   )
   const receiver = new SnapshotReceiver({ machine, raft }, () => driver.wake())
   const compactor = new Compactor(
-    { raft, machine, oldestSent: () => sender.oldestIndex },
+    { raft, machine, sender },
     {
       keepLogBytes: init.keepLogBytes ?? KEEP_LOG_BYTES,
       holdLogBytesMax: init.holdLogBytesMax ?? HOLD_LOG_BYTES_MAX,

@@ -2,6 +2,7 @@ import { backoffMs, type Random, type Timers } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import type { NodeId } from '../core/configuration.js'
 import type { SnapshotOutcome } from '../core/raft.js'
+import type { RaftStatus } from '../core/status.js'
 import type { StateMachine, StateSnapshot } from '../state-machine.js'
 import type { SnapshotMessage, Transport } from '../transport/transport.js'
 
@@ -43,6 +44,8 @@ export class SnapshotSender {
   readonly #components: SnapshotSenderComponents
   readonly #init: SnapshotSenderInit
   readonly #transfers = new Map<NodeId, Transfer>()
+  /** The members that have received a snapshot and not yet the entries after it, with its index. */
+  readonly #catchingUp = new Map<NodeId, number>()
   /** Number of failures in a row, by member. */
   readonly #failures = new Map<NodeId, number>()
 
@@ -52,16 +55,20 @@ export class SnapshotSender {
   }
 
   /**
-   * Lowest index of the snapshots that are being sent; the receivers will need the log after it.
-   * Undefined when none is.
+   * How far the log may be compacted, so that the receivers of snapshots still get the entries after them. A receiver for
+   * which the log is too short already keeps nothing in it.
+   *
+   * @param through the result if nobody needs earlier entries
    */
-  get oldestIndex(): number | undefined {
-    let oldest: number | undefined
-    for (const { snapshot, message } of this.#transfers.values()) {
-      const { index } = snapshot?.meta ?? message.snapshot
-      oldest = Math.min(oldest ?? index, index)
+  limitCompaction(through: number, status: Pick<RaftStatus, 'firstIndex' | 'members'>): number {
+    const isKept = (index: number) => index < through && index >= status.firstIndex - 1
+    const needed = [...this.#transfers.values()].map(indexOf).filter(isKept)
+    for (const [id, index] of this.#catchingUp) {
+      const reached = Math.max(index, status.members.get(id)?.match ?? through)
+      if (isKept(reached)) needed.push(reached)
+      else this.#catchingUp.delete(id)
     }
-    return oldest
+    return Math.min(through, ...needed)
   }
 
   /**
@@ -122,6 +129,7 @@ export class SnapshotSender {
     }
     if (outcome === 'finished') {
       this.#failures.delete(to)
+      this.#catchingUp.set(to, indexOf(transfer))
       this.#drop(to, transfer)
       this.#init.report(to, outcome)
       return
@@ -161,5 +169,10 @@ export class SnapshotSender {
   abort(): void {
     for (const [to, transfer] of this.#transfers) this.#drop(to, transfer)
     this.#failures.clear()
+    this.#catchingUp.clear()
   }
+}
+
+function indexOf({ snapshot, message }: Transfer): number {
+  return (snapshot?.meta ?? message.snapshot).index
 }

@@ -36,7 +36,7 @@ export interface RunnerInit extends Omit<RaftInit, 'id' | 'start' | 'random'> {
    */
   keepLogBytes?: number
   /**
-   * The same limit while a snapshot is being sent, so that its receiver can continue from it.
+   * The same limit while a snapshot is being sent, and until its receiver has the entries after it.
    * @default 64 MiB
    */
   holdLogBytesMax?: number

@@ -1,7 +1,7 @@
 /**
  * Transfers snapshots between members, as calls of `/dps/raft-snapshot` on the ordinary
  * connection. A transfer consists of a `begin` call, whose answer says how many pieces the receiver
- * already has, then the missing pieces in order, each answered when it is written, and a `finish`
+ * already has and what it had before them, then the missing pieces in order, each answered when it is written, and a `finish`
  * call.
  */
 import {
@@ -39,6 +39,8 @@ import type { Receiver, SnapshotMessage } from './transport.js'
 const SNAPSHOT_PROTOCOL = protocolId('raft-snapshot')
 /** Twice the size of the pieces that a state machine makes. */
 const RECEIVED_PIECE_BYTES_MAX = 2 * 1024 * 1024
+/** A summary grows with the logarithm of the state. One terabyte has less than 3 MiB. */
+const SUMMARY_BYTES_MAX = 4 * 1024 * 1024
 /** Pieces sent at once: enough to use the connection while the receiver writes one. */
 const WINDOW = 4
 const SMALL_PIECE_BYTES = 64 * 1024
@@ -86,7 +88,7 @@ export class SnapshotCalls {
     this.#init = init
     this.#client = new CallClient(components, {
       protocol: SNAPSHOT_PROTOCOL,
-      maxBodyBytes: 0,
+      maxBodyBytes: SUMMARY_BYTES_MAX,
       maxInFlightPerPeer: WINDOW + 2,
     })
     this.#server = new CallServer(components, {
@@ -151,7 +153,7 @@ export class SnapshotCalls {
     let failure: unknown
     let number = received
     try {
-      for await (const body of snapshot.chunks(received)) {
+      for await (const body of snapshot.chunks(received, answer.body.slice())) {
         if (failure !== undefined) break
         // A small frame may overtake larger ones, so wait until those have arrived.
         if (body.byteLength < SMALL_PIECE_BYTES) await Promise.all(window.splice(0))
@@ -196,11 +198,14 @@ export class SnapshotCalls {
       await receiver.finishInstall(message, undefined)
       return { payload: encodeBegun({ transfer: 0, received: 0 }) }
     }
-    const { received } = install
+    const { received, summary } = install
     const number = ++this.#lastNumber
     const turn = Promise.resolve()
     this.#transfer = { number, hello, message, install, turn, next: received, ended: false }
-    return { payload: encodeBegun({ transfer: number, received }) }
+    return {
+      payload: encodeBegun({ transfer: number, received }),
+      ...(summary && { body: summary }),
+    }
   }
 
   async #onPiece(call: Call): Promise<Reply> {

@@ -48,7 +48,7 @@ export interface Receiver {
   unreachable(id: NodeId): void
   /**
    * Called when a member wants to transfer a state. The transport writes the pieces to the returned
-   * install, starting at number `received`.
+   * install, starting at number `received`. The sender makes them for the install's `summary`.
    *
    * @returns undefined when the state is not needed. The transport then tells the sender so and
    * calls `finishInstall`
