@@ -93,8 +93,8 @@ export class TableScrubber {
     return this.#worker.stop()
   }
 
-  /** Checks the logs, MANIFEST and the next few tables. The others follow until the database is closed. */
-  readonly open: OpenChecked = async (path, init, onDamage) => {
+  /** Checks the logs, MANIFEST and the next few tables. The others follow until the database is closed. See {@link OpenChecked}. */
+  async open(...[path, init, onDamage]: Parameters<OpenChecked>): Promise<LevelDb> {
     const { logs } = await damagedLevelFiles(path, { skipsTables: true })
     const scrub = new Scrub(path, this.#clock, this.#stepBytes)
     const where = logs[0] ?? (await scrub.begin())

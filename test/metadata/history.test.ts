@@ -1,7 +1,7 @@
 import { sign } from 'node:crypto'
-import { readdir, readFile, writeFile } from 'node:fs/promises'
+import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { DAY_MS } from '../../src/base/index.js'
 import {
   type Block,
@@ -15,7 +15,7 @@ import {
 } from '../../src/chain/index.js'
 import { levelDb } from '../../src/leveldb/index.js'
 import { History } from '../../src/metadata/history/history.js'
-import type { StoredSnapshot } from '../../src/metadata/machine/index.js'
+import { StoredSnapshot } from '../../src/metadata/machine/index.js'
 import { bytesOfKey, PREFIX, rangeOf, textOfKey } from '../../src/metadata/machine/keys.js'
 import { checkedValue, withChecksum } from '../../src/metadata/machine/values.js'
 import { entryKey } from '../../src/metadata/namespace/keys.js'
@@ -27,6 +27,7 @@ import { type Log, silentLog } from '../../src/observability/index.js'
 import { buildTree, rowsOfState, SECRET, SIGNERS, type State } from '../chain/support.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { type LocalNode, LocalNodes } from './local-nodes.js'
+import { putLinks } from './machine-support.js'
 import { ATTRIBUTES, place } from './namespace-support.js'
 
 const signerOf = (peerId: string) => {
@@ -217,6 +218,85 @@ test.each([
   for await (const event of new History(node).verify()) events.push(event)
   expect(events).toEqual([{ type: 'summary', blocks: 2, damaged: 0, states: 1 }])
   expect(await readdir(join(node.root, 'raft'))).toContain('pages.damaged')
+})
+
+/** A single node whose first block has 4,000 entries. */
+async function sealedNode() {
+  const nodes = new LocalNodes({ signerOf })
+  const node = await nodes.start(SIGNERS[0]!.peerId)
+  for (let from = 0; from < 4000; from += 1000) await node.metadata.execute(putLinks(from, 1000))
+  await seal(node, 1)
+  return { nodes, node }
+}
+
+/** The names of the entries in the newest stored state. */
+async function sealedNames({ current }: LocalNode): Promise<string[]> {
+  const store = await current.replica!.pages.open()
+  const rows = rowsOf(new TreeCursor(store, store.versions.at(-1)!.root), rangeOf(PREFIX.entries))
+  return [...rows].map(([key]) => textOfKey(key.subarray(11)))
+}
+
+test('history: the first seal after a crash reads the changes and a small part of the rest', async () => {
+  const { nodes, node } = await sealedNode()
+  await mkdir(node, '/before')
+  const { machine } = node.current.replica!
+  await eventually('it is on disk', () => machine.durableIndex === machine.appliedIndex)
+  // The state is copied while it is open, so nothing that a stop writes is in it.
+  const [state, crashed] = [join(node.root, 'raft', 'state-0'), tempDir()]
+  await cp(state, crashed, { recursive: true })
+  await nodes.stop(node.peerId)
+  await rm(state, { recursive: true })
+  await cp(crashed, state, { recursive: true })
+
+  let read = 0
+  const { rows } = StoredSnapshot.prototype
+  const spy = vi.spyOn(StoredSnapshot.prototype, 'rows')
+  onTestFinished(() => spy.mockRestore())
+  spy.mockImplementation(async function* (this: StoredSnapshot, range) {
+    for await (const row of rows.call(this, range)) {
+      read++
+      yield row
+    }
+  })
+  const back = await nodes.start(node.peerId, node.root)
+  await mkdir(back, '/after')
+  await seal(back, 1)
+  expect((await sealedNames(back)).slice(0, 3)).toEqual(['after', 'before', 'link-000000'])
+  expect(read).toBeLessThan(1100)
+})
+
+test('history: seals compare one part after the other with the state, also across restarts', async () => {
+  let { nodes, node } = await sealedNode()
+  const seen: boolean[] = []
+  for (let round = 0; round < 4; round++) {
+    await nodes.stop(node.peerId)
+    if (round === 0) {
+      await tamper(node, PREFIX.entries, (key, value) => [key.replace('003500', '003500!'), value])
+    }
+    node = await nodes.start(node.peerId, node.root)
+    await seal(node, 1)
+    seen.push((await sealedNames(node)).includes('link-003500!'))
+  }
+  expect(seen).toEqual([false, false, false, true])
+})
+
+test('history: a seal compares everything with pages from another past', async () => {
+  const { nodes, node } = await sealedNode()
+  await nodes.stop(node.peerId)
+  const backup = tempDir()
+  await cp(node.root, backup, { recursive: true })
+  const lost = await nodes.start(node.peerId, node.root)
+  await mkdir(lost, '/was-lost')
+  await seal(lost, 1)
+  await nodes.stop(node.peerId)
+  // A backup of a running node can have newer pages than its state.
+  await rm(join(backup, 'raft', 'pages'), { recursive: true })
+  await cp(join(node.root, 'raft', 'pages'), join(backup, 'raft', 'pages'), { recursive: true })
+  const restored = await nodes.start(node.peerId, backup)
+  for (let n = 0; n < 20; n++) await mkdir(restored, `/${n}`)
+  await restored.metadata.execute({ type: 'seal', secret: SECRET })
+  await eventually('it is stored', async () => (await sealedNames(restored)).includes('19'))
+  expect(await sealedNames(restored)).not.toContain('was-lost')
 })
 
 test('history: checking it before the first block creates no files', async () => {

@@ -36,6 +36,8 @@ export class LocalNetwork {
   /** Interrupts one snapshot transfer after this many pieces. */
   breakAfterPieces: number | undefined
   piecesSent = 0
+  /** Called after each piece of a snapshot that has arrived. */
+  onPiece: (piece: Uint8Array, message: SnapshotMessage) => void = () => {}
 
   reaches(from: NodeId, to: NodeId): boolean {
     if (this.admits.get(to)?.(from) === false) return false
@@ -93,6 +95,7 @@ export class LocalTransport implements Transport {
           }
           await install.write(chunk)
           network.piecesSent++
+          network.onPiece(chunk, message)
         }
       }
       await receiver.finishInstall(message, install)

@@ -5,6 +5,7 @@ import {
   LevelStateStore,
   type MachineInit,
   MetadataMachine,
+  ROOT_DIRECTORY,
   type StateStore,
 } from '../../src/metadata/index.js'
 import { encodeEntry, encodeProposal } from '../../src/metadata/machine/codec.js'
@@ -51,4 +52,14 @@ export async function damage(path: string, key: KeyText): Promise<void> {
   value[value.length - 1]! ^= 1
   await state.write([{ key: bytesOfKey(key), value }])
   await state.close()
+}
+
+/** Puts symlinks into the root directory, with names in the order of their numbers. */
+export function putLinks(from: number, count: number, target = 'target'): Command {
+  const items = Array.from({ length: count }, (_, at) => ({
+    place: { directoryId: ROOT_DIRECTORY, names: [`link-${String(from + at).padStart(6, '0')}`] },
+    content: { kind: 'symlink' as const, target },
+    attributes: { mode: 0o644, uid: 0, gid: 0, mtimeNs: 0n },
+  }))
+  return { type: 'put', items, closes: false }
 }

@@ -12,8 +12,9 @@ import {
   TreeCursor,
   TreeWalk,
 } from '../../src/chain/index.js'
-import { levelDb } from '../../src/leveldb/index.js'
+import { levelDb, openFullyChecked } from '../../src/leveldb/index.js'
 import { rangeOf } from '../../src/metadata/machine/keys.js'
+import { PageFiles } from '../../src/metadata/replica/page-files.js'
 import { PageStore } from '../../src/metadata/replica/page-store.js'
 import { StateFetcher } from '../../src/metadata/replica/state-fetcher.js'
 import {
@@ -262,4 +263,27 @@ test('page store: once there is a key, nothing that is stored stays readable wit
   await store.replace(missing.map((name) => ({ name, bytes: pages.get(name)! })))
   expect(contentOf(store, root)).toEqual(expected(state))
   await store.close()
+})
+
+test('page files: free pages are deleted one window at a time, and pages in use stay', async () => {
+  const path = tempDir()
+  const open = () => PageFiles.open(path, (path, init) => openFullyChecked(path, init, () => {}))
+  let files = await open()
+  const isUsed = (number: number) => number % 10 === 0 || number <= 500
+  const numbers = Array.from({ length: 10_000 }, (_, at) => at + 1)
+  await files.write(async (batch) => {
+    for (const _ of numbers) batch.addPage(Uint8Array.of(1))
+    for (const number of numbers) if (!isUsed(number)) batch.freePage(number)
+  })
+  const left: number[] = []
+  for (const freed of [0, 0, 0, 250, 10_000]) {
+    await files.deleteFree(freed, 500)
+    left.push(numbers.filter((number) => files.page(number)).length)
+    await files.close()
+    files = await open()
+  }
+  // The first window has no free pages. It ends when at most two of three pages are free.
+  expect(left).toEqual([10_000, 9550, 9100, 7750, 4150])
+  expect(numbers.filter((number) => isUsed(number) && !files.page(number))).toEqual([])
+  await files.close()
 })

@@ -13,7 +13,7 @@ import {
 import { SESSION_WINDOW, sessionKey } from '../../src/metadata/machine/session-rules.js'
 import { eventually, PATIENCE_MS } from '../support/temp.js'
 import { LocalCluster, type Member } from './local-cluster.js'
-import { damage, open } from './machine-support.js'
+import { damage, open, putLinks } from './machine-support.js'
 
 async function started(size: number, init: { keepLogBytes?: number } = {}): Promise<LocalCluster> {
   const cluster = new LocalCluster(size, init)
@@ -168,6 +168,53 @@ describe('replica', () => {
       const states = readdirSync(back.path).filter((name) => name.startsWith('state-'))
       return states.join() === 'state-1'
     })
+  })
+
+  test('replica: a transfer keeps its progress through restarts of both sides and a change of the leader', async () => {
+    const cluster = await started(3, { keepLogBytes: 20_000 })
+    const { network } = cluster
+    const away = await cluster.follower()
+    await cluster.stop(away.id)
+    for (let from = 0; from < 2000; from += 100) {
+      const { metadata } = await cluster.leader()
+      await metadata.execute(putLinks(from, 100, 'x'.repeat(4000)), { timeoutMs: PATIENCE_MS })
+    }
+    await shortenLogs(cluster)
+    let bytes = 0
+    let pauseAtBytes = 0
+    network.onPiece = ({ length }) => {
+      bytes += length
+      if (bytes >= pauseAtBytes) network.cut.add(away.id)
+    }
+    const sendMore = async () => {
+      await openMany(await cluster.leader(), 1)
+      pauseAtBytes = bytes + 2_000_000
+      network.cut.clear()
+      await eventually('the transfer is interrupted', () => network.cut.has(away.id))
+    }
+    const restart = async (id: string) => {
+      await cluster.stop(id)
+      await cluster.start(id)
+    }
+    network.cut.add(away.id)
+    await cluster.start(away.id)
+    await sendMore()
+    await restart(away.id)
+    await sendMore()
+    // It hands the leadership over when it stops.
+    await restart((await cluster.leader()).id)
+    await sendMore()
+    expect(cluster.member(away.id).replica.machine.appliedIndex).toBeLessThan(10)
+    pauseAtBytes = Number.POSITIVE_INFINITY
+    network.cut.clear()
+    let stateBytes = 0
+    for await (const piece of (
+      await (await cluster.leader()).replica.machine.snapshot()
+    ).chunks()) {
+      stateBytes += piece.length
+    }
+    await equalStates(cluster)
+    expect(bytes).toBeLessThan(1.1 * stateBytes)
   })
 })
 

@@ -31,9 +31,13 @@ async function allOf(state: StateGeneration): Promise<Row[]> {
   return rows
 }
 
-async function piecesOf(snapshot: StateSnapshot, from?: number): Promise<Uint8Array[]> {
+async function piecesOf(
+  snapshot: StateSnapshot,
+  from?: number,
+  summary?: Uint8Array,
+): Promise<Uint8Array[]> {
   const pieces: Uint8Array[] = []
-  for await (const piece of snapshot.chunks(from)) pieces.push(piece)
+  for await (const piece of snapshot.chunks(from, summary)) pieces.push(piece)
   return pieces
 }
 
@@ -173,7 +177,7 @@ test.each([
   },
 )
 
-test('install: an interrupted transfer continues; another snapshot starts from the beginning', async () => {
+test('install: an interrupted transfer continues; another snapshot starts with its first piece', async () => {
   const machine = await filled()
   const snapshot = await machine.snapshot()
   const pieces = await piecesOf(snapshot)
@@ -240,22 +244,134 @@ test('install: two concurrent transfers use different places', async () => {
   await (await opened(store)).close()
 })
 
-test('install: a restart deletes an unfinished transfer', async () => {
+/** A receiver that has crashed just before the last records of a transfer, and a sender that has moved on. */
+async function interrupted() {
   const machine = await filled()
-  const snapshot = await machine.snapshot()
+  const first = await machine.snapshot()
+  const pieces = await piecesOf(first)
   const store = new MemoryStateStore()
-  const newcomer = machineOn(store)
-  await newcomer.open(0)
-  const install = await newcomer.install(snapshot.meta)
-  for (const piece of (await piecesOf(snapshot)).slice(0, 2)) await install.write(piece)
-  const survived = store.afterCrash()
-  const again = machineOn(survived)
-  await again.open(0)
-  expect(await survived.generations()).toEqual([0])
-  await again.close()
-  await newcomer.close()
-  await snapshot.close()
+  const install = await (await opened(store)).install(first.meta)
+  for (const piece of pieces.slice(0, -2)) await install.write(piece)
+  await machine.apply([entryOf(SESSIONS + 2, open, { session: 7, seq: 1 })])
+  const snapshot = await machine.snapshot()
   await machine.close()
+  return { store: store.afterCrash(), snapshot, pieces }
+}
+
+const bytesOf = (pieces: readonly Uint8Array[]) => Buffer.concat(pieces).length
+
+test('install: after a restart, a later state is sent without the rows that have arrived', async () => {
+  const { store, snapshot, pieces } = await interrupted()
+  const newcomer = await opened(store)
+  const install = await newcomer.install(snapshot.meta)
+  const rest = await piecesOf(snapshot, 0, install.summary)
+  expect(bytesOf(rest)).toBeLessThan(bytesOf(pieces.slice(-2)) + 50_000)
+  await copyInto(install, rest)
+  await newcomer.adopt(install)
+  expect(hashed(await piecesOf(await newcomer.snapshot()))).toEqual(
+    hashed(await piecesOf(snapshot)),
+  )
+  await newcomer.close()
+})
+
+test('install: a replica that is behind gets only the ranges that differ from its own state', async () => {
+  const [machine, behind] = [await filled(), await filled()]
+  await machine.apply([entryOf(SESSIONS + 2, open, { session: 7, seq: 1 })])
+  const snapshot = await machine.snapshot()
+  const install = await behind.install(snapshot.meta)
+  const pieces = await piecesOf(snapshot, 0, install.summary)
+  expect(bytesOf(pieces)).toBeLessThan(50_000)
+  await copyInto(install, pieces)
+  await behind.adopt(install)
+  expect(hashed(await piecesOf(await behind.snapshot()))).toEqual(hashed(await piecesOf(snapshot)))
+  for (const each of [machine, behind]) await each.close()
+})
+
+test('install: an unfinished transfer is deleted once the replica follows the log, or if it is damaged', async () => {
+  const { store, snapshot } = await interrupted()
+  const [following, damaged] = [store.afterCrash(), store.afterCrash()]
+  const follower = await opened(following)
+  expect(await following.generations()).toEqual([0, 1])
+  await follower.apply([entryOf(1, open)])
+  await follower.close()
+  expect(await following.generations()).toEqual([0])
+
+  const state = await damaged.open(1)
+  await state.write([{ key: bytesOfKey(sessionKey(9)), value: new Uint8Array(9) }])
+  await state.close()
+  const newcomer = await opened(damaged)
+  await expect(newcomer.install(snapshot.meta)).rejects.toMatchObject({ code: 'DATA_LOSS' })
+  expect(newcomer.isDamaged).toBe(false)
+  expect((await newcomer.install(snapshot.meta)).summary).toHaveLength(0)
+  await newcomer.close()
+})
+
+/** A snapshot with a row for each id. The byte beside it fills its value. */
+async function snapshotWith(rows: Iterable<[number, number]>, index: number, valueBytes: number) {
+  const state = await new MemoryStateStore().open(0)
+  const writes = [...rows].map(([id, byte]) => {
+    const key = bytesOfKey(sessionKey(id))
+    return { key, value: withChecksum(key, new Uint8Array(valueBytes).fill(byte)) }
+  })
+  await state.write(writes)
+  return new StoredSnapshot({ ...bootMark(BOOT), index, term: 2 }, state.snapshot(), checkedValue)
+}
+
+test('install: whatever earlier transfers have left, the result is exactly the last state', async () => {
+  const change = fc.tuple(fc.nat(599), fc.nat(40), fc.option(fc.nat(3), { freq: 2 }))
+  const round = fc.record({
+    changes: fc.array(change, { maxLength: 8 }),
+    pieces: fc.nat(6),
+    next: fc.constantFrom('go on', 'crash', 'adopt'),
+  })
+  await fc.assert(
+    fc.asyncProperty(fc.array(round, { minLength: 2, maxLength: 4 }), async (rounds) => {
+      const rows = new Map(Array.from({ length: 500 }, (_, id) => [id, 0]))
+      let store = new MemoryStateStore()
+      let newcomer = await opened(store)
+      let generation = 0
+      for (const [at, { changes, pieces, next }] of rounds.entries()) {
+        for (const [from, more, byte] of changes) {
+          for (let id = from; id <= from + more; id++) {
+            if (byte === null) rows.delete(id)
+            else rows.set(id, byte)
+          }
+        }
+        const snapshot = await snapshotWith(rows, at + 1, 5_000)
+        const install = await newcomer.install(snapshot.meta)
+        const all = await piecesOf(snapshot, 0, install.summary)
+        for (const piece of all.slice(0, pieces)) await install.write(piece)
+        if (next === 'adopt' || at === rounds.length - 1) {
+          const rest = await piecesOf(snapshot, install.received, install.summary)
+          for (const piece of rest) await install.write(piece)
+          await install.finish()
+          await newcomer.adopt(install)
+          generation = install.generation
+          const received = await piecesOf(await newcomer.snapshot())
+          expect(hashed(received)).toEqual(hashed(await piecesOf(snapshot)))
+        } else if (next === 'crash') {
+          store = store.afterCrash()
+          newcomer = machineOn(store)
+          await newcomer.open(generation)
+        }
+      }
+    }),
+    { numRuns: 20 },
+  )
+})
+
+test('install: pieces that were made for the rows of another receiver are refused', async () => {
+  const installOver = async (byte: number) => {
+    const newcomer = await opened(new MemoryStateStore())
+    const earlier = await snapshotWith([[1, byte]], 1, 10)
+    await copyInto(await newcomer.install(earlier.meta), await piecesOf(earlier))
+    return newcomer.install(snapshot.meta)
+  }
+  const snapshot = await snapshotWith([[1, 1]], 2, 10)
+  const [same, other] = [await installOver(1), await installOver(2)]
+  const pieces = await piecesOf(snapshot, 0, same.summary)
+  await copyInto(same, pieces)
+  await expect(copyInto(other, pieces)).rejects.toThrow('rows that this replica does not have')
 })
 
 test('install: missing, damaged, repeated and swapped pieces are refused', async () => {

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { FrameReader, FrameWriter } from '../../src/network/index.js'
 import { configurationOf, type Entry, type Message, nodeIdOf } from '../../src/raft/index.js'
@@ -357,6 +357,16 @@ test('transport: an interrupted snapshot continues', async () => {
   expect(sent).toBe(true)
   expect(second.asked[0]).toBeGreaterThan(0)
   expect(Buffer.compare(Buffer.concat(install.pieces), Buffer.concat(PIECES))).toBe(0)
+})
+
+test('transport: the sender makes the pieces for the summary of the receiver', async () => {
+  const [a, b] = await pair()
+  const summary = new Uint8Array(2 ** 21).fill(7)
+  b.receiver.install = Object.assign(new MemoryInstall(META), { summary })
+  const snapshot = snapshotOf(META, PIECES)
+  const chunks = vi.spyOn(snapshot, 'chunks')
+  expect(await a.transport.sendSnapshot(snapshotMessage(a, b), snapshot)).toBe('finished')
+  expect(Buffer.compare(chunks.mock.calls[0]![1]!, summary)).toBe(0)
 })
 
 test('transport: a slow receiver slows the sender down', async () => {

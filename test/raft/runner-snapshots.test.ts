@@ -186,6 +186,33 @@ test('the log after a state is kept during its transfer', async () => {
   expect(transfers).toBe(1)
 })
 
+test('the log after a state is kept until its receiver has the entries, and no longer', async () => {
+  const world = await World.of(3, SMALL_LOG)
+  const id = await behind(world, 30)
+  let transfers = 0
+  world.onStep = async (_node, name) => {
+    if (name === 'transfer.begin' && ++transfers === 1) await write(world, 15, 'meanwhile')
+  }
+  // Its line is so slow that no entries arrive for a while.
+  world.filter = (message) =>
+    message.to !== id ||
+    message.type !== 'append' ||
+    message.entries.length === 0 ||
+    transfers === 0
+  world.cut.clear()
+  await world.until(() => world.disk(id).generation > 0)
+  await world.run(50)
+  await write(world, 20, 'busy')
+  world.filter = () => true
+  await world.settled()
+  expect(transfers).toBe(1)
+  await write(world, 20, 'later')
+  world.isolate(id)
+  await write(world, 30, 'away')
+  await world.run(50)
+  expect(world.leader!.runner.status().logBytes).toBeLessThanOrEqual(500)
+})
+
 test('a snapshot message without its state is ignored', async () => {
   const world = await World.of(3)
   await write(world, 1)

@@ -65,6 +65,7 @@ export class MemoryInstall implements StateInstall {
   readonly meta: StateInstall['meta']
   readonly generation = 1
   readonly pieces: Uint8Array[] = []
+  summary?: Uint8Array
   finished = false
   /** Called before each piece is stored. */
   onWrite: (number: number) => void | Promise<void> = () => {}

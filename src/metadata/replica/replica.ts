@@ -9,7 +9,7 @@ import {
   type Timers,
   toDpsError,
 } from '../../base/index.js'
-import { TableScrubber } from '../../leveldb/index.js'
+import { type OpenChecked, TableScrubber } from '../../leveldb/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import {
   type Configuration,
@@ -79,6 +79,7 @@ export class Replica implements Part {
   readonly pages: StoredPages
   readonly #journal = new ChangeJournal()
   readonly #scrubber: TableScrubber
+  readonly #openChecked: OpenChecked = (...args) => this.#scrubber.open(...args)
   readonly #sealer: StateSealer | undefined
   /** Says how this node's state differs from that of the other members. Undefined if it doesn't. */
   divergence: string | undefined
@@ -101,7 +102,7 @@ export class Replica implements Part {
       onError: (err) => log.warn({ component: 'metadata', err }, 'could not check the metadata'),
     })
     const pages = new StoredPages(
-      { log, keys: sealing?.memberKeys?.keys, openChecked: this.#scrubber.open },
+      { log, keys: sealing?.memberKeys?.keys, openChecked: this.#openChecked },
       join(init.path, PAGES_DIRECTORY),
     )
     this.pages = pages
@@ -148,7 +149,7 @@ export class Replica implements Part {
   #makeMachine(): MetadataMachine {
     const { timers, log, feed } = this.#components
     const { path, boot, clusterId } = this.#init
-    const store = new LevelStateStore(path, this.#scrubber.open)
+    const store = new LevelStateStore(path, this.#openChecked)
     const sealer = this.#sealer
     const components: MachineComponents = {
       handlerOf,
