@@ -2,7 +2,8 @@
  * One node with very many files: its memory, the size of its state, and the time to start, to list a folder, to show the
  * status and to add a second node.
  *
- * - `BENCH_FILES`: the numbers of files at which to measure, for example `100000,1000000,10000000`
+ * - `BENCH_FILES`: the numbers of files at which to measure, for example `100000,1000000,10000000`. The CPU time of
+ *   a join is compared with that at the number before
  * - `BENCH_CONTENTS`: how many of the 1,000 files of each folder have a content of their own
  * - `BENCH_KEEP`: a folder that keeps the node's data. The next run continues with them
  */
@@ -21,6 +22,7 @@ import {
   processorSeconds,
   report,
   startNode,
+  sum,
   tempPath,
 } from './harness.js'
 
@@ -32,6 +34,11 @@ const WRITERS = 2
 const REST_MS = 15_000
 const LONG_CALL = { timeoutMs: 3_600_000 }
 const JOIN_MS = 4 * 3_600_000
+const START_ROUNDS = 3
+/** Of the time that an empty node takes. */
+const START_RATIO_MAX = 3
+/** Of the CPU time for each file at the size before. */
+const JOIN_RATIO_MAX = 1.3
 const TOP = '/many'
 const TEMPLATE = '/template'
 
@@ -125,24 +132,61 @@ async function seal(node: BenchNode): Promise<void> {
   })
 }
 
-/** Ends when both nodes have the state and all contents. */
-async function join(first: BenchNode, second: BenchNode): Promise<void> {
-  const { token } = await first.client.cluster.invite({ uses: 1 })
-  await second.client.cluster.join({ token }, LONG_CALL)
-  note('the second node is a member')
-  const hasAll = async () => {
-    const path = `${folderPath(0)}/photo-0000.jpg`
-    const { holders } = await second.client.namespace.statPath({ path })
-    const { underReplicated } = await first.client.durability.repairStatus({})
-    return holders.length === 2 && underReplicated === 0
+/** Milliseconds from a start to the answer of the first read, after a stop and after `kill -9`. */
+async function startMs(dataDir: string): Promise<{ stopped: number; killed: number }> {
+  const times = { stopped: [] as number[], killed: [] as number[] }
+  const start = async (after: keyof typeof times) => {
+    const startedAt = performance.now()
+    const node = await startNode({ dataDir })
+    await node.client.namespace.statPath({ path: '/' })
+    times[after].push(performance.now() - startedAt)
+    return node
   }
-  // Reads time out until the snapshot has arrived.
-  const isLate = (error: unknown) =>
-    toDpsError(error).code === 'DEADLINE_EXCEEDED' ? false : Promise.reject(error)
-  await until('the second node has all files', () => hasAll().catch(isLate), JOIN_MS)
+  for (let round = 0; round < START_ROUNDS; round++) {
+    const node = await start('stopped')
+    await node.client.namespace.mkdir({ path: `/start-${round}`, parents: true })
+    await node.kill()
+    await (await start('killed')).stop()
+  }
+  return { stopped: median(times.stopped), killed: median(times.killed) }
 }
 
-async function measure(dataDir: string, files: number): Promise<void> {
+/**
+ * The steps of a join. They overlap, and each ends when the second node has all of its part. Without the last one, the
+ * result would contain as much of the work on the history as happens to be done meanwhile.
+ */
+function joinSteps(first: BenchNode, second: BenchNode): Record<string, () => Promise<unknown>> {
+  const path = `${folderPath(0)}/photo-0000.jpg`
+  const holders = async () => (await second.client.namespace.statPath({ path })).holders.length
+  // Reads time out until the snapshot has arrived.
+  const isLate = (error: unknown) =>
+    toDpsError(error).code === 'DEADLINE_EXCEEDED' ? 0 : Promise.reject(error)
+  // Asks for the path last. Healing yields to requests on paths when they are slow.
+  const hasContents = async () =>
+    (await first.client.durability.repairStatus({})).underReplicated === 0 &&
+    (await holders()) === 2
+  const hasHistory = async () => {
+    const { workers } = await second.client.node.listWorkers({})
+    return workers.some(({ name, state }) => name === 'sealed-states' && state === 'idle')
+  }
+  return {
+    async state() {
+      const { token } = await first.client.cluster.invite({ uses: 1 })
+      await second.client.cluster.join({ token }, LONG_CALL)
+      await until('the state has arrived', async () => (await holders().catch(isLate)) > 0, JOIN_MS)
+    },
+    contents: () => until('the contents have arrived', hasContents, JOIN_MS),
+    history: () => until('the history has arrived', hasHistory, JOIN_MS),
+  }
+}
+
+/** The CPU time of both nodes for a join, in seconds. */
+interface Joined {
+  files: number
+  cpu: number
+}
+
+async function measure(dataDir: string, files: number, before?: Joined): Promise<Joined> {
   const show = (name: string, unit: string, value: number, further: object = {}) => {
     const load = os.loadavg()[0]
     const bench = `many-files-${name}`
@@ -159,6 +203,28 @@ async function measure(dataDir: string, files: number): Promise<void> {
   }
   const showCost = (name: string, { seconds, ...rest }: { seconds: number }, further = {}) =>
     show(name, 's', seconds, { ...rest, ...further })
+
+  const showRatio = (
+    name: string,
+    value: number,
+    baseline: number,
+    max: number,
+    against: string,
+  ) => {
+    const ratio = value / baseline
+    const target = `<= ${max}`
+    report({
+      bench: `many-files-${name}`,
+      unit: 's',
+      value,
+      files,
+      baseline,
+      against,
+      ratio,
+      target,
+      reached: ratio <= max,
+    })
+  }
 
   const filled = await startNode({ dataDir })
   let written = 0
@@ -177,23 +243,46 @@ async function measure(dataDir: string, files: number): Promise<void> {
   // A copy, so that the kept node stays alone in its cluster.
   const copy = tempPath('node')
   fs.cpSync(dataDir, copy, { recursive: true })
+  const empty = await startMs(tempPath('node'))
+  const large = await startMs(copy)
+  for (const after of ['stopped', 'killed'] as const) {
+    showRatio(
+      `start-${after}`,
+      large[after] / 1000,
+      empty[after] / 1000,
+      START_RATIO_MAX,
+      'an empty node',
+    )
+  }
   const node = await startNode({ dataDir: copy })
-  show('start', 's', node.readyMs / 1000, { cpu: processorSeconds(node.pid) })
   showCost('after-start', await cost([node], () => sleep(REST_MS)))
   show('rest', 'MiB', (await cost([node], async () => {})).peakMib[0]!)
   const folders = files / FOLDER_FILES
   const list = (round: number) => entriesIn(node, folderPath(Math.floor((round * folders) / 9)))
   show('list', 'ms', await medianMs(list))
   show('status', 'ms', await medianMs(() => node.client.node.status({})))
+  showCost('seal-after-crash', await cost([node], () => seal(node)))
 
   const second = await startNode()
-  showCost('second-node', await cost([node, second], () => join(node, second)))
+  let cpu = 0
+  for (const [name, step] of Object.entries(joinSteps(node, second))) {
+    const spent = await cost([node, second], step)
+    showCost(`join-${name}`, spent)
+    cpu += sum(spent.cpu)
+  }
+  if (before === undefined) show('join-cpu', 's', cpu)
+  else {
+    const max = (JOIN_RATIO_MAX * files) / before.files
+    showRatio('join-cpu', cpu, before.cpu, max, `${before.files} files`)
+  }
   await second.destroy()
   await node.destroy()
+  return { files, cpu }
 }
 
 export async function run(): Promise<void> {
   const dataDir = process.env.BENCH_KEEP ?? tempPath('node')
-  for (const files of SIZES) await measure(dataDir, files)
+  let joined: Joined | undefined
+  for (const files of SIZES) joined = await measure(dataDir, files, joined)
   process.exit(0)
 }
