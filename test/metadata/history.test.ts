@@ -280,6 +280,24 @@ test('history: seals compare one part after the other with the state, also acros
   expect(seen).toEqual([false, false, false, true])
 })
 
+test('history: a seal compares everything after the state was made again from the log', async () => {
+  const { nodes, node } = await sealedNode()
+  const restart = async (change: () => Promise<void>) => {
+    await nodes.stop(node.peerId)
+    await change()
+    const back = await nodes.start(node.peerId, node.root)
+    await seal(back, 1)
+    return sealedNames(back)
+  }
+  const wrong = () =>
+    tamper(node, PREFIX.entries, (key, value) => [key.replace('link-000000', 'wrong'), value])
+  // Without pages, the next seal reads the wrong record. It comes after the part that later seals compare.
+  const pages = join(node.root, 'raft', 'pages')
+  expect(await restart(() => wrong().then(() => rm(pages, { recursive: true })))).toContain('wrong')
+  const damaged = () => writeFile(join(node.root, 'raft', 'state-damaged'), '')
+  expect(await restart(damaged)).not.toContain('wrong')
+})
+
 test('history: a seal compares everything with pages from another past', async () => {
   const { nodes, node } = await sealedNode()
   await nodes.stop(node.peerId)

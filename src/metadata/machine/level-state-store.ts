@@ -10,7 +10,7 @@ import {
 } from '../../leveldb/index.js'
 import type {
   CursorRange,
-  OpenOptions,
+  GenerationOptions,
   StateGeneration,
   StateStore,
   StoreCursor,
@@ -58,7 +58,7 @@ export class LevelStateStore implements StateStore {
       .sort((a, b) => a - b)
   }
 
-  async open(generation: number, { onDamage }: OpenOptions = {}): Promise<StateGeneration> {
+  async open(generation: number, { onDamage }: GenerationOptions = {}): Promise<StateGeneration> {
     const path = this.#pathOf(generation)
     await mkdir(path, { recursive: true })
     const db = await this.#openChecked(path, levelInit(), (error) => {

@@ -18,7 +18,7 @@ export interface StateStore {
    * @throws DATA_LOSS if it is damaged, FAILED_PRECONDITION if another process has it open,
    * RESOURCE_EXHAUSTED
    */
-  open(generation: number, options?: OpenOptions): Promise<StateGeneration>
+  open(generation: number, options?: GenerationOptions): Promise<StateGeneration>
   /** Deletes a generation that is not open. Idempotent. */
   remove(generation: number, options?: AbortOptions): Promise<void>
   /**
@@ -28,7 +28,7 @@ export interface StateStore {
   setAside(generation: number, options?: AbortOptions): Promise<void>
 }
 
-export interface OpenOptions extends AbortOptions {
+export interface GenerationOptions extends AbortOptions {
   /** Called if the files turn out to be damaged while the generation is open. Its writes then reject. */
   onDamage?(error: DpsError): void
 }

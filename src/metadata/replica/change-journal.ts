@@ -130,7 +130,7 @@ export async function changedSince(
   return rows === next - first ? keys : undefined
 }
 
-/** Undefined before the first comparison. */
+/** Undefined until pages were made from this state. */
 export function comparedUpTo(snapshot: StoredSnapshot): ComparedUpTo | undefined {
   const value = snapshot.get(COMPARED_KEY)
   return value && { timeMs: readU64(value, 0), key: textOfKey(value.subarray(U64_BYTES)) }

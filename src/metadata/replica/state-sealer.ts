@@ -289,19 +289,28 @@ export class StateSealer implements Part {
     const cut = cutRule(seal.secret)
     const store = await this.#components.pages.open()
     const last = store.versions.at(-1)
-    if (last === undefined) return this.#build(store, snapshot, cut, signal)
+    const { journal } = this.#components
+    const { timeMs } = seal.block
+    if (last === undefined) {
+      const root = await this.#build(store, snapshot, cut, signal)
+      journal.noteStored(index, { timeMs, key: '' })
+      return root
+    }
     // After a crash, the log may repeat a seal.
     if (last.index >= index) return store.versions.find((version) => version.index === index)?.root
     const init = { pages: store, cut, pace: this.#pace(signal) }
     const view = viewOf(snapshot)
+    // Undefined if this state has replaced the one from which the pages were made, which may have been damaged.
+    const compared = comparedUpTo(snapshot)
     // The pages may be from another past, if the files were restored from a backup.
     const isPast = store.position !== undefined && hasPassed(view, store.position)
-    const changes = isPast ? await changedSince(snapshot, last.index, init.pace) : undefined
-    const part = partToCompare(seal.block, comparedUpTo(snapshot))
-    const key = changes ? await comparePart(last, { snapshot, changes }, part, init) : ''
+    const changes =
+      compared && isPast ? await changedSince(snapshot, last.index, init.pace) : undefined
+    const part = compared && partToCompare(seal.block, compared)
+    const key = changes && part ? await comparePart(last, { snapshot, changes }, part, init) : ''
     const update = await nextTree(last, { snapshot, changes }, init)
     await store.add(index, { ...update, position: epochPosition(view) })
-    this.#components.journal.noteStored(index, { timeMs: seal.block.timeMs, key })
+    journal.noteStored(index, { timeMs, key })
     return update.root
   }
 
@@ -353,7 +362,6 @@ export class StateSealer implements Part {
     await store.addPages(index, pages)
     const position = epochPosition(viewOf(snapshot))
     await store.add(index, { root, added: new Map(), removed: new Set(), position })
-    this.#components.journal.noteStored(index)
     return root
   }
 
@@ -374,7 +382,7 @@ export class StateSealer implements Part {
 
 function partToCompare(
   { files, folders, links, timeMs }: SealRecord['block'],
-  before: ComparedUpTo = { timeMs, key: '' },
+  before: ComparedUpTo,
 ): { from: string; rows: number } {
   const share = Math.min(DAY_MS, timeMs - before.timeMs) / COMPARE_PERIOD_MS
   const rows = Math.ceil((files + folders + links) * share)
