@@ -34,7 +34,7 @@ export interface TableFile {
  *
  * @throws DATA_LOSS if CURRENT or MANIFEST is missing or damaged, and other errors of the file system
  */
-export async function readManifest(path: string): Promise<Map<number, TableKeys>> {
+export async function listTables(path: string): Promise<Map<number, TableKeys>> {
   const damage = (what: string) => new DpsError('DATA_LOSS', `${path} is damaged: ${what}`)
   const bytesOf = (name: string) =>
     readFile(join(path, name)).catch((error: NodeJS.ErrnoException) => {

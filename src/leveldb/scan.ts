@@ -118,15 +118,16 @@ export function fileReader(): (path: string) => Promise<Buffer> {
   }
 }
 
-/** The first and the last key of a table. */
+/** The first and the last key of a table, and the size of its file. */
 export interface TableKeys {
   first: Uint8Array
   last: Uint8Array
+  bytes: number
 }
 
 interface LiveFiles {
   /** The tables in use, by their numbers. */
-  tables: Map<number, TableKeys & { bytes: number }>
+  tables: Map<number, TableKeys>
   /** Number of the first log whose content is not in the tables yet. */
   log: number
 }

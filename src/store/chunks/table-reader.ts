@@ -5,7 +5,7 @@
  * It ignores deletions: a key is written only once, and nobody asks for a deleted one. The caller verifies the bytes.
  */
 import { join } from 'node:path'
-import { type OpenTables, readManifest, type TableFile } from '../../leveldb/index.js'
+import { listTables, type OpenTables, type TableFile } from '../../leveldb/index.js'
 import type { PartOfChunk } from './chunk-store.js'
 import { sequenceOfKey } from './keys.js'
 
@@ -81,7 +81,7 @@ export class TableReader {
 
   async #readList(): Promise<Float64Array> {
     this.#listedAtMs = performance.now()
-    const tables = await readManifest(this.#path).catch((error) => {
+    const tables = await listTables(this.#path).catch((error) => {
       this.#list = undefined
       throw error
     })
