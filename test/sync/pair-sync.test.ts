@@ -3,15 +3,14 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
-import { DAY_MS, DpsError, HOUR_MS } from '../../src/base/index.js'
+import { DpsError, HOUR_MS } from '../../src/base/index.js'
 import type { ApplyChangesResponse } from '../../src/contract/index.js'
 import { FolderDisk } from '../../src/sync/adapters/index.js'
-import { LocalTrash } from '../../src/sync/pairs/local-state.js'
 import { KIB, MIB, randomBytes } from '../support/data.js'
 import { collect } from '../support/files.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { tempDir } from '../support/temp.js'
-import { contentOf, manyFiles, writeTree } from '../support/trees.js'
+import { contentOf, manyFiles } from '../support/trees.js'
 import { Drive, syncedPair, systemError } from './computer.js'
 
 let peer: LocalPeer
@@ -312,46 +311,5 @@ describe('a pair', () => {
       all,
       { ...all, 'build.log': 'log' },
     ])
-  })
-})
-
-describe('the local trash', () => {
-  test('keeps what sync has replaced or removed, for 30 days', async () => {
-    const { a, b } = await syncedPair(peer, { edited: 'first', 'in/removed': 'removed' })
-    a.remove('in')
-    for (const edited of ['second', 'third']) {
-      a.write({ edited })
-      for (const each of [a, b]) await each.sync()
-    }
-    b.nowMs += 29 * DAY_MS
-    await b.sync()
-    expect([a.trash(), b.trash()]).toEqual([
-      [],
-      ['edited: first', 'edited: second', 'in/removed: removed'],
-    ])
-    b.nowMs += 2 * DAY_MS
-    await b.sync()
-    expect(b.trash()).toEqual([])
-  })
-
-  test('drops the oldest while it takes too much room, but not the last hour or what it has not made', async () => {
-    const local = tempDir()
-    const trash = join(local, '.dps-sync/trash')
-    const { bavail, bsize } = fs.statfsSync(local)
-    const shares = {
-      '2026-01-01T0000Z': 0,
-      '2026-01-02T0000Z': 0.07,
-      '2026-01-03T0000Z': 0.07,
-      '2026-01-04T1130Z': 0.2,
-      mine: 0,
-    }
-    for (const [name, share] of Object.entries(shares)) {
-      writeTree(trash, { [`${name}/sparse`]: '' })
-      fs.truncateSync(join(trash, name, 'sparse'), Math.floor(share * bavail * bsize))
-      // It was written before it went to the trash.
-      fs.utimesSync(join(trash, name, 'sparse'), 1e9, 1e9)
-    }
-    await new LocalTrash(local, { lost: async () => [] }).prune(Date.parse('2026-01-04T12:00Z'))
-    expect(fs.readdirSync(trash).sort()).toEqual(['2026-01-03T0000Z', '2026-01-04T1130Z', 'mine'])
   })
 })

@@ -22,7 +22,7 @@ import { LocalActions, mayBeEqual, remoteVersionOf } from './local-actions.js'
 import { isOutdated, isSmallFile, LocalFolder, symbolProblem } from './local-folder.js'
 import { LocalScan, type StaleFolders, stampOf } from './local-scan.js'
 import { isMassChange, stillRecent } from './mass-change.js'
-import type { RecordStore, RemoteEntry, SyncDisk, SyncRemote } from './ports.js'
+import type { RecordStore, RemoteEntry, SyncDisk, SyncRemote, SyncTrash } from './ports.js'
 import { RemoteActions } from './remote-actions.js'
 import { RemoteScan } from './remote-scan.js'
 import {
@@ -49,6 +49,7 @@ const EXAMPLES = 5
 export interface SyncEngineComponents {
   disk: SyncDisk
   remote: SyncRemote
+  trash: SyncTrash
   clock: Pick<Clock, 'now' | 'monotonicMs'>
   /** A text that no other call returns, in any process. */
   newId(): string
@@ -517,7 +518,7 @@ export class SyncEngine {
   #round(pass: Pass, plan?: SyncPlan): Round {
     const { state, stale, touched, failed, progress, options, answer } = pass
     const { tree, facts } = state
-    const { remote, clock } = this.#components
+    const { remote, trash, clock } = this.#components
     const onBytes = (bytes: number) => {
       progress.doneBytes += bytes
       options.onProgress?.(progress)
@@ -528,6 +529,7 @@ export class SyncEngine {
       local: this.#local,
       ignoreRules: this.#ignoreRules,
       remote,
+      trash,
       clock,
       traits: facts.traits,
       stale,

@@ -7,6 +7,7 @@ export {
   LocalFolder,
   MARKER,
   piecesOf,
+  RECEIPTS,
   RESCUED,
   REVISION,
   reasonOf,

@@ -24,7 +24,8 @@ import {
   type Stamp,
 } from './local-folder.js'
 import { type StaleFolders, setStamp, stampOf } from './local-scan.js'
-import type { Pieces, RemoteVersion, SyncRemote } from './ports.js'
+import type { Pieces, RemoteVersion, SyncRemote, SyncTrash } from './ports.js'
+import type { PairFacts } from './state.js'
 
 /** A download leaves this much free, so that the database of the pair and other programs can still write. */
 const RESERVE_BYTES = 16 * 1024 * 1024
@@ -36,6 +37,8 @@ export interface LocalActionsComponents {
   local: LocalFolder
   ignoreRules: Pick<IgnoreRules, 'beforePatternsChange' | 'beforeMove'>
   remote: Pick<SyncRemote, 'download' | 'isEqual' | 'hash'>
+  trash: SyncTrash
+  facts: Pick<PairFacts, 'seen'>
   clock: MonotonicClock
   traits: DiskTraits
   stale: StaleFolders
@@ -75,6 +78,8 @@ export class LocalActions {
   readonly #components: LocalActionsComponents
   readonly #options: AbortOptions
   #openFiles: { has(path: string): boolean; atMs: number } | undefined
+  /** The large downloads that are running, with their sizes in bytes. */
+  readonly #downloads = new Map<Promise<void>, number>()
 
   constructor(components: LocalActionsComponents, options: AbortOptions) {
     this.#components = components
@@ -149,7 +154,7 @@ export class LocalActions {
       const source = { target: item.remote!.content! }
       await this.#components.local.withIncoming(source, (path) => this.#install(action, path))
     } else if (bytes) await this.#write(action, [bytes])
-    else await this.#download(action)
+    else await this.#downloadInTurn(action)
   }
 
   async #saveFormerPatterns(action: SyncAction, bytes: Uint8Array | undefined): Promise<void> {
@@ -161,9 +166,11 @@ export class LocalActions {
       await ignoreRules.beforeMove(this.#unchangedPath(item), this.#checkedPath(action.to))
   }
 
-  /** @throws RESOURCE_EXHAUSTED */
-  checkRoom(sizeBytes: number): void {
-    if (this.#components.local.disk.freeBytes() >= sizeBytes + RESERVE_BYTES) return
+  /** Lets the local trash give way to a download. @throws RESOURCE_EXHAUSTED if that is not enough */
+  async makeRoom(sizeBytes: number): Promise<void> {
+    const { local, trash } = this.#components
+    await trash.makeRoom(sizeBytes + RESERVE_BYTES, this.#options)
+    if (local.disk.freeBytes() >= sizeBytes + RESERVE_BYTES) return
     throw new DpsError('RESOURCE_EXHAUSTED', 'the disk of this machine has no room for it')
   }
 
@@ -250,15 +257,36 @@ export class LocalActions {
       for (const name of names) local.moveToTrash(`${path}/${name}`)
       local.disk.rmdir(path)
     } else if (type === 'evict' && isSameContent(item.local!, item.remote!)) local.disk.unlink(path)
-    else local.moveToTrash(path)
+    else this.#addReceipt(item, local.moveToTrash(path))
     touched.add(item.local!.parent)
     recordAction(tree, action)
+  }
+
+  /** Only a file with the bytes of its base gets one: both sides had these. A merge forgets all bases. */
+  #addReceipt({ local, base }: SyncItem, path: string): void {
+    const { trash, facts } = this.#components
+    if (base?.kind !== 'file' || !isSameContent(local!, base) || !facts.seen) return
+    const { content, sizeBytes } = local!
+    trash.addReceipt({ path, content: content!, sizeBytes, position: facts.seen })
+  }
+
+  /** Waits for other downloads unless all fit together, so that no two count on the same free space. */
+  async #downloadInTurn(action: SyncAction): Promise<void> {
+    const downloads = this.#downloads
+    const { sizeBytes } = action.item.remote!
+    const allFit = () =>
+      this.#components.local.disk.freeBytes() >=
+      [...downloads.values()].reduce((sum, each) => sum + each, sizeBytes + RESERVE_BYTES)
+    while (downloads.size > 0 && !allFit()) await Promise.allSettled(downloads.keys())
+    const download = this.#download(action).finally(() => downloads.delete(download))
+    downloads.set(download, sizeBytes)
+    await download
   }
 
   async #download(action: SyncAction): Promise<void> {
     const { tree, local, remote } = this.#components
     const { item } = action
-    this.checkRoom(item.remote!.sizeBytes)
+    await this.makeRoom(item.remote!.sizeBytes)
     if (!item.local) local.expect(this.#checkedPath(wantedEntry(action)), undefined)
     const file = remoteVersionOf(tree, item)
     if (item.local?.kind !== 'file')
@@ -324,7 +352,7 @@ export class LocalActions {
           mode: withModeOf(local.disk.stat(path)!.mode, entry.mode),
         })
       }
-      local.copyToTrash(path)
+      this.#addReceipt(item, local.copyToTrash(path))
     }
     const written = local.disk.stat(incoming)
     local.disk.rename(incoming, path)

@@ -11,6 +11,8 @@ export const REVISION = `${STATE_FOLDER}/revision`
 export const INCOMING = `${STATE_FOLDER}/incoming`
 /** Local files that sync has removed or replaced, in one folder for each minute. */
 export const TRASH = `${STATE_FOLDER}/trash`
+/** Tells for each folder of the trash which of its files the drive has had. */
+export const RECEIPTS = `${STATE_FOLDER}/receipts`
 /** Files from the trash that may be the last copy of their bytes. They never expire. */
 export const RESCUED = `${STATE_FOLDER}/rescued`
 
@@ -260,23 +262,27 @@ export class LocalFolder {
     }
   }
 
-  /** Gives a file or symlink a second name in the local trash if possible, and otherwise moves it there. */
-  copyToTrash(path: string): void {
+  /** Gives a file or symlink a second name in the local trash if possible, and otherwise moves it there. @returns that name */
+  copyToTrash(path: string): string {
     const to = this.#trashPath(path)
     try {
       // On macOS, a hard link follows a symlink.
       if (this.disk.stat(path)?.kind === 'file') {
         this.disk.link(path, to)
-        return
+        return to
       }
     } catch {
       // FAT and many network drives have no hard links.
     }
     this.disk.rename(path, to)
+    return to
   }
 
-  moveToTrash(path: string): void {
-    this.disk.rename(path, this.#trashPath(path))
+  /** @returns the new path */
+  moveToTrash(path: string): string {
+    const to = this.#trashPath(path)
+    this.disk.rename(path, to)
+    return to
   }
 
   /** A free path like `.dps-sync/trash/2026-12-26T1405Z/notes/plan.txt`. Its folder exists. */

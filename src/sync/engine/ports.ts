@@ -169,6 +169,24 @@ export interface SyncRemote {
   lost(options: AbortOptions): Promise<LostFile[]>
 }
 
+/** Says that the drive had the bytes of a file which is now in the local trash. */
+export interface TrashReceipt {
+  /** In the trash, relative to the local folder. */
+  path: string
+  /** The SHA-256 in base64. */
+  content: string
+  sizeBytes: number
+  /** The drive had got the bytes at this position or before. */
+  position: ClusterPosition
+}
+
+/** Bounds the local trash. Only files with a receipt go before their time. */
+export interface SyncTrash {
+  addReceipt(receipt: TrashReceipt): void
+  /** Deletes files until the trash is within its bound, and so many bytes are free, as far as possible. Only an abort makes it fail. */
+  makeRoom(neededBytes: number, options: AbortOptions): Promise<void>
+}
+
 /** The database of a pair: texts by key. */
 export interface RecordStore {
   get(key: string): Promise<string | undefined>

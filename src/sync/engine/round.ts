@@ -181,7 +181,7 @@ export class Round {
     )
     await this.#call(batch, async () => {
       if (files.length > 0)
-        localActions.checkRoom(files.reduce((sum, each) => sum + sizeOf(each), 0))
+        await localActions.makeRoom(files.reduce((sum, each) => sum + sizeOf(each), 0))
       const versions = files.map(({ item }) => remoteVersionOf(tree, item))
       const outcomes = files.length === 0 ? [] : await remote.read(versions, this.#options)
       const contents = new Map(files.map((action, at) => [action, outcomes[at]]))

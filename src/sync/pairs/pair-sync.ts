@@ -18,7 +18,7 @@ import {
   type SyncDisk,
   SyncEngine,
 } from '../engine/index.js'
-import { LocalTrash } from './local-state.js'
+import { LocalTrash } from './local-trash.js'
 import type { PairFiles, SyncPair } from './pair-files.js'
 import { isAtRest, type SyncStatus, statusAfter, statusAfterError, statusDuring } from './status.js'
 
@@ -59,8 +59,9 @@ export class PairSync {
     this.#clock = clock
     const remote = new ApiRemote(client, pair.remote, pair.limitBytesPerSecond)
     const init = { ...pair, pairId: pair.id, device }
-    this.#engine = new SyncEngine({ disk, remote, clock, newId: randomUUID }, init)
-    this.#trash = new LocalTrash(pair.local, remote)
+    const trash = new LocalTrash(pair.local, remote)
+    this.#engine = new SyncEngine({ disk, remote, trash, clock, newId: randomUUID }, init)
+    this.#trash = trash
   }
 
   /** Resolves when no pass with earlier settings runs any more. With `erase`, it then deletes the state of the pair. */
@@ -102,7 +103,8 @@ export class PairSync {
       return await (isDryRun ? this.#engine.pass(database, own) : this.#sync(database, own))
     } catch (error) {
       // No pass succeeds until the database has room again.
-      if (!isDryRun && toDpsError(error).code === 'RESOURCE_EXHAUSTED') await this.#prune(options)
+      if (!isDryRun && toDpsError(error).code === 'RESOURCE_EXHAUSTED')
+        await this.#prune({ ...options, isFull: true })
       if (!isDryRun && !stopping.signal.aborted && error !== CHANGED)
         this.#setStatus((before) => statusAfterError(before, error))
       throw error
@@ -114,8 +116,9 @@ export class PairSync {
   }
 
   /** If it fails, the trash stays as it is until the next time. */
-  async #prune(options: AbortOptions): Promise<void> {
-    await this.#trash.prune(this.#clock.now(), options).catch(() => {})
+  async #prune({ isFull, ...options }: AbortOptions & Pick<PassOptions, 'isFull'>): Promise<void> {
+    if (isFull) await this.#trash.prune(this.#clock.now(), options).catch(() => {})
+    await this.#trash.makeRoom(0, options).catch(() => {})
   }
 
   #isCurrent(): boolean {
@@ -148,7 +151,7 @@ export class PairSync {
       const report = await this.#engine.pass(database, { ...options, answer, onProgress })
       isAnswerUsed ||= !report.isSettling
       // After a halt, the trash may have what the drive no longer has.
-      if (options.isFull && !report.halt) await this.#prune(options)
+      if (!report.halt) await this.#prune(options)
       report.problems = report.problems.concat(await this.#trash.rescued(options))
       this.#setStatus((before) => {
         const status = statusAfter(before, report, this.#clock.now())

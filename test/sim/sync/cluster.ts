@@ -33,6 +33,8 @@ interface ClusterState {
   /** The last index of each earlier epoch. */
   ended: Map<string, number>
   epoch: string
+  /** The SHA-256 of each content that was ever written in the past of this state. */
+  written: Set<string>
 }
 
 const aborted = () => new DpsError('ABORTED', 'it has changed')
@@ -44,6 +46,7 @@ export class MemoryCluster {
     nextId: 2,
     ended: new Map(),
     epoch: '0',
+    written: new Set(),
   }
   /** The contents that were written since the last restore. */
   readonly stored = new Set<string>()
@@ -123,6 +126,7 @@ export class MemoryCluster {
       })
       parent.children.set(name, node)
       this.stored.add(node.data)
+      this.state.written.add(createHash('sha256').update(node.data, 'latin1').digest('base64'))
     }
     Object.assign(node!, {
       version: this.state.index,

@@ -8,6 +8,7 @@ import {
   type SyncAnswer,
   type SyncDisk,
   SyncEngine,
+  type TrashReceipt,
 } from '../../../src/sync/engine/index.js'
 import { type MemoryCluster, remoteOf } from './cluster.js'
 import { type DiskKind, type DiskNode, type DiskWorld, errno, MemoryDisk } from './disk.js'
@@ -65,6 +66,7 @@ export class Device {
   steps: PlannedStep[] = []
   backup: { records: Map<string, string>; entries: [string, DiskNode][] } | undefined
   #isDryRun = false
+  #receipts: TrashReceipt[] = []
   /** The folder of the pair, also while its disk is unplugged. */
   readonly #root: DiskNode
   readonly #world: DeviceWorld
@@ -187,6 +189,10 @@ export class Device {
       {
         disk: this.#diskWith(step),
         remote,
+        trash: {
+          addReceipt: (receipt) => this.#checkReceipts([...this.#receipts, receipt]),
+          makeRoom: async () => this.#checkReceipts(this.#receipts),
+        },
         clock: { now: world.now, monotonicMs: world.now },
         newId: world.newId,
       },
@@ -244,6 +250,16 @@ export class Device {
         if (!isAtOrBelow(path, STATE_FOLDER)) this.evicted.add(disk.find(path)?.data ?? '')
         changing(path).unlink(path)
       },
+    }
+  }
+
+  /** Also after a restore: a receipt whose position is in the past allows deleting its file. */
+  #checkReceipts(receipts: TrashReceipt[]): void {
+    const { cluster } = this.#world
+    this.#receipts = receipts
+    for (const { path, content, position } of receipts) {
+      if (cluster.isInPast(position) && !cluster.state.written.has(content))
+        this.#world.fail('receipt', `${this.name} may delete ${path}, which the cluster never had`)
     }
   }
 
