@@ -141,6 +141,7 @@ export {
   type FeedPosition,
   type Getter,
   hasPassed,
+  isForgotten,
   type KeyRange,
   type KeyText,
   LevelStateStore,

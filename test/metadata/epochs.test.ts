@@ -1,5 +1,11 @@
 import { expect, test } from 'vitest'
-import { epochPosition, hasPassed, type MetadataMachine } from '../../src/metadata/index.js'
+import {
+  epochPosition,
+  hasPassed,
+  isForgotten,
+  type MetadataMachine,
+} from '../../src/metadata/index.js'
+import { PREFIX, rangeOf } from '../../src/metadata/machine/index.js'
 import type { Entry } from '../../src/raft/index.js'
 import { MemoryStateStore } from '../support/memory-state-store.js'
 import { cleanUp } from '../support/temp.js'
@@ -52,4 +58,31 @@ test.each<[string, Step[], Step[]]>([
   const restored = await stateAfter([...BACKUP, ...other])
   expect(hasPassed(restored, epochPosition(await stateAfter(BACKUP)))).toBe(true)
   expect(hasPassed(restored, epochPosition(await stateAfter([...BACKUP, ...lost])))).toBe(false)
+})
+
+const DAY_SECONDS = 86_400
+const commands = (count: number, secondsOf: (at: number) => number): Step[] =>
+  Array.from({ length: count }, (_, at) => [1, secondsOf(at)])
+const FOUR_A_DAY = commands(2000, (at) => (at * DAY_SECONDS) / 4)
+
+async function earlierEpochs(state: MetadataMachine): Promise<number> {
+  let count = 0
+  for await (const rows of state.range(rangeOf(PREFIX.epochs))) count += rows.length
+  return count
+}
+
+test('epochs are dropped after 400 days, and their positions are forgotten', async () => {
+  const state = await stateAfter(FOUR_A_DAY)
+  expect(await earlierEpochs(state)).toBe(1600)
+  const verdicts = async (length: number) => {
+    const position = epochPosition(await stateAfter(FOUR_A_DAY.slice(0, length)))
+    return { isPassed: hasPassed(state, position), isForgotten: isForgotten(state, position) }
+  }
+  expect(await verdicts(399)).toEqual({ isPassed: false, isForgotten: true })
+  expect(await verdicts(400)).toEqual({ isPassed: true, isForgotten: false })
+})
+
+test('the last 1,000 epochs stay whatever the clock says, and a date in the future keeps no others', async () => {
+  const log = commands(1100, (at) => (at === 1 ? 99_999 : at) * DAY_SECONDS)
+  expect(await earlierEpochs(await stateAfter(log))).toBe(1000)
 })

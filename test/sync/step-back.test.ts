@@ -2,6 +2,9 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
+import { DAY_MS } from '../../src/base/index.js'
+import { Sync } from '../../src/drive/namespace/sync.js'
+import { generationOf } from '../../src/metadata/machine/index.js'
 import { PairDatabase } from '../../src/sync/adapters/index.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { tempDir } from '../support/temp.js'
@@ -156,6 +159,31 @@ test('after the node is restored, the recorded versions decide which text keeps 
     edited: 'after the restore',
     [a.copyOf('edited')]: 'later',
   })
+})
+
+test('a pair whose position is forgotten asks, and that is no set-back; a quiet pair renews its position', async () => {
+  const own = await startPeer('forgetting')
+  const { drive, a: quiet, b: away } = await syncedPair(own, { plan: 'plan' })
+  const positionOf = async ({ database }: Computer) => {
+    const store = await PairDatabase.open(database)
+    return JSON.parse((await store.get('facts').finally(() => store.close()))!).seen
+  }
+  await own.client.namespace.mkdir({ path: '/elsewhere' })
+  quiet.nowMs += 8 * DAY_MS
+  await quiet.sync()
+  const { position } = await own.client.sync.checkFolder({ path: drive.path })
+  expect((await positionOf(quiet)).index).toBeGreaterThan((await positionOf(away)).index)
+
+  const checkFolder = Sync.prototype.checkFolder
+  vi.spyOn(Sync.prototype, 'checkFolder').mockImplementationOnce(async function (
+    this: Sync,
+    ...given
+  ) {
+    return { ...(await checkFolder.apply(this, given)), isInPast: false, isForgotten: true }
+  })
+  expect((await away.sync()).halt).toEqual({ cause: 'long-away' })
+  const after = await own.client.sync.checkFolder({ path: drive.path })
+  expect(generationOf(after.position!)).toBe(generationOf(position!))
 })
 
 test('a file that the drive moves out of reach stays in the local trash, for the case of a restore', async () => {

@@ -100,6 +100,7 @@ export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): 
       merge,
     ],
     'set-back': [merge],
+    'long-away': [merge],
     restored: [
       merge,
       `to sync the folder as it is, also if that removes or replaces newer files: dps-node sync resume ${word} --apply`,

@@ -22,6 +22,7 @@ import {
   epochPosition,
   hasPassed,
   holdersOf,
+  isForgotten,
   type MetadataClient,
   namesOfPath,
   ownPolicy,
@@ -111,15 +112,26 @@ export class Sync {
     this.#components = components
   }
 
-  /** Returns the entry at a path, the current position, and whether `seen` is in the past of this cluster. */
+  /** Returns the entry at a path, the current position, and whether `seen` is in the past of this cluster or too old to tell. */
   async checkFolder(
     path: string,
     { seen, scope, signal }: CallOptions & ScopeOptions & Pick<SyncPass, 'seen'> = {},
-  ): Promise<{ position: LogPosition; isInPast: boolean; folder: PathInfo | undefined }> {
+  ): Promise<{
+    position: LogPosition
+    isInPast: boolean
+    isForgotten: boolean
+    folder: PathInfo | undefined
+  }> {
     const view = await this.#read(signal)
     const entry = entryAt(view, namesOfPath(path))
     const folder = entry && pathInfo(view, plainPath(path), entry, scope)
-    return { position: this.#position(view), isInPast: this.#isInPast(view, seen), folder }
+    const position = this.#position(view)
+    return {
+      position,
+      isInPast: this.#isInPast(view, seen),
+      isForgotten: seen?.clusterId === position.clusterId && isForgotten(view, seen),
+      folder,
+    }
   }
 
   /**

@@ -42,9 +42,10 @@ export function syncService({
         const { folder, ...rest } = await namespace.sync.checkFolder(path, checking)
         // A set-back makes the apps of all people merge, so the caller must have the right to change all files.
         const isTrusted = principal.verbs.has('write') && mayUse(principal, '/')
-        const sharedIndex = rest.isInPast
-          ? 0
-          : await setBacks.noteLostPosition(seen!, { ...options, isTrusted })
+        const sharedIndex =
+          rest.isInPast || rest.isForgotten
+            ? 0
+            : await setBacks.noteLostPosition(seen!, { ...options, isTrusted })
         return { ...rest, sharedIndex, ...(folder && { folder: pathEntryToWire(folder) }) }
       },
     },

@@ -33,7 +33,13 @@ export {
 export type { Deed } from './deed.js'
 export { durationText, lifetimeText, limitText, withValues } from './deed.js'
 export { Draft } from './draft.js'
-export { type EpochPosition, epochPosition, generationOf, hasPassed } from './epochs.js'
+export {
+  type EpochPosition,
+  epochPosition,
+  generationOf,
+  hasPassed,
+  isForgotten,
+} from './epochs.js'
 export {
   checkKnownLevel,
   FIRST_LEVEL,

@@ -63,10 +63,11 @@ export class ApiRemote implements SyncRemote {
   async check(seen: ClusterPosition | undefined, options: AbortOptions) {
     const request = { path: this.#folder, ...(seen && { seen }) }
     const answer = await this.#client.sync.checkFolder(request, callOf(options))
-    const { position, isInPast, sharedIndex, folder } = answer
+    const { position, isInPast, isForgotten, sharedIndex, folder } = answer
     return {
       position: positionOf(position!),
       isInPast,
+      isForgotten,
       sharedIndex,
       folder: folder && entryOf(folder),
     }

@@ -1,5 +1,5 @@
 /** Keeps one local folder and one folder of the cluster equal: looks at both, plans, acts, and saves what it has seen. */
-import { type AbortOptions, type Clock, forEachConcurrently } from '../../base/index.js'
+import { type AbortOptions, type Clock, DAY_MS, forEachConcurrently } from '../../base/index.js'
 import { readableName } from '../../content/index.js'
 import {
   changed,
@@ -43,6 +43,8 @@ import { BusyItems, FailedItems, MissingItems } from './waiting.js'
 
 /** A local item counts as removed only after this time, because the other half of a move may come late. */
 const REMOVAL_WAIT_MS = 2_000
+/** The position is saved this often also without changes, because the cluster forgets old ones. */
+const POSITION_SAVED_MS = 7 * DAY_MS
 const FOLDER_SYNCS_AT_ONCE = 8
 const EXAMPLES = 5
 
@@ -364,7 +366,7 @@ export class SyncEngine {
 
   async #checkRemote(pass: Pass, id = pass.state.tree.root.id): Promise<RemoteEntry | Halt> {
     const { state, options } = pass
-    const { remote } = this.#components
+    const { remote, clock } = this.#components
     const { facts } = state
     let answer = await remote.check(facts.seen, options)
     if (!answer.folder && this.#mayCreateFolder(id) && !options.isDryRun) {
@@ -373,11 +375,14 @@ export class SyncEngine {
     }
     const { position, isInPast, folder } = answer
     pass.sharedIndex = answer.sharedIndex
+    if (answer.isForgotten) return { cause: 'long-away' }
     if (!isInPast)
       return { cause: position.clusterId === facts.seen?.clusterId ? 'set-back' : 'other-cluster' }
     if (folder?.kind !== 'folder' || (id >= 0 && folder.id !== id))
       return { cause: 'folder-missing' }
     facts.seen = position
+    if (Math.abs(clock.now() - (facts.savedAtMs ?? 0)) > POSITION_SAVED_MS)
+      state.tree.unsaved.add(state.tree.root)
     return folder
   }
 
@@ -662,6 +667,7 @@ export class SyncEngine {
       })
     })
     const revision = await this.#revision.advance(state.facts.revision)
+    state.facts.savedAtMs = this.#components.clock.now()
     await state.save(store, this.#components.newId(), revision)
     touched.clear()
   }

@@ -143,6 +143,8 @@ export interface SyncRemote {
   ): Promise<{
     position: ClusterPosition
     isInPast: boolean
+    /** True if `seen` is too old to tell. */
+    isForgotten?: boolean
     sharedIndex: number
     folder: RemoteEntry | undefined
   }>

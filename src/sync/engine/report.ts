@@ -8,8 +8,9 @@ export type Halt =
        * - `marker-missing`: the local folder is gone, or is another one
        * - `folder-missing`: the same in the cluster
        * - `set-back`: the cluster has lost changes that this pair has seen
+       * - `long-away`: the cluster can't tell whether it has, because the pair was not synced for over 400 days
        */
-      cause: 'marker-missing' | 'folder-missing' | 'other-cluster' | 'set-back'
+      cause: 'marker-missing' | 'folder-missing' | 'other-cluster' | 'set-back' | 'long-away'
     }
   | {
       /** The local folder, or the database of the pair, comes from a backup. */

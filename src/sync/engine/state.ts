@@ -28,6 +28,8 @@ export interface PairFacts {
   fetchedBack?: { key: number; atMs: number }
   /** The latest position that the tree may depend on. */
   seen?: ClusterPosition
+  /** When a pass last saved the state, by the clock of this computer. */
+  savedAtMs?: number
   /** How many files the answer with this id has let through so far. */
   applied?: { id: string; files: number }
   recentLosses: RecentLoss[]

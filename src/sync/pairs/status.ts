@@ -105,6 +105,8 @@ export function haltMessage(halt: Halt): string {
       return 'this is another drive than the one that was synced'
     case 'set-back':
       return 'the drive was set back to an earlier state'
+    case 'long-away':
+      return 'the last sync was over a year ago, and the drive cannot tell whether it was restored from a backup since then'
     case 'restored':
       return halt.part === 'folder'
         ? 'the local folder was restored from a backup, and the drive may have newer files'
