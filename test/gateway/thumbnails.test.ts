@@ -141,12 +141,18 @@ test('a purge removes all records of a picture, also one that is finished after 
   expect([...kept.keys()]).toEqual(['other', 'other/preview', 'other/taken'])
 })
 
-test('previews are evicted without touching the thumbnails', async () => {
-  const { table, kept } = memoryTable()
-  const cache = new PictureCache({ table, hasRoom: async () => true })
-  for (let cid = 0; cid < 501; cid++) {
-    await cache.put('thumbnail', `${cid}`, hex('01'))
-    await cache.put('preview', `${cid}`, hex('01'))
+test('the oldest previews give way by their bytes, also after a restart, and nothing else is read or removed', async () => {
+  const { table, kept, queues, listed } = memoryTable()
+  const bytesMax = { thumbnail: 1e6, preview: 35_000, taken: 0 }
+  const open = () => new PictureCache({ table, hasRoom: async () => true, bytesMax })
+  const previews = () => [...kept.keys()].filter((key) => key.endsWith('/preview'))
+  for (const cids of ['abcde', 'fghij']) {
+    const cache = open()
+    for (const cid of cids) await cache.put('thumbnail', cid, hex('01'))
+    await Promise.all([...cids].map((cid) => cache.put('preview', cid, new Uint8Array(10_000))))
   }
-  expect(kept.size).toBe(501 + 400)
+  expect(previews()).toEqual(['h/preview', 'i/preview', 'j/preview'])
+  await open().put('preview', 'large', new Uint8Array(20_000))
+  expect(previews()).toEqual(['j/preview', 'large/preview'])
+  expect([kept.size, queues.size, listed.rows]).toEqual([10 + 2, 10 + 2 + 2, 9])
 })

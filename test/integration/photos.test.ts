@@ -183,6 +183,6 @@ test('purge removes the thumbnail, the preview and the capture time from the dat
   await node.stop()
   const meta = new Level(join(node.dataDir, 'meta'))
   onTestFinished(() => meta.close())
-  const keys = await meta.sublevel('thumbnails').keys().all()
+  const keys = await meta.sublevel('thumbnails').keys({ lt: '~' }).all()
   expect(keys.map((key) => key.startsWith(cid))).toEqual([false, false, false])
 })

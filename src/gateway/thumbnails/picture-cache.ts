@@ -1,24 +1,27 @@
 /** Everything that a node derives from pictures and videos, by their CID. The node can make all of it again. */
 
 import { LRUCache } from 'lru-cache'
-import { HOUR_MS, type Table } from '../../base/index.js'
+import { HOUR_MS, SerialQueue, type Table, type TableOp } from '../../base/index.js'
 
-export type ThumbnailTable = Pick<Table, 'get' | 'put' | 'del' | 'iterator'>
+export type ThumbnailTable = Pick<Table, 'get' | 'del' | 'batch' | 'iterator'>
 
-/** About 400 MB, 200 MB and 20 MB. Beyond this, the last ones by CID are removed; CIDs are random. */
-const KEPT_MAX = { thumbnail: 20_000, preview: 400, taken: 200_000 }
-/** The records of a kind are counted each time when this share of the maximum was added. */
-const CHECK_SHARE = 1 / 20
+/** About 20,000 thumbnails, 400 previews and 200,000 times. Beyond this, those that were made first are removed. */
+const BYTES_MAX = { thumbnail: 400_000_000, preview: 200_000_000, taken: 40_000_000 }
+/** What a record takes beside its value: its key, and its place in the queue. */
+const RECORD_BYTES = 180
 const FAILURES_MAX = 10_000
 
-type Kind = keyof typeof KEPT_MAX
+type Kind = keyof typeof BYTES_MAX
 
 const keyOf = (kind: string, cid: string) => (kind === 'thumbnail' ? cid : `${cid}/${kind}`)
-const kindOf = (key: string) => key.split('/')[1] ?? 'thumbnail'
+/** Each kind has a queue. The place of a record in it is the sum of the bytes of all records that were made before. */
+const placeKey = (kind: Kind, place: number) => `~${kind}/${place.toString(16).padStart(14, '0')}`
+/** Has the place of the next record. */
+const endKey = (kind: Kind) => `~${kind}`
 
 /** Removes the thumbnail, the preview and the capture time of a content. `cid` is in text form. */
 export async function forgetPicture(table: ThumbnailTable, cid: string): Promise<void> {
-  for (const kind of Object.keys(KEPT_MAX)) await table.del(keyOf(kind, cid))
+  for (const kind of Object.keys(BYTES_MAX)) await table.del(keyOf(kind, cid))
 }
 
 export interface PictureCacheInit {
@@ -26,11 +29,15 @@ export interface PictureCacheInit {
   /** Whether the disk of the table has room. If not, nothing is added. */
   hasRoom(): Promise<boolean>
   isPurged?: ((cid: string) => Promise<boolean>) | undefined
+  /** By kind. @default 400 MB of thumbnails, 200 MB of previews and 40 MB of times */
+  bytesMax?: Record<Kind, number>
 }
 
 export class PictureCache {
   readonly #init: PictureCacheInit
-  readonly #added = { thumbnail: 0, preview: 0, taken: 0 }
+  readonly #adding = new SerialQueue()
+  /** No record has a lower place. Saves skipping the deleted keys again. */
+  readonly #firsts = { thumbnail: 0, preview: 0, taken: 0 }
   readonly #failures = new LRUCache<string, Uint8Array>({
     maxSize: FAILURES_MAX,
     sizeCalculation: () => 1,
@@ -52,18 +59,29 @@ export class PictureCache {
 
   async put(kind: Kind, cid: string, value: Uint8Array): Promise<void> {
     if (!(await this.#init.hasRoom())) return
-    await this.#init.table.put(keyOf(kind, cid), value)
+    await this.#adding.run(() => this.#add(kind, cid, value))
     // A purge that came while the record was being made has not seen it.
     if (await this.#init.isPurged?.(cid)) await forgetPicture(this.#init.table, cid)
-    // The first record causes a count too, because the number of older ones is unknown.
-    if (this.#added[kind]++ % (KEPT_MAX[kind] * CHECK_SHARE) === 0) await this.#evict(kind)
   }
 
-  async #evict(kind: Kind): Promise<void> {
-    const { table } = this.#init
-    let count = 0
-    for await (const [key] of table.iterator({ values: false })) {
-      if (kindOf(key) === kind && ++count > KEPT_MAX[kind]) await table.del(key)
+  /** Adds the record and removes those that it displaces, all or none. */
+  async #add(kind: Kind, cid: string, value: Uint8Array): Promise<void> {
+    const { table, bytesMax = BYTES_MAX } = this.#init
+    const place = Number(Buffer.from((await table.get(endKey(kind))) ?? []).toString())
+    const end = place + value.length + RECORD_BYTES
+    const first = Math.max(0, end - bytesMax[kind])
+    const operations: TableOp[] = []
+    const displaced = { gte: placeKey(kind, this.#firsts[kind]), lt: placeKey(kind, first) }
+    for await (const [key, oldCid] of table.iterator(displaced)) {
+      const oldKey = keyOf(kind, Buffer.from(oldCid).toString())
+      operations.push({ type: 'del', key }, { type: 'del', key: oldKey })
     }
+    await table.batch([
+      ...operations,
+      { type: 'put', key: keyOf(kind, cid), value },
+      { type: 'put', key: placeKey(kind, place), value: Buffer.from(cid) },
+      { type: 'put', key: endKey(kind), value: Buffer.from(String(end)) },
+    ])
+    this.#firsts[kind] = Math.min(first, place)
   }
 }
