@@ -9,6 +9,10 @@ x-node: &node
   restart: unless-stopped
   # Longer than a node needs to finish its work.
   stop_grace_period: 2m
+  # By default, Docker keeps a log of any size.
+  logging:
+    driver: json-file
+    options: { max-size: 10m, max-file: '2' }
 
 x-s3: &s3
   DPS_S3_LISTEN: 0.0.0.0:9000

@@ -1,8 +1,10 @@
 /** The executable: argv → exit code. Loaded by `bin/dps-node.cjs`. */
 import { processIo } from './output/io.js'
+import { rotateLog } from './output/log-rotation.js'
 import { fromFstab } from './program/fstab.js'
 import { run } from './run.js'
 
+rotateLog(process.env)
 const io = processIo()
 // Sockets that are still open must not delay the end of the process.
 void run(fromFstab(process.argv.slice(2)), io).then((code) => process.exit(code))

@@ -5,7 +5,7 @@
  * It never reads or polls the descriptor, and mounts it before any other process gets it.
  */
 import { spawn } from 'node:child_process'
-import { openSync, readFileSync } from 'node:fs'
+import { constants, openSync, readFileSync } from 'node:fs'
 import { DpsError } from '../base/index.js'
 
 export interface KeeperInit {
@@ -20,6 +20,8 @@ export interface KeeperInit {
   server: readonly string[]
   /** Receives what the keeper and the server print. */
   logPath: string
+  /** Further variables for the server. */
+  env?: Record<string, string>
 }
 
 /** The descriptor to which the server writes once it answers requests. */
@@ -90,10 +92,13 @@ exec('/bin/sh', '-c', $keeper, 'dps-mount', $dir, @server);
  * @throws INTERNAL if mounting fails or the server doesn't start. The message has their output
  */
 export async function startKeeper(init: KeeperInit): Promise<number> {
-  const log = openSync(init.logPath, 'w', 0o600)
+  const { O_WRONLY, O_CREAT, O_TRUNC, O_APPEND } = constants
+  // In append mode, because the file may be emptied while it is open.
+  const log = openSync(init.logPath, O_WRONLY | O_CREAT | O_TRUNC | O_APPEND, 0o600)
   const [command, ...args] = process.getuid?.() === 0 ? rootCommand(init) : userCommand(init)
   const child = spawn(command!, args, {
     cwd: '/',
+    env: { ...process.env, ...init.env },
     detached: true,
     stdio: ['ignore', log, log, 'ignore', 'pipe'],
   })

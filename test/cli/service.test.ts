@@ -150,6 +150,7 @@ describe('service on other systems', () => {
       RunAtLoad: 'true',
       KeepAlive: { SuccessfulExit: 'false' },
       StandardErrorPath: join(home, 'Library', 'Logs', 'dps-node.log'),
+      EnvironmentVariables: { DPS_ROTATE_LOG: join(home, 'Library', 'Logs', 'dps-node.log') },
     })
     expect((await cli(['service', 'remove'], { env })).code).toBe(0)
     expect((await calls()).filter((call) => call.includes('bootout'))).toHaveLength(2)

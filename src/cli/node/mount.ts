@@ -1,4 +1,5 @@
 /** `mount` shows the cluster as a folder of this machine. */
+
 import { randomUUID } from 'node:crypto'
 import {
   closeSync,
@@ -18,6 +19,7 @@ import { checkDataFormat, isAlive, readApiFile } from '../api/node-process.js'
 import { entryAt, readStateOf } from '../api/paths.js'
 import { tilde, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
+import { LOG_FILE_VARIABLE } from '../output/log-rotation.js'
 
 const WAIT_MS = 120_000
 const WAIT_STEP_MS = 250
@@ -58,6 +60,7 @@ export const mount: CliCommand = async (context, [given], options) => {
     isReadOnly,
     allowOther: options.allowOther === true,
     logPath,
+    env: { [LOG_FILE_VARIABLE]: logPath },
     server: [
       process.execPath,
       realpathSync(process.argv[1]!),

@@ -1,9 +1,11 @@
 /** The service on macOS: an agent of launchd, which runs while its user is logged in. See `man launchd.plist`. */
+
 import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { homedir, userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { delay, posixWord, withDeadline } from '../../base/index.js'
+import { LOG_FILE_VARIABLE } from '../output/log-rotation.js'
 import {
   type ManagerInit,
   ManagerProgram,
@@ -93,6 +95,7 @@ function plistText(command: readonly string[], logPath: string): string {
   <key>ThrottleInterval</key><integer>30</integer>
   <key>ExitTimeOut</key><integer>${STOP_S}</integer>
   <key>SoftResourceLimits</key><dict><key>NumberOfFiles</key><integer>10240</integer></dict>
+  <key>EnvironmentVariables</key><dict><key>${LOG_FILE_VARIABLE}</key>${string(logPath)}</dict>
   <key>StandardOutPath</key>${string(logPath)}
   <key>StandardErrorPath</key>${string(logPath)}
 </dict>

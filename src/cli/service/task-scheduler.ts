@@ -1,7 +1,9 @@
 /** The service on Windows: a task of the Task Scheduler, which starts when its user logs in. */
+
 import { homedir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { windowsWord } from '../../base/index.js'
+import { LOG_FILE_VARIABLE } from '../output/log-rotation.js'
 import {
   type ManagerInit,
   ManagerProgram,
@@ -87,9 +89,9 @@ const { spawn } = require('node:child_process')
 const fs = require('node:fs')
 const path = ${JSON.stringify(logPath)}
 function run() {
-  const isLong = fs.existsSync(path) && fs.statSync(path).size > 10e6
-  const log = fs.openSync(path, isLong ? 'w' : 'a')
-  const options = { stdio: ['ignore', log, log], windowsHide: true }
+  const log = fs.openSync(path, 'a')
+  const env = { ...process.env, ${LOG_FILE_VARIABLE}: path }
+  const options = { env, stdio: ['ignore', log, log], windowsHide: true }
   spawn(${JSON.stringify(program)}, ${JSON.stringify(args)}, options).on('exit', (code) => {
     if (code !== 0 && code !== 2) setTimeout(run, 5000)
   })

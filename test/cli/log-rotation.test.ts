@@ -1,0 +1,28 @@
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { MINUTE_MS } from '../../src/base/index.js'
+import { rotateLog } from '../../src/cli/output/log-rotation.js'
+import { tempDir } from '../support/temp.js'
+
+test('a log of 10 MB moves to a second file, at the start and later, while its writer goes on', () => {
+  vi.useFakeTimers()
+  const path = join(tempDir(), 'log')
+  const writer = fs.openSync(path, 'a')
+  onTestFinished(() => {
+    vi.useRealTimers()
+    fs.closeSync(writer)
+  })
+  const sizes = () => [path, `${path}.1`].map((each) => fs.statSync(each).size)
+  const sizesAfter = (bytes: number) => {
+    fs.writeSync(writer, Buffer.alloc(bytes))
+    vi.advanceTimersByTime(MINUTE_MS)
+    return sizes()
+  }
+  fs.writeSync(writer, Buffer.alloc(11e6))
+  const env = { DPS_ROTATE_LOG: path }
+  rotateLog(env)
+  expect([env, sizes()]).toEqual([{}, [0, 11e6]])
+  expect(sizesAfter(9e6)).toEqual([9e6, 11e6])
+  expect(sizesAfter(1e6)).toEqual([0, 10e6])
+})
