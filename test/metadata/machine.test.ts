@@ -433,3 +433,8 @@ test('machine: a malformed entry is refused, and later ones are applied', async 
   expect(results.map((result) => decodeOutcome(result!).status)).toEqual(['refused', 'done'])
   await machine.close()
 })
+
+test('an entry keeps no more memory than its bytes, because the log holds it for long', () => {
+  const { data } = entryOf(1, open) as Entry & { kind: 'command' }
+  expect(data.buffer.byteLength).toBe(data.byteLength)
+})

@@ -72,7 +72,9 @@ export function encodeState<T>(message: Message<T>, value: NoInfer<T>): Uint8Arr
   try {
     const into = new StateWriter()
     message.write(value, into)
-    return into.finish()
+    const bytes = into.finish()
+    // A small result is a part of Node's pool. In the log or a cache, it would keep all 8 KiB of that in memory.
+    return bytes.byteLength < bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
   } catch (cause) {
     throw new DpsError('INVALID_ARGUMENT', `${message.name}: it cannot be encoded`, { cause })
   }
