@@ -1,0 +1,29 @@
+/** `npm run years`: bundles `run.ts`, and runs it. */
+import { spawnSync } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { build } from 'esbuild'
+
+const at = (path) => fileURLToPath(new URL(path, import.meta.url))
+const outfile = at('../../dist/bench/years.mjs')
+await build({
+  entryPoints: [at('run.ts')],
+  outfile,
+  bundle: true,
+  platform: 'node',
+  format: 'esm',
+  target: 'node20.19',
+  packages: 'external',
+  logLevel: 'warning',
+})
+// Three nodes share the heap.
+const flags = [
+  '--heap-growing-percent=100',
+  '--max-semi-space-size=48',
+  '--single-threaded-gc',
+  ...process.execArgv,
+]
+const { status } = spawnSync(process.execPath, [...flags, outfile, ...process.argv.slice(2)], {
+  stdio: 'inherit',
+  env: { UV_THREADPOOL_SIZE: '16', ...process.env },
+})
+process.exit(status ?? 1)
