@@ -24,6 +24,7 @@ const flags = [
 ]
 const { status } = spawnSync(process.execPath, [...flags, outfile, ...process.argv.slice(2)], {
   stdio: 'inherit',
-  env: { UV_THREADPOOL_SIZE: '16', ...process.env },
+  // As in a service.
+  env: { UV_THREADPOOL_SIZE: '16', MALLOC_ARENA_MAX: '2', ...process.env },
 })
 process.exit(status ?? 1)
