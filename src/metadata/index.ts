@@ -103,6 +103,7 @@ export {
   sliceSourcesOf,
   storedAs,
   storedPolicies,
+  tierGroups,
   unconfirmedExtents,
   unknownPolicy,
   unreadableExtents,

@@ -102,4 +102,5 @@ export {
 } from './policies.js'
 export { isPurgeKey, PURGES, purgeKey, purgeOf, purges } from './purges.js'
 export * from './reads.js'
+export { tierGroups } from './tiers.js'
 export type * from './types.js'

@@ -100,6 +100,8 @@ export const PREFIX = {
   retiredObjects: 'W/',
   /** The number and size of the cold contents of each vault. */
   coldTotals: 'C/',
+  /** The contents that are cold or wait for it, by their policies and the time of their last use. */
+  tiers: 'R/',
 } as const
 
 /** A key as text with one character for each byte (Latin-1). Texts compare and sort exactly as the bytes do. */

@@ -152,7 +152,7 @@ const coolContents = contentCommand({
       const content = draft.content(fileId)
       const rule = content && coldRuleOf(draft.view, content)
       if (content === undefined || content.vault !== undefined || rule?.vault !== name) continue
-      const isUnused = (content.usedAtMs ?? confirmedMs) + rule.afterMs <= confirmedMs
+      const isUnused = (content.usedAtMs || confirmedMs) + rule.afterMs <= confirmedMs
       if (isUnused || copiesCount(draft.view, fileId) === 0) cool(draft, fileId, name)
     }
     return { looked }

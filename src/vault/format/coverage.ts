@@ -86,6 +86,7 @@ export const COVERAGE: Record<Exclude<keyof typeof PREFIX, 'meta'> | `m/${string
   usage: ['derived'],
   retiredObjects: ['derived'],
   coldTotals: ['derived'],
+  tiers: ['derived'],
   'm/access': ['derived'],
   'm/cluster': ['derived'],
   'm/epoch': ['derived'],

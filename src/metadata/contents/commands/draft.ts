@@ -12,7 +12,7 @@ import type {
 import type { ApplyContext, Draft, KeyText, RecordDraft } from '../../machine/index.js'
 import { noteChange } from '../changes.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
-import { COLD_TOTALS, coldTotalsKey, countCold } from '../cold.js'
+import { COLD_TOTALS, coldRuleOf, coldTotalsKey, countCold } from '../cold.js'
 import {
   areSamePolicies,
   isPinPolicy,
@@ -41,6 +41,7 @@ import {
   policiesOf,
   SLICE_POLICY,
 } from '../policies.js'
+import { tierKey } from '../tiers.js'
 import type { ExtentNumber, FileId } from '../types.js'
 
 export class LedgerDraft {
@@ -71,7 +72,7 @@ export class LedgerDraft {
     const before = slot.now
     this.#countCold(before, -1)
     this.#countCold(record, 1)
-    this.records.set(slot, record)
+    this.records.set(slot, this.#tiered(fileId, before, record))
     if (before === undefined || record === undefined || record.extent !== undefined) return
     if (!areSamePolicies(before.policies, record.policies)) this.#noteUntidy(fileId)
   }
@@ -80,6 +81,16 @@ export class LedgerDraft {
     if (content?.vault === undefined) return
     const slot = this.records.slot(coldTotalsKey(content.vault), COLD_TOTALS)
     this.records.set(slot, countCold(slot.now, content, by))
+  }
+
+  /** Keeps the index of tiers. A content that has just got a cold rule gets the time 0, until a writer dates it. */
+  #tiered(fileId: FileId, before: ContentRecord | undefined, record: ContentRecord | undefined) {
+    const isUnlisted = record && record.vault === undefined && record.usedAtMs === undefined
+    const after = isUnlisted && coldRuleOf(this.view, record) ? { ...record, usedAtMs: 0 } : record
+    const [former, key] = [tierKey(fileId, before), tierKey(fileId, after)]
+    if (former !== key && former !== undefined) this.records.flag(former, false)
+    if (former !== key && key !== undefined) this.records.flag(key, true)
+    return after
   }
 
   segments(fileId: FileId): readonly Segment[] | undefined {
