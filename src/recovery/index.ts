@@ -5,6 +5,8 @@
  * Non-goals: repairs in a running cluster (healing).
  */
 export { HistoryArchive } from './archive.js'
+export type { FilePiece, ReadPlan } from './read-plan.js'
 export { Salvage } from './salvage.js'
-export type { MissingParts, SavedEntry, SavedFiles } from './saved-files.js'
+export type { MissingParts } from './saved-blocks.js'
+export type { SavedEntry, SavedFiles } from './saved-files.js'
 export { snapshotFiles } from './snapshot-files.js'

@@ -21,8 +21,10 @@ import {
   OpenExtents,
 } from '../read/index.js'
 import { DataDir, diskIdOf, openSavedDisk, otherDisks } from '../store/index.js'
+import { Scratch } from '../vault/index.js'
+import type { SavedBlocks } from './saved-blocks.js'
 import { SavedChunks } from './saved-chunks.js'
-import { type SavedBlocks, SavedFiles } from './saved-files.js'
+import { SavedFiles } from './saved-files.js'
 
 export interface SalvageInit {
   /** Data directories, or single disks of nodes. */
@@ -56,7 +58,7 @@ export class Salvage {
   readonly #given: ReadonlySet<string>
   readonly #closers: Opened['closers']
 
-  private constructor(view: View, source: string, opened: Opened) {
+  private constructor(view: View, source: string, opened: Opened, scratch: Scratch) {
     this.#view = view
     this.source = source
     this.problems = opened.problems
@@ -65,6 +67,7 @@ export class Salvage {
     this.#given = new Set(opened.metadata.map(({ peerId }) => peerId))
     this.#closers = opened.closers
     this.files = new SavedFiles(view, {
+      scratch,
       open: (cid) => this.#open(cid),
       explain: (fileId) => {
         const vault = coldVaultOf(view, fileId)
@@ -100,7 +103,9 @@ export class Salvage {
         })
         if (view === undefined) continue
         opened.closers.push(() => view.close())
-        return new Salvage(view, each.directory, opened)
+        const plans = await Scratch.open(join(scratch, 'plans'))
+        opened.closers.push(() => plans.close())
+        return new Salvage(view, each.directory, opened, plans)
       }
       const why = problems.length > 0 ? `: ${problems.join('; ')}` : ''
       throw new DpsError(

@@ -20,13 +20,19 @@ export async function snapshotFiles(
   /** The words of the store, by the CID of the file. One archived pack must not stop a restore. */
   const refusals = new Map<string, string>()
   const load = (root: CID, cid: CID) =>
-    vault.read(digestOf(cid), options).catch((cause) => {
+    vault.read(digestOf(cid), { ...options, keeps: true }).catch((cause) => {
       const { reason, message } = toDpsError(cause)
       if (reason !== 'READ_REFUSED') throw cause
       refusals.set(formatCid(root), message)
       throw new DpsError('NOT_FOUND', message, { cause })
     })
+  const { repository } = vault
   return new SavedFiles(view, {
+    scratch: repository.index.scratch,
+    order: {
+      placeOf: (digest) => repository.placeOf(digest),
+      read: (sorted) => repository.readSorted(sorted, options),
+    },
     open: (root) => ({ load: (cid) => load(root, cid) }),
     explain: (fileId) => {
       const cid = cidOfBytes(fileId)
@@ -34,7 +40,7 @@ export async function snapshotFiles(
         return { reason: 'the cluster could not read it when the snapshot was made' }
       const reason = refusals.get(formatCid(cid))
       if (reason !== undefined) return { reason }
-      const isListed = vault.repository.copiesOf(digestOf(cid)).length > 0
+      const isListed = repository.copiesOf(digestOf(cid)).length > 0
       return {
         reason: isListed ? 'a pack is missing or damaged' : 'it was purged, or packs are missing',
       }

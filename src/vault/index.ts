@@ -1,7 +1,7 @@
 /**
  * Keeps an encrypted copy of the cluster in a place that is not trusted: an S3 store, or a folder.
  *
- * Goals: the place learns no names, CIDs or lengths of chunks. The 24 words and the login of the store restore the files;
+ * Goals: the place learns no names, CIDs or exact lengths of chunks. The 24 words and the login of the store restore the files;
  * `format/coverage.ts` lists what they don't. A crash at any moment loses no snapshot.
  * A vault that is away or lies never costs a local copy, and never delays a write.
  * Non-goals: hiding anything from members; several clusters that write to one vault.
@@ -19,6 +19,7 @@ export { Repositories } from './member/repositories.js'
 export { type VaultChanges, VaultSetup } from './member/setup.js'
 export { vaultAlerts, vaultMetrics, watchedVault } from './member/status.js'
 export { Vaults } from './member/vaults.js'
+export { Scratch, type ScratchTable, sortable } from './repository/scratch.js'
 export { type SnapshotChoice, UnlockedVault } from './repository/unlocked-vault.js'
 export type { VaultLogin } from './stores/store.js'
 export type { VaultTask } from './tasks/report.js'

@@ -91,6 +91,8 @@ export interface WriteInit {
   caller: Caller | undefined
   /** Its commits belong to this change, which has other commands too. Their results then name the ids of the entries. */
   change?: SharedChange | undefined
+  /** Is asked for each block before this disk and the members. Returns verified bytes, or undefined. */
+  loadFirst?(...block: Parameters<LoadManifest>): Promise<Uint8Array | undefined>
   signal: AbortSignal
 }
 
@@ -206,13 +208,14 @@ export class Write {
   readonly #transaction: WriteTransaction
   readonly #copies: Copies
   readonly #commits: Commits
+  readonly #loadFirst: WriteInit['loadFirst']
   /** True if this node may have segments or slices of this write. It learns from the state that it must keep them. */
   #placesLater = false
   #hasFailed = false
 
   constructor(
     components: WriteComponents,
-    { wanted, caller, change, signal }: WriteInit,
+    { wanted, caller, change, loadFirst, signal }: WriteInit,
     transaction: WriteTransaction,
   ) {
     const { name, lease } = transaction
@@ -221,6 +224,7 @@ export class Write {
     this.#components = components
     this.#signal = signal
     this.#transaction = transaction
+    this.#loadFirst = loadFirst
     this.#copies = new Copies(components, { name: leaseNameOf(name), lease, wanted, signal })
     this.#commits = new Commits(components, {
       transaction: name,
@@ -369,7 +373,9 @@ export class Write {
 
   /** Like {@link Writes.loader}. */
   loader(root: CID): LoadManifest {
-    return blockLoader(this.#components, root, { signal: this.#signal })
+    const load = blockLoader(this.#components, root, { signal: this.#signal })
+    const first = this.#loadFirst
+    return first ? async (cid, where) => (await first(cid, where)) ?? load(cid, where) : load
   }
 
   /**

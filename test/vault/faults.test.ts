@@ -8,6 +8,7 @@ import { UnlockedVault } from '../../src/vault/index.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer, startPeers } from '../support/nodes.js'
 import { S3Client, valuesOf } from '../support/s3-client.js'
+import { savedBytes } from '../support/saved-bytes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { driveTree } from '../support/trees.js'
 import { bucketAt, flipByte, Home } from './home.js'
@@ -267,5 +268,5 @@ test('a restore follows blobs that a prune moves meanwhile', async () => {
   const files = await snapshotFiles(vault, vault.choose({}), {})
   await home.keepOnlyNewest()
   await home.ok('vault prune')
-  expect(await files.bytesOf(files.stat('/files/small').fileId!)).toEqual(Buffer.from('stays'))
+  expect(await savedBytes(files, ['/files/small'])).toEqual([Buffer.from('stays')])
 })

@@ -1,7 +1,8 @@
 /** The pure rules: fencing, cooling, the schedule, expiry and alerts. */
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { DAY_MS, HOUR_MS } from '../../src/base/index.js'
 import {
+  type Command,
   coldTotalsOf,
   emptyVaultState,
   holdersOf,
@@ -13,6 +14,7 @@ import { DEFAULT_RETENTION } from '../../src/metadata/seals/index.js'
 import { dueAtMs } from '../../src/vault/member/schedule.js'
 import { vaultAlerts } from '../../src/vault/member/status.js'
 import { expiredSnapshots } from '../../src/vault/tasks/prune-plan.js'
+import { findTieringWork } from '../../src/vault/tasks/tiering.js'
 import { fileId, NamespaceState, putText } from '../metadata/namespace-support.js'
 
 const NOW_MS = Date.UTC(2027, 5, 1, 12, 30)
@@ -86,6 +88,36 @@ test('a content that was read meanwhile keeps its holders, and a cold one that i
   putText(state, '/again', 'unread')
   expect(holdersOf(state, fileId('unread'))).toEqual(['me'])
   state.run({ type: 'removeVault', name: 'v' })
+})
+
+test('the writer reads only the contents that are due, and a policy that changes needs no scan', async () => {
+  const { state, vault } = withVault({ datedPolicies: ['default'] })
+  const plain = { needed: 1, shards: 1, announce: false }
+  const setPolicy = (cold?: { vault: string; afterMs: number }) =>
+    state.run({ type: 'setPolicy', name: 'default', policy: { ...plain, ...(cold && { cold }) } })
+  const member = {
+    metadata: { read: async () => state, execute: async (command: Command) => state.run(command) },
+    clock: { now: () => state.timeMs, monotonicMs: () => 0 },
+  }
+  const work = () => findTieringWork(member as never, vault, {})
+  state.timeMs = NOW_MS
+  setPolicy({ vault: 'v', afterMs: 10 * DAY_MS })
+  for (const text of ['old', 'older']) putText(state, `/${text}`, text)
+  const first = await work()
+  expect(first).toMatchObject({ cool: 0, nextMs: state.timeMs + 12 * DAY_MS })
+  state.timeMs += 13 * DAY_MS
+  for (let at = 0; at < 100; at++) putText(state, `/${at}`, `new ${at}`)
+  await work()
+  state.timeMs++
+  const reads = vi.spyOn(state, 'get')
+  expect(await work()).toMatchObject({ cool: 2, recall: 0 })
+  expect(reads.mock.calls.filter(([key]) => key.startsWith('c/')).length).toBeLessThan(10)
+
+  state.run({ type: 'coolContents', id: vault.id, turn: vault.turn, fileIds: [fileId('old')] })
+  expect(await work()).toMatchObject({ cool: 1, recall: 0 })
+  setPolicy()
+  expect(await work()).toMatchObject({ recall: 1 })
+  expect(state.keys('R/')).toHaveLength(102)
 })
 
 test('a restore is tried after a day, then every 30 days, and at once after a wrong date', () => {

@@ -80,7 +80,7 @@ export class LocalWriter {
    * after the new one is on the disk.
    *
    * @param written its path now, in the same folder. It may be the final one
-   * @param syncsFirst also a new file gets its name only after it is on the disk. That is too slow for many files
+   * @param syncsFirst also a new file gets its name only after it is on the disk. Commit many such files at once
    * @param beforeRename runs in the same turn as the rename, and may throw to prevent it
    */
   async commit(
@@ -106,7 +106,8 @@ export class LocalWriter {
       closeSync(file)
       throw error
     }
-    await this.#inBackground(syncFile(file).finally(() => closeSync(file)))
+    if (syncsFirst && written !== path) closeSync(file)
+    else await this.#inBackground(syncFile(file).finally(() => closeSync(file)))
   }
 
   /**
@@ -194,9 +195,11 @@ export function inTheWay(): DpsError {
   return new DpsError('ALREADY_EXISTS', 'something else with this name is in the way')
 }
 
+const fsyncLater = promisify(fsync)
+
 /** Some file systems can't sync. They answer EINVAL or ENOTSUP. */
 async function syncFile(file: number): Promise<void> {
-  await promisify(fsync)(file).catch((error) => {
+  await fsyncLater(file).catch((error) => {
     if (error.code !== 'EINVAL' && !isUnsupported(error)) throw error
   })
 }

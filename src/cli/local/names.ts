@@ -23,7 +23,7 @@ export class WrittenNames {
   claim(path: string): void {
     const folder = dirname(path)
     const name = basename(path)
-    const key = join(folder, name.normalize('NFD').toUpperCase())
+    const key = join(folder, twinKey(name))
     const twin = this.#names.get(key)
     if (twin === undefined) this.#names.set(key, name)
     else if (isThere(path) && isThere(join(folder, twin))) {
@@ -32,6 +32,11 @@ export class WrittenNames {
       if (!hasBoth) throw new DpsError('ALREADY_EXISTS', NAME_TAKEN)
     }
   }
+}
+
+/** Equal for names or paths that are twins. */
+export function twinKey(name: string): string {
+  return name.normalize('NFD').toUpperCase()
 }
 
 function isThere(path: string): boolean {

@@ -1,19 +1,34 @@
 /** Writes the files of a cluster that doesn't run into a folder, for `salvage` and `vault restore`. */
 
 import { hash } from 'node:crypto'
-import { closeSync, constants, existsSync, openSync, type Stats, writeFileSync } from 'node:fs'
-import { mkdir, open, rm } from 'node:fs/promises'
+import { closeSync, constants, ftruncateSync, openSync, type Stats, writevSync } from 'node:fs'
+import { chmod, type FileHandle, mkdir, open, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { DpsError, readAhead, syncFolder, toDpsError, yieldEvery } from '../../base/index.js'
+import {
+  batches,
+  DpsError,
+  syncFolder,
+  toDpsError,
+  writeSparse,
+  yieldEvery,
+} from '../../base/index.js'
 import { fileNameProblem, localPath, readableName } from '../../content/index.js'
 import { readTarget } from '../../ingest/index.js'
 import { isUploadPath, nameOfS3Bucket, namesOfPath } from '../../metadata/index.js'
-import type { MissingParts, SavedEntry, SavedFiles } from '../../recovery/index.js'
+import type {
+  FilePiece,
+  MissingParts,
+  ReadPlan,
+  SavedEntry,
+  SavedFiles,
+} from '../../recovery/index.js'
+import type { ScratchTable } from '../../vault/index.js'
 import type { CommandContext } from '../api/context.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 import { displayPath } from './get-place.js'
 import {
+  type FileAttributes,
   inTheWay,
   LocalWriter,
   localError,
@@ -21,31 +36,55 @@ import {
   NEW_FOLDER_MODE,
   statOf,
 } from './local-writer.js'
-import { WrittenNames } from './names.js'
+import { twinKey, WrittenNames } from './names.js'
 
 /** An entry, with its path in the cluster and its names below the local folder. */
 interface Item {
   entry: SavedEntry
   path: string
   names: readonly string[]
+  /** Set unless its parent was made. If that can't be done, `otherNames` are used. */
+  orphan?: { otherNames?: readonly string[] } | undefined
+}
+
+/** A file that gets its bytes later. `writtenBytes` is the size that an interrupted attempt has left. */
+interface PlannedFile extends Omit<Item, 'entry'> {
+  entry: Pick<SavedEntry, 'sizeBytes' | 'attributes'>
+  writtenBytes: number
 }
 
 /** The folder for buckets like `s3://photos`, which have no path below the root. */
 const BUCKETS_FOLDER = 's3-buckets'
-/** Files up to this size are loaded ahead and written synchronously, which takes a fraction of the time. */
-const SMALL_BYTES = 256 * 1024
-const FILES_AHEAD = 64
+const TURN_ENTRIES = 64
+/** A file system writes files together if they wait together. */
+const COMMITS_AT_ONCE = 64
+const FOLDERS_AT_ONCE = 1000
+const DEPTH_MAX = 99_999
 const NAME_BYTES_MAX = 255
 const UNFINISHED_FLAGS = constants.O_RDWR | constants.O_CREAT | (constants.O_NOFOLLOW ?? 0)
 
-/** It never replaces a file. It can be repeated: complete files are not written again. */
+/**
+ * It first makes the folders and a plan, and then writes the chunks in the order of their source. A file gets its name
+ * when all of it is on the disk. It never replaces a file, and can be repeated: written chunks are not read again.
+ */
 export class SavedFilesWriter {
   readonly #context: CommandContext
   readonly #source: SavedFiles
   readonly #out: string
-  readonly #links: Item[] = []
+  readonly #links: ScratchTable<Item>
+  /** The deepest first. */
+  readonly #folders: ScratchTable<{
+    names: readonly string[]
+    attributes?: FileAttributes | undefined
+  }>
+  /** By `twinKey`. `round` is that of the plan that writes the file. */
+  readonly #claims: ScratchTable<{ path: string; round?: number }>
+  /** Entries whose names a planned file may take. The file system tells that only when the file is there. */
+  #postponed: ScratchTable<Item>
+  #plan: ReadPlan<PlannedFile>
+  #round = 0
   readonly #local: LocalWriter
-  readonly #turn = yieldEvery(FILES_AHEAD)
+  readonly #turn = yieldEvery(TURN_ENTRIES)
   readonly #incomplete: string[] = []
   readonly #leftOut: string[] = []
   #files = 0
@@ -59,6 +98,11 @@ export class SavedFilesWriter {
     this.#source = source
     this.#out = out
     this.#local = new LocalWriter(out)
+    this.#links = source.table()
+    this.#folders = source.table()
+    this.#claims = source.table()
+    this.#postponed = source.table()
+    this.#plan = source.plan()
   }
 
   /**
@@ -74,93 +118,116 @@ export class SavedFilesWriter {
     await mkdir(localPath(this.#out), { mode: NEW_FOLDER_MODE, recursive: true }).catch((error) => {
       throw localError(this.#out, error)
     })
-    const written = new WrittenNames()
     for (const { path, entry } of tops) {
-      const item = { entry, path, names: localNames(path) }
-      await this.#guarded(item, async () => {
-        if (path === '/') await this.#children(item)
-        else if (await this.#makeParents(item.names)) await this.#entry(item, written)
-        else throw inTheWay()
-      })
+      const item = { entry, path, names: localNames(path), orphan: {} }
+      await this.#guarded(item, () => (path === '/' ? this.#children(item) : this.#entry(item)))
+    }
+    await this.#writePlanned()
+    while (this.#postponed.size > 0) {
+      const items = this.#postponed
+      this.#postponed = this.#source.table()
+      for await (const item of items.values()) await this.#guarded(item, () => this.#entry(item))
+      await this.#writePlanned()
     }
     // Links come last, so that nothing is written through them.
-    for (const link of this.#links) await this.#guarded(link, () => this.#link(link, allowsAnyLink))
-    this.#local.endFolder([])
-    await this.#local.finish().catch((error) => {
-      throw localError(this.#out, error)
-    })
+    for await (const link of this.#links.values())
+      await this.#guarded(link, () => this.#link(link, allowsAnyLink))
+    await this.#endFolder([])
+    for await (const folders of batches(this.#folders.values(), FOLDERS_AT_ONCE)) {
+      for (const { names, attributes } of folders) this.#local.endFolder(names, attributes)
+      await this.#local.finish().catch((error) => {
+        throw localError(this.#out, error)
+      })
+    }
     await syncFolder(dirname(this.#out))
   }
 
-  /** Files before folders: in this order a vault has packed them. */
+  /** Files before folders: in this order a vault has packed their manifests. */
   async #children({ entry: { directoryId, name }, path, names }: Item): Promise<void> {
     const isBucket = nameOfS3Bucket(name) !== undefined
-    const load = async (entry: SavedEntry) => {
+    const folders: Item[] = []
+    for await (const entry of this.#source.entries(directoryId!, {
+      signal: this.#context.signal,
+    })) {
       const isTop = nameOfS3Bucket(entry.name) !== undefined && path === '/'
       const own = isTop ? entry.name : `${path === '/' ? '' : path}/${entry.name}`
-      const item = {
-        entry,
-        path: own,
-        names: isTop || isBucket ? localNames(own) : [...names, entry.name],
+      const item: Item = { entry, path: own, names: [...names, entry.name] }
+      if (isTop || isBucket) {
+        item.names = localNames(own)
+        // A bucket may have the keys `a` and `a/b`.
+        item.orphan = { otherNames: [...names, flatName(entry.name)] }
       }
-      const isWanted =
-        entry.fileId &&
-        entry.sizeBytes <= SMALL_BYTES &&
-        !existsSync(localPath(this.#local.pathOf(item.names)))
-      return {
-        item,
-        hasParents: !isTop && !isBucket,
-        bytes: isWanted ? await this.#source.bytesOf(entry.fileId!) : undefined,
-      }
+      if (entry.kind !== 'directory') await this.#guarded(item, () => this.#entry(item))
+      else if (!isUploadPath(own)) folders.push(item)
+      if (this.#plan.isFull) await this.#writePlanned()
     }
-    const written = new WrittenNames()
-    const later: (() => Promise<void>)[] = []
-    const entries = this.#source.entries(directoryId!, { signal: this.#context.signal })
-    for await (const { item, hasParents, bytes } of readAhead(entries, load, FILES_AHEAD)) {
-      const write = () =>
-        this.#guarded(item, async () => {
-          if (hasParents || (await this.#makeParents(item.names)))
-            await this.#entry(item, written, bytes)
-          // A bucket may have the keys `a` and `a/b`.
-          else
-            await this.#entry(
-              { ...item, names: [...names, flatName(item.entry.name)] },
-              written,
-              bytes,
-            )
-        })
-      if (item.entry.kind !== 'directory') await write()
-      else if (!isUploadPath(item.path)) later.push(write)
-    }
-    for (const write of later) await write()
+    for (const item of folders) await this.#guarded(item, () => this.#entry(item))
   }
 
-  async #guarded(item: Item, work: () => Promise<void>): Promise<void> {
+  /** @returns false if the entry was left out */
+  async #guarded(item: Omit<Item, 'entry'>, work: () => Promise<void>): Promise<boolean> {
     const { signal } = this.#context
     try {
       await this.#turn()
       signal.throwIfAborted()
       await work()
+      return true
     } catch (error) {
       signal.throwIfAborted()
       if (!concernsOneEntry(error))
         throw error instanceof DpsError ? error : localError(this.#local.pathOf(item.names), error)
       this.#leaveOut(item, toDpsError(error).message)
+      return false
     }
   }
 
-  async #entry(item: Item, written: WrittenNames, bytes?: Uint8Array): Promise<void> {
-    const { entry, names } = item
+  async #entry(item: Item): Promise<void> {
+    const { entry, names, orphan } = item
+    if (orphan !== undefined) {
+      const parents = names.slice(1).map((_, at) => this.#local.pathOf(names.slice(0, at + 1)))
+      if (parents.some((parent) => this.#claims.get(twinKey(parent))?.round === this.#round))
+        return this.#postponed.push(item)
+      const usable = (await this.#makeParents(names)) ? names : orphan.otherNames
+      if (usable === undefined) throw inTheWay()
+      return this.#entry({ ...item, names: usable, orphan: undefined })
+    }
     const problem = fileNameProblem(names.at(-1)!)
     if (problem !== undefined) return this.#leaveOut(item, problem)
-    written.claim(this.#local.pathOf(names))
-    if (entry.kind === 'symlink') this.#links.push(item)
-    else if (entry.kind === 'file') await this.#file(item, written, bytes)
+    const path = this.#local.pathOf(names)
+    const stats = entry.kind === 'file' ? statOf(path) : undefined
+    const isPlanned = entry.kind === 'file' && stats === undefined
+    if (!(await this.#claim(path, isPlanned))) return this.#postponed.push(item)
+    if (entry.kind === 'symlink') await this.#links.push(item)
+    else if (entry.kind === 'file')
+      await (stats ? this.#compare(item, stats) : this.#planFile(item))
     else {
       await this.#local.makeFolder(names, { isPrivate: true })
       await this.#children(item)
-      this.#local.endFolder(names, entry.attributes)
+      await this.#endFolder(names, entry.attributes)
     }
+  }
+
+  /**
+   * @returns false if the entry must wait for the files of the current plan
+   * @throws ALREADY_EXISTS if the file system doesn't tell its name from that of an earlier entry
+   */
+  async #claim(own: string, isPlanned: boolean): Promise<boolean> {
+    const claims = (isPlanned ? [own, unfinishedPath(own)] : [own]).map((path) => ({
+      path,
+      twin: this.#claims.get(twinKey(path)),
+    }))
+    if (claims.some(({ twin }) => twin?.round === this.#round)) return false
+    for (const { path, twin } of claims) {
+      const written = new WrittenNames()
+      if (twin !== undefined) for (const each of [twin.path, path]) written.claim(each)
+    }
+    for (const { path } of claims)
+      await this.#claims.set(twinKey(path), { path, ...(isPlanned && { round: this.#round }) })
+    return true
+  }
+
+  #endFolder(names: readonly string[], attributes?: FileAttributes): Promise<void> | undefined {
+    return this.#folders.push({ names, attributes }, `${DEPTH_MAX - names.length}`)
   }
 
   /** @returns false if a parent has an impossible name, or something else is in its way */
@@ -172,45 +239,63 @@ export class SavedFilesWriter {
         statOf(this.#local.pathOf(parent))?.isDirectory() === false
       )
         return false
-      if (await this.#local.makeFolder(parent, { isPrivate: true })) this.#local.endFolder(parent)
+      if (await this.#local.makeFolder(parent, { isPrivate: true })) await this.#endFolder(parent)
     }
     return true
   }
 
-  async #file(item: Item, written: WrittenNames, bytes: Uint8Array | undefined): Promise<void> {
-    const { sizeBytes, attributes } = item.entry
-    const path = this.#local.pathOf(item.names)
-    const stats = statOf(path)
-    if (stats !== undefined) return this.#compare(item, stats)
-    const unfinished = unfinishedPath(path)
-    written.claim(unfinished)
-    if (bytes === undefined) {
-      const missing = await this.#copy(item.entry, unfinished)
-      if (missing !== undefined) return this.#keepIncomplete(item, missing)
-    } else {
-      const file = openSync(
-        localPath(unfinished),
-        UNFINISHED_FLAGS | constants.O_TRUNC,
-        NEW_FILE_MODE,
-      )
-      try {
-        writeFileSync(file, bytes)
-      } finally {
-        closeSync(file)
-      }
-      this.#showBytes(sizeBytes)
-    }
-    await this.#local.commit(unfinished, item.names, { attributes })
-    this.#files++
-    this.#writtenBytes += sizeBytes
+  async #planFile(item: Item): Promise<void> {
+    const { fileId, sizeBytes, attributes } = item.entry
+    const unfinished = unfinishedPath(this.#local.pathOf(item.names))
+    const stats = statOf(unfinished)
+    // An attempt may have ended after it had set the final mode.
+    if (stats?.isFile()) await chmod(localPath(unfinished), NEW_FILE_MODE).catch(() => {})
+    const written = stats && (await open(localPath(unfinished), UNFINISHED_FLAGS, NEW_FILE_MODE))
+    const file = { ...item, entry: { sizeBytes, attributes }, writtenBytes: stats?.size ?? 0 }
+    const options = { signal: this.#context.signal, written }
+    const adding = this.#plan.add(file, { fileId: fileId!, sizeBytes }, options)
+    this.#showBytes(await adding.finally(() => written?.close()))
   }
 
-  async #copy({ fileId, sizeBytes }: SavedEntry, path: string): Promise<MissingParts | undefined> {
-    const file = await open(localPath(path), UNFINISHED_FLAGS, NEW_FILE_MODE)
-    const options = { signal: this.#context.signal, onBytes: this.#showBytes }
-    return this.#source
-      .copy({ fileId: fileId!, sizeBytes }, file, options)
-      .finally(() => file.close())
+  async #writePlanned(): Promise<void> {
+    const plan = this.#plan
+    this.#plan = this.#source.plan()
+    this.#round++
+    const output = new PieceWriter()
+    const leftOut = new Set<number>()
+    const commits: Promise<unknown>[] = []
+    try {
+      for await (const piece of plan.read(this.#context)) {
+        const { file, number, bytes } = piece
+        if (leftOut.has(number)) continue
+        const unfinished = unfinishedPath(this.#local.pathOf(file.names))
+        if (!(await this.#guarded(file, () => output.write(unfinished, piece)))) leftOut.add(number)
+        else if (bytes !== undefined) this.#showBytes(bytes.length)
+        else if (piece.missing !== undefined) await this.#keepIncomplete(file, piece.missing)
+        else {
+          const commit = this.#guarded(file, () => this.#commit(unfinished, file))
+          // Its error is thrown when it has its turn.
+          commit.catch(() => {})
+          if (commits.push(commit) > COMMITS_AT_ONCE) await commits.shift()
+        }
+      }
+      await Promise.all(commits)
+    } finally {
+      await Promise.allSettled(commits)
+      output.close()
+    }
+  }
+
+  async #commit(
+    unfinished: string,
+    { entry: { attributes, sizeBytes }, names }: PlannedFile,
+  ): Promise<void> {
+    const beforeRename = () => {
+      if (statOf(this.#local.pathOf(names)) !== undefined) throw inTheWay()
+    }
+    await this.#local.commit(unfinished, names, { attributes, syncsFirst: true, beforeRename })
+    this.#files++
+    this.#writtenBytes += sizeBytes
   }
 
   /** By its bytes, because ransomware may keep the size and the time of a file. */
@@ -229,11 +314,14 @@ export class SavedFilesWriter {
   }
 
   async #keepIncomplete(
-    { entry: { sizeBytes }, path, names }: Item,
+    { entry: { sizeBytes }, path, names, writtenBytes }: PlannedFile,
     missing: MissingParts,
   ): Promise<void> {
     const { missingBytes, nodes = [], reason } = missing
-    if (missingBytes === sizeBytes) await rm(localPath(unfinishedPath(this.#local.pathOf(names))))
+    // An earlier attempt may have got bytes from another source.
+    if (missingBytes === sizeBytes && writtenBytes === 0)
+      await rm(localPath(unfinishedPath(this.#local.pathOf(names))))
+    this.#showBytes(missingBytes)
     if (this.#context.json)
       this.#context.value({ event: 'incomplete', path, sizeBytes, ...missing })
     const parts = [
@@ -252,7 +340,7 @@ export class SavedFilesWriter {
     if (reason !== undefined) this.#leaveOut(item, reason)
   }
 
-  #leaveOut({ path }: Item, reason: string): void {
+  #leaveOut({ path }: Pick<Item, 'path'>, reason: string): void {
     if (this.#context.json) this.#context.value({ event: 'leftOut', path, reason })
     this.#leftOut.push(shown(`${readableName(path)}: ${reason}`))
   }
@@ -288,6 +376,38 @@ export class SavedFilesWriter {
       if (leftOut > 0) context.line(`${count(leftOut, 'entry', 'entries')} left out`)
     }
     return incomplete + leftOut > 0 ? EXIT_PARTLY : 0
+  }
+}
+
+/** Writes synchronously, which takes a fraction of the time for small files. Only the last file stays open. */
+class PieceWriter {
+  #open: { path: string; file: number } | undefined
+
+  /** The end of a file sets its size, and closes it. */
+  async write(path: string, piece: FilePiece<PlannedFile>): Promise<void> {
+    if (this.#open?.path !== path) this.close()
+    this.#open ??= { path, file: openSync(localPath(path), UNFINISHED_FLAGS, NEW_FILE_MODE) }
+    const { file } = this.#open
+    if (piece.bytes === undefined) {
+      ftruncateSync(file, piece.file.entry.sizeBytes)
+      return this.close()
+    }
+    const { bytes, offset } = piece
+    if (offset >= piece.file.writtenBytes) {
+      const writev = async (pieces: Uint8Array[], at: number) => ({
+        bytesWritten: writevSync(file, pieces, at),
+      })
+      return writeSparse({ writev } as Pick<FileHandle, 'writev'>, [bytes], offset)
+    }
+    // Wrong bytes of an earlier attempt must be overwritten, also with zeros. A write may stop early.
+    for (let done = 0; done < bytes.length; )
+      done += writevSync(file, [bytes.subarray(done)], offset + done)
+  }
+
+  close(): void {
+    const open = this.#open
+    this.#open = undefined
+    if (open !== undefined) closeSync(open.file)
   }
 }
 

@@ -183,9 +183,7 @@ export class VaultReads {
     const { losses } = repository
     let isAway = false
     try {
-      const bytes = repository.isListed
-        ? await repository.read(digest, options).catch(unlessUnreadable)
-        : undefined
+      const bytes = await repository.read(digest, options).catch(unlessUnreadable)
       if (bytes !== undefined) return bytes
       await raceSignal(this.#listed(repository, vault), options.signal)
       return await repository.read(digest, options)

@@ -3,6 +3,7 @@
 import {
   type AbortOptions,
   childController,
+  DAY_MS,
   DpsError,
   HOUR_MS,
   MINUTE_MS,
@@ -13,11 +14,8 @@ import {
   toDpsError,
 } from '../../base/index.js'
 import {
-  coldTotalsOf,
-  isVaultSound,
   lastHeight,
-  listVaults,
-  storedPolicies,
+  listNodes,
   type VaultRecord,
   type View,
   vaultInTurn,
@@ -37,15 +35,13 @@ import {
   type VaultTask,
   type VaultTaskRequest,
 } from '../tasks/report.js'
-import { cool, planTiering, recall } from '../tasks/tiering.js'
+import { cool, findTieringWork, lostContents, mayHaveLost, recall } from '../tasks/tiering.js'
 import { type TurnComponents, VaultTurn } from '../tasks/turn.js'
 import type { Repositories } from './repositories.js'
 import { dueAtMs, isWriting } from './schedule.js'
 
 export interface VaultWriterComponents extends TurnComponents {
   repositories: Pick<Repositories, 'of'>
-  /** Whether some contents can't be read from their holders. */
-  hasUnreadable(): boolean
   log: Log
 }
 
@@ -54,8 +50,10 @@ const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 15 * MINUTE_MS
 /** For a task that has left files undone. Each attempt reads much, and most such files stay lost. */
 const UNDONE_MS_MAX = 6 * HOUR_MS
-/** The most of its time that a node spends reading the records of all contents. */
+/** The most of its time that a node spends reading the records of contents. */
 const SCAN_SHARE = 0.02
+/** The rest between two searches for lost contents doubles so often. */
+const REPEATS_MAX = 6
 const MESSAGE_CHARS_MAX = 1000
 
 const TASKS: Record<VaultTask, (turn: VaultTurn, request: TaskOptions) => Promise<void>> = {
@@ -65,7 +63,7 @@ const TASKS: Record<VaultTask, (turn: VaultTurn, request: TaskOptions) => Promis
   prune,
   check,
   // An intruder must not end the locks by adding a key.
-  lock: (turn) => turn.look({ onlyReads: true }).then(() => renewLocks(turn)),
+  lock: (turn) => turn.look({ onlyReads: true, isBrief: true }).then(() => renewLocks(turn)),
 }
 
 export class VaultWriter {
@@ -81,7 +79,9 @@ export class VaultWriter {
   #running:
     | { task: VaultTask; vault: VaultRecord; ending: AbortController; turn?: VaultTurn }
     | undefined
-  #scan = { facts: '', nextMs: 0, restUntilMs: 0, cool: 0, recall: 0 }
+  #scan = { appliedIndex: -1, nextMs: 0, restUntilMs: 0, cool: 0, recall: 0 }
+  /** The last search for lost contents. `repeats` counts the searches that have had the same cause and result. */
+  #lost = { cause: '', appliedIndex: -1, count: 0, repeats: 0, restUntilMs: 0 }
   #purges = { height: -1, hash: '' }
   #settings = ''
   #isDoubted = false
@@ -158,9 +158,12 @@ export class VaultWriter {
       const height = lastHeight(view)
       // Each purge is sealed.
       if (height !== this.#purges.height) this.#purges = { height, hash: await purgesOf(view) }
-      if (task === 'recall') await this.#scanContents(view, vault, options)
+      if (task === 'recall') {
+        await this.#scanTiers(view, vault, options)
+        await this.#scanLost(view, options)
+      }
       const nowMs = clock.now()
-      const tiering = { mustCool: this.#scan.cool > 0, mustRecall: this.#scan.recall > 0 }
+      const tiering = { mustCool: this.#workOf('cool') > 0, mustRecall: this.#workOf('recall') > 0 }
       const facts = {
         nowMs,
         height,
@@ -177,28 +180,47 @@ export class VaultWriter {
     return LOOK_MS
   }
 
-  /** Only with a cold tier or unreadable files, and only after changes. */
-  async #scanContents(view: View, vault: VaultRecord, options: AbortOptions): Promise<void> {
-    const { clock, hasUnreadable, reportedLost } = this.#components
+  /** Only after changes, and when a content is due. */
+  async #scanTiers(
+    { appliedIndex }: View,
+    vault: VaultRecord,
+    options: AbortOptions,
+  ): Promise<void> {
+    const { clock } = this.#components
+    const last = this.#scan
     const startMs = clock.monotonicMs()
-    const isHurt = hasUnreadable()
-    const facts = `${view.appliedIndex} ${isHurt} ${reportedLost().length}`
-    if (
-      startMs < this.#scan.restUntilMs ||
-      (facts === this.#scan.facts && clock.now() < this.#scan.nextMs)
-    )
+    if (startMs < last.restUntilMs) return
+    if (appliedIndex === last.appliedIndex && clock.now() < last.nextMs) return
+    const work = await findTieringWork(this.#components, vault, options)
+    const restMs = Math.min(RETRY_MS_MAX, work.scanMs / SCAN_SHARE)
+    this.#scan = { ...work, appliedIndex, restUntilMs: startMs + restMs }
+  }
+
+  /** Only while files can't be read, and more and more rarely while that finds nothing new. */
+  async #scanLost(view: View, options: AbortOptions): Promise<void> {
+    const { clock, reportedLost } = this.#components
+    const last = this.#lost
+    if (!mayHaveLost(this.#components)) {
+      this.#lost = { ...last, cause: '', count: 0 }
       return
-    const policies = [...(await storedPolicies(view, options)).values()]
-    const hasColdTier =
-      listVaults(view).some(
-        ({ name }) =>
-          coldTotalsOf(view, name).files > 0 && (name === vault.name || !isVaultSound(view, name)),
-      ) || policies.some(({ cold }) => cold?.vault === vault.name)
-    const plan =
-      hasColdTier || isHurt ? await planTiering(this.#components, vault, options) : undefined
-    const { cool = [], recall = [], nextMs = Number.POSITIVE_INFINITY, scanMs = 0 } = plan ?? {}
-    const restUntilMs = startMs + Math.min(RETRY_MS_MAX, scanMs / SCAN_SHARE)
-    this.#scan = { facts, nextMs, restUntilMs, cool: cool.length, recall: recall.length }
+    }
+    const { appliedIndex } = view
+    const cause = `${reportedLost().length} ${(await listNodes(view)).map(({ state }) => state)}`
+    const startMs = clock.monotonicMs()
+    if (cause === last.cause && (appliedIndex === last.appliedIndex || startMs < last.restUntilMs))
+      return
+    let count = 0
+    for await (const _ of lostContents(this.#components, view, options)) count++
+    const repeats = cause === last.cause && count === last.count ? last.repeats + 1 : 0
+    const restMs =
+      ((clock.monotonicMs() - startMs) / SCAN_SHARE) * 2 ** Math.min(repeats, REPEATS_MAX)
+    const restUntilMs = startMs + Math.min(DAY_MS, restMs)
+    this.#lost = { cause, appliedIndex, count, repeats, restUntilMs }
+  }
+
+  /** The number of contents that wait for the task. */
+  #workOf(task: 'cool' | 'recall'): number {
+    return this.#scan[task] + (task === 'recall' ? this.#lost.count : 0)
   }
 
   #isPaused(task: VaultTask, view: View): boolean {
@@ -210,7 +232,7 @@ export class VaultWriter {
   /** Changes when a task has other work than that which it has left undone. */
   #causeOf(task: VaultTask, view: View): string {
     const { state } = vaultNamed(view, this.#name)
-    const work = task === 'cool' || task === 'recall' ? this.#scan[task] : lastHeight(view)
+    const work = task === 'cool' || task === 'recall' ? this.#workOf(task) : lastHeight(view)
     return `${work} ${state.damage?.isTreated} ${this.#components.writes.nodes().filter((node) => node.isOnline).length}`
   }
 
@@ -288,8 +310,12 @@ export class VaultWriter {
       // The vault is back, so the other tasks needn't wait.
       this.#pauses.clear()
     }
-    if (task === 'cool' || task === 'recall') this.#scan[task] = report.problemCount
-    if (!vault.settings.isReadOnly && repository.index.verified === undefined)
+    if (task === 'cool') this.#scan.cool = report.problemCount
+    if (task === 'recall') {
+      this.#lost.count = Math.min(this.#lost.count, report.problemCount)
+      this.#scan.recall = report.problemCount - this.#lost.count
+    }
+    if (!vault.settings.isReadOnly && repository.index.note('verified') === undefined)
       this.#isDoubted = true
     // The clock of the store may not agree that the locks are due.
     const isEarly = task === 'lock' && renewalOf(vault) <= this.#components.clock.now()

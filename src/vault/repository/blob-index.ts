@@ -1,22 +1,28 @@
 /**
- * Says in which packs a blob is. It is a cache of the tables of all packs, in LevelDB, because a large vault has
- * millions of blobs. Nothing is synced: whatever is lost is read from the vault again.
+ * Says which packs a vault has, and in which of them a blob is. It is a cache of the listing and of the tables, on the
+ * disk, because 4 TB have 250,000 packs and 16 million blobs. Whatever is lost is read from the vault again.
  *
- * | key | value, after its CRC-32C |
+ * | key | value |
  * |---|---|
  * | `b` digest | for each copy: u32 number of the pack, and the fields of `BlobPosition` as u32 |
- * | `k` name | `IndexedPack` as JSON |
- * | `n` | the number of the next pack, as text |
+ * | `c` | `Counters` as JSON |
+ * | `k` name | the number of the pack, as text |
+ * | `m` number | `IndexedPack` as JSON |
+ * | `n` name | one of the `IndexNotes`, as JSON |
+ * | `o` name | the versions of the pack in the store, as JSON |
  * | `p` digest | a page of a state that is being read |
- * | `v` | see {@link BlobIndex.verified} |
+ * | `s` | see `Scratch` |
+ * | `t` name | nothing. The pack is a tree pack |
  */
-import { mkdir, rm } from 'node:fs/promises'
-import { crc32c, DpsError, SerialQueue, toDpsError, yieldEvery } from '../../base/index.js'
+import { LRUCache } from 'lru-cache'
+import { type DpsError, SerialQueue, yieldEvery } from '../../base/index.js'
 import type { NewPage, PageName, PageSource } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
-import { type LevelDb, levelDb, levelError, openLevel } from '../../leveldb/index.js'
 import type { ObjectEnvelope } from '../format/envelope.js'
 import { type BlobPosition, type BlobTable, type PackKind, positionsIn } from '../format/pack.js'
+import { bytesOfVersions, type StoredVersion } from '../stores/store.js'
+import { CheckedDb, type DbChange, TURN_LOOKUPS } from './checked-db.js'
+import { Scratch } from './scratch.js'
 
 export interface IndexedPack extends ObjectEnvelope {
   /** Never reused, so the rows of a removed pack need not be deleted at once. */
@@ -29,7 +35,25 @@ export interface BlobCopy extends BlobPosition {
   pack: IndexedPack
 }
 
-type Change = [key: Buffer, value: Uint8Array | undefined]
+interface Counters {
+  nextNumber: number
+  /** The packs whose tables are in the index. */
+  packs: number
+  /** All versions of all packs, also of retired and unreadable ones. */
+  storedBytes: number
+}
+
+/** What this node remembers about the vault from one task to the next. */
+export interface IndexNotes {
+  /** The name of a snapshot that this node has compared with the packs. Absent if a pack has vanished since. */
+  verified: string
+  /** Set once all packs at this location are known. `shard` is the folder of packs that was listed last. */
+  listing: { location: string; shard: number }
+  /** The cluster's time of the last prune that has surveyed the vault, and the number of tree packs after it. */
+  surveyed: { atMs: number; treePacks: number }
+  /** The snapshots of this node, the oldest first. `replacedBytes` is a running sum of what each has made unnecessary. */
+  snapshots: { id: string; timeMs: number; replacedBytes: number }[]
+}
 
 const COPY_FIELDS = [
   'row',
@@ -40,137 +64,181 @@ const COPY_FIELDS = [
   'sizeBytes',
 ] as const
 const COPY_BYTES = 4 + 4 * COPY_FIELDS.length
-const SIZES = { writeBufferSize: 4 << 20, maxFileSize: 8 << 20, cacheSize: 4 << 20 }
-/** Looking up this many blobs takes about two milliseconds. */
-export const TURN_LOOKUPS = 256
+const CACHED_RECORDS = 4096
+const NO_COUNTERS: Counters = { nextNumber: 0, packs: 0, storedBytes: 0 }
 
+/** Methods throw the errors of {@link CheckedDb}. */
 export class BlobIndex {
-  readonly packs = new Map<string, IndexedPack>()
-  /** After a failure of the database, it must be opened anew. With DATA_LOSS, closing deletes it. */
-  failure: DpsError | undefined
-  readonly #path: string
-  readonly #db: LevelDb
-  readonly #numbered = new Map<number, IndexedPack>()
+  readonly scratch: Scratch
+  readonly #db: CheckedDb
+  /** The values in JSON that were used last, by their keys. */
+  readonly #records = new LRUCache<string, { value: unknown }>({
+    maxSize: CACHED_RECORDS,
+    sizeCalculation: () => 1,
+  })
   readonly #changes = new SerialQueue()
 
-  private constructor(path: string, db: LevelDb) {
-    this.#path = path
+  private constructor(db: CheckedDb) {
     this.#db = db
+    this.scratch = new Scratch(db)
   }
 
   /** Replaces a damaged index by an empty one. @throws RESOURCE_EXHAUSTED if the disk is full */
   static async open(path: string): Promise<BlobIndex> {
-    try {
-      return await BlobIndex.#open(path)
-    } catch (error) {
-      if (toDpsError(error).code !== 'DATA_LOSS') throw error
-      await rm(path, { recursive: true, force: true })
-      return await BlobIndex.#open(path)
-    }
+    const index = new BlobIndex(await CheckedDb.open(path))
+    await index.dropTemporary()
+    return index
   }
 
-  static async #open(path: string): Promise<BlobIndex> {
-    await mkdir(path, { recursive: true, mode: 0o700 })
-    const index = new BlobIndex(path, await openLevel(() => levelDb(path, SIZES), path))
-    try {
-      for await (const [, value] of index.#db.iterator(rangeOf('k'))) {
-        index.#remember(JSON.parse(checked(value).toString()))
+  /** After a failure of the database, the index must be opened anew. */
+  get failure(): DpsError | undefined {
+    return this.#db.failure
+  }
+
+  get counters(): Readonly<Counters> {
+    return this.#record<Counters>('c') ?? NO_COUNTERS
+  }
+
+  /** Counts the packs again, which corrects the counters after a power cut. */
+  recount(): Promise<void> {
+    return this.#changes.run(async () => {
+      const counters = { ...this.counters, packs: 0, storedBytes: 0 }
+      for await (const _ of this.#db.rows('k')) counters.packs++
+      for await (const [, value] of this.#db.rows('o'))
+        counters.storedBytes += bytesOfVersions(JSON.parse(value.toString()))
+      await this.#write([['c', counters]])
+    })
+  }
+
+  /** Undefined unless its table is in the index. */
+  pack(name: string): IndexedPack | undefined {
+    const number = this.#record<number>(`k${name}`)
+    return number === undefined ? undefined : this.#record(`m${number}`)
+  }
+
+  /** The names that begin with the prefix, of the packs whose tables are in the index. Sorted. */
+  indexedPacks(prefix: string): Promise<string[]> {
+    return this.#names(`k${prefix}`)
+  }
+
+  /** The last names of all indexed packs, the highest first. */
+  lastPacks(limit: number): Promise<string[]> {
+    return this.#names('k', { reverse: true, limit })
+  }
+
+  treePacks(): Promise<string[]> {
+    return this.#names('t')
+  }
+
+  /** Like {@link indexedPacks}, for the packs that the store has. */
+  storedPacks(prefix: string): Promise<string[]> {
+    return this.#names(`o${prefix}`)
+  }
+
+  versionsOf(name: string): readonly StoredVersion[] {
+    return this.#record(`o${name}`) ?? []
+  }
+
+  /** @param changes by the name of the pack. No versions mean that the store lacks it */
+  setVersions(changes: ReadonlyMap<string, readonly StoredVersion[]>): Promise<void> {
+    return this.#changes.run(async () => {
+      if (changes.size === 0) return
+      const counters = { ...this.counters }
+      const records: [string, unknown][] = [['c', counters]]
+      for (const [name, versions] of changes) {
+        counters.storedBytes += bytesOfVersions(versions) - bytesOfVersions(this.versionsOf(name))
+        records.push([`o${name}`, versions.length > 0 ? versions : undefined])
       }
-      return index
-    } catch (error) {
-      await index.close()
-      throw levelError(error, path)
-    }
+      await this.#write(records)
+    })
   }
 
   /** The copy that was indexed last is first. */
   copiesOf(digest: Digest): BlobCopy[] {
-    return this.#decode(this.#get(keyOf('b', digest)))
+    return this.#decode(this.#db.get(keyOf('b', digest)))
   }
 
   /** Adds a pack, or writes its rows again. */
   add(envelope: ObjectEnvelope, table: BlobTable): Promise<void> {
     return this.#changes.run(async () => {
+      const { name } = envelope
       const positions = [...positionsIn(table)]
-      const next = Number(this.#get(keyOf('n')) ?? 0)
-      const { number = next } = this.packs.get(envelope.name) ?? {}
+      const counters = { ...this.counters }
+      const known = this.pack(name)
+      if (known === undefined) counters.packs++
+      const number = known?.number ?? counters.nextNumber++
       const pack = { ...envelope, number, kind: table.kind, blobs: positions.length }
-      const changes: Change[] = [
-        [keyOf('n'), Buffer.from(String(next + 1))],
-        [keyOf('k', pack.name), Buffer.from(JSON.stringify(pack))],
-      ]
+      const rows: DbChange[] = table.kind === 'tree' ? [[keyOf('t', name), Buffer.alloc(0)]] : []
       const turn = yieldEvery(TURN_LOOKUPS)
       for (const [digest, position] of positions) {
         const others = this.copiesOf(digest).filter((copy) => copy.pack.number !== number)
-        changes.push([keyOf('b', digest), encodeCopies([{ pack, ...position }, ...others])])
+        rows.push([keyOf('b', digest), encodeCopies([{ pack, ...position }, ...others])])
         await turn()
       }
-      await this.#write(changes)
-      this.#remember(pack)
+      const records = { c: counters, [`k${name}`]: number, [`m${number}`]: pack }
+      await this.#write(Object.entries(records), rows)
     })
   }
 
+  /** Forgets the tables of these packs. Other names are ignored. */
   remove(names: readonly string[]): Promise<void> {
     return this.#changes.run(async () => {
-      await this.#write(names.map((name) => [keyOf('k', name), undefined]))
-      for (const name of names) {
-        this.#numbered.delete(this.packs.get(name)?.number ?? -1)
-        this.packs.delete(name)
+      const counters = { ...this.counters }
+      const records: [string, unknown][] = []
+      for (const name of new Set(names)) {
+        const number = this.#record<number>(`k${name}`)
+        if (number === undefined) continue
+        counters.packs--
+        for (const key of [`k${name}`, `m${number}`, `t${name}`]) records.push([key, undefined])
       }
+      if (records.length > 0) await this.#write([...records, ['c', counters]])
     })
   }
 
   /** Deletes the rows of blobs whose packs were all removed. */
   sweep(): Promise<void> {
     return this.#changes.run(async () => {
-      const dead: Change[] = []
-      try {
-        for await (const [key, value] of this.#db.iterator(rangeOf('b'))) {
-          if (this.#decode(checked(value)).length === 0) dead.push([Buffer.from(key), undefined])
-          if (dead.length === TURN_LOOKUPS) await this.#write(dead.splice(0))
-        }
-      } catch (error) {
-        throw this.#failed(error)
+      const dead: DbChange[] = []
+      for await (const [key, value] of this.#db.rows('b')) {
+        if (this.#decode(value).length === 0) dead.push([key, undefined])
+        if (dead.length === TURN_LOOKUPS) await this.#db.write(dead.splice(0))
       }
-      await this.#write(dead)
+      await this.#db.write(dead)
     })
   }
 
-  /** The name of a snapshot that this node has compared with the packs. Undefined if a pack has vanished since. */
-  get verified(): string | undefined {
-    return this.#get(keyOf('v'))?.toString()
+  note<K extends keyof IndexNotes>(name: K): IndexNotes[K] | undefined {
+    return this.#record(`n${name}`)
   }
 
-  setVerified(name: string | undefined): Promise<void> {
-    return this.#write([[keyOf('v'), name === undefined ? undefined : Buffer.from(name)]])
+  setNote<K extends keyof IndexNotes>(name: K, value: IndexNotes[K] | undefined): Promise<void> {
+    return this.#changes.run(async () => {
+      if (this.note(name) !== value) await this.#write([[`n${name}`, value]])
+    })
   }
 
   /** Trees are read synchronously, so their pages are fetched beforehand and kept here. */
-  readonly pages: PageSource = { get: (name) => this.#get(pageKey(name)) }
+  readonly pages: PageSource = { get: (name) => this.#db.get(pageKey(name)) }
 
   keepPages(pages: readonly NewPage[]): Promise<void> {
-    return this.#write(pages.map(({ name, bytes }) => [pageKey(name), bytes]))
+    return this.#db.write(pages.map(({ name, bytes }) => [pageKey(name), bytes]))
   }
 
-  async dropPages(): Promise<void> {
-    await this.#db.clear(rangeOf('p')).catch((error) => this.#failed(error))
+  /** Drops the kept pages, and the tables of {@link scratch}. */
+  async dropTemporary(): Promise<void> {
+    await this.#db.clear('p')
+    await this.scratch.clear()
   }
 
   async close(): Promise<void> {
     await this.#changes.close()
     await this.#db.close()
-    if (this.failure?.code === 'DATA_LOSS') await rm(this.#path, { recursive: true, force: true })
-  }
-
-  #remember(pack: IndexedPack): void {
-    this.packs.set(pack.name, pack)
-    this.#numbered.set(pack.number, pack)
   }
 
   #decode(value: Buffer | undefined): BlobCopy[] {
     const copies: BlobCopy[] = []
     for (let at = 0; value !== undefined && at < value.length; at += COPY_BYTES) {
-      const copy = { pack: this.#numbered.get(value.readUInt32BE(at)) } as BlobCopy
+      const copy = { pack: this.#record(`m${value.readUInt32BE(at)}`) } as BlobCopy
       for (const [n, field] of COPY_FIELDS.entries())
         copy[field] = value.readUInt32BE(at + 4 + 4 * n)
       if (copy.pack !== undefined) copies.push(copy)
@@ -178,38 +246,28 @@ export class BlobIndex {
     return copies
   }
 
-  #get(key: Buffer): Buffer | undefined {
-    try {
-      const value = this.#db.getSync(key)
-      return value && checked(value)
-    } catch (error) {
-      throw this.#failed(error)
-    }
+  async #names(prefix: string, options: Parameters<CheckedDb['rows']>[1] = {}): Promise<string[]> {
+    const names: string[] = []
+    for await (const [key] of this.#db.rows(prefix, options)) names.push(key.toString('latin1', 1))
+    return names
   }
 
-  async #write(changes: readonly Change[]): Promise<void> {
-    if (changes.length === 0) return
-    try {
-      const batch = this.#db.batch()
-      const turn = yieldEvery(TURN_LOOKUPS)
-      for (const [key, value] of changes) {
-        if (value === undefined) batch.del(key)
-        else batch.put(key, withChecksum(value))
-        await turn()
-      }
-      await batch.write()
-    } catch (error) {
-      throw this.#failed(error)
+  #record<T>(key: string): T | undefined {
+    let cached = this.#records.get(key)
+    if (cached === undefined) {
+      const bytes = this.#db.get(Buffer.from(key))
+      cached = { value: bytes && JSON.parse(bytes.toString()) }
+      this.#records.set(key, cached)
     }
+    return cached.value as T | undefined
   }
 
-  /** Never DATA_LOSS, which callers take for damage in the vault. */
-  #failed(error: unknown): DpsError {
-    this.failure ??= levelError(error, this.#path)
-    const { code, message } = this.failure
-    return code === 'DATA_LOSS'
-      ? new DpsError('UNAVAILABLE', message, { hint: 'try again' })
-      : this.failure
+  /** @param records values for JSON. Undefined deletes one */
+  async #write(records: readonly [string, unknown][], rows: DbChange[] = []): Promise<void> {
+    for (const [key, value] of records)
+      rows.push([keyOf(key), value === undefined ? value : Buffer.from(JSON.stringify(value))])
+    await this.#db.write(rows)
+    for (const [key, value] of records) this.#records.set(key, { value })
   }
 }
 
@@ -221,10 +279,6 @@ function pageKey(name: PageName): Buffer {
   return keyOf('p', Buffer.from(name, 'hex'))
 }
 
-function rangeOf(letter: string) {
-  return { gte: keyOf(letter), lt: Buffer.of(letter.charCodeAt(0) + 1) }
-}
-
 function encodeCopies(copies: readonly BlobCopy[]): Buffer {
   const value = Buffer.allocUnsafe(copies.length * COPY_BYTES)
   let at = 0
@@ -233,18 +287,4 @@ function encodeCopies(copies: readonly BlobCopy[]): Buffer {
     for (const field of COPY_FIELDS) at = value.writeUInt32BE(copy[field], at)
   }
   return value
-}
-
-/** LevelDB returns flipped bits without a word, and a prune would then keep the wrong blob. */
-function withChecksum(value: Uint8Array): Buffer {
-  const stored = Buffer.allocUnsafe(4 + value.length)
-  stored.set(value, stored.writeUInt32BE(crc32c(value)))
-  return stored
-}
-
-function checked({ buffer, byteOffset, length }: Uint8Array): Buffer {
-  const stored = Buffer.from(buffer, byteOffset, length)
-  const value = stored.subarray(4)
-  if (length >= 4 && stored.readUInt32BE() === crc32c(value)) return value
-  throw new DpsError('DATA_LOSS', 'the local index of the vault is damaged')
 }

@@ -13,6 +13,7 @@ import {
   type VaultFolder,
 } from '../format/envelope.js'
 import {
+  bytesOfVersions,
   isRefusal,
   type NewObject,
   type ObjectPutOptions,
@@ -20,6 +21,7 @@ import {
   refusal,
   type StoredVersion,
 } from '../stores/store.js'
+import type { BlobIndex } from './blob-index.js'
 import { unlessDamaged } from './pack-reader.js'
 
 export interface VaultObjectsComponents {
@@ -27,6 +29,17 @@ export interface VaultObjectsComponents {
   location: string
   /** The names of objects that identify this vault. A place with none of them is another one. Empty if none is known. */
   landmarks(): Promise<readonly string[]>
+  /** Keeps the versions of the packs. Without it, they are in memory like those of the other objects. */
+  index?: BlobIndex
+}
+
+interface Listing {
+  /** The objects that are not retired. */
+  names: string[]
+  /** Whether the store has other objects or versions than were known. */
+  hasChanged: boolean
+  /** Set if the listing may be incomplete. */
+  blindSpot: DpsError | undefined
 }
 
 /** Small requests at the same time. */
@@ -46,7 +59,7 @@ export class VaultObjects {
   /** Retired objects. */
   protected readonly hidden = new Set<string>()
   readonly #components: VaultObjectsComponents
-  readonly #versions = new Map<string, StoredVersion[]>()
+  readonly #versions = new Map<string, readonly StoredVersion[]>()
   readonly #expected = new Set<string>()
 
   constructor(components: VaultObjectsComponents) {
@@ -56,19 +69,23 @@ export class VaultObjects {
 
   /** As of the last listing, the oldest first. */
   versionsOf(name: string): readonly StoredVersion[] {
-    return this.#versions.get(name) ?? []
+    return this.#indexFor(name)?.versionsOf(name) ?? this.#versions.get(name) ?? []
   }
 
   /** The objects that are not retired, as of the last listing. */
-  names(folder: VaultFolder): string[] {
-    return [...this.#versions.keys()].filter(
-      (name) => name.startsWith(folder) && !this.hidden.has(name),
-    )
+  names(folder: Exclude<VaultFolder, 'packs'>): string[] {
+    return this.#inMemory(folder).filter((name) => !this.hidden.has(name))
+  }
+
+  /** Like {@link names}. It takes time and memory for each pack. */
+  async packNames(): Promise<string[]> {
+    return (await this.#known('packs/')).filter((name) => !this.hidden.has(name))
   }
 
   /** The size of all versions, also of retired objects. */
   get storedBytes(): number {
-    return [...this.#versions.values()].flat().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    const ofPacks = this.#components.index?.counters.storedBytes ?? 0
+    return ofPacks + bytesOfVersions([...this.#versions.values()].flat())
   }
 
   /** @throws READ_REFUSED if the vault may have more than was seen of it */
@@ -84,7 +101,12 @@ export class VaultObjects {
 
   /** The next listing asks for these objects by their names, if it lacks them. */
   protected expect(names: Iterable<string>): void {
-    for (const name of names) if (!this.#versions.has(name)) this.#expected.add(name)
+    for (const name of names) if (this.versionsOf(name).length === 0) this.#expected.add(name)
+  }
+
+  /** Whether something names a pack that no listing has shown yet. */
+  protected get expectsPacks(): boolean {
+    return [...this.#expected].some((name) => isObjectName('packs', name))
   }
 
   /**
@@ -94,6 +116,18 @@ export class VaultObjects {
    * @throws UNAVAILABLE if the place has nothing of this vault, and the errors of the store
    */
   async list(folder: VaultFolder, options: AbortOptions): Promise<string[]> {
+    const { names, blindSpot } = await this.listBelow(folder, `${folder}/`, options)
+    if (blindSpot === undefined) this.blindSpots.delete(folder)
+    else this.blindSpots.set(folder, blindSpot)
+    return names
+  }
+
+  /** Like {@link list}, for the objects whose names begin with a prefix. The caller notes the blind spot. */
+  protected async listBelow(
+    folder: VaultFolder,
+    prefix: string,
+    options: AbortOptions,
+  ): Promise<Listing> {
     let blindSpot: DpsError | undefined
     const unlessRefused = (error: unknown): undefined => {
       if (!isRefusal(error)) throw error
@@ -105,20 +139,25 @@ export class VaultObjects {
       : undefined
     if (latest !== undefined) this.expect([latest])
     // Taken first, because an object that is put during the listing may be missing in it.
-    const known = [...this.#versions.keys(), ...this.#expected]
+    const known = new Set([...(await this.#known(prefix)), ...this.#expected])
     const listed = new Map<string, StoredVersion[]>()
-    for (const version of await this.store.list(`${folder}/`, options)) {
+    for (const version of await this.store.list(prefix, options)) {
       const { name } = version
       if (isObjectName(folder, name)) listed.set(name, [...(listed.get(name) ?? []), version])
     }
-    for (const [name, versions] of listed) this.#found(name, versions)
-    const unlisted = known.filter((name) => !listed.has(name) && isObjectName(folder, name))
+    const unlisted = [...known].filter(
+      (name) => !listed.has(name) && name.startsWith(prefix) && isObjectName(folder, name),
+    )
+    const hasChanged =
+      unlisted.length > 0 ||
+      [...listed].some(([name, versions]) => idsOf(versions) !== idsOf(this.versionsOf(name)))
+    await this.#set(listed)
     if (unlisted.length > 0) await this.#askFor(unlisted, options).catch(unlessRefused)
     for (const name of this.blindSpots.keys())
-      if (isObjectName(folder, name) && !this.#versions.has(name)) this.blindSpots.delete(name)
-    if (blindSpot === undefined) this.blindSpots.delete(folder)
-    else this.blindSpots.set(folder, blindSpot)
-    return this.names(folder)
+      if (name.startsWith(prefix) && this.versionsOf(name).length === 0)
+        this.blindSpots.delete(name)
+    const names = (await this.#known(prefix)).filter((name) => !this.hidden.has(name))
+    return { names, hasChanged, blindSpot }
   }
 
   /** @throws READ_REFUSED if the store has one of these objects, or doesn't tell */
@@ -130,10 +169,12 @@ export class VaultObjects {
     for await (const version of readAhead(unlisted, find, REQUESTS_AT_ONCE)) {
       if (version === undefined) continue
       gone.delete(version.name)
-      this.#found(version.name, this.#versions.get(version.name) ?? [version])
+      const known = this.versionsOf(version.name)
+      const isKnown = known.some((each) => idsOf([each]) === idsOf([version]))
+      await this.#set([[version.name, isKnown ? known : [...known, version]]])
     }
     await this.checkInPlace(options)
-    for (const name of gone) this.#forget(name)
+    await this.#set([...gone].map((name) => [name, []]))
     const omitted = unlisted.find((name) => !gone.has(name))
     if (omitted === undefined) return
     throw refusal(`${this.#components.location} lists only some objects: it has ${omitted} too`, {
@@ -141,14 +182,31 @@ export class VaultObjects {
     })
   }
 
-  #found(name: string, versions: StoredVersion[]): void {
-    this.#versions.set(name, versions)
-    this.#expected.delete(name)
+  /** Records the versions of objects. None means that the object is gone. */
+  async #set(objects: Iterable<readonly [string, readonly StoredVersion[]]>): Promise<void> {
+    const packs = new Map<string, readonly StoredVersion[]>()
+    for (const [name, versions] of objects) {
+      this.#expected.delete(name)
+      const index = this.#indexFor(name)
+      if (index === undefined && versions.length === 0) this.#versions.delete(name)
+      else if (index === undefined) this.#versions.set(name, versions)
+      else if (JSON.stringify(versions) !== JSON.stringify(index.versionsOf(name)))
+        packs.set(name, versions)
+    }
+    if (packs.size > 0) await this.#components.index?.setVersions(packs)
   }
 
-  #forget(name: string): void {
-    this.#versions.delete(name)
-    this.#expected.delete(name)
+  /** Also the retired ones. */
+  async #known(prefix: string): Promise<string[]> {
+    return (await this.#indexFor(prefix)?.storedPacks(prefix)) ?? this.#inMemory(prefix)
+  }
+
+  #inMemory(prefix: string): string[] {
+    return [...this.#versions.keys()].filter((name) => name.startsWith(prefix))
+  }
+
+  #indexFor(name: string): BlobIndex | undefined {
+    return name.startsWith('packs/') ? this.#components.index : undefined
   }
 
   /** @throws UNAVAILABLE unless the store sends an object of this vault now: an empty mount point has lost nothing */
@@ -178,7 +236,7 @@ export class VaultObjects {
 
   /** Resolves when the store has sent the end of the new object back. @throws UNAVAILABLE if it has dropped it */
   async put(object: NewObject, options: ObjectPutOptions): Promise<void> {
-    this.#found(object.name, [await this.#putChecked(object, options)])
+    await this.#set([[object.name, [await this.#putChecked(object, options)]]])
   }
 
   async #putChecked(object: NewObject, options: ObjectPutOptions): Promise<StoredVersion> {
@@ -241,13 +299,18 @@ export class VaultObjects {
     const left = isObjectName('catalogs', name) && (await this.store.find(name, options))
     const removed = this.versionsOf(name)
     if (left && removed.every(({ versionId = left.versionId }) => versionId !== left.versionId)) {
-      this.#found(name, [...removed, left])
+      await this.#set([[name, [...removed, left]]])
       return this.remove(name, options)
     }
-    this.#forget(name)
+    await this.#set([[name, []]])
     this.hidden.delete(name)
     return undefined
   }
+}
+
+/** Equal for the same versions, whether a listing or an upload has named them. */
+function idsOf(versions: readonly StoredVersion[]): string {
+  return versions.map(({ versionId = 'null', sizeBytes }) => `${versionId} ${sizeBytes}`).join()
 }
 
 export function notKept(location: string, what: string): DpsError {

@@ -42,21 +42,32 @@ export interface PackReaderComponents {
   keyOf(id: string): Promise<HistoryKey | undefined>
 }
 
-/** Blobs are fetched in aligned windows of 2 MiB. That saves requests, and hides their lengths from the store. */
-const WINDOW_PARTS = 32
-const WINDOWS_MAX = 16
+/** A reader that goes on in a pack gets as many parts ahead as it has read there, up to 4 MiB. */
+const AHEAD_PARTS_MAX = 64
+const CACHED_PARTS = 512
+const STREAKS_MAX = 64
 const FRAMES_BYTES_MAX = 8 * 2 ** 20
 const CACHED_MS = 30_000
 const READS_AT_ONCE = 6
 
-type Parts = readonly (Buffer | undefined)[]
+/** Undefined if it was changed. */
+type Part = Buffer | undefined
+type Parts = readonly Part[]
+
+/** The numbers of consecutive parts. `to` is exclusive. */
+interface PartRange {
+  from: number
+  to: number
+}
 
 /** Methods throw DATA_LOSS if an object is missing or was changed, and otherwise the errors of the store. */
 export class PackReader {
   readonly #components: PackReaderComponents
   readonly #closing = new AbortController()
   readonly #reads = new Limit(READS_AT_ONCE)
-  readonly #windows = new SharedLoads<Parts>(WINDOWS_MAX)
+  readonly #cached = new SharedLoads<Part>(CACHED_PARTS)
+  /** For each pack, the parts that were last read one after the other. */
+  readonly #streaks = new LRUCache<string, PartRange>({ max: STREAKS_MAX })
   readonly #frames = new SharedLoads<Buffer>(FRAMES_BYTES_MAX)
 
   constructor(components: PackReaderComponents) {
@@ -67,6 +78,10 @@ export class PackReader {
     name: string,
     options: AbortOptions,
   ): Promise<{ envelope: ObjectEnvelope; table: BlobTable }> {
+    return this.#table(name, options, { keepsEnd: false })
+  }
+
+  #table(name: string, options: AbortOptions, { keepsEnd }: { keepsEnd: boolean }) {
     const { store } = this.#components
     return this.#fromAnyVersion(name, async (version) => {
       const parts = partsIn(version)
@@ -78,6 +93,7 @@ export class PackReader {
       )
       const envelope = envelopeOf(name, parts, tail.subarray(-TRAILER_BYTES))
       const last = joined(name, openParts(envelope, await this.#keyOf(envelope), parts - 1, tail))
+      if (keepsEnd) void this.#cached.get(partKey(version, parts - 1), 1, async () => last)
       const tableBytes = last.readUInt32BE(PART_BYTES - TABLE_LENGTH_BYTES)
       const start = parts * PART_BYTES - TABLE_LENGTH_BYTES - tableBytes
       if (start < 0 || tableBytes > DECODED_BYTES_MAX) throw damagedObject(name)
@@ -103,27 +119,58 @@ export class PackReader {
     digest: Digest,
     { signal }: AbortOptions,
   ): Promise<Buffer> {
-    const { frameOffset, frameStoredBytes, framePlainBytes, offset, sizeBytes } = position
-    const decompress = async () =>
-      decompressFrame(
-        pack.name,
-        await this.#range(pack, frameOffset, frameStoredBytes),
-        framePlainBytes,
-      )
-    const reading =
+    const { frameOffset, framePlainBytes, offset, sizeBytes } = position
+    const bytes =
       framePlainBytes === 0
-        ? this.#range(pack, frameOffset + offset, sizeBytes)
-        : this.#frames
-            .get(`${pack.name} ${frameOffset}`, framePlainBytes, decompress)
-            .then((frame) => frame.subarray(offset, offset + sizeBytes))
-    const bytes = await raceSignal(reading, signal)
-    if (Buffer.compare(sha256(bytes), digest) !== 0) throw damagedObject(pack.name)
-    return bytes
+        ? await raceSignal(this.#range(pack, frameOffset + offset, sizeBytes), signal)
+        : (await this.frame(pack, position, { signal })).subarray(offset, offset + sizeBytes)
+    return verified(pack, bytes, digest)
+  }
+
+  /** The plain bytes of the frame that has this blob. */
+  frame(pack: ObjectEnvelope, position: BlobPosition, { signal }: AbortOptions): Promise<Buffer> {
+    const { frameOffset, frameStoredBytes, framePlainBytes } = position
+    const stored = () => this.#range(pack, frameOffset, frameStoredBytes)
+    const decompress = async () => decompressFrame(pack.name, await stored(), framePlainBytes)
+    return raceSignal(
+      framePlainBytes === 0
+        ? stored()
+        : this.#frames.get(`${pack.name} ${frameOffset}`, framePlainBytes, decompress),
+      signal,
+    )
+  }
+
+  /** Reads parts with one request, past the cache. @returns a function like {@link blob}, for the blobs in them */
+  async run(
+    pack: ObjectEnvelope,
+    { from, to }: PartRange,
+    options: AbortOptions,
+  ): Promise<(position: BlobPosition, digest: Digest) => Promise<Buffer>> {
+    const parts = await this.#fromAnyVersion(pack.name, (version) =>
+      this.#parts(pack, version, from, to, options),
+    )
+    const range = (start: number, length: number) => {
+      const own = partsAround(start, length)
+      return cut(pack.name, parts.slice(own.from - from, own.to - from), start, length)
+    }
+    let last: { frameOffset: number; plain: Promise<Buffer> } | undefined
+    return async (
+      { frameOffset, frameStoredBytes, framePlainBytes, offset, sizeBytes },
+      digest,
+    ) => {
+      if (framePlainBytes === 0)
+        return verified(pack, range(frameOffset + offset, sizeBytes), digest)
+      if (last?.frameOffset !== frameOffset) {
+        const stored = range(frameOffset, frameStoredBytes)
+        last = { frameOffset, plain: decompressFrame(pack.name, stored, framePlainBytes) }
+      }
+      return verified(pack, (await last.plain).subarray(offset, offset + sizeBytes), digest)
+    }
   }
 
   /** The one blob of a snapshot or a catalog. */
   async onlyBlob(name: string, options: AbortOptions): Promise<Buffer> {
-    const { envelope, table } = await this.table(name, options)
+    const { envelope, table } = await this.#table(name, options, { keepsEnd: true })
     const [[digest, position] = []] = positionsIn(table)
     if (!digest || !position) throw damagedObject(name)
     return this.blob(envelope, position, digest, options)
@@ -141,7 +188,8 @@ export class PackReader {
 
   /** After this call, each blob comes from the store again. */
   forget(): void {
-    this.#windows.clear()
+    this.#cached.clear()
+    this.#streaks.clear()
     this.#frames.clear()
   }
 
@@ -151,31 +199,43 @@ export class PackReader {
   }
 
   #range(pack: ObjectEnvelope, start: number, length: number): Promise<Buffer> {
-    const first = Math.floor(start / PART_BYTES)
-    const end = Math.ceil((start + length) / PART_BYTES)
+    const { from, to } = partsAround(start, length)
     return this.#fromAnyVersion(pack.name, async (version) => {
-      const windows: Promise<Parts>[] = []
-      const skipped = first % WINDOW_PARTS
-      for (let from = first - skipped; from < Math.min(end, pack.parts); from += WINDOW_PARTS)
-        windows.push(this.#window(pack, version, from))
-      this.#readAhead(pack, version, first - skipped)
-      const parts = (await Promise.all(windows)).flat().slice(skipped, skipped + end - first)
-      return joined(pack.name, parts).subarray(start % PART_BYTES, (start % PART_BYTES) + length)
+      const parts = this.#load(pack, version, from, this.#aheadTo(pack, version, { from, to }))
+      return cut(pack.name, await Promise.all(parts.slice(0, to - from)), start, length)
     })
   }
 
-  /** A caller that has read the previous window too will probably go on, with the next file. */
-  #readAhead(pack: ObjectEnvelope, version: StoredVersion, from: number): void {
-    const next = from + WINDOW_PARTS
-    if (next < pack.parts && this.#windows.has(windowKey(version, from - WINDOW_PARTS)))
-      void this.#window(pack, version, next)
+  /** The part at which a read should end. It goes further only when half of what was read ahead is used up. */
+  #aheadTo(pack: ObjectEnvelope, version: StoredVersion, { from, to }: PartRange): number {
+    const last = this.#streaks.get(pack.name)
+    const goesOn = last !== undefined && from >= last.from && from <= last.to
+    const streak = goesOn ? { from: last.from, to: Math.max(to, last.to) } : { from, to }
+    this.#streaks.set(pack.name, streak)
+    const ahead = Math.min(AHEAD_PARTS_MAX, from - streak.from, pack.parts - to)
+    return ahead <= 0 || this.#cached.has(partKey(version, to + (ahead >> 1))) ? to : to + ahead
   }
 
-  #window(pack: ObjectEnvelope, version: StoredVersion, from: number): Promise<Parts> {
-    const to = Math.min(pack.parts, from + WINDOW_PARTS)
-    // Several callers share the read, so none of them may abort it.
-    const read = () => this.#parts(pack, version, from, to, { signal: this.#closing.signal })
-    return this.#windows.get(windowKey(version, from), 1, () => this.#reads.run(read))
+  /** Sends one request for each gap in the cache. */
+  #load(pack: ObjectEnvelope, version: StoredVersion, from: number, to: number): Promise<Part>[] {
+    const parts: Promise<Part>[] = []
+    let request: (PartRange & { done: Promise<Parts> }) | undefined
+    const begin = (first: number) => {
+      let end = first + 1
+      while (end < to && !this.#cached.has(partKey(version, end))) end++
+      // Several callers share the read, so none of them may abort it.
+      const read = () => this.#parts(pack, version, first, end, { signal: this.#closing.signal })
+      return { from: first, to: end, done: this.#reads.run(read) }
+    }
+    for (let at = from; at < to; at++) {
+      const load = async () => {
+        if (request === undefined || at >= request.to) request = begin(at)
+        const number = at - request.from
+        return (await request.done)[number]
+      }
+      parts.push(this.#cached.get(partKey(version, at), 1, load))
+    }
+    return parts
   }
 
   async #parts(
@@ -228,8 +288,33 @@ export function unlessUnreadable(error: unknown): undefined {
   if (!isRefusal(error)) unlessDamaged(error)
 }
 
-function windowKey({ name, versionId }: StoredVersion, from: number): string {
-  return `${name} ${versionId} ${from}`
+/** The parts that must be read for a blob. */
+export function partsOf(position: BlobPosition): PartRange {
+  const { frameOffset, frameStoredBytes, framePlainBytes, offset, sizeBytes } = position
+  return framePlainBytes === 0
+    ? partsAround(frameOffset + offset, sizeBytes)
+    : partsAround(frameOffset, frameStoredBytes)
+}
+
+function partsAround(start: number, length: number): PartRange {
+  return { from: Math.floor(start / PART_BYTES), to: Math.ceil((start + length) / PART_BYTES) }
+}
+
+function partKey({ name, versionId }: StoredVersion, number: number): string {
+  return `${name} ${versionId} ${number}`
+}
+
+function verified({ name }: ObjectEnvelope, bytes: Buffer, digest: Digest): Buffer {
+  if (Buffer.compare(sha256(bytes), digest) !== 0) throw damagedObject(name)
+  return bytes
+}
+
+/** A range of a pack, out of the parts around it. */
+function cut(name: string, parts: Parts, start: number, length: number): Buffer {
+  if (parts.includes(undefined)) throw damagedObject(name)
+  const [first = Buffer.alloc(0), ...others] = parts as Buffer[]
+  const head = first.subarray(start % PART_BYTES)
+  return others.length === 0 ? head.subarray(0, length) : Buffer.concat([head, ...others], length)
 }
 
 function joined(name: string, parts: Parts): Buffer {

@@ -45,6 +45,8 @@ export class Packer {
   uploadedBytes = 0
   /** The names of the new packs. */
   readonly uploaded = new Set<string>()
+  /** The names of the packs because of which {@link has} was true, unless all packs were listed. */
+  readonly reliedOn = new Set<string>()
   readonly #repository: Repository
   readonly #key: HistoryKey
   readonly #putOptions: () => ObjectPutOptions
@@ -59,7 +61,9 @@ export class Packer {
 
   /** Whether the vault has the blob, or will have it after {@link flush}. */
   has(kind: PackKind, digest: Digest): boolean {
-    return this.#open[kind].pending.has(digestKey(digest)) || this.#repository.has(kind, digest)
+    if (this.#open[kind].pending.has(digestKey(digest))) return true
+    const repository = this.#repository
+    return repository.has(kind, digest, repository.isAllListed ? undefined : this.reliedOn)
   }
 
   /** Adds a blob, even if the vault has it. The caller must not change the bytes afterwards. */

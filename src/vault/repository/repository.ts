@@ -14,8 +14,16 @@ import {
 } from '../format/snapshot.js'
 import { isRefusal } from '../stores/store.js'
 import type { BlobCopy, BlobIndex } from './blob-index.js'
+import { KeptFrames } from './kept-frames.js'
 import { REQUESTS_AT_ONCE, VaultObjects, type VaultObjectsComponents } from './objects.js'
-import { PackReader, type PackReaderComponents, unlessDamaged } from './pack-reader.js'
+import {
+  PackReader,
+  type PackReaderComponents,
+  unlessDamaged,
+  unlessUnreadable,
+} from './pack-reader.js'
+import { readRuns, type WantedBlob } from './read-runs.js'
+import { sortable } from './scratch.js'
 
 export interface RepositoryComponents
   extends VaultObjectsComponents,
@@ -25,7 +33,18 @@ export interface RepositoryComponents
   retired?(): Promise<readonly string[]>
 }
 
+export interface BlobReadOptions extends AbortOptions {
+  /** For a walk through many pages or manifests: keeps their frames on the disk until {@link Repository.dropTemporary}. */
+  keeps?: boolean
+}
+
 const PAGES_AT_ONCE = 64
+/** Up to this many packs, one request lists them all. */
+const FEW_PACKS = 1000
+/** The folders over which the packs are spread. */
+const SHARDS = 256
+/** If the first folder has more packs, the folders are listed one by one. That limits the memory. */
+const SHARD_PACKS_MAX = 32
 
 export class Repository extends VaultObjects {
   readonly index: BlobIndex
@@ -38,8 +57,12 @@ export class Repository extends VaultObjects {
   readonly catalogs = new Map<string, Catalog>()
   /** Grows whenever packs vanish or turn out to be damaged. */
   losses = 0
-  /** Blobs can be read only after the first {@link refresh}. */
-  isListed = false
+  /** Whether the last {@link refresh} has listed all packs. Otherwise they are as the index remembers them. */
+  isAllListed = false
+  /** False until the first {@link refresh}. Until then, a failed read may only mean that the index is out of date. */
+  #isRefreshed = false
+  #kept: KeptFrames | undefined
+  readonly #location: string
   readonly #retired: RepositoryComponents['retired']
   /** Packs that a cluster has begun to delete. Its requests may arrive after a take-over. */
   readonly #doomed = new Set<string>()
@@ -50,7 +73,7 @@ export class Repository extends VaultObjects {
     super(components)
     this.index = components.index
     this.#retired = components.retired
-    this.expect(this.index.packs.keys())
+    this.#location = components.location
     this.reader = new PackReader({
       store: { read: this.readRange },
       keyOf: components.keyOf,
@@ -126,47 +149,100 @@ export class Repository extends VaultObjects {
    * Lists the packs, and reads the tables of those that the index lacks.
    *
    * @param options.isFull reads all tables, as a restore on an empty machine does
+   * @param options.isBrief lists only one folder of a large vault, each time another, unless that shows a change
    */
-  refresh({ isFull = false, ...options }: AbortOptions & { isFull?: boolean }): Promise<void> {
-    const { index, reader } = this
+  refresh({
+    isFull = false,
+    isBrief = false,
+    ...options
+  }: AbortOptions & { isFull?: boolean; isBrief?: boolean }): Promise<void> {
     return this.#refreshing.run(async () => {
       await this.#hideRetired()
-      const listed = new Set(await this.list('packs', options))
-      const isGone = (name: string) =>
-        this.hidden.has(name) ||
-        (this.versionsOf(name).length === 0 && !this.blindSpots.has('packs'))
-      const gone = [...index.packs.keys()].filter(isGone)
-      if (gone.length > 0) await this.#noteLoss()
-      await index.remove(gone)
-      for (const name of this.damaged) if (isGone(name)) this.damaged.delete(name)
-      const isIndexed = (name: string) => {
-        const pack = index.packs.get(name)
-        return (
-          pack && this.versionsOf(name).some(({ sizeBytes }) => sizeBytes === sealedBytes(pack))
-        )
-      }
-      const unread = [...listed].filter(
-        (name) => isFull || this.damaged.has(name) || this.blindSpots.has(name) || !isIndexed(name),
-      )
-      const read = async (name: string) => {
-        const reading = reader.table(name, options)
-        return { name, reading, isDamaged: await this.#isDamaged(name, reading) }
-      }
-      for await (const { name, reading, isDamaged } of readAhead(unread, read, REQUESTS_AT_ONCE)) {
-        if (isDamaged) {
-          this.tableless.add(name)
-          await this.noteDamaged(name)
-        } else if (this.blindSpots.has(name)) {
-          // Ends the attempt if the store refuses all objects.
-          await this.checkInPlace(options)
-        } else {
-          const { envelope, table } = await reading
-          this.tableless.delete(name)
-          await index.add(envelope, table)
-        }
-      }
-      this.isListed = true
+      if (isBrief && (await this.#isAsIndexed(options))) this.isAllListed = false
+      else await this.#listAll(isFull, options)
+      this.#isRefreshed = true
     })
+  }
+
+  async #isAsIndexed(options: AbortOptions): Promise<boolean> {
+    const { index } = this
+    const last = index.note('listing')
+    if (last?.location !== this.#location || this.blindSpots.size > 0 || this.expectsPacks)
+      return false
+    if ([...this.hidden].some((name) => index.pack(name) !== undefined)) return false
+    const shard = (last.shard + 1) % SHARDS
+    const { hasChanged } = await this.listBelow('packs', shardPrefix(shard), options)
+    if (!hasChanged) await index.setNote('listing', { ...last, shard })
+    return !hasChanged
+  }
+
+  async #listAll(isFull: boolean, options: AbortOptions): Promise<void> {
+    const { index } = this
+    const { shard = 0 } = index.note('listing') ?? {}
+    await index.setNote('listing', undefined)
+    const isLarge = (await this.store.list(shardPrefix(0), options)).length > SHARD_PACKS_MAX
+    const prefixes = isLarge
+      ? Array.from({ length: SHARDS }, (_, at) => shardPrefix(at))
+      : ['packs/']
+    let isComplete = true
+    for (const prefix of prefixes)
+      if (!(await this.#refreshBelow(prefix, isFull, options))) isComplete = false
+    if (isComplete) this.blindSpots.delete('packs')
+    if (isFull) await index.recount()
+    if (this.blindSpots.size === 0 && index.counters.packs > FEW_PACKS)
+      await index.setNote('listing', { location: this.#location, shard })
+    this.isAllListed = true
+  }
+
+  /** @returns false if the listing may be incomplete */
+  async #refreshBelow(prefix: string, isFull: boolean, options: AbortOptions): Promise<boolean> {
+    const { index, reader } = this
+    const indexed = await index.indexedPacks(prefix)
+    this.expect(indexed)
+    const { names, blindSpot } = await this.listBelow('packs', prefix, options)
+    if (blindSpot !== undefined) this.blindSpots.set('packs', blindSpot)
+    const isGone = (name: string) =>
+      this.hidden.has(name) || (this.versionsOf(name).length === 0 && blindSpot === undefined)
+    const gone = indexed.filter(isGone)
+    if (gone.length > 0) await this.#noteLoss()
+    await index.remove(gone)
+    for (const name of this.damaged)
+      if (name.startsWith(prefix) && isGone(name)) this.damaged.delete(name)
+    const isIndexed = (name: string) => {
+      const pack = index.pack(name)
+      return pack && this.versionsOf(name).some(({ sizeBytes }) => sizeBytes === sealedBytes(pack))
+    }
+    const unread = names.filter(
+      (name) => isFull || this.damaged.has(name) || this.blindSpots.has(name) || !isIndexed(name),
+    )
+    const read = async (name: string) => {
+      const reading = reader.table(name, options)
+      return { name, reading, isDamaged: await this.#isDamaged(name, reading) }
+    }
+    for await (const { name, reading, isDamaged } of readAhead(unread, read, REQUESTS_AT_ONCE)) {
+      if (isDamaged) {
+        this.tableless.add(name)
+        await this.noteDamaged(name)
+      } else if (this.blindSpots.has(name)) {
+        // Ends the attempt if the store refuses all objects.
+        await this.checkInPlace(options)
+      } else {
+        const { envelope, table } = await reading
+        this.tableless.delete(name)
+        await index.add(envelope, table)
+      }
+    }
+    return blindSpot === undefined
+  }
+
+  /** Asks the store for packs that the last {@link refresh} may not have listed. If it lacks one, {@link losses} grows. */
+  async confirm(packs: ReadonlySet<string>, options: AbortOptions): Promise<void> {
+    if (this.isAllListed) return
+    let isConfirmed = packs.size <= SHARDS
+    await forEach(isConfirmed ? [...packs] : [], async (name) => {
+      if (!(await this.store.find(name, options).catch(unlessUnreadable))) isConfirmed = false
+    })
+    if (!isConfirmed) await this.refresh(options)
   }
 
   async noteDamaged(name: string): Promise<void> {
@@ -177,7 +253,7 @@ export class Repository extends VaultObjects {
 
   async #noteLoss(): Promise<void> {
     this.losses++
-    await this.index.setVerified(undefined)
+    await this.index.setNote('verified', undefined)
   }
 
   /** False for a pack that is damaged, or that another cluster may still delete. */
@@ -191,10 +267,30 @@ export class Repository extends VaultObjects {
     return this.index.copiesOf(digest).sort((a, b) => rank(a) - rank(b))
   }
 
-  /** Whether a new snapshot may refer to the blob. */
-  has(kind: PackKind, digest: Digest): boolean {
+  /** Whether a new snapshot may refer to the blob. @param packs gets the names of the packs that have it */
+  has(kind: PackKind, digest: Digest, packs?: Set<string>): boolean {
     const sound = this.index.copiesOf(digest).filter(({ pack }) => this.isReliable(pack.name))
+    for (const { pack } of sound) packs?.add(pack.name)
     return sound.length >= PACK_COPIES[kind]
+  }
+
+  /** A text by which blobs sort as they were uploaded. Blobs that the vault lacks come first. */
+  placeOf(digest: Digest): string {
+    const [copy] = this.copiesOf(digest)
+    const storedAtMs = copy && this.versionsOf(copy.pack.name)[0]?.storedAtMs
+    const numbers = [Math.max(0, Math.floor(storedAtMs ?? 0)), copy?.pack.number, copy?.row]
+    return numbers.map((number = 0) => sortable(number)).join('')
+  }
+
+  /**
+   * Reads blobs that are sorted by {@link placeOf}, each about once and with few requests. See {@link readRuns}. It notes
+   * no damage: use {@link read} for a blob that it has not got.
+   */
+  readSorted<T extends WantedBlob>(
+    wanted: AsyncIterable<T> | Iterable<T>,
+    options: AbortOptions,
+  ): AsyncGenerator<[T, Buffer | undefined]> {
+    return readRuns(this.reader, wanted, (digest) => this.copiesOf(digest)[0], options)
   }
 
   /**
@@ -202,7 +298,7 @@ export class Repository extends VaultObjects {
    *
    * @throws DATA_LOSS if there is none, READ_REFUSED if the store may withhold one, and the other errors of the store
    */
-  async read(digest: Digest, options: AbortOptions = {}): Promise<Buffer> {
+  async read(digest: Digest, options: BlobReadOptions = {}): Promise<Buffer> {
     const copies = this.copiesOf(digest)
     let refused: DpsError | undefined
     for (const copy of copies) {
@@ -224,14 +320,26 @@ export class Repository extends VaultObjects {
   async readCopy(
     copy: BlobCopy,
     digest: Digest,
-    options: AbortOptions,
+    { keeps, ...options }: BlobReadOptions,
   ): Promise<Buffer | undefined> {
-    if (this.versionsOf(copy.pack.name).length === 0) this.checkAllSeen()
-    const bytes = await this.reader.blob(copy.pack, copy, digest, options).catch(unlessDamaged)
+    const { pack } = copy
+    if (this.versionsOf(pack.name).length === 0) this.checkAllSeen()
+    if (keeps && pack.kind === 'tree') {
+      this.#kept ??= new KeptFrames(this.reader, this.index.scratch.table())
+      const kept = await this.#kept.blob(copy, digest, options)
+      if (kept !== undefined) return kept
+    }
+    const bytes = await this.reader.blob(pack, copy, digest, options).catch(unlessDamaged)
     // A prune may have deleted the pack during the read.
-    if (bytes === undefined && this.index.packs.has(copy.pack.name))
-      await this.noteDamaged(copy.pack.name)
+    if (bytes === undefined && this.#isRefreshed && this.index.pack(pack.name))
+      await this.noteDamaged(pack.name)
     return bytes
+  }
+
+  /** Frees what a task has kept on the disk. */
+  dropTemporary(): Promise<void> {
+    this.#kept = undefined
+    return this.index.dropTemporary()
   }
 
   /** All bytes of an object. Undefined if it is missing, or its hash is not its name. */
@@ -276,7 +384,9 @@ export class Repository extends VaultObjects {
   async chainOf({ chain, blocks }: VaultSnapshot, options: AbortOptions): Promise<string[]> {
     const notes: string[] = []
     for (const digest of chain)
-      notes.push(...decodeBlocks(await this.read(Buffer.from(digest, 'hex'), options)))
+      notes.push(
+        ...decodeBlocks(await this.read(Buffer.from(digest, 'hex'), { ...options, keeps: true })),
+      )
     return [...notes, ...blocks]
   }
 
@@ -297,6 +407,10 @@ export class Repository extends VaultObjects {
     this.store.close()
     await this.index.close()
   }
+}
+
+function shardPrefix(shard: number): string {
+  return `packs/${shard.toString(16).padStart(2, '0')}/`
 }
 
 /** Several at once. It ends at the first failure. */

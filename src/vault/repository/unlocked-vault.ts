@@ -10,7 +10,12 @@ import { openStore } from '../stores/open-store.js'
 import { isRefusal, refusal, type VaultAddress, type VaultLogin } from '../stores/store.js'
 import { BlobIndex } from './blob-index.js'
 import { unlessDamaged, unlessUnreadable } from './pack-reader.js'
-import { Repository, type RepositoryComponents, treePages } from './repository.js'
+import {
+  type BlobReadOptions,
+  Repository,
+  type RepositoryComponents,
+  treePages,
+} from './repository.js'
 
 export interface UnlockInit {
   address: VaultAddress
@@ -176,7 +181,8 @@ export class UnlockedVault {
   async pagesOf({ block }: VaultSnapshot, options: AbortOptions): Promise<PageSource> {
     const { repository } = this
     await repository.refresh(options)
-    const load = (name: string) => this.read(Buffer.from(name, 'hex'), options).catch(unlessDamaged)
+    const load = (name: string) =>
+      this.read(Buffer.from(name, 'hex'), { ...options, keeps: true }).catch(unlessDamaged)
     for await (const pages of treePages(block.root, load)) await repository.index.keepPages(pages)
     return repository.index.pages
   }
@@ -187,16 +193,17 @@ export class UnlockedVault {
    * @throws DATA_LOSS if the blob is missing or damaged; UNAVAILABLE if the store doesn't send it. The reason is
    * READ_REFUSED only while the store sends other objects, so that it is worth going on
    */
-  async read(digest: Digest, options: AbortOptions): Promise<Buffer> {
+  async read(digest: Digest, { keeps = false, ...options }: BlobReadOptions): Promise<Buffer> {
     const { repository } = this
-    const bytes = await repository.read(digest, options).catch(unlessUnreadable)
+    const read = () => repository.read(digest, { ...options, keeps })
+    const bytes = await read().catch(unlessUnreadable)
     if (bytes !== undefined) return bytes
     const { losses } = repository
     if (losses !== this.#relisted.losses)
       this.#relisted = { losses, done: repository.refresh(options) }
     try {
       await this.#relisted.done
-      return await repository.read(digest, options)
+      return await read()
     } catch (cause) {
       if (!isRefusal(cause)) throw cause
       await repository.checkInPlace(options).catch(() => {

@@ -84,6 +84,10 @@ export function isRefusal(error: unknown): error is DpsError {
   return error instanceof DpsError && error.reason === 'READ_REFUSED'
 }
 
+export function bytesOfVersions(versions: readonly StoredVersion[]): number {
+  return versions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+}
+
 export function isInS3({ location }: Pick<VaultAddress, 'location'>): boolean {
   return location.startsWith('s3://')
 }

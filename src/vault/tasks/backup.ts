@@ -4,11 +4,19 @@
  */
 
 import { DpsError, delay } from '../../base/index.js'
-import { pagesOfTree } from '../../chain/index.js'
-import { cidOfBytes, digestHex, digestOfKey, formatCid, sha256 } from '../../content/index.js'
+import { type PageSource, pagesOfTree } from '../../chain/index.js'
+import {
+  cidOfBytes,
+  digestHex,
+  digestOfKey,
+  formatCid,
+  parseCid,
+  sha256,
+} from '../../content/index.js'
 import {
   blockAt,
   CoveredFiles,
+  type FileId,
   type History,
   isUploadPath,
   keepingRulesOf,
@@ -18,8 +26,9 @@ import {
   type SnapshotMark,
   type View,
 } from '../../metadata/index.js'
-import { BLOCKS_PER_BLOB, type SnapshotFields } from '../format/snapshot.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
+import { PART_BYTES } from '../format/envelope.js'
+import { BLOCKS_PER_BLOB, type SnapshotFields, type VaultSnapshot } from '../format/snapshot.js'
+import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { treePages } from '../repository/repository.js'
 import { writeCatalog } from './catalog.js'
@@ -27,6 +36,7 @@ import { checkRestorable, damageOf, findingsOf, isOfChain, rollbackOf } from './
 import { reviewColdFiles } from './cold-faults.js'
 import { copyFiles } from './copy-files.js'
 import { renewLocks } from './locks.js'
+import { noteSnapshot } from './prune-gain.js'
 import { addProblem, type TaskOptions } from './report.js'
 import { type LocalPages, Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
@@ -36,11 +46,14 @@ type States = Awaited<ReturnType<History['openStates']>>['store']
 /** A majority may have signed a block before this member has computed its pages. */
 const STATE_WAIT_MS = 60_000
 const STATE_POLL_MS = 50
+/** What a snapshot takes at least: its object, and the padding of three packs. */
+const SNAPSHOT_BYTES = 4 * PART_BYTES
 
 /** If a person has asked for it, it includes all changes until now. */
 export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise<void> {
   const { member, repository, options } = turn
-  await turn.look()
+  // The person may have put lost packs back.
+  await turn.look({ isBrief: !isAsked || turn.vault.state.damage === undefined })
   await renewLocks(turn)
   const { settings, state } = turn.vault
   if (isAsked || !hasPaths(state.newest, settings.paths)) await member.history.seal(options)
@@ -48,18 +61,19 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
   try {
     const isVerified =
       state.newest !== undefined &&
-      repository.index.verified === state.newest.name &&
+      repository.index.note('verified') === state.newest.name &&
       state.damage?.isTreated !== false &&
       repository.names('snapshots').length === state.snapshots &&
       rollbackOf(turn) === undefined
+    if (!isVerified && !repository.isAllListed) await turn.look()
     const found = isVerified
       ? { base: state.newest, sequence: state.newest?.sequence ?? 0 }
       : await repair(turn, (name) => states.intact(name))
     const losses = repository.losses
-    await copyState(turn, states, found)
+    await copyState(turn, states, found, isAsked)
     await reviewColdFiles(turn)
     if (repository.losses === losses)
-      await repository.index.setVerified(turn.vault.state.newest!.name)
+      await repository.index.setNote('verified', turn.vault.state.newest!.name)
   } finally {
     done()
   }
@@ -100,10 +114,11 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
     return { base: isKnown ? newest : undefined, sequence }
   }
   await turn.note({ damage: damageOf(report.findings, before, false) })
-  await copyChain(packer, view, lastHeight(view))
+  await copyChain(turn, view, lastHeight(view), [])
   for (const digest of [...before.weakBlobs].map(digestOfKey)) {
     const bytes =
-      local(digestHex(digest)) ?? (await repository.read(digest, options).catch(unlessDamaged))
+      local(digestHex(digest)) ??
+      (await repository.read(digest, { ...options, keeps: true }).catch(unlessDamaged))
     if (bytes !== undefined) await packer.add('tree', { digest, bytes })
   }
   await copyFiles(turn, before.lostFiles.values())
@@ -120,21 +135,32 @@ async function copyState(
   turn: VaultTurn,
   states: States,
   { base, sequence }: Found,
+  isAsked: boolean,
 ): Promise<void> {
+  const { repository } = turn
   const { name: vault, settings, state } = turn.vault
   const { paths, lockMs, limitBytesPerSecond } = settings
   const view = await turn.view()
   const block = await newestState(turn, view, states)
-  const baseBlock = base && blockAt(view, base.height)
-  const before = baseBlock && hasState(states, baseBlock) ? baseBlock : undefined
+  const pages: PageSource = { get: (name) => repository.index.pages.get(name) ?? states.get(name) }
+  const before = base && (await readBase(turn, view, states, base, block))
   const packer = await turn.packer()
-  const files = new CoveredFiles(states, block, paths)
-  const baseFiles =
-    before && base?.missing === 0 ? new CoveredFiles(states, before, base.paths) : undefined
-  const missing = await copyCovered(turn, view, files, baseFiles)
-  await copyPages(packer, states, block, before)
-  const chain = await copyChain(packer, view, block.height)
+  const files = new CoveredFiles(pages, block, paths)
+  const change = before && (await changeSince(turn, pages, before, files))
+  // Only a walk through all files finds the paths of the missing ones, for the report.
+  const isKnown = change && (before.missing.length === 0 || !(isAsked || change.removesMissing))
+  const { doneBytes } = turn
+  const { missing, addedBytes } = await copyCovered(turn, view, files, isKnown ? change : undefined)
+  const newBytes = turn.doneBytes - doneBytes
+  const pagesBytes = await copyPages(
+    packer,
+    states,
+    block,
+    before && pagesOfTree(pages, before.block.root),
+  )
+  const chain = await copyChain(turn, view, block.height, before?.chain ?? [])
   await packer.flush()
+  await confirmReliedOn(turn, packer)
   const isUnchanged =
     base?.height === block.height && hasPaths(base, paths) && base.missing === missing.length
   if (isUnchanged) return writeCatalog(turn)
@@ -163,6 +189,9 @@ async function copyState(
     timeMs: block.timeMs,
     missing: missing.length,
   }
+  // A file that was changed in place, or moved, has both left and come.
+  const removedBytes = (change?.removedBytes ?? 0) - (isKnown ? addedBytes - newBytes : 0)
+  await noteSnapshot(turn, newest, Math.max(0, removedBytes) + 2 * pagesBytes + SNAPSHOT_BYTES)
   await writeCatalog(turn, {
     state: {
       newest,
@@ -172,17 +201,79 @@ async function copyState(
   })
 }
 
-/** @returns see {@link SnapshotFields.missing} */
+/** Reads the last snapshot, and those of its pages that this member no longer has. Undefined if that fails. */
+async function readBase(
+  { repository, options }: VaultTurn,
+  view: View,
+  states: States,
+  { name }: SnapshotMark,
+  newest: SignedBlock,
+): Promise<VaultSnapshot | undefined> {
+  const load = async (page: string) =>
+    states.intact(page) ?? repository.read(Buffer.from(page, 'hex'), { ...options, keeps: true })
+  try {
+    const snapshot = await repository.snapshot(name, options)
+    const { block } = snapshot
+    if (!isOfChain(view, snapshot) || block.height > newest.height) return undefined
+    if (!hasState(states, block))
+      for await (const pages of treePages(block.root, load, pagesOfTree(states, newest.root)))
+        await repository.index.keepPages(pages)
+    return snapshot
+  } catch (error) {
+    return unlessUnreadable(error)
+  }
+}
+
+interface Change {
+  base: CoveredFiles
+  /** The files that the last snapshot lacks. */
+  missing: FileId[]
+  /** Whether one of them has left a path. */
+  removesMissing: boolean
+  /** The size of the files that have left a path. */
+  removedBytes: number
+}
+
+async function changeSince(
+  { options }: VaultTurn,
+  pages: PageSource,
+  { block, paths, missing }: VaultSnapshot,
+  files: CoveredFiles,
+): Promise<Change> {
+  const cids = new Set(missing.filter((each) => !paths.includes(each)))
+  const change = {
+    base: new CoveredFiles(pages, block, paths),
+    missing: [...cids].map((cid) => parseCid(cid).bytes),
+    removesMissing: false,
+    removedBytes: 0,
+  }
+  for await (const { fileId, sizeBytes } of change.base.since(files, options)) {
+    change.removedBytes += sizeBytes
+    change.removesMissing ||= cids.size > 0 && cids.has(formatCid(cidOfBytes(fileId)))
+  }
+  return change
+}
+
+/**
+ * @param change without it, all files are compared with the vault
+ * @returns `missing` as in {@link SnapshotFields}, and the size of the files that were compared
+ */
 async function copyCovered(
   turn: VaultTurn,
   view: View,
   files: CoveredFiles,
-  base: CoveredFiles | undefined,
-): Promise<string[]> {
+  change: Change | undefined,
+): Promise<{ missing: string[]; addedBytes: number }> {
   const { report, options } = turn
+  let addedBytes = 0
   async function* wanted() {
-    for await (const file of files.since(base, options))
+    for await (const file of files.since(change?.base, options)) {
+      addedBytes += file.sizeBytes
       if (!files.isPurgedSince(view, file.fileId)) yield file
+    }
+    for (const fileId of change?.missing ?? [])
+      if (!files.isPurgedSince(view, fileId))
+        yield { fileId, path: () => formatCid(cidOfBytes(fileId)) }
   }
   const missing = new Set(files.missingPaths)
   for (const path of missing)
@@ -197,15 +288,27 @@ async function copyCovered(
     missing.add(formatCid(cidOfBytes(fileId)))
     addProblem(report, path(), reason)
   }
-  return [...missing]
+  return { missing: [...missing], addedBytes }
 }
 
+/** @throws UNAVAILABLE if the store lacks a pack because of which a blob was not uploaded */
+async function confirmReliedOn({ repository, vault, options }: VaultTurn, packer: Packer) {
+  await repository.confirm(packer.reliedOn, options)
+  repository.checkListed()
+  if ([...packer.reliedOn].every((name) => repository.index.pack(name))) return
+  throw new DpsError('UNAVAILABLE', `${vault.settings.location} has lost packs`, {
+    hint: `the next backup copies their files again: dps-node vault run ${vault.name}`,
+  })
+}
+
+/** @returns the size of the pages that the vault lacked */
 async function copyPages(
   packer: Packer,
   states: States,
   block: SignedBlock,
-  base: SignedBlock | undefined,
-): Promise<void> {
+  isInBase: ReturnType<typeof pagesOfTree> | undefined,
+): Promise<number> {
+  let newBytes = 0
   const load = async (name: string) => {
     const bytes = states.intact(name)
     if (bytes !== undefined) return bytes
@@ -218,21 +321,32 @@ async function copyPages(
       },
     )
   }
-  for await (const pages of treePages(block.root, load, base && pagesOfTree(states, base.root))) {
+  for await (const pages of treePages(block.root, load, isInBase)) {
     for (const { name, bytes } of pages) {
       const digest = Buffer.from(name, 'hex')
-      if (!packer.has('tree', digest)) await packer.add('tree', { digest, bytes })
+      if (packer.has('tree', digest)) continue
+      await packer.add('tree', { digest, bytes })
+      newBytes += bytes.length
     }
   }
+  return newBytes
 }
 
+/** @param known the blobs of an earlier snapshot of this chain */
 async function copyChain(
-  packer: Packer,
+  turn: VaultTurn,
   view: View,
   height: number,
+  known: readonly string[],
 ): Promise<Pick<SnapshotFields, 'chain' | 'blocks'>> {
+  const packer = await turn.packer()
   const chain: string[] = []
   for (let first = 1; ; first += BLOCKS_PER_BLOB) {
+    const name = known[chain.length]
+    if (name !== undefined && turn.repository.has('tree', Buffer.from(name, 'hex'))) {
+      chain.push(name)
+      continue
+    }
     const length = Math.min(BLOCKS_PER_BLOB, height - first + 1)
     const blocks = Array.from({ length }, (_, at) => noteAt(view, first + at)!)
     if (first + length > height) return { chain, blocks }
@@ -260,6 +374,6 @@ async function newestState(
   })
 }
 
-function hasState({ versions }: States, block: SignedBlock): boolean {
+function hasState({ versions }: States, block: Pick<SignedBlock, 'index' | 'root'>): boolean {
   return versions.some(({ index, root }) => index === block.index && root === block.root)
 }

@@ -17,6 +17,7 @@ import type { VaultTurn } from './turn.js'
 
 /** Enough to notice a listing that is cut. With all of them, each backup would cost as much as the vault is large. */
 const SAMPLED_PACKS = 256
+const SAMPLED_FROM_PACKS = 1000
 /** At least one batch of retired objects. */
 const DELETING_MAX = 1000
 /** Limits the record of the vault. A catalog that arrives after this many further failed writes counts as foreign. */
@@ -24,7 +25,7 @@ const PENDING_MAX = 32
 
 interface CatalogChanges {
   /** Contents that are about to become cold. */
-  held?: readonly FileId[]
+  held?: AsyncIterable<FileId> | Iterable<FileId>
   /** Ends the holds of contents that are no longer cold. It reads the records of all contents. */
   isCompacted?: boolean
   /** Recorded once the catalog counts. */
@@ -44,7 +45,7 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
   const retired = retiredObjects(await turn.view(), turn.vault.id).flat()
   const fields: CatalogFields = {
     holds,
-    objects: namedObjects(turn),
+    objects: await namedObjects(turn),
     deleting: retired.filter((name) => isObjectName('packs', name)).slice(0, DELETING_MAX),
     replaces: repository.names('catalogs').filter((name) => isOwn(turn, name)),
   }
@@ -89,7 +90,7 @@ export function foreignCatalogs(turn: VaultTurn) {
   const replaced = new Set([...repository.catalogs.values()].flatMap(({ replaces }) => replaces))
   const found = { valid: [] as Catalog[], obsolete: [] as string[], unreadable: [] as string[] }
   const isEmpty = ({ holds, deleting }: Catalog) =>
-    holds.length === 0 && !deleting.some((pack) => repository.index.packs.has(pack))
+    holds.length === 0 && !deleting.some((pack) => repository.index.pack(pack))
   for (const name of new Set([
     ...repository.names('catalogs'),
     ...turn.vault.state.foreignCatalogs,
@@ -143,16 +144,16 @@ export async function* coldContents(
     for (const { fileId, content } of page) if (content.vault === vault) yield fileId
 }
 
-function namedObjects(turn: VaultTurn): string[] {
+async function namedObjects(turn: VaultTurn): Promise<string[]> {
   const { repository } = turn
   // From the end, where listings are cut. An odd step also notices one that lacks every second name.
-  const packs = repository.names('packs').sort().reverse()
+  const packs = await repository.index.lastPacks(SAMPLED_FROM_PACKS)
   const step = Math.ceil(packs.length / SAMPLED_PACKS) | 1
-  const isTree = (name: string) => repository.index.packs.get(name)?.kind === 'tree'
+  const sample = packs.filter((_, at) => at % step === 0)
   return [
     ...repository.names('keys'),
     ...repository.names('snapshots'),
     ...repository.names('catalogs').filter((name) => !isOwn(turn, name)),
-    ...packs.filter((name, at) => at % step === 0 || isTree(name)),
+    ...new Set([...sample, ...(await repository.index.treePacks())]),
   ].sort()
 }

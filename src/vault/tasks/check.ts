@@ -54,20 +54,22 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
   await reviewColdFiles(turn, survey.lostFiles.values())
   await turn.note({
     checkedAtMs: member.clock.now(),
+    // The next cooling checks the index of tiers.
+    datedPolicies: [],
     damage: damageOf(report.findings, survey, false),
   })
 }
 
 async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
   const { repository, report, options } = turn
-  const packs = repository.names('packs')
+  const packs = await repository.packNames()
   const chosen = new Set([
     ...repository.damaged,
     ...(isAll ? packs : await sampleOf(packs, SAMPLE_PACKS)),
   ])
   for (const name of chosen) {
     const bytes = await repository.readWhole(name, options)
-    if (bytes && repository.index.packs.has(name)) repository.damaged.delete(name)
+    if (bytes && repository.index.pack(name)) repository.damaged.delete(name)
     else await repository.noteDamaged(name)
     turn.doneBytes += bytes?.length ?? 0
     await renewLocks(turn)
@@ -107,11 +109,12 @@ export async function checkRestorable(
   await turn.look()
   repository.checkAllSeen()
   try {
-    for (const name of await sampleOf(repository.names('packs'), SAMPLE_FILES))
+    for (const name of await sampleOf(await repository.packNames(), SAMPLE_FILES))
       await repository.reader
         .table(name, options)
         .catch(async (error) => unlessDamaged(error) ?? repository.noteDamaged(name))
-    const load = (name: string) => repository.read(Buffer.from(name, 'hex'), options)
+    const load = (name: string) =>
+      repository.read(Buffer.from(name, 'hex'), { ...options, keeps: true })
     for await (const pages of treePages(block.root, load)) await repository.index.keepPages(pages)
     await restoreSample(turn, { block, paths }, FIRST_FILE_BYTES)
     if (repository.losses === losses) return

@@ -11,7 +11,6 @@ import {
   treeBlocks,
 } from '../../content/index.js'
 import {
-  allContents,
   type ColdFault,
   coldTotalsOf,
   contentOf,
@@ -19,6 +18,7 @@ import {
   isOnlyPast,
   listVaults,
   pathsOf,
+  tierGroups,
   type View,
 } from '../../metadata/index.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
@@ -39,14 +39,19 @@ export async function reviewColdFiles(
   const view = await turn.view()
   const cids = await coldSuspects(turn, view, suspects)
   if (cids.length === 0) return
-  const paths = await pathsOf(view, cids, { ...options, limit: 1 })
+  let paths: ReturnType<typeof pathsOf> | undefined
+  const hasPath = async (cid: CID) => {
+    // It reads all names.
+    paths ??= pathsOf(view, cids, { ...options, limit: 1 })
+    return (await paths).has(formatCid(cid))
+  }
   for await (const some of batches(cids, CONTENTS_AT_ONCE)) {
     const changes = new Map<ColdFault | undefined, FileId[]>()
     for (const cid of some) {
       let fault = await faultOf(turn, view, cid)
       const { fault: before, policies = [] } = contentOf(view, cid.bytes) ?? {}
       const looksCurrent = !isOnlyPast(policies.map(({ policy }) => policy))
-      if (fault === 'lost' && looksCurrent && !paths.has(formatCid(cid))) fault = 'removed'
+      if (fault === 'lost' && looksCurrent && !(await hasPath(cid))) fault = 'removed'
       if (fault !== before) changes.set(fault, [...(changes.get(fault) ?? []), cid.bytes])
     }
     for (const [fault, fileIds] of changes) {
@@ -65,8 +70,8 @@ async function coldSuspects(
 ): Promise<CID[]> {
   const all = [...suspects]
   if (coldTotalsOf(view, vault.name).faulty > 0) {
-    for await (const page of allContents(view, options))
-      all.push(...page.filter(({ content }) => content.fault !== undefined))
+    for await (const { sample, contents } of tierGroups(view, options))
+      if (sample.fault !== undefined) for await (const faulty of contents()) all.push(faulty)
   }
   const cids = all
     .filter(({ fileId }) => contentOf(view, fileId)?.vault === vault.name)
@@ -96,7 +101,7 @@ async function firstMissing(
 ): Promise<CID | undefined> {
   let missing: CID | undefined
   const read = (cid: CID) =>
-    repository.read(digestOf(cid), options).catch((error) => {
+    repository.read(digestOf(cid), { ...options, keeps: true }).catch((error) => {
       missing = cid
       throw error
     })

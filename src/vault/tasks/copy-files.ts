@@ -1,7 +1,7 @@
 /** Copies files from the cluster into a vault, and reads them back. */
 
 import type { CID } from 'multiformats/cid'
-import { DpsError, readAhead, toDpsError, yieldEvery } from '../../base/index.js'
+import { DpsError, readAhead, toDpsError } from '../../base/index.js'
 import {
   cidOf,
   cidOfBytes,
@@ -22,9 +22,8 @@ import {
 } from '../../metadata/index.js'
 import { getIfIntact } from '../../read/index.js'
 import type { PackKind } from '../format/pack.js'
-import { type BlobCopy, TURN_LOOKUPS } from '../repository/blob-index.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
-import type { Repository } from '../repository/repository.js'
+import type { BlobCopy } from '../repository/blob-index.js'
+import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
 import { renewLocks } from './locks.js'
 import type { VaultTurn } from './turn.js'
 
@@ -164,6 +163,36 @@ export async function readBack(
 }
 
 /**
+ * Like {@link readBack}, for many files, whose blobs it reads in the order of their packs.
+ *
+ * @returns the files that lack a blob, or have a damaged one
+ */
+export async function readAllBack<T extends File>(
+  turn: VaultTurn,
+  files: readonly T[],
+): Promise<Set<T>> {
+  const { repository, options } = turn
+  const failed = new Set<T>()
+  const blobs = repository.index.scratch.table<{ digest: Digest; number: number }>()
+  for (const [number, file] of files.entries()) {
+    try {
+      for await (const { digest } of blobsInVault(turn, file.fileId))
+        await blobs.push({ digest, number }, repository.placeOf(digest))
+    } catch (error) {
+      unlessDamaged(error)
+      failed.add(file)
+    }
+  }
+  for await (const [{ digest, number }, read] of repository.readSorted(blobs.values(), options)) {
+    const bytes = read ?? (await repository.read(digest, options).catch(unlessDamaged))
+    if (bytes === undefined) failed.add(files[number]!)
+    turn.doneBytes += bytes?.length ?? 0
+  }
+  await blobs.drop()
+  return failed
+}
+
+/**
  * Whether the packs list all blobs of a file. Reads only its manifests.
  *
  * @param options.isReliably counts only packs that new snapshots may refer to
@@ -187,23 +216,22 @@ export async function isListed(
 
 /** The manifests and chunks of a file, each once. @throws DATA_LOSS if a manifest is lost */
 export function blobsInVault({ repository, options }: VaultTurn, fileId: FileId) {
-  const load = (cid: CID) => repository.read(digestOf(cid), options)
+  const load = (cid: CID) => repository.read(digestOf(cid), { ...options, keeps: true })
   return treeBlocks(cidOfBytes(fileId), load, { ...options, skip: eachOnce() })
 }
 
-/** Sorts files as they were packed. In any other order, each small one would cost a request of its own. */
-export async function inPackOrder<T extends File>(
-  repository: Repository,
-  files: readonly T[],
-): Promise<T[]> {
-  const placed: { file: T; pack: number; row: number }[] = []
-  const pace = yieldEvery(TURN_LOOKUPS)
-  for (const file of files) {
-    const [copy] = repository.copiesOf(digestOf(cidOfBytes(file.fileId)))
-    placed.push({ file, pack: copy?.pack.number ?? -1, row: copy?.row ?? 0 })
-    await pace()
+/** A text by which files sort as their first chunks were packed. Reads only manifests. */
+export async function placeOfFile(turn: VaultTurn, fileId: FileId): Promise<string> {
+  const { repository } = turn
+  const root = digestOf(cidOfBytes(fileId))
+  const isThere = repository.copiesOf(root).length > 0
+  try {
+    for await (const { kind, digest } of isThere ? blobsInVault(turn, fileId) : [])
+      if (kind === 'chunk') return repository.placeOf(digest)
+  } catch (error) {
+    unlessUnreadable(error)
   }
-  return placed.sort((a, b) => a.pack - b.pack || a.row - b.row).map(({ file }) => file)
+  return repository.placeOf(root)
 }
 
 function weightOf({ sizeBytes }: { sizeBytes: number }): number {

@@ -28,8 +28,10 @@ export async function renewLocks(turn: VaultTurn): Promise<void> {
       "the locks can't be renewed: the access key may not list versions",
     )
   }
+  if (!repository.isAllListed) await repository.refresh(options)
   const lockedUntilMs = lockEnd(store.now(), vault.settings.lockMs)
-  const names = VAULT_FOLDERS.flatMap((folder) => repository.names(folder))
+  const packs = await repository.packNames()
+  const names = VAULT_FOLDERS.flatMap((each) => (each === 'packs' ? packs : repository.names(each)))
   const lock = async (name: string) => {
     const [original] = repository.versionsOf(name)
     if (original !== undefined) await store.lock(original, lockedUntilMs, options)

@@ -76,16 +76,17 @@ export async function planPrune(
 
   // A pack whose table can't be read may have what is missing.
   const isDoubtful = (name: string) =>
-    survey.doubtfulPacks.has(name) || (survey.lacksBlobs && !repository.index.packs.has(name))
-  const doubtful = repository.names('packs').filter(isDoubtful).sort()
+    survey.doubtfulPacks.has(name) || (survey.lacksBlobs && !repository.index.pack(name))
+  const packs = await repository.packNames()
+  const doubtful = packs.filter(isDoubtful).sort()
   if (force) {
     const paths = new Set([...survey.lostFiles.values()].map(({ path }) => path))
     for (const snapshot of survey.brokenSnapshots)
       losses.push(`the files whose names are missing in ${described(snapshot)}`)
     for (const path of [...paths].sort())
       losses.push(`${path}: what can't be restored of it now, in all snapshots`)
-    const unclaimed = [...repository.index.packs.values()].filter(
-      ({ name, kind }) => kind === 'data' && !survey.uses.has(name),
+    const unclaimed = packs.filter(
+      (name) => repository.index.pack(name)?.kind === 'data' && !survey.uses.has(name),
     )
     if (!survey.isExhaustive)
       losses.push(

@@ -5,6 +5,7 @@
 
 import { hash } from 'node:crypto'
 import { batches, readAhead, toDpsError } from '../../base/index.js'
+import type { Digest } from '../../content/index.js'
 import { lastHeight, purges, retiredObjects, type View } from '../../metadata/index.js'
 import { isObjectName, PART_BYTES } from '../format/envelope.js'
 import { PACK_COPIES, positionsIn } from '../format/pack.js'
@@ -14,6 +15,7 @@ import { unlessDamaged } from '../repository/pack-reader.js'
 import { PACK_BYTES } from '../repository/packer.js'
 import { ownCatalog, writeCatalog } from './catalog.js'
 import { renewLocks } from './locks.js'
+import { beginSurvey, endSurvey, hasEnoughToGain } from './prune-gain.js'
 import { confirmationOf, neededByOthers, planPrune, uncertain } from './prune-plan.js'
 import { LISTED_MAX, type TaskOptions } from './report.js'
 import type { PackUse, Survey } from './survey.js'
@@ -27,15 +29,33 @@ const REWRITTEN_AT_ONCE = 32
 const SMALL_PACKS_MAX = 100
 const SMALL_PACK_BYTES = PACK_BYTES / 8
 
+/** By the schedule, it surveys the vault only if there is enough to gain. Otherwise it deletes what is retired already. */
 export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void> {
+  const { prunedAtMs, purges, failures } = turn.vault.state
+  const isUrgent =
+    request.isAsked ||
+    prunedAtMs === 0 ||
+    failures.some(({ task, isUnreadable }) => task === 'prune' && !isUnreadable) ||
+    purges !== (await purgesOf(await turn.view()))
+  if (isUrgent) return surveyAndPrune(turn, request)
+  await turn.look({ isBrief: true })
+  if (await hasEnoughToGain(turn)) return surveyAndPrune(turn, request)
+  await turn.checkNothingRefused()
+  await deleteRetired(turn)
+  await turn.repository.removeFormerPointers(turn.options)
+  await turn.note({ prunedAtMs: turn.member.clock.now() })
+}
+
+async function surveyAndPrune(turn: VaultTurn, request: TaskOptions): Promise<void> {
   const { all = false, isAsked } = request
   const { member, repository, report } = turn
   await turn.look()
   await turn.checkNothingRefused()
+  const beganMs = member.clock.now()
   const storedBytes = repository.storedBytes
   const purged = await purgesOf(await turn.view())
   const isPurging = purged !== turn.vault.state.purges
-  const packs = isAsked || isPurging ? repository.names('packs') : await settledPacks(turn)
+  const packs = isAsked || isPurging ? await repository.packNames() : await settledPacks(turn)
   await writeCatalog(turn, { isCompacted: true }).catch(unlessFull)
   const plan = await planPrune(turn, request)
   const { survey, losses } = plan
@@ -47,6 +67,7 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
     report.confirmation = confirmationOf(plan)
     return
   }
+  await beginSurvey(turn)
   await retire(turn, plan.dropped)
   // Purged bytes must leave these packs too. The other cluster then needs a take-over to read its files.
   const isHeld = (name: string) => !isPurging && survey.heldPacks.has(name)
@@ -58,15 +79,16 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
   )
   const wasteful = packsToRewrite(turn, decided, survey, all || isPurging)
   for await (const some of batches(wasteful, REWRITTEN_AT_ONCE)) await rewrite(turn, some)
-  if (packs.some((name) => !repository.index.packs.has(name))) await repository.index.sweep()
+  if (packs.some((name) => !repository.index.pack(name))) await repository.index.sweep()
   await repository.removeFormerPointers(turn.options)
   report.freedBytes = Math.max(0, storedBytes - repository.storedBytes)
   const isThorough =
     decided.length === packs.length &&
-    wasteful.every(({ pack }) => !repository.index.packs.has(pack.name))
+    wasteful.every(({ pack }) => !repository.index.pack(pack.name))
   if (isPurging && !isThorough) throw uncertain(turn, 'damaged packs may still have purged bytes')
   if (isPurging && plan.holdsPurged)
     throw neededByOthers(turn, 'a purged file stays, as a cold file of a former cluster')
+  await endSurvey(turn, beganMs)
   await turn.note({ prunedAtMs: member.clock.now(), purges: purged })
 }
 
@@ -81,9 +103,9 @@ async function settledPacks(turn: VaultTurn): Promise<string[]> {
   const { name = '', height } = turn.vault.state.newest ?? {}
   const storedAtMs = (each: string) => repository.versionsOf(each)[0]?.storedAtMs ?? 0
   const isCurrent = height === lastHeight(await turn.view())
-  return repository
-    .names('packs')
-    .filter((pack) => isCurrent || storedAtMs(pack) <= storedAtMs(name))
+  return (await repository.packNames()).filter(
+    (pack) => isCurrent || storedAtMs(pack) <= storedAtMs(name),
+  )
 }
 
 /** Changes with each purge. */
@@ -108,7 +130,7 @@ function packsToRewrite(
   isThorough: boolean,
 ): UsedPack[] {
   const used = names.flatMap((name) => {
-    const [pack, use] = [repository.index.packs.get(name), uses.get(name)]
+    const [pack, use] = [repository.index.pack(name), uses.get(name)]
     return pack && use ? { pack, use } : []
   })
   const isSmall = ({ pack }: UsedPack) => pack.parts * PART_BYTES < SMALL_PACK_BYTES
@@ -135,13 +157,16 @@ async function rewrite(turn: VaultTurn, packs: readonly UsedPack[]): Promise<voi
   for (const { pack, use } of packs) {
     try {
       const { table } = await repository.reader.table(pack.name, options)
-      for (const [digest, { row }] of positionsIn(table)) {
-        // The twin of a tree pack may have been rewritten already.
-        const copied = repository
-          .copiesOf(digest)
-          .filter((copy) => packer.uploaded.has(copy.pack.name)).length
-        if (use.marks[row] === 0 || copied >= PACK_COPIES[pack.kind]) continue
-        const bytes = await repository.read(digest, options)
+      // The twin of a tree pack may have been rewritten already.
+      const isCopied = (digest: Digest) =>
+        repository.copiesOf(digest).filter((copy) => packer.uploaded.has(copy.pack.name)).length >=
+        PACK_COPIES[pack.kind]
+      const needed = [...positionsIn(table)]
+        .filter(([digest, { row }]) => use.marks[row] !== 0 && !isCopied(digest))
+        .map(([digest]) => ({ digest }))
+      for await (const [{ digest }, read] of repository.readSorted(needed, options)) {
+        if (isCopied(digest)) continue
+        const bytes = read ?? (await repository.read(digest, options))
         await packer.add(pack.kind, { digest, bytes })
         turn.doneBytes += bytes.length
       }

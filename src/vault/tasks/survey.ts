@@ -24,11 +24,12 @@ import { getIfIntact } from '../../read/index.js'
 import type { Catalog } from '../format/catalog.js'
 import { PACK_COPIES, type PackKind, storedShare } from '../format/pack.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
-import { type BlobCopy, type IndexedPack, TURN_LOOKUPS } from '../repository/blob-index.js'
+import type { BlobCopy, IndexedPack } from '../repository/blob-index.js'
+import { TURN_LOOKUPS } from '../repository/checked-db.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { treePages } from '../repository/repository.js'
 import { coldContents } from './catalog.js'
-import { blobsInVault, inPackOrder } from './copy-files.js'
+import { blobsInVault } from './copy-files.js'
 import type { VaultTurn } from './turn.js'
 
 /** Bits of a mark. The same bytes may be a user's chunk and a page, so being needed doesn't mean being followed. */
@@ -99,8 +100,7 @@ export class Survey {
     const { repository } = this.#turn
     for (const name of catalogs.flatMap(({ holds }) => holds))
       await this.#mark('tree', Buffer.from(name, 'hex'))
-    const files = fileIds.map((fileId) => ({ fileId }))
-    for (const { fileId } of await inPackOrder(repository, files)) {
+    for (const fileId of fileIds) {
       // Without damage, a manifest that is missing was never here, or its own cluster has pruned it.
       if ((await this.#file(fileId)) === 'unknown' && repository.damaged.size > 0)
         this.isExhaustive = false
@@ -110,8 +110,7 @@ export class Survey {
   /** Adds the reliable packs that have a blob of these files to {@link heldPacks}. */
   async hold(fileIds: readonly FileId[]): Promise<void> {
     const { repository } = this.#turn
-    const files = fileIds.map((fileId) => ({ fileId }))
-    for (const { fileId } of await inPackOrder(repository, files)) {
+    for (const fileId of fileIds) {
       try {
         for await (const { digest } of blobsInVault(this.#turn, fileId)) {
           await this.#pace()
@@ -157,7 +156,8 @@ export class Survey {
     const load = async (name: PageName) => {
       const digest = Buffer.from(name, 'hex')
       const own = this.#local?.(name)
-      const bytes = own ?? (await repository.read(digest, options).catch(unlessDamaged))
+      const bytes =
+        own ?? (await repository.read(digest, { ...options, keeps: true }).catch(unlessDamaged))
       if (own === undefined) fetched.add(name)
       if (bytes === undefined) this.isExhaustive = false
       if (!(await this.#mark('tree', digest, FOLLOWED_AS_PAGE))) this.brokenSnapshots.add(snapshot)
@@ -172,12 +172,10 @@ export class Survey {
   }
 
   async #coldFiles(): Promise<void> {
-    const { repository, options } = this.#turn
-    const others: { fileId: FileId }[] = []
-    for await (const fileId of coldContents(this.#turn))
-      if (!this.#has(digestOf(cidOfBytes(fileId)), FOLLOWED_AS_FILE)) others.push({ fileId })
+    const { options } = this.#turn
     const lost = new Map<CID, 'incomplete' | 'unknown'>()
-    for (const { fileId } of await inPackOrder(repository, others)) {
+    for await (const fileId of coldContents(this.#turn)) {
+      await this.#pace()
       const found = await this.#file(fileId)
       if (found !== 'whole') lost.set(cidOfBytes(fileId), found)
     }
@@ -196,7 +194,7 @@ export class Survey {
     if (this.#has(digestOf(cid), FOLLOWED_AS_FILE)) return 'whole'
     const load = async (block: CID) =>
       (this.#local && (await getIfIntact(member.store, digestOf(block)))) ??
-      repository.read(digestOf(block), options)
+      repository.read(digestOf(block), { ...options, keeps: true })
     let isWhole = true
     try {
       for await (const { kind, digest } of treeBlocks(cid, load, {
@@ -232,7 +230,8 @@ export class Survey {
       // A copy must prove itself before another one is given up for it.
       const needsProof =
         (copies.length > PACK_COPIES[kind] || isSuspect(copy)) && this.#markOf(copy) === 0
-      if (!needsProof || (await repository.readCopy(copy, digest, options))) chosen.push(copy)
+      if (!needsProof || (await repository.readCopy(copy, digest, { ...options, keeps: true })))
+        chosen.push(copy)
     }
     // A pack whose table is refused may have the missing copy.
     if (chosen.length < PACK_COPIES[kind]) repository.checkAllSeen()

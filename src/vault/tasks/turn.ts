@@ -32,10 +32,12 @@ export interface TurnComponents {
   metadata: StateClient
   history: Pick<History, 'openStates' | 'seal'>
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
-  store: Pick<ChunkStore, 'get'>
+  store: Pick<ChunkStore, 'get' | 'has'>
   writes: Pick<Writes, 'begin' | 'loader' | 'nodes'>
   /** Whether this node is connected to another one. */
   isConnected(peerId: string): boolean
+  /** Whether some contents can't be read from their holders. */
+  hasUnreadable(): boolean
   /** The contents that their last holders have reported as lost. */
   reportedLost(): readonly FileId[]
   /** The cluster's time. */
@@ -88,9 +90,10 @@ export class VaultTurn {
    * Finds out what the store has now.
    *
    * @param options.onlyReads goes on with a part of it, and also after a take-over
+   * @param options.isBrief lists only a few packs of a large vault, if nothing suggests that the index is out of date
    * @throws the errors of {@link checkOwner}
    */
-  async look({ isFull = false, onlyReads = false } = {}): Promise<void> {
+  async look({ isFull = false, onlyReads = false, isBrief = false } = {}): Promise<void> {
     const { repository, options } = this
     await this.view()
     repository.reader.forget()
@@ -101,8 +104,22 @@ export class VaultTurn {
     await repository.list('keys', options)
     this.hasAnswered = true
     if (!onlyReads) this.#checkKeys()
-    await repository.refresh({ ...options, isFull })
+    await repository.refresh({ ...options, isFull, isBrief: isBrief && this.#isAsNoted() })
     if (!onlyReads) repository.checkListed()
+  }
+
+  /** False after an interrupted task, the work of another writer or cluster, a set-back, or a loss. */
+  #isAsNoted(): boolean {
+    const { index, storedBytes } = this.repository
+    const { settings, state } = this.#vault
+    return (
+      !settings.isReadOnly &&
+      state.newest !== undefined &&
+      index.note('verified') === state.newest.name &&
+      storedBytes === state.storedBytes &&
+      state.damage?.isTreated !== false &&
+      !state.failures.some(({ isUnreadable }) => isUnreadable)
+    )
   }
 
   /** A store may refuse only some objects, so only the refused one tells that it is back. @throws READ_REFUSED */
@@ -149,7 +166,9 @@ export class VaultTurn {
     const state = {
       ...this.#vault.state,
       damagedPacks,
-      packs: this.repository.names('packs').length,
+      packs:
+        this.repository.index.counters.packs -
+        retired.filter((name) => this.repository.index.pack(name)).length,
       storedBytes: this.repository.storedBytes,
       ...changes,
     }
@@ -201,7 +220,7 @@ export class VaultTurn {
     this.report.isComplete = newest?.missing === 0
     this.report.storedBytes = storedBytes
     this.report.uploadedBytes = this.#packer?.uploadedBytes ?? 0
-    await this.repository.index.dropPages()
+    await this.repository.dropTemporary()
   }
 }
 

@@ -12,6 +12,7 @@ import {
 } from '../../../src/metadata/index.js'
 import { snapshotFiles } from '../../../src/recovery/snapshot-files.js'
 import { UnlockedVault } from '../../../src/vault/index.js'
+import { savedBytes } from '../../support/saved-bytes.js'
 import { Life } from '../files/life.js'
 import { ADDRESS, type Bucket } from './bucket.js'
 import type { SimCluster } from './cluster.js'
@@ -217,8 +218,12 @@ export class Checker {
     )
     const restore = async ({ name, state }: Snapshot) => {
       const saved = await snapshotFiles(vault, vault.choose({ snapshotId: name.slice(-64) }), {})
-      for (const file of state.files) {
-        const bytes = await saved.bytesOf(saved.stat(file.path).fileId!)
+      const all = await savedBytes(
+        saved,
+        state.files.map(({ path }) => path),
+      )
+      for (const [at, file] of state.files.entries()) {
+        const bytes = all[at]
         if (!bytes || !contents.bytesOf(file).equals(bytes)) throw new Error(`${file.path} is lost`)
       }
       journal.note('restored snapshot', name)

@@ -1,0 +1,72 @@
+/** Downloads what a write of a recall will ask for: the chunks of many files at once, sorted by their packs. */
+import type { CID } from 'multiformats/cid'
+import { batches } from '../../base/index.js'
+import {
+  cidOfBytes,
+  type Digest,
+  digestKey,
+  digestOf,
+  eachOnce,
+  fileChunks,
+  kindOf,
+} from '../../content/index.js'
+import type { SizedContent } from '../../metadata/index.js'
+import type { WriteInit } from '../../write/index.js'
+import { TURN_LOOKUPS } from '../repository/checked-db.js'
+import type { VaultTurn } from './turn.js'
+
+/** A large file is downloaded in spans of this size. Three of them are in memory. */
+const SPAN_BYTES = 16 * 2 ** 20
+
+/**
+ * It never fails. The write reads what it doesn't return in the usual way, which knows all sources and their errors.
+ *
+ * @param files many small ones, or one of any size
+ */
+export function recallLoader(
+  { member, repository, options }: VaultTurn,
+  files: readonly SizedContent[],
+): NonNullable<WriteInit['loadFirst']> {
+  const spans = new Map<number, Promise<Map<string, Uint8Array>>>()
+  const isSeen = eachOnce()
+  const manifest = (cid: CID) => repository.read(digestOf(cid), { ...options, keeps: true })
+
+  async function* chunksIn(offset: number): AsyncGenerator<Digest> {
+    for (const { fileId, sizeBytes } of files.filter(({ sizeBytes }) => sizeBytes > offset)) {
+      const range = { offset, length: SPAN_BYTES, rawSizeBytes: sizeBytes }
+      for await (const chunk of fileChunks(cidOfBytes(fileId), manifest, range))
+        if (chunk.offset >= offset && !isSeen(chunk.digest)) yield chunk.digest
+    }
+  }
+
+  const download = async (offset: number, loaded: Map<string, Uint8Array>) => {
+    const wanted: { digest: Digest; place: string }[] = []
+    for await (const digests of batches(chunksIn(offset), TURN_LOOKUPS)) {
+      // An interrupted recall has stored some, and other files may have them too.
+      const isHere = await member.store.has(digests, options)
+      for (const digest of digests.filter((_, at) => !isHere[at]))
+        wanted.push({ digest, place: repository.placeOf(digest) })
+    }
+    wanted.sort((a, b) => (a.place < b.place ? -1 : 1))
+    // A copy, because a view on a tiny chunk would keep its whole frame in memory.
+    for await (const [{ digest }, bytes] of repository.readSorted(wanted, options))
+      if (bytes !== undefined) loaded.set(digestKey(digest), new Uint8Array(bytes))
+  }
+
+  const span = (number: number) => {
+    const loaded = new Map<string, Uint8Array>()
+    const done = () => loaded
+    if (!spans.has(number))
+      spans.set(number, download(number * SPAN_BYTES, loaded).then(done, done))
+    return spans.get(number)!
+  }
+
+  return async (cid, where) => {
+    if (kindOf(cid) === 'manifest') return manifest(cid).catch(() => undefined)
+    const number = Math.floor((where?.offset ?? 0) / SPAN_BYTES)
+    for (const earlier of spans.keys()) if (earlier < number - 1) spans.delete(earlier)
+    const loaded = await span(number)
+    void span(number + 1)
+    return loaded.get(digestKey(digestOf(cid)))
+  }
+}

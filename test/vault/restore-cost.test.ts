@@ -1,0 +1,138 @@
+/** The bytes and requests with which many files leave a vault. */
+import { chmodSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test, vi } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
+import { PART_BYTES } from '../../src/vault/format/envelope.js'
+import { PackReader } from '../../src/vault/repository/pack-reader.js'
+import { KIB, MIB, randomBytes, sha256 } from '../support/data.js'
+import { startPeer } from '../support/nodes.js'
+import { cleanUp, tempDir } from '../support/temp.js'
+import { driveTree } from '../support/trees.js'
+import { Home } from './home.js'
+import { Traffic } from './traffic.js'
+
+const ROUNDS = 4
+const CHUNK_BYTES = 256 * KIB
+
+/** As in a large vault, where nothing is in the cache any more when it is needed again. */
+function withoutCache(): void {
+  const { frame, blob } = PackReader.prototype
+  for (const [name, read] of Object.entries({ frame, blob })) {
+    const spy = vi.spyOn(PackReader.prototype, name as 'blob')
+    spy.mockImplementation(function (this: PackReader, ...call) {
+      if (call[0].name.startsWith('packs/')) this.forget()
+      return Reflect.apply(read, this, call)
+    })
+    cleanUp(() => spy.mockRestore())
+  }
+}
+
+/** Each snapshot adds small files between the earlier ones, copies of them, and some chunks all over a large file. */
+async function scattered() {
+  const large = randomBytes(80 * CHUNK_BYTES, 1)
+  const home = await Home.with({ large })
+  let uniqueBytes = large.length
+  for (let round = 0; round < ROUNDS; round++) {
+    const files: Record<string, Buffer> = { large }
+    for (let at = round; at < 80; at += ROUNDS + 1)
+      large.set(randomBytes(CHUNK_BYTES, 100 + at), at * CHUNK_BYTES)
+    for (let at = 0; at < 25; at++) {
+      const bytes = randomBytes(40 * KIB, 1000 * (round + 1) + at)
+      for (const folder of ['mail', 'copies']) files[`${folder}/${at}-${round}`] = bytes
+      uniqueBytes += bytes.length
+    }
+    await home.put(files)
+    await home.ok('vault run')
+  }
+  return { home, uniqueBytes, tree: await driveTree(home.peer.client, '') }
+}
+
+test('a restore, a recall and a rebuild read scattered and repeated chunks about once, in few requests', async () => {
+  const { home, uniqueBytes, tree } = await scattered()
+  const packs = home.objects('packs').length
+  const traffic = new Traffic()
+  withoutCache()
+  // A chunk that is alone in its range touches five parts. Each table takes one.
+  const expectAboutOnce = (what: string) => {
+    expect(traffic.readBytes, what).toBeLessThan(1.1 * uniqueBytes + 2 * packs * PART_BYTES)
+    expect(traffic.reads.length, what).toBeLessThan(16 + 3 * packs)
+    traffic.reset()
+  }
+  expect(await home.restore()).toMatchObject({ code: 0, tree })
+  expectAboutOnce('restore')
+
+  const next = new Home(await startPeer('next'), home)
+  await home.peer.node.stop()
+  await next.ok(`vault rebuild ${home.place.location}`)
+  // The new cluster reads the tables again.
+  traffic.reads.splice(0, packs)
+  expectAboutOnce('rebuild')
+  expect(await driveTree(next.peer.client, '')).toEqual(tree)
+  expect(traffic.reads).toEqual([])
+})
+
+test('a few files of a large pack cost only their parts, in a restore and when they are cold', async () => {
+  const files = Array.from(
+    { length: 40 },
+    (_, at) => [`${at}`, randomBytes(200 * KIB, at)] as const,
+  )
+  const home = await Home.with(Object.fromEntries(files))
+  const traffic = new Traffic()
+  await home.cool(files.length)
+  expect(traffic.readBytes, 'the read-back').toBeLessThan(9 * MIB)
+  expect(traffic.reads.length).toBeLessThan(12)
+  await home.ok('gc')
+
+  traffic.reset()
+  const { tree } = await home.restore('/files/3 /files/20')
+  expect(tree).toEqual({ 'files/3': sha256(files[3]![1]), 'files/20': sha256(files[20]![1]) })
+  expect(traffic.readBytes).toBeLessThan(1.5 * MIB)
+  traffic.reset()
+  expect((await home.run('cat /files/7')).bytes).toEqual(files[7]![1])
+  expect(traffic.readBytes).toBeLessThan(MIB / 2)
+
+  traffic.reset()
+  await home.ok('policy set cold --replicas 1')
+  await home.coldFiles(0)
+  expect(traffic.readBytes, 'the recall').toBeLessThan(9 * MIB)
+  expect(traffic.reads.length).toBeLessThan(12)
+})
+
+test('an interrupted restore gives only complete files their names, and goes on with the rest', async () => {
+  const large = randomBytes(14 * MIB, 1)
+  const home = await Home.with({ a: 'early', large, z: 'late' })
+  const traffic = new Traffic()
+  traffic.beforeRead = (bytes) => {
+    if (bytes > MIB && traffic.readBytes > MIB)
+      throw new DpsError('UNAVAILABLE', 'the line is down')
+  }
+  const to = tempDir()
+  const first = await home.restore('', to)
+  expect(first.stderr).toContain('the line is down')
+  expect(Object.keys(first.tree).sort()).toEqual(['files/a', 'files/large.incomplete'])
+
+  // As after a power cut.
+  const unfinished = join(to, 'files/large.incomplete')
+  writeFileSync(unfinished, 'wrong', { flag: 'r+' })
+  chmodSync(unfinished, 0o400)
+  traffic.beforeRead = () => {}
+  traffic.reset()
+  const { code, tree } = await home.restore('', to)
+  expect(code).toBe(0)
+  expect(tree).toEqual({ 'files/a': 'early', 'files/large': sha256(large), 'files/z': 'late' })
+  expect(traffic.readBytes).toBeLessThan(8 * MIB)
+})
+
+test('files whose names could meet on the disk are written one after the other', async () => {
+  const home = await Home.with({
+    x: 'one',
+    'x.incomplete': 'two',
+    'y.incomplete/z': 'three',
+    y: '',
+  })
+  expect(await home.restore()).toMatchObject({
+    code: 0,
+    tree: await driveTree(home.peer.client, ''),
+  })
+})
