@@ -6,13 +6,18 @@ import { cidOfBytes } from '../../src/content/index.js'
 import { Confirmations } from '../../src/healing/holder/confirmations.js'
 import { LastCopies } from '../../src/healing/space/last-copies.js'
 import { isOnlyCopy } from '../../src/metadata/cluster/only-copies.js'
+import { extentContentKey } from '../../src/metadata/contents/keys.js'
 import {
   contentOf,
   type ExtentRecord,
+  endOfPage,
   extentOf,
   holdersOf,
   isPlacedOn,
   isSameFile,
+  latestLedgerPage,
+  ledgerKeysSince,
+  PlacementChanges,
   sliceSourcesOf,
   type WrittenExtent,
 } from '../../src/metadata/index.js'
@@ -114,6 +119,17 @@ test('slices: they replace the whole copy in one step', () => {
     false,
   ])
   expect(holdersOf(sliced.state, FILE)).toEqual(PEERS)
+})
+
+test('slices: a node that catches up finds its new slice, also if it has heard of all files of the extent', () => {
+  const sliced = new Sliced()
+  const { state, extent } = sliced
+  const position = endOfPage(latestLedgerPage(state))
+  sliced.place(['a', 'b', 'c', 'e'])
+  const changes = new PlacementChanges('e')
+  changes.add([...ledgerKeysSince(state, position)!, extentContentKey(extent, FILE)], state)
+  expect(isPlacedOn(state, 'e', fileId('slice 3'))).toBe(true)
+  expect(changes.take().extents).toEqual([extent])
 })
 
 test('slices: a node confirms its slice when it has that, although it lacks the file', async () => {

@@ -7,7 +7,7 @@ import type { AbortOptions } from '../../base/index.js'
 import type { ExtentRecord, Holder } from '../../wire/state/types.js'
 import { type Getter, type KeyText, readU64, textOfKey, type View } from '../machine/index.js'
 import { EXTENTS } from './codec.js'
-import { holderOn, sliceNumber } from './extents.js'
+import { holderOn } from './extents.js'
 import {
   extentContentOf,
   extentContentRange,
@@ -129,11 +129,11 @@ export class PlacementChanges {
     for (const extent of changed) {
       const record = state.get(extentKey(extent))?.record(EXTENTS)
       if (record === undefined) continue
-      // All contents of a new extent are known already. Slices don't count as its contents.
-      const known = [...(contents.get(extent) ?? [])].filter(([key, fileId]) => {
-        return state.get(key) !== undefined && sliceNumber(record, fileId) === undefined
-      })
-      if (record.contents > known.length) this.#extents.add(extent)
+      // All contents of a new extent are known already. The keys of slices are written only when the slices are made.
+      const known = [...(contents.get(extent)?.keys() ?? [])].filter(
+        (key) => state.get(key) !== undefined,
+      )
+      if (record.coding !== undefined || record.contents > known.length) this.#extents.add(extent)
     }
   }
 
