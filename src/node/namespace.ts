@@ -210,7 +210,14 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     table: init.keptTable,
   })
   const buckets = new Buckets({ metadata, namespace, files, peerId })
-  const lifecycle = bucketLifecycle({ metadata, buckets, clock, timers: systemTimers, log })
+  const lifecycle = bucketLifecycle({
+    metadata,
+    buckets,
+    clock,
+    timers: systemTimers,
+    log,
+    table: tableOf(init, 'janitor'),
+  })
   const settle = async (signal: AbortSignal) => {
     await metadata.read({ signal })
     await janitor.pruning.settled({ signal })

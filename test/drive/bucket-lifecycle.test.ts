@@ -1,6 +1,7 @@
 /** The leader removes old objects of S3, as the rules of their buckets say, and unfinished uploads count against quotas. */
 
 import { expect, test, vi } from 'vitest'
+import { HOUR_MS } from '../../src/base/index.js'
 import {
   Buckets,
   bucketLifecycle,
@@ -12,8 +13,10 @@ import {
 import { contentOf, ROOT_DIRECTORY } from '../../src/metadata/index.js'
 import { bytesOfKey } from '../../src/metadata/machine/keys.js'
 import { RETAINED, RETAINED_KEY } from '../../src/metadata/seals/retention.js'
+import { silentLog } from '../../src/observability/index.js'
 import { randomBytes } from '../support/data.js'
 import { pieces } from '../support/files.js'
+import { ManualTime } from '../support/manual-time.js'
 import { NamespaceWorld, SELF } from '../support/namespace.js'
 import { eventually } from '../support/temp.js'
 
@@ -108,6 +111,65 @@ test('earlier versions go some days after their end, but not locked ones', async
   expect(await ids()).toEqual([now, locked])
   expect(recent).toBeDefined()
   await worker.stop()
+})
+
+test('a large or failing bucket delays no other, and a restart continues in it', async () => {
+  const time = new ManualTime()
+  const listed: string[] = []
+  const buckets = {
+    list: async () => ['failing', 'large', 'small'].map((name) => ({ name })),
+    settings: async () => ({ lifecycle: [{ id: 'a', isEnabled: true, prefix: '', days: 1 }] }),
+    keys: async (bucket: string, { after }: { after: string }) => {
+      if (bucket === 'failing') throw new Error('it fails')
+      const page = Number(after) + 1
+      listed.push(`${bucket} ${page}`)
+      return { items: [{ key: `${page}` }], isTruncated: bucket === 'large' && page < 200 }
+    },
+    versions: { status: async () => undefined },
+  }
+  let saved: Uint8Array | undefined
+  const table = {
+    get: async () => saved,
+    put: async (_: string, value: Uint8Array) => {
+      saved = value
+    },
+  }
+  /** Runs a new process until the condition holds. */
+  const runUntil = async (isDone: () => boolean) => {
+    const worker = bucketLifecycle({
+      metadata: { status: () => ({ leading: true }) },
+      buckets,
+      table,
+      clock: { ...time.clock, now: () => 1e12 + time.nowMs },
+      timers: time.timers,
+      log: silentLog,
+    } as never)
+    worker.start()
+    while (!isDone()) {
+      if (time.pending > 0) time.goTo(time.nextMs)
+      await new Promise(setImmediate)
+    }
+    const stopped = worker.stop()
+    time.goTo(time.nowMs + 1_000)
+    await stopped
+    return listed.splice(0)
+  }
+  const pages = (from: number, to: number) =>
+    Array.from({ length: to - from + 1 }, (_, i) => `large ${from + i}`)
+  expect(await runUntil(() => listed.includes('large 70'))).toEqual([
+    ...pages(1, 60),
+    'small 1',
+    ...pages(61, 70),
+  ])
+  expect(await runUntil(() => time.nowMs > 2.5 * HOUR_MS)).toEqual([
+    ...pages(61, 120),
+    'small 1',
+    ...pages(121, 200),
+    'small 1',
+    'small 1',
+  ])
+  expect(await runUntil(() => time.nowMs > 3 * HOUR_MS)).toEqual(['small 1'])
+  expect(await runUntil(() => time.nowMs > 3.5 * HOUR_MS)).toContain('large 1')
 })
 
 test('unfinished uploads end after some days', async () => {
