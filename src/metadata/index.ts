@@ -107,6 +107,7 @@ export {
   unconfirmedExtents,
   unknownPolicy,
   unreadableExtents,
+  untidyFileOfKey,
   untidyFiles,
   verifyingHolder,
   type WrittenContent,

@@ -7,7 +7,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { DpsError, PacedWorker, toDpsError } from '../base/index.js'
+import { DAY_MS, DpsError, PacedWorker, toDpsError, yieldEvery } from '../base/index.js'
 import {
   cidOfBytes,
   digestKey,
@@ -29,12 +29,16 @@ import {
   extentWith,
   type FileId,
   isSameFile,
+  type KeyText,
   type Metadata,
+  PREFIX,
   policiesOf,
   purgeOf,
   readNode,
   type Segment,
+  segmentsOf,
   sliceNumber,
+  untidyFileOfKey,
   untidyFiles,
   type View,
 } from '../metadata/index.js'
@@ -54,9 +58,13 @@ import { checkCopies } from './wanted-copies.js'
 import type { Write, WriteInit, Writes } from './write.js'
 
 const LOOK_MS = 2_000
-/** After changes, the segments of edited and of public large files are read at this interval, or less often if that takes more than `SCAN_SHARE` of the time. */
+/** After changes, edited and public large files are scanned at this interval, or less often if that takes more than `SCAN_SHARE` of the time. */
 const SCAN_MS = 10_000
 const SCAN_SHARE = 0.02
+/** After all untidy files were read, only the changed ones are read for this time per file, and at most for a day. */
+const WHOLE_MS_PER_FILE = 100
+/** Each of these files may need reads from the disk, and that blocks the event loop. */
+const TURN_FILES = 8
 /** Extents per look, for each group of extents. */
 const LOOKED_AT_MAX = 10_000
 /** An extent that isn't full is left alone while it still changes, because more small files may join it. */
@@ -98,16 +106,38 @@ export function rewriter(
   let scanAtMs = 0
   /** The applied index and the online nodes at the last scan. */
   let scanned = ''
+  /** The untidy files that have changed or need work, by the text of their ids. */
+  const watched = new Map<string, FileId>()
+  /** Counts the changes that may concern any file: purges, policies and snapshots. */
+  let wideChanges = 0
+  /** The last scan of all untidy files. It finds those that need work because another file has changed. */
+  let whole = { wideChanges, index: -1, againAtMs: 0 }
   let failure: DpsError | undefined
   /** The number of extents that a look passes over, because earlier looks found nothing to do with them. */
   let skipped = 0
   return new PacedWorker(components, (signal) => step(signal), {
     name: 'rewriter',
-    follow: (worker) => [components.metadata.onApplied(() => worker.noteChange())],
+    follow: (worker) => [
+      components.metadata.onApplied(() => worker.noteChange()),
+      components.metadata.onApplied(noteUntidy, [PREFIX.untidyFiles]),
+      components.metadata.onApplied(() => void wideChanges++, [PREFIX.purges, PREFIX.policies]),
+    ],
     slowsWhenIdle: true,
     retryMinMs: LOOK_MS,
     onError: (err) => log.debug({ err }, 'could not rewrite; trying again'),
   })
+
+  function noteUntidy(keys: readonly KeyText[] | 'all'): void {
+    if (keys === 'all') return
+    for (const key of keys) {
+      const fileId = untidyFileOfKey(key)
+      if (fileId !== undefined) watch(fileId)
+    }
+  }
+
+  function watch(fileId: FileId): void {
+    watched.set(Buffer.from(fileId).toString('latin1'), fileId)
+  }
 
   /** @throws the last error of a job, so that `diag workers` shows it */
   async function step(signal: AbortSignal): Promise<number> {
@@ -128,12 +158,40 @@ export function rewriter(
     if (startMs < scanAtMs) return
     const facts = [view.appliedIndex, ...onlineNodes()].join()
     const isDue = [...contents.values()].some(({ dueMs }) => dueMs <= startMs)
-    if (facts === scanned && !isDue) return
+    if (facts === scanned && !isDue && !isWholeDue(view)) return
     const jobs = await contentJobs(view, index, signal)
     const restMs = Math.max(SCAN_MS, (clock.monotonicMs() - startMs) / SCAN_SHARE)
     contents = await runDue(jobs, contents, signal)
     scanAtMs = clock.monotonicMs() + restMs
     scanned = facts
+  }
+
+  function isWholeDue({ appliedIndex }: View): boolean {
+    if (wideChanges !== whole.wideChanges) return true
+    return appliedIndex !== whole.index && components.clock.monotonicMs() >= whole.againAtMs
+  }
+
+  /** The untidy files that may need work. Most scans read only the watched ones. */
+  async function* filesToScan(view: View, signal: AbortSignal): ReturnType<typeof untidyFiles> {
+    if (isWholeDue(view)) {
+      const begun = { wideChanges, index: view.appliedIndex }
+      let files = 0
+      watched.clear()
+      for await (const file of untidyFiles(view, { signal })) {
+        files++
+        yield file
+      }
+      const restMs = Math.min(DAY_MS, files * WHOLE_MS_PER_FILE)
+      whole = { ...begun, againAtMs: components.clock.monotonicMs() + restMs }
+      return
+    }
+    const turn = yieldEvery(TURN_FILES)
+    for (const [text, fileId] of [...watched]) {
+      await turn()
+      watched.delete(text)
+      const segments = segmentsOf(view, fileId)
+      if (segments !== undefined) yield { fileId, segments }
+    }
   }
 
   /** One job that fails must not hold up the others. */
@@ -195,9 +253,11 @@ export function rewriter(
       const run = (signal: AbortSignal) => rewriteFile(view, cid, without, signal)
       jobs.push({ key: `${cid} ${cidOfBytes(first)} ${without.length} ${waitMs}`, waitMs, run })
     }
-    for await (const { fileId, segments } of untidyFiles(view, { signal })) {
+    for await (const { fileId, segments } of filesToScan(view, signal)) {
       const { without, isUrgent } = compactionOf(view, fileId, segments) ?? {}
-      if (without !== undefined) add(fileId, segments[0]!.fileId, without, isUrgent ? 0 : REST_MS)
+      if (without === undefined) continue
+      watch(fileId)
+      add(fileId, segments[0]!.fileId, without, isUrgent ? 0 : REST_MS)
     }
     const large = index.extentsLargerThan(EXTENT_BYTES).sort((a, b) => a - b)
     for await (const fileIds of large.length === 0

@@ -27,12 +27,12 @@ async function startParts() {
       wakes.add(time.nowMs)
       run()
     })
-  const listeners = new Set<() => void>()
+  const listeners = new Set<(keys: string[]) => void>()
   const metadata = {
     status: () => ({ leading: true }),
     read: async () => ({ appliedIndex: state.index, get: () => undefined }),
     onChange: () => () => {},
-    onApplied: (listener: () => void) => {
+    onApplied: (listener: (keys: string[]) => void) => {
       listeners.add(listener)
       return () => listeners.delete(listener)
     },
@@ -79,7 +79,7 @@ async function startParts() {
   const apply = () => {
     state.index++
     state.timeMs = now()
-    for (const listener of listeners) listener()
+    for (const listener of listeners) listener([])
   }
   return { runUntil, apply, stop, writes }
 }

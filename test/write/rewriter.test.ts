@@ -4,6 +4,7 @@ import type { CID } from 'multiformats/cid'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { sha256 } from '../../src/content/index.js'
+import { untidyFileKey } from '../../src/metadata/contents/keys.js'
 import {
   contentOf,
   ExtentIndex,
@@ -12,12 +13,22 @@ import {
   ROOT_DIRECTORY,
   segmentsOf,
 } from '../../src/metadata/index.js'
+import { bytesOfKey, PREFIX } from '../../src/metadata/machine/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { rewriter } from '../../src/write/index.js'
-import { place } from '../metadata/namespace-support.js'
+import { fileId, place } from '../metadata/namespace-support.js'
 import { CHUNK_BYTES, randomBytes } from '../support/data.js'
-import { edit, NamespaceWorld, putBytes, SELF, writeAt } from '../support/namespace.js'
+import { ManualTime } from '../support/manual-time.js'
+import {
+  edit,
+  NamespaceWorld,
+  putBytes,
+  SELF,
+  SoloMetadata,
+  writeAt,
+} from '../support/namespace.js'
 import { placedBlocks } from '../support/placed-blocks.js'
+import { eventually } from '../support/temp.js'
 
 const MIB = 1024 * 1024
 const MINUTE_MS = 60_000
@@ -199,6 +210,50 @@ describe('rewriter: extents', () => {
 })
 
 describe('rewriter: files', () => {
+  test('of many untidy files, a scan reads only the changed ones, until a purge or a long rest', async () => {
+    const time = new ManualTime()
+    const metadata = new SoloMetadata()
+    const keys = Array.from({ length: 5_000 }, (_, i) => untidyFileKey(fileId(`${i}`)))
+    let reads = 0
+    const view = {
+      appliedIndex: 1,
+      get: (key: string) => {
+        if (!key.startsWith(PREFIX.segments)) return undefined
+        reads++
+        return { record: () => [] }
+      },
+      range: async function* () {
+        yield keys.map((key) => [bytesOfKey(key)])
+      },
+    }
+    metadata.state = view as never
+    const components = {
+      writes: { nodes: () => [] },
+      metadata,
+      overview: { index: new ExtentIndex() },
+      clock: time.clock,
+      timers: time.timers,
+      log: silentLog,
+    }
+    const worker = rewriter(components as never, { peerId: SELF })
+    onTestFinished(() => worker.stop())
+    worker.start()
+    const readsAfter = async (ms: number, ...written: string[]) => {
+      reads = 0
+      if (written.length > 0) view.appliedIndex++
+      metadata.applied(written)
+      time.goTo(time.nowMs + ms)
+      await eventually('it waits', () => time.pending > 0)
+      return reads
+    }
+    expect(await readsAfter(0)).toBe(5_000)
+    expect(await readsAfter(20_000, `${PREFIX.entries}a`)).toBe(0)
+    expect(await readsAfter(20_000, keys[7]!)).toBe(1)
+    expect(await readsAfter(10 * MINUTE_MS)).toBe(5_000)
+    expect(await readsAfter(20_000, `${PREFIX.purges}a`)).toBe(5_000)
+    expect(await readsAfter(10 * MINUTE_MS)).toBe(0)
+  })
+
   test('a mostly unused segment is given up after ten minutes, unless a past version needs it', async () => {
     const { it, node, state, look } = await cluster()
     const bytes = randomBytes(12 * MIB, 1)

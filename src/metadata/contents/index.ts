@@ -71,7 +71,7 @@ export {
   sliceNumber,
   verifyingHolder,
 } from './extents.js'
-export { contentKey, contentOfKey, extentKey, segmentsKey } from './keys.js'
+export { contentKey, contentOfKey, extentKey, segmentsKey, untidyFileOfKey } from './keys.js'
 export {
   CHANGED_EXTENTS_MAX,
   CLAIMED_CONTENTS_MAX,

@@ -94,6 +94,12 @@ export function untidyFileKey(fileId: FileId): KeyText {
   return keyOf(PREFIX.untidyFiles, fileId)
 }
 
+/** The file in a key made by {@link untidyFileKey}, or undefined for any other key. */
+export function untidyFileOfKey(key: KeyText): FileId | undefined {
+  const prefix = PREFIX.untidyFiles
+  return key.startsWith(prefix) ? bytesOfKey(key.slice(prefix.length)) : undefined
+}
+
 export function policyKey(name: string): KeyText {
   return keyOf(PREFIX.policies, name)
 }
