@@ -187,7 +187,11 @@ test('queue: a key that is forgotten during its announcement stays forgotten', a
   expect(left).toHaveLength(9)
   expect(left).not.toContain(keys[3]!.text)
   expect(queue).toMatchObject({ size: 9, waiting: 0 })
+  await queue.countDue()
+  expect(queue.waiting).toBe(0)
   clock.ms += 48 * HOUR_MS
+  await queue.countDue()
+  expect(queue.waiting).toBe(9)
   await queue.recount()
   expect(queue).toMatchObject({ size: 9, waiting: 9 })
   expect((await queue.due(100)).map(({ text }) => text)).not.toContain(keys[3]!.text)

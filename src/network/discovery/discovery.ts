@@ -227,11 +227,6 @@ export class Discovery implements Part {
     await this.#dropMissing(texts.filter((_, i) => isAnnounced[i]).map((text) => provideKey(text)))
   }
 
-  /** Stops announcing all content that is no longer stored here. */
-  async forgetMissing(): Promise<void> {
-    for await (const keys of this.#queue.all()) await this.#dropMissing(keys)
-  }
-
   /** Whether this node announces the CID. */
   async isProviding(cid: CID): Promise<boolean> {
     const [is = false] = await this.#queue.has(textsOf([cid]))
@@ -302,12 +297,12 @@ export class Discovery implements Part {
   async #prepare(signal: AbortSignal): Promise<void> {
     if (!this.#isCounted) {
       await this.#queue.recount()
-      // Content may have been freed while the node was stopped.
-      await this.forgetMissing()
+      // Content may have been freed while the node was stopped. Further keys are checked when they are due.
+      await this.#dropMissing(await this.#queue.first())
       this.#isCounted = true
     } else if (this.#hasNews) await delay(COALESCE_MS, { signal })
     // No event arrived: keys became due because time passed.
-    else if (this.#queue.waiting === 0 && this.#isDue()) await this.#queue.recount()
+    else if (this.#queue.waiting === 0 && this.#isDue()) await this.#queue.countDue()
     this.#hasNews = false
     await this.#queue.recall()
   }

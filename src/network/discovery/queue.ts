@@ -59,7 +59,7 @@ export class ProvideQueue {
     return this.#nextAtMs
   }
 
-  /** Counts all keys again. Needed at the start, and when keys became due because time passed. */
+  /** Counts all keys again. Needed at the start, and after a failure. */
   recount(): Promise<void> {
     return this.#changing.run(async () => {
       const now = this.#clock.now()
@@ -72,6 +72,16 @@ export class ProvideQueue {
         this.#size += 1
         if (dueAtMs <= now) this.#waiting += 1
       }
+    })
+  }
+
+  /** Counts the keys that are due, and reads no others. Needed when time has passed. */
+  countDue(): Promise<void> {
+    return this.#changing.run(async () => {
+      let waiting = 0
+      const lt = `t${hex(this.#clock.now() + 1)}`
+      for await (const _ of this.#table.iterator({ gte: 't', lt })) waiting += 1
+      this.#waiting = waiting
     })
   }
 
@@ -107,16 +117,13 @@ export class ProvideQueue {
     return known.map((value) => value !== undefined)
   }
 
-  /** All keys of the schedule, in batches. */
-  async *all(): AsyncGenerator<ProvideKey[]> {
-    let batch: ProvideKey[] = []
-    for await (const [row] of this.#table.iterator({ gte: 'k', lt: 'l' })) {
-      batch.push(provideKey(row.slice(1)))
-      if (batch.length < BATCH_KEYS) continue
-      yield batch
-      batch = []
+  /** The first batch of keys. In a small schedule, these are all. */
+  async first(): Promise<ProvideKey[]> {
+    const keys: ProvideKey[] = []
+    for await (const [row] of this.#table.iterator({ gte: 'k', lt: 'l', limit: BATCH_KEYS })) {
+      keys.push(provideKey(row.slice(1)))
     }
-    if (batch.length > 0) yield batch
+    return keys
   }
 
   /** Returns the keys that are due, the longest overdue first. */
