@@ -102,14 +102,23 @@ describe('status and id', () => {
       removed: 1,
       replaced: 2000,
       sizeBytes: 2048,
-      isPartial: true,
+      isPartial: false,
+      totalEntries: 25_000,
+      totalBytes: 8192,
+      historyOnlyBytes: 4096,
       windowMs: 86_400_000,
       historyBytes: 2048,
       historyUntilMs: Date.UTC(2027, 0, 21, 12),
     }
     const { stdout } = await run({ status: async () => ({ ...STATUS, past }) }, 'status')
     expect(stdout).toContain(
-      'Trash      more than 2.0 KiB: 1 removed, 2,000 replaced, kept for 1d; the history needs 2.0 KiB of it, until 2027-01-21 at the latest\n',
+      'Trash      2.0 KiB: 1 removed, 2,000 replaced, kept for 1d; the history needs 2.0 KiB of it, until 2027-01-21 at the latest\n',
+    )
+    const many = { ...past, removed: 0, replaced: 0, isPartial: true }
+    expect(
+      (await run({ status: async () => ({ ...STATUS, past: many }) }, 'status')).stdout,
+    ).toContain(
+      'Trash      up to 8.0 KiB in about 25,000 entries, kept for 1d; up to 4.0 KiB of it stays only for the history\n',
     )
   })
 

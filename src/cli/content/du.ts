@@ -37,7 +37,7 @@ export const du: CliCommand = async (context, [given = '/'], options) => {
   print(path, total)
   if (path !== '/' || context.json) return
   const { past } = await client.node.status({}, { signal })
-  if (past === undefined || past.sizeBytes === 0) return
+  if (past === undefined || (past.isPartial ? past.totalBytes : past.sizeBytes) === 0) return
   context.note(`the trash holds ${pastLine(past)}; free it with: dps-node trash empty --all`)
 }
 
@@ -96,15 +96,19 @@ async function bytesBelow(
 
 /**
  * For example `1.5 GiB: 3 removed, 12 replaced, kept for 7d; the history needs 1.2 GiB of it, until 2027-01-21 at the
- * latest`.
+ * latest`. With too many versions to count: `up to 9.0 GiB in about 25,000 entries, kept for 7d`.
  */
 export function pastLine({ removed, replaced, ...past }: StatusResponse_Past): string {
-  const more = past.isPartial ? 'more than ' : ''
   const kept = `kept for ${formatDuration(past.windowMs)}`
+  if (past.isPartial) {
+    const total = `up to ${humanBytes(past.totalBytes)} in about ${grouped(past.totalEntries)} entries`
+    const only = `; up to ${humanBytes(past.historyOnlyBytes)} of it stays only for the history`
+    return `${total}, ${kept}${past.historyOnlyBytes === 0 ? '' : only}`
+  }
   const numbers = `${grouped(removed)} removed, ${grouped(replaced)} replaced`
   const needed =
     past.historyBytes === 0
       ? ''
       : `; the history needs ${humanBytes(past.historyBytes)} of it, until ${localDay(past.historyUntilMs)} at the latest`
-  return `${more}${humanBytes(past.sizeBytes)}: ${numbers}, ${kept}${needed}`
+  return `${humanBytes(past.sizeBytes)}: ${numbers}, ${kept}${needed}`
 }

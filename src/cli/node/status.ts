@@ -161,7 +161,18 @@ function spaceLine(space: SpaceUse, ageMs: number): string {
 function pastJson({ historyUntilMs, ...past }: StatusResponse_Past) {
   const { removed, replaced, sizeBytes, isPartial, windowMs, historyBytes } = past
   const historyUntil = historyUntilMs === 0 ? null : new Date(historyUntilMs).toISOString()
-  return { removed, replaced, sizeBytes, isPartial, windowMs, historyBytes, historyUntil }
+  const { totalEntries, totalBytes, historyOnlyBytes } = past
+  const totals = { totalEntries, totalBytes, historyOnlyBytes }
+  return {
+    removed,
+    replaced,
+    sizeBytes,
+    isPartial,
+    windowMs,
+    historyBytes,
+    historyUntil,
+    ...totals,
+  }
 }
 
 function statusScreen(context: CommandContext, answer: StatusResponse): void {
@@ -189,7 +200,8 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
   if (content !== undefined) {
     row('Content', `${humanBytes(content.bytes)} in ${count(content.chunks, 'chunk')}`)
   }
-  if (past !== undefined && past.removed + past.replaced > 0) row('Trash', pastLine(past))
+  if (past !== undefined && (past.isPartial || past.removed + past.replaced > 0))
+    row('Trash', pastLine(past))
   for (const vault of answer.vaults) row('Vault', summaryText(vault))
   for (const line of publicPathLines(answer)) row('Public', line)
   for (const bucket of answer.publicBuckets) {

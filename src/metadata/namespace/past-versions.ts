@@ -26,7 +26,7 @@ import {
 import { isLockedEntry } from './object-lock.js'
 import { namespaceTree } from './reads.js'
 import { idOf, pastVersionOf } from './records.js'
-import type { DirectoryId, NumberedVersion } from './types.js'
+import { type DirectoryId, type NumberedVersion, ROOT_DIRECTORY } from './types.js'
 import { undoWindows } from './undo-windows.js'
 import { usageOf } from './usage.js'
 import { isKeptVersion, isOnlyMarker, versioningOf } from './versioning.js'
@@ -172,15 +172,22 @@ export interface PastSpace {
   historyBytes: number
   /** The latest time until which the sealed states need them. 0 if they need none. */
   historyUntilMs: number
-  /** True if the count stopped at a limit, so that the real numbers are larger. */
+  /** True if the count stopped at a limit. The numbers above then cover only the oldest past versions. */
   isPartial: boolean
+  /** All past versions and all that is in removed folders, counted as for a quota. */
+  totalEntries: number
+  /** The sum of their sizes. Shared bytes count each time, so it is an upper limit for `sizeBytes`. */
+  totalBytes: number
+  /** The part of `totalBytes` that stays only for sealed states. */
+  historyOnlyBytes: number
 }
 
-/** Adds up the contents that only past versions need. Each `status` calls it, so it reads only the oldest ones. */
+/** Adds up the contents that only past versions need. Each `status` calls it, so it reads only the oldest ones. The totals are counters. */
 export async function pastSpace(
   view: View,
   { versionsMax = 1_000, ...abort }: AbortOptions & { versionsMax?: number } = {},
 ): Promise<PastSpace> {
+  const { past, history } = usageOf(view, ROOT_DIRECTORY)
   const space: PastSpace = {
     removed: 0,
     replaced: 0,
@@ -188,12 +195,16 @@ export async function pastSpace(
     historyBytes: 0,
     historyUntilMs: 0,
     isPartial: false,
+    totalEntries: past.entries + history.entries,
+    totalBytes: past.bytes + history.bytes,
+    historyOnlyBytes: history.bytes,
   }
+  let read = 0
   for await (const page of pastVersions(view, { ...abort, limit: versionsMax + 1 })) {
     for (const version of page) {
       const { entry, isReplaced } = version
+      if (read++ === versionsMax) return { ...space, isPartial: true }
       if (isOnlyMarker(version)) continue
-      if (space.removed + space.replaced === versionsMax) return { ...space, isPartial: true }
       if (isReplaced) space.replaced++
       else space.removed++
       let bytes = entry.kind === 'file' ? shareOf(view, entry) : 0
