@@ -96,6 +96,8 @@ interface Incomplete {
 interface Failure extends Incomplete {
   /** Paths in the namespace; undefined until they were looked up, for the few that are reported. */
   paths?: string[]
+  /** True if the namespace is too large to look them up. */
+  isUnsearched?: boolean
   attempts: number
   /** Not tried again before this time, unless a member connects. */
   againAtMs: number
@@ -178,11 +180,13 @@ export class HolderFetch implements Part {
     }
     const hint = 'start the nodes that have them; see: dps-node cluster status'
     const named = [...this.#failures.values()].slice(0, NAMED_MAX)
-    const problems = named.flatMap(({ cid, missing, paths }) => {
+    const problems = named.flatMap(({ cid, missing, paths, isUnsearched }) => {
       // Reported in a moment, when its paths are known.
       if (paths === undefined) return []
       const what = `${paths[0] ?? formatCid(cid)} is incomplete on this node`
-      return [{ message: `${what}: no connected member has ${missingText(missing)}`, hint }]
+      const message = `${what}: no connected member has ${missingText(missing)}`
+      const find = isUnsearched ? `find its path: dps-node verify ${formatCid(cid)}; ` : ''
+      return [{ message, hint: `${find}${hint}` }]
     })
     const { size } = this.#failures
     if (size > NAMED_MAX) problems.push({ message: `${size} files are incomplete in total`, hint })
@@ -429,7 +433,10 @@ export class HolderFetch implements Part {
     const cids = failures.map(({ cid }) => cid)
     const isLarge = namespaceTotals(view).files > SEARCHED_FILES_MAX
     const paths = isLarge ? undefined : await pathsOf(view, cids, { signal, limit: 1 })
-    for (const failure of failures) failure.paths = paths?.get(formatCid(failure.cid)) ?? []
+    for (const failure of failures) {
+      failure.paths = paths?.get(formatCid(failure.cid)) ?? []
+      failure.isUnsearched = isLarge
+    }
   }
 
   /** Fetches damaged chunks from members. They are found when they are read. */
