@@ -34,7 +34,7 @@ const VERIFY_EVERY_MS = 24 * 3_600_000
 const VERIFY_FIRST_MS = 10 * 60_000
 /** The check reads all sealed states. It takes at most this part of the time. */
 const VERIFY_SHARE = 0.1
-/** After a check that took longer and found nothing, the next one waits for a multiple of that time, also over restarts. */
+/** After a check that worked for longer and found nothing, the next one waits for a multiple of that time, also over restarts. */
 const VERIFY_LONG_MS = 10_000
 const VERIFY_REST_FACTOR = 2_000
 const VERIFY_REST_MS_MAX = 30 * VERIFY_EVERY_MS
@@ -117,9 +117,9 @@ export class Monitor implements Part {
       for await (const event of history.verify({ ...options, share: VERIFY_SHARE })) {
         if (event.type === 'summary') this.damagedBlocks = event.damaged
       }
-      const tookMs = clock.monotonicMs() - startedMs
-      const restMs = Math.min(VERIFY_REST_MS_MAX, tookMs * VERIFY_REST_FACTOR)
-      if (tookMs > VERIFY_LONG_MS && this.damagedBlocks === 0)
+      const workedMs = (clock.monotonicMs() - startedMs) * VERIFY_SHARE
+      const restMs = Math.min(VERIFY_REST_MS_MAX, workedMs * VERIFY_REST_FACTOR)
+      if (workedMs > VERIFY_LONG_MS && this.damagedBlocks === 0)
         await table.put(VERIFIED_KEY, Buffer.from(`${clock.now() + restMs}`))
     }
     // Together with the other work that wakes the disks.
