@@ -1,6 +1,6 @@
 /** A start reads what has changed, not what is stored. These tests count the rows that are read. */
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { PacedWorker, systemTime } from '../../src/base/index.js'
+import { HOUR_MS, PacedWorker, systemTime } from '../../src/base/index.js'
 import { cidOfBytes } from '../../src/content/index.js'
 import { PlacementCheck } from '../../src/healing/holder/placement-check.js'
 import { ExtentOverview, HolderFetch, KeptFolders } from '../../src/healing/index.js'
@@ -13,6 +13,7 @@ import {
   extentOf,
   latestLedgerPage,
   ledgerKeysSince,
+  pastSpace,
   type Row,
 } from '../../src/metadata/index.js'
 import { Draft } from '../../src/metadata/machine/draft.js'
@@ -30,6 +31,7 @@ import {
   putText,
 } from '../metadata/namespace-support.js'
 import { collect } from '../support/files.js'
+import { ManualTime } from '../support/manual-time.js'
 import { NamespaceWorld, type Process, SELF, SoloMetadata } from '../support/namespace.js'
 import { eventually } from '../support/temp.js'
 
@@ -183,7 +185,7 @@ test('placements: a content that a put has failed to place is not behind the sav
   expect(await awaitedBy(await follower(world))).toEqual([`${cid}`])
 })
 
-test('placements: the check goes on after a restart, and comes to every content', async () => {
+test('placements: one wake-up of the check finds all rows that the node has lost', async () => {
   const world = await NamespaceWorld.create()
   const { state } = world.metadata
   fill(state, 600, { sizeBytes: EXTENT_BYTES })
@@ -191,20 +193,37 @@ test('placements: the check goes on after a restart, and comes to every content'
   const all = (await collect(contentsPlacedOn(state, SELF))).flat().map(cidOfBytes)
   await node.references.unplace(all)
   await node.references.place([cidOfBytes(fileId('stray'))])
-  const found: number[] = []
-  for (let start = 0; start < 3; start++) {
-    await node.stop()
-    const starts = vi.spyOn(PacedWorker.prototype, 'start')
-    node = await follower(world)
-    const workers = starts.mock.contexts as PacedWorker[]
-    const checker = workers.find(({ serviceId }) => serviceId === 'placement-check')!
-    starts.mockRestore()
-    checker.wake()
-    await checker.settled()
-    found.push((await awaitedBy(node)).length)
-  }
-  expect(found).toEqual([256, 512, 600])
+  await node.stop()
+  const starts = vi.spyOn(PacedWorker.prototype, 'start')
+  node = await follower(world)
+  const workers = starts.mock.contexts as PacedWorker[]
+  const checker = workers.find(({ serviceId }) => serviceId === 'placement-check')!
+  starts.mockRestore()
+  checker.wake()
+  await checker.settled()
+  expect(await awaitedBy(node)).toHaveLength(600)
   expect(await collect(node.references.placed())).toEqual([])
+})
+
+test('placements: the check goes on after a restart, and ends when its longest list has ended', async () => {
+  const state = new NamespaceState()
+  fill(state, 300, { sizeBytes: EXTENT_BYTES })
+  const strays = Array.from({ length: 600 }, (_, i) => cidOfBytes(fileId(`stray ${i}`)))
+  const list = async ({ limit, after }: { limit: number; after?: unknown }) =>
+    strays.slice(strays.findIndex((cid) => cid.equals(after)) + 1).slice(0, limit)
+  const references = { placed: async function* () {}, incomplete: { list } }
+  const components = { references, table: memoryTable() } as never
+  const steps: [number, boolean][] = []
+  for (let start = 0; start < 4; start++) {
+    const { fileIds, isEnd } = await new PlacementCheck(components, SELF).next(state, {})
+    steps.push([fileIds.length, isEnd])
+  }
+  expect(steps).toEqual([
+    [256 + 256, false],
+    [44 + 256, false],
+    [88, true],
+    [256 + 256, false],
+  ])
 })
 
 test('changes: the state keeps a limited number, and says so if it lacks some', () => {
@@ -255,6 +274,54 @@ test('extents: a start reads only the changed ones, unless the saved index does 
   expect(await readsOfStart()).toBeGreaterThan(500)
 })
 
+test('extents: all are read once a day, also if the node never runs for so long, or its clock was ahead', async () => {
+  const metadata = new SoloMetadata()
+  fill(metadata.state, 300, { sizeBytes: EXTENT_BYTES })
+  const [table, reads] = [memoryTable(), readsOf(metadata.state)]
+  const readsAllAt = async (hours: number) => {
+    const time = new ManualTime()
+    const clock = { ...time.clock, now: () => 1e12 + hours * HOUR_MS + time.nowMs }
+    const overview = new ExtentOverview({
+      metadata,
+      table,
+      log: silentLog,
+      clock,
+      timers: time.timers,
+    })
+    const before = reads()
+    await overview.start()
+    await eventually('it waits', () => time.pending > 0)
+    time.goTo(HOUR_MS)
+    await eventually('it waits again', () => time.pending > 0)
+    await overview.stop()
+    return reads() - before >= 300
+  }
+  const found: boolean[] = []
+  for (const hours of [0, 12, 25, 37, 9_000, 50, 60]) found.push(await readsAllAt(hours))
+  expect(found).toEqual([true, false, true, false, true, true, false])
+})
+
+test('past versions: a count that stops says so, also among delete markers, and has the totals', async () => {
+  const state = new NamespaceState()
+  state.run({ type: 'setUndoWindow', windowMs: 1_000 })
+  for (const text of ['one', 'two', 'six', 'ten']) putText(state, '/a', text)
+  const totals = { totalEntries: 3, totalBytes: 9, historyOnlyBytes: 0 }
+  expect(await pastSpace(state, { versionsMax: 3 })).toMatchObject({
+    replaced: 3,
+    isPartial: false,
+    ...totals,
+  })
+  const key = state.keys('v/')[0]!
+  const version = PAST_VERSIONS.decode(state.rows.get(key)![1])
+  const entry = { ...version.entry, kind: 'symlink', target: '' } as typeof version.entry
+  state.follow([[key, [bytesOfKey(key), PAST_VERSIONS.encode({ ...version, entry })]]])
+  expect(await pastSpace(state, { versionsMax: 2 })).toMatchObject({
+    replaced: 1,
+    isPartial: true,
+    ...totals,
+  })
+})
+
 test('past versions: a step passes over some that stay, and continues there after a restart', async () => {
   const metadata = new SoloMetadata()
   const { state } = metadata
@@ -296,13 +363,17 @@ test('kept folders: a new file in a large one is fetched without a look at the o
   const metadata = new SoloMetadata()
   fill(metadata.state, 2_100)
   const added = cidOfBytes(fileId('new'))
-  const openSession = vi.fn((_cid: unknown) => ({ close: () => {} }))
+  let during: Promise<unknown> | undefined
+  const openSession = vi.fn((_cid: unknown) => {
+    during = folders.list()
+    return { close: () => {} }
+  })
   // The first look takes a minute.
   const now = performance.now.bind(performance)
   let laterMs = 0
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + laterMs)
   onTestFinished(() => clock.mockRestore())
-  const folders = new KeptFolders({
+  const folders: KeptFolders = new KeptFolders({
     metadata,
     feed: metadata.feed,
     references: {
@@ -325,4 +396,7 @@ test('kept folders: a new file in a large one is fetched without a look at the o
   await eventually('it is fetched', () => openSession.mock.calls.length > 0)
   expect(openSession.mock.calls[0]![0]).toEqual(added)
   expect(reads()).toBeLessThan(50)
+  expect(await during).toMatchObject([{ missingFiles: 1, isBusy: true }])
+  await eventually('it has failed', async () => !(await folders.list())[0]!.isBusy)
+  expect(await folders.list()).toMatchObject([{ missingFiles: 1 }])
 })

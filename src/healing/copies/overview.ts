@@ -5,8 +5,8 @@
 
 import {
   type AbortOptions,
+  type Clock,
   DAY_MS,
-  hasPassedMultipleOf,
   PacedWorker,
   type Part,
   type Table,
@@ -27,9 +27,13 @@ import { CopyRate } from './rate.js'
 export interface ExtentOverviewComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'onApplied'>
   table: Pick<Table, 'get' | 'put'>
+  clock: Pick<Clock, 'now' | 'monotonicMs'>
 }
 
 const KEY = 'extents'
+const READ_KEY = 'extents-read'
+/** A restored index is checked when the start is long over. */
+const CHECK_FIRST_MS = 10 * 60_000
 /** Reading so few extents takes no longer than reading a saved index. */
 const UNSAVED_EXTENTS_MAX = 256
 /** The index is saved after one page of the ledger's changes for so many of its bytes, so each change costs the same. */
@@ -51,8 +55,10 @@ export class ExtentOverview extends WorkerPart implements Part {
   #replacements = 0
   /** Ends with the latest change of an extent that was followed. */
   #followed: LedgerPage | undefined
-  /** Monotonic time at which the index was read. */
-  #readMs = 0
+  /** The date at which the index was made from all extents, also by an earlier process. */
+  #readAtMs = 0
+  /** The monotonic time at which that is done again. */
+  #checkAtMs = 0
   /** The page of the ledger's changes from which on the index is saved again. */
   #saveAtPage = 0
   /** Speed at which the members copy extents. */
@@ -102,14 +108,15 @@ export class ExtentOverview extends WorkerPart implements Part {
     if (this.#index === undefined)
       await this.#load(await table.get(KEY).catch(() => undefined), options)
     // A daily check, so that no mistake is saved for ever.
-    else if (hasPassedMultipleOf(DAY_MS, clock, this.#readMs)) await this.#load(undefined, options)
+    else if (clock.monotonicMs() >= this.#checkAtMs) await this.#load(undefined, options)
     await this.#saveIfDue()
-    return untilMultipleOf(DAY_MS, clock)
+    return Math.max(1, Math.ceil(this.#checkAtMs - clock.monotonicMs()))
   }
 
   /** Without a saved index that fits, it reads all extents. That takes a few seconds for each million. */
   async #load(saved: Uint8Array | undefined, options: AbortOptions): Promise<void> {
-    const { metadata, clock } = this.#components
+    const { metadata, clock, table } = this.#components
+    const savedAt = saved && (await table.get(READ_KEY).catch(() => undefined))
     const replacements = this.#replacements
     const view = await metadata.read({ ...options, stale: true })
     const followed = latestLedgerPage(view)
@@ -121,7 +128,11 @@ export class ExtentOverview extends WorkerPart implements Part {
     if (this.#replacements !== replacements) return
     this.#index = index
     this.#followed = followed
-    this.#readMs = clock.monotonicMs()
+    this.#readAtMs = restored ? Number(Buffer.from(savedAt ?? '').toString()) || 0 : clock.now()
+    const ageMs = clock.now() - this.#readAtMs
+    // A date in the future means that one of the two clocks was wrong.
+    const leftMs = Math.max(CHECK_FIRST_MS, ageMs < 0 ? 0 : DAY_MS - ageMs)
+    this.#checkAtMs = clock.monotonicMs() + (restored ? leftMs : untilMultipleOf(DAY_MS, clock))
     this.#saveAtPage = restored ? followed.number + 1 : 0
   }
 
@@ -133,6 +144,10 @@ export class ExtentOverview extends WorkerPart implements Part {
     const count = index.groups().reduce((sum, { extents }) => sum + extents, 0)
     if (count <= UNSAVED_EXTENTS_MAX) return
     // If this fails, the next start only has more to read.
-    await this.#components.table.put(KEY, index.toBytes(followed)).catch(() => {})
+    const { table } = this.#components
+    await table
+      .put(KEY, index.toBytes(followed))
+      .then(() => table.put(READ_KEY, Buffer.from(`${this.#readAtMs}`)))
+      .catch(() => {})
   }
 }

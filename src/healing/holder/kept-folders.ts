@@ -208,15 +208,54 @@ export class KeptFolders implements Part {
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'keep' })
     let isComplete = false
     try {
-      let missing = 0
-      for (const path of changed) missing += await this.#fetchBelow(view, path, { lease, signal })
-      isComplete = missing === 0
+      isComplete = await this.#fetchChanged(view, changed, { lease, signal })
     } finally {
-      // That look reports them as missing.
+      // That look tries them again.
       if (!isComplete) this.#lookAtMs = Math.min(this.#lookAtMs, performance.now() + RETRY_MS)
       await lease.release()
     }
     return Math.max(1, this.#lookAtMs - performance.now())
+  }
+
+  /** The files at these paths are reported as missing until they are here. @returns whether all of them are */
+  async #fetchChanged(
+    view: View,
+    changed: ReadonlySet<string>,
+    options: { lease: Lease; signal: AbortSignal },
+  ): Promise<boolean> {
+    const report = (path: string, more: number, isBusy: boolean) => {
+      const folder = this.#folders.get(path)
+      // A folder that was just added waits for a look.
+      if (folder === undefined) return
+      const missingFiles = Math.max(0, folder.missingFiles + more)
+      this.#report({ ...folder, files: Math.max(folder.files, missingFiles), missingFiles, isBusy })
+    }
+    const work: { folder: string; paths: string[]; missing: number }[] = []
+    for (const folder of [...this.#folders.keys()]) {
+      const paths = outermost([...changed].filter((path) => isWithin(path, folder)))
+      let missing = 0
+      for (const path of paths) {
+        for await (const files of filesBelow(view, path, { signal: options.signal }))
+          missing += (await this.#lacking(files)).length
+      }
+      if (missing === 0) continue
+      work.push({ folder, paths, missing })
+      report(folder, missing, true)
+    }
+    let isComplete = true
+    for (let { folder, paths, missing } of work) {
+      let failed = 0
+      for (const path of paths) {
+        failed += await this.#fetchBelow(view, path, options, () => {
+          missing--
+          report(folder, -1, true)
+        })
+      }
+      // Equal files were counted each, and fetched once.
+      report(folder, failed - missing, false)
+      isComplete &&= failed === 0
+    }
+    return isComplete
   }
 
   /** @returns the number of files that are still missing */
@@ -224,7 +263,7 @@ export class KeptFolders implements Part {
     view: View,
     path: string,
     options: { lease: Lease; signal: AbortSignal },
-    onFetched: (cid: CID) => void = () => {},
+    onFetched: (cid: CID) => void,
   ): Promise<number> {
     let missing = 0
     for await (const files of filesBelow(view, path, { signal: options.signal })) {
@@ -315,6 +354,15 @@ export class KeptFolders implements Part {
 
 function isWithin(path: string, folder: string): boolean {
   return path === folder || path.startsWith(folder === '/' ? '/' : `${folder}/`)
+}
+
+/** The paths that are not below another one of them. */
+function outermost(paths: readonly string[]): string[] {
+  const all = new Set(paths)
+  return paths.filter((path) => {
+    const above = [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index || 1))
+    return !above.some((each) => each !== path && all.has(each))
+  })
 }
 
 /** Some bytes of the hash. If two contents have the same ones, one may be kept for too long, which is harmless. */

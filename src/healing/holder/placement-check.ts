@@ -26,11 +26,11 @@ export interface PlacementCheckComponents {
   table: Pick<Table, 'get' | 'put'>
 }
 
-/** The last item of each list that was looked at. Without one, the list begins again. */
+/** The last item of each list that was looked at. Without one, the list begins again. With null, it has ended in this round. */
 interface Cursors {
-  extent?: ExtentNumber | undefined
-  placed?: string | undefined
-  incomplete?: string | undefined
+  extent?: ExtentNumber | null | undefined
+  placed?: string | null | undefined
+  incomplete?: string | null | undefined
 }
 
 export class PlacementCheck {
@@ -45,7 +45,7 @@ export class PlacementCheck {
   /**
    * Continues where the last call has ended, also that of an earlier process.
    *
-   * @returns `fileIds`: the contents that the caller must look at. `isEnd`: whether the next call begins another round
+   * @returns `fileIds`: the contents that the caller must look at. `isEnd`: whether all three lists have ended, so that the next call begins another round
    */
   async next(view: View, options: AbortOptions): Promise<{ fileIds: FileId[]; isEnd: boolean }> {
     const { references, table } = this.#components
@@ -61,30 +61,37 @@ export class PlacementCheck {
       }
     }
     const placed: CID[] = []
-    for await (const { cid } of references.placed(rangeAfter(before.placed))) {
+    for await (const { cid } of before.placed === null
+      ? []
+      : references.placed(rangeAfter(before.placed))) {
       if (placed.push(cid) === PAGE) break
     }
-    const incomplete = await references.incomplete.list({
-      limit: PAGE,
-      ...rangeAfter(before.incomplete),
-    })
+    const incomplete =
+      before.incomplete === null
+        ? []
+        : await references.incomplete.list({
+            limit: PAGE,
+            ...rangeAfter(before.incomplete),
+          })
     for (const { bytes } of [...placed, ...incomplete]) {
       if (!isPlacedOn(view, this.#peerId, bytes)) fileIds.push(bytes)
       await turn()
     }
     const cursors: Cursors = {
-      extent: isLast ? undefined : extents.at(-1),
+      extent: isLast ? null : extents.at(-1),
       placed: cursorAfter(placed),
       incomplete: cursorAfter(incomplete),
     }
-    const text = JSON.stringify(cursors)
+    const isEnd = Object.values(cursors).every((cursor) => cursor === null)
+    const text = JSON.stringify(isEnd ? {} : cursors)
     // A full disk must not keep the node from finding out what it may free.
     if (text !== saved) await table.put(KEY, Buffer.from(text)).catch(() => {})
-    return { fileIds, isEnd: cursors.placed === undefined }
+    return { fileIds, isEnd }
   }
 
-  async #extentsAfter(view: View, after: ExtentNumber | undefined, options: AbortOptions) {
+  async #extentsAfter(view: View, after: Cursors['extent'], options: AbortOptions) {
     const extents: ExtentNumber[] = []
+    if (after === null) return { extents, isLast: true }
     let contents = 0
     const range = { ...options, limit: PAGE + 1, ...(after !== undefined && { after }) }
     for await (const page of extentsPlacedOn(view, this.#peerId, range)) {
@@ -111,10 +118,10 @@ function cursorsOf(text: string): Cursors {
   }
 }
 
-function rangeAfter(cursor: string | undefined): { after?: CID } {
-  return cursor === undefined ? {} : { after: parseCid(cursor) }
+function rangeAfter(cursor: string | null | undefined): { after?: CID } {
+  return cursor === undefined || cursor === null ? {} : { after: parseCid(cursor) }
 }
 
-function cursorAfter(page: readonly CID[]): string | undefined {
-  return page.length < PAGE ? undefined : formatCid(page.at(-1)!)
+function cursorAfter(page: readonly CID[]): string | null {
+  return page.length < PAGE ? null : formatCid(page.at(-1)!)
 }
