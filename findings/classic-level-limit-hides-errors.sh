@@ -5,7 +5,8 @@
 # Behaviour: LevelDB's iterator skips such a table and notes the error. The binding asks for it only when the iterator has
 #            run out. A listing that reaches its limit first succeeds, with a hole. So does each page of a paged listing.
 # Seen:      with a limit: a,c; without: LEVEL_IO_ERROR
-# For us:    a reclaim deletes the records that it has not listed as live. So it lists each full page again, without a limit.
+# For us:    a reclaim deletes the records that it has not listed as live, and a collection those whose roots were not listed
+#            for counting. So src/leveldb/whole-page.ts lists each full page again, without a limit.
 #
 # Needs npm. Exits with 1 if the behaviour has changed.
 set -euo pipefail

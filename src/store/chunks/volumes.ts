@@ -6,7 +6,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { DpsError, SerialQueue, syncFolder } from '../../base/index.js'
-import { type LevelDb, OpenTables, repairLevel } from '../../leveldb/index.js'
+import { type LevelDb, OpenTables, repairLevel, wholePage } from '../../leveldb/index.js'
 import { AFTER_ALL_CHUNKS, CHUNK_KEY_BYTES, type SequenceRange, sequenceKey } from './keys.js'
 import { Volume } from './volume.js'
 
@@ -15,6 +15,7 @@ export const VOLUME_BYTES = 32 * 1024 ** 3
 /** An earlier volume stays open this long after its last use, because opening writes to the disk. */
 const CLOSE_AFTER_MS = 2000
 const KEYS_AT_ONCE = 1000
+const ONLY_KEYS = { values: false, fillCache: false }
 
 export interface Layout {
   /** At most {@link VOLUME_BYTES}. It may differ between two starts. */
@@ -109,11 +110,8 @@ export class Volumes {
     if (volume.damage !== undefined) return undefined
     try {
       await volume.open({ ...this.#layout, createIfMissing: true })
-      const range = { lt: AFTER_ALL_CHUNKS, reverse: true, limit: 1, fillCache: false }
-      const [key] = await volume.db.keys(range).all()
-      // See `keys`.
-      await volume.db.keys({ gte: key ?? sequenceKey(0), fillCache: false }).all()
-      return key
+      const range = { ...ONLY_KEYS, lt: AFTER_ALL_CHUNKS, reverse: true, limit: 1 }
+      return (await wholePage<Uint8Array, Uint8Array>(volume.db, range))[0]?.[0]
     } catch (error) {
       const failure = volume.noteFailure(error)
       if (volume.damage === undefined) throw failure
@@ -247,12 +245,8 @@ export class Volumes {
   async *keys(volume: Volume, { from, to }: SequenceRange): AsyncGenerator<Uint8Array[]> {
     let start: { gte: Uint8Array } | { gt: Uint8Array } = { gte: sequenceKey(from) }
     const next = async (db: LevelDb): Promise<Uint8Array[]> => {
-      const page = { ...start, fillCache: false }
-      const keys = await db.keys({ ...page, lt: sequenceKey(to), limit: KEYS_AT_ONCE }).all()
-      if (keys.length < KEYS_AT_ONCE) return keys
-      // An iterator skips tables that it can't read. classic-level 3.0.0 reports that only at the end of the range, and
-      // not at a limit.
-      return db.keys({ ...page, lte: keys.at(-1)! }).all()
+      const range = { ...ONLY_KEYS, ...start, lt: sequenceKey(to), limit: KEYS_AT_ONCE }
+      return (await wholePage<Uint8Array, Uint8Array>(db, range)).map(([key]) => key)
     }
     while (volume.damage === undefined) {
       const keys = await this.#unlessDamaged(volume, next)

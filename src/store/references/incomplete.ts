@@ -1,6 +1,7 @@
 /** Contents that must be on this node, and of which chunks are or may be missing on its disk. */
 import type { CID } from 'multiformats/cid'
 import { cidOfBytes } from '../../content/index.js'
+import { wholePage } from '../../leveldb/index.js'
 import type { MetaDb } from './meta.js'
 import type { MetaBatch } from './reference-counts.js'
 
@@ -47,7 +48,8 @@ export class IncompleteContents {
   /** Lists the first `limit` contents after `after`, in byte order of their CIDs. */
   async list({ limit, after }: { limit: number; after?: CID }): Promise<CID[]> {
     const range = after === undefined ? {} : { gt: after.bytes }
-    return (await this.#rows.keys({ limit, ...range }).all()).map(cidOfBytes)
+    const rows = await wholePage<Uint8Array, Uint8Array>(this.#rows, { limit, ...range })
+    return rows.map(([key]) => cidOfBytes(key))
   }
 
   async includes(cids: readonly CID[]): Promise<boolean[]> {

@@ -149,8 +149,8 @@ export class PublicContents {
   async #recount(options: AbortOptions): Promise<void> {
     const flag = { sublevel: this.#flags }
     await this.#meta.batch().del(COUNTED, flag).write({ sync: true })
-    await this.#counts.recount(this.#init.roots(), options)
-    await this.#meta.batch().put(COUNTED, '1', flag).write({ sync: true })
+    const finish = () => this.#meta.batch().put(COUNTED, '1', flag).write({ sync: true })
+    await this.#counts.recount(this.#init.roots(), finish, options)
   }
 
   async #work(signal: AbortSignal): Promise<number | undefined> {

@@ -13,7 +13,7 @@
  */
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
-import { DpsError } from '../../base/index.js'
+import { batches, DpsError } from '../../base/index.js'
 import {
   type ChunkKind,
   cidOf,
@@ -25,6 +25,7 @@ import {
   formatCid,
   manifestChildren,
 } from '../../content/index.js'
+import { wholePage } from '../../leveldb/index.js'
 import type { ChunkStore } from '../chunks/chunk-store.js'
 import { bytesTable, type MetaDb, type MetaRow } from './meta.js'
 
@@ -99,7 +100,7 @@ export class ReferenceCounts {
   readonly #entries: ReturnType<typeof bytesTable>
   readonly #work: ReturnType<typeof bytesTable>
   /**
-   * True when a manifest was deleted before its edges were subtracted: everything must be
+   * True when a manifest was deleted before its edges were subtracted, or a recount has not ended: everything must be
    * recounted.
    */
   #needsRecount = false
@@ -133,7 +134,8 @@ export class ReferenceCounts {
         signal?.throwIfAborted()
         const range = after === undefined ? {} : { gt: after }
         const round = await this.#init.exclusive(async () => {
-          const rows = await this.#work.iterator({ ...range, limit: ROUND_ITEMS_MAX }).all()
+          const page = { ...range, limit: ROUND_ITEMS_MAX }
+          const rows = await wholePage<Digest, Uint8Array>(this.#work, page)
           return rows.length === 0 ? undefined : this.#round(rows)
         })
         if (round === undefined) break
@@ -337,21 +339,27 @@ export class ReferenceCounts {
   }
 
   /**
-   * Deletes every count and requests a count of each root. After an interruption, call it again.
+   * Deletes every count and requests a count of each root. If it fails, {@link needsRecount} is true, and the counts must
+   * not be used.
+   *
+   * @param finish the caller's last step, which records on disk that the recount has ended
    */
-  async recount(roots: AsyncIterable<RootDigest>, { signal }: AbortOptions = {}): Promise<void> {
+  async recount(
+    roots: AsyncIterable<RootDigest>,
+    finish: () => Promise<void>,
+    { signal }: AbortOptions = {},
+  ): Promise<void> {
+    this.#needsRecount = true
     await this.#entries.clear()
     await this.#work.clear()
-    this.#needsRecount = false
-    let batch = this.#meta.batch()
-    for await (const root of roots) {
+    for await (const page of batches(roots, RECOUNTED_TOGETHER)) {
       signal?.throwIfAborted()
-      this.requestCount(batch, root)
-      if (batch.length < RECOUNTED_TOGETHER) continue
+      const batch = this.#meta.batch()
+      for (const root of page) this.requestCount(batch, root)
       await batch.write()
-      batch = this.#meta.batch()
     }
-    await batch.write()
+    await finish()
+    this.#needsRecount = false
   }
 }
 

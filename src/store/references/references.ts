@@ -534,14 +534,15 @@ export class References implements Part {
     return this.#counts.uncounted()
   }
 
-  /** Counts everything again from the roots. If interrupted, the next start repeats it. */
+  /** Counts everything again from the roots. If interrupted, the next settle or start repeats it. */
   async #recount(): Promise<void> {
     const flag = { sublevel: this.#flags }
     await this.#meta.batch().put(RECOUNT, '1', flag).write({ sync: true })
-    await this.#counts.recount(this.#roots.allKeptRoots())
-    // Nobody knows which chunks have lost their last reference.
-    await this.unreferenced.readAgain()
-    await this.#meta.batch().del(RECOUNT, flag).write({ sync: true })
+    await this.#counts.recount(this.#roots.allKeptRoots(), async () => {
+      // Nobody knows which chunks have lost their last reference.
+      await this.unreferenced.readAgain()
+      await this.#meta.batch().del(RECOUNT, flag).write({ sync: true })
+    })
   }
 
   /** Whether something refers to each digest, as far as {@link settle} has counted. */
