@@ -67,9 +67,12 @@ export interface NodeCheck extends CheckCounts {
 const RETRY_MS = 60_000
 const KEY = 'daily-check'
 const AFTER_KEY = 'daily-check-after'
-/** The daily check looks up this share of the chunks, and at least so many. */
+const LOOKUPS_KEY = 'daily-check-lookups'
+/** The daily check makes this share of the lookups that a cycle is expected to need, and at least so many. */
 const DAILY_SHARE = 1 / 30
 const DAILY_CHUNKS_MIN = 100_000
+/** A cycle that needs more speeds up: each day, it makes this share of the lookups by which it is over. */
+const OVERRUN_SHARE = 1 / 5
 const CHECK_TIMEOUT_MS = 10 * 60_000
 const PROVE_TIMEOUT_MS = 30_000
 /** Each proof has a whole chunk in memory, and a check reads the manifests of all files. */
@@ -167,15 +170,22 @@ export class CopiesCheck implements Part {
   async #repairPart(signal: AbortSignal): Promise<void> {
     const { verifier, store, table } = this.#components
     this.#logRepairs(await verifier.repairDamaged({ signal }))
-    const [reason, cid] = Buffer.from((await table.get(AFTER_KEY)) ?? '')
-      .toString()
-      .split(' ')
+    const words = async (key: string) =>
+      Buffer.from((await table.get(key)) ?? '')
+        .toString()
+        .split(' ')
+    const [reason, cid] = await words(AFTER_KEY)
     const after = cid === undefined ? undefined : ({ reason, cid: parseCid(cid) } as RootPosition)
-    const { chunks } = await store.stats({ signal })
-    const chunksMax = Math.max(DAILY_CHUNKS_MIN, chunks * DAILY_SHARE)
-    const { last, ...found } = await verifier.repairNext({ after, chunksMax, signal })
+    const [made = 0, ofLastCycle = 0] = (await words(LOOKUPS_KEY)).map((word) => Number(word) || 0)
+    // A chunk is looked up once for each root that has it, so versions of a file need far more than are stored.
+    const expected = Math.max(ofLastCycle, (await store.stats({ signal })).chunks)
+    const overrun = (made - expected) * OVERRUN_SHARE
+    const chunksMax = Math.max(DAILY_CHUNKS_MIN, expected * DAILY_SHARE, overrun)
+    const { last, followed, ...found } = await verifier.repairNext({ after, chunksMax, signal })
     this.#logRepairs(found)
     await table.put(AFTER_KEY, Buffer.from(last ? `${last.reason} ${formatCid(last.cid)}` : ''))
+    const lookups = last ? [made + followed, ofLastCycle] : [0, made + followed]
+    await table.put(LOOKUPS_KEY, Buffer.from(lookups.join(' ')))
   }
 
   #logRepairs({ damaged: missing, repaired }: { damaged: number; repaired: number }): void {

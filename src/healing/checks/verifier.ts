@@ -207,7 +207,8 @@ export class Verifier {
   /**
    * Like {@link repairMissing} for the next roots, until they have `chunksMax` chunks together.
    *
-   * @returns `last`: the value of `after` for the next call. Undefined after the last root
+   * @returns `last`: the value of `after` for the next call. Undefined after the last root. `followed`: the chunks of
+   * these roots. One that they share counts for each of them
    */
   async repairNext({
     after,
@@ -226,7 +227,7 @@ export class Verifier {
       }
     }
     const summary = await summaryOf(run.run(next(), { withKnownDamage: false }))
-    return { ...summary, last }
+    return { ...summary, last, followed: run.followed }
   }
 
   #quickRepair(options: AbortOptions): VerifyRun {
