@@ -291,6 +291,7 @@ test('references: a lease with very many chunks protects them, and after a resta
     )
   }
   lease.protect([late.digest])
+  lease.unprotect([early.digest])
   expect(await it.garbage()).toEqual(new Set([hex(other.digest)]))
   await lease.flush()
   await it.restart()

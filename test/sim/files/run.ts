@@ -967,17 +967,18 @@ class FilesRun {
     if (world.failure === undefined) this.#checkGarbage()
   }
 
-  /** A collection must know each chunk that has no reference. */
+  /** A collection must know each chunk that has no reference, and must not leave it waiting for something that is over. */
   #checkGarbage(): void {
     const { world } = this
     const nodes = this.#up().filter(({ process }) => process !== undefined)
     let left = nodes.length
     for (const { peerId, process, chunks } of nodes) {
       this.#go('garbage', async () => {
-        const { unreferenced } = process!.references
+        const { references, durability } = process!
+        const { unreferenced } = references
         const stored: Digest[] = []
         for await (const { digest } of chunks.store.list()) stored.push(digest)
-        await process!.durability.collector.exclusive(async () => {
+        await durability.collector.exclusive(async () => {
           const loose = await unreferenced.among(stored)
           const ungrouped = loose.filter(({ group }) => group === undefined)
           const missed = new Set(ungrouped.map(({ digest }) => digestKey(digest)))
@@ -985,10 +986,22 @@ class FilesRun {
           const [first] = await unreferenced.among([...missed].map(digestOfKey))
           if (first !== undefined) this.#fail('garbage', `${peerId} never frees a chunk`)
         })
+        const waitsInVain = (group = '') =>
+          group === 'away' ||
+          (group.startsWith('lease ') && !references.leaseWithId(group.slice('lease '.length)))
+        const waiting = (await unreferenced.among(stored)).filter(({ group }) => waitsInVain(group))
+        // A dry run sorts.
+        if (waiting.length > 0)
+          for await (const _ of durability.collector.collect({ dryRun: true }));
+        for (const { digest, group } of waiting) {
+          const [now] = await unreferenced.among([digest])
+          if (now?.group === group) this.#fail('garbage', `${peerId} leaves a chunk in '${group}'`)
+        }
         left--
       })
     }
-    world.run(world.nowUs + 10_000_000, () => left === 0)
+    world.run(world.nowUs + 120_000_000, () => left === 0)
+    if (world.failure === undefined && left > 0) this.#fail('garbage', 'the check never ends')
   }
 
   /** Some extents never get complete after a surge. The files in them that are left get their copies all the same. */
