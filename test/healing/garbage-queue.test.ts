@@ -31,6 +31,7 @@ async function file() {
 class Rows extends MetaRows {
   reads = 0
   writesLeft = Number.POSITIVE_INFINITY
+  failure = new Error('the process has ended')
 
   constructor() {
     super()
@@ -72,7 +73,7 @@ class Meta extends MetaOnDisk {
   }
 
   override async _batch(...batch: Parameters<MetaOnDisk['_batch']>) {
-    if (this.#rows.writesLeft-- <= 0) throw new DiskFullError('the process has ended')
+    if (this.#rows.writesLeft-- <= 0) throw this.#rows.failure
     return super._batch(...batch)
   }
 }
@@ -268,8 +269,22 @@ test('eviction frees the oldest chunks, and ends their sharing', async () => {
   expect(isShared).toEqual([false, true, true])
 })
 
+test('eviction takes a content whole with its first block, so that no chunk outlives the record of it', async () => {
+  const [old, recent] = [await file(), await file()]
+  const bytes = [...old.blocks, ...recent.blocks].reduce((sum, each) => sum + each.bytes.length, 0)
+  const it = await world({ cacheBytesMax: bytes - 1 })
+  for (const { cid, blocks } of [old, recent]) {
+    await it.cache.note(cid)
+    // A read fetches the manifest first.
+    await it.store.put(blocks.toReversed())
+  }
+  await it.trim()
+  expect(await it.store.has(old.blocks.map(({ digest }) => digest))).not.toContain(true)
+  expect(await it.stored()).toBe(recent.blocks.length)
+})
+
 describe('no garbage stays, and no file goes,', () => {
-  test.each([false, true])('after a crash at any write (power cut: %s)', async (isPowerCut) => {
+  test.each(['crash', 'power cut', 'full disk'])('after a %s at any write', async (fault) => {
     for (let writes = 0, isDone = false; !isDone; writes++) {
       const it = await world()
       const [kept, removed, failed] = [await file(), await file(), await file()]
@@ -280,15 +295,16 @@ describe('no garbage stays, and no file goes,', () => {
       const lease = await it.references.openLease({ ttlMs: 1, purpose: 'put', isVolatile: true })
       await it.store.put(failed.blocks)
       it.rows.writesLeft = writes
+      if (fault === 'full disk') it.rows.failure = new DiskFullError('meta/ is full')
       const work = async () => {
         await it.gc()
         await lease.release()
         await it.gc()
-        return true
       }
-      isDone = await work().catch(() => false)
+      await work().catch(() => {})
+      isDone = it.rows.writesLeft >= 0
       it.rows.writesLeft = Number.POSITIVE_INFINITY
-      if (isPowerCut) it.rows.cutPower()
+      if (fault === 'power cut') it.rows.cutPower()
       await it.restart()
       await it.gc()
       expect(await it.stored(), `${writes} writes`).toBe(kept.blocks.length)
@@ -358,9 +374,12 @@ test('a full disk frees much garbage in parts, so that the groups stay small', a
   await references.start()
   await store.put(chunks(33_000))
   const reclaim = vi.spyOn(store, 'reclaim')
+  const sort = vi.spyOn(references.unreferenced, 'sort')
   const collector = new Collector({ store, references, isNearlyFull: () => true })
   expect((await all(collector.collect())).at(-1)).toMatchObject({ chunks: 33_000 })
-  expect(reclaim).toHaveBeenCalledTimes(2)
+  // A reclaim between the parts would copy the garbage of the later ones out of the sweep's reach.
+  expect(reclaim).toHaveBeenCalledTimes(1)
+  expect(sort).toHaveBeenCalledTimes(2)
 })
 
 test('scrubbing finds garbage that the queue has missed, and corrects the counters', async () => {

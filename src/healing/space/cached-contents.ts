@@ -184,15 +184,24 @@ export class CachedContents implements Part {
     }
   }
 
+  /** Lists the blocks of the cached contents that begin with these chunks, as far as their manifests are stored. */
+  async *blocksBelow(chunks: readonly ChunkInfo[], options: AbortOptions): AsyncGenerator<Digest> {
+    const manifests = chunks.filter(({ kind }) => kind === 'manifest')
+    yield* this.#blocks(await this.#beginningWith(manifests), options)
+  }
+
   /** Forgets the contents that begin with these chunks, because they were freed. */
   async forget(chunks: readonly ChunkInfo[]): Promise<void> {
-    const { table } = this.#components
-    if (!this.#hasAny) return
-    const texts = chunks.map(({ kind, digest }) => formatCid(cidOf(kind, digest)))
-    const values = await table.getMany(texts.map((text) => CONTENT + text))
-    const known = texts.filter((_, i) => values[i] !== undefined)
+    const known = (await this.#beginningWith(chunks)).map(formatCid)
     for (const text of known) this.#active.delete(text)
-    await table.batch(known.map((text) => ({ type: 'del', key: CONTENT + text })))
+    await this.#components.table.batch(known.map((text) => ({ type: 'del', key: CONTENT + text })))
+  }
+
+  async #beginningWith(chunks: readonly ChunkInfo[]): Promise<CID[]> {
+    if (!this.#hasAny) return []
+    const cids = chunks.map(({ kind, digest }) => cidOf(kind, digest))
+    const values = await this.#components.table.getMany(cids.map((cid) => CONTENT + formatCid(cid)))
+    return cids.filter((_, i) => values[i] !== undefined)
   }
 
   /** Finds contents whose deletion this node has missed, for example because it got a snapshot. For scrubbing. */

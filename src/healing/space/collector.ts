@@ -14,15 +14,18 @@ import {
   SerialQueue,
   systemTime,
   type Timers,
+  toDpsError,
 } from '../../base/index.js'
-import { cidOf, type Digest } from '../../content/index.js'
+import { cidOf } from '../../content/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
 import type { ChunkInfo, ChunkStore, ChunkTotals, References, Sweep } from '../../store/index.js'
 import {
+  digestsOf,
   type GarbageComponents,
   GarbageSearch,
   type GarbageSearchInit,
   type UnreferencedSpace,
+  unlessDiskFull,
 } from './garbage.js'
 
 /**
@@ -133,6 +136,8 @@ export class Collector implements Part {
   readonly #collecting = new SerialQueue()
   readonly #clock: MonotonicClock
   #wasRefused = false
+  /** Sequences of freed chunks that must leave the store's files. They wait here if a run fails. */
+  #toErase: number[] = []
   #seen = { changes: 0, endsMs: Number.POSITIVE_INFINITY }
   /** The last background run. */
   #last = { endedMs: 0, tookMs: 0, changes: 0, wasFull: false }
@@ -277,9 +282,9 @@ export class Collector implements Part {
     if (!dryRun) await check?.({ signal })
     await settled?.({ signal })
     if (former && !dryRun) await references.releaseFormer({ signal })
-    await references.expire({ signal })
+    await references.expire({ signal }).catch(unlessDiskFull)
     if (all && !dryRun) for (const lease of references.suspendedLeases()) await lease.release()
-    if (!dryRun) await references.endShares({ signal })
+    if (!dryRun) await references.endShares({ signal }).catch(unlessDiskFull)
     progress.total = (await store.stats({ signal })).chunks
     const onChecked = (chunks: number) => progress.add(chunks)
     return this.#sweep(async (sweep) => {
@@ -314,7 +319,7 @@ export class Collector implements Part {
   async #trim(signal: AbortSignal): Promise<Freed> {
     const { store, references, check } = this.#components
     await check?.({ signal })
-    await references.expire({ signal })
+    await references.expire({ signal }).catch(unlessDiskFull)
     return this.#sweep(async (sweep) => {
       const { capacityBytes } = await store.stats({ signal })
       const isFull = this.isNearlyFull
@@ -334,10 +339,9 @@ export class Collector implements Part {
     const { store, references, onFreed } = this.#components
     const { signal, cacheBytes = 0, erases = false } = options
     const freed = { chunks: 0, bytes: 0, reclaimedBytes: 0 }
-    const erase: number[] = []
     const isGarbage = (chunk: ChunkInfo) => {
       const mayFree = sweep.mayFree(chunk)
-      if (mayFree && erases) erase.push(chunk.sequence)
+      if (mayFree && erases) this.#toErase.push(chunk.sequence)
       return mayFree
     }
     const free = async (candidates: readonly ChunkInfo[]) => {
@@ -349,27 +353,38 @@ export class Collector implements Part {
         this.#log.warn({ err }, 'could not stop announcing deleted contents')
       })
     }
-    const reclaim = async () => {
-      const { reclaimedBytes } = await store.reclaim({ signal, erase: erase.splice(0) })
-      freed.reclaimedBytes += reclaimedBytes
-    }
-    for (let isSorted = false; !isSorted; ) {
-      const before = freed.chunks
-      try {
-        isSorted = await search.sort()
-        await search.free(cacheBytes, free)
+    try {
+      for (let isDone = false; !isDone; ) {
+        const before = freed.chunks
+        const isAll = await search.free(cacheBytes, free)
         await free(await this.#quarantined(search, signal))
-        await references.unreferenced.noteFreed()
-      } catch (error) {
-        // The space of what was freed so far lets the next run go on.
-        if (error instanceof DiskFullError) await reclaim().catch(() => {})
-        throw error
+        await references.unreferenced.noteFreed().catch(unlessDiskFull)
+        isDone = isAll || freed.chunks === before
       }
-      if (freed.chunks > before || options.mustReclaim) await reclaim()
-      if (freed.chunks === before) break
+    } catch (error) {
+      // The space of what was freed so far lets the next run go on.
+      if (error instanceof DiskFullError) await this.#reclaim(signal).catch(() => {})
+      throw error
     }
+    // Only now: a reclaim copies garbage that is not freed yet to the end of the log, where this sweep can't free it.
+    if (freed.chunks > 0 || options.mustReclaim) freed.reclaimedBytes = await this.#reclaim(signal)
     sweep.collected()
     return freed
+  }
+
+  /** @returns the bytes that went back to the disk, as far as they are known */
+  async #reclaim(signal: AbortSignal): Promise<number> {
+    const erase = this.#toErase
+    const { reclaimedBytes } = await this.#components.store
+      .reclaim({ signal, erase })
+      .catch((err) => {
+        if (erase.length === 0 || toDpsError(err).code !== 'DATA_LOSS') throw err
+        // Another attempt would fail in the same way.
+        this.#log.error({ err }, 'bytes of purged contents may stay in damaged files')
+        return { reclaimedBytes: 0 }
+      })
+    this.#toErase = []
+    return reclaimedBytes
   }
 
   /** The damaged chunks that nothing needs. They are not in the index, so they are in no group. */
@@ -393,10 +408,6 @@ function leasedSpaces({ leased }: UnreferencedSpace): LeasedSpace[] {
   return [...leased].map(([{ purpose, subject, expiresAt, isSuspended }, totals]) => {
     return { purpose, subject, ...totals, untilMs: expiresAt, isRunning: !isSuspended }
   })
-}
-
-async function* digestsOf(chunks: readonly ChunkInfo[]): AsyncGenerator<Digest> {
-  for (const { digest } of chunks) yield digest
 }
 
 /**

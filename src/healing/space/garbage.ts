@@ -1,5 +1,5 @@
 /** Decides why each chunk without references is still there, and finds those that may be freed. */
-import { type AbortOptions, batches } from '../../base/index.js'
+import { type AbortOptions, batches, DiskFullError } from '../../base/index.js'
 import { type Digest, digestKey } from '../../content/index.js'
 import {
   addChunk,
@@ -27,7 +27,7 @@ export interface GarbageComponents {
     | 'arePublic'
   >
   /** Tells which unreferenced chunks background runs may keep. @default all */
-  cache?: Pick<CachedContents, 'find' | 'takeChanges' | 'forget'>
+  cache?: Pick<CachedContents, 'find' | 'takeChanges' | 'blocksBelow' | 'forget'>
   /** Tells which unreferenced chunks no collection may free, because files can't be read without them. @default none */
   lastCopies?: Pick<LastCopies, 'find'>
 }
@@ -50,6 +50,8 @@ export interface UnreferencedSpace {
   leased: Map<Lease, ChunkTotals>
 }
 
+type Free = (chunks: UnreferencedChunk[]) => Promise<void>
+
 const GARBAGE = 'garbage'
 const CACHE = 'cache'
 /** Followed by the id of the lease. The group is read again when that lease has ended. */
@@ -70,6 +72,8 @@ export class GarbageSearch {
   #isCached: Promise<ChunkPredicate> | undefined
   #unreadable: ReturnType<LastCopies['find']> | undefined
   #isLast: Promise<ChunkPredicate> | undefined
+  /** True after a write was refused. The groups are then out of date, and a later search corrects them. */
+  #wasRefused = false
 
   constructor(components: GarbageComponents, init: GarbageSearchInit) {
     this.#components = components
@@ -141,36 +145,74 @@ export class GarbageSearch {
   }
 
   /**
-   * Passes the garbage to `free`, and then the oldest chunks of the cache until the rest fits. The index, the references
-   * and the leases are checked first. `free` must ask {@link Sweep.mayFree} once more in the turn in which it marks a
-   * chunk for deletion.
+   * Sorts, and passes the garbage to `free`. Then it does so with the oldest chunks of the cache, until the rest fits. The
+   * index, the references and the leases are checked first. `free` must ask {@link Sweep.mayFree} once more in the turn in
+   * which it marks a chunk for deletion.
+   *
+   * It also works while `meta/` is full, if the reference counts are up to date.
    *
    * @param cacheBytes the size of the cache that stays
+   * @returns false if the sort has stopped early. Then call it again
    */
-  async free(cacheBytes: number, free: (chunks: UnreferencedChunk[]) => Promise<void>) {
+  async free(cacheBytes: number, free: Free): Promise<boolean> {
+    const { references } = this.#components
+    const { unreferenced } = references
+    const isSorted = await this.sort().catch(this.#noteRefusal)
+    await this.#freeAll(unreferenced.list(GARBAGE), this.#groupOf, free)
+    if (cacheBytes === 0) await this.#freeAll(unreferenced.list(CACHE), this.#unlessCached, free)
+    else await this.#evict(cacheBytes, free)
+    if (!this.#wasRefused) return isSorted === true
+    // Chunks whose release can't be counted are in no list.
+    await references.settleOrThrow(this.#options)
+    const groupOf = cacheBytes === 0 ? this.#unlessCached : this.#groupOf
+    for (const group of (await unreferenced.totals()).keys()) {
+      if (await this.#hasEnded(group)) await this.#freeAll(unreferenced.list(group), groupOf, free)
+    }
+    await this.#freeAll(digestsOf(unreferenced.unsorted(this.#options)), groupOf, free)
+    return true
+  }
+
+  readonly #noteRefusal = (error: unknown): void => {
+    unlessDiskFull(error)
+    this.#wasRefused = true
+  }
+
+  /** A content leaves the cache together with its first block. Without that, nothing could find its other chunks. */
+  async #evict(cacheBytes: number, free: Free): Promise<void> {
     const { references, cache } = this.#components
     const { unreferenced } = references
-    const freeAll = async (digests: AsyncIterable<Digest>, groupOf: GroupOf) => {
-      for await (const page of batches(digests, FREED_TOGETHER)) {
-        if (references.keepsEverything) return
-        const garbage: UnreferencedChunk[] = []
-        for (const chunk of await this.#among(page))
-          if ((await groupOf(chunk)) === GARBAGE) garbage.push(chunk)
-        const unshared = await this.#unshare(garbage)
-        await free(unshared)
-        await cache?.forget(unshared)
-        const freed = unshared.map(({ digest }) => digest)
-        await unreferenced.regroup(freed, groupOf, { ...this.#options, wereFreed: true })
-        const keys = new Set(freed.map(digestKey))
-        const others = page.filter((digest) => !keys.has(digestKey(digest)))
-        await unreferenced.regroup(others, groupOf, this.#options)
-        this.#init.onChecked?.(garbage.filter(({ group }) => group === CACHE).length)
-      }
+    const bytes = ((await unreferenced.totals()).get(CACHE)?.bytes ?? 0) - cacheBytes
+    if (bytes <= 0) return
+    await this.#freeAll(unreferenced.list(CACHE, { bytes }), this.#unlessCached, async (chunks) => {
+      const below = cache?.blocksBelow(chunks, this.#options) ?? []
+      await unreferenced.regroup(below, this.#unlessCached, this.#options).catch(this.#noteRefusal)
+      await free(chunks)
+    })
+    await this.#freeAll(unreferenced.list(GARBAGE), this.#unlessCached, free)
+  }
+
+  /** Frees those of the chunks that `groupOf` calls garbage, and corrects the groups of all. */
+  async #freeAll(digests: AsyncIterable<Digest>, groupOf: GroupOf, free: Free): Promise<void> {
+    const { references, cache } = this.#components
+    const regroup = (some: Digest[], wereFreed: boolean) =>
+      references.unreferenced
+        .regroup(some, groupOf, { ...this.#options, wereFreed })
+        .catch(this.#noteRefusal)
+    for await (const page of batches(digests, FREED_TOGETHER)) {
+      if (references.keepsEverything) return
+      const garbage: UnreferencedChunk[] = []
+      for (const chunk of await this.#among(page))
+        if ((await groupOf(chunk)) === GARBAGE) garbage.push(chunk)
+      const unshared = await this.#unshare(garbage)
+      await free(unshared)
+      await cache?.forget(unshared).catch(this.#noteRefusal)
+      const freed = unshared.map(({ digest }) => digest)
+      await regroup(freed, true)
+      const keys = new Set(freed.map(digestKey))
+      const others = page.filter((digest) => !keys.has(digestKey(digest)))
+      await regroup(others, false)
+      this.#init.onChecked?.(garbage.filter(({ group }) => group === CACHE).length)
     }
-    await freeAll(unreferenced.list(GARBAGE), this.#groupOf)
-    const cached = (await unreferenced.totals()).get(CACHE)?.bytes ?? 0
-    const bytes = cacheBytes === 0 ? Infinity : cached - cacheBytes
-    if (bytes > 0) await freeAll(unreferenced.list(CACHE, { bytes }), this.#unlessCached)
   }
 
   /** Returns those of the chunks that are garbage, without a look at the index. */
@@ -199,7 +241,7 @@ export class GarbageSearch {
    */
   async #unshare(chunks: readonly UnreferencedChunk[]): Promise<UnreferencedChunk[]> {
     const { references } = this.#components
-    await references.endSharesOf(chunks)
+    await references.endSharesOf(chunks).catch(this.#noteRefusal)
     await references.settleOrThrow(this.#options)
     const manifests = chunks.filter(({ kind }) => kind === 'manifest')
     const digests = manifests.map(({ digest }) => digest)
@@ -261,4 +303,15 @@ export class GarbageSearch {
     }
     return { garbage, cache, leased }
   }
+}
+
+/** For writes that a collection can do without: on a full disk, it is needed most. */
+export function unlessDiskFull(error: unknown): void {
+  if (!(error instanceof DiskFullError)) throw error
+}
+
+export async function* digestsOf(
+  chunks: AsyncIterable<ChunkInfo> | Iterable<ChunkInfo>,
+): AsyncGenerator<Digest> {
+  for await (const { digest } of chunks) yield digest
 }

@@ -71,6 +71,11 @@ export interface ReclaimOptions extends AbortOptions {
   erase?: readonly number[]
 }
 
+export interface SkipOptions extends AbortOptions {
+  /** Called when one of several disks fails, so that the answer lacks its chunks. */
+  onSkippedDisk?(): void
+}
+
 export interface RecountOptions {
   /** Called after each thousand chunks. It may wait, and throw to end the work. */
   pace(): Promise<void>
@@ -121,7 +126,7 @@ export interface ChunkStore {
   has(digests: readonly Digest[], options?: ChunkPutOptions): Promise<boolean[]>
 
   /** Looks only into the index. One result for each digest: undefined if the chunk is not stored. */
-  info(digests: readonly Digest[], options?: AbortOptions): Promise<(ChunkInfo | undefined)[]>
+  info(digests: readonly Digest[], options?: SkipOptions): Promise<(ChunkInfo | undefined)[]>
 
   /**
    * Returns `undefined` when the chunk is not stored. The bytes have passed their CRC check, and the caller may change
@@ -147,7 +152,7 @@ export interface ChunkStore {
    * Lists the chunks whose sequence is at least `from` and below `to`, in any order. Includes all that were put before
    * the call. A chunk that is on two disks may come twice.
    */
-  listStored(options: AbortOptions & { from: number; to: number }): AsyncIterable<ChunkInfo>
+  listStored(options: SkipOptions & { from: number; to: number }): AsyncIterable<ChunkInfo>
 
   /** Lists chunks that were found damaged and have not been stored again since. */
   damaged(options?: AbortOptions): AsyncIterable<Damage>

@@ -28,6 +28,7 @@ import type {
   PartOfChunk,
   ReclaimOptions,
   RecountOptions,
+  SkipOptions,
   StoredChunk,
   StoreStats,
 } from '../chunks/chunk-store.js'
@@ -248,14 +249,17 @@ export class JoinedChunkStore implements ChunkStore {
 
   async info(
     digests: readonly Digest[],
-    options: AbortOptions = {},
+    options: SkipOptions = {},
   ): Promise<(ChunkInfo | undefined)[]> {
     const only = this.#only
     if (only !== undefined) return only.info(digests, options)
     options.signal?.throwIfAborted()
     const found = await Promise.all(
       this.#members.map(({ store }) =>
-        store.info(digests).catch((): (ChunkInfo | undefined)[] => []),
+        store.info(digests).catch((): (ChunkInfo | undefined)[] => {
+          options.onSkippedDisk?.()
+          return []
+        }),
       ),
     )
     return digests.map((_, i) => found.find((infos) => infos[i] !== undefined)?.[i])
@@ -322,7 +326,7 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   async *listStored(
-    options: AbortOptions & { from: number; to: number },
+    options: SkipOptions & { from: number; to: number },
   ): AsyncGenerator<ChunkInfo> {
     const only = this.#only
     if (only !== undefined) return yield* only.listStored(options)
@@ -331,6 +335,7 @@ export class JoinedChunkStore implements ChunkStore {
         yield* store.listStored(options)
       } catch (error) {
         if (!isOfDisk(error)) throw error
+        options.onSkippedDisk?.()
       }
     }
   }
@@ -389,7 +394,16 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   async reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
-    const all = await this.#onEach((store) => store.reclaim(options))
+    let damage: unknown
+    // Damage on one disk must not keep the others from their work.
+    const all = await this.#onEach((store) =>
+      store.reclaim(options).catch((error) => {
+        unlessDamaged(error)
+        damage ??= error
+        return { reclaimedBytes: 0 }
+      }),
+    )
+    if (damage !== undefined) throw damage
     return { reclaimedBytes: all.reduce((sum, each) => sum + each.reclaimedBytes, 0) }
   }
 

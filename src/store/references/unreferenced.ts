@@ -11,7 +11,7 @@
  */
 import { type AbortOptions, batches } from '../../base/index.js'
 import { DIGEST_BYTES, type Digest, digestKey } from '../../content/index.js'
-import type { ChunkInfo, ChunkStore } from '../chunks/chunk-store.js'
+import type { ChunkInfo, ChunkStore, SkipOptions } from '../chunks/chunk-store.js'
 import { bytesTable, type MetaDb, type MetaRow, textTable } from './meta.js'
 
 export interface UnreferencedChunk extends ChunkInfo {
@@ -35,7 +35,7 @@ export interface UnreferencedComponents {
   areReferenced(digests: readonly Digest[]): Promise<boolean[]>
   /** Runs `work` while no reference count can change. */
   exclusive<T>(work: () => Promise<T>): Promise<T>
-  /** False while a disk is away or fails. The store then answers without its chunks. */
+  /** False while a disk is known to be away or to fail. The store tells which other answers lack a disk. */
   hasAllDisks(): boolean
 }
 
@@ -165,14 +165,19 @@ export class UnreferencedChunks {
     const restarts = this.#restarts
     // The chunks of the groups may be gone.
     if (this.#position.next === 0) await this.regroup(this.#members.keys(), groupOf, options)
-    let isOfAll = hasAllDisks()
+    let isOfAll = await this.#canListAll(options)
+    const onSkippedDisk = () => {
+      isOfAll = false
+    }
     const before = await store.stats(options)
     const end = store.nextSequence
-    for (let from = this.#firstUnread(isOfAll); from < end; from += STEP_BYTES) {
+    while (this.#firstUnread(isOfAll) < end) {
+      const from = this.#firstUnread(isOfAll)
       const to = Math.min(end, from + STEP_BYTES)
       const old = this.#position
       let { largest, chunksMax } = old
-      for await (const page of batches(store.listStored({ ...options, from, to }), PAGE_CHUNKS)) {
+      const listed = store.listStored({ ...options, from, to, onSkippedDisk })
+      for await (const page of batches(listed, PAGE_CHUNKS)) {
         await this.#regroup(digestsOf(page), groupOf, options)
         largest = Math.max(largest, ...page.map(({ sequence }) => sequence))
         chunksMax += page.length
@@ -185,11 +190,26 @@ export class UnreferencedChunks {
       // An idle node writes nothing.
       if (chunksMax > old.chunksMax) await this.#save(this.#position)
     }
+    // The store may count chunks that it could not list.
+    if (!isOfAll) return true
     // An index that is rebuilt lists records again that were freed. An old disk that is added has unknown chunks.
     const { chunksMax } = this.#position
     if (before.chunks <= chunksMax || (await store.stats(options)).chunks <= chunksMax) return true
     await this.readAgain(before.chunks)
     return false
+  }
+
+  /** Tries the disks where the log waits for one, so that the others aren't read again while it still fails. */
+  async #canListAll(options: AbortOptions): Promise<boolean> {
+    const { store, hasAllDisks } = this.#components
+    const { next, nextOfAll: from } = this.#position
+    let canList = hasAllDisks()
+    if (!canList || from === next) return canList
+    const onSkippedDisk = () => {
+      canList = false
+    }
+    for await (const _ of store.listStored({ ...options, from, to: from + 1, onSkippedDisk }));
+    return canList
   }
 
   #firstUnread(isOfAll: boolean): number {
@@ -206,8 +226,11 @@ export class UnreferencedChunks {
 
   /** Lists the unreferenced chunks that are in no group yet. Writes nothing, so it works on a full disk. */
   async *unsorted(options: AbortOptions = {}): AsyncGenerator<UnreferencedChunk> {
-    const { store, hasAllDisks } = this.#components
-    const range = { from: this.#firstUnread(hasAllDisks()), to: store.nextSequence }
+    const { store } = this.#components
+    const range = {
+      from: this.#firstUnread(await this.#canListAll(options)),
+      to: store.nextSequence,
+    }
     for await (const digests of batches(this.#queue.keys(), PAGE_CHUNKS)) {
       options.signal?.throwIfAborted()
       const chunks = await this.among(digests)
@@ -225,9 +248,9 @@ export class UnreferencedChunks {
     return this.#stored(digests.filter((_, i) => !isReferenced[i]))
   }
 
-  async #stored(digests: Digest[]): Promise<UnreferencedChunk[]> {
+  async #stored(digests: Digest[], options: SkipOptions = {}): Promise<UnreferencedChunk[]> {
     if (digests.length === 0) return []
-    const infos = await this.#components.store.info(digests)
+    const infos = await this.#components.store.info(digests, options)
     const rows = await this.#members.getMany(digests)
     return infos.flatMap((info, i) => (info ? { ...info, group: memberOf(rows[i])?.group } : []))
   }
@@ -255,9 +278,12 @@ export class UnreferencedChunks {
     const unreferenced = digests.filter((_, i) => !wasReferenced[i])
     // A chunk of a group that has got a reference is in the queue.
     if (unreferenced.length === 0 && !areQueued) return
-    const hadAllDisks = hasAllDisks()
+    let hadAllDisks = hasAllDisks()
+    const onSkippedDisk = () => {
+      hadAllDisks = false
+    }
     const found = new Map<string, Member>()
-    for (const chunk of await this.#stored(unreferenced))
+    for (const chunk of await this.#stored(unreferenced, { onSkippedDisk }))
       found.set(digestKey(chunk.digest), { ...chunk, group: await groupOf(chunk) })
     const ifAbsent =
       wereFreed || (hadAllDisks && hasAllDisks())
