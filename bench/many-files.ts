@@ -132,9 +132,24 @@ async function seal(node: BenchNode): Promise<void> {
   })
 }
 
-/** Milliseconds from a start to the answer of the first read, after a stop and after `kill -9`. */
-async function startMs(dataDir: string): Promise<{ stopped: number; killed: number }> {
-  const times = { stopped: [] as number[], killed: [] as number[] }
+/** Ends the node with `kill -9` in the middle of a write, after others whose changes no seal has yet. */
+async function killWhileWriting(node: BenchNode, path: string): Promise<void> {
+  const { namespace, edit } = node.client
+  await namespace.mkdir({ path, parents: true })
+  const save = (prefix: string) =>
+    edit.saveFiles({ client: 'bench', saved: filesOf(path, prefix, FOLDER_FILES, CONTENTS) })
+  await save('first')
+  const startedAt = performance.now()
+  await save('second')
+  const cutOff = save('third').catch(() => {})
+  await sleep((performance.now() - startedAt) / 2)
+  await node.kill()
+  await cutOff
+}
+
+/** Milliseconds from a start to the answer of the first read: the first time, after a stop and after `kill -9`. */
+async function startMs(dataDir: string): Promise<Record<'first' | 'stopped' | 'killed', number>> {
+  const times = { first: [] as number[], stopped: [] as number[], killed: [] as number[] }
   const start = async (after: keyof typeof times) => {
     const startedAt = performance.now()
     const node = await startNode({ dataDir })
@@ -142,13 +157,14 @@ async function startMs(dataDir: string): Promise<{ stopped: number; killed: numb
     times[after].push(performance.now() - startedAt)
     return node
   }
+  await (await start('first')).stop()
+  // Before the writes, so that an empty node is still empty.
+  for (let round = 0; round < START_ROUNDS; round++) await (await start('stopped')).stop()
   for (let round = 0; round < START_ROUNDS; round++) {
-    const node = await start('stopped')
-    await node.client.namespace.mkdir({ path: `/start-${round}`, parents: true })
-    await node.kill()
+    await killWhileWriting(await startNode({ dataDir }), `/start-${round}`)
     await (await start('killed')).stop()
   }
-  return { stopped: median(times.stopped), killed: median(times.killed) }
+  return { first: times.first[0]!, stopped: median(times.stopped), killed: median(times.killed) }
 }
 
 /**
@@ -245,22 +261,26 @@ async function measure(dataDir: string, files: number, before?: Joined): Promise
   fs.cpSync(dataDir, copy, { recursive: true })
   const empty = await startMs(tempPath('node'))
   const large = await startMs(copy)
-  for (const after of ['stopped', 'killed'] as const) {
+  for (const after of ['first', 'stopped', 'killed'] as const) {
+    // The first start of an empty node creates it, which would flatter the large one.
+    const baseline = empty[after === 'first' ? 'stopped' : after]
     showRatio(
       `start-${after}`,
       large[after] / 1000,
-      empty[after] / 1000,
+      baseline / 1000,
       START_RATIO_MAX,
-      'an empty node',
+      after === 'killed' ? 'a node with only the writes before the kills' : 'an empty node',
     )
   }
-  const node = await startNode({ dataDir: copy })
+  let node = await startNode({ dataDir: copy })
   showCost('after-start', await cost([node], () => sleep(REST_MS)))
   show('rest', 'MiB', (await cost([node], async () => {})).peakMib[0]!)
   const folders = files / FOLDER_FILES
   const list = (round: number) => entriesIn(node, folderPath(Math.floor((round * folders) / 9)))
   show('list', 'ms', await medianMs(list))
   show('status', 'ms', await medianMs(() => node.client.node.status({})))
+  await killWhileWriting(node, '/crash')
+  node = await startNode({ dataDir: copy })
   showCost('seal-after-crash', await cost([node], () => seal(node)))
 
   const second = await startNode()
