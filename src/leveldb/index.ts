@@ -14,6 +14,12 @@ export { listTables, OpenTables, type TableFile } from './open-tables.js'
 export { type ReopeningLevel, reopeningLevel } from './reopening.js'
 export { damagedLevelFiles } from './scan.js'
 export { fileBytes, levelBytes } from './size.js'
-export { type OpenChecked, openFullyChecked, TableScrubber } from './table-scrubber.js'
+export {
+  type CheckedDb,
+  type KeySpan,
+  type OpenChecked,
+  openFullyChecked,
+  TableScrubber,
+} from './table-scrubber.js'
 export { wholePage } from './whole-page.js'
 export { writeBatch } from './write-batch.js'

@@ -75,10 +75,9 @@ async function readManifest(path: string) {
   return bytes && { name, ...readLevelLog(bytes) }
 }
 
-export interface LiveTable {
+export interface LiveTable extends TableKeys {
   name: string
   number: number
-  bytes: number
 }
 
 /** The tables that a database uses, the newest first. It may be open: LevelDB names only complete tables in MANIFEST. */
@@ -88,7 +87,7 @@ export async function liveTables(path: string): Promise<LiveTable[]> {
   const found = names.flatMap((name) => {
     const number = Number.parseInt(name, 10)
     const table = TABLE_NAME.test(name) ? tables.get(number) : undefined
-    return table === undefined ? [] : [{ name, number, bytes: table.bytes }]
+    return table === undefined ? [] : [{ name, number, ...table }]
   })
   return found.sort((a, b) => b.number - a.number)
 }

@@ -5,6 +5,7 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
+  type AbortOptions,
   type Clock,
   DAY_MS,
   DISK_REST_MS,
@@ -18,6 +19,23 @@ import { type LevelDb, type LevelDbInit, levelDb, openLevel } from './database.j
 import { damagedLevelFiles, fileReader, type LiveTable, liveTables } from './scan.js'
 import { isWholeTable } from './table.js'
 
+/** The keys from `gte` up to, but without, `lt`. */
+export interface KeySpan {
+  gte: Uint8Array
+  lt: Uint8Array
+}
+
+export type CheckedDb = LevelDb & {
+  /**
+   * Makes sure that the tables with these keys were checked or written since the database was opened. Each is read once.
+   * Call it before anything is destroyed because of what was read: a damaged table can hide a record without an error.
+   *
+   * @param spans @default all keys
+   * @throws DATA_LOSS if any table is known to be damaged, UNAVAILABLE if one of these can't be read
+   */
+  checkTables(spans?: readonly KeySpan[]): Promise<void>
+}
+
 /**
  * Opens a database after a check of its files, because LevelDB hides damage in its logs, and a damaged table can end
  * the process.
@@ -29,14 +47,15 @@ export type OpenChecked = (
   path: string,
   init: LevelDbInit,
   onDamage: (error: DpsError) => void,
-) => Promise<LevelDb>
+) => Promise<CheckedDb>
 
 /** Reads all files first. For commands that read the whole database anyway. */
 export const openFullyChecked: OpenChecked = async (path, init) => {
   const { logs, tables } = await damagedLevelFiles(path)
   const [where] = [...tables, ...logs]
   if (where !== undefined) throw damaged(path, where)
-  return openLevel(() => levelDb(path, init), path)
+  const db = await openLevel(() => levelDb(path, init), path)
+  return Object.assign(db, { checkTables: async () => {} })
 }
 
 export interface TableScrubberComponents extends PacedWorkerComponents {
@@ -69,7 +88,7 @@ export class TableScrubber {
   readonly #clock: Clock
   readonly #stepBytes: number
   readonly #worker: PacedWorker
-  readonly #scrubs = new Map<Scrub, (error: DpsError) => void>()
+  readonly #scrubs = new Set<Scrub>()
 
   constructor(
     components: TableScrubberComponents,
@@ -85,7 +104,7 @@ export class TableScrubber {
   }
 
   start(): void {
-    const isHurried = [...this.#scrubs.keys()].some((scrub) => scrub.isHurried)
+    const isHurried = [...this.#scrubs].some((scrub) => scrub.isHurried)
     this.#worker.start(isHurried ? 0 : FIRST_STEP_MS)
   }
 
@@ -94,7 +113,7 @@ export class TableScrubber {
   }
 
   /** Checks the logs, MANIFEST and the next few tables. The others follow until the database is closed. See {@link OpenChecked}. */
-  async open(...[path, init, onDamage]: Parameters<OpenChecked>): Promise<LevelDb> {
+  async open(...[path, init, onDamage]: Parameters<OpenChecked>): Promise<CheckedDb> {
     const { logs } = await damagedLevelFiles(path, { skipsTables: true })
     const scrub = new Scrub(path, this.#clock, this.#stepBytes)
     const where = logs[0] ?? (await scrub.begin())
@@ -108,26 +127,37 @@ export class TableScrubber {
       throw error
     })
     db.attachResource({ close, [Symbol.asyncDispose]: close })
-    this.#scrubs.set(scrub, onDamage)
+    scrub.onDamage = (error) => {
+      if (this.#scrubs.delete(scrub)) onDamage(error)
+    }
+    this.#scrubs.add(scrub)
     if (scrub.isHurried) this.#worker.wake()
-    return db
+    return Object.assign(db, { checkTables: scrub.checkOnce.bind(scrub) })
+  }
+
+  /** Reads all tables of the open databases now. @throws the first DATA_LOSS or UNAVAILABLE, after the last database */
+  async checkAll(options: AbortOptions = {}): Promise<void> {
+    const failures: unknown[] = []
+    for (const scrub of [...this.#scrubs]) {
+      await scrub.checkAgain(options).catch((error) => failures.push(error))
+    }
+    if (failures.length > 0) throw failures[0]
   }
 
   async #step(): Promise<number> {
     let hasMore = false
-    let failure: unknown
-    for (const [scrub, onDamage] of this.#scrubs) {
+    for (const scrub of this.#scrubs) {
       try {
-        const { where, isDone } = await scrub.step()
-        if (where === undefined) hasMore ||= !isDone
-        else if (this.#scrubs.delete(scrub)) onDamage(damaged(scrub.path, where))
+        const { isDone } = await scrub.step()
+        hasMore ||= !isDone
       } catch (error) {
-        // An unreadable table must not keep the other databases from being checked.
-        failure = error
+        // It must not keep the other databases from being checked.
+        scrub.failure = error
       }
     }
     if (hasMore) return 0
-    if (failure !== undefined) throw failure
+    const failures = [...this.#scrubs].flatMap((scrub) => scrub.takeFailure() ?? [])
+    if (failures.length > 0) throw failures[0]
     return untilMultipleOf(DISK_REST_MS, this.#clock)
   }
 }
@@ -157,6 +187,12 @@ class Scrub {
   readonly #stepBytes: number
   readonly #queue = new SerialQueue()
   #progress: Progress
+  /** The tables from before the start that were not read since, by their numbers. */
+  readonly #unchecked = new Map<number, LiveTable>()
+  #damage: DpsError | undefined
+  onDamage: (error: DpsError) => void = () => {}
+  /** An error of the passes that was not reported yet. */
+  failure: unknown
 
   constructor(path: string, clock: Clock, stepBytes: number) {
     this.path = path
@@ -177,6 +213,7 @@ class Scrub {
    * @returns the name of a damaged table
    */
   async begin(): Promise<string | undefined> {
+    for (const table of await liveTables(this.path)) this.#unchecked.set(table.number, table)
     const before = { ...this.#progress, ...(await this.#load()) }
     const crashes = before.isOpen ? before.crashes + 1 : 0
     const below = crashes === CRASHES_SUSPECT ? NEWEST : before.below
@@ -196,6 +233,54 @@ class Scrub {
       if (JSON.stringify(this.#progress) !== before) await this.#save()
       return checked
     })
+  }
+
+  takeFailure(): unknown {
+    const { failure } = this
+    this.failure = undefined
+    return failure
+  }
+
+  /** See {@link CheckedDb}. */
+  async checkOnce(spans?: readonly KeySpan[]): Promise<void> {
+    const read = fileReader()
+    for (const table of this.#unchecked.values()) {
+      if (this.#damage !== undefined) break
+      if (spans?.some((span) => overlaps(table, span)) === false) continue
+      await this.#queue.run(async () => {
+        if (this.#unchecked.has(table.number)) await this.#isWhole(table, read)
+      })
+    }
+    if (this.#damage !== undefined) throw this.#damage
+  }
+
+  async checkAgain({ signal }: AbortOptions): Promise<void> {
+    const read = fileReader()
+    let failure: unknown
+    for (const table of await liveTables(this.path)) {
+      signal?.throwIfAborted()
+      await this.#isWhole(table, read).catch((error) => {
+        failure ??= error
+      })
+    }
+    if ((this.#damage ?? failure) !== undefined) throw this.#damage ?? failure
+  }
+
+  /** @throws UNAVAILABLE */
+  async #isWhole(table: LiveTable, read: ReturnType<typeof fileReader>): Promise<boolean> {
+    const path = join(this.path, table.name)
+    const file = await read(path).catch((cause: NodeJS.ErrnoException) => {
+      // LevelDB has replaced a missing table meanwhile, or it reports the loss itself.
+      if (cause.code === 'ENOENT') return undefined
+      throw new DpsError('UNAVAILABLE', `${path} can't be read: ${cause.message}`, { cause })
+    })
+    if (file === undefined || isWholeTable(file)) {
+      this.#unchecked.delete(table.number)
+      return true
+    }
+    this.#damage ??= damaged(this.path, table.name)
+    this.onDamage(this.#damage)
+    return false
   }
 
   async end(): Promise<void> {
@@ -219,9 +304,12 @@ class Scrub {
       if (progress.doneUntilMs > nowMs) progress.doneUntilMs = nowMs
       if (bytes >= allBytes || !isDue(dueMs)) break
       if (bytes >= bytesMax) return { isDone: false }
-      const file = await read(join(this.path, table.name)).catch(unlessMissing)
-      // LevelDB has replaced a missing table meanwhile, or it reports the loss itself.
-      if (file !== undefined && !isWholeTable(file)) return { where: table.name, isDone: true }
+      try {
+        if (!(await this.#isWhole(table, read))) return { where: table.name, isDone: true }
+      } catch (error) {
+        // The next pass tries it again.
+        this.failure = error
+      }
       bytes += table.bytes
       progress.below = table.number
       progress.doneUntilMs = Math.min(nowMs, dueMs)
@@ -259,9 +347,8 @@ class Scrub {
   }
 }
 
-function unlessMissing(error: NodeJS.ErrnoException): undefined {
-  if (error.code === 'ENOENT') return undefined
-  throw error
+function overlaps({ first, last }: LiveTable, { gte, lt }: KeySpan): boolean {
+  return Buffer.compare(first, lt) < 0 && Buffer.compare(last, gte) >= 0
 }
 
 function damaged(path: string, where: string): DpsError {

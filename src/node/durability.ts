@@ -195,6 +195,7 @@ export function durabilityPlane(
       table,
       log,
       ...systemTime,
+      checkMetadata: metadataParts.scrub,
       findGarbage: (digests) => references.unreferenced.check(digests),
       recount: async (options) => {
         if (await store.recount({ pace: () => delay(RECOUNT_REST_MS, options) })) {

@@ -1,6 +1,13 @@
 /** The metadata plane of a node: its replica of the cluster's state, and its membership. */
 
-import { DpsError, type Part, systemClock, systemRandom, systemTimers } from '../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  type Part,
+  systemClock,
+  systemRandom,
+  systemTimers,
+} from '../base/index.js'
 import {
   AccessDirectory,
   AuthorityStore,
@@ -243,6 +250,8 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     s3Keys,
     setBacks,
     reportedLost,
+    /** Reads and checks all tables of this node's replica. */
+    scrub: async (options: AbortOptions) => current.replica?.scrub(options),
     /** This node's replica, if it is open and works. */
     state: () => (current.replica?.runner.failure ? undefined : current.replica?.machine),
   }

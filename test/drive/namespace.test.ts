@@ -270,6 +270,29 @@ test('puts that run at the same time share the room of a quota', async () => {
 })
 
 describe('namespace: what is kept', () => {
+  test('a content stays if a damaged table hides its record', async () => {
+    const metadata = new SoloMetadata()
+    const node = await (await NamespaceWorld.create(metadata)).start()
+    await put(node, '/a', 'one')
+    await node.placementSync.settled()
+    const { state } = metadata
+    const get = state.get.bind(state)
+    const hidden = new Set<string>()
+    state.get = (key) => (key.startsWith('c/') ? void hidden.add(key) : get(key))
+    let checks = 0
+    const checkFiles = async (keys: string[]) => {
+      checks++
+      if (keys.some((key) => hidden.has(key))) throw new DpsError('DATA_LOSS', 'damaged')
+    }
+    Object.assign(state, { checkFiles })
+    metadata.replaced()
+    await vi.waitFor(() => expect(checks).toBeGreaterThan(0), 10_000)
+    state.get = get
+    expect(await collect(node.references.placed())).toHaveLength(1)
+    expect(await collected(node)).toBe(0)
+    expect(await textAt(node, '/a')).toBe('one')
+  })
+
   test('the collector keeps files with a path, and frees replaced and removed ones', async () => {
     const node = await (await NamespaceWorld.create()).start()
     await node.namespace.past.setWindow(0)

@@ -38,9 +38,10 @@ async function database() {
   const clock = { now: () => nowMs, monotonicMs: () => 0 }
   const start = async () => {
     look = undefined
+    const errors: unknown[] = []
     const scrubber = new TableScrubber(
       { clock, timers, log: {} },
-      { name: 't', stepBytes: STEP_BYTES },
+      { name: 't', stepBytes: STEP_BYTES, onError: (error) => errors.push(error) },
     )
     const damage: DpsError[] = []
     const db = await scrubber.open(path, INIT, (error) => damage.push(error))
@@ -51,6 +52,8 @@ async function database() {
     return {
       db,
       damage,
+      errors,
+      scrubber,
       stop,
       /** Lets the worker do what is due after this time. */
       async run(ms: number) {
@@ -84,7 +87,7 @@ async function database() {
     read.mockClear()
     return lengths.filter((length) => length === tables[0]!.bytes).length
   }
-  return { path, start, flip, tablesRead, oldest: tables.at(-1)!.name }
+  return { path, start, flip, read, tablesRead, oldest: tables.at(-1)!.name }
 }
 
 test('table scrubber: a start reads one step, also after a crash, and the background its share of the week', async () => {
@@ -148,4 +151,45 @@ test('table scrubber: if the process ends right after each start, a start soon f
   flip(oldest)
   for (let crash = 0; crash < 5; crash++) await (await start()).crash()
   await expect(start()).rejects.toMatchObject({ ...LOST, message: expect.stringContaining(oldest) })
+})
+
+test('table scrubber: a check of some keys reads their tables, each once, and damage is not forgotten', async () => {
+  const { start, flip, oldest, tablesRead } = await database()
+  flip(oldest)
+  const { db, damage, stop } = await start()
+  const check = (from: number, to: number) =>
+    db.checkTables([{ gte: Uint8Array.of(from), lt: Uint8Array.of(to) }])
+  tablesRead()
+  await Promise.all([check(1, 4), check(3, 5)])
+  expect(tablesRead()).toBe(4)
+  await expect(check(0, 1)).rejects.toMatchObject(LOST)
+  await expect(check(1, 2)).rejects.toMatchObject(LOST)
+  expect(damage).toHaveLength(1)
+  await stop()
+})
+
+test('table scrubber: a pass goes on after a table that it cannot read, and reports it', async () => {
+  const { start, read, tablesRead } = await database()
+  const node = await start()
+  tablesRead()
+  read.mockRejectedValueOnce(Object.assign(new Error('EIO: i/o error'), { code: 'EIO' }))
+  await node.run(DAY_MS + 1000)
+  expect(tablesRead()).toBe(TABLES / 7)
+  expect(node.errors).toMatchObject([
+    { message: expect.stringMatching(/\.ldb can't be read: EIO/) },
+  ])
+  await node.db.checkTables()
+  // The start and the pass have checked four.
+  expect(tablesRead()).toBe(TABLES - 4)
+  await node.stop()
+})
+
+test('table scrubber: a full check also reads the tables that were checked before', async () => {
+  const { start, flip, oldest } = await database()
+  const node = await start()
+  await node.scrubber.checkAll()
+  flip(oldest)
+  await expect(node.scrubber.checkAll()).rejects.toMatchObject(LOST)
+  expect(node.damage).toHaveLength(1)
+  await node.stop()
 })

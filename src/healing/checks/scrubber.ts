@@ -30,6 +30,8 @@ export interface ScrubberComponents extends WorkerComponents {
   findGarbage?(digests: readonly Digest[]): Promise<void>
   /** Called at the end of each pass. */
   recount?(options: AbortOptions): Promise<void>
+  /** Called at the end of `run`. */
+  checkMetadata?(options: AbortOptions): Promise<void>
   /** Stores the progress. */
   table: Pick<Table, 'get' | 'put'>
   clock: Pick<Clock, 'now' | 'monotonicMs'>
@@ -136,6 +138,7 @@ export class Scrubber implements Part {
         for await (const chunks of batches(this.#components.store.list(options), STEP_CHUNKS))
           await this.#findGarbage(chunks.map(({ digest }) => digest))
         await this.#endPass(options)
+        await this.#components.checkMetadata?.(options)
       }
       yield event
     }

@@ -424,7 +424,7 @@ export class PlacementSync implements Part, LocalPlacements {
     })
     await extra.flush()
     // Skipped when this node has moved to another cluster meanwhile.
-    if (!this.#compare) await this.#adoptPlacements(clusterId, options)
+    if (!this.#compare) await this.#adoptPlacements(view, clusterId, options)
     if (!this.#compare) noteFollowed()
   }
 
@@ -459,9 +459,10 @@ export class PlacementSync implements Part, LocalPlacements {
    * left, the placements it kept from then are released, because the cluster decides about them
    * again.
    */
-  async #adoptPlacements(clusterId: string, options: AbortOptions): Promise<void> {
+  async #adoptPlacements(view: View, clusterId: string, options: AbortOptions): Promise<void> {
     const { references } = this.#components
     if ((await references.placedBy()) === clusterId) return
+    await view.checkFiles?.()
     const components = { ...this.#components, placed: this.#placed }
     await claimFormerContents(components, this.#peerId, options)
     await references.releaseFormer({ of: clusterId })
@@ -534,13 +535,23 @@ export class PlacementSync implements Part, LocalPlacements {
     const view = await metadata.read(options)
     // Read after the view, so that it is never older.
     const hasLeft = placedBy !== '' && placedBy !== metadata.status().clusterId
-    const isGone = (cid: CID) =>
-      !isPlacedOn(view, this.#peerId, cid.bytes) && !this.#placedMeanwhile.has(keyOf(cid))
-    const unwanted = cids.filter(isGone)
-    if (unwanted.length > 0) await this.#position.beforeDropping(view)
+    const keys: string[] = []
+    const noting: Getter = {
+      get(key) {
+        keys.push(key)
+        return view.get(key)
+      },
+    }
+    const isGoneIn = (state: Getter) => (cid: CID) =>
+      !isPlacedOn(state, this.#peerId, cid.bytes) && !this.#placedMeanwhile.has(keyOf(cid))
+    const unwanted = cids.filter(isGoneIn(noting))
+    if (unwanted.length > 0) {
+      await view.checkFiles?.(keys)
+      await this.#position.beforeDropping(view)
+    }
     // Checked and dropped without an `await` in between, so that a put can't place them between
     // the two.
-    const gone = unwanted.filter(isGone)
+    const gone = unwanted.filter(isGoneIn(view))
     await this.#placed.unplace(gone, hasLeft ? { former: placedBy } : {})
   }
 

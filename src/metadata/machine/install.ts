@@ -25,15 +25,17 @@ export interface OwnState {
  * Prepares a generation for an install. It keeps the rows that earlier transfers have left in it, and gets a copy of the
  * replica's own rows after those. Nothing relies on where the rows came from, so this may be interrupted at any point.
  *
+ * @param own undefined: nothing is copied
  * @param check is called now and then, and throws to stop
  * @returns the summary of its rows
  * @throws DATA_LOSS if a row is damaged
  */
 export async function prepareInstall(
   store: StateGeneration,
-  own: OwnState,
+  own: OwnState | undefined,
   check: () => void,
 ): Promise<Uint8Array> {
+  await store.checkFiles?.()
   // An earlier install was finished, but not adopted.
   if (store.get(MARK_KEY) !== undefined) await store.write([{ key: MARK_KEY, value: undefined }])
   const summarizer = new Summarizer()
@@ -41,6 +43,7 @@ export async function prepareInstall(
     check()
     for (const [key, stored] of rows) summarizer.add([key, checkedValue(key, stored)])
   }
+  if (own === undefined) return summarizer.finish()
   for await (const rows of pagesOf(own.store, { gte: summarizer.next, lt: STATE_RANGE.lt })) {
     check()
     for (const [key, stored] of rows) summarizer.add([key, own.open(key, stored)])
@@ -69,7 +72,7 @@ export interface GenerationInstallInit {
   /** The result of {@link prepareInstall}. */
   summary: Uint8Array
   /** Closes the install and deletes its generation. */
-  onAbort(): Promise<void>
+  onAbort(cause?: unknown): Promise<void>
   /** Throws if the complete state must not be used. */
   check: ((received: StateGeneration) => Promise<void>) | undefined
 }
@@ -178,7 +181,7 @@ export class GenerationInstall implements StateInstall {
     try {
       await this.#changes.run(work)
     } catch (error) {
-      await this.abort()
+      await this.#init.onAbort(error)
       throw error
     }
   }

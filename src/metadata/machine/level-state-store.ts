@@ -3,11 +3,13 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, memoryFor } from '../../base/index.js'
 import {
-  type LevelDb,
+  type CheckedDb,
+  type KeySpan,
   levelError,
   type OpenChecked,
   openFullyChecked,
 } from '../../leveldb/index.js'
+import { type LevelSnapshot, readPage } from './level-cursor.js'
 import type {
   CursorRange,
   GenerationOptions,
@@ -28,13 +30,8 @@ const levelInit = () => ({
   cacheSize: memoryFor('stateBlocks'),
 })
 
-/** Memory limit of one page. The last row may exceed it. */
-const PAGE_BYTES = 2 ** 20
-
 /** Number of writes handed to LevelDB in one turn of the event loop. They take a few milliseconds. */
 const TURN_WRITES = 4096
-
-type LevelSnapshot = ReturnType<LevelDb['snapshot']>
 
 export class LevelStateStore implements StateStore {
   readonly #directory: string
@@ -61,11 +58,8 @@ export class LevelStateStore implements StateStore {
   async open(generation: number, { onDamage }: GenerationOptions = {}): Promise<StateGeneration> {
     const path = this.#pathOf(generation)
     await mkdir(path, { recursive: true })
-    const db = await this.#openChecked(path, levelInit(), (error) => {
-      opened.fail(error)
-      onDamage?.(error)
-    })
-    const opened = new LevelGeneration(generation, path, db)
+    const db = await this.#openChecked(path, levelInit(), (error) => opened.fail(error))
+    const opened: LevelGeneration = new LevelGeneration(generation, path, db, onDamage)
     return opened
   }
 
@@ -89,18 +83,36 @@ export class LevelStateStore implements StateStore {
 class LevelGeneration implements StateGeneration {
   readonly generation: number
   readonly #path: string
-  readonly #db: LevelDb
+  readonly #db: CheckedDb
+  readonly #onDamage: GenerationOptions['onDamage']
   #failure: DpsError | undefined
 
-  constructor(generation: number, path: string, db: LevelDb) {
+  constructor(
+    generation: number,
+    path: string,
+    db: CheckedDb,
+    onDamage: GenerationOptions['onDamage'],
+  ) {
     this.generation = generation
     this.#path = path
     this.#db = db
+    this.#onDamage = onDamage
   }
 
-  /** Every later write rejects with this error. */
+  /** Reports damage. Every later write rejects with this error. */
   fail(error: DpsError): void {
     this.#failure ??= error
+    this.#onDamage?.(error)
+  }
+
+  #readError(cause: unknown): DpsError {
+    const error = levelError(cause, this.#path)
+    if (error.code === 'DATA_LOSS') this.fail(error)
+    return error
+  }
+
+  checkFiles(spans?: readonly KeySpan[]): Promise<void> {
+    return this.#db.checkTables(spans)
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
@@ -111,7 +123,7 @@ class LevelGeneration implements StateGeneration {
     try {
       return this.#db.getSync(key, { ...(snapshot && { snapshot }) })
     } catch (error) {
-      throw levelError(error, this.#path)
+      throw this.#readError(error)
     }
   }
 
@@ -119,22 +131,27 @@ class LevelGeneration implements StateGeneration {
     return this.#cursor(range)
   }
 
-  #cursor({ gte, lt, reverse = false }: CursorRange, snapshot?: LevelSnapshot): StoreCursor {
+  #cursor({ gte, lt, reverse = false }: CursorRange, shared?: LevelSnapshot): StoreCursor {
     if (this.#db.status !== 'open') {
       throw new DpsError('UNAVAILABLE', `${this.#path} is closed`)
     }
-    const options = { gte, lt, reverse, highWaterMarkBytes: PAGE_BYTES }
-    // Created synchronously: the iterator doesn't see writes that follow this call.
-    const iterator = this.#db.iterator({ ...options, ...(snapshot && { snapshot }) })
+    // Created synchronously: the cursor doesn't see writes that follow this call.
+    const snapshot = shared ?? this.#db.snapshot()
+    let rest: CursorRange | undefined = { gte, lt, reverse }
     return {
       next: async (limit) => {
+        if (rest === undefined) return []
         try {
-          return await iterator.nextv(limit)
+          const page = await readPage(this.#db, snapshot, rest, Math.max(1, limit))
+          // These rows go to other members and into the history, where nothing would show that some are missing.
+          if (shared !== undefined) await this.checkFiles([page.stretch])
+          rest = page.rest
+          return page.rows
         } catch (error) {
-          throw levelError(error, this.#path)
+          throw this.#readError(error)
         }
       },
-      close: () => iterator.close(),
+      close: async () => (shared === undefined ? snapshot.close() : undefined),
     }
   }
 

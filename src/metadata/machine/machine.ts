@@ -114,6 +114,8 @@ export class MetadataMachine implements StateMachine, View {
   #install: GenerationInstall | undefined
   /** The generation of `#install`, or one that an earlier install has left. Never one that is being adopted. */
   #unfinished: number | undefined
+  /** False after an install has filled the disk: the next ones begin without a copy of this state. */
+  #copiesOwnRows = true
   /** Resolves when no install is being started. */
   readonly #beginning = new SerialQueue()
   #failure: DpsError | undefined
@@ -220,6 +222,12 @@ export class MetadataMachine implements StateMachine, View {
     const value = StateValue.ofBytes(this.#open(bytes, stored))
     this.#overlay.learn(key, value)
     return value
+  }
+
+  async checkFiles(keys?: readonly KeyText[]): Promise<void> {
+    const ranges = keys?.map((key) => bytesOfKey(key)).map((gte) => ({ gte, lt: keyAfter(gte) }))
+    await this.#generation().checkFiles?.(ranges)
+    if (this.isDamaged) throw this.#failure
   }
 
   /** Damage in any record stops the whole replica, even if a reader finds it. */
@@ -498,30 +506,36 @@ export class MetadataMachine implements StateMachine, View {
     const begun = this.#install
     if (begun?.meta.index === meta.index && begun.meta.term === meta.term) return begun
     const { store, checkReceived: check } = this.#components
-    const own = { store: this.#generation(), open: this.#open.bind(this) }
+    const current = this.#generation()
+    const own = this.#copiesOwnRows ? { store: current, open: this.#open.bind(this) } : undefined
     this.#install = undefined
     await begun?.close()
     const generation =
-      this.#unfinished ?? Math.max(own.store.generation, ...(await store.generations())) + 1
+      this.#unfinished ?? Math.max(current.generation, ...(await store.generations())) + 1
     this.#unfinished = generation
     let opened: StateGeneration | undefined
     try {
       opened = await this.#openGeneration(generation, {})
       const summary = await prepareInstall(opened, own, () => this.#generation())
       // Does nothing after the install was adopted or replaced: a slower transfer may still call this.
-      const onAbort = async () => (this.#install === install ? this.#discardInstall() : undefined)
+      const onAbort = async (cause?: unknown) =>
+        this.#install === install ? this.#discardInstall(cause) : undefined
       const install = new GenerationInstall(opened, { meta, summary, onAbort, check })
       this.#install = install
       return install
     } catch (error) {
       await opened?.close()
       // A stop keeps the rows. After other failures they are damaged, or a full disk needs their space.
-      if (this.#current !== undefined) await this.#discardInstall()
+      if (this.#current !== undefined) await this.#discardInstall(error)
+      // At once, because a full disk may also make the replica open again, with a new machine.
+      if (own !== undefined && !this.#copiesOwnRows) return this.#beginInstall(meta)
       throw error
     }
   }
 
-  async #discardInstall(): Promise<void> {
+  async #discardInstall(cause?: unknown): Promise<void> {
+    if (cause instanceof DpsError && cause.code === 'RESOURCE_EXHAUSTED')
+      this.#copiesOwnRows = false
     const install = this.#install
     const generation = this.#unfinished
     this.#install = undefined
@@ -547,6 +561,7 @@ export class MetadataMachine implements StateMachine, View {
     this.#cancelFlush = undefined
     this.#overlay.clear()
     this.#current = store
+    this.#copiesOwnRows = true
     this.#mark = mark
     this.#durable = mark
     this.#announce('all')

@@ -45,7 +45,7 @@ export type CursorRange = Omit<KeyRange, 'limit'>
 export interface StoreCursor {
   /**
    * Resolves to at most `limit` of the next rows, fewer if they are large. Only at the end is the result
-   * empty.
+   * empty. Rejects instead of leaving out rows that the disk fails to deliver.
    */
   next(limit: number): Promise<Row[]>
   /** Must be called after use: an open cursor keeps the old values of changed rows on disk. */
@@ -58,6 +58,8 @@ export interface StateGeneration {
   get(key: Uint8Array): Uint8Array | undefined
   /** Reads the state at the moment of this call. Later writes are not visible. */
   cursor(range: CursorRange): StoreCursor
+  /** Like `View.checkFiles`, for ranges. @default all keys */
+  checkFiles?(ranges?: readonly CursorRange[]): Promise<void>
   /**
    * Writes all or nothing, and the data survives power loss once this resolves. Only one write may run at a
    * time. After a failure every later write rejects too: a database handle that has failed may confirm a
@@ -73,6 +75,7 @@ export interface StateGeneration {
 export interface StoreSnapshot {
   /** @throws DATA_LOSS, UNAVAILABLE */
   get(key: Uint8Array): Uint8Array | undefined
+  /** Hands out only rows whose files were checked. It may reject once the snapshot is closed. */
   cursor(range: CursorRange): StoreCursor
   close(): Promise<void>
 }

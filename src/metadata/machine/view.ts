@@ -51,4 +51,12 @@ export interface View extends Getter {
     use: (rows: readonly Row[], next: Uint8Array | undefined) => T,
     options?: AbortOptions,
   ): Promise<T>
+  /**
+   * Call it before anything is destroyed because the state doesn't have something: a damaged file can hide records without
+   * an error. Reads the files with these keys, unless that was done since the start. A view without files lacks it.
+   *
+   * @param keys @default all keys
+   * @throws DATA_LOSS, UNAVAILABLE
+   */
+  checkFiles?(keys?: readonly KeyText[]): Promise<void>
 }

@@ -15,7 +15,7 @@
  */
 import { join } from 'node:path'
 import { memoryFor } from '../../base/index.js'
-import { type LevelDb, type LevelDbInit, levelError } from '../../leveldb/index.js'
+import { type CheckedDb, type LevelDbInit, levelError } from '../../leveldb/index.js'
 import { bytesOfKey, keyOf, rangeOf, readU64 } from '../machine/index.js'
 
 /** In the directory of the pages. */
@@ -58,15 +58,15 @@ export interface PageBatch {
   keepPage(number: number): void
 }
 
-export type OpenDb = (path: string, init: LevelDbInit) => Promise<LevelDb>
+export type OpenDb = (path: string, init: LevelDbInit) => Promise<CheckedDb>
 
 export class PageFiles {
   readonly #path: string
-  readonly #pages: LevelDb
-  readonly #index: LevelDb
+  readonly #pages: CheckedDb
+  readonly #index: CheckedDb
   #counts: Counts = { next: 1, used: 0, free: 0, window: 0 }
 
-  private constructor(path: string, pages: LevelDb, index: LevelDb) {
+  private constructor(path: string, pages: CheckedDb, index: CheckedDb) {
     this.#path = path
     this.#pages = pages
     this.#index = index
@@ -95,13 +95,25 @@ export class PageFiles {
       const [next, used, free] = [readU64(counts, 0), readU64(counts, 8), readU64(counts, 16)]
       this.#counts = { next, used, free, window: counts.length > 24 ? readU64(counts, 24) : 0 }
       // A crash can leave pages that the index doesn't know.
-      await this.#pages.clear({ gte: keyOfPage(next), lt: PAGES.lt })
+      const unknown = { gte: keyOfPage(next), lt: PAGES.lt }
+      if ((await this.#pages.keys({ ...unknown, limit: 1 }).all()).length === 0) return
+      await this.#index.checkTables([rangeOf('n/')])
+      await this.#pages.clear(unknown)
       return
     }
     for await (const key of this.#pages.keys(PAGES)) {
       this.#counts.next = readU64(key, 2) + 1
       this.#counts.used++
     }
+  }
+
+  /**
+   * Call it before pages are freed, because the records of the index have no checksums. Only the first call reads it.
+   *
+   * @throws DATA_LOSS, UNAVAILABLE
+   */
+  checkIndex(): Promise<void> {
+    return this.#index.checkTables()
   }
 
   /** Reads a record of the index. */
@@ -113,7 +125,7 @@ export class PageFiles {
     return this.#read(this.#pages, keyOfPage(number))
   }
 
-  #read(db: LevelDb, key: Uint8Array): Uint8Array | undefined {
+  #read(db: CheckedDb, key: Uint8Array): Uint8Array | undefined {
     try {
       return db.getSync(key)
     } catch (error) {
@@ -210,6 +222,7 @@ export class PageFiles {
 
   /** Deletes everything. */
   async clear(): Promise<void> {
+    await this.checkIndex()
     await this.#index.clear()
     await this.#pages.clear()
     this.#counts = { next: 1, used: 0, free: 0, window: 0 }

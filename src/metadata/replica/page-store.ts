@@ -395,6 +395,7 @@ export class PageStore implements PageSource {
     const previous = this.#versions[at - 1]?.index ?? 0
     // Before its pages are deleted, so that nobody begins to read them.
     this.#versions = this.#versions.toSpliced(at, 1)
+    await this.#files.checkIndex()
     // Before the oldest version there may be uses of versions whose pages never arrived completely.
     const ended = await this.#endedUses(at === 0 ? 0 : index + 1, next.index)
     const left = new Map<PageName, Use>()

@@ -2,6 +2,7 @@
 import { rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
+  type AbortOptions,
   type Clock,
   DpsError,
   type Part,
@@ -226,6 +227,11 @@ export class Replica implements Part {
     this.#checkState()
     this.#scrubber.start()
     await this.#sealer?.start()
+  }
+
+  /** Reads all tables of the state and of the open pages now. Damage is repaired as usual. @throws DATA_LOSS, UNAVAILABLE */
+  scrub(options?: AbortOptions): Promise<void> {
+    return this.#scrubber.checkAll(options)
   }
 
   #checkState(): void {

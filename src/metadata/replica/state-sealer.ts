@@ -94,7 +94,7 @@ const SLICE_MS = 4
 const REST_FACTOR = 3
 /** New pages are written when there are this many, while the first tree is built. */
 const PAGES_MAX = 512
-/** Seals compare each row that has not changed with its page about once in this time. */
+/** In this time, seals compare as many unchanged rows with their pages as there are files, folders and links. */
 const COMPARE_PERIOD_MS = 30 * DAY_MS
 /** Each seal compares at least so many, and at most those of a day. */
 const COMPARED_ROWS_MIN = 1000
