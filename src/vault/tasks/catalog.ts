@@ -39,6 +39,7 @@ interface CatalogChanges {
  */
 export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}): Promise<void> {
   const { repository, options } = turn
+  await (await turn.view()).checkFiles?.()
   const packer = await turn.packer()
   const current = ownCatalog(turn)
   const holds = await writeHolds(turn, changes)

@@ -49,6 +49,7 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
 async function surveyAndPrune(turn: VaultTurn, request: TaskOptions): Promise<void> {
   const { all = false, isAsked } = request
   const { member, repository, report } = turn
+  await (await turn.view()).checkFiles?.()
   await turn.look()
   await turn.checkNothingRefused()
   const beganMs = member.clock.now()

@@ -1,0 +1,21 @@
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
+import { TableScrubber } from '../../src/leveldb/index.js'
+import { MetadataMachine } from '../../src/metadata/index.js'
+import { Home } from './home.js'
+
+test('a backup, a prune and a scrub fail if they find a damaged table of the state', async () => {
+  const home = await Home.with({ a: 'one' })
+  const damage = new DpsError('DATA_LOSS', 'a table is damaged')
+  vi.spyOn(MetadataMachine.prototype, 'checkFiles').mockImplementation(async (keys) => {
+    if (keys === undefined) throw damage
+  })
+  vi.spyOn(TableScrubber.prototype, 'checkAll').mockRejectedValue(damage)
+  onTestFinished(() => void vi.restoreAllMocks())
+  const objects = home.objects()
+  await home.put({ b: 'two' })
+  for (const command of ['vault run', 'vault prune --all', 'scrub run']) {
+    expect((await home.run(command)).stderr).toContain(damage.message)
+  }
+  expect(home.objects()).toEqual(expect.arrayContaining(objects))
+})
