@@ -11,7 +11,7 @@ import { join, resolve } from 'node:path'
 export async function linkedCopy(from: string, to: string): Promise<void> {
   await mkdir(to, { recursive: true })
   for (const name of await readdir(from)) {
-    if (/^LO(CK|G|G\.old)$/.test(name)) continue
+    if (/^LO(CK|G|G\.old)$|\.unchecked$/.test(name)) continue
     const source = resolve(from, name)
     const copy = join(to, name)
     const isTable = /\.(ldb|sst)$/.test(name)

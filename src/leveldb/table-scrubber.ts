@@ -2,7 +2,7 @@
  * Checks the tables of open databases little by little, so that a start doesn't have to read them all. See
  * docs/decisions/0127-starts-seals-and-joins.md.
  */
-import { readFile, writeFile } from 'node:fs/promises'
+import { link, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
   type AbortOptions,
@@ -82,6 +82,12 @@ const CRASHES_SUSPECT = 2
 const CRASH_FACTOR = 4
 /** In the directory of the database. LevelDB ignores it. */
 const PROGRESS_FILE = 'SCRUB'
+/**
+ * The ending of a hard link to a table that is not checked yet. LevelDB may merge a damaged table into one that looks
+ * whole, and delete it. The link keeps it for its check.
+ */
+const UNCHECKED = '.unchecked'
+const ALL_KEYS = { first: new Uint8Array(0), last: Uint8Array.of(0xff) }
 const NEWEST = Number.MAX_SAFE_INTEGER
 
 export class TableScrubber {
@@ -219,14 +225,50 @@ class Scrub {
     const below = crashes === CRASHES_SUSPECT ? NEWEST : before.below
     this.#progress = { ...before, below, crashes, isOpen: true }
     const bytes = this.#stepBytes * CRASH_FACTOR ** Math.max(0, crashes - CRASHES_SUSPECT)
-    const { where } = await this.#check(bytes, () => true)
+    const where = (await this.#check(bytes, () => true)).where ?? (await this.#linkUnchecked())
     if (where === undefined) await this.#save()
     return where
+  }
+
+  /** Tables that can't be linked, for example on exFAT, are checked now. @returns the name of a damaged one */
+  async #linkUnchecked(): Promise<string | undefined> {
+    const names = await readdir(this.path).catch((): string[] => [])
+    const linked = new Set(names.filter((name) => name.endsWith(UNCHECKED)))
+    const read = fileReader()
+    for (const table of this.#unchecked.values()) {
+      if (linked.delete(table.name + UNCHECKED)) continue
+      const path = join(this.path, table.name)
+      const isSafe = await link(path, path + UNCHECKED).then(
+        () => true,
+        () => this.#isWhole(table, read),
+      )
+      if (!isSafe) return table.name
+    }
+    // The others were merged before this start.
+    for (const each of linked) {
+      const [name, number] = [each.slice(0, -UNCHECKED.length), Number.parseInt(each, 10)]
+      this.#unchecked.set(number, { name, number, bytes: 0, ...ALL_KEYS })
+    }
+    return undefined
+  }
+
+  /** Checks the tables that LevelDB has merged, so that their links free their space. */
+  async #checkMerged(): Promise<void> {
+    if (this.#unchecked.size === 0) return
+    const live = new Set((await liveTables(this.path)).map(({ number }) => number))
+    const read = fileReader()
+    for (const table of this.#unchecked.values()) {
+      if (live.has(table.number)) continue
+      await this.#isWhole(table, read).catch((error) => {
+        this.failure = error
+      })
+    }
   }
 
   /** Checks the next tables, if they are due. */
   step(): Promise<Checked> {
     return this.#queue.run(async () => {
+      await this.#checkMerged()
       const before = JSON.stringify(this.#progress)
       const isDue = (dueMs: number) => this.isHurried || dueMs <= this.#clock.now()
       const checked = await this.#check(this.#stepBytes, isDue)
@@ -257,6 +299,7 @@ class Scrub {
   async checkAgain({ signal }: AbortOptions): Promise<void> {
     const read = fileReader()
     let failure: unknown
+    await this.#checkMerged()
     for (const table of await liveTables(this.path)) {
       signal?.throwIfAborted()
       await this.#isWhole(table, read).catch((error) => {
@@ -269,13 +312,15 @@ class Scrub {
   /** @throws UNAVAILABLE */
   async #isWhole(table: LiveTable, read: ReturnType<typeof fileReader>): Promise<boolean> {
     const path = join(this.path, table.name)
-    const file = await read(path).catch((cause: NodeJS.ErrnoException) => {
-      // LevelDB has replaced a missing table meanwhile, or it reports the loss itself.
-      if (cause.code === 'ENOENT') return undefined
-      throw new DpsError('UNAVAILABLE', `${path} can't be read: ${cause.message}`, { cause })
-    })
+    const readIfThere = (path: string) =>
+      read(path).catch((cause: NodeJS.ErrnoException) => {
+        // LevelDB has replaced a missing table meanwhile, or it reports the loss itself.
+        if (cause.code === 'ENOENT') return undefined
+        throw new DpsError('UNAVAILABLE', `${path} can't be read: ${cause.message}`, { cause })
+      })
+    const file = (await readIfThere(path)) ?? (await readIfThere(path + UNCHECKED))
     if (file === undefined || isWholeTable(file)) {
-      this.#unchecked.delete(table.number)
+      if (this.#unchecked.delete(table.number)) await rm(path + UNCHECKED).catch(() => {})
       return true
     }
     this.#damage ??= damaged(this.path, table.name)

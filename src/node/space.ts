@@ -124,6 +124,8 @@ async function folderBytes(paths: DataDirPaths, disks: readonly string[]): Promi
   for (const disk of disks) kinds.set(join(disk, 'ballast'), 'ballast')
   const roots = new Set([paths.root, ...disks])
   const skipped = new Set([...roots, ...disks.map((disk) => join(disk, 'chunks'))])
+  /** Files with several names count once. */
+  const linked = new Set<number>()
   const add = async (folder: string, inherited: keyof FolderBytes): Promise<void> => {
     // Files may be deleted meanwhile.
     for (const name of await readdir(folder).catch((): string[] => [])) {
@@ -132,7 +134,10 @@ async function folderBytes(paths: DataDirPaths, disks: readonly string[]): Promi
       const kind = kinds.get(path) ?? inherited
       const stats = await lstat(path).catch(() => undefined)
       if (stats?.isDirectory()) await add(path, kind)
-      else sums[kind] += stats?.size ?? 0
+      else if (stats !== undefined && !linked.has(stats.ino)) {
+        if (stats.nlink > 1) linked.add(stats.ino)
+        sums[kind] += stats.size
+      }
     }
   }
   for (const root of roots) await add(root, 'other')

@@ -193,3 +193,22 @@ test('table scrubber: a full check also reads the tables that were checked befor
   expect(node.damage).toHaveLength(1)
   await node.stop()
 })
+
+test('table scrubber: damage is found after LevelDB has merged the table, also after a restart', async () => {
+  const { path, start, oldest } = await database()
+  const bytes = readFileSync(join(path, oldest))
+  writeFileSync(join(path, oldest), bytes.fill(2, 100, 101))
+  let node = await start()
+  await node.db.batch([0, TABLES].map((key) => ({ type: 'del', key: Uint8Array.of(key) })))
+  await node.db.compactRange(Uint8Array.of(0), Uint8Array.of(255))
+  expect(readdirSync(path)).not.toContain(oldest)
+  await node.stop()
+  node = await start()
+  await node.run(0)
+  expect(node.damage).toMatchObject([{ message: expect.stringContaining(oldest) }])
+  await expect(node.db.checkTables()).rejects.toMatchObject(LOST)
+  expect(readdirSync(path).filter((name) => name.endsWith('.unchecked'))).toEqual([
+    `${oldest}.unchecked`,
+  ])
+  await node.stop()
+})

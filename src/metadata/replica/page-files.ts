@@ -229,8 +229,10 @@ export class PageFiles {
   }
 
   /** Writes all pages again, so that the files contain no deleted or replaced ones. */
-  compactPages(): Promise<void> {
-    return this.#pages.compactRange(PAGES.gte, PAGES.lt)
+  async compactPages(): Promise<void> {
+    await this.#pages.compactRange(PAGES.gte, PAGES.lt)
+    // Old tables stay on the disk until they are checked.
+    await this.#pages.checkTables()
   }
 
   async close(): Promise<void> {
