@@ -258,6 +258,7 @@ export type CopiesControl = Pick<
   | 'health'
   | 'endangered'
   | 'lost'
+  | 'isIntact'
   | 'whyUnreadable'
   | 'failuresToleratedBy'
   | 'nodes'

@@ -3,6 +3,7 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { DAY_MS, DpsError, HOUR_MS } from '../../src/base/index.js'
+import { CopiesService } from '../../src/healing/copies/service.js'
 import { ApiRemote, FolderDisk } from '../../src/sync/adapters/index.js'
 import { LocalTrash } from '../../src/sync/pairs/local-trash.js'
 import { KIB, MIB, randomBytes } from '../support/data.js'
@@ -90,16 +91,55 @@ test('it has a limited number of folders', async () => {
   expect(a.trash()).toEqual(lines('log', versions[2]!))
 })
 
+test.each(['folders', 'bytes', 'bytes after a restart'])(
+  'earlier versions of a busy file go before an older document, for the limit of %s',
+  async (limit) => {
+    const versions = versionsOf(5, 100 * KIB)
+    const { drive, a } = await syncedPair(peer, { plan: 'first', log: versions[0]! })
+    await drive.put({ plan: 'second' })
+    await a.sync()
+    a.nowMs += 9 * DAY_MS
+    for (const log of versions.slice(1)) {
+      await drive.put({ log })
+      await a.sync()
+    }
+    const remote = new ApiRemote(a.client, drive.path)
+    if (limit === 'folders')
+      await new LocalTrash(a.pair.local, remote, { foldersMax: 2 }).prune(a.nowMs)
+    else {
+      if (limit !== 'bytes') a.restart()
+      leaveFree(a, 200 * KIB)
+      await a.pass({ isFull: false })
+    }
+    expect(a.trash()).toEqual([...lines('log', versions[3]!), 'plan: first'])
+  },
+)
+
+test('small files give way by the space that they really free', async () => {
+  const files = (seed: number) =>
+    Object.fromEntries(Array.from({ length: 20 }, (_, at) => [at, randomBytes(4 * KIB, seed + at)]))
+  const { drive, a } = await syncedPair(peer, files(100))
+  await drive.put(files(200))
+  await a.sync()
+  await drive.put({ new: 'x' })
+  leaveFree(a, RESERVE_BYTES - 100 * KIB)
+  expect([(await a.sync()).problems.length, a.trash().length]).toEqual([1, 20])
+  leaveFree(a, RESERVE_BYTES - 38 * KIB)
+  a.restart()
+  expect(await a.sync()).toMatchObject({ changes: 1, problems: [] })
+  expect(a.trash()).toHaveLength(10)
+})
+
 test('a pass that replaces a file reads nothing of a trash that is within its bound', async () => {
   const { drive, a } = await withVersions(versionsOf(3, KIB))
   await drive.put({ log: 'next' })
-  const [names, lost] = [
+  const [names, isIntact] = [
     vi.spyOn(FolderDisk.prototype, 'names'),
-    vi.spyOn(ApiRemote.prototype, 'lost'),
+    vi.spyOn(ApiRemote.prototype, 'isIntact'),
   ]
   expect((await a.pass({ isFull: false })).changes).toBe(1)
   expect(names.mock.calls.filter(([path]) => /trash|receipts/.test(path))).toEqual([])
-  expect(lost).not.toHaveBeenCalled()
+  expect(isIntact).not.toHaveBeenCalled()
 })
 
 describe.each([
@@ -171,25 +211,59 @@ describe('on a full disk', () => {
     const { sha256 } = await drive.stat('log')
     await drive.put({ log: SECOND })
     await a.sync()
-    const lost = vi.spyOn(ApiRemote.prototype, 'lost')
-    lost.mockRejectedValue(new DpsError('UNAVAILABLE', 'no quorum'))
+    const isIntact = vi.spyOn(ApiRemote.prototype, 'isIntact')
+    isIntact.mockRejectedValue(new DpsError('UNAVAILABLE', 'no quorum'))
     await fill(a)
     expect(a.trash()).toEqual(lines('log', FIRST))
     const content = Buffer.from(sha256, 'hex').toString('base64')
+    const lost = vi.spyOn(ApiRemote.prototype, 'lost')
     lost.mockResolvedValue([{ id: 1, version: 0, sizeBytes: KIB, content }])
-    await fill(a)
+    await a.sync()
     expect(rescued(a)).toEqual([contentOf(FIRST)])
   })
 
-  test('it follows no symlink out of the trash', async () => {
-    const { a } = await withVersions([FIRST, SECOND])
-    const minute = join('.dps-sync/trash', fs.readdirSync(a.at('.dps-sync/trash'))[0]!)
+  test.each([{ unreadable: 'lost' }, { unreadable: 'away' }, { isPastUnreadable: true }] as const)(
+    'it deletes nothing, and lists no losses, while the health of the drive has %o',
+    async (trouble) => {
+      const { a } = await withVersions([FIRST, SECOND])
+      const { health } = CopiesService.prototype
+      const troubled = vi.spyOn(CopiesService.prototype, 'health')
+      troubled.mockImplementation(function (this: CopiesService) {
+        return { ...health.call(this)!, ...trouble }
+      })
+      const lost = vi.spyOn(ApiRemote.prototype, 'lost')
+      await fill(a)
+      expect([a.trash(), lost.mock.calls]).toEqual([lines('log', FIRST), []])
+      troubled.mockRestore()
+      await fill(a)
+      expect(a.trash()).toEqual([])
+    },
+  )
+
+  test.each(['trash/MINUTE', 'trash', 'receipts'])('it follows no symlink at %s', async (place) => {
+    const { drive, a } = await withVersions([FIRST, SECOND])
+    const [minute] = fs.readdirSync(a.at('.dps-sync/trash'))
+    const path = join('.dps-sync', place.replace('MINUTE', minute!))
     const outside = join(tempDir(), 'outside')
-    fs.cpSync(a.at(minute), outside, { recursive: true })
-    a.remove(minute)
-    fs.symlinkSync(outside, a.at(minute))
+    fs.cpSync(a.at(path), outside, { recursive: true })
+    for (const name of ['note', '2020-01-01T0000Z']) fs.writeFileSync(join(outside, name), 'mine')
+    const before = localTree(outside)
+    a.remove(path)
+    fs.symlinkSync(outside, a.at(path))
+    if (place === 'receipts') await drive.put({ log: THIRD })
+    await a.sync()
     await fill(a)
-    expect(fs.readdirSync(outside)).toEqual(['log'])
+    expect(localTree(outside)).toEqual(before)
+  })
+
+  test('it leaves foreign names among the receipts alone, and still gives way', async () => {
+    const { a } = await withVersions([FIRST, SECOND])
+    const foreign = { '@eaDir/index': 'x', '2020-01-01T0000Z/in': 'x', note: 'x' }
+    for (const [path, text] of Object.entries(foreign))
+      a.write({ [`.dps-sync/receipts/${path}`]: text })
+    a.restart()
+    await fill(a)
+    expect([a.trash(), fs.readdirSync(a.at('.dps-sync/receipts')).length]).toEqual([[], 3])
   })
 
   test('it keeps what a restored drive has never had, also after the merge', async () => {

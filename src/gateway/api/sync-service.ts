@@ -23,7 +23,7 @@ import { LISTING_SIZE, MIB } from './sizes.js'
 export interface SyncServiceComponents {
   namespace: Pick<NamespaceFiles, 'sync'>
   setBacks: Pick<SetBackControl, 'noteLostPosition'>
-  copies: Pick<CopiesControl, 'lost' | 'whyUnreadable'>
+  copies: Pick<CopiesControl, 'lost' | 'isIntact' | 'whyUnreadable'>
   audit?: AuditLog
 }
 
@@ -37,7 +37,7 @@ export function syncService({
     checkFolder: {
       verb: 'read',
       paths: itsPath,
-      async run({ path, seen }, { options, scope, principal }) {
+      async run({ path, seen, withHealth }, { options, scope, principal }) {
         const checking = { ...options, scope, seen }
         const { folder, ...rest } = await namespace.sync.checkFolder(path, checking)
         // A set-back makes the apps of all people merge, so the caller must have the right to change all files.
@@ -46,7 +46,13 @@ export function syncService({
           rest.isInPast || rest.isForgotten
             ? 0
             : await setBacks.noteLostPosition(seen!, { ...options, isTrusted })
-        return { ...rest, sharedIndex, ...(folder && { folder: pathEntryToWire(folder) }) }
+        const isIntact = withHealth && (await copies.isIntact(options))
+        return {
+          ...rest,
+          sharedIndex,
+          isIntact,
+          ...(folder && { folder: pathEntryToWire(folder) }),
+        }
       },
     },
     applyChanges: {

@@ -17,6 +17,7 @@ import {
   type NodeReport,
   type ScopeOptions,
   storedAs,
+  type View,
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
 import {
@@ -141,13 +142,29 @@ export class CopiesService {
   ): AsyncGenerator<LostVersion[]> {
     await this.#components.recheckLosses(options)
     const health = this.health()
-    const damaged = (await this.#components.damagedHere(options)).map(({ bytes }) => bytes)
     const input = await this.#endangeredInput(options)
-    // They are reported only after a scrub or a repair has failed.
-    const unreported = damaged.filter((fileId) => copiesCount(input.view, fileId) === 1)
+    const unreported = await this.#unreportedLosses(input.view, options)
     const isIntact = health && health.unreadable !== 'lost' && !health.isPastUnreadable
     if (isIntact && unreported.length === 0) return
     yield* lostVersions({ ...input, lost: [...input.lost, ...unreported] }, path, options)
+  }
+
+  /**
+   * True if all files and past versions of the cluster can be read, as far as this node knows. False also while a member
+   * that is online has not reported. Reads no entries.
+   */
+  async isIntact(options: AbortOptions = {}): Promise<boolean> {
+    await this.#components.recheckLosses(options)
+    const { view, rebuild } = await this.#endangeredInput(options)
+    if (rebuild || (await this.#unreportedLosses(view, options)).length > 0) return false
+    const health = this.health()
+    return health !== undefined && !health.unreadable && !health.isPastUnreadable
+  }
+
+  /** Damaged contents without another copy. They are reported only after a scrub or a repair has failed. */
+  async #unreportedLosses(view: View, options: AbortOptions): Promise<Uint8Array[]> {
+    const damaged = (await this.#components.damagedHere(options)).map(({ bytes }) => bytes)
+    return damaged.filter((fileId) => copiesCount(view, fileId) === 1)
   }
 
   /** Why a content can't be read now. Undefined if it can, or if the cluster doesn't have it. */

@@ -73,6 +73,12 @@ export class ApiRemote implements SyncRemote {
     }
   }
 
+  /** True if the cluster knows of nothing that it can't read, also outside of this folder and among past versions. */
+  async isIntact(options: AbortOptions): Promise<boolean> {
+    const request = { path: this.#folder, withHealth: true }
+    return (await this.#client.sync.checkFolder(request, callOf(options))).isIntact
+  }
+
   async createFolder(options: AbortOptions): Promise<void> {
     await this.#client.namespace.mkdir({ path: this.#folder, parents: true }, callOf(options))
   }

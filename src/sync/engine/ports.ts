@@ -167,7 +167,7 @@ export interface SyncRemote {
   isEqual(file: RemoteVersion, local: DiskFile, options: AbortOptions): Promise<boolean>
   /** Lets the cluster read the first bytes of a file. @returns their SHA-256 in base64 @throws DATA_LOSS if they are lost */
   hash(file: RemoteVersion, sizeBytes: number, options: AbortOptions): Promise<string>
-  /** The losses in this folder that the cluster knows of. */
+  /** The losses in this folder that the cluster can name. There may be more. */
   lost(options: AbortOptions): Promise<LostFile[]>
 }
 

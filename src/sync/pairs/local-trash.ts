@@ -13,19 +13,18 @@ import {
   systemClock,
   yieldEvery,
 } from '../../base/index.js'
-import { FolderDisk } from '../adapters/index.js'
+import { type ApiRemote, FolderDisk } from '../adapters/index.js'
 import {
   type DiskStat,
   LocalFolder,
   RESCUED,
   type SyncProblem,
-  type SyncRemote,
   type SyncTrash,
   TRASH,
   type TrashReceipt,
   trashTimeOf,
 } from '../engine/index.js'
-import { TrashReceipts, takenBytes } from './trash-receipts.js'
+import { isRealFolder, TrashReceipts } from './trash-receipts.js'
 
 const KEPT_MS = 30 * DAY_MS
 /** Files with receipts may take this share of the free space. */
@@ -39,7 +38,7 @@ const FOLDERS_MAX = 50_000
 /** FAT rounds times to two seconds. */
 const TIME_STEP_MS = 2_000
 
-type Remote = Pick<SyncRemote, 'lost' | 'check'>
+type Remote = Pick<ApiRemote, 'lost' | 'check' | 'isIntact'>
 
 /** It has one folder for each minute. Its methods may overlap with a pass. */
 export class LocalTrash implements SyncTrash {
@@ -67,12 +66,11 @@ export class LocalTrash implements SyncTrash {
     const shrink = async () => {
       if (!receipts.isCounted) await receipts.count(options)
       if (receipts.bytes === 0) return
-      const freeBytes = this.#local.disk.freeBytes()
-      const share = receipts.bytes > FREE_SHARE * freeBytes ? SHRUNK_SHARE : FREE_SHARE
-      const isTooMuch = (freedBytes: number) => {
-        const roomBytes = freeBytes + freedBytes
+      const isFull = receipts.bytes > FREE_SHARE * this.#local.disk.freeBytes()
+      const share = isFull ? SHRUNK_SHARE : FREE_SHARE
+      const isTooMuch = (roomBytes: number) => {
         // Nothing goes for a file that would not fit anyway.
-        const isInTheWay = roomBytes < neededBytes && roomBytes + receipts.bytes >= neededBytes
+        const isInTheWay = roomBytes < neededBytes && roomBytes + receipts.sizeBytes >= neededBytes
         return isInTheWay || receipts.bytes > share * roomBytes
       }
       await this.#dropWhile(isTooMuch, () => true, options)
@@ -81,7 +79,7 @@ export class LocalTrash implements SyncTrash {
   }
 
   /**
-   * Reads the whole trash. Deletes what is older than 30 days, and the oldest files with receipts while they are too many.
+   * Reads the whole trash. Deletes what is older than 30 days, and files with receipts while they are too many.
    *
    * @throws if the drive can't say what it has lost. Nothing is deleted then
    */
@@ -89,7 +87,7 @@ export class LocalTrash implements SyncTrash {
     return this.#queue.run(async () => {
       const { disk } = this.#local
       const receipts = this.#receipts
-      if (disk.stat(TRASH)?.kind !== 'folder') return await receipts.count(options)
+      if (!isRealFolder(disk, TRASH)) return await receipts.count(options)
       await this.#rescueLastCopies(options)
       for (const name of disk.names(TRASH)) {
         options.signal?.throwIfAborted()
@@ -98,12 +96,11 @@ export class LocalTrash implements SyncTrash {
           await rm(join(this.#root, TRASH, name), { recursive: true, force: true })
       }
       await receipts.count(options)
+      const hasTooManyFolders = () => receipts.folders > this.#foldersMax
+      await this.#dropWhile(hasTooManyFolders, () => true, options)
       const isOld = (name: string) => nowMs - trashTimeOf(name) > HOUR_MS
       const youngBytes = receipts.bytes - receipts.bytesIn(isOld)
-      const freeBytes = disk.freeBytes()
-      const isTooMuch = (freedBytes: number) =>
-        receipts.bytes - youngBytes > OLD_SHARE * (freeBytes + freedBytes) ||
-        receipts.folders > this.#foldersMax
+      const isTooMuch = (roomBytes: number) => receipts.bytes - youngBytes > OLD_SHARE * roomBytes
       await this.#dropWhile(isTooMuch, isOld, options)
     })
   }
@@ -117,22 +114,29 @@ export class LocalTrash implements SyncTrash {
     return problems
   }
 
-  /** Deletes files with receipts in the wanted folders, the oldest first. @throws if the drive doesn't answer */
+  /**
+   * Deletes files with receipts in the wanted folders, in the order of {@link TrashReceipts.take}. Deletes nothing while
+   * the drive can't read all that it has, because its list of losses may be incomplete.
+   *
+   * @param isTooMuch gets the free bytes of the disk
+   * @throws if the drive doesn't answer
+   */
   async #dropWhile(
-    isTooMuch: (freedBytes: number) => boolean,
+    isTooMuch: (roomBytes: number) => boolean,
     isWanted: (name: string) => boolean,
     options: AbortOptions,
   ): Promise<void> {
-    if (!isTooMuch(0)) return
-    const lost = await this.#lostContents(options)
-    const isOpen = this.#local.disk.openFiles()
+    const { disk } = this.#local
+    // Some file systems show freed space only later.
+    let expectedBytes = disk.freeBytes()
+    if (!isTooMuch(expectedBytes) || !(await this.#remote.isIntact(options))) return
+    const isOpen = disk.openFiles()
     const turn = yieldEvery(200)
-    let freedBytes = 0
     let checked = { position: '', isInPast: false }
     for (const receipt of this.#receipts.take(isWanted)) {
       await turn()
       options.signal?.throwIfAborted()
-      if (!isTooMuch(freedBytes)) return
+      if (!isTooMuch(Math.max(expectedBytes, disk.freeBytes()))) return
       const position = JSON.stringify(receipt.position)
       if (position !== checked.position) {
         const { isInPast } = await this.#remote.check(receipt.position, options)
@@ -142,7 +146,7 @@ export class LocalTrash implements SyncTrash {
       if (!checked.isInPast) continue
       try {
         if (isOpen(receipt.path)) continue
-        if (await this.#drop(receipt, lost.contents, options)) freedBytes += takenBytes(receipt)
+        if (await this.#drop(receipt, options)) expectedBytes += receipt.sizeBytes
       } catch {
         // One file that can't be read or deleted must not keep the others.
         options.signal?.throwIfAborted()
@@ -150,19 +154,12 @@ export class LocalTrash implements SyncTrash {
     }
   }
 
-  /** Deletes the file if it still has the bytes of its receipt, and the drive has not lost them. */
-  async #drop(
-    { path, content }: TrashReceipt,
-    lost: ReadonlySet<string | number>,
-    options: AbortOptions,
-  ): Promise<boolean> {
+  /** Deletes the file if it still has the bytes of its receipt. */
+  async #drop({ path, content }: TrashReceipt, options: AbortOptions): Promise<boolean> {
     const { disk } = this.#local
     const stat = disk.stat(path)
-    // A symlink in the trash may lead to files outside of it.
-    const isInside = foldersAbove(path).every((folder) => disk.stat(folder)?.kind === 'folder')
-    if (stat?.kind !== 'file' || !isInside) return false
-    const isLost = lost.has(content) || lost.has(stat.sizeBytes)
-    if (isLost || (await this.#local.hash(path, stat, options)) !== content) {
+    if (stat?.kind !== 'file' || !isRealFolder(disk, posix.dirname(path))) return false
+    if ((await this.#local.hash(path, stat, options)) !== content) {
       await this.#rescue(path)
       return false
     }
@@ -171,18 +168,12 @@ export class LocalTrash implements SyncTrash {
     return true
   }
 
-  /** The hashes of what the drive has lost. Without a hash, the size has to do. */
-  async #lostContents(options: AbortOptions) {
-    const lost = await this.#remote.lost(options)
-    return {
-      sizes: new Set(lost.map(({ sizeBytes }) => sizeBytes)),
-      contents: new Set(lost.map(({ content, sizeBytes }) => content ?? sizeBytes)),
-    }
-  }
-
   /** Rescues the files that the drive has lost, and those that a program has written to in the trash. */
   async #rescueLastCopies(options: AbortOptions): Promise<void> {
-    const { sizes, contents } = await this.#lostContents(options)
+    const lost = await this.#remote.lost(options)
+    const sizes = new Set(lost.map(({ sizeBytes }) => sizeBytes))
+    // Without a hash, the size has to do.
+    const contents = new Set(lost.map(({ content, sizeBytes }) => content ?? sizeBytes))
     const isLost = async (path: string, stat: DiskStat) =>
       contents.has(stat.sizeBytes) ||
       (sizes.has(stat.sizeBytes) && contents.has(await this.#local.hash(path, stat, options)))
