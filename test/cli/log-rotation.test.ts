@@ -5,6 +5,11 @@ import { MINUTE_MS } from '../../src/base/index.js'
 import { rotateLog } from '../../src/cli/output/log-rotation.js'
 import { tempDir } from '../support/temp.js'
 
+vi.mock('node:fs', async (original) => {
+  const real = await original<typeof fs>()
+  return { ...real, copyFileSync: vi.fn(real.copyFileSync) }
+})
+
 test('a log of 10 MB moves to a second file, at the start and later, while its writer goes on', () => {
   vi.useFakeTimers()
   const path = join(tempDir(), 'log')
@@ -25,4 +30,19 @@ test('a log of 10 MB moves to a second file, at the start and later, while its w
   expect([env, sizes()]).toEqual([{}, [0, 11e6]])
   expect(sizesAfter(9e6)).toEqual([9e6, 11e6])
   expect(sizesAfter(1e6)).toEqual([0, 10e6])
+})
+
+test.each([
+  ['EACCES', 10e6],
+  ['ENOSPC', 0],
+])('if the copy fails with %s, the log has %d bytes', (code, sizeBytes) => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const path = join(tempDir(), 'log')
+  fs.writeFileSync(path, Buffer.alloc(10e6))
+  vi.mocked(fs.copyFileSync).mockImplementationOnce(() => {
+    throw Object.assign(new Error(code), { code })
+  })
+  rotateLog({ DPS_ROTATE_LOG: path })
+  expect(fs.statSync(path).size).toBe(sizeBytes)
 })

@@ -189,7 +189,9 @@ describe('service on other systems', () => {
       '/Settings/ExecutionTimeLimit': 'PT0S',
       '/Actions/Exec/Arguments': `--headless "${process.execPath}" "${keeper}"`,
     })
+    await writeFile(log, Buffer.alloc(10e6))
     execFileSync(process.execPath, [keeper])
+    expect((await readFile(`${log}.1`)).length).toBe(10e6)
     expect(JSON.parse(await readFile(log, 'utf8'))).toEqual(['start', '--data-dir', dataDir])
 
     expect((await cli(['service', 'remove'], { env })).code).toBe(0)

@@ -4,11 +4,12 @@ import { MINUTE_MS } from '../../base/index.js'
 
 /** Names the file to which the output of this process is appended. */
 export const LOG_FILE_VARIABLE = 'DPS_ROTATE_LOG'
-const BYTES_MAX = 10_000_000
+export const LOG_BYTES_MAX = 10_000_000
 
 /**
  * Looks at the file that {@link LOG_FILE_VARIABLE} names, now and each minute. From 10 MB on, its content moves to
- * `<file>.1`. The file itself stays, because other processes append to it too.
+ * `<file>.1`. The file itself stays, because other processes append to it too. If the disk has no room for the copy, the
+ * content is dropped. After any other failure it stays until the next look.
  *
  * @param env loses the variable, so that no child process does the same
  */
@@ -18,13 +19,14 @@ export function rotateLog(env: NodeJS.ProcessEnv): void {
   if (!path) return
   const look = () => {
     try {
-      if (statSync(path).size < BYTES_MAX) return
+      if (statSync(path).size < LOG_BYTES_MAX) return
       try {
         copyFileSync(path, `${path}.1`)
-      } finally {
-        // Also if the disk has no room for the copy.
-        truncateSync(path)
+      } catch (error) {
+        const { code } = error as NodeJS.ErrnoException
+        if (code !== 'ENOSPC' && code !== 'EDQUOT') return
       }
+      truncateSync(path)
     } catch {
       // The only place to report this is the file itself.
     }

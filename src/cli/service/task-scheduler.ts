@@ -3,7 +3,7 @@
 import { homedir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { windowsWord } from '../../base/index.js'
-import { LOG_FILE_VARIABLE } from '../output/log-rotation.js'
+import { LOG_BYTES_MAX, LOG_FILE_VARIABLE } from '../output/log-rotation.js'
 import {
   type ManagerInit,
   ManagerProgram,
@@ -89,6 +89,10 @@ const { spawn } = require('node:child_process')
 const fs = require('node:fs')
 const path = ${JSON.stringify(logPath)}
 function run() {
+  // The program does this too, but may fail before it gets there.
+  try {
+    if (fs.statSync(path).size >= ${LOG_BYTES_MAX}) fs.renameSync(path, path + '.1')
+  } catch {}
   const log = fs.openSync(path, 'a')
   const env = { ...process.env, ${LOG_FILE_VARIABLE}: path }
   const options = { env, stdio: ['ignore', log, log], windowsHide: true }
