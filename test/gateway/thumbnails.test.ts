@@ -156,3 +156,16 @@ test('the oldest previews give way by their bytes, also after a restart, and not
   expect(previews()).toEqual(['j/preview', 'large/preview'])
   expect([kept.size, queues.size, listed.rows]).toEqual([10 + 2, 10 + 2 + 2, 9])
 })
+
+test.each([
+  ['thumbnail', 400],
+  ['preview', 200],
+  ['taken', 40],
+] as const)('by default, the records of the kind %s take %d MB', async (kind, megabytes) => {
+  const { table, kept } = memoryTable()
+  const cache = new PictureCache({ table, hasRoom: async () => true })
+  // With its key and its place in the queue, a record takes 1 MB.
+  const value = new Uint8Array(1e6 - 180)
+  for (let at = 0; at < megabytes + 5; at++) await cache.put(kind, `cid${at}`, value)
+  expect(kept.size).toBe(megabytes)
+})
