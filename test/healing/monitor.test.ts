@@ -1,9 +1,12 @@
 /** Alerts, samples for charts, and the list of moves. */
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { systemTimers } from '../../src/base/index.js'
 import { alertsOf } from '../../src/healing/watch/alerts.js'
+import { Monitor } from '../../src/healing/watch/monitor.js'
 import { Moves } from '../../src/healing/watch/moves.js'
 import { type ClusterSample, SAMPLE_EVERY_MS, Samples } from '../../src/healing/watch/samples.js'
 import type { WatchedNode } from '../../src/healing/watch/watched-cluster.js'
+import { silentLog } from '../../src/observability/index.js'
 
 const HOUR_MS = 3_600_000
 
@@ -161,4 +164,32 @@ test('moves: running ones first, and finished ones with their end', () => {
   ])
   moves.update([{ peerId: 'b', pendingBytes: 1 }], 3)
   expect(moves.list()).toMatchObject([{ peerId: 'b' }, { peerId: 'a', endedAtMs: 3, leftBytes: 0 }])
+})
+
+test('the check of the history goes on where it was, and reads all blocks while one is damaged', async () => {
+  vi.useFakeTimers({ now: 1.8e12 - (1.8e12 % (24 * HOUR_MS)) })
+  onTestFinished(() => void vi.useRealTimers())
+  const rows = new Map<string, Uint8Array>()
+  const asked: (number | undefined)[] = []
+  const monitor = new Monitor({
+    log: silentLog,
+    timers: systemTimers,
+    clock: { now: () => Date.now(), monotonicMs: () => Date.now() },
+    table: {
+      get: async (key) => rows.get(key),
+      put: async (key, value) => void rows.set(key, value),
+    },
+    watch: () => ({ nodes: () => [] }),
+    changes: () => 0,
+    history: {
+      async *verify({ from } = {}) {
+        const damaged = asked.push(from) === 2 ? 1 : 0
+        yield { type: 'summary', blocks: 1, states: 0, damaged, ...(from && { next: from + 256 }) }
+      },
+    },
+  })
+  await monitor.start()
+  await vi.advanceTimersByTimeAsync(73 * HOUR_MS)
+  await monitor.stop()
+  expect(asked).toEqual([1, 257, undefined, 257])
 })

@@ -5,6 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { DAY_MS } from '../../src/base/index.js'
 import {
   type Block,
+  ChainCheck,
   cutRule,
   linkProblem,
   parseBlock,
@@ -14,6 +15,7 @@ import {
   TreeCursor,
 } from '../../src/chain/index.js'
 import { levelDb } from '../../src/leveldb/index.js'
+import { blocksToCheck } from '../../src/metadata/history/checked-blocks.js'
 import { History } from '../../src/metadata/history/history.js'
 import { StoredSnapshot } from '../../src/metadata/machine/index.js'
 import { bytesOfKey, PREFIX, rangeOf, textOfKey } from '../../src/metadata/machine/keys.js'
@@ -100,6 +102,14 @@ test('history: all members compute the same root, and sign one chain', async () 
   ])
   expect(new Set(blocks.map(({ root }) => root)).size).toBe(3)
 
+  // A check may leave blocks out, and still notices one in the wrong place.
+  const afterGap = (note: string | undefined) => {
+    const chain = new ChainCheck()
+    return [chain.next(notes[0]), chain.next(note, 3)]
+  }
+  expect(afterGap(notes[2])).toEqual([undefined, undefined])
+  expect(afterGap(notes[1])).toEqual([undefined, 'its height is not 3'])
+
   // The pages of each version contain exactly the namespace of that moment.
   await nodes.stop(b!.peerId)
   const store = await PageStore.open(join(b!.root, 'raft', 'pages'))
@@ -111,6 +121,22 @@ test('history: all members compute the same root, and sign one chain', async () 
   expect(store.versions.map(({ root }) => root)).toEqual(blocks.map(({ root }) => root))
   await store.close()
   expect(names).toEqual([['one'], ['one', 'two', 'three'], ['two', 'three']])
+})
+
+test('history: the daily check reads a limited number of blocks, and a round has each link', () => {
+  const linked = new Set([1])
+  let [last, from] = [10_000, 1]
+  do {
+    last += 24
+    const { heights, next } = blocksToCheck(last, [{ height: 5_000 }], from)
+    expect(heights.length).toBeLessThanOrEqual(257 + 64 + 1)
+    expect(heights).toEqual(expect.arrayContaining([5_000, last - 24, last]))
+    for (const [at, height] of heights.entries())
+      if (heights[at - 1] === height - 1) linked.add(height)
+    from = next
+  } while (from > 1)
+  expect(linked.size).toBe(last)
+  expect(blocksToCheck(last, [], undefined).heights).toHaveLength(last)
 })
 
 /** A snapshot of a state that counts the rows that are read. */

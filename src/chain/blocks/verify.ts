@@ -33,25 +33,28 @@ export interface ChainSummary {
  *
  * @param notes undefined for a missing block
  * @param stateOf returns the state that belongs to a block, if it is stored
+ * @param heights of the notes, ascending, if they are only a part of the chain. Links across gaps are not checked
  */
 export function* checkChain(
   notes: Iterable<string | undefined>,
   stateOf: (block: Block) => StoredState | undefined,
+  heights?: readonly number[],
 ): Generator<ChainFault | undefined, ChainSummary, undefined> {
   const chain = new ChainCheck()
   const checked = new Set<PageName>()
   const damaged = new Set<number>()
-  let height = 0
+  let blocks = 0
   let states = 0
   for (const note of notes) {
-    height++
+    const height = heights?.[blocks] ?? blocks + 1
+    blocks++
     for (const what of blockProblems()) {
       if (what !== undefined) damaged.add(height)
       yield what === undefined ? undefined : { height, what }
     }
 
     function* blockProblems() {
-      yield chain.next(note)
+      yield chain.next(note, height)
       const { block } = chain
       const state = block && stateOf(block)
       if (block === undefined || state === undefined) return
@@ -60,7 +63,7 @@ export function* checkChain(
       else yield `the state that was computed here has another root: ${state.root}`
     }
   }
-  return { blocks: height, damaged: damaged.size, states }
+  return { blocks, damaged: damaged.size, states }
 }
 
 /** Checks the blocks of a chain one after the other, without their states. */
@@ -78,12 +81,13 @@ export class ChainCheck {
    * block the link isn't known, so only the damaged one is reported.
    *
    * @param note undefined if the block is missing
+   * @param height of the block, if some are left out before it
    * @returns what is wrong with the block
    */
-  next(note: string | undefined): string | undefined {
-    const previous = this.#block
+  next(note: string | undefined, height = this.#height + 1): string | undefined {
+    const previous = height === this.#height + 1 ? this.#block : undefined
     this.#block = undefined
-    this.#height++
+    this.#height = height
     if (note === undefined) return 'it is missing'
     try {
       const { text, signatures } = parseNote(note)

@@ -32,13 +32,14 @@ const SAVE_EVERY_MS = 5 * 60_000
 const VERIFY_EVERY_MS = 24 * 3_600_000
 /** The history is checked for the first time when the start is long over. */
 const VERIFY_FIRST_MS = 10 * 60_000
-/** The check reads all sealed states. It takes at most this part of the time. */
+/** The check reads all sealed states, and a part of the blocks. It takes at most this part of the time. */
 const VERIFY_SHARE = 0.1
 /** After a check that worked for longer and found nothing, the next one waits for a multiple of that time, also over restarts. */
 const VERIFY_LONG_MS = 10_000
 const VERIFY_REST_FACTOR = 2_000
 const VERIFY_REST_MS_MAX = 30 * VERIFY_EVERY_MS
 const VERIFIED_KEY = 'history-check-due'
+const VERIFY_FROM_KEY = 'history-check-from'
 
 export class Monitor implements Part {
   readonly serviceId = 'monitor'
@@ -109,13 +110,21 @@ export class Monitor implements Part {
 
   async #verify(options: AbortOptions): Promise<number> {
     const { history, table, clock } = this.#components
-    const dueMs = Number(Buffer.from((await table.get(VERIFIED_KEY)) ?? '').toString())
+    const numberAt = async (key: string) =>
+      Number(Buffer.from((await table.get(key)) ?? '').toString())
+    const dueMs = await numberAt(VERIFIED_KEY)
     const leftMs = dueMs - clock.now()
     // More is left only if the clock was ahead.
     if (!(leftMs > 0 && leftMs <= VERIFY_REST_MS_MAX)) {
       const startedMs = clock.monotonicMs()
-      for await (const event of history.verify({ ...options, share: VERIFY_SHARE })) {
-        if (event.type === 'summary') this.damagedBlocks = event.damaged
+      const from = (await numberAt(VERIFY_FROM_KEY)) || 1
+      // Damage must not vanish from the alerts because another part has its turn.
+      const part = { from: this.damagedBlocks === 0 ? from : undefined }
+      for await (const event of history.verify({ ...options, ...part, share: VERIFY_SHARE })) {
+        if (event.type !== 'summary') continue
+        const { damaged, next = from } = event
+        this.damagedBlocks = damaged
+        if (damaged === 0 && next !== from) await table.put(VERIFY_FROM_KEY, Buffer.from(`${next}`))
       }
       const workedMs = (clock.monotonicMs() - startedMs) * VERIFY_SHARE
       const restMs = Math.min(VERIFY_REST_MS_MAX, workedMs * VERIFY_REST_FACTOR)

@@ -33,6 +33,7 @@ import {
   SEAL_KEY,
   type SignedBlock,
 } from '../seals/index.js'
+import { blocksToCheck } from './checked-blocks.js'
 import { diffStates } from './diff.js'
 import { exportLines } from './export.js'
 import { type FoundContent, findFiles, findPath, type KeptState } from './find.js'
@@ -58,7 +59,9 @@ export interface HistoryComponents {
 export type HistoryVerifyEvent =
   | ({ type: 'damaged' } & ChainFault)
   | { type: 'purged'; fileId: Uint8Array; timeMs: number; by: string }
-  | ({ type: 'summary' } & ChainSummary)
+  | ({ type: 'summary'; next?: number } & ChainSummary)
+
+type VerifyOptions = AbortOptions & { share?: number; from?: number | undefined }
 
 interface OpenStates {
   view: View
@@ -305,19 +308,28 @@ export class History {
     }
   }
 
-  /** Checks all blocks, and the sealed states that this node has. @param options.share the largest part of the time that it takes */
+  /**
+   * Checks all blocks, and the sealed states that this node has.
+   *
+   * @param options.share the largest part of the time that it takes
+   * @param options.from limits the blocks to the latest, those of the kept states, and some from this height on. The
+   * summary then has the `next` height to go on with
+   */
   async *verify({
     share = 1,
+    from,
     ...options
-  }: AbortOptions & { share?: number } = {}): AsyncGenerator<HistoryVerifyEvent, void, undefined> {
+  }: VerifyOptions = {}): AsyncGenerator<HistoryVerifyEvent, void, undefined> {
     const view = await this.#read(options)
     // Opening creates the store's files, which would wake the disk of an idle node for nothing.
     const opened = lastHeight(view) === 0 ? undefined : await this.openStates(options)
     try {
-      const steps = checkChain(notesOf(view), ({ index }) => {
+      const stateOf = ({ index }: { index: number }) => {
         const version = opened?.store.versions.find((stored) => stored.index === index)
         return opened && version && { pages: opened.store, root: version.root }
-      })
+      }
+      const { heights, next } = blocksToCheck(lastHeight(view), retainedBlocks(view), from)
+      const steps = checkChain(notesAt(view, heights), stateOf, heights)
       const turn = yieldEvery(TURN_PAGES)
       let restedMs = performance.now()
       let step = steps.next()
@@ -331,7 +343,7 @@ export class History {
         restedMs = performance.now()
       }
       for (const purge of await purges(view)) if (!purge.isPart) yield { type: 'purged', ...purge }
-      yield { type: 'summary', ...step.value }
+      yield { type: 'summary', ...step.value, ...(from !== undefined && { next }) }
     } finally {
       opened?.done()
     }
@@ -472,6 +484,9 @@ async function blockByHash(
 }
 
 /** Undefined for a missing block. */
-function* notesOf(view: View): Generator<string | undefined, void, undefined> {
-  for (let height = 1; height <= lastHeight(view); height++) yield noteAt(view, height)
+function* notesAt(
+  view: View,
+  heights: readonly number[],
+): Generator<string | undefined, void, undefined> {
+  for (const height of heights) yield noteAt(view, height)
 }
