@@ -50,9 +50,11 @@ export async function tablesOf(dataDir: string): Promise<Record<string, TableSiz
   const tables: Record<string, TableSize> = {}
   for (const database of [...databases]) {
     const path = relative(dataDir, database.location)
-    if (path.startsWith('..') || path.includes('chunks') || database.status !== 'open') continue
+    if (path.startsWith('..') || path.startsWith('disk/chunks/') || database.status !== 'open')
+      continue
     const tableOf = (key: string) => {
-      if (path.startsWith('raft/state')) return `state ${key.slice(0, 2)}`
+      if (path.startsWith('raft/state'))
+        return key.startsWith('\xff') ? 'state journal' : `state ${key.slice(0, 2)}`
       return path === 'meta' ? `meta ${key.split('!')[1]}` : path.replace(/^vaults\/.*/, 'vaults')
     }
     const rows = database.iterator<Buffer, Buffer>({

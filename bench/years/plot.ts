@@ -8,24 +8,25 @@ interface Chart {
   lines: Record<string, Figure>
 }
 
+/** They grow until they are full, which takes longer than the run. */
+const isRing = (table: string) => table === 'state J/' || table === 'state X/'
+
 const CHARTS: Chart[] = [
   {
     title: 'Disk of a node, MB',
     unit: 1e6,
     lines: {
       chunks: filesIn('chunks'),
-      'databases and logs': filesIn('databases', 'LOG', 'MANIFEST', 'audit'),
+      'databases and logs': filesIn('databases', 'LOG', 'MANIFEST', 'audit', 'other'),
     },
   },
   {
     title: 'State, kB',
     unit: 1e3,
     lines: {
-      rest: bytesOf(
-        (table) => table.startsWith('state') && table !== BLOCKS && table !== 'state J/',
-      ),
+      rest: bytesOf((table) => table.startsWith('state') && table !== BLOCKS && !isRing(table)),
       'signed blocks': bytesOf((table) => table === BLOCKS),
-      'audit log': bytesOf((table) => table === 'state J/'),
+      'audit log, ledger': bytesOf(isRing),
     },
   },
   {

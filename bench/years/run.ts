@@ -3,7 +3,6 @@
  * each day, and their amount stays the same. See docs/performance.md.
  */
 import { execFileSync } from 'node:child_process'
-import fs from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
@@ -23,8 +22,8 @@ import {
 import { installFastClock, realMs } from './fast-clock.js'
 import { digestOf, Household, SYNCED_FOLDER } from './household.js'
 import { fileBytes, tablesOf, totalRowsRead, watchDatabases } from './meter.js'
-import { plot } from './plot.js'
-import { type Check, type Day, levelChecks } from './verdict.js'
+import { RunRecord } from './record.js'
+import type { Check, Day } from './verdict.js'
 
 const { values } = parseArgs({
   options: {
@@ -34,9 +33,14 @@ const { values } = parseArgs({
     'undo-days': { type: 'string', default: '7' },
     'history-days': { type: 'string', default: '30' },
     out: { type: 'string', default: 'coverage/years' },
+    // Only draws and judges what an earlier run has recorded in `out`.
+    judge: { type: 'boolean', default: false },
   },
 })
 const [days, historyDays] = [Number(values.days), Number(values['history-days'])]
+// In files, so that the record doesn't count as memory that grows.
+const record = new RunRecord(values.out)
+if (values.judge) process.exit(record.judge())
 
 installFastClock()
 await watchDatabases(tempPath('scratch'))
@@ -57,10 +61,7 @@ await first.client.vaults.addVault({ name: 'usb', options: { location: vault }, 
 await pass(HOUR_MS)
 const household = await Household.start(members.map(({ client }) => client))
 
-// In a file, so that the record doesn't count as memory that grows.
-fs.mkdirSync(values.out, { recursive: true })
-const record = join(values.out, 'days.jsonl')
-fs.writeFileSync(record, '')
+record.begin()
 const { authority } = await certificateOf(first)
 const startMs = Date.now()
 for (let day = 1; day <= days; day++) {
@@ -80,37 +81,22 @@ for (let day = 1; day <= days; day++) {
     steps: workerSteps(before.steps),
     ...(await measure(first)),
   }
-  fs.appendFileSync(record, `${JSON.stringify(line)}\n`)
+  record.add(line)
   if (day % 30 === 0) console.error(`# day ${day} after ${Math.round(realMs() / 1000)} s`)
 }
 
-const all: Day[] = fs
-  .readFileSync(record, 'utf8')
-  .trim()
-  .split('\n')
-  .map((line) => JSON.parse(line))
-fs.writeFileSync(join(values.out, 'years.svg'), plot(all))
 const { health } = await first.client.node.status({})
 const problems = [...health!.problems.map(({ message }) => message), ...failingWorkers()]
 for (const { node } of members) await node.stop()
-const checks: Check[] = [
-  ...levelChecks(all, members.length),
-  {
-    what: 'a valid certificate on each day',
-    isOk: all.every(({ certificate }) => certificate.isValid),
-    text: `${new Set(all.map(({ certificate }) => certificate.serial)).size} from one authority`,
-  },
+record.end([
   {
     what: 'healthy at the end',
     isOk: problems.length === 0,
     text: problems.join('; ') || 'no problem, and no failing worker',
   },
   restoreOldest(),
-]
-for (const { what, isOk, text } of checks)
-  console.log(`${isOk ? 'ok    ' : 'FAILED'} ${what}: ${text}`)
-console.log(`the plot and the figures of each day are in ${values.out}`)
-process.exit(checks.every(({ isOk }) => isOk) ? 0 : 1)
+])
+process.exit(record.judge())
 
 async function measure(member: Member) {
   const { own } = await certificateOf(member)
@@ -142,8 +128,15 @@ async function measure(member: Member) {
 }
 
 function groupInNode(path: string): string {
-  const own = /(?:^|\/)(LOG|MANIFEST|ballast|audit)\b/.exec(path)?.[1]
-  return own ?? (path.startsWith('disk/chunks') ? 'chunks' : 'databases')
+  if (path.startsWith('audit/')) return 'audit'
+  if (path === 'disk/ballast') return 'ballast'
+  const [, folder = '', name = ''] = /^(.*)\/([^/]+)$/.exec(path) ?? []
+  const isVolume = /^disk\/chunks\/\d{16}$/.test(folder)
+  const isDatabase =
+    /^(meta|dht|disk\/index|vaults\/[^/]+|raft\/(log|state-\d+|pages(\/index)?))$/.test(folder)
+  if (!isVolume && !isDatabase) return 'other'
+  if (/^\d+\.(ldb|log)$/.test(name)) return isVolume ? 'chunks' : 'databases'
+  return /^(LOG|MANIFEST)\b/.exec(name)?.[1] ?? 'other'
 }
 
 /** With the built program and the words alone. */
@@ -158,7 +151,7 @@ function restoreOldest(): Check {
   const { id, time } = JSON.parse(snapshots[0]!)
   const out = tempPath('restored')
   command('restore', vault, '--snapshot', id, '--to', out)
-  const then = all.findLast(({ changedMs }) => changedMs <= Date.parse(time))
+  const then = record.days().findLast(({ changedMs }) => changedMs <= Date.parse(time))
   const ageDays = days - (then?.day ?? 0)
   return {
     what: 'the oldest snapshot restores',

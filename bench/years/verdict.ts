@@ -29,6 +29,7 @@ export interface Check {
 
 export type Figure = (day: Day) => number
 
+const KIB = 2 ** 10
 const MIB = 2 ** 20
 /** The last quarter may exceed the one before by this factor. What grows evenly from nothing exceeds it by a third. */
 const GROWTH_MAX = 1.1
@@ -51,11 +52,16 @@ const rowsOf =
   ({ tables }) =>
     tables[table]?.rows ?? 0
 
-const raftLogBytes = bytesOf((table) => table === 'raft/log')
+const bytesIn = (table: string) => bytesOf((each) => each === table)
+const raftLogBytes = bytesIn('raft/log')
 
 /** These fill so slowly that they may not reach their limits during the run. */
 const LIMITS: [table: string, what: string, Figure, limit: number][] = [
-  ['raft/log', 'bytes of the Raft log', raftLogBytes, 20 * MIB],
+  // Twice the size at which `main.mjs` has it compacted.
+  ['raft/log', 'bytes of the Raft log', raftLogBytes, 256 * KIB],
+  ['state X/', 'pages of changes of the ledger', rowsOf('state X/'), 2_048 + 1],
+  // The fast clock lets a node take only a few samples a day.
+  ['meta monitor', 'bytes of the samples', bytesIn('meta monitor'), 256 * KIB],
   ['state J/', 'entries of the audit log', rowsOf('state J/'), 51_000],
   // Each day of the run has two or three.
   ['state E/', 'epochs', rowsOf('state E/'), 3 * 400],
@@ -65,9 +71,13 @@ const LIMITS: [table: string, what: string, Figure, limit: number][] = [
 ]
 
 /** Unused pages of the history are deleted when there are a thousand. */
-const slackRowsOf = (table: string) => (table.startsWith('raft/pages') ? 1000 : 10)
+const SLACKS: Record<string, TableSize> = {
+  'raft/pages': { rows: 1000, bytes: 1000 * KIB },
+  'raft/pages/index': { rows: 1000, bytes: 16 * KIB },
+}
+const SLACK: TableSize = { rows: 10, bytes: KIB }
 
-export function levelChecks(days: readonly Day[], nodes: number): Check[] {
+export function checksOf(days: readonly Day[]): Check[] {
   const quarter = Math.ceil(days.length / 4)
   const windows = [days.slice(-2 * quarter, -quarter), days.slice(-quarter)]
   const highest = (figure: Figure) => windows.map((each) => Math.max(...each.map(figure)))
@@ -82,28 +92,35 @@ export function levelChecks(days: readonly Day[], nodes: number): Check[] {
     isOk: last! <= factor * before! + slack,
     text: `${grouped(before!)} in the third quarter, ${grouped(last!)} in the fourth`,
   })
-  const tables = [...new Set(days.flatMap(({ tables }) => Object.keys(tables)))]
-    .filter((table) => table !== BLOCKS && !LIMITS.some(([limited]) => limited === table))
-    .map((table) => level(`rows of ${table}`, median(rowsOf(table)), { slack: slackRowsOf(table) }))
-  const growing = tables.filter(({ isOk }) => !isOk)
-  const [logBefore, logLast] = median(raftLogBytes)
+  const tables = [...new Set(days.flatMap(({ tables }) => Object.keys(tables)))].filter(
+    (table) => table !== BLOCKS && !LIMITS.some(([limited]) => limited === table),
+  )
+  const growing = tables
+    .flatMap((table) => {
+      const { rows, bytes } = SLACKS[table] ?? SLACK
+      return [
+        level(`rows of ${table}`, median(rowsOf(table)), { slack: rows }),
+        level(`bytes of ${table}`, median(bytesIn(table)), { slack: bytes }),
+      ]
+    })
+    .filter(({ isOk }) => !isOk)
+  const logRows = days.map(rowsOf('raft/log'))
+  const compactions = logRows.filter((rows, at) => rows < (logRows[at - 1] ?? 0)).length
   return [
     level('bytes of the chunks', highest(filesIn('chunks'))),
     level('bytes of the vault', highest(filesIn('vault'))),
     level('bytes of a computer’s trash and database', highest(filesIn('computer'))),
+    level('bytes of a node’s other files', highest(filesIn('other')), { slack: KIB }),
     ...growing,
     {
-      what: 'rows of the other tables level off',
+      what: 'rows and bytes of the other tables level off',
       isOk: true,
-      text: `${tables.length - growing.length} tables, without the signed blocks`,
+      text: `${tables.length} tables were compared, without the signed blocks`,
     },
-    // Each node has its Raft log in memory too, where a small entry takes about four times its bytes.
+    { what: 'the Raft log was compacted', isOk: compactions > 0, text: `${compactions} times` },
     level(
       'bytes of memory',
       median(({ heapBytes }) => heapBytes),
-      {
-        slack: 4 * nodes * Math.max(0, logLast! - logBefore!),
-      },
     ),
     level(
       'rows read in a day',
@@ -122,6 +139,11 @@ export function levelChecks(days: readonly Day[], nodes: number): Check[] {
         text: grouped(most),
       }
     }),
+    {
+      what: 'a valid certificate on each day',
+      isOk: days.every(({ certificate }) => certificate.isValid),
+      text: `${new Set(days.map(({ certificate }) => certificate.serial)).size} from one authority`,
+    },
   ]
 }
 
