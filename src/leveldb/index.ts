@@ -10,7 +10,7 @@
  */
 export * from './database.js'
 export { linkedCopy } from './linked-copy.js'
-export { listTables, OpenTables, type TableFile } from './open-tables.js'
+export { listTables, ManifestError, OpenTables, type TableFile } from './open-tables.js'
 export { type ReopeningLevel, reopeningLevel } from './reopening.js'
 export { damagedLevelFiles } from './scan.js'
 export { fileBytes, levelBytes } from './size.js'

@@ -24,6 +24,9 @@ const OPEN_TABLES_MAX = 64
 const openFile = promisify(open)
 const closeFile = promisify(close)
 
+/** The damage concerns the whole database, not one table. */
+export class ManifestError extends DpsError {}
+
 export interface TableFile {
   path: string
   sizeBytes: number
@@ -32,10 +35,10 @@ export interface TableFile {
 /**
  * Lists the tables of a database by their numbers.
  *
- * @throws DATA_LOSS if CURRENT or MANIFEST is missing or damaged, and other errors of the file system
+ * @throws ManifestError (DATA_LOSS) if CURRENT or MANIFEST is missing or damaged, and other errors of the file system
  */
 export async function listTables(path: string): Promise<Map<number, TableKeys>> {
-  const damage = (what: string) => new DpsError('DATA_LOSS', `${path} is damaged: ${what}`)
+  const damage = (what: string) => new ManifestError('DATA_LOSS', `${path} is damaged: ${what}`)
   const bytesOf = (name: string) =>
     readFile(join(path, name)).catch((error: NodeJS.ErrnoException) => {
       throw error.code === 'ENOENT' ? damage(`its file ${name} is missing`) : error
@@ -47,7 +50,7 @@ export async function listTables(path: string): Promise<Map<number, TableKeys>> 
   return liveFiles(records).tables
 }
 
-/** One table. Its methods throw the errors of the file system, and RangeError if it is damaged or compressed. */
+/** One table. Its methods throw the errors of the file system, and DATA_LOSS or RangeError if it is damaged or compressed. */
 class Table {
   readonly #file: number
   readonly #sizeBytes: number
@@ -79,7 +82,7 @@ class Table {
     if (block === undefined) return undefined
     // The byte after a block says how it is compressed.
     const bytes = await this.#read({ offset: block.offset, size: block.size + 1 })
-    if (bytes[block.size] !== 0) throw new RangeError('the block is compressed')
+    if (bytes[block.size] !== 0) throw new DpsError('DATA_LOSS', 'the block is compressed')
     return findValue(bytes.subarray(0, -1), key)
   }
 
@@ -100,10 +103,12 @@ class Table {
 
   #read({ offset, size }: BlockHandle): Promise<Buffer> {
     return new Promise((resolve, reject) => {
-      if (offset < 0 || offset + size > this.#sizeBytes) throw new RangeError('no such block')
+      if (offset < 0 || offset + size > this.#sizeBytes)
+        throw new DpsError('DATA_LOSS', 'no such block')
       const buffer = Buffer.allocUnsafeSlow(size)
       read(this.#file, buffer, 0, size, offset, (error, bytesRead) => {
-        if (error || bytesRead < size) reject(error ?? new RangeError('the file is too short'))
+        if (error || bytesRead < size)
+          reject(error ?? new DpsError('DATA_LOSS', 'the file is too short'))
         else resolve(buffer)
       })
     })

@@ -1,4 +1,5 @@
 /** Sync gives up no local bytes on metadata alone, and takes nothing for gone that it only could not see. */
+
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
@@ -6,6 +7,7 @@ import { DAY_MS, DpsError, HOUR_MS } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { ApiRemote, FolderDisk } from '../../src/sync/adapters/index.js'
 import type { DiskStat } from '../../src/sync/engine/index.js'
+import { lastVolume } from '../store/level-support.js'
 import { KIB, MIB, randomBytes } from '../support/data.js'
 import { collect } from '../support/files.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
@@ -55,7 +57,7 @@ describe('a drive with damaged chunks', () => {
     else await drive.put(files)
     await a.sync()
     await drive.peer.node.stop()
-    const chunks = join(dataDir, 'disk/chunks')
+    const chunks = lastVolume(join(dataDir, 'disk'))
     for (const path of fs.readdirSync(chunks).map((name) => join(chunks, name))) {
       const bytes = fs.readFileSync(path)
       for (const at of [large, small].map((each) => bytes.indexOf(each.subarray(9000, 9032))))

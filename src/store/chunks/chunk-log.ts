@@ -20,7 +20,7 @@ import {
   sequenceOfKey,
 } from './keys.js'
 import type { Volume } from './volume.js'
-import { type Layout, type OpenOptions, VOLUME_BYTES, Volumes } from './volumes.js'
+import { VOLUME_BYTES, type VolumeSizes, Volumes, type VolumesStart } from './volumes.js'
 
 /**
  * Memory that one record costs in the memtable beside its bytes. Estimated high; see
@@ -102,7 +102,7 @@ export class ChunkLog {
   readonly #shared: SharedSequence
 
   /** @param layout by default, tables are as large as the memory budget allows */
-  constructor(path: string, shared: SharedSequence = { next: 1 }, layout?: Partial<Layout>) {
+  constructor(path: string, shared: SharedSequence = { next: 1 }, layout?: Partial<VolumeSizes>) {
     const { volumeBytes = VOLUME_BYTES, tableBytes = memoryFor('chunkWrites') } = layout ?? {}
     this.volumes = new Volumes(path, { volumeBytes, tableBytes })
     this.#path = path
@@ -127,7 +127,7 @@ export class ChunkLog {
     return this.#failure
   }
 
-  async open(options?: OpenOptions): Promise<void> {
+  async open(options?: VolumesStart): Promise<void> {
     const last = await this.volumes.open(options)
     const { first } = this.volumes.last
     this.#lastWritten = last === undefined ? first : sequenceOfKey(last)

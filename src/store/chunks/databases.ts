@@ -14,7 +14,7 @@ import { ChunkIndex, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
 import { ChunkLog, type SharedSequence } from './chunk-log.js'
 import { recordOfKey, type SequenceRange } from './keys.js'
 import { isReadOnly, linkDisk, ReadOnlyError } from './read-only.js'
-import type { Layout } from './volumes.js'
+import type { VolumeSizes } from './volumes.js'
 
 /**
  * Shortest time between two attempts to reopen. An attempt is made only when a caller needs the
@@ -33,7 +33,7 @@ export interface DatabasesInit {
   path: string
   repair: boolean
   sequence: SharedSequence | undefined
-  layout: Partial<Layout> | undefined
+  layout: Partial<VolumeSizes> | undefined
   scratch: string | undefined
 }
 

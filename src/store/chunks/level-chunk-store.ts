@@ -51,7 +51,7 @@ import { type RecentChunk, RecentChunks } from './recent-chunks.js'
 import { reclaim } from './reclaim.js'
 import { RecordReader } from './record-reader.js'
 import { storeMetrics } from './store-metrics.js'
-import type { Layout } from './volumes.js'
+import type { VolumeSizes } from './volumes.js'
 
 export interface LevelChunkStoreComponents {
   log?: Log
@@ -89,7 +89,7 @@ export interface LevelChunkStoreInit {
   /** A folder on another disk, which the store may replace. With it, a read-only disk is opened for reading. */
   scratch?: string
   /** Smaller volumes and tables give a small store the counts of a large one. @default 32 GiB; by the memory budget */
-  layout?: Partial<Layout> | undefined
+  layout?: Partial<VolumeSizes> | undefined
 }
 
 const TRUST_MS = 3600 * 1000

@@ -27,7 +27,7 @@ export class TableReader {
 
   /**
    * @returns undefined if no table has the key
-   * @throws DATA_LOSS if the list of the tables is damaged. Other errors concern one table, or may pass
+   * @throws ManifestError if the list of the tables is damaged. Other errors concern one table, or may pass
    */
   async read(key: Uint8Array): Promise<Uint8Array | undefined> {
     for (const file of await this.#filesOf(key)) {

@@ -9,6 +9,7 @@ import {
   levelBytes,
   levelDb,
   levelError,
+  ManifestError,
   type OpenTables,
   openLevel,
 } from '../../leveldb/index.js'
@@ -156,7 +157,7 @@ export class Volume {
         if (value !== undefined || switches === this.#switches) return value
       } catch (cause) {
         if (switches !== this.#switches) continue
-        if (cause instanceof DpsError) throw this.noteFailure(cause)
+        if (cause instanceof ManifestError) throw this.noteFailure(cause)
         throw this.#unlessAway(new DpsError('DATA_LOSS', toDpsError(cause).message, { cause }))
       }
     }

@@ -17,7 +17,7 @@ const CLOSE_AFTER_MS = 2000
 const KEYS_AT_ONCE = 1000
 const ONLY_KEYS = { values: false, fillCache: false }
 
-export interface Layout {
+export interface VolumeSizes {
   /** At most {@link VOLUME_BYTES}. It may differ between two starts. */
   volumeBytes: number
   /** LevelDB's write buffer, which is also the size of a table. */
@@ -32,7 +32,7 @@ export interface VolumeNotes {
   damaged: number[]
 }
 
-export interface OpenOptions {
+export interface VolumesStart {
   /** From the last checkpoint. A volume that is noted and absent counts as damaged. */
   notes?: VolumeNotes | undefined
   /** The range that was being cleared then. Its volumes may be absent. */
@@ -41,7 +41,7 @@ export interface OpenOptions {
 
 export class Volumes {
   readonly #path: string
-  readonly #layout: Layout
+  readonly #layout: VolumeSizes
   readonly #tables = new OpenTables()
   /** In ascending order. Replaced, never changed, so that loops may wait. */
   #all: readonly Volume[] = []
@@ -50,7 +50,7 @@ export class Volumes {
   #closeTimer: NodeJS.Timeout | undefined
   #isClosed = false
 
-  constructor(path: string, layout: Layout) {
+  constructor(path: string, layout: VolumeSizes) {
     this.#path = path
     this.#layout = layout
   }
@@ -83,7 +83,7 @@ export class Volumes {
    *
    * @returns the last key, if the last volume has one
    */
-  async open({ notes, clearing }: OpenOptions = {}): Promise<Uint8Array | undefined> {
+  async open({ notes, clearing }: VolumesStart = {}): Promise<Uint8Array | undefined> {
     await mkdir(this.#path, { recursive: true })
     await Volume.sweep(this.#path)
     const present = new Set(await Volume.list(this.#path))

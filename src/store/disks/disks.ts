@@ -24,7 +24,7 @@ import type { Damage } from '../chunks/chunk-store.js'
 import { LevelChunkStore } from '../chunks/level-chunk-store.js'
 import { isReadOnly, ReadOnlyError } from '../chunks/read-only.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
-import type { Layout } from '../chunks/volumes.js'
+import type { VolumeSizes } from '../chunks/volumes.js'
 import type { DataDirPaths } from '../disk/data-dir.js'
 import {
   checkDiskFormat,
@@ -54,7 +54,7 @@ export interface DisksInit {
   capacityBytes: number
   reserveBytes: number
   repair: boolean
-  layout?: Partial<Layout> | undefined
+  layout?: Partial<VolumeSizes> | undefined
   /** Bytes that go to one disk before another is chosen. @default 64 MiB */
   runBytes?: number
   /** A disk hangs if an operation takes this many milliseconds. @default 30_000 */

@@ -6,10 +6,10 @@ import { randomUUID } from 'node:crypto'
 import { type Clock, confirmedNow, DiskFullError, isWrongDate } from '../../base/index.js'
 import { type Digest, digestHex, digestKey } from '../../content/index.js'
 import type { ChunkInfo } from '../chunks/chunk-store.js'
+import type { SequenceRange } from '../chunks/keys.js'
 import type { Lease } from '../lease.js'
 import { DigestFilter } from './digest-filter.js'
 import type { MetaDb } from './meta.js'
-import type { SequenceRange } from './uncollected.js'
 
 interface Row {
   purpose: string

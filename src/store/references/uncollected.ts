@@ -1,10 +1,5 @@
 /** Counts the bytes of each account that may be garbage. */
-
-/** The chunks with a sequence from `from` up to, but without, `to`. */
-export interface SequenceRange {
-  from: number
-  to: number
-}
+import type { SequenceRange } from '../chunks/keys.js'
 
 /** For each account, the stored bytes that garbage collection hasn't examined yet. A restart forgets the counts. */
 export class Uncollected {
