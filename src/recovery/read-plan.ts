@@ -19,11 +19,12 @@ export type FilePiece<File> = { file: File; number: number } & (
   | { bytes?: undefined; missing: MissingParts | undefined }
 )
 
-/** A chunk of the file with this number, or without a digest its end. */
+/** A chunk of the file with this number, or without a digest its end. `unlistedBytes` is negative if the chunks are too long. */
 type Step =
   | (FileChunk & { number: number })
   | { number: number; digest?: undefined; unlistedBytes: number | undefined }
 
+const EMPTY = cidOf('chunk', sha256(new Uint8Array()))
 const AHEAD_BYTES = 8 * 2 ** 20
 /** What a read costs, as bytes. It limits the number of tiny chunks that are ahead. */
 const STEP_BYTES = 64 * 1024
@@ -67,8 +68,10 @@ export class ReadPlan<File> {
     let unlistedBytes: number | undefined = sizeBytes
     let writtenBytes = 0
     let lastPlace = ''
+    // Saves a read of a file that is one chunk. Its size is checked when that is read, but an empty one never is.
+    const known = sizeBytes > 0 || cid.equals(EMPTY) ? { rawSizeBytes: sizeBytes } : {}
     try {
-      for await (const chunk of fileChunks(cid, load, { rawSizeBytes: sizeBytes })) {
+      for await (const chunk of fileChunks(cid, load, known)) {
         signal?.throwIfAborted()
         unlistedBytes -= chunk.sizeBytes
         if (written && (await hasChunk(written, chunk))) {
@@ -79,7 +82,7 @@ export class ReadPlan<File> {
         if (place > lastPlace) lastPlace = place
         await this.#steps.push({ ...chunk, number }, place + own)
       }
-      unlistedBytes = undefined
+      if (unlistedBytes === 0) unlistedBytes = undefined
     } catch (error) {
       unlessLost(error)
     } finally {
@@ -100,11 +103,12 @@ export class ReadPlan<File> {
       const { file, fileId } = last.planned
       if (step.digest === undefined) {
         const isComplete = !lostBytes.has(number) && step.unlistedBytes === undefined
-        const missingBytes = (lostBytes.get(number) ?? 0) + (step.unlistedBytes ?? 0)
+        const missingBytes = (lostBytes.get(number) ?? 0) + Math.abs(step.unlistedBytes ?? 0)
         lostBytes.delete(number)
         const missing = isComplete ? undefined : { missingBytes, ...this.#blocks.explain(fileId) }
         yield { file, number, missing }
-      } else if (bytes !== undefined) yield { file, number, bytes, offset: step.offset }
+      } else if (bytes?.length === step.sizeBytes)
+        yield { file, number, bytes, offset: step.offset }
       else lostBytes.set(number, (lostBytes.get(number) ?? 0) + step.sizeBytes)
     }
     await this.#files.drop()

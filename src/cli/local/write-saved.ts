@@ -1,7 +1,15 @@
 /** Writes the files of a cluster that doesn't run into a folder, for `salvage` and `vault restore`. */
 
 import { hash } from 'node:crypto'
-import { closeSync, constants, ftruncateSync, openSync, type Stats, writevSync } from 'node:fs'
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  ftruncateSync,
+  openSync,
+  type Stats,
+  writevSync,
+} from 'node:fs'
 import { chmod, type FileHandle, mkdir, open, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import {
@@ -49,8 +57,10 @@ interface Item {
 
 /** A file that gets its bytes later. `writtenBytes` is the size that an interrupted attempt has left. */
 interface PlannedFile extends Omit<Item, 'entry'> {
-  entry: Pick<SavedEntry, 'sizeBytes' | 'attributes'>
+  entry: Pick<SavedEntry, 'fileId' | 'sizeBytes' | 'attributes'>
   writtenBytes: number
+  /** See {@link stampOf}. Set if that attempt has left a file. */
+  stamp: string | undefined
 }
 
 /** The folder for buckets like `s3://photos`, which have no path below the root. */
@@ -61,7 +71,10 @@ const COMMITS_AT_ONCE = 64
 const FOLDERS_AT_ONCE = 1000
 const DEPTH_MAX = 99_999
 const NAME_BYTES_MAX = 255
-const UNFINISHED_FLAGS = constants.O_RDWR | constants.O_CREAT | (constants.O_NOFOLLOW ?? 0)
+const UNFINISHED_FLAGS = constants.O_RDWR | (constants.O_NOFOLLOW ?? 0)
+const CREATING_FLAGS = UNFINISHED_FLAGS | constants.O_CREAT | constants.O_EXCL
+/** The stamp of a file that somebody else may have changed. No file has it. */
+const DOUBTED = 'doubted'
 
 /**
  * It first makes the folders and a plan, and then writes the chunks in the order of their source. A file gets its name
@@ -250,8 +263,13 @@ export class SavedFilesWriter {
     const stats = statOf(unfinished)
     // An attempt may have ended after it had set the final mode.
     if (stats?.isFile()) await chmod(localPath(unfinished), NEW_FILE_MODE).catch(() => {})
-    const written = stats && (await open(localPath(unfinished), UNFINISHED_FLAGS, NEW_FILE_MODE))
-    const file = { ...item, entry: { sizeBytes, attributes }, writtenBytes: stats?.size ?? 0 }
+    const written = stats && (await open(localPath(unfinished), UNFINISHED_FLAGS))
+    const file = {
+      ...item,
+      entry: { fileId, sizeBytes, attributes },
+      writtenBytes: stats?.size ?? 0,
+      stamp: stats && stampOf(stats),
+    }
     const options = { signal: this.#context.signal, written }
     const adding = this.#plan.add(file, { fileId: fileId!, sizeBytes }, options)
     this.#showBytes(await adding.finally(() => written?.close()))
@@ -261,7 +279,8 @@ export class SavedFilesWriter {
     const plan = this.#plan
     this.#plan = this.#source.plan()
     this.#round++
-    const output = new PieceWriter()
+    const stamps = this.#source.table<string>()
+    const output = new PieceWriter(stamps)
     const leftOut = new Set<number>()
     const commits: Promise<unknown>[] = []
     try {
@@ -273,7 +292,8 @@ export class SavedFilesWriter {
         else if (bytes !== undefined) this.#showBytes(bytes.length)
         else if (piece.missing !== undefined) await this.#keepIncomplete(file, piece.missing)
         else {
-          const commit = this.#guarded(file, () => this.#commit(unfinished, file))
+          const stamp = stamps.get(`${number}`)
+          const commit = this.#guarded(file, () => this.#commit(unfinished, file, stamp))
           // Its error is thrown when it has its turn.
           commit.catch(() => {})
           if (commits.push(commit) > COMMITS_AT_ONCE) await commits.shift()
@@ -284,13 +304,21 @@ export class SavedFilesWriter {
       await Promise.allSettled(commits)
       output.close()
     }
+    await stamps.drop()
   }
 
   async #commit(
     unfinished: string,
-    { entry: { attributes, sizeBytes }, names }: PlannedFile,
+    { entry, names }: PlannedFile,
+    stamp: string | undefined,
   ): Promise<void> {
+    const { attributes, sizeBytes } = entry
+    const stats = statOfUnfinished(unfinished)
+    // Some file systems change stamps by themselves, so the bytes decide.
+    if (stampOf(stats) !== stamp && !(await this.#isSame(unfinished, stats, entry)))
+      throw disturbed()
     const beforeRename = () => {
+      if (statOfUnfinished(unfinished).ino !== stats.ino) throw disturbed()
       if (statOf(this.#local.pathOf(names)) !== undefined) throw inTheWay()
     }
     await this.#local.commit(unfinished, names, { attributes, syncsFirst: true, beforeRename })
@@ -299,18 +327,22 @@ export class SavedFilesWriter {
   }
 
   /** By its bytes, because ransomware may keep the size and the time of a file. */
-  async #compare(item: Item, stats: Stats): Promise<void> {
-    const { fileId, sizeBytes } = item.entry
-    const isAlike = stats.isFile() && stats.size === sizeBytes
-    const file = isAlike
-      ? await open(localPath(this.#local.pathOf(item.names))).catch(() => undefined)
-      : undefined
-    const isSame =
-      file && (await this.#source.isIn(fileId!, file, this.#context).finally(() => file.close()))
-    if (!isSame) throw inTheWay()
+  async #compare({ entry, names }: Item, stats: Stats): Promise<void> {
+    if (!(await this.#isSame(this.#local.pathOf(names), stats, entry))) throw inTheWay()
     this.#resumedFiles++
     this.#files++
-    this.#showBytes(sizeBytes)
+    this.#showBytes(entry.sizeBytes)
+  }
+
+  async #isSame(
+    path: string,
+    stats: Stats,
+    { fileId, sizeBytes }: PlannedFile['entry'],
+  ): Promise<boolean> {
+    if (!stats.isFile() || stats.size !== sizeBytes) return false
+    const file = await open(localPath(path)).catch(() => undefined)
+    if (file === undefined) return false
+    return this.#source.isIn(fileId!, file, this.#context).finally(() => file.close())
   }
 
   async #keepIncomplete(
@@ -320,7 +352,7 @@ export class SavedFilesWriter {
     const { missingBytes, nodes = [], reason } = missing
     // An earlier attempt may have got bytes from another source.
     if (missingBytes === sizeBytes && writtenBytes === 0)
-      await rm(localPath(unfinishedPath(this.#local.pathOf(names))))
+      await rm(localPath(unfinishedPath(this.#local.pathOf(names))), { force: true })
     this.#showBytes(missingBytes)
     if (this.#context.json)
       this.#context.value({ event: 'incomplete', path, sizeBytes, ...missing })
@@ -381,16 +413,26 @@ export class SavedFilesWriter {
 
 /** Writes synchronously, which takes a fraction of the time for small files. Only the last file stays open. */
 class PieceWriter {
-  #open: { path: string; file: number } | undefined
+  /** By the numbers of the files, as they were closed. */
+  readonly #stamps: ScratchTable<string>
+  #open: { number: number; path: string; file: number; isDoubted: boolean } | undefined
 
-  /** The end of a file sets its size, and closes it. */
+  constructor(stamps: ScratchTable<string>) {
+    this.#stamps = stamps
+  }
+
+  /**
+   * The end of a file sets its size, and closes it. Each file is created only once.
+   *
+   * @throws DATA_LOSS if it is gone since, EEXIST if somebody else has created it
+   */
   async write(path: string, piece: FilePiece<PlannedFile>): Promise<void> {
-    if (this.#open?.path !== path) this.close()
-    this.#open ??= { path, file: openSync(localPath(path), UNFINISHED_FLAGS, NEW_FILE_MODE) }
+    if (this.#open?.number !== piece.number) await this.#leave()
+    this.#open ??= this.#enter(path, piece)
     const { file } = this.#open
     if (piece.bytes === undefined) {
       ftruncateSync(file, piece.file.entry.sizeBytes)
-      return this.close()
+      return this.#leave()
     }
     const { bytes, offset } = piece
     if (offset >= piece.file.writtenBytes) {
@@ -404,11 +446,49 @@ class PieceWriter {
       done += writevSync(file, [bytes.subarray(done)], offset + done)
   }
 
+  #enter(path: string, { number, file: planned }: FilePiece<PlannedFile>) {
+    const stamp = this.#stamps.get(`${number}`) ?? planned.stamp
+    const isDoubted = stamp !== undefined && stamp !== stampOf(statOfUnfinished(path))
+    const flags = stamp === undefined ? CREATING_FLAGS : UNFINISHED_FLAGS
+    return { number, path, isDoubted, file: openSync(localPath(path), flags, NEW_FILE_MODE) }
+  }
+
+  /** The stamp is taken after the close, which may set the time. */
+  #leave(): Promise<void> | undefined {
+    if (this.#open === undefined) return undefined
+    const { number, path, file, isDoubted } = this.#open
+    const { ino } = fstatSync(file)
+    this.close()
+    const stats = statOf(path)
+    return this.#stamps.set(
+      `${number}`,
+      !isDoubted && stats?.ino === ino ? stampOf(stats) : DOUBTED,
+    )
+  }
+
   close(): void {
     const open = this.#open
     this.#open = undefined
     if (open !== undefined) closeSync(open.file)
   }
+}
+
+/** Changes if a file is replaced or written. The inode alone would not do: a new file often gets that of a removed one. */
+function stampOf({ ino, size, mtimeMs }: Stats): string {
+  return `${ino} ${size} ${mtimeMs}`
+}
+
+function statOfUnfinished(path: string): Stats {
+  const stats = statOf(path)
+  if (!stats?.isFile()) throw disturbed()
+  return stats
+}
+
+function disturbed(): DpsError {
+  return new DpsError(
+    'DATA_LOSS',
+    'its .incomplete file was removed or changed meanwhile; repeat the command',
+  )
 }
 
 /** The slashes in a key become folders, unless that gives impossible names, as `a//b` does. */
