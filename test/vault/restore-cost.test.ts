@@ -1,8 +1,19 @@
 /** The bytes and requests with which many files leave a vault. */
-import { chmodSync, writeFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import { ReadPlan } from '../../src/recovery/read-plan.js'
 import { PART_BYTES } from '../../src/vault/format/envelope.js'
 import { PackReader } from '../../src/vault/repository/pack-reader.js'
 import { KIB, MIB, randomBytes, sha256 } from '../support/data.js'
@@ -122,6 +133,72 @@ test('an interrupted restore gives only complete files their names, and goes on 
   expect(code).toBe(0)
   expect(tree).toEqual({ 'files/a': 'early', 'files/large': sha256(large), 'files/z': 'late' })
   expect(traffic.readBytes).toBeLessThan(8 * MIB)
+})
+
+test.each([
+  ['removed', 3, (path: string) => rmSync(path)],
+  [
+    'replaced',
+    3,
+    (path: string) => {
+      const { size } = statSync(path)
+      rmSync(path)
+      writeFileSync(path, Buffer.alloc(size))
+      utimesSync(path, 1, 1)
+    },
+  ],
+  ['touched', 0, (path: string) => utimesSync(path, 1, 1)],
+])(
+  'a file gets its name only with the right bytes if its unfinished file is %s meanwhile',
+  async (_, code, disturb) => {
+    const large = randomBytes(2 * CHUNK_BYTES, 1)
+    const home = await Home.with({ a: large, b: large })
+    const to = tempDir()
+    const { read } = ReadPlan.prototype
+    const spy = vi.spyOn(ReadPlan.prototype, 'read')
+    cleanUp(() => spy.mockRestore())
+    spy.mockImplementationOnce(async function* (this: ReadPlan<unknown>, options) {
+      let pieces = 0
+      for await (const piece of read.call(this, options)) {
+        yield piece
+        // Both have their first chunk now. One is closed, and one is open.
+        if (++pieces === 2) for (const name of 'ab') disturb(join(to, `files/${name}.incomplete`))
+      }
+    })
+    const whole = { 'files/a': sha256(large), 'files/b': sha256(large) }
+    const first = await home.restore('', to)
+    expect(first.code).toBe(code)
+    for (const [path, hash] of Object.entries(whole))
+      expect(first.tree[path]).toBe(code === 0 ? hash : undefined)
+    expect(await home.restore('', to)).toMatchObject({ code: 0, tree: whole })
+  },
+)
+
+test('a file whose chunks do not add up to its size is not complete', async () => {
+  const home = await Home.with({ small: 'text', large: randomBytes(2 * CHUNK_BYTES, 1) })
+  const { add } = ReadPlan.prototype
+  const spy = vi.spyOn(ReadPlan.prototype, 'add')
+  cleanUp(() => spy.mockRestore())
+  for (const wrong of [(size: number) => size + 1, (size: number) => size - 1, () => 0]) {
+    spy.mockImplementation(function (this: ReadPlan<unknown>, file, content, options) {
+      return add.call(this, file, { ...content, sizeBytes: wrong(content.sizeBytes) }, options)
+    })
+    expect((await home.restore()).stdout).toContain('2 files incomplete')
+  }
+})
+
+test('a restore removes the temporary folders that dead processes have left, and its own', async () => {
+  const home = await Home.with({ a: 'text' })
+  const [temporary, to] = [tempDir(), tempDir()]
+  const [dead, alive] = [spawnSync(process.execPath, ['-v']).pid, process.ppid].map((pid) =>
+    join(temporary, `dps-scratch-${pid}-abc123`),
+  )
+  for (const folder of [dead!, alive!]) mkdirSync(join(folder, 'index'), { recursive: true })
+  for (const name of ['TMPDIR', 'TEMP']) vi.stubEnv(name, temporary)
+  cleanUp(() => void vi.unstubAllEnvs())
+  await home.ok(`vault restore ${home.place.location} --to ${to}`)
+  expect(existsSync(alive!)).toBe(true)
+  expect(readdirSync(temporary).filter((name) => name.startsWith('dps-scratch-'))).toHaveLength(1)
 })
 
 test('files whose names could meet on the disk are written one after the other', async () => {

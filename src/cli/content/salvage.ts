@@ -1,11 +1,11 @@
 /** `salvage` writes the files of a cluster from the disks of dead nodes, without any running node. */
 
-import { mkdtemp, realpath, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { realpath } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import type { CliCommand } from '../api/context.js'
 import { pathBelow, requireParentFolder } from '../local/get-place.js'
+import { withScratchFolder } from '../local/scratch-folder.js'
 import { SavedFilesWriter } from '../local/write-saved.js'
 
 export const salvage: CliCommand = async (context, [given], options) => {
@@ -14,8 +14,7 @@ export const salvage: CliCommand = async (context, [given], options) => {
   await requireParentFolder(out)
   await refuseToWriteInto(directories, out)
   const { Salvage } = await import('../../recovery/index.js')
-  const scratch = await mkdtemp(join(tmpdir(), 'dps-salvage-'))
-  try {
+  return withScratchFolder(async (scratch) => {
     context.progress.waiting('reading the disks')
     const source = await Salvage.open({ directories, scratch })
     try {
@@ -26,9 +25,7 @@ export const salvage: CliCommand = async (context, [given], options) => {
     } finally {
       await source.close()
     }
-  } finally {
-    await rm(scratch, { recursive: true, force: true })
-  }
+  })
 }
 
 async function refuseToWriteInto(directories: readonly string[], out: string): Promise<void> {

@@ -1,7 +1,5 @@
 /** The commands for a machine that has only the words and the login: `vault snapshots`, `restore` and `rebuild`. */
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import { plainPath } from '../../metadata/index.js'
 import type { SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'
@@ -9,6 +7,7 @@ import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { collectGarbageAtOnce } from '../local/garbage.js'
 import { requireParentFolder } from '../local/get-place.js'
+import { withScratchFolder } from '../local/scratch-folder.js'
 import { SavedFilesWriter } from '../local/write-saved.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, localTime, shown } from '../output/format.js'
@@ -25,8 +24,7 @@ async function withVault(
   const { login, ...address } = await accessOf(context, place, options)
   const words = await wordsOf(context)
   const { UnlockedVault } = await import('../../vault/index.js')
-  const indexPath = await mkdtemp(join(tmpdir(), 'dps-vault-'))
-  try {
+  return withScratchFolder(async (indexPath) => {
     context.progress.waiting('reading the vault')
     const vault = await UnlockedVault.open(
       { address, login, words, indexPath },
@@ -41,9 +39,7 @@ async function withVault(
     }
     const exitCode = await use(vault).finally(() => vault.close())
     return warnings.length > 0 ? EXIT_PARTLY : exitCode
-  } finally {
-    await rm(indexPath, { recursive: true, force: true })
-  }
+  })
 }
 
 function choiceOf({ at, snapshot }: Options): SnapshotChoice {
