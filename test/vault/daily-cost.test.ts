@@ -1,15 +1,15 @@
 /** The regular tasks of a vault cost what has changed, not what it has. */
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, type MockInstance, test, vi } from 'vitest'
-import { DAY_MS } from '../../src/base/index.js'
+import { DAY_MS, DpsError } from '../../src/base/index.js'
 import { CoveredFiles, History } from '../../src/metadata/index.js'
 import { sealObject } from '../../src/vault/format/envelope.js'
 import { encodePack } from '../../src/vault/format/pack.js'
 import { UnlockedVault } from '../../src/vault/index.js'
 import * as schedule from '../../src/vault/member/schedule.js'
 import { Packer } from '../../src/vault/repository/packer.js'
-import { treePages } from '../../src/vault/repository/repository.js'
+import { Repository, treePages } from '../../src/vault/repository/repository.js'
 import * as gain from '../../src/vault/tasks/prune-gain.js'
 import { Survey } from '../../src/vault/tasks/survey.js'
 import { VaultTurn } from '../../src/vault/tasks/turn.js'
@@ -39,7 +39,20 @@ async function plantPacks({ place: { location }, words }: Home, count: number): 
   }
 }
 
-test('a backup and a cold read list few packs of a large vault, also after a restart, and rely on no lost one', async () => {
+/** Lets the schedule begin a backup, and waits for its end. @returns whether it has made a snapshot */
+async function scheduledBackup(home: Home): Promise<boolean> {
+  const { newestSnapshot } = await home.json('vault status')
+  const isNew = async () => (await home.json('vault status')).newestSnapshot !== newestSnapshot
+  await home.peer.client.history.seal({})
+  await eventually(
+    'the next backup',
+    async () =>
+      (await isNew()) || (await home.run('vault status')).stdout.includes('has lost packs'),
+  )
+  return isNew()
+}
+
+test('a scheduled backup and a cold read list few packs of a large vault, also after a restart, and rely on no lost one', async () => {
   const large = randomBytes(MIB, 1)
   const first = await Home.with({ large })
   const [pack] = first.objects('packs')
@@ -56,15 +69,35 @@ test('a backup and a cold read list few packs of a large vault, also after a res
   const home = new Home(await startPeer('home', {}, first.peer.dataDir), first)
   expect(await home.ok('cat /cold/cold')).toBe('text')
   await home.put({ new: 'today' })
-  await home.ok('vault run')
+  expect(await scheduledBackup(home)).toBe(true)
   expect(traffic.listedPacks).toBeLessThan(100)
   expect(traffic.reads.length).toBeLessThan(20)
+  await home.ok('vault run')
+  expect(traffic.listedPacks, 'a backup that a person asks for').toBeGreaterThan(1010)
 
-  rmSync(pack!)
+  truncateSync(pack!, MIB / 2)
   await home.put({ again: large })
+  const restoreAgain = async () => (await home.restore('/files/again')).tree
+  const whole = { 'files/again': sha256(large) }
   // It fails, unless it happens to list the folder of the pack.
-  if ((await home.run('vault run')).stderr.includes('has lost packs')) await home.run('vault run')
-  expect((await home.restore('/files/again')).tree).toEqual({ 'files/again': sha256(large) })
+  if (await scheduledBackup(home)) expect(await restoreAgain()).toEqual(whole)
+  expect(await home.json('vault run')).toMatchObject({ complete: true })
+  expect(await restoreAgain()).toEqual(whole)
+})
+
+test('a backup makes no snapshot if the pack of an unchanged file turns out to be lost meanwhile', async () => {
+  const home = await Home.with({ old: randomBytes(MIB, 1) })
+  const [pack] = home.objects('packs')
+  await home.put({ new: 'today' })
+  restored(vi.spyOn(Repository.prototype, 'confirm')).mockImplementationOnce(function (
+    this: Repository,
+  ) {
+    rmSync(pack!)
+    return this.refresh({})
+  })
+  expect((await home.run('vault run')).stderr).toContain('has lost packs')
+  expect(await home.json('vault run')).toMatchObject({ complete: true })
+  expect((await home.restore()).code).toBe(0)
 })
 
 test('a backup compares only what has changed, also if the member no longer has the state of the last snapshot', async () => {
@@ -98,25 +131,17 @@ test('after an incomplete snapshot, a scheduled backup tries only the missing fi
   await home.put(manyFiles(50, 'many/'))
   home.words = String((await home.json(`vault add v ${home.place.location}`)).words)
   expect((await home.run('vault run')).stdout).toContain('/files/lost')
-  const sealAndWait = async () => {
-    const { newestSnapshot } = await home.json('vault status')
-    await home.peer.client.history.seal({})
-    await eventually(
-      'the next snapshot',
-      async () => (await home.json('vault status')).newestSnapshot !== newestSnapshot,
-    )
-  }
   const compared = restored(vi.spyOn(CoveredFiles.prototype, 'isPurgedSince'))
   await home.put({ new: 'today' })
-  await sealAndWait()
+  expect(await scheduledBackup(home)).toBe(true)
   expect(compared.mock.calls.length).toBeLessThan(10)
   expect((await home.run('vault status')).stdout).toContain('lacks files')
   await home.ok('rm /files/lost')
-  await sealAndWait()
+  expect(await scheduledBackup(home)).toBe(true)
   expect((await home.restore()).code).toBe(0)
 })
 
-test('the daily prune surveys the vault only if expired snapshots free enough, or after a month', async () => {
+test('the daily prune surveys the vault only if expired snapshots free enough, after a month, or if backups fail', async () => {
   const home = await Home.with({ stays: randomBytes(8 * MIB, 1) })
   await home.put({ goes: randomBytes(3 * MIB, 2) })
   await home.ok('vault run')
@@ -126,8 +151,8 @@ test('the daily prune surveys the vault only if expired snapshots free enough, o
   const isDue = restored(vi.spyOn(schedule, 'dueAtMs'))
   const notes = restored(vi.spyOn(VaultTurn.prototype, 'note'))
   const prunes = () => notes.mock.calls.filter(([{ prunedAtMs }]) => prunedAtMs).length
-  const surveysOfADay = async () => {
-    await home.ok('vault run')
+  const surveysOfADay = async (backUp: () => Promise<unknown> = () => home.ok('vault run')) => {
+    await backUp()
     const before = prunes()
     surveys.mockClear()
     isDue.mockImplementation((task, ...rest) =>
@@ -144,11 +169,26 @@ test('the daily prune surveys the vault only if expired snapshots free enough, o
   expect(home.storedBytes()).toBeLessThan(10 * MIB)
   expect(await surveysOfADay()).toBe(0)
 
+  await home.put({ more: 'text' })
+  const put = restored(vi.spyOn(Packer.prototype, 'flush'))
+  put.mockRejectedValue(new DpsError('RESOURCE_EXHAUSTED', 'the vault is full'))
+  const failing = async () => expect((await home.run('vault run')).stderr).toContain('is full')
+  expect(await surveysOfADay(failing), 'a full vault').toBe(1)
+  put.mockRestore()
+
   const { hasEnoughToGain } = gain
   restored(vi.spyOn(gain, 'hasEnoughToGain')).mockImplementation(async (turn) => {
-    const surveyed = turn.repository.index.note('surveyed')!
-    await turn.repository.index.setNote('surveyed', { ...surveyed, atMs: Date.now() - 31 * DAY_MS })
-    return hasEnoughToGain(turn)
+    const { member, repository, vault } = turn
+    // A new writer of a quiet cluster, a month after its first survey.
+    await repository.index.setNote('snapshots', undefined)
+    await repository.index.setNote('surveyed', { atMs: member.clock.now() + 1, treePacks: 0 })
+    const clock = { now: () => member.clock.now() + 31 * DAY_MS }
+    return hasEnoughToGain({
+      member: { clock },
+      repository,
+      vault,
+      view: () => turn.view(),
+    } as never)
   })
   expect(await surveysOfADay()).toBe(1)
   expect(home.objects('snapshots')).toHaveLength(1)

@@ -235,12 +235,14 @@ export class Repository extends VaultObjects {
     return blindSpot === undefined
   }
 
-  /** Asks the store for packs that the last {@link refresh} may not have listed. If it lacks one, {@link losses} grows. */
+  /** Asks the store for packs that the last {@link refresh} may not have listed. If one is gone or cut, {@link losses} grows. */
   async confirm(packs: ReadonlySet<string>, options: AbortOptions): Promise<void> {
     if (this.isAllListed) return
     let isConfirmed = packs.size <= SHARDS
     await forEach(isConfirmed ? [...packs] : [], async (name) => {
-      if (!(await this.store.find(name, options).catch(unlessUnreadable))) isConfirmed = false
+      const found = await this.store.find(name, options).catch(unlessUnreadable)
+      const pack = this.index.pack(name)
+      if (!pack || found?.sizeBytes !== sealedBytes(pack)) isConfirmed = false
     })
     if (!isConfirmed) await this.refresh(options)
   }

@@ -49,11 +49,10 @@ const STATE_POLL_MS = 50
 /** What a snapshot takes at least: its object, and the padding of three packs. */
 const SNAPSHOT_BYTES = 4 * PART_BYTES
 
-/** If a person has asked for it, it includes all changes until now. */
+/** If a person has asked for it, it lists all packs, and includes all changes until now. */
 export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise<void> {
   const { member, repository, options } = turn
-  // The person may have put lost packs back.
-  await turn.look({ isBrief: !isAsked || turn.vault.state.damage === undefined })
+  await turn.look({ isBrief: !isAsked })
   await renewLocks(turn)
   const { settings, state } = turn.vault
   if (isAsked || !hasPaths(state.newest, settings.paths)) await member.history.seal(options)
@@ -138,12 +137,15 @@ async function copyState(
   isAsked: boolean,
 ): Promise<void> {
   const { repository } = turn
+  const lossesOfBase = repository.losses
   const { name: vault, settings, state } = turn.vault
   const { paths, lockMs, limitBytesPerSecond } = settings
   const view = await turn.view()
   const block = await newestState(turn, view, states)
   const pages: PageSource = { get: (name) => repository.index.pages.get(name) ?? states.get(name) }
   const before = base && (await readBase(turn, view, states, base, block))
+  // Without a base, everything is compared with the vault from here on.
+  const losses = before ? lossesOfBase : repository.losses
   const packer = await turn.packer()
   const files = new CoveredFiles(pages, block, paths)
   const change = before && (await changeSince(turn, pages, before, files))
@@ -160,7 +162,7 @@ async function copyState(
   )
   const chain = await copyChain(turn, view, block.height, before?.chain ?? [])
   await packer.flush()
-  await confirmReliedOn(turn, packer)
+  await confirmReliedOn(turn, packer, losses)
   const isUnchanged =
     base?.height === block.height && hasPaths(base, paths) && base.missing === missing.length
   if (isUnchanged) return writeCatalog(turn)
@@ -291,11 +293,19 @@ async function copyCovered(
   return { missing: [...missing], addedBytes }
 }
 
-/** @throws UNAVAILABLE if the store lacks a pack because of which a blob was not uploaded */
-async function confirmReliedOn({ repository, vault, options }: VaultTurn, packer: Packer) {
+/**
+ * @param losses those of the repository when the comparison began. A later one may concern a file that has not changed
+ * @throws UNAVAILABLE if the store may lack a pack because of which a blob was not uploaded
+ */
+async function confirmReliedOn(
+  { repository, vault, options }: VaultTurn,
+  packer: Packer,
+  losses: number,
+) {
   await repository.confirm(packer.reliedOn, options)
   repository.checkListed()
-  if ([...packer.reliedOn].every((name) => repository.index.pack(name))) return
+  const isSound = (name: string) => repository.index.pack(name) && repository.isReliable(name)
+  if (repository.losses === losses && [...packer.reliedOn].every(isSound)) return
   throw new DpsError('UNAVAILABLE', `${vault.settings.location} has lost packs`, {
     hint: `the next backup copies their files again: dps-node vault run ${vault.name}`,
   })

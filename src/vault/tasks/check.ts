@@ -54,7 +54,7 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
   await reviewColdFiles(turn, survey.lostFiles.values())
   await turn.note({
     checkedAtMs: member.clock.now(),
-    // The next cooling checks the index of tiers.
+    // The next cooling reads all contents, and dates those with a cold rule that have no date.
     datedPolicies: [],
     damage: damageOf(report.findings, survey, false),
   })

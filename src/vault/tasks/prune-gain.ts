@@ -10,7 +10,7 @@ import type { VaultTurn } from './turn.js'
 
 /** The share of the vault that expired snapshots must have had for themselves. */
 const GAIN_SHARE = 0.1
-/** A vault that has changed is surveyed at least this often. That corrects the estimate, and ends expired snapshots. */
+/** A vault that has changed, or has older snapshots, is surveyed at least this often. That corrects the estimate, and ends expired snapshots. */
 const SURVEY_EVERY_MS = 30 * DAY_MS
 /** Each backup and each step of cooling leaves two, and the catalog names them all. */
 const NEW_TREE_PACKS_MAX = 2000
@@ -35,14 +35,16 @@ export async function hasEnoughToGain(turn: VaultTurn): Promise<boolean> {
   }
   const nowMs = member.clock.now()
   const { known, expired } = await expiredOf(turn)
-  const hasChanged = expired.length > 0 || (vault.state.newest?.timeMs ?? 0) >= atMs
+  // Any older snapshot may have expired, also one that this node has not made.
+  const mayGain =
+    repository.names('snapshots').length > 1 || (vault.state.newest?.timeMs ?? 0) >= atMs
   const gainBytes = expired.reduce(
     (sum, at) => sum + known[at + 1]!.replacedBytes - known[at]!.replacedBytes,
     0,
   )
   return (
     isWrongDate(atMs, nowMs) ||
-    (hasChanged && nowMs - atMs >= SURVEY_EVERY_MS) ||
+    (mayGain && nowMs - atMs >= SURVEY_EVERY_MS) ||
     gainBytes >= GAIN_SHARE * repository.storedBytes ||
     (await repository.index.treePacks()).length - treePacks > NEW_TREE_PACKS_MAX
   )

@@ -28,6 +28,8 @@ const REWRITTEN_AT_ONCE = 32
 /** Each backup leaves small packs. They are merged when there are this many, because a restore reads the table of each. */
 const SMALL_PACKS_MAX = 100
 const SMALL_PACK_BYTES = PACK_BYTES / 8
+/** If one of these tasks has failed, the vault may be full. Then any gain is enough. */
+const URGENT_AFTER: readonly string[] = ['backup', 'cool', 'prune']
 
 /** By the schedule, it surveys the vault only if there is enough to gain. Otherwise it deletes what is retired already. */
 export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void> {
@@ -35,12 +37,12 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
   const isUrgent =
     request.isAsked ||
     prunedAtMs === 0 ||
-    failures.some(({ task, isUnreadable }) => task === 'prune' && !isUnreadable) ||
+    failures.some(({ task, isUnreadable }) => URGENT_AFTER.includes(task) && !isUnreadable) ||
     purges !== (await purgesOf(await turn.view()))
-  if (isUrgent) return surveyAndPrune(turn, request)
-  await turn.look({ isBrief: true })
-  if (await hasEnoughToGain(turn)) return surveyAndPrune(turn, request)
+  // It lists all packs, so a lost one is noticed within a day.
+  await turn.look()
   await turn.checkNothingRefused()
+  if (isUrgent || (await hasEnoughToGain(turn))) return surveyAndPrune(turn, request)
   await deleteRetired(turn)
   await turn.repository.removeFormerPointers(turn.options)
   await turn.note({ prunedAtMs: turn.member.clock.now() })
@@ -50,8 +52,6 @@ async function surveyAndPrune(turn: VaultTurn, request: TaskOptions): Promise<vo
   const { all = false, isAsked } = request
   const { member, repository, report } = turn
   await (await turn.view()).checkFiles?.()
-  await turn.look()
-  await turn.checkNothingRefused()
   const beganMs = member.clock.now()
   const storedBytes = repository.storedBytes
   const purged = await purgesOf(await turn.view())
