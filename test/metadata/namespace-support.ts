@@ -13,6 +13,7 @@ import {
 } from '../../src/metadata/contents/codec.js'
 import { isPinPolicy, isPublicPolicy } from '../../src/metadata/contents/index.js'
 import { PAGE_SEGMENTS } from '../../src/metadata/contents/limits.js'
+import { tierKey } from '../../src/metadata/contents/tiers.js'
 import {
   type Change,
   CONTENTS,
@@ -223,6 +224,7 @@ export function checkLedger(state: NamespaceState): void {
   const members = new Set<string>()
   const segmented: string[] = []
   const untidy: string[] = []
+  const tiers: string[] = []
   /** The references that files and transactions must have to segments, and those that the segments count. */
   const [toSegments, counted]: [string[], string[]] = [[], []]
   for (const key of state.keys('u/')) {
@@ -233,6 +235,8 @@ export function checkLedger(state: NamespaceState): void {
   for (const key of state.keys('c/')) {
     const id = key.slice(2)
     const content = CONTENTS.decode(state.rows.get(key)![1])
+    const tier = tierKey(bytesOfKey(id), content)
+    if (tier !== undefined) tiers.push(tier)
     for (const { policy, references } of content.policies) {
       if (!isSegmentPolicy(policy)) continue
       expect(content.extent, 'a segment has an extent').toBeDefined()
@@ -270,6 +274,7 @@ export function checkLedger(state: NamespaceState): void {
     })
   }
   expect(state.keys('P/')).toEqual(segmented)
+  expect(state.keys('R/')).toEqual(tiers.sort())
   expect(state.keys('Z/')).toEqual(untidy)
   expect(counted.sort()).toEqual(toSegments.sort())
   expect(state.keys('f/')).toEqual([...members].sort())

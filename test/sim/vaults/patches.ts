@@ -29,6 +29,7 @@ export const VAULT_PATCHES: readonly Patch[] = [
   constant('repository/packer', 'FILLED_BYTES', 6_000),
   constant('repository/packer', 'FRAME_BYTES', 2_048),
   constant('repository/repository', 'FEW_PACKS', 12),
+  constant('repository/repository', 'SHARD_PACKS_MAX', 0),
   constant('repository/read-runs', 'RUN_BYTES', 2 * PART_BYTES),
   constant('repository/kept-frames', 'SLICE_BYTES', 512),
   constant('tasks/prune', 'RETIRED_AT_ONCE', 6),
@@ -38,6 +39,7 @@ export const VAULT_PATCHES: readonly Patch[] = [
   constant('tasks/tiering', 'COOLED_BYTES', 8_000),
   // Days pass in seconds.
   constant('member/schedule', 'PRUNE_EVERY_MS', 25_000),
+  constant('tasks/prune-gain', 'SURVEY_EVERY_MS', 60_000),
   constant('member/schedule', 'FIRST_CHECK_MS', 50_000),
   // Idle steps cost time, and find nothing.
   constant('member/writer', 'LOOK_MS', 2_500),
