@@ -13,7 +13,7 @@ import { misreadings, newSamples, type Sample } from './samples.js'
 const FINGERPRINTS: Record<number, { samples: number; sha256: string }> = {
   2: { samples: 499, sha256: '09712a927812a22a' },
   3: { samples: 694, sha256: '997729b9ea863dcc' },
-  4: { samples: 693, sha256: 'f299c08731a25432' },
+  4: { samples: 699, sha256: '49e94e55d6da104f' },
 }
 
 const RAISE = 'restore the former layout, or raise FORMAT in src/base/format.ts'
