@@ -15,10 +15,10 @@ export { type ReopeningLevel, reopeningLevel } from './reopening.js'
 export { damagedLevelFiles } from './scan.js'
 export { fileBytes, levelBytes } from './size.js'
 export {
-  type CheckedDb,
   type KeySpan,
   type OpenChecked,
   openFullyChecked,
+  type ScrubbedDb,
   TableScrubber,
 } from './table-scrubber.js'
 export { wholePage } from './whole-page.js'

@@ -25,7 +25,7 @@ export interface KeySpan {
   lt: Uint8Array
 }
 
-export type CheckedDb = LevelDb & {
+export type ScrubbedDb = LevelDb & {
   /**
    * Makes sure that the tables with these keys were checked or written since the database was opened. Each is read once.
    * Call it before anything is destroyed because of what was read: a damaged table can hide a record without an error.
@@ -47,7 +47,7 @@ export type OpenChecked = (
   path: string,
   init: LevelDbInit,
   onDamage: (error: DpsError) => void,
-) => Promise<CheckedDb>
+) => Promise<ScrubbedDb>
 
 /** Reads all files first. For commands that read the whole database anyway. */
 export const openFullyChecked: OpenChecked = async (path, init) => {
@@ -119,7 +119,7 @@ export class TableScrubber {
   }
 
   /** Checks the logs, MANIFEST and the next few tables. The others follow until the database is closed. See {@link OpenChecked}. */
-  async open(...[path, init, onDamage]: Parameters<OpenChecked>): Promise<CheckedDb> {
+  async open(...[path, init, onDamage]: Parameters<OpenChecked>): Promise<ScrubbedDb> {
     const { logs } = await damagedLevelFiles(path, { skipsTables: true })
     const scrub = new Scrub(path, this.#clock, this.#stepBytes)
     const where = logs[0] ?? (await scrub.begin())
@@ -283,7 +283,7 @@ class Scrub {
     return failure
   }
 
-  /** See {@link CheckedDb}. */
+  /** See {@link ScrubbedDb}. */
   async checkOnce(spans?: readonly KeySpan[]): Promise<void> {
     const read = fileReader()
     for (const table of this.#unchecked.values()) {

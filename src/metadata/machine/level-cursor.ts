@@ -5,12 +5,12 @@
  * out. So each page has an iterator of its own that does. See findings/classic-level-limit-hides-errors.sh.
  */
 import { DpsError } from '../../base/index.js'
-import type { CheckedDb } from '../../leveldb/index.js'
+import type { ScrubbedDb } from '../../leveldb/index.js'
 import { keyAfter } from './keys.js'
 import type { CursorRange } from './state-store.js'
 import type { Row } from './view.js'
 
-export type LevelSnapshot = ReturnType<CheckedDb['snapshot']>
+export type LevelSnapshot = ReturnType<ScrubbedDb['snapshot']>
 
 /** Memory limit of one page. The last row may exceed it. */
 const PAGE_BYTES = 2 ** 20
@@ -34,7 +34,7 @@ export interface LevelPage {
  * @throws the errors of LevelDB, UNAVAILABLE
  */
 export async function readPage(
-  db: CheckedDb,
+  db: ScrubbedDb,
   snapshot: LevelSnapshot,
   range: CursorRange,
   limit: number,

@@ -3,11 +3,11 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, memoryFor } from '../../base/index.js'
 import {
-  type CheckedDb,
   type KeySpan,
   levelError,
   type OpenChecked,
   openFullyChecked,
+  type ScrubbedDb,
 } from '../../leveldb/index.js'
 import { type LevelSnapshot, readPage } from './level-cursor.js'
 import type {
@@ -83,14 +83,14 @@ export class LevelStateStore implements StateStore {
 class LevelGeneration implements StateGeneration {
   readonly generation: number
   readonly #path: string
-  readonly #db: CheckedDb
+  readonly #db: ScrubbedDb
   readonly #onDamage: GenerationOptions['onDamage']
   #failure: DpsError | undefined
 
   constructor(
     generation: number,
     path: string,
-    db: CheckedDb,
+    db: ScrubbedDb,
     onDamage: GenerationOptions['onDamage'],
   ) {
     this.generation = generation

@@ -15,7 +15,7 @@
  */
 import { join } from 'node:path'
 import { memoryFor } from '../../base/index.js'
-import { type CheckedDb, type LevelDbInit, levelError } from '../../leveldb/index.js'
+import { type LevelDbInit, levelError, type ScrubbedDb } from '../../leveldb/index.js'
 import { bytesOfKey, keyOf, rangeOf, readU64 } from '../machine/index.js'
 
 /** In the directory of the pages. */
@@ -58,15 +58,15 @@ export interface PageBatch {
   keepPage(number: number): void
 }
 
-export type OpenDb = (path: string, init: LevelDbInit) => Promise<CheckedDb>
+export type OpenDb = (path: string, init: LevelDbInit) => Promise<ScrubbedDb>
 
 export class PageFiles {
   readonly #path: string
-  readonly #pages: CheckedDb
-  readonly #index: CheckedDb
+  readonly #pages: ScrubbedDb
+  readonly #index: ScrubbedDb
   #counts: Counts = { next: 1, used: 0, free: 0, window: 0 }
 
-  private constructor(path: string, pages: CheckedDb, index: CheckedDb) {
+  private constructor(path: string, pages: ScrubbedDb, index: ScrubbedDb) {
     this.#path = path
     this.#pages = pages
     this.#index = index
@@ -125,7 +125,7 @@ export class PageFiles {
     return this.#read(this.#pages, keyOfPage(number))
   }
 
-  #read(db: CheckedDb, key: Uint8Array): Uint8Array | undefined {
+  #read(db: ScrubbedDb, key: Uint8Array): Uint8Array | undefined {
     try {
       return db.getSync(key)
     } catch (error) {
