@@ -244,10 +244,12 @@ class Scrub {
       )
       if (!isSafe) return table.name
     }
-    // The others were merged before this start.
+    // The others were merged before this start. Opening may need their space.
     for (const each of linked) {
       const [name, number] = [each.slice(0, -UNCHECKED.length), Number.parseInt(each, 10)]
-      this.#unchecked.set(number, { name, number, bytes: 0, ...ALL_KEYS })
+      const table = { name, number, bytes: 0, ...ALL_KEYS }
+      this.#unchecked.set(number, table)
+      if (!(await this.#isWhole(table, read))) return name
     }
     return undefined
   }

@@ -301,7 +301,9 @@ describe('no garbage stays, and no file goes,', () => {
         await lease.release()
         await it.gc()
       }
-      await work().catch(() => {})
+      await work().catch((error) => {
+        if (it.rows.writesLeft >= 0) throw error
+      })
       isDone = it.rows.writesLeft >= 0
       it.rows.writesLeft = Number.POSITIVE_INFINITY
       if (fault === 'power cut') it.rows.cutPower()

@@ -1,5 +1,6 @@
 /** A read that fails proves nothing about the bytes on the disk. */
 import { join } from 'node:path'
+import { Level } from 'level'
 import { expect, test, vi } from 'vitest'
 import { cidOf, digestKey } from '../../src/content/index.js'
 import { Collector, Verifier } from '../../src/healing/index.js'
@@ -71,6 +72,19 @@ test('a quarantined chunk is erased when nothing needs it', async () => {
   expect(await all(store.damaged())).toEqual([])
   await store.stop()
   expect(await bytesInLog(path)).toBe(0)
+})
+
+test('a pinned chunk stays if a damaged filter of meta/ hides its count', async () => {
+  const { store, references, kept, collect } = await world()
+  await references.settle()
+  const spy = vi.spyOn(Level.prototype, 'getMany')
+  cleanUp(() => spy.mockRestore())
+  spy.mockImplementation(async function (this: Level<unknown, unknown>, keys, options) {
+    const isHidden = (key: unknown) => Buffer.from(key as string).includes('!refs!')
+    return Promise.all(keys.map((key) => (isHidden(key) ? undefined : this.get(key, options))))
+  })
+  expect((await collect()).at(-1)).toMatchObject({ chunks: 2 })
+  expect(await store.has([kept.digest])).toEqual([true])
 })
 
 /** One chunk on the node's own disk, and an empty second disk. */

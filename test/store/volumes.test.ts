@@ -3,6 +3,7 @@ import { appendFile, cp, readdir, rename, rm, stat, truncate, writeFile } from '
 import { basename, join } from 'node:path'
 import { Level } from 'level'
 import { expect, test, vi } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
 import { ChunkIndex } from '../../src/store/chunks/chunk-index.js'
 import { ChunkLog } from '../../src/store/chunks/chunk-log.js'
 import { encodeCounts, regionKey, TOTALS_KEY } from '../../src/store/chunks/keys.js'
@@ -220,6 +221,55 @@ test('volumes: a bad table costs only its chunks, and no start', async () => {
   expect((await unreadable(store, chunks)).length).toBeLessThan(20)
   expect(store.damagedVolumes()).toHaveLength(1)
   await store.put([randomChunk()])
+})
+
+test('volumes: one with half a table counts as damaged, and stops neither a start nor a listing', async () => {
+  const { path, chunks } = await filledDisk()
+  await (await open(path)).stop()
+  for (const volume of [volumesOf(path)[1]!, lastVolume(path)]) {
+    const names = (await readdir(volume)).filter((name) => name.endsWith('.ldb'))
+    const table = join(volume, names.sort().at(-1)!)
+    await truncate(table, (await stat(table)).size >> 1)
+  }
+  const store = await open(path)
+  await all(store.listStored({ from: 0, to: store.nextSequence }))
+  expect(store.damagedVolumes()).toHaveLength(2)
+  expect((await unreadable(store, chunks)).length).toBeLessThan(20)
+})
+
+test('volumes: records that were being cleared are not indexed again', async () => {
+  const { path, chunks } = await filledDisk()
+  let store = await open(path)
+  await free(store, chunks)
+  const spy = vi.spyOn(ChunkLog.prototype, 'clear')
+  cleanUp(() => spy.mockRestore())
+  spy.mockImplementationOnce(async function (this: ChunkLog) {
+    throw this.volumes.of(0)!.noteFailure(new DpsError('DATA_LOSS', 'it passes'))
+  })
+  await expect(store.reclaim()).rejects.toThrow('it passes')
+  await store.stop()
+  store = await open(path)
+  expect(await all(store.list())).toEqual([])
+})
+
+test('volumes: the chunks of one that is given up are absent', async () => {
+  const { path, chunks } = await filledDisk()
+  await rm(volumesOf(path)[1]!, { recursive: true })
+  const store = await open(path, { repair: true })
+  const has = await store.has(chunks.map(({ digest }) => digest))
+  expect([store.damagedVolumes(), has.includes(false)]).toEqual([[], true])
+  expect(await unreadable(store, chunks)).toEqual(chunks.filter((_, i) => !has[i]))
+})
+
+test('a reclaim deletes no record that a damaged filter of the index hides', async () => {
+  const { path, chunks } = await filledDisk()
+  let store = await open(path)
+  const spy = vi.spyOn(ChunkIndex.prototype, 'find').mockResolvedValueOnce([])
+  cleanUp(() => spy.mockRestore())
+  await expect(store.reclaim({ erase: [0] })).rejects.toThrow('hides entries')
+  await store.stop()
+  store = await open(path)
+  expect(await unreadable(store, chunks)).toEqual([])
 })
 
 test('volumes: a missing one is noticed, and a disk that is away has no damage', async () => {

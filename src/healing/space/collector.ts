@@ -344,8 +344,11 @@ export class Collector implements Part {
       if (mayFree && erases) this.#toErase.push(chunk.sequence)
       return mayFree
     }
-    const free = async (candidates: readonly ChunkInfo[]) => {
-      if (candidates.length === 0) return
+    const free = async (nominated: readonly ChunkInfo[]) => {
+      if (nominated.length === 0) return
+      const digests = nominated.map(({ digest }) => digest)
+      const isReferenced = await references.areReferenced(digests, { isFinal: true })
+      const candidates = nominated.filter((_, i) => !isReferenced[i])
       const { chunks, bytes } = await store.collect(digestsOf(candidates), { isGarbage, signal })
       freed.chunks += chunks
       freed.bytes += bytes

@@ -17,6 +17,7 @@ import {
   levelDb,
   levelError,
   openLevel,
+  seekValues,
   writeBatch,
 } from '../../leveldb/index.js'
 import {
@@ -40,6 +41,7 @@ import type { VolumeNotes } from './volumes.js'
 
 /** The index of a million chunks takes 60 MB, so a larger buffer would bring nothing. */
 const WRITE_BUFFER_BYTES = 4 * 1024 * 1024
+const REBUILD_HINT = 'restart the node: the index is rebuilt from the chunks'
 const LIST_BATCH = 1000
 const REGIONS_MAX = Number.MAX_SAFE_INTEGER
 const AFTER_ALL = new Uint8Array(DIGEST_BYTES + 2).fill(0xff)
@@ -160,6 +162,26 @@ export class ChunkIndex {
     }
     const values = await this.#guard(this.#db.getMany([...digests]))
     return values.map((value) => value && decodeLocation(value))
+  }
+
+  /**
+   * Call it before records are deleted because {@link find} has missed their chunks.
+   *
+   * @throws DATA_LOSS if one of them is in the index after all. The next start then rebuilds the index
+   */
+  async checkAbsent(records: readonly IndexEntry[]): Promise<void> {
+    const check = async () => {
+      const values = await seekValues(
+        this.#db,
+        records.map(({ digest }) => digest),
+      )
+      const found = values.map((value) => value && decodeLocation(value))
+      if (!records.some(({ at }, i) => found[i]?.sequence === at.sequence)) return
+      throw new DpsError('DATA_LOSS', `${this.#path} is damaged: it hides entries`, {
+        hint: REBUILD_HINT,
+      })
+    }
+    await this.#guard(check())
   }
 
   /**
@@ -408,8 +430,7 @@ export class ChunkIndex {
     try {
       return await work
     } catch (error) {
-      const hint = 'restart the node: the index is rebuilt from the chunks'
-      const failure = levelError(error, this.#path, hint)
+      const failure = levelError(error, this.#path, REBUILD_HINT)
       // Without its folder, the index isn't damaged: the disk was emptied or removed.
       const isHere = failure.code === 'DATA_LOSS' && existsSync(this.#path)
       if (isHere) await writeFile(`${this.#path}${REBUILD_SUFFIX}`, '')

@@ -10,7 +10,7 @@ import type { Log } from '../../observability/index.js'
 import { checkDiskFormat } from '../disk/disk-list.js'
 import { BALLAST_BYTES, type DiskSpace } from '../disk/disk-space.js'
 import { writeFileDurably } from '../disk/write-file.js'
-import { ChunkIndex, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
+import { ChunkIndex, type IndexEntry, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
 import { ChunkLog, type SharedSequence } from './chunk-log.js'
 import { recordOfKey, type SequenceRange } from './keys.js'
 import { isReadOnly, linkDisk, ReadOnlyError } from './read-only.js'
@@ -292,6 +292,7 @@ export class Databases {
       if (!damaged.includes(volume.first)) continue
       if (this.#init.repair) {
         this.#components.log.warn({ path: volume.path }, 'rebuilding a volume from its tables')
+        if (!(await exists(volume.path))) await this.#forgetRecords(range)
         await volumes.repair(volume)
       }
       found += await this.#indexRecords(range)
@@ -300,13 +301,23 @@ export class Databases {
   }
 
   async #indexRecords({ from, to }: { from: number; to?: number }): Promise<number> {
+    const { from: first = 0, to: end = 0 } = this.#clearingRange ?? {}
+    const isKept = ({ at }: IndexEntry) => at.sequence < first || at.sequence >= end
     let found = 0
     for await (const keys of this.#log.keysFrom(from, to)) {
-      const entries = keys.flatMap((key) => recordOfKey(key) ?? [])
+      const entries = keys.flatMap((key) => recordOfKey(key) ?? []).filter(isKept)
       await this.#index.add(entries)
       found += entries.length
     }
     return found
+  }
+
+  /** Removes the entries of a volume that is given up, so that its chunks don't count as stored. */
+  async #forgetRecords({ from, to }: SequenceRange): Promise<void> {
+    for await (const entries of this.#index.list()) {
+      await this.#index.remove(entries.filter(({ at }) => at.sequence >= from && at.sequence < to))
+    }
+    await this.checkpoint(this.#checkpoint)
   }
 
   #state(checkpoint: number) {

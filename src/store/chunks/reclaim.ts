@@ -172,6 +172,7 @@ async function copyLive(
     signal?.throwIfAborted()
     const entries = keys.flatMap((key) => recordOfKey(key) ?? [])
     const current = await index.find(entries.map(({ digest }) => digest))
+    await index.checkAbsent(entries.filter((_, i) => current[i] === undefined))
     for (const [i, { digest, at }] of entries.entries()) {
       const indexed = current[i]
       if (indexed?.sequence !== at.sequence) continue

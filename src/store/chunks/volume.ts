@@ -5,10 +5,12 @@ import { dirname, join } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
 import {
   fileBytes,
+  isUnreadable,
   type LevelDb,
   levelBytes,
   levelDb,
   levelError,
+  levelMessage,
   ManifestError,
   type OpenTables,
   openLevel,
@@ -129,7 +131,12 @@ export class Volume {
 
   /** Converts an error as `levelError` does, and notes it if the volume is damaged. */
   noteFailure(error: unknown): DpsError {
-    const failure = this.#unlessAway(levelError(error, this.path))
+    const found = isUnreadable(error)
+      ? new DpsError('DATA_LOSS', `${this.path} can't be read: ${levelMessage(error)}`, {
+          cause: error,
+        })
+      : levelError(error, this.path)
+    const failure = this.#unlessAway(found)
     if (failure.code === 'DATA_LOSS') this.damage ??= failure
     return failure
   }

@@ -546,8 +546,8 @@ export class References implements Part {
   }
 
   /** Whether something refers to each digest, as far as {@link settle} has counted. */
-  areReferenced(digests: readonly Digest[]): Promise<boolean[]> {
-    return this.#counts.areReferenced(digests)
+  areReferenced(digests: readonly Digest[], options?: { isFinal: boolean }): Promise<boolean[]> {
+    return this.#counts.areReferenced(digests, options)
   }
 
   /**
