@@ -222,6 +222,19 @@ describe('on a full disk', () => {
     expect(rescued(a)).toEqual([contentOf(FIRST)])
   })
 
+  test('it lets nothing expire while the drive has a loss, which may have moved out of the folder', async () => {
+    const { drive, a } = await syncedPair(peer, { log: FIRST })
+    await drive.put({ log: SECOND })
+    await a.sync()
+    a.nowMs += 31 * DAY_MS
+    const isIntact = vi.spyOn(ApiRemote.prototype, 'isIntact').mockResolvedValue(false)
+    await a.sync()
+    expect(a.trash()).toHaveLength(1)
+    isIntact.mockRestore()
+    await a.sync()
+    expect(a.trash()).toEqual([])
+  })
+
   test.each([{ unreadable: 'lost' }, { unreadable: 'away' }, { isPastUnreadable: true }] as const)(
     'it deletes nothing, and lists no losses, while the health of the drive has %o',
     async (trouble) => {

@@ -171,7 +171,9 @@ export class LocalActions {
     const { local, trash } = this.#components
     await trash.makeRoom(sizeBytes + RESERVE_BYTES, this.#options)
     if (local.disk.freeBytes() >= sizeBytes + RESERVE_BYTES) return
-    throw new DpsError('RESOURCE_EXHAUSTED', 'the disk of this machine has no room for it')
+    throw new DpsError('RESOURCE_EXHAUSTED', 'the disk of this machine has no room for it', {
+      hint: "make room. Nothing leaves .dps-sync/trash while the drive can't read a file; see: dps-node repair ls",
+    })
   }
 
   /** The path of a name in a folder, after checking that the folder is still there. */

@@ -79,7 +79,7 @@ export class LocalTrash implements SyncTrash {
   }
 
   /**
-   * Reads the whole trash. Deletes what is older than 30 days, and files with receipts while they are too many.
+   * Reads the whole trash. Deletes what is older than 30 days, and files with receipts while they are too many, unless the drive can't read all that it has.
    *
    * @throws if the drive can't say what it has lost. Nothing is deleted then
    */
@@ -89,11 +89,15 @@ export class LocalTrash implements SyncTrash {
       const receipts = this.#receipts
       if (!isRealFolder(disk, TRASH)) return await receipts.count(options)
       await this.#rescueLastCopies(options)
-      for (const name of disk.names(TRASH)) {
+      // A folder from a time when the clock was not set has no age.
+      const expired = [...disk.names(TRASH)].filter(
+        (name) => nowMs - trashTimeOf(name) > KEPT_MS && trashTimeOf(name) >= EARLIEST_MS,
+      )
+      // The list of losses lacks what has moved out of this folder, and what other nodes have not reported.
+      const mayExpire = expired.length > 0 && (await this.#remote.isIntact(options))
+      for (const name of mayExpire ? expired : []) {
         options.signal?.throwIfAborted()
-        // A folder from a time when the clock was not set has no age.
-        if (nowMs - trashTimeOf(name) > KEPT_MS && trashTimeOf(name) >= EARLIEST_MS)
-          await rm(join(this.#root, TRASH, name), { recursive: true, force: true })
+        await rm(join(this.#root, TRASH, name), { recursive: true, force: true })
       }
       await receipts.count(options)
       const hasTooManyFolders = () => receipts.folders > this.#foldersMax
