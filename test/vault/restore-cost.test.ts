@@ -1,8 +1,8 @@
 /** The bytes and requests with which many files leave a vault. */
+
 import { spawnSync } from 'node:child_process'
 import {
   chmodSync,
-  existsSync,
   mkdirSync,
   readdirSync,
   rmSync,
@@ -13,6 +13,7 @@ import {
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import { scratchPrefix } from '../../src/cli/local/scratch-folder.js'
 import { ReadPlan } from '../../src/recovery/read-plan.js'
 import { PART_BYTES } from '../../src/vault/format/envelope.js'
 import { PackReader } from '../../src/vault/repository/pack-reader.js'
@@ -190,15 +191,15 @@ test('a file whose chunks do not add up to its size is not complete', async () =
 test('a restore removes the temporary folders that dead processes have left, and its own', async () => {
   const home = await Home.with({ a: 'text' })
   const [temporary, to] = [tempDir(), tempDir()]
-  const [dead, alive] = [spawnSync(process.execPath, ['-v']).pid, process.ppid].map((pid) =>
-    join(temporary, `dps-scratch-${pid}-abc123`),
-  )
-  for (const folder of [dead!, alive!]) mkdirSync(join(folder, 'index'), { recursive: true })
+  const [prefix, deadPid] = [await scratchPrefix(), spawnSync(process.execPath, ['-v']).pid]
+  const kept = [`${prefix}${process.ppid}-abc123`, `dps-scratch-elsewher-${deadPid}-abc123`]
+  for (const name of [...kept, `${prefix}${deadPid}-abc123`])
+    mkdirSync(join(temporary, name, 'index'), { recursive: true })
   for (const name of ['TMPDIR', 'TEMP']) vi.stubEnv(name, temporary)
   cleanUp(() => void vi.unstubAllEnvs())
   await home.ok(`vault restore ${home.place.location} --to ${to}`)
-  expect(existsSync(alive!)).toBe(true)
-  expect(readdirSync(temporary).filter((name) => name.startsWith('dps-scratch-'))).toHaveLength(1)
+  const left = readdirSync(temporary).filter((name) => name.startsWith('dps-scratch-'))
+  expect(left.sort()).toEqual(kept.sort())
 })
 
 test('files whose names could meet on the disk are written one after the other', async () => {

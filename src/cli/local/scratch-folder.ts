@@ -1,20 +1,28 @@
 /** Temporary folders of `salvage` and `vault restore`. They have unencrypted names of files, and may have gigabytes. */
-import { lstat, mkdtemp, readdir, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { createHash } from 'node:crypto'
+import { lstat, mkdtemp, readdir, readlink, rm } from 'node:fs/promises'
+import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { isAlive } from '../api/node-process.js'
 
-const NAME = /^dps-scratch-(\d+)-\w{6}$/
+const NAME = /^(dps-scratch-\w{8}-)(\d+)-\w{6}$/
+
+/** The beginning of the names. It differs between machines and containers, because a PID means something in only one. */
+export async function scratchPrefix(): Promise<string> {
+  const namespace = await readlink('/proc/self/ns/pid').catch(() => '')
+  return `dps-scratch-${createHash('sha256').update(`${hostname()} ${namespace}`).digest('hex').slice(0, 8)}-`
+}
 
 /** Lends a new private folder. First it removes those that dead processes of this user have left. */
 export async function withScratchFolder<T>(use: (folder: string) => Promise<T>): Promise<T> {
+  const prefix = await scratchPrefix()
   for (const name of await readdir(tmpdir()).catch(() => [])) {
-    const pid = NAME.exec(name)?.[1]
-    if (pid === undefined || isAlive(Number(pid))) continue
+    const [, itsPrefix, pid] = NAME.exec(name) ?? []
+    if (itsPrefix !== prefix || isAlive(Number(pid))) continue
     // Another command may be removing it too.
     await removeIfOwn(join(tmpdir(), name)).catch(() => {})
   }
-  const folder = await mkdtemp(join(tmpdir(), `dps-scratch-${process.pid}-`))
+  const folder = await mkdtemp(join(tmpdir(), `${prefix}${process.pid}-`))
   try {
     return await use(folder)
   } finally {
