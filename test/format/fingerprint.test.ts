@@ -8,7 +8,7 @@ import { misreadings, newSamples, type Sample } from './samples.js'
 
 /**
  * For each format, a hash of its data directory and of the samples that it began with.
- * Never change a line: people have data of that format. Raise FORMAT, and add a line.
+ * Never change a line that has reached the main branch: people have data of that format. Raise FORMAT, and add a line.
  */
 const FINGERPRINTS: Record<number, { samples: number; sha256: string }> = {
   2: { samples: 499, sha256: '09712a927812a22a' },
