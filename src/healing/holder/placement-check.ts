@@ -36,6 +36,8 @@ interface Cursors {
 export class PlacementCheck {
   readonly #components: PlacementCheckComponents
   readonly #peerId: string
+  /** The cursors of the last call, also if they could not be saved. */
+  #text: string | undefined
 
   constructor(components: PlacementCheckComponents, peerId: string) {
     this.#components = components
@@ -49,7 +51,7 @@ export class PlacementCheck {
    */
   async next(view: View, options: AbortOptions): Promise<{ fileIds: FileId[]; isEnd: boolean }> {
     const { references, table } = this.#components
-    const saved = Buffer.from((await table.get(KEY)) ?? '{}').toString()
+    const saved = this.#text ?? Buffer.from((await table.get(KEY)) ?? '{}').toString()
     const before = cursorsOf(saved)
     const { extents, isLast } = await this.#extentsAfter(view, before.extent, options)
     const fileIds: FileId[] = []
@@ -84,6 +86,7 @@ export class PlacementCheck {
     }
     const isEnd = Object.values(cursors).every((cursor) => cursor === null)
     const text = JSON.stringify(isEnd ? {} : cursors)
+    this.#text = text
     // A full disk must not keep the node from finding out what it may free.
     if (text !== saved) await table.put(KEY, Buffer.from(text)).catch(() => {})
     return { fileIds, isEnd }

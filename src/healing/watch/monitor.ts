@@ -39,6 +39,7 @@ const VERIFY_LONG_MS = 10_000
 const VERIFY_REST_FACTOR = 2_000
 const VERIFY_REST_MS_MAX = 30 * VERIFY_EVERY_MS
 const VERIFIED_KEY = 'history-check-due'
+/** The height at which the next part begins. Negative while a block is damaged. */
 const VERIFY_FROM_KEY = 'history-check-from'
 
 export class Monitor implements Part {
@@ -117,14 +118,16 @@ export class Monitor implements Part {
     // More is left only if the clock was ahead.
     if (!(leftMs > 0 && leftMs <= VERIFY_REST_MS_MAX)) {
       const startedMs = clock.monotonicMs()
-      const from = (await numberAt(VERIFY_FROM_KEY)) || 1
-      // Damage must not vanish from the alerts because another part has its turn.
-      const part = { from: this.damagedBlocks === 0 ? from : undefined }
+      const saved = (await numberAt(VERIFY_FROM_KEY)) || 1
+      const from = Math.abs(saved)
+      // Damage must not vanish from the alerts because another part has its turn, also not after a restart.
+      const part = { from: this.damagedBlocks === 0 && saved > 0 ? from : undefined }
       for await (const event of history.verify({ ...options, ...part, share: VERIFY_SHARE })) {
         if (event.type !== 'summary') continue
         const { damaged, next = from } = event
         this.damagedBlocks = damaged
-        if (damaged === 0 && next !== from) await table.put(VERIFY_FROM_KEY, Buffer.from(`${next}`))
+        const value = damaged === 0 ? next : -from
+        if (value !== saved) await table.put(VERIFY_FROM_KEY, Buffer.from(`${value}`))
       }
       const workedMs = (clock.monotonicMs() - startedMs) * VERIFY_SHARE
       const restMs = Math.min(VERIFY_REST_MS_MAX, workedMs * VERIFY_REST_FACTOR)

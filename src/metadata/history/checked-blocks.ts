@@ -1,8 +1,10 @@
-/** Chooses the blocks for a check of the history, so that the daily one doesn't grow with the chain. */
+/** Chooses the blocks for a check of the history, so that the daily one reads only a part of the chain. */
 
 /** More than two days have with one seal an hour. */
 const LATEST_BLOCKS = 64
 const PART_BLOCKS = 256
+/** A long chain has larger parts, or it would outrun the checks. */
+const PARTS_MAX = 30
 
 /**
  * @param last the height of the last block
@@ -18,14 +20,15 @@ export function blocksToCheck(
   const run = (first: number, length: number) => Array.from({ length }, (_, at) => first + at)
   if (from === undefined || last <= LATEST_BLOCKS + PART_BLOCKS)
     return { heights: run(1, last), next: 1 }
+  const part = Math.max(PART_BLOCKS, Math.ceil(last / PARTS_MAX))
   const heights = new Set([
     // The parts overlap, so that each link is checked.
-    ...run(from, PART_BLOCKS + 1),
+    ...run(from, part + 1),
     ...run(last - LATEST_BLOCKS + 1, LATEST_BLOCKS),
     ...kept.map(({ height }) => height),
   ])
   return {
     heights: [...heights].filter((height) => height <= last).sort((a, b) => a - b),
-    next: from + PART_BLOCKS > last - LATEST_BLOCKS ? 1 : from + PART_BLOCKS,
+    next: from + part > last - LATEST_BLOCKS ? 1 : from + part,
   }
 }
