@@ -1,14 +1,10 @@
-import * as fs from 'node:fs'
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { MINUTE_MS } from '../../src/base/index.js'
 import { rotateLog } from '../../src/cli/output/log-rotation.js'
 import { tempDir } from '../support/temp.js'
-
-vi.mock('node:fs', async (original) => {
-  const real = await original<typeof fs>()
-  return { ...real, copyFileSync: vi.fn(real.copyFileSync) }
-})
 
 test('a log of 10 MB moves to a second file, at the start and later, while its writer goes on', () => {
   vi.useFakeTimers()
@@ -40,8 +36,13 @@ test.each([
   onTestFinished(() => void vi.useRealTimers())
   const path = join(tempDir(), 'log')
   fs.writeFileSync(path, Buffer.alloc(10e6))
-  vi.mocked(fs.copyFileSync).mockImplementationOnce(() => {
+  const copy = vi.spyOn(fs, 'copyFileSync').mockImplementation(() => {
     throw Object.assign(new Error(code), { code })
+  })
+  syncBuiltinESMExports()
+  onTestFinished(() => {
+    copy.mockRestore()
+    syncBuiltinESMExports()
   })
   rotateLog({ DPS_ROTATE_LOG: path })
   expect(fs.statSync(path).size).toBe(sizeBytes)

@@ -195,11 +195,9 @@ export function inTheWay(): DpsError {
   return new DpsError('ALREADY_EXISTS', 'something else with this name is in the way')
 }
 
-const fsyncLater = promisify(fsync)
-
 /** Some file systems can't sync. They answer EINVAL or ENOTSUP. */
 async function syncFile(file: number): Promise<void> {
-  await fsyncLater(file).catch((error) => {
+  await promisify(fsync)(file).catch((error) => {
     if (error.code !== 'EINVAL' && !isUnsupported(error)) throw error
   })
 }

@@ -81,7 +81,7 @@ test('refused writes share one measurement, and those of limited callers cause n
   let nowMs = 0
   const clock = { now: () => nowMs, monotonicMs: () => nowMs }
   const { meter, explain } = spaceParts(
-    { settings: { store: {} } } as never,
+    { settings: { store: {} }, meta: { sublevel() {} } } as never,
     { storage: {}, metadataParts: { clock }, data: {}, collector: { collectSoon() {} } } as never,
   )
   const measure = vi.spyOn(meter, 'current').mockResolvedValue(undefined)
