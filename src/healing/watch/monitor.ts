@@ -120,8 +120,10 @@ export class Monitor implements Part {
       const startedMs = clock.monotonicMs()
       const saved = (await numberAt(VERIFY_FROM_KEY)) || 1
       const from = Math.abs(saved)
+      // Only long checks save when the next one is due.
+      const days = dueMs > 0 ? VERIFY_REST_MS_MAX / VERIFY_EVERY_MS : 1
       // Damage must not vanish from the alerts because another part has its turn, also not after a restart.
-      const part = { from: this.damagedBlocks === 0 && saved > 0 ? from : undefined }
+      const part = { from: this.damagedBlocks === 0 && saved > 0 ? from : undefined, days }
       for await (const event of history.verify({ ...options, ...part, share: VERIFY_SHARE })) {
         if (event.type !== 'summary') continue
         const { damaged, next = from } = event

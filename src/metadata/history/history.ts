@@ -61,7 +61,7 @@ export type HistoryVerifyEvent =
   | { type: 'purged'; fileId: Uint8Array; timeMs: number; by: string }
   | ({ type: 'summary'; next?: number } & ChainSummary)
 
-type VerifyOptions = AbortOptions & { share?: number; from?: number | undefined }
+type VerifyOptions = AbortOptions & { share?: number; from?: number | undefined; days?: number }
 
 interface OpenStates {
   view: View
@@ -312,12 +312,14 @@ export class History {
    * Checks all blocks, and the sealed states that this node has.
    *
    * @param options.share the largest part of the time that it takes
+   * @param options.days see {@link blocksToCheck}
    * @param options.from limits the blocks to the latest, those of the kept states, and some from this height on. The
    * summary then has the `next` height to go on with
    */
   async *verify({
     share = 1,
     from,
+    days,
     ...options
   }: VerifyOptions = {}): AsyncGenerator<HistoryVerifyEvent, void, undefined> {
     const view = await this.#read(options)
@@ -328,7 +330,7 @@ export class History {
         const version = opened?.store.versions.find((stored) => stored.index === index)
         return opened && version && { pages: opened.store, root: version.root }
       }
-      const { heights, next } = blocksToCheck(lastHeight(view), retainedBlocks(view), from)
+      const { heights, next } = blocksToCheck(lastHeight(view), retainedBlocks(view), from, days)
       const steps = checkChain(notesAt(view, heights), stateOf, heights)
       const turn = yieldEvery(TURN_PAGES)
       let restedMs = performance.now()
