@@ -11,7 +11,7 @@ import {
 } from '../../src/content/index.js'
 import { Verifier, type VerifyEvent } from '../../src/healing/index.js'
 import { type NewChunk, openMeta, References } from '../../src/store/index.js'
-import { all, newChunk, randomChunk } from '../support/chunk-store-suite.js'
+import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
@@ -60,6 +60,16 @@ test('verify: reads every chunk of an undamaged store', async () => {
   expect(summary(events)).toEqual({ type: 'summary', checked: 5, damaged: 0, repaired: 0 })
   expect(events.at(-2)).toMatchObject({ type: 'progress', checked: 5, total: 5 })
   expect(summary(await all(verifier.verify({ cid })))).toMatchObject({ checked: 4, damaged: 0 })
+})
+
+test('verify: a file that is released and freed after it was listed is not missing', async () => {
+  const { store, references, cid, refetch } = await world()
+  const roots = await all(references.keptRoots())
+  vi.spyOn(references, 'keptRoots').mockImplementation(() => each(roots))
+  await references.unpin(cid)
+  await store.collect(each([digestOf(cid)]), { isGarbage: () => true })
+  const verifier = new Verifier({ store, references, refetch })
+  expect(damages(await all(verifier.verify({ quick: true, repair: true })))).toEqual([])
 })
 
 test('verify: each run names a damaged chunk and the files that need it', async () => {

@@ -376,7 +376,8 @@ class VerifyRun {
       if (this.#isQuick) this.#checked += batch.length
       for (const [i, { ref, root }] of batch.entries()) {
         let damage = this.#damages.get(digestKey(ref.digest))
-        if (!here[i] && this.#asked === undefined) damage ??= this.#addDamage(ref, MISSING)
+        const isMissing = !here[i] && damage === undefined && this.#asked === undefined
+        if (isMissing && (await this.#isStillKept(root))) damage = this.#addDamage(ref, MISSING)
         if (damage !== undefined && damage.roots.length < FILES_MAX) damage.roots.push(root)
       }
       batch = []
@@ -408,9 +409,16 @@ class VerifyRun {
     }
   }
 
+  /** A root may be released and freed after it was listed. Then nothing is missing. */
+  async #isStillKept({ cid }: KeptRoot): Promise<boolean> {
+    return (await this.#components.references.keptAmong([cid])).length > 0
+  }
+
   async #children(ref: Ref, root: KeptRoot): Promise<Ref[]> {
     let bytes = await this.#readable(ref.digest)
     if (!(bytes instanceof Uint8Array) && this.#repair) {
+      if (bytes === MISSING && this.#asked === undefined && !(await this.#isStillKept(root)))
+        return []
       // The manifest is repaired at once, so that its children can be checked too.
       const damage = this.#addDamage(ref, bytes)
       damage.repaired ||= await this.#refetch({ ...damage, roots: [root] })
