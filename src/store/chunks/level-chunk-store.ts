@@ -51,7 +51,7 @@ import { type RecentChunk, RecentChunks } from './recent-chunks.js'
 import { reclaim } from './reclaim.js'
 import { RecordReader } from './record-reader.js'
 import { storeMetrics } from './store-metrics.js'
-import type { VolumeSizes } from './volumes.js'
+import { REPAIR_HINT, type VolumeSizes } from './volumes.js'
 
 export interface LevelChunkStoreComponents {
   log?: Log
@@ -103,7 +103,6 @@ const INDEXED_TOGETHER = 512
 const CHECKPOINT_CHUNKS = 8192
 /** Number of candidates that are looked up, checked and freed together. */
 const COLLECT_BATCH = 256
-const REPAIR_HINT = 'stop the node, then run: dps-node verify --repair'
 
 /** The chunks of one disk, in LevelDB databases. See docs/formats.md#chunk-records. */
 export class LevelChunkStore implements ChunkStore, Part {

@@ -14,6 +14,7 @@ import type { Databases } from './databases.js'
 import { recordBytes, recordOfKey, type SequenceRange } from './keys.js'
 import type { Damaged, RecordReader } from './record-reader.js'
 import { GRADE, REGION_BYTES, regionOf } from './regions.js'
+import { REPAIR_HINT } from './volumes.js'
 
 /** Free space that copying leaves for the databases. */
 const SPARE_BYTES = 4 * 1024 * 1024
@@ -61,7 +62,7 @@ export async function reclaim(
     'DATA_LOSS',
     `bytes that should be erased may stay in ${holder.path}, which is damaged`,
     {
-      hint: 'stop the node, then run: dps-node verify --repair',
+      hint: REPAIR_HINT,
     },
   )
 }

@@ -12,6 +12,8 @@ import { Volume } from './volume.js'
 
 /** The range of sequences of one volume. It then has about 1,400 tables. */
 export const VOLUME_BYTES = 32 * 1024 ** 3
+/** For errors about a damaged volume. */
+export const REPAIR_HINT = 'stop the node, then run: dps-node verify --repair'
 /** An earlier volume stays open this long after its last use, because opening writes to the disk. */
 const CLOSE_AFTER_MS = 2000
 const KEYS_AT_ONCE = 1000
