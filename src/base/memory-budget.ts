@@ -40,6 +40,10 @@ const SHARES = {
   stateRecords: [2, 8],
   /** LevelDB's cache for the chunk index of one disk. */
   indexBlocks: [1, 8],
+  /** Its write buffer. */
+  indexWrites: [4, 16],
+  /** The write buffer of `meta/`, which counts the references. */
+  referenceWrites: [4, 8],
   /** The write buffer for the index of the history's pages. */
   historyWrites: [2, 12],
 } as const

@@ -31,6 +31,10 @@ interface Encodings {
   keyEncoding: 'utf8' | 'view'
   valueEncoding: 'utf8' | 'view'
 }
+interface ReopeningInit extends Encodings {
+  /** In bytes; at most 8 MiB. @default 4 MiB */
+  writeBufferSize?: number
+}
 type Range = AbstractIteratorOptions<Format, Format> & Encodings
 
 type FilesIterator = AbstractIterator<Files, Format, Format>
@@ -56,7 +60,7 @@ type MakeRoom = (neededBytes: number) => Promise<unknown>
  */
 export function reopeningLevel<K, V>(
   path: string,
-  options: Encodings,
+  options: ReopeningInit,
   makeRoom?: MakeRoom,
 ): ReopeningLevel<K, V> {
   // It has the same methods and options as Level, but is another class.
@@ -66,16 +70,19 @@ export function reopeningLevel<K, V>(
 class Reopening<K, V> extends AbstractLevel<Format, K, V> {
   readonly #path: string
   readonly #makeRoom: MakeRoom | undefined
+  readonly #newFiles: () => Files
   #files: Files
   #failure: DpsError | undefined
   #reopening: Promise<void> | undefined
   #triedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(path: string, options: Encodings, makeRoom: MakeRoom | undefined) {
-    super({ encodings: { utf8: true, view: true }, has: true }, options)
+  constructor(path: string, init: ReopeningInit, makeRoom: MakeRoom | undefined) {
+    const { writeBufferSize = 4 * 2 ** 20, ...encodings } = init
+    super({ encodings: { utf8: true, view: true }, has: true }, encodings)
+    this.#newFiles = () => new Level(path, { writeBufferSize })
     this.#path = path
     this.#makeRoom = makeRoom
-    this.#files = new Level(path)
+    this.#files = this.#newFiles()
   }
 
   problem(): DpsError | undefined {
@@ -166,7 +173,7 @@ class Reopening<K, V> extends AbstractLevel<Format, K, V> {
       const { bavail, bsize } = await statfs(this.#path)
       if (bavail * bsize < FREE_BYTES_MIN) return
       await this.#files.close()
-      this.#files = new Level(this.#path)
+      this.#files = this.#newFiles()
       await this.#files.open()
       this.#failure = undefined
     } catch (error) {

@@ -39,8 +39,13 @@ import {
 import { gradeOf, RegionChanges, type RegionUse } from './regions.js'
 import type { VolumeNotes } from './volumes.js'
 
-/** The index of a million chunks takes 60 MB, so a larger buffer would bring nothing. */
-const WRITE_BUFFER_BYTES = 4 * 1024 * 1024
+/** More than LevelDB's write buffer needs for a row, beside its key and value. */
+const ROW_OVERHEAD_BYTES = 64
+/**
+ * A checkpoint flushes the write buffer once it holds so much for each chunk, or is full. Not sooner: after each flush,
+ * lookups make LevelDB rewrite the whole index. See docs/decisions/0134-few-flushes-of-hashed-keys.md.
+ */
+const UNFLUSHED_BYTES_PER_CHUNK = 8
 const REBUILD_HINT = 'restart the node: the index is rebuilt from the chunks'
 const LIST_BATCH = 1000
 const REGIONS_MAX = Number.MAX_SAFE_INTEGER
@@ -89,6 +94,9 @@ export class ChunkIndex {
   readonly #path: string
   #opened: LevelDb | undefined
   #totals: Totals = { chunks: 0, bytes: 0 }
+  readonly #bufferBytes = memoryFor('indexWrites')
+  /** Written since the last flush. While that fits into the buffer, it is in one log file, and a synced write covers it. */
+  #unflushedBytes = 0
   /** Runs changes one at a time, because each one reads, decides and writes. */
   readonly #changing = new SerialQueue()
   /** The records that {@link quarantined} lists, by the keys of their digests. */
@@ -107,7 +115,7 @@ export class ChunkIndex {
   async open(): Promise<IndexState | undefined> {
     const make = () =>
       levelDb(this.#path, {
-        writeBufferSize: WRITE_BUFFER_BYTES,
+        writeBufferSize: this.#bufferBytes,
         maxFileSize: 2 * 1024 * 1024,
         cacheSize: memoryFor('indexBlocks'),
       })
@@ -132,7 +140,12 @@ export class ChunkIndex {
   /** Makes everything written so far survive a power loss, then saves the state that says so. */
   checkpoint(part: Checkpoint): Promise<void> {
     return this.#changing.run(async () => {
-      await this.#guard(this.#db.compactRange(AFTER_ALL, AFTER_ALL))
+      const dueBytes = Math.min(this.#bufferBytes, this.#totals.chunks * UNFLUSHED_BYTES_PER_CHUNK)
+      // Before a stop, so that the start has no log to read.
+      if (part.clean || this.#unflushedBytes >= dueBytes) {
+        await this.#guard(this.#db.compactRange(AFTER_ALL, AFTER_ALL))
+        this.#unflushedBytes = 0
+      }
       await this.#save(part)
     })
   }
@@ -145,7 +158,15 @@ export class ChunkIndex {
   async #save(part: Checkpoint): Promise<void> {
     const state: IndexState = { format: 1, ...part }
     const value = Buffer.from(JSON.stringify(state))
-    await this.#guard(this.#db.put(STATE_KEY, value, { sync: true }))
+    await this.#batch([{ type: 'put', key: STATE_KEY, value }], { sync: true })
+  }
+
+  async #batch(writes: Write[], options: { sync?: boolean } = {}): Promise<void> {
+    for (const write of writes) {
+      const valueBytes = write.type === 'put' ? write.value.length : 0
+      this.#unflushedBytes += write.key.length + valueBytes + ROW_OVERHEAD_BYTES
+    }
+    await this.#guard(writeBatch(this.#db, writes, options))
   }
 
   /** Like {@link find}, but blocks the event loop. @throws LevelDB's own errors */
@@ -303,7 +324,7 @@ export class ChunkIndex {
     const { chunks, bytes } = this.#totals
     const value = encodeCounts(chunks + added.chunks, bytes + added.bytes)
     writes.push({ type: 'put', key: TOTALS_KEY, value })
-    await this.#guard(writeBatch(this.#db, writes))
+    await this.#batch(writes)
     this.#totals = totalsOf(value)
   }
 

@@ -3,6 +3,7 @@
  * Other modules get their own sublevels from the composition root.
  */
 import type { AbstractBatchOperation } from 'abstract-level'
+import { memoryFor } from '../../base/index.js'
 import { openLevel, type ReopeningLevel, reopeningLevel } from '../../leveldb/index.js'
 
 /** The `meta/` database of a node, with UTF-8 keys. See docs/formats.md#meta. */
@@ -35,7 +36,7 @@ export async function openMeta(
   const make = () =>
     reopeningLevel<string, Uint8Array>(
       path,
-      { keyEncoding: 'utf8', valueEncoding: 'view' },
+      { keyEncoding: 'utf8', valueEncoding: 'view', writeBufferSize: memoryFor('referenceWrites') },
       makeRoom,
     )
   return openLevel(make, path, {
