@@ -97,6 +97,13 @@ const TINY_TABLES = {
   'WRITES_IN_FLIGHT_MAX=2': 'WRITES_IN_FLIGHT_MAX=1',
 }
 
+/** Tiny chunks arrive so fast that LevelDB would do little else than rewrite these databases. */
+const FEW_FLUSHES = {
+  'indexWrites:[4,16]': 'indexWrites:[256,256]',
+  'referenceWrites:[4,8]': 'referenceWrites:[128,128]',
+  'metadataWrites:[2,8]': 'metadataWrites:[64,64]',
+}
+
 /** Files that are deleted in turn are equal, so that each part of the log loses half of its bytes. */
 function chunksOf(file: number): number {
   if (IS_REAL) return FILE_CHUNKS
@@ -247,7 +254,7 @@ export async function run(): Promise<void> {
   const volumeBytes = Math.floor((CHUNKS * CHUNK_BYTES) / STEP / VOLUMES)
   const scaled = programWith({
     'volumeBytes=VOLUME_BYTES': `volumeBytes=${volumeBytes}`,
-    ...(!IS_REAL && { ...TINY_CHUNKS, ...TINY_TABLES }),
+    ...(!IS_REAL && { ...TINY_CHUNKS, ...TINY_TABLES, ...FEW_FLUSHES }),
   })
   await fill(small, bin)
   note(`filled in ${Math.ceil((await timedMs(() => fill(large, scaled))) / 1000)} s`)
