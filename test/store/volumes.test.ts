@@ -375,3 +375,25 @@ test('counts: wrong ones delete nothing, and a recount corrects them', async () 
   expect(await store.stats()).toMatchObject({ chunks: 201, bytes: bytes + 77 })
   expect(await store.recount(NO_PAUSE)).toBe(false)
 })
+
+test('index: freeing a few of many chunks writes no table, and many changes do', async () => {
+  const path = tempDir()
+  const index = new ChunkIndex(path)
+  await index.open()
+  cleanUp(() => index.close())
+  const entries = Array.from({ length: 5000 }, (_, sequence) => {
+    const { digest, kind } = randomChunk(16)
+    return { digest, at: { kind, sequence, sizeBytes: 16, dataCrc: 0 } }
+  })
+  const volumes = { sizes: [], damaged: [] }
+  const tablesAfter = async (change: Promise<unknown>) => {
+    await change
+    await index.checkpoint({ checkpoint: 0, nextSequence: 0, clean: false, volumes })
+    return (await readdir(path)).filter((name) => name.endsWith('.ldb'))
+  }
+  const tables = await tablesAfter(index.add(entries))
+  expect(tables).toHaveLength(1)
+  for (const entry of entries.slice(0, 10))
+    expect(await tablesAfter(index.remove([entry]))).toEqual(tables)
+  expect(await tablesAfter(index.remove(entries.slice(10, 1000)))).not.toEqual(tables)
+})
