@@ -1,5 +1,5 @@
 import type { AbortOptions } from './abort.js'
-import { type MonotonicClock, TIMER_MS_MAX, type Timers } from './clock.js'
+import { HOUR_MS, type MonotonicClock, TIMER_MS_MAX, type Timers } from './clock.js'
 import { untilMultipleOf } from './disk-rest.js'
 import { DpsError, toDpsError } from './errors.js'
 import { withoutSecrets } from './secrets.js'
@@ -25,7 +25,7 @@ export interface PacedWorkerInit {
   name: string
   /**
    * The largest part of the time in which steps run, so that the requests of users stay fast. With
-   * 0.25 the worker rests three seconds after a step of one second. @default 1
+   * 0.25 the worker rests three seconds after a step of one second. See {@link restAfter}. @default 1
    */
   share?: number
   /** Time until the next step after a failure. It doubles with each further one. @default 1_000 */
@@ -47,6 +47,14 @@ export interface PacedWorkerInit {
 
 const IDLE_AFTER_MS = 60_000
 const IDLE_STEP_MS = 15_000
+
+/**
+ * Milliseconds to rest after some work, so that it takes only `share` of the time. At most an hour: work also seems long
+ * if the machine has slept meanwhile, or a disk has hung.
+ */
+export function restAfter(tookMs: number, share: number): number {
+  return Math.min(HOUR_MS, tookMs * (1 / share - 1))
+}
 
 /**
  * Repeats a background task: at intervals, after failures, and whenever something has changed. Steps
@@ -178,7 +186,7 @@ export class PacedWorker {
       this.#totals.steps++
       this.#totals.busyMs += tookMs
       if (delayMs === 0) this.#again = true
-      const restMs = tookMs * (1 / share - 1)
+      const restMs = restAfter(tookMs, share)
       // A step that found more to do may need events to make progress, so they get their turn.
       if (restMs > 0 || delayMs === 0) await this.#rest(restMs, signal)
     }

@@ -7,7 +7,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { DAY_MS, DpsError, PacedWorker, toDpsError, yieldEvery } from '../base/index.js'
+import { DAY_MS, DpsError, PacedWorker, restAfter, toDpsError, yieldEvery } from '../base/index.js'
 import {
   cidOfBytes,
   digestKey,
@@ -160,7 +160,7 @@ export function rewriter(
     const isDue = [...contents.values()].some(({ dueMs }) => dueMs <= startMs)
     if (facts === scanned && !isDue && !isWholeDue(view)) return
     const jobs = await contentJobs(view, index, signal)
-    const restMs = Math.max(SCAN_MS, (clock.monotonicMs() - startMs) / SCAN_SHARE)
+    const restMs = Math.max(SCAN_MS, restAfter(clock.monotonicMs() - startMs, SCAN_SHARE))
     contents = await runDue(jobs, contents, signal)
     scanAtMs = clock.monotonicMs() + restMs
     scanned = facts

@@ -100,6 +100,26 @@ test('space: after a slow measurement, nobody waits for the next, and only a cha
   await eventually('it has measured again', () => meter.latest()?.filesBytes === 1)
 })
 
+test('space: a measurement during which the machine has slept puts the next one off by an hour at most', async () => {
+  const { ofMeter, time } = await setUp()
+  let changes = 0
+  const meter = new SpaceMeter({ ...ofMeter, changes: () => changes }, { peerId: SELF })
+  const use = await meter.measure()
+  const measure = vi.spyOn(meter, 'measure').mockImplementation(async () => {
+    time.nowMs += 24 * 3_600_000
+    return use
+  })
+  await meter.current()
+  for (const [at, ask] of [() => meter.latest(), () => meter.current()].entries()) {
+    changes++
+    time.nowMs += 3_600_000
+    await ask()
+    await eventually('it has measured again', () => meter.ageMs === 0)
+    expect(measure).toHaveBeenCalledTimes(at + 2)
+    await new Promise(setImmediate)
+  }
+})
+
 test('space: each chunk counts once, for the reason that keeps it', async () => {
   const { namespace, references, store, put, chunksUsed } = await setUp()
   // The old version shares three of its four chunks with the current one.

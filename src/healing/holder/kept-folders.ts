@@ -14,6 +14,7 @@ import {
   type Part,
   RunningOperations,
   raceSignal,
+  restAfter,
   systemTime,
   type Table,
 } from '../../base/index.js'
@@ -72,7 +73,7 @@ const RETRY_MS = 30_000
 /** Several changes are looked at together. */
 const QUIET_MS = 200
 /** Looking at whole folders takes at most this part of the time. In between, only changed paths are looked at. */
-const REST_FACTOR = 100
+const SHARE = 0.01
 /** Folders with so few files together are looked at after each change. */
 const SMALL_FILES_MAX = 2_000
 /** After more changed paths, the whole folders are looked at. */
@@ -317,7 +318,7 @@ export class KeptFolders implements Part {
     } finally {
       await lease.release()
     }
-    const restMs = wanted.size > SMALL_FILES_MAX ? walkedMs * REST_FACTOR : 0
+    const restMs = wanted.size > SMALL_FILES_MAX ? restAfter(walkedMs, SHARE) : 0
     if (this.#lookAtMs !== 0) this.#lookAtMs = performance.now() + restMs
     return missing > 0 ? Math.max(RETRY_MS, restMs) : undefined
   }

@@ -8,6 +8,7 @@ import {
   hasPassedMultipleOf,
   type Part,
   raceSignal,
+  restAfter,
 } from '../../base/index.js'
 import { digestKey, digestOf } from '../../content/index.js'
 import type { SpaceUse, StateReader, View } from '../../metadata/index.js'
@@ -77,7 +78,7 @@ export class SpaceMeter implements Part {
 
   /** Returns the last result at once, and starts a new measurement if one is due. Undefined before the first. */
   latest(): SpaceUse | undefined {
-    const isDue = this.ageMs >= Math.max(CHANGED_MS, this.#last.tookMs / SHARE)
+    const isDue = this.ageMs >= Math.max(CHANGED_MS, restAfter(this.#last.tookMs, SHARE))
     if (isDue && this.#mayDiffer()) void this.#refresh()
     return this.#use
   }
@@ -106,7 +107,7 @@ export class SpaceMeter implements Part {
     const { tookMs } = this.#last
     if (tookMs <= WAIT_MS) {
       await raceSignal(this.#refresh(), AbortSignal.timeout(WAIT_MS)).catch(() => {})
-    } else if (this.ageMs >= tookMs / SHARE_ON_DEMAND && this.#mayDiffer()) void this.#refresh()
+    } else if (this.ageMs >= restAfter(tookMs, SHARE_ON_DEMAND) && this.#mayDiffer()) void this.#refresh()
     return this.#use
   }
 

@@ -92,6 +92,8 @@ export interface BlockSigner {
 /** Work for this long, then rest three times as long: the log's writes must not wait. */
 const SLICE_MS = 4
 const REST_FACTOR = 3
+/** The machine may have slept during the work. */
+const REST_MS_MAX = 1_000
 /** New pages are written when there are this many, while the first tree is built. */
 const PAGES_MAX = 512
 /** In this time, seals compare as many unchanged rows with their pages as there are files, folders and links. */
@@ -370,7 +372,7 @@ export class StateSealer implements Part {
     const { clock } = this.#components
     let startedMs = clock.monotonicMs()
     const rest = async (tookMs: number) => {
-      await delay(tookMs * REST_FACTOR, { signal })
+      await delay(Math.min(REST_MS_MAX, tookMs * REST_FACTOR), { signal })
       startedMs = clock.monotonicMs()
     }
     return () => {
