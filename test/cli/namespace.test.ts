@@ -11,7 +11,7 @@ import {
 } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { basename, join } from 'node:path'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import type { PutEvent } from '../../src/drive/index.js'
 import type { NodeStatus } from '../../src/gateway/services.js'
@@ -398,6 +398,18 @@ test('du: prints the size of each folder, and the total', async () => {
     { path: '/a/b', sizeBytes: 5 },
     { path: '/a', sizeBytes: 10 },
   ])
+})
+
+test('du: lists no folder whose size the node has told, and adds up the others', async () => {
+  const { namespace, ok } = await node()
+  await ok(['mkdir', '-p', '/a/b/c'])
+  await ok(['put', '-', '/a/b/c/one'], { stdin: [Buffer.from('12345')] })
+  // As for a caller who may only use /a/b.
+  const list = vi.fn((path, options) => namespace.list(path, { ...options, scope: ['/a/b'] }))
+  const { cli } = await fakeNode({ namespace: { ...bound(namespace), list } })
+  const { stdout } = await cli(['du', '--json'])
+  expect(jsonLines(stdout).at(-1)).toEqual({ path: '/', sizeBytes: 5 })
+  expect(list.mock.calls.map(([path]) => path)).toEqual(['/', '/a'])
 })
 
 describe('mkdir, mv, rm', () => {

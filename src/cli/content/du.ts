@@ -62,10 +62,13 @@ async function* pathEntries(
   path: string,
   { stale, signal }: ReadOptions,
 ): AsyncGenerator<Sized> {
-  for await (const { entries } of client.namespace.listPath({ path, stale }, { signal })) {
-    for (const { name, kind, path: below, sizeBytes } of entries) {
+  const request = { path, stale, folderSizes: true }
+  for await (const { entries } of client.namespace.listPath(request, { signal })) {
+    for (const { name, kind, path: below, sizeBytes, sizeIsPartial } of entries) {
       const isFolder = kind === 'directory'
-      const size = isFolder ? await bytesBelow(client, below, { stale, signal }) : sizeBytes
+      // A folder that only leads to those of the caller has no size.
+      const isKnown = !isFolder || (sizeBytes > 0 && !sizeIsPartial)
+      const size = isKnown ? sizeBytes : await bytesBelow(client, below, { stale, signal })
       yield { name, isFolder, sizeBytes: size }
     }
   }
@@ -74,22 +77,14 @@ async function* pathEntries(
 async function bytesBelow(
   client: ApiClient,
   folder: string,
-  { stale, signal }: ReadOptions,
+  options: ReadOptions,
 ): Promise<number> {
   let bytes = 0
-  const todo = [folder]
-  for (let path = todo.pop(); path !== undefined; path = todo.pop()) {
-    try {
-      for await (const { entries } of client.namespace.listPath({ path, stale }, { signal })) {
-        for (const entry of entries) {
-          if (entry.kind === 'directory') todo.push(entry.path)
-          else bytes += entry.sizeBytes
-        }
-      }
-    } catch (error) {
-      // The folder was removed after it had been listed.
-      if (toDpsError(error).code !== 'NOT_FOUND') throw error
-    }
+  try {
+    for await (const { sizeBytes } of pathEntries(client, folder, options)) bytes += sizeBytes
+  } catch (error) {
+    // The folder was removed after it had been listed.
+    if (toDpsError(error).code !== 'NOT_FOUND') throw error
   }
   return bytes
 }

@@ -465,7 +465,7 @@ export class Namespace {
     const now = options.at ? await this.#read({ ...options, at: 0, stale: true }) : undefined
     const above = plainPath(path)
     const place = placeOf(path)
-    const sizes = folderSizes ? new FolderSizes(view) : undefined
+    const sizes = folderSizes ? new FolderSizes(view, { hasUsage: !options.at }) : undefined
     let left = limit ?? Number.POSITIVE_INFINITY
     const checkId = () => {
       if (options.id === undefined || entryAt(view, place.names)?.id === options.id) return

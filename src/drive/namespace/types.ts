@@ -88,7 +88,7 @@ export interface ListPathOptions extends ReadPathOptions, ScopeOptions {
   limit?: number
   /** Only entries with a higher version. */
   changedSince?: number
-  /** Adds up the files below each directory, within limits. */
+  /** Adds up the files below each directory. In a sealed state, only within limits. */
   folderSizes?: boolean
   /** Adds the nodes that have each file. */
   copies?: boolean

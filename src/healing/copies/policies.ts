@@ -8,7 +8,6 @@ import {
   checkTakesColdFiles,
   clusterPins,
   DEFAULT_POLICY,
-  FolderSizes,
   namesOfPath,
   type Place,
   type Policy,
@@ -22,6 +21,7 @@ import {
   statEntry,
   storedPolicies,
   unknownPolicy,
+  usageOf,
   type View,
   vaultNamed,
 } from '../../metadata/index.js'
@@ -137,7 +137,7 @@ export class Policies {
       const policy = await this.show(name, options)
       // Like `default`, it has one copy on each node while there are too few.
       if (name !== 'public') this.#checkNodes(policy)
-      await this.#checkRoom(view, place, policy, options)
+      this.#checkRoom(view, place, policy)
     }
     await metadata.execute({ type: 'applyPolicy', place, policy: name, expected }, options)
     return this.show(policyAt(await metadata.read(options), place).policy, options)
@@ -149,18 +149,10 @@ export class Policies {
   }
 
   /** Compares the space that the files need in addition with the free space. */
-  async #checkRoom(
-    view: View,
-    place: Place,
-    { needed, shards, usableBytes: usable }: PolicyInfo,
-    options: AbortOptions,
-  ): Promise<void> {
+  #checkRoom(view: View, place: Place, { needed, shards, usableBytes: usable }: PolicyInfo): void {
     const now = policiesOf(view)(policyAt(view, place).policy)
     const { directoryId, sizeBytes } = statEntry(view, place)
-    const files =
-      directoryId === undefined
-        ? sizeBytes
-        : (await new FolderSizes(view).below(directoryId, options)).sizeBytes
+    const files = directoryId === undefined ? sizeBytes : usageOf(view, directoryId).files.bytes
     const additional = (shards / needed - now.shards / now.needed) * files
     if (additional <= (usable * shards) / needed) return
     throw new DpsError(

@@ -1,8 +1,9 @@
-/** Sizes of folders for a listing, with a limit on the work for very large trees. */
+/** Sizes of folders for a listing, from the counters of usage. Sealed states lack these, so their entries are added up. */
 import { type AbortOptions, toDpsError } from '../../base/index.js'
 import type { View } from '../machine/index.js'
 import { listEntries } from './reads.js'
 import type { DirectoryId } from './types.js'
+import { usageOf } from './usage.js'
 
 /** Entries read for one folder at most. */
 const FOLDER_ENTRIES_MAX = 10_000
@@ -16,27 +17,32 @@ export interface FolderSize {
 }
 
 /**
- * Adds up the sizes of the files below folders. Calls may run at the same time. One call reads at most
+ * Adds up the sizes of the files below folders. Calls may run at the same time. Without `hasUsage`, one call reads at most
  * `folderEntriesMax` entries, and all calls together at most `listingEntriesMax`. Beyond that, a size is partial.
  */
 export class FolderSizes {
   readonly #view: View
+  readonly #hasUsage: boolean
   readonly #folderMax: number
   #left: number
 
   constructor(
     view: View,
     {
+      hasUsage = false,
       folderEntriesMax = FOLDER_ENTRIES_MAX,
       listingEntriesMax = LISTING_ENTRIES_MAX,
-    }: { folderEntriesMax?: number; listingEntriesMax?: number } = {},
+    }: { hasUsage?: boolean; folderEntriesMax?: number; listingEntriesMax?: number } = {},
   ) {
     this.#view = view
+    this.#hasUsage = hasUsage
     this.#folderMax = folderEntriesMax
     this.#left = listingEntriesMax
   }
 
   async below(folder: DirectoryId, options: AbortOptions = {}): Promise<FolderSize> {
+    if (this.#hasUsage)
+      return { sizeBytes: usageOf(this.#view, folder).files.bytes, sizeIsPartial: false }
     let sizeBytes = 0
     let left = Math.min(this.#folderMax, this.#left)
     // Not with `walkEntries`, because its pages could be larger than the limits.
