@@ -12,6 +12,7 @@ export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
 export {
   checkTakesColdFiles,
   emptyVaultState,
+  keysOfVault,
   listVaults,
   retiredObjects,
   VAULTS_KEY,

@@ -8,6 +8,7 @@ import {
   allContents,
   coldTotalsOf,
   type FileId,
+  keysOfVault,
   retiredObjects,
   type VaultState,
 } from '../../metadata/index.js'
@@ -39,7 +40,8 @@ interface CatalogChanges {
  */
 export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}): Promise<void> {
   const { repository, options } = turn
-  await (await turn.view()).checkFiles?.()
+  const view = await turn.view()
+  await view.checkFiles?.(keysOfVault(view, turn.vault.id))
   const packer = await turn.packer()
   const current = ownCatalog(turn)
   const holds = await writeHolds(turn, changes)
@@ -119,6 +121,8 @@ async function writeHolds(
   const former = ownCatalog(turn)?.holds
   const isSound = former?.every((name) => repository.has('tree', Buffer.from(name, 'hex')))
   const isContinued = isSound && !isCompacted
+  // A cold content that a damaged table hides would lose its hold.
+  if (!isContinued) await (await turn.view()).checkFiles?.()
   const holds = new Set(isContinued ? former : [])
   for (const fileIds of [isContinued ? [] : coldContents(turn), held]) {
     for await (const bytes of encodeHoldLists(fileIds)) {
