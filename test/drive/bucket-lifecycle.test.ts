@@ -172,6 +172,15 @@ test('a large or failing bucket delays no other, and a restart continues in it',
   expect(await runUntil(() => time.nowMs > 3.5 * HOUR_MS)).toContain('large 1')
 })
 
+test('buckets without rules are only listed', async () => {
+  const { buckets, look, rules } = await start()
+  for (const name of ['one', 'two']) await buckets.create(name)
+  await rules({ days: 1 })
+  const settings = vi.spyOn(buckets, 'settings')
+  await look()
+  expect(new Set(settings.mock.calls.map(([name]) => name))).toEqual(new Set(['logs']))
+})
+
 test('unfinished uploads end after some days', async () => {
   const { state, buckets, look, rules, worker } = await start()
   const begin = (key: string) => buckets.multipart.create({ bucket: 'logs', key, details: DETAILS })

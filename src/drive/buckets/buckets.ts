@@ -88,14 +88,23 @@ export class Buckets {
     this.public = new PublicBuckets({ metadata: components.metadata })
   }
 
-  /** All buckets, sorted by name. Folders whose names S3 doesn't allow are left out. */
-  async list(options: CallOptions = {}): Promise<Bucket[]> {
+  /**
+   * All buckets, sorted by name. Folders whose names S3 doesn't allow are left out.
+   *
+   * @param options.having only those for which this setting may be set
+   */
+  async list({
+    having,
+    ...options
+  }: CallOptions & { having?: keyof BucketSettings } = {}): Promise<Bucket[]> {
     const view = await this.#components.metadata.read(options)
     const found = new Map<string, Bucket>()
     for await (const page of listEntries(view, ROOT_DIRECTORY, options)) {
-      for (const { kind, name: given, attributes } of page) {
+      for (const info of page) {
+        const { kind, name: given, attributes } = info
         const name = nameOfS3Bucket(given) ?? given
         if (kind !== 'directory' || !BUCKET_NAME.test(name)) continue
+        if (having !== undefined && settingsIn(info)[having] === undefined) continue
         found.set(name, { name, createdMs: millisecondsOf(attributes.mtimeNs) })
       }
     }

@@ -87,7 +87,8 @@ export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
       passes = passesOf(saved)
     }
     const nowMs = clock.now()
-    const names = new Set((await buckets.list(options)).map(({ name }) => name))
+    const ruled = await buckets.list({ ...options, having: 'lifecycle' })
+    const names = new Set(ruled.map(({ name }) => name))
     for (const name of passes.keys()) if (!names.has(name)) passes.delete(name)
     let failure: unknown
     for (const name of names) {
@@ -97,8 +98,9 @@ export function bucketLifecycle(components: LifecycleComponents): PacedWorker {
         options.signal.throwIfAborted()
         failure = error
       }
-      await save()
+      if ((passes.get(name)?.pages ?? 0) >= PAGES_AT_ONCE) await save()
     }
+    await save()
     const dueMs = Math.min(nowMs + INTERVAL_MS, ...[...passes.values()].map(({ dueMs }) => dueMs))
     if (failure !== undefined && dueMs > nowMs) throw failure
     return Math.min(INTERVAL_MS, Math.max(0, dueMs - clock.now()))
