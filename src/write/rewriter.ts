@@ -63,6 +63,8 @@ const SCAN_MS = 10_000
 const SCAN_SHARE = 0.02
 /** After all untidy files were read, only the changed ones are read for this time per file, and at most for a day. */
 const WHOLE_MS_PER_FILE = 100
+/** Each scan reads so many files of a round through all untidy ones. */
+const ROUND_FILES = 500
 /** Each of these files may need reads from the disk, and that blocks the event loop. */
 const TURN_FILES = 8
 /** Extents per look, for each group of extents. */
@@ -110,8 +112,12 @@ export function rewriter(
   const watched = new Map<string, FileId>()
   /** Counts the changes that may concern any file: purges, policies and snapshots. */
   let wideChanges = 0
-  /** The last scan of all untidy files. It finds those that need work because another file has changed. */
+  /** The last round through all untidy files. It finds those that need work because another file has changed. */
   let whole = { wideChanges, index: -1, againAtMs: 0 }
+  /** The round that has begun, with the changes and the index at its beginning. */
+  let round:
+    | { wideChanges: number; index: number; files: number; after?: FileId | undefined }
+    | undefined
   let failure: DpsError | undefined
   /** The number of extents that a look passes over, because earlier looks found nothing to do with them. */
   let skipped = 0
@@ -158,9 +164,12 @@ export function rewriter(
     if (startMs < scanAtMs) return
     const facts = [view.appliedIndex, ...onlineNodes()].join()
     const isDue = [...contents.values()].some(({ dueMs }) => dueMs <= startMs)
-    if (facts === scanned && !isDue && !isWholeDue(view)) return
+    if (facts === scanned && !isDue && round === undefined && !isWholeDue(view)) return
     const jobs = await contentJobs(view, index, signal)
-    const restMs = Math.max(SCAN_MS, restAfter(clock.monotonicMs() - startMs, SCAN_SHARE))
+    const restMs = Math.max(
+      round ? 0 : SCAN_MS,
+      restAfter(clock.monotonicMs() - startMs, SCAN_SHARE),
+    )
     contents = await runDue(jobs, contents, signal)
     scanAtMs = clock.monotonicMs() + restMs
     scanned = facts
@@ -171,20 +180,23 @@ export function rewriter(
     return appliedIndex !== whole.index && components.clock.monotonicMs() >= whole.againAtMs
   }
 
-  /** The untidy files that may need work. Most scans read only the watched ones. */
-  async function* filesToScan(view: View, signal: AbortSignal): ReturnType<typeof untidyFiles> {
-    if (isWholeDue(view)) {
-      const begun = { wideChanges, index: view.appliedIndex }
-      let files = 0
-      watched.clear()
-      for await (const file of untidyFiles(view, { signal })) {
-        files++
-        yield file
-      }
-      const restMs = Math.min(DAY_MS, files * WHOLE_MS_PER_FILE)
-      whole = { ...begun, againAtMs: components.clock.monotonicMs() + restMs }
-      return
-    }
+  /** Watches the next files of the round, or begins one if it is due. */
+  async function advanceRound(view: View, signal: AbortSignal): Promise<void> {
+    if (round === undefined && !isWholeDue(view)) return
+    round ??= { wideChanges, index: view.appliedIndex, files: 0 }
+    const fileIds = await untidyFiles(view, { after: round.after, limit: ROUND_FILES, signal })
+    for (const fileId of fileIds) watch(fileId)
+    round.files += fileIds.length
+    round.after = fileIds.at(-1)
+    if (fileIds.length === ROUND_FILES) return
+    const restMs = Math.min(DAY_MS, round.files * WHOLE_MS_PER_FILE)
+    whole = { ...round, againAtMs: components.clock.monotonicMs() + restMs }
+    round = undefined
+  }
+
+  /** The untidy files that may need work. */
+  async function* filesToScan(view: View, signal: AbortSignal) {
+    await advanceRound(view, signal)
     const turn = yieldEvery(TURN_FILES)
     for (const [text, fileId] of [...watched]) {
       await turn()

@@ -213,7 +213,7 @@ describe('rewriter: files', () => {
   test('of many untidy files, a scan reads only the changed ones, until a purge or a long rest', async () => {
     const time = new ManualTime()
     const metadata = new SoloMetadata()
-    const keys = Array.from({ length: 5_000 }, (_, i) => untidyFileKey(fileId(`${i}`)))
+    const keys = Array.from({ length: 5_000 }, (_, i) => untidyFileKey(fileId(`${i}`))).sort()
     let reads = 0
     const view = {
       appliedIndex: 1,
@@ -222,8 +222,10 @@ describe('rewriter: files', () => {
         reads++
         return { record: () => [] }
       },
-      range: async function* () {
-        yield keys.map((key) => [bytesOfKey(key)])
+      range: async function* ({ gte, limit }: { gte: Uint8Array; limit?: number }) {
+        const from = Buffer.from(gte).toString('latin1')
+        const page = keys.filter((key) => key >= from).slice(0, limit)
+        yield page.map((key) => [bytesOfKey(key)])
       },
     }
     metadata.state = view as never
@@ -242,8 +244,13 @@ describe('rewriter: files', () => {
       reads = 0
       if (written.length > 0) view.appliedIndex++
       metadata.applied(written)
-      time.goTo(time.nowMs + ms)
-      await eventually('it waits', () => time.pending > 0)
+      // A round takes several scans.
+      for (let [before, stepMs] = [-1, ms]; reads > before; stepMs = 15_001) {
+        before = reads
+        time.goTo(time.nowMs + stepMs)
+        await eventually('it waits', () => time.pending > 0)
+        expect(reads - before).toBeLessThanOrEqual(500)
+      }
       return reads
     }
     expect(await readsAfter(0)).toBe(5_000)

@@ -2,7 +2,15 @@
 
 import { type AbortOptions, yieldEvery } from '../../base/index.js'
 import type { ContentRecord, ExtentRecord, Holder, Segment } from '../../wire/state/types.js'
-import { type Getter, PREFIX, rangeOf, textOfKey, type View } from '../machine/index.js'
+import {
+  bytesOfKey,
+  type Getter,
+  keyAfter,
+  PREFIX,
+  rangeOf,
+  textOfKey,
+  type View,
+} from '../machine/index.js'
 import { CONTENTS, EXTENTS, SEGMENTS } from './codec.js'
 import type { ExtentIndex } from './extent-index.js'
 import { copiesOn, hasBytes, isReadableFrom, joinedPages, sliceNumber } from './extents.js'
@@ -13,6 +21,7 @@ import {
   extentKey,
   extentOfKey,
   segmentsKey,
+  untidyFileKey,
 } from './keys.js'
 import { contentsOfExtents, extentsPlacedOn } from './placements.js'
 import { SLICE_POLICY } from './policies.js'
@@ -82,18 +91,17 @@ export async function* segmentedFiles(
   }
 }
 
-/** Those of {@link segmentedFiles} that need only a part of some segment, or may be public. */
-export async function* untidyFiles(
+/** The next of those {@link segmentedFiles} that need only a part of some segment, or may be public. In byte order. */
+export async function untidyFiles(
   view: View,
-  options: AbortOptions = {},
-): AsyncGenerator<{ fileId: FileId; segments: readonly Segment[] }> {
-  for await (const rows of view.range(rangeOf(PREFIX.untidyFiles), options)) {
-    for (const [key] of rows) {
-      const fileId = key.slice(PREFIX.untidyFiles.length)
-      const segments = segmentsOf(view, fileId)
-      if (segments !== undefined) yield { fileId, segments }
-    }
-  }
+  { after, limit, ...options }: AbortOptions & { after?: FileId | undefined; limit: number },
+): Promise<FileId[]> {
+  const all = rangeOf(PREFIX.untidyFiles)
+  const gte = after ? keyAfter(bytesOfKey(untidyFileKey(after))) : all.gte
+  const fileIds: FileId[] = []
+  for await (const rows of view.range({ ...all, gte, limit }, options))
+    for (const [key] of rows) fileIds.push(Uint8Array.from(key.subarray(PREFIX.untidyFiles.length)))
+  return fileIds
 }
 
 /** The peer ids of the chosen holders of all extents with blocks of the content, each once. */
