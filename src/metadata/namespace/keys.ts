@@ -163,4 +163,8 @@ export function publicFileKey(directory: DirectoryId, name: string): KeyText {
   return keyOf(PREFIX.publicFiles, directory, '/', name)
 }
 
+export function publicFilesIn(directory: DirectoryId) {
+  return rangeOf(PREFIX.publicFiles, directory, '/')
+}
+
 export const PUBLIC_FILES = rangeOf(PREFIX.publicFiles)

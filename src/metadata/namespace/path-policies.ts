@@ -13,15 +13,16 @@ import {
   policyNamed,
   unknownPolicy,
 } from '../contents/index.js'
-import type { View } from '../machine/index.js'
+import { keyAfter, type View } from '../machine/index.js'
 import { DEFAULT_POLICY, folderPolicies, folderPolicy } from './folder-policies.js'
-import { entryDirectoryOf, entryNameOf, PUBLIC_FILES } from './keys.js'
+import { entryDirectoryOf, entryNameOf, PUBLIC_FILES, publicFilesIn } from './keys.js'
 import { type EntryInfo, listEntries, pathAt, statEntry } from './reads.js'
-import { isShown, type ScopeOptions } from './scope.js'
+import { isShown, leadsToScope, type ScopeOptions } from './scope.js'
 import type { DirectoryId } from './types.js'
 
 /** Keeps the answer to `status` small. */
 const PUBLIC_PATHS_MAX = 100
+const PAGE_ROWS = 128
 
 export interface PublicPaths {
   /** Folders first, then the files outside of these. */
@@ -110,7 +111,7 @@ export async function publicPaths(
   { scope, ...options }: AbortOptions & ScopeOptions = {},
 ): Promise<PublicPaths> {
   const found: PublicPaths = { paths: [], hasMore: false, hasRemoved: false }
-  for await (const place of publicPlaces(view, options)) {
+  for await (const place of publicPlaces(view, { ...options, scope })) {
     const path = pathAt(view, place)
     const kind = place.names.length === 0 ? 'directory' : 'file'
     if (path === undefined) found.hasRemoved = scope === undefined
@@ -122,15 +123,34 @@ export async function publicPaths(
   return found
 }
 
-async function* publicPlaces(view: View, options: AbortOptions): AsyncGenerator<Place> {
+/** Passes over the files of a folder that is public itself or outside of the scope. A removed folder stands for its files. */
+async function* publicPlaces(
+  view: View,
+  { scope, ...options }: AbortOptions & ScopeOptions,
+): AsyncGenerator<Place> {
   for (const [directoryId, policy] of folderPolicies(view)) {
     if (isPublicPolicy(view, policy)) yield { directoryId, names: [] }
   }
-  for await (const rows of view.range(PUBLIC_FILES, options)) {
-    for (const [key] of rows) {
-      const directoryId = entryDirectoryOf(key)
-      if (isPublicPolicy(view, folderPolicy(view, directoryId).policy)) continue
-      yield { directoryId, names: [entryNameOf(key)] }
+  let skipped: DirectoryId | undefined
+  for (let gte: Uint8Array | undefined = PUBLIC_FILES.gte; gte !== undefined; ) {
+    const range = { gte, lt: PUBLIC_FILES.lt, limit: PAGE_ROWS }
+    gte = undefined
+    for await (const rows of view.range(range, options)) {
+      for (const [key] of rows) {
+        const directoryId = entryDirectoryOf(key)
+        if (directoryId === skipped) continue
+        const folder = { directoryId, names: [] }
+        const path = pathAt(view, folder)
+        const isInherited = isPublicPolicy(view, folderPolicy(view, directoryId).policy)
+        if (!isInherited && path !== undefined && leadsToScope(scope, path)) {
+          yield { directoryId, names: [entryNameOf(key)] }
+          gte = keyAfter(key)
+          continue
+        }
+        if (!isInherited && path === undefined) yield folder
+        skipped = directoryId
+        gte = publicFilesIn(directoryId).lt
+      }
     }
   }
 }
