@@ -1,7 +1,8 @@
 /** A start reads what has changed, not what is stored. These tests count the rows that are read. */
+import type { CID } from 'multiformats/cid'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { HOUR_MS, PacedWorker, systemTime } from '../../src/base/index.js'
-import { cidOfBytes } from '../../src/content/index.js'
+import { DAY_MS, HOUR_MS, PacedWorker, systemTime } from '../../src/base/index.js'
+import { cidOfBytes, parseCid } from '../../src/content/index.js'
 import { PlacementCheck } from '../../src/healing/holder/placement-check.js'
 import { ExtentOverview, HolderFetch, KeptFolders } from '../../src/healing/index.js'
 import { noteChange } from '../../src/metadata/contents/changes.js'
@@ -14,14 +15,18 @@ import {
   latestLedgerPage,
   ledgerKeysSince,
   pastSpace,
+  pastVersions,
+  publicPaths,
   type Row,
 } from '../../src/metadata/index.js'
 import { Draft } from '../../src/metadata/machine/draft.js'
+import { epochWrites } from '../../src/metadata/machine/epochs.js'
 import { bytesOfKey, RecordDraft } from '../../src/metadata/machine/index.js'
 import { PAST_VERSIONS } from '../../src/metadata/namespace/codec.js'
 import { pastVersionKey } from '../../src/metadata/namespace/keys.js'
 import { PASSED_AT_ONCE, VersionExpiry } from '../../src/metadata/workers/version-expiry.js'
 import { silentLog } from '../../src/observability/index.js'
+import { Fetcher } from '../../src/read/index.js'
 import { Roots } from '../../src/store/references/roots.js'
 import {
   ATTRIBUTES,
@@ -52,16 +57,21 @@ function readsOf(state: NamespaceState): () => number {
   return () => rows
 }
 
-function fill(state: NamespaceState, files: number, { sizeBytes = 1, name = 'file' } = {}): void {
+function fill(
+  state: NamespaceState,
+  files: number,
+  { sizeBytes = 1, name = 'file', folder = '', policy = '' } = {},
+): void {
   for (let at = 0; at < files; at += 250) {
     const { transactionId } = state.run({ type: 'openTransaction', holder: SELF, ttlMs: 1000 })
     const items = Array.from({ length: Math.min(250, files - at) }, (_, i) => ({
-      place: place(`/file ${at + i}`),
+      place: place(`${folder}/file ${at + i}`),
+      parents: true,
       content: {
         kind: 'file' as const,
         fileId: fileId(`${name} ${at + i}`),
         sizeBytes,
-        policy: '',
+        policy,
       },
       attributes: ATTRIBUTES,
     }))
@@ -75,6 +85,8 @@ function memoryTable() {
     rows,
     get: async (key: string) => rows.get(key),
     put: async (key: string, value: Uint8Array) => void rows.set(key, value),
+    del: async (key: string) => void rows.delete(key),
+    iterator: () => [...rows],
   }
 }
 
@@ -399,4 +411,125 @@ test('kept folders: a new file in a large one is fetched without a look at the o
   expect(await during).toMatchObject([{ missingFiles: 1, isBusy: true }])
   await eventually('it has failed', async () => !(await folders.list())[0]!.isBusy)
   expect(await folders.list()).toMatchObject([{ missingFiles: 1 }])
+})
+
+/** A node that keeps /kept, which has many files, and whose fetches all succeed. */
+async function keeper() {
+  const { state } = new SoloMetadata()
+  /** A leader's first command begins an epoch. */
+  const lead = (term: number) => {
+    const writes = epochWrites(state, { index: state.appliedIndex + 1, term }, state.timeMs)!
+    state.follow([...writes].map(([key, { value }]) => [key, [bytesOfKey(key), value!.bytes]]))
+  }
+  lead(1)
+  fill(state, 2_100, { folder: '/kept/large' })
+  for (const name of ['kept/small/a', 'kept/removed/b', 'outside/deep/c'])
+    putText(state, `/${name}`, name.at(-1)!)
+  const [table, kept] = [memoryTable(), new Set<string>()]
+  const fetching = vi.spyOn(Fetcher.prototype, 'complete').mockResolvedValue(undefined as never)
+  onTestFinished(() => fetching.mockRestore())
+  const references = {
+    openLease: async () => ({ release: async () => {} }),
+    areKept: async (cids: CID[]) => cids.map((cid) => kept.has(`${cid}`)),
+    keep: async ([cid]: CID[]) => void kept.add(`${cid}`),
+    releaseKept: async ({ select }: { select(cids: CID[]): Promise<CID[]> }) => {
+      for (const cid of await select([...kept].map(parseCid))) kept.delete(`${cid}`)
+    },
+  }
+  const reads = readsOf(state)
+  /** Runs a process until it has nothing to do for now. @returns the rows that it has read */
+  const run = async (work?: (folders: KeptFolders, worker: PacedWorker) => Promise<unknown>) => {
+    const before = reads()
+    const metadata = new SoloMetadata(state)
+    const workers: PacedWorker[] = []
+    const log = {
+      child: () => log,
+      debug: () => {},
+      workers: { add: workers.push.bind(workers), delete: () => {} },
+    }
+    const network = { openSession: () => ({ close: () => {} }) }
+    const store = { barrier: async () => {} }
+    const components = { metadata, feed: metadata.feed, references, network, store, table, log }
+    const folders = new KeptFolders(components as never)
+    await folders.start()
+    await workers[0]?.settled()
+    await work?.(folders, workers[0]!)
+    await workers[0]!.settled()
+    const listed = await folders.list()
+    await folders.stop()
+    return { rows: reads() - before, listed }
+  }
+  state.run({ type: 'setUndoWindow', windowMs: DAY_MS })
+  state.run({ type: 'remove', place: place('/kept/removed'), recursive: true, by: SELF })
+  await run((folders) => collect(folders.add('/kept')))
+  const isKept = (text: string) => kept.has(`${cidOfBytes(fileId(text))}`)
+  return { state, lead, run, isKept, table }
+}
+
+/** Lets the first look after a start be due. */
+async function muchLater(_: unknown, worker: PacedWorker): Promise<void> {
+  expect(worker.status().state).toBe('waiting')
+  const later = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + HOUR_MS)
+  worker.wake()
+  await worker.settled().finally(() => later.mockRestore())
+}
+
+test('kept folders: a start fetches what has come meanwhile, and counts and releases later', async () => {
+  const { state, run, isKept } = await keeper()
+  const unchanged = await run()
+  expect(unchanged.rows).toBeLessThan(20)
+  expect(unchanged.listed).toMatchObject([{ files: 2_101, missingFiles: 0, isBusy: false }])
+  const [version] = (await collect(pastVersions(state))).flat()
+  state.run({ type: 'restore', items: [{ past: version!.number }], by: SELF })
+  putText(state, '/kept/small/a', 'new')
+  putText(state, '/outside/d', 'd')
+  state.run({ type: 'rename', from: place('/outside'), to: place('/kept/moved'), into: false })
+  const changed = await run()
+  expect(changed.rows).toBeLessThan(300)
+  expect(changed.listed).toMatchObject([{ missingFiles: 0, isBusy: false }])
+  expect(['a', 'new', 'b', 'c', 'd'].filter((text) => !isKept(text))).toEqual([])
+  expect((await run(muchLater)).listed).toMatchObject([{ files: 2_104 }])
+  expect(isKept('a')).toBe(false)
+  expect((await run()).rows).toBeLessThan(20)
+})
+
+test('kept folders: all is read if the state has another past, or the saved look is old or damaged', async () => {
+  const { state, lead, run, table } = await keeper()
+  const backup = new NamespaceState()
+  backup.install(state)
+  putText(state, '/kept/a', 'one')
+  await run(muchLater)
+  state.install(backup)
+  lead(2)
+  putText(state, '/kept/a', 'two')
+  expect((await run()).rows).toBeGreaterThan(2_100)
+  table.rows.get('/kept')![0]! ^= 1
+  expect((await run()).rows).toBeGreaterThan(2_100)
+  const later = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 31 * DAY_MS)
+  onTestFinished(() => later.mockRestore())
+  expect((await run(muchLater)).rows).toBeGreaterThan(2_100)
+})
+
+test('status: passes over the public files of a folder that is removed, or outside of the scope', async () => {
+  const state = new NamespaceState()
+  state.run({ type: 'setUndoWindow', windowMs: DAY_MS })
+  fill(state, 1_000, { folder: '/many', policy: 'public' })
+  fill(state, 1, { folder: '/few', policy: 'public' })
+  const reads = readsOf(state)
+  const paths = ['/few/file 0']
+  expect(await publicPaths(state, { scope: ['/few'] })).toMatchObject({ paths })
+  state.run({ type: 'remove', place: place('/many'), recursive: true, by: SELF })
+  expect(await publicPaths(state)).toEqual({ paths, hasMore: false, hasRemoved: true })
+  expect(reads()).toBeLessThan(400)
+})
+
+test('sizes of folders: a listing reads no entry below them', async () => {
+  const world = await NamespaceWorld.create()
+  const { state } = world.metadata
+  const { namespace } = await follower(world)
+  fill(state, 500, { folder: '/a/b', sizeBytes: 3 })
+  const reads = readsOf(state)
+  const [listed] = await collect(namespace.list('/', { folderSizes: true }))
+  expect(listed).toMatchObject([{ path: '/a', sizeBytes: 1_500, sizeIsPartial: false }])
+  expect(reads()).toBeLessThan(50)
 })

@@ -3,11 +3,14 @@
  *
  * A person chooses the folders. This worker follows the changes of the namespace: it fetches new files, and releases
  * files that are no longer in such a folder. These copies don't count for the health of the cluster.
+ *
+ * The last complete look at large folders is saved. So a start reads only the subfolders that have changed since.
  */
 
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
+  DAY_MS,
   DpsError,
   forEachConcurrently,
   PacedWorker,
@@ -15,6 +18,7 @@ import {
   RunningOperations,
   raceSignal,
   restAfter,
+  SerialQueue,
   systemTime,
   type Table,
 } from '../../base/index.js'
@@ -24,8 +28,15 @@ import {
   type Change,
   type ChangeFeed,
   type EntryInfo,
+  type EpochPosition,
+  epochPosition,
+  hasPassed,
   isPublic,
+  listEntries,
+  namesOfPath,
+  pathOfNames,
   placeOf,
+  readDirectory,
   type StateReader,
   statEntry,
   type View,
@@ -45,7 +56,7 @@ export interface KeptFoldersComponents {
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
   hashes: HashPool
   network: FilesNetwork
-  /** Remembers the chosen folders by their paths. */
+  /** Remembers the chosen folders by their paths. The value is empty, or a {@link Look} as JSON. */
   table: Pick<Table, 'put' | 'del' | 'iterator'>
   log: Log
 }
@@ -58,6 +69,18 @@ export interface KeptFolder {
   missingFiles: number
   /** True while the node looks for files and fetches them. */
   isBusy: boolean
+}
+
+/** What a look has found in a folder of which no file was missing. */
+interface Look {
+  /** Milliseconds since the epoch. */
+  atMs: number
+  /** Of the state when it began, with the id and the version of the folder then. Both are 0 if there was none. */
+  position: EpochPosition
+  id: number
+  version: number
+  files: number
+  sizeBytes: number
 }
 
 interface File {
@@ -78,7 +101,12 @@ const SHARE = 0.01
 const SMALL_FILES_MAX = 2_000
 /** After more changed paths, the whole folders are looked at. */
 const CHANGED_MAX = 10_000
+/** If saved folders have changed, they are looked at when the start is long over. */
+const LOOK_FIRST_MS = 10 * 60_000
+/** After this time, unchanged ones are too, as a check. */
+const CHECK_MS = 30 * DAY_MS
 
+const NO_LOOK = new Uint8Array(0)
 const UNKNOWN = { files: 0, sizeBytes: 0, missingFiles: 0, isBusy: true }
 
 export class KeptFolders implements Part {
@@ -90,11 +118,16 @@ export class KeptFolders implements Part {
   readonly #running = new RunningOperations()
   readonly #worker: PacedWorker
   readonly #folders = new Map<string, KeptFolder | undefined>()
+  /** As they are saved. */
+  readonly #looks = new Map<string, Look>()
+  readonly #writes = new SerialQueue()
   readonly #stopping = new AbortController()
   #following: Promise<void> | undefined
   #waiting: (() => void)[] = []
   /** The paths that have changed since the last look. */
   #changed = new Set<string>()
+  /** True if changes may have been missed: after a start, or a reset of the feed. */
+  #hasGap = true
   /** The monotonic time from which on the whole folders may be looked at again. */
   #lookAtMs = 0
 
@@ -111,18 +144,20 @@ export class KeptFolders implements Part {
   }
 
   async start(): Promise<void> {
-    for await (const [path] of this.#components.table.iterator({})) {
+    for await (const [path, value] of this.#components.table.iterator({})) {
       this.#folders.set(path, undefined)
+      const look = lookOf(value)
+      if (look !== undefined) this.#looks.set(path, look)
     }
-    if (this.#folders.size > 0) this.#begin()
+    if (this.#folders.size > 0) this.#begin(performance.now() + LOOK_FIRST_MS)
   }
 
   /** Without a chosen folder, nothing runs. */
-  #begin(): void {
+  #begin(lookAtMs = 0): void {
     this.#following ??= this.#follow(this.#stopping.signal).catch((err) => {
       if (!this.#stopping.signal.aborted) this.#log.warn({ err }, 'stopped following changes')
     })
-    this.#lookAtMs = 0
+    this.#lookAtMs = lookAtMs
     this.#worker.start()
     this.#worker.wake()
   }
@@ -143,8 +178,11 @@ export class KeptFolders implements Part {
    */
   async *add(path: string, { signal }: AbortOptions = {}): AsyncGenerator<KeptFolder> {
     statEntry(await this.#components.metadata.read({ ...(signal && { signal }) }), placeOf(path))
-    await this.#components.table.put(path, new Uint8Array(0))
-    this.#folders.set(path, undefined)
+    await this.#writes.run(async () => {
+      await this.#components.table.put(path, NO_LOOK)
+      this.#looks.delete(path)
+      this.#folders.set(path, undefined)
+    })
     this.#begin()
     for (let shown: KeptFolder | undefined; this.#folders.has(path); ) {
       const folder = this.#folders.get(path)
@@ -165,8 +203,12 @@ export class KeptFolders implements Part {
    */
   async remove(path: string, { signal }: AbortOptions = {}): Promise<boolean> {
     signal?.throwIfAborted()
-    await this.#components.table.del(path)
-    const wasKept = this.#folders.delete(path)
+    const wasKept = await this.#writes.run(async () => {
+      // So that its files are released also after a crash.
+      if (this.#folders.has(path)) await this.#forgetLooks()
+      await this.#components.table.del(path)
+      return this.#folders.delete(path)
+    })
     if (wasKept) this.#begin()
     for (const resolve of this.#waiting.splice(0)) resolve()
     return wasKept
@@ -183,7 +225,8 @@ export class KeptFolders implements Part {
     for await (const { isReset, changes } of this.#components.feed.read({ signal })) {
       const paths = changes.flatMap((change) => this.#keptPathsOf(change))
       if (!isReset && paths.length === 0) continue
-      if (isReset || this.#changed.size >= CHANGED_MAX) this.#lookAtMs = 0
+      if (isReset) this.#hasGap = true
+      else if (this.#changed.size >= CHANGED_MAX) this.#lookAtMs = 0
       else for (const path of paths) this.#changed.add(path)
       this.#worker.wakeWithin(QUIET_MS)
     }
@@ -201,6 +244,7 @@ export class KeptFolders implements Part {
 
   /** New files are fetched at once. Counting and releasing need a look at the whole folders, so they may have to wait. */
   async #step(signal: AbortSignal): Promise<number | undefined> {
+    if (this.#hasGap && !(await this.#closeGap(signal))) return undefined
     const changed = this.#changed
     this.#changed = new Set()
     if (performance.now() >= this.#lookAtMs) return this.#look(signal)
@@ -216,6 +260,40 @@ export class KeptFolders implements Part {
       await lease.release()
     }
     return Math.max(1, this.#lookAtMs - performance.now())
+  }
+
+  /** Finds the paths that have changed since the saved looks, or asks for a new look. @returns false if nothing is to do */
+  async #closeGap(signal: AbortSignal): Promise<boolean> {
+    const view = await this.#components.metadata.read({ stale: true, signal })
+    this.#hasGap = false
+    let isDue = [...this.#looks.values()].some(({ atMs }) => Math.abs(Date.now() - atMs) > CHECK_MS)
+    try {
+      for (const path of [...this.#folders.keys()]) {
+        const look = this.#looks.get(path)
+        const entry = entryAt(view, path)
+        const { id = 0, version = 0 } = entry ?? {}
+        if (look?.id !== id || version < look.version || !hasPassed(view, look.position))
+          this.#lookAtMs = 0
+        else if (entry !== undefined && version > look.version) {
+          isDue = true
+          for await (const each of changedBelow(view, path, entry, look.version, { signal }))
+            if (this.#changed.add(each).size >= CHANGED_MAX) break
+          if (this.#changed.size >= CHANGED_MAX) this.#lookAtMs = 0
+        }
+        if (this.#lookAtMs === 0) return true
+      }
+    } catch {
+      // For example, a folder was removed while it was listed.
+      signal.throwIfAborted()
+      this.#lookAtMs = 0
+      return true
+    }
+    for (const [path, { files, sizeBytes }] of this.#looks) {
+      if (this.#folders.get(path) === undefined)
+        this.#report({ path, files, sizeBytes, missingFiles: 0, isBusy: isDue })
+    }
+    if (isDue) this.#lookAtMs = Math.min(this.#lookAtMs, performance.now() + LOOK_FIRST_MS)
+    return isDue || this.#changed.size > 0 || performance.now() >= this.#lookAtMs
   }
 
   /** The files at these paths are reported as missing until they are here. @returns whether all of them are */
@@ -239,9 +317,8 @@ export class KeptFolders implements Part {
         for await (const files of filesBelow(view, path, { signal: options.signal }))
           missing += (await this.#lacking(files)).length
       }
-      if (missing === 0) continue
-      work.push({ folder, paths, missing })
-      report(folder, missing, true)
+      if (missing > 0) work.push({ folder, paths, missing })
+      report(folder, missing, missing > 0)
     }
     let isComplete = true
     for (let { folder, paths, missing } of work) {
@@ -285,6 +362,7 @@ export class KeptFolders implements Part {
     const { metadata, references } = this.#components
     const view = await metadata.read({ stale: true, signal })
     const wanted = new Set<number>()
+    const looks = new Map<string, Look>()
     const lease = await references.openLease({ ttlMs: LEASE_TTL_MS, purpose: 'keep' })
     let missing = 0
     let walkedMs = 0
@@ -293,6 +371,8 @@ export class KeptFolders implements Part {
     try {
       for (const path of [...this.#folders.keys()]) {
         const folder: KeptFolder = { path, ...UNKNOWN }
+        const { id = 0, version = 0 } = entryAt(view, path) ?? {}
+        const position = epochPosition(view)
         const startedMs = performance.now()
         for await (const files of filesBelow(view, path, { signal })) {
           for (const { cid } of files) wanted.add(keyOf(cid))
@@ -311,16 +391,40 @@ export class KeptFolders implements Part {
           })
         }
         missing += folder.missingFiles
+        const { files, sizeBytes } = folder
+        looks.set(path, { atMs: Date.now(), position, id, version, files, sizeBytes })
         this.#report({ ...folder, isBusy: false })
       }
       const select = async (cids: CID[]) => cids.filter((cid) => !wanted.has(keyOf(cid)))
+      // A state that is set back may have files again that are released now. But a full disk needs the release most.
+      await this.#writes.run(() => this.#forgetLooks()).catch(() => {})
       await references.releaseKept({ signal, select })
+      if (missing === 0 && wanted.size > SMALL_FILES_MAX) await this.#saveLooks(looks)
     } finally {
       await lease.release()
     }
     const restMs = wanted.size > SMALL_FILES_MAX ? restAfter(walkedMs, SHARE) : 0
     if (this.#lookAtMs !== 0) this.#lookAtMs = performance.now() + restMs
     return missing > 0 ? Math.max(RETRY_MS, restMs) : undefined
+  }
+
+  async #forgetLooks(): Promise<void> {
+    const paths = [...this.#looks.keys()]
+    this.#looks.clear()
+    for (const path of paths) await this.#components.table.put(path, NO_LOOK)
+  }
+
+  /** If this fails, the next start only has more to read. */
+  async #saveLooks(looks: ReadonlyMap<string, Look>): Promise<void> {
+    const save = async () => {
+      // The files of a folder that was removed meanwhile are not released yet.
+      if ([...looks.keys()].some((path) => !this.#folders.has(path))) return
+      for (const [path, look] of looks) {
+        this.#looks.set(path, look)
+        await this.#components.table.put(path, Buffer.from(JSON.stringify(look)))
+      }
+    }
+    await this.#writes.run(save).catch(() => {})
   }
 
   #report(folder: KeptFolder): void {
@@ -354,7 +458,8 @@ export class KeptFolders implements Part {
 }
 
 function isWithin(path: string, folder: string): boolean {
-  return path === folder || path.startsWith(folder === '/' ? '/' : `${folder}/`)
+  // The root also has the buckets, whose paths begin with `s3://`.
+  return folder === '/' || path === folder || path.startsWith(`${folder}/`)
 }
 
 /** The paths that are not below another one of them. */
@@ -371,18 +476,67 @@ function keyOf(cid: CID): number {
   return Buffer.from(digestOf(cid)).readUIntBE(0, 6)
 }
 
+/** Undefined if the value is empty or damaged. */
+function lookOf(value: Uint8Array): Look | undefined {
+  try {
+    const look = JSON.parse(Buffer.from(value).toString()) as Look
+    const numbers = [
+      look.atMs,
+      look.position.index,
+      look.id,
+      look.version,
+      look.files,
+      look.sizeBytes,
+    ]
+    return numbers.every(Number.isFinite) ? look : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** Undefined if it was removed or renamed. If something is at this path again, it is kept. */
+function entryAt(view: View, path: string): EntryInfo | undefined {
+  try {
+    return statEntry(view, placeOf(path))
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * The files that are newer than a version, and the folders that may have come with older files. It misses the older files
+ * of a folder that has left the trash and was changed too. The next look finds those.
+ */
+async function* changedBelow(
+  view: View,
+  path: string,
+  { directoryId }: EntryInfo,
+  since: number,
+  options: AbortOptions,
+): AsyncGenerator<string> {
+  if (directoryId === undefined) return yield path
+  for await (const entries of listEntries(view, directoryId, options)) {
+    for (const entry of entries.filter(({ version }) => version > since)) {
+      const own = pathOfNames([...namesOfPath(path), entry.name])
+      const isOld =
+        entry.directoryId !== undefined && readDirectory(view, entry.id)!.version <= since
+      let isExplained = false
+      for await (const each of isOld ? changedBelow(view, own, entry, since, options) : []) {
+        isExplained = true
+        yield each
+      }
+      if (!isExplained) yield own
+    }
+  }
+}
+
 async function* filesBelow(
   view: View,
   path: string,
   options: AbortOptions,
 ): AsyncGenerator<File[]> {
-  let entry: EntryInfo
-  try {
-    entry = statEntry(view, placeOf(path))
-  } catch {
-    // It was removed or renamed. If something is at this path again, it is kept.
-    return
-  }
+  const entry = entryAt(view, path)
+  if (entry === undefined) return
   if (entry.directoryId === undefined) yield filesOf([entry])
   else
     for await (const { entries } of walkEntries(view, entry.directoryId, options))

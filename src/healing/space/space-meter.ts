@@ -107,7 +107,8 @@ export class SpaceMeter implements Part {
     const { tookMs } = this.#last
     if (tookMs <= WAIT_MS) {
       await raceSignal(this.#refresh(), AbortSignal.timeout(WAIT_MS)).catch(() => {})
-    } else if (this.ageMs >= restAfter(tookMs, SHARE_ON_DEMAND) && this.#mayDiffer()) void this.#refresh()
+    } else if (this.ageMs >= restAfter(tookMs, SHARE_ON_DEMAND) && this.#mayDiffer())
+      void this.#refresh()
     return this.#use
   }
 
