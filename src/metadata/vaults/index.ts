@@ -12,7 +12,6 @@ export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
 export {
   checkTakesColdFiles,
   emptyVaultState,
-  keysOfVault,
   listVaults,
   retiredObjects,
   VAULTS_KEY,

@@ -52,14 +52,6 @@ export function retiredObjects(
   )
 }
 
-/** The keys of a vault's record, and of its {@link retiredObjects}. */
-export function keysOfVault(state: Getter, vaultId: string): KeyText[] {
-  const { firstRetired = 0, nextRetired = 0 } =
-    listVaults(state).find(({ id }) => id === vaultId) ?? {}
-  const length = nextRetired - firstRetired
-  return [VAULTS_KEY, ...Array.from({ length }, (_, at) => retiredKey(vaultId, firstRetired + at))]
-}
-
 /** @throws FAILED_PRECONDITION if the vault is only for some folders. A restore would not find the cold files of others */
 export function checkTakesColdFiles({
   name,

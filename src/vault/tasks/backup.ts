@@ -39,7 +39,7 @@ import { renewLocks } from './locks.js'
 import { noteSnapshot } from './prune-gain.js'
 import { addProblem, type TaskOptions } from './report.js'
 import { type LocalPages, Survey } from './survey.js'
-import type { VaultTurn } from './turn.js'
+import { readChecked, type VaultTurn } from './turn.js'
 
 type States = Awaited<ReturnType<History['openStates']>>['store']
 
@@ -166,12 +166,12 @@ async function copyState(
   const isUnchanged =
     base?.height === block.height && hasPaths(base, paths) && base.missing === missing.length
   if (isUnchanged) return writeCatalog(turn)
+  const rules = await readChecked(view, keepingRulesOf)
   if (state.newest === undefined) await checkRestorable(turn, { block, paths: [...paths] })
   // A writer that was replaced must not add a snapshot: its packs may have been pruned.
   await turn.view()
   await turn.checkOwner()
   const shared = { sequence: sequence + 1, paths: [...paths] }
-  const rules = keepingRulesOf(view)
   const snapshot = await packer.seal('snapshots', {
     ...shared,
     vault,
@@ -268,14 +268,17 @@ async function copyCovered(
 ): Promise<{ missing: string[]; addedBytes: number }> {
   const { report, options } = turn
   let addedBytes = 0
+  // No later backup would look at a file that is left out here.
+  const isPurged = (fileId: FileId) =>
+    files.isPurgedSince(view, fileId) &&
+    readChecked(view, (now) => files.isPurgedSince(now, fileId))
   async function* wanted() {
     for await (const file of files.since(change?.base, options)) {
       addedBytes += file.sizeBytes
-      if (!files.isPurgedSince(view, file.fileId)) yield file
+      if (!(await isPurged(file.fileId))) yield file
     }
     for (const fileId of change?.missing ?? [])
-      if (!files.isPurgedSince(view, fileId))
-        yield { fileId, path: () => formatCid(cidOfBytes(fileId)) }
+      if (!(await isPurged(fileId))) yield { fileId, path: () => formatCid(cidOfBytes(fileId)) }
   }
   const missing = new Set(files.missingPaths)
   for (const path of missing)
@@ -358,7 +361,9 @@ async function copyChain(
       continue
     }
     const length = Math.min(BLOCKS_PER_BLOB, height - first + 1)
-    const blocks = Array.from({ length }, (_, at) => noteAt(view, first + at)!)
+    const blocks = await readChecked(view, (state) =>
+      Array.from({ length }, (_, at) => noteAt(state, first + at)!),
+    )
     if (first + length > height) return { chain, blocks }
     const bytes = Buffer.from(JSON.stringify(blocks))
     const digest = sha256(bytes)

@@ -8,13 +8,12 @@ import {
   allContents,
   coldTotalsOf,
   type FileId,
-  keysOfVault,
   retiredObjects,
   type VaultState,
 } from '../../metadata/index.js'
 import { type Catalog, type CatalogFields, encodeHoldLists } from '../format/catalog.js'
 import { isObjectName } from '../format/envelope.js'
-import type { VaultTurn } from './turn.js'
+import { readChecked, type VaultTurn } from './turn.js'
 
 /** Enough to notice a listing that is cut. With all of them, each backup would cost as much as the vault is large. */
 const SAMPLED_PACKS = 256
@@ -40,12 +39,12 @@ interface CatalogChanges {
  */
 export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}): Promise<void> {
   const { repository, options } = turn
-  const view = await turn.view()
-  await view.checkFiles?.(keysOfVault(view, turn.vault.id))
   const packer = await turn.packer()
   const current = ownCatalog(turn)
   const holds = await writeHolds(turn, changes)
-  const retired = retiredObjects(await turn.view(), turn.vault.id).flat()
+  const retired = await readChecked(await turn.view(), (state) =>
+    retiredObjects(state, turn.vault.id).flat(),
+  )
   const fields: CatalogFields = {
     holds,
     objects: await namedObjects(turn),

@@ -6,7 +6,9 @@
 import { BandwidthLimit, type Clock, DpsError, wireBytes } from '../../base/index.js'
 import {
   type FileId,
+  type Getter,
   type History,
+  type KeyText,
   listNodes,
   type MemberKeys,
   readCluster,
@@ -221,6 +223,24 @@ export class VaultTurn {
     this.report.storedBytes = storedBytes
     this.report.uploadedBytes = this.#packer?.uploadedBytes ?? 0
     await this.repository.dropTemporary()
+  }
+}
+
+/**
+ * For records whose absence would leave a lasting mark in the vault: it also checks the tables in which `read` has looked.
+ *
+ * @throws the errors of `View.checkFiles`
+ */
+export async function readChecked<T>(view: View, read: (state: Getter) => T): Promise<T> {
+  const keys: KeyText[] = []
+  const get = (key: KeyText) => {
+    keys.push(key)
+    return view.get(key)
+  }
+  try {
+    return read({ get })
+  } finally {
+    await view.checkFiles?.(keys)
   }
 }
 
