@@ -121,7 +121,7 @@ export function rewriter(
   let failure: DpsError | undefined
   /** The number of extents that a look passes over, because earlier looks found nothing to do with them. */
   let skipped = 0
-  return new PacedWorker(components, (signal) => step(signal), {
+  const paced = new PacedWorker(components, (signal) => step(signal), {
     name: 'rewriter',
     follow: (worker) => [
       components.metadata.onApplied(() => worker.noteChange()),
@@ -132,6 +132,7 @@ export function rewriter(
     retryMinMs: LOOK_MS,
     onError: (err) => log.debug({ err }, 'could not rewrite; trying again'),
   })
+  return paced
 
   function noteUntidy(keys: readonly KeyText[] | 'all'): void {
     if (keys === 'all') return
@@ -148,6 +149,8 @@ export function rewriter(
   /** @throws the last error of a job, so that `diag workers` shows it */
   async function step(signal: AbortSignal): Promise<number> {
     await look(signal)
+    // A purge may wait for this round, and a restart begins it again.
+    if (round !== undefined) paced.noteChange()
     const last = failure
     failure = undefined
     if (last !== undefined) throw last

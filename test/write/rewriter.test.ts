@@ -250,6 +250,8 @@ describe('rewriter: files', () => {
         time.goTo(time.nowMs + stepMs)
         await eventually('it waits', () => time.pending > 0)
         expect(reads - before).toBeLessThanOrEqual(500)
+        // It doesn't slow down as an idle worker does.
+        if (reads - before === 500) expect(worker.status().nextInMs).toBeLessThanOrEqual(2_000)
       }
       return reads
     }
