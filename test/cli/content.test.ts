@@ -815,6 +815,8 @@ describe('ls, stat, pin, gc, verify', () => {
     expect((await cli(['pin', 'ls'])).stdout).toBe(
       '/photos  (3 files, 1 of them missing, 1.9 MiB)\n',
     )
+    Object.assign(photos, { missingFiles: 0, isBusy: true })
+    expect((await cli(['pin', 'ls'])).stdout).toContain('1.9 MiB; still looking for more)')
     expect((await cli(['pin', 'rm', '/photos'])).code).toBe(4)
     // The missing folder doesn't keep the CID from being unpinned.
     expect(await cli(['pin', 'rm', '/photos', CID])).toMatchObject({

@@ -54,10 +54,13 @@ export async function listKeptFolders(context: CommandContext): Promise<void> {
     }
     const { path, files, sizeBytes, missingFiles } = folder
     const missing = missingFiles === 0 ? '' : `, ${grouped(missingFiles)} of them missing`
-    context.line(`${shown(path)}  (${count(files, 'file')}${missing}, ${humanBytes(sizeBytes)})`)
+    const open = folder.isBusy && missingFiles === 0 ? '; still looking for more' : ''
+    context.line(
+      `${shown(path)}  (${count(files, 'file')}${missing}, ${humanBytes(sizeBytes)}${open})`,
+    )
   }
 }
 
-function folderJson({ path, files, sizeBytes, missingFiles }: KeptFolder) {
-  return { path, files, sizeBytes, missingFiles }
+function folderJson({ path, files, sizeBytes, missingFiles, isBusy }: KeptFolder) {
+  return { path, files, sizeBytes, missingFiles, ...(isBusy && { isBusy }) }
 }
