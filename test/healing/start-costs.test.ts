@@ -7,6 +7,7 @@ import { PlacementCheck } from '../../src/healing/holder/placement-check.js'
 import { ExtentOverview, HolderFetch, KeptFolders } from '../../src/healing/index.js'
 import { noteChange } from '../../src/metadata/contents/changes.js'
 import {
+  type ChangeFeed,
   contentsPlacedOn,
   EXTENT_BYTES,
   ExtentIndex,
@@ -414,7 +415,7 @@ test('kept folders: a new file in a large one is fetched without a look at the o
 })
 
 /** A node that keeps /kept, which has many files, and whose fetches all succeed. */
-async function keeper() {
+async function keeper(path = '/kept') {
   const { state } = new SoloMetadata()
   /** A leader's first command begins an epoch. */
   const lead = (term: number) => {
@@ -438,7 +439,9 @@ async function keeper() {
   }
   const reads = readsOf(state)
   /** Runs a process until it has nothing to do for now. @returns the rows that it has read */
-  const run = async (work?: (folders: KeptFolders, worker: PacedWorker) => Promise<unknown>) => {
+  const run = async (
+    work?: (folders: KeptFolders, worker: PacedWorker, feed: ChangeFeed) => Promise<unknown>,
+  ) => {
     const before = reads()
     const metadata = new SoloMetadata(state)
     const workers: PacedWorker[] = []
@@ -453,7 +456,7 @@ async function keeper() {
     const folders = new KeptFolders(components as never)
     await folders.start()
     await workers[0]?.settled()
-    await work?.(folders, workers[0]!)
+    await work?.(folders, workers[0]!, metadata.feed)
     await workers[0]!.settled()
     const listed = await folders.list()
     await folders.stop()
@@ -461,7 +464,7 @@ async function keeper() {
   }
   state.run({ type: 'setUndoWindow', windowMs: DAY_MS })
   state.run({ type: 'remove', place: place('/kept/removed'), recursive: true, by: SELF })
-  await run((folders) => collect(folders.add('/kept')))
+  await run((folders) => collect(folders.add(path)))
   const isKept = (text: string) => kept.has(`${cidOfBytes(fileId(text))}`)
   return { state, lead, run, isKept, table }
 }
@@ -481,16 +484,24 @@ test('kept folders: a start fetches what has come meanwhile, and counts and rele
   expect(unchanged.listed).toMatchObject([{ files: 2_101, missingFiles: 0, isBusy: false }])
   const [version] = (await collect(pastVersions(state))).flat()
   state.run({ type: 'restore', items: [{ past: version!.number }], by: SELF })
+  putText(state, '/kept/removed/e', 'e')
   putText(state, '/kept/small/a', 'new')
   putText(state, '/outside/d', 'd')
   state.run({ type: 'rename', from: place('/outside'), to: place('/kept/moved'), into: false })
   const changed = await run()
   expect(changed.rows).toBeLessThan(300)
   expect(changed.listed).toMatchObject([{ missingFiles: 0, isBusy: false }])
-  expect(['a', 'new', 'b', 'c', 'd'].filter((text) => !isKept(text))).toEqual([])
-  expect((await run(muchLater)).listed).toMatchObject([{ files: 2_104 }])
+  expect(['a', 'new', 'b', 'c', 'd', 'e'].filter((text) => !isKept(text))).toEqual([])
+  expect((await run(muchLater)).listed).toMatchObject([{ files: 2_105 }])
   expect(isKept('a')).toBe(false)
   expect((await run()).rows).toBeLessThan(20)
+})
+
+test('kept folders: a start finds new files however the path was written', async () => {
+  const { state, run, isKept } = await keeper('/kept/')
+  putText(state, '/kept/new', 'new')
+  await run()
+  expect(isKept('new')).toBe(true)
 })
 
 test('kept folders: all is read if the state has another past, or the saved look is old or damaged', async () => {

@@ -36,7 +36,7 @@ import {
   namesOfPath,
   pathOfNames,
   placeOf,
-  readDirectory,
+  plainPath,
   type StateReader,
   statEntry,
   type View,
@@ -79,6 +79,8 @@ interface Look {
   position: EpochPosition
   id: number
   version: number
+  /** The ids of the folders that it has read. Versions don't tell that another one has come out of the trash. */
+  folders: number[]
   files: number
   sizeBytes: number
 }
@@ -126,7 +128,7 @@ export class KeptFolders implements Part {
   #waiting: (() => void)[] = []
   /** The paths that have changed since the last look. */
   #changed = new Set<string>()
-  /** True if changes may have been missed: after a start, or a reset of the feed. */
+  /** True if changes may have been missed: before the feed was followed. */
   #hasGap = true
   /** The monotonic time from which on the whole folders may be looked at again. */
   #lookAtMs = 0
@@ -222,12 +224,15 @@ export class KeptFolders implements Part {
   }
 
   async #follow(signal: AbortSignal): Promise<void> {
+    let isFirst = true
     for await (const { isReset, changes } of this.#components.feed.read({ signal })) {
       const paths = changes.flatMap((change) => this.#keptPathsOf(change))
       if (!isReset && paths.length === 0) continue
-      if (isReset) this.#hasGap = true
-      else if (this.#changed.size >= CHANGED_MAX) this.#lookAtMs = 0
+      // After a later reset, a damaged state may have been replaced by one with the same versions.
+      if (isReset && isFirst) this.#hasGap = true
+      else if (isReset || this.#changed.size >= CHANGED_MAX) this.#lookAtMs = 0
       else for (const path of paths) this.#changed.add(path)
+      isFirst = false
       this.#worker.wakeWithin(QUIET_MS)
     }
   }
@@ -276,7 +281,8 @@ export class KeptFolders implements Part {
           this.#lookAtMs = 0
         else if (entry !== undefined && version > look.version) {
           isDue = true
-          for await (const each of changedBelow(view, path, entry, look.version, { signal }))
+          const since = { version: look.version, folders: new Set(look.folders) }
+          for await (const each of changedBelow(view, path, entry, since, { signal }))
             if (this.#changed.add(each).size >= CHANGED_MAX) break
           if (this.#changed.size >= CHANGED_MAX) this.#lookAtMs = 0
         }
@@ -373,8 +379,9 @@ export class KeptFolders implements Part {
         const folder: KeptFolder = { path, ...UNKNOWN }
         const { id = 0, version = 0 } = entryAt(view, path) ?? {}
         const position = epochPosition(view)
+        const folders: number[] = []
         const startedMs = performance.now()
-        for await (const files of filesBelow(view, path, { signal })) {
+        for await (const files of filesBelow(view, path, { signal, folders })) {
           for (const { cid } of files) wanted.add(keyOf(cid))
           folder.files += files.length
           folder.sizeBytes += files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
@@ -389,10 +396,12 @@ export class KeptFolders implements Part {
             folder.missingFiles = Math.max(0, folder.missingFiles - 1)
             this.#report(folder)
           })
+          // A folder may have left before its files were fetched.
+          if (entryAt(view, path)?.version !== version) folders.length = 0
         }
         missing += folder.missingFiles
         const { files, sizeBytes } = folder
-        looks.set(path, { atMs: Date.now(), position, id, version, files, sizeBytes })
+        looks.set(path, { atMs: Date.now(), position, id, version, folders, files, sizeBytes })
         this.#report({ ...folder, isBusy: false })
       }
       const select = async (cids: CID[]) => cids.filter((cid) => !wanted.has(keyOf(cid)))
@@ -458,16 +467,17 @@ export class KeptFolders implements Part {
 }
 
 function isWithin(path: string, folder: string): boolean {
+  const plain = plainPath(folder)
   // The root also has the buckets, whose paths begin with `s3://`.
-  return folder === '/' || path === folder || path.startsWith(`${folder}/`)
+  return plain === '/' || `${plainPath(path)}/`.startsWith(`${plain}/`)
 }
 
 /** The paths that are not below another one of them. */
 function outermost(paths: readonly string[]): string[] {
   const all = new Set(paths)
   return paths.filter((path) => {
-    const above = [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index || 1))
-    return !above.some((each) => each !== path && all.has(each))
+    const names = namesOfPath(path)
+    return !names.some((_, at) => all.has(pathOfNames(names.slice(0, at))))
   })
 }
 
@@ -487,6 +497,7 @@ function lookOf(value: Uint8Array): Look | undefined {
       look.version,
       look.files,
       look.sizeBytes,
+      ...look.folders,
     ]
     return numbers.every(Number.isFinite) ? look : undefined
   } catch {
@@ -503,44 +514,37 @@ function entryAt(view: View, path: string): EntryInfo | undefined {
   }
 }
 
-/**
- * The files that are newer than a version, and the folders that may have come with older files. It misses the older files
- * of a folder that has left the trash and was changed too. The next look finds those.
- */
+/** The files that are newer than a look, and the folders that it has not read. */
 async function* changedBelow(
   view: View,
   path: string,
   { directoryId }: EntryInfo,
-  since: number,
+  since: { version: number; folders: ReadonlySet<number> },
   options: AbortOptions,
 ): AsyncGenerator<string> {
-  if (directoryId === undefined) return yield path
+  if (directoryId === undefined || !since.folders.has(directoryId)) return yield path
   for await (const entries of listEntries(view, directoryId, options)) {
-    for (const entry of entries.filter(({ version }) => version > since)) {
+    for (const entry of entries.filter(({ version }) => version > since.version)) {
       const own = pathOfNames([...namesOfPath(path), entry.name])
-      const isOld =
-        entry.directoryId !== undefined && readDirectory(view, entry.id)!.version <= since
-      let isExplained = false
-      for await (const each of isOld ? changedBelow(view, own, entry, since, options) : []) {
-        isExplained = true
-        yield each
-      }
-      if (!isExplained) yield own
+      yield* changedBelow(view, own, entry, since, options)
     }
   }
 }
 
+/** @param options.folders gets the ids of the folders that are read */
 async function* filesBelow(
   view: View,
   path: string,
-  options: AbortOptions,
+  { folders, ...options }: AbortOptions & { folders?: number[] },
 ): AsyncGenerator<File[]> {
   const entry = entryAt(view, path)
   if (entry === undefined) return
-  if (entry.directoryId === undefined) yield filesOf([entry])
-  else
-    for await (const { entries } of walkEntries(view, entry.directoryId, options))
-      yield filesOf(entries)
+  if (entry.directoryId === undefined) return yield filesOf([entry])
+  folders?.push(entry.directoryId)
+  for await (const { entries } of walkEntries(view, entry.directoryId, options)) {
+    folders?.push(...entries.flatMap(({ directoryId }) => directoryId ?? []))
+    yield filesOf(entries)
+  }
 }
 
 function filesOf(entries: readonly EntryInfo[]): File[] {
