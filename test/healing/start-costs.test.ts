@@ -504,6 +504,17 @@ test('kept folders: a start finds new files however the path was written', async
   expect(isKept('new')).toBe(true)
 })
 
+test('kept folders: without a change no look is planned, until the state is replaced', async () => {
+  const { run } = await keeper()
+  const { rows } = await run(async (_, worker, feed) => {
+    await eventually('it is idle', () => worker.status().state === 'idle')
+    feed.restart({ clusterId: 'repaired', index: 0 })
+    await new Promise(setImmediate)
+    worker.wake()
+  })
+  expect(rows).toBeGreaterThan(2_100)
+})
+
 test('kept folders: all is read if the state has another past, or the saved look is old or damaged', async () => {
   const { state, lead, run, table } = await keeper()
   const backup = new NamespaceState()

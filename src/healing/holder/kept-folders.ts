@@ -130,7 +130,7 @@ export class KeptFolders implements Part {
   #changed = new Set<string>()
   /** True if changes may have been missed: before the feed was followed. */
   #hasGap = true
-  /** The monotonic time from which on the whole folders may be looked at again. */
+  /** The monotonic time from which on the whole folders may be looked at again. Infinity while the saved looks hold. */
   #lookAtMs = 0
 
   constructor(components: KeptFoldersComponents) {
@@ -151,7 +151,7 @@ export class KeptFolders implements Part {
       const look = lookOf(value)
       if (look !== undefined) this.#looks.set(path, look)
     }
-    if (this.#folders.size > 0) this.#begin(performance.now() + LOOK_FIRST_MS)
+    if (this.#folders.size > 0) this.#begin(Infinity)
   }
 
   /** Without a chosen folder, nothing runs. */
@@ -249,7 +249,11 @@ export class KeptFolders implements Part {
 
   /** New files are fetched at once. Counting and releasing need a look at the whole folders, so they may have to wait. */
   async #step(signal: AbortSignal): Promise<number | undefined> {
-    if (this.#hasGap && !(await this.#closeGap(signal))) return undefined
+    if (this.#hasGap) await this.#closeGap(signal)
+    if (this.#lookAtMs === Infinity) {
+      if (this.#changed.size === 0) return undefined
+      this.#lookAtMs = performance.now() + LOOK_FIRST_MS
+    }
     const changed = this.#changed
     this.#changed = new Set()
     if (performance.now() >= this.#lookAtMs) return this.#look(signal)
@@ -267,8 +271,8 @@ export class KeptFolders implements Part {
     return Math.max(1, this.#lookAtMs - performance.now())
   }
 
-  /** Finds the paths that have changed since the saved looks, or asks for a new look. @returns false if nothing is to do */
-  async #closeGap(signal: AbortSignal): Promise<boolean> {
+  /** Finds the paths that have changed since the saved looks, or asks for a new look. */
+  async #closeGap(signal: AbortSignal): Promise<void> {
     const view = await this.#components.metadata.read({ stale: true, signal })
     this.#hasGap = false
     let isDue = [...this.#looks.values()].some(({ atMs }) => Math.abs(Date.now() - atMs) > CHECK_MS)
@@ -286,20 +290,19 @@ export class KeptFolders implements Part {
             if (this.#changed.add(each).size >= CHANGED_MAX) break
           if (this.#changed.size >= CHANGED_MAX) this.#lookAtMs = 0
         }
-        if (this.#lookAtMs === 0) return true
+        if (this.#lookAtMs === 0) return
       }
     } catch {
       // For example, a folder was removed while it was listed.
       signal.throwIfAborted()
       this.#lookAtMs = 0
-      return true
+      return
     }
     for (const [path, { files, sizeBytes }] of this.#looks) {
       if (this.#folders.get(path) === undefined)
         this.#report({ path, files, sizeBytes, missingFiles: 0, isBusy: isDue })
     }
     if (isDue) this.#lookAtMs = Math.min(this.#lookAtMs, performance.now() + LOOK_FIRST_MS)
-    return isDue || this.#changed.size > 0 || performance.now() >= this.#lookAtMs
   }
 
   /** The files at these paths are reported as missing until they are here. @returns whether all of them are */
