@@ -266,7 +266,7 @@ test('a reclaim deletes no record that a damaged filter of the index hides', asy
   let store = await open(path)
   const spy = vi.spyOn(ChunkIndex.prototype, 'find').mockResolvedValueOnce([])
   cleanUp(() => spy.mockRestore())
-  await expect(store.reclaim({ erase: [0] })).rejects.toThrow('hides entries')
+  await store.reclaim({ erase: [0] })
   await store.stop()
   store = await open(path)
   expect(await unreadable(store, chunks)).toEqual([])

@@ -10,33 +10,36 @@ import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import type { AbortOptions } from '../../base/index.js'
 import { DpsError, memoryFor, SerialQueue } from '../../base/index.js'
-import { DIGEST_BYTES, type Digest, digestKey } from '../../content/index.js'
+import { DIGEST_BYTES, type Digest, digestKey, digestOfKey } from '../../content/index.js'
 import {
   type LevelDb,
   levelBytes,
   levelDb,
   levelError,
   openLevel,
-  seekValues,
   writeBatch,
 } from '../../leveldb/index.js'
 import {
   decodeCounts,
   decodeLocation,
   decodeQuarantine,
+  decodeSum,
   encodeCounts,
   encodeLocation,
   encodeQuarantine,
+  encodeSum,
   type Location,
   QUARANTINE_KEY_BYTES,
   quarantineKey,
+  recordBytes,
   regionKey,
   regionOfKey,
   type SequenceRange,
   STATE_KEY,
+  sumKey,
   TOTALS_KEY,
 } from './keys.js'
-import { gradeOf, RegionChanges, type RegionUse } from './regions.js'
+import { gradeOf, RegionChanges, type RegionUse, regionOf } from './regions.js'
 import type { VolumeNotes } from './volumes.js'
 
 /** More than LevelDB's write buffer needs for a row, beside its key and value. */
@@ -79,8 +82,8 @@ export interface IndexEntry {
 }
 
 export interface IndexMove extends IndexEntry {
-  /** The old sequence. An entry that has changed meanwhile is not moved. */
-  from: number
+  /** The old sequence, if there was an entry. An entry that has changed meanwhile is not moved. */
+  from: number | undefined
 }
 
 type IndexOp =
@@ -186,26 +189,6 @@ export class ChunkIndex {
   }
 
   /**
-   * Call it before records are deleted because {@link find} has missed their chunks.
-   *
-   * @throws DATA_LOSS if one of them is in the index after all. The next start then rebuilds the index
-   */
-  async checkAbsent(records: readonly IndexEntry[]): Promise<void> {
-    const check = async () => {
-      const values = await seekValues(
-        this.#db,
-        records.map(({ digest }) => digest),
-      )
-      const found = values.map((value) => value && decodeLocation(value))
-      if (!records.some(({ at }, i) => found[i]?.sequence === at.sequence)) return
-      throw new DpsError('DATA_LOSS', `${this.#path} is damaged: it hides entries`, {
-        hint: REBUILD_HINT,
-      })
-    }
-    await this.#guard(check())
-  }
-
-  /**
    * Adds entries of durable records. If a chunk has several records, the latest one wins. A chunk
    * that is stored again is no longer listed as damaged.
    *
@@ -242,8 +225,8 @@ export class ChunkIndex {
       for (const [i, { digest, at, from }] of entries.entries()) {
         if (now[i]?.sequence === from) ops.push({ type: 'put', digest, at, before: now[i] })
         else {
-          regions.stored(at)
-          regions.freed(at)
+          regions.stored({ digest, at })
+          regions.freed({ digest, at })
         }
       }
       await this.#apply(ops, regions)
@@ -285,7 +268,7 @@ export class ChunkIndex {
       if (op.before !== undefined) count(totals, op.before, -1)
       if (op.type === 'put') {
         count(totals, op.at, 1)
-        regions.stored(op.at)
+        regions.stored(op)
         writes.push({ type: 'put', key: op.digest, value: encodeLocation(op.at) })
       } else {
         writes.push({ type: 'del', key: op.digest })
@@ -296,10 +279,10 @@ export class ChunkIndex {
         this.#quarantine.set(digestKey(op.digest), op.before)
         continue
       }
-      if (op.before !== undefined) regions.freed(op.before)
+      if (op.before !== undefined) regions.freed({ digest: op.digest, at: op.before })
       const quarantined = this.findQuarantined(op.digest)
       if (quarantined === undefined) continue
-      regions.freed(quarantined)
+      regions.freed({ digest: op.digest, at: quarantined })
       this.#quarantine.delete(digestKey(op.digest))
       writes.push({ type: 'del', key: quarantineKey(op.digest) })
     }
@@ -309,17 +292,22 @@ export class ChunkIndex {
   /** Writes rows together with the changes of the counts. */
   async #write(writes: Write[], added: Totals, regions: RegionChanges): Promise<void> {
     if (writes.length === 0 && regions.size === 0 && !added.chunks && !added.bytes) return
-    const uses = await this.uses([...regions.keys()])
+    const tallies = await this.#tallies([...regions.keys()])
     for (const [i, [region, change]] of [...regions].entries()) {
-      const before = uses[i]!
+      const before = tallies[i]!
       const liveBytes = Math.max(0, before.liveBytes + change.liveBytes)
       const deadBytes = Math.max(0, before.deadBytes + change.deadBytes)
       const value = encodeCounts(liveBytes, deadBytes)
       const [oldGrade, grade] = [gradeOf(before), gradeOf({ liveBytes, deadBytes })]
       if (oldGrade !== undefined) writes.push({ type: 'del', key: regionKey(region, oldGrade) })
       if (grade !== undefined) writes.push({ type: 'put', key: regionKey(region, grade), value })
-      const key = regionKey(region)
-      writes.push(liveBytes + deadBytes === 0 ? { type: 'del', key } : { type: 'put', key, value })
+      const write = (key: Uint8Array, value: Uint8Array) =>
+        writes.push(
+          liveBytes + deadBytes === 0 ? { type: 'del', key } : { type: 'put', key, value },
+        )
+      write(regionKey(region), value)
+      if (before.sum !== undefined)
+        write(sumKey(region), encodeSum(before.sum + regions.sumOf(region)))
     }
     const { chunks, bytes } = this.#totals
     const value = encodeCounts(chunks + added.chunks, bytes + added.bytes)
@@ -332,6 +320,57 @@ export class ChunkIndex {
   async uses(regions: readonly number[]): Promise<RegionUse[]> {
     const values = await this.#guard(this.#db.getMany(regions.map((each) => regionKey(each))))
     return values.map(useOf)
+  }
+
+  /** The counts with the checksums. Regions that an earlier build has begun have no checksum. */
+  async #tallies(regions: readonly number[]): Promise<(RegionUse & { sum: number | undefined })[]> {
+    const keys = regions.flatMap((region) => [regionKey(region), sumKey(region)])
+    const values = await this.#guard(this.#db.getMany(keys))
+    return regions.map((_, i) => {
+      const [use, sum] = [values[2 * i], values[2 * i + 1]]
+      return { ...useOf(use), sum: decodeSum(sum) ?? (use === undefined ? 0 : undefined) }
+    })
+  }
+
+  /**
+   * Call it before a region is cleared, when its live records are copied. LevelDB checks no checksums, so a damaged
+   * table can hide or change an entry without an error.
+   *
+   * @param listedBytes the bytes of all records that the log has in this region
+   * @returns whether the counts confirm that each record was freed, moved or quarantined
+   */
+  isEmptied(region: number, listedBytes: number): Promise<boolean> {
+    return this.#changing.run(async () => {
+      const { deadBytes, sum } = (await this.#tallies([region]))[0]!
+      const staying = this.#quarantinedIn(region)
+      const isSumRight = sum === undefined || sum === staying.sumOf(region)
+      return isSumRight && deadBytes + staying.get(region)!.liveBytes >= listedBytes
+    })
+  }
+
+  /** Replaces the counts of a region. @param records all that the log has there */
+  reset(region: number, records: readonly IndexEntry[]): Promise<void> {
+    return this.#changing.run(async () => {
+      const changes = this.#quarantinedIn(region)
+      const found = await this.find(records.map(({ digest }) => digest))
+      for (const [i, { digest, at }] of records.entries()) {
+        if (found[i]?.sequence === at.sequence) changes.stored({ digest, at })
+        else if (this.findQuarantined(digest)?.sequence !== at.sequence)
+          changes.add(region, { liveBytes: 0, deadBytes: recordBytes(at.sizeBytes) })
+      }
+      const { liveBytes, deadBytes, sum = 0 } = (await this.#tallies([region]))[0]!
+      changes.add(region, { liveBytes: -liveBytes, deadBytes: -deadBytes })
+      changes.addToSum(region, -sum)
+      await this.#write([], { chunks: 0, bytes: 0 }, changes)
+    })
+  }
+
+  #quarantinedIn(region: number): RegionChanges {
+    const changes = new RegionChanges([[region, { liveBytes: 0, deadBytes: 0 }]])
+    for (const [key, at] of this.#quarantine) {
+      if (regionOf(at.sequence) === region) changes.stored({ digest: digestOfKey(key), at })
+    }
+    return changes
   }
 
   /** The regions that are worth clearing, up to this grade, with their counts. */
@@ -396,12 +435,15 @@ export class ChunkIndex {
   }
 
   /**
-   * Reads all entries, and corrects the counts. Changes go on meanwhile.
+   * Reads all entries, and corrects the totals. Changes go on meanwhile.
    *
    * @param pace called after each thousand entries
-   * @returns whether a count was wrong
+   * @returns `doubted`: the regions whose counts disagree with their entries. Either may be wrong
    */
-  async recount(pace: () => Promise<void>): Promise<boolean> {
+  async recount(
+    pace: () => Promise<void>,
+  ): Promise<{ wereTotalsWrong: boolean; doubted: number[] }> {
+    const sums = new Map<number, number | undefined>()
     const lacking = { chunks: 0, bytes: 0 }
     const regions = new RegionChanges()
     // No other rows follow those of the regions.
@@ -415,13 +457,18 @@ export class ChunkIndex {
         for (const [key, value] of rows) {
           if (key.length === DIGEST_BYTES || key.length === QUARANTINE_KEY_BYTES) {
             const at = decodeLocation(value)
-            if (at !== undefined) regions.stored(at)
+            if (at !== undefined) regions.stored({ digest: key.subarray(-DIGEST_BYTES), at })
             if (at !== undefined && key.length === DIGEST_BYTES) count(lacking, at, 1)
           } else if (Buffer.compare(key, TOTALS_KEY) === 0) {
             lacking.chunks -= totalsOf(value).chunks
             lacking.bytes -= totalsOf(value).bytes
           } else if (Buffer.compare(key, firstRegion) >= 0) {
             regions.add(regionOfKey(key), { liveBytes: -useOf(value).liveBytes, deadBytes: 0 })
+          } else if (
+            key.length === firstRegion.length &&
+            Buffer.compare(key, sumKey(REGIONS_MAX)) <= 0
+          ) {
+            sums.set(regionOfKey(key), decodeSum(value))
           }
         }
         await pace()
@@ -429,13 +476,12 @@ export class ChunkIndex {
     } finally {
       await iterator.close()
     }
-    for (const [region, change] of regions) {
-      if (change.liveBytes === 0) regions.delete(region)
-      // What was wrongly counted as live is dead.
-      else change.deadBytes = Math.max(0, -change.liveBytes)
-    }
-    await this.#changing.run(() => this.#write([], lacking, regions))
-    return regions.size > 0 || lacking.chunks !== 0 || lacking.bytes !== 0
+    await this.#changing.run(() => this.#write([], lacking, new RegionChanges()))
+    const doubted = [...regions].flatMap(([region, { liveBytes }]) => {
+      const sum = regions.sumOf(region)
+      return liveBytes === 0 && (sums.get(region) ?? sum) === sum ? [] : region
+    })
+    return { wereTotalsWrong: lacking.chunks !== 0 || lacking.bytes !== 0, doubted }
   }
 
   get totals(): Totals {

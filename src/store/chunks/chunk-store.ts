@@ -180,7 +180,8 @@ export interface ChunkStore {
   stats(options?: AbortOptions): Promise<StoreStats>
 
   /**
-   * Reads the whole index, and corrects the counters behind {@link stats} and {@link reclaim}.
+   * Reads the whole index, and corrects the counters behind {@link stats} and {@link reclaim}. Brings back entries that
+   * a damaged table has hidden or changed.
    *
    * @returns whether one was wrong
    */

@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto'
 import { mkdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type AbortOptions, DpsError, OWN_STAMP, parseStamp } from '../../base/index.js'
+import { damagedLevelFiles } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
 import { checkDiskFormat } from '../disk/disk-list.js'
 import { BALLAST_BYTES, type DiskSpace } from '../disk/disk-space.js'
@@ -233,7 +234,7 @@ export class Databases {
   /** Rebuilds an index that is damaged or missing. A damaged one is kept under another name. */
   async #openIndex(): Promise<IndexState | undefined> {
     const flag = `${this.#indexPath}${REBUILD_SUFFIX}`
-    const asked = await exists(flag)
+    const asked = (await exists(flag)) || (await this.#needsIndexRepair())
     if (asked) await this.#moveIndexAside()
     await rm(flag, { force: true })
     try {
@@ -245,6 +246,11 @@ export class Databases {
       this.#index = new ChunkIndex(this.#indexPath)
       return this.#index.open()
     }
+  }
+
+  /** Only a repair reads all tables of the index. */
+  async #needsIndexRepair(): Promise<boolean> {
+    return this.#init.repair && (await damagedLevelFiles(this.#indexPath)).tables.length > 0
   }
 
   async #moveIndexAside(): Promise<void> {

@@ -47,7 +47,7 @@ const SEQUENCE_BYTES = 8
 export const CHUNK_KEY_BYTES = SEQUENCE_BYTES + RECORD_HEADER_BYTES
 const LOCATION_BYTES = 17
 /** The keys of the index that are no digests begin with eight bytes 0xff and a letter. */
-const ROW = { quarantine: 'q', state: 's', totals: 't', region: 'u', grade: 'g' } as const
+const ROW = { quarantine: 'q', state: 's', totals: 't', region: 'u', grade: 'g', sum: 'c' } as const
 const ROW_PREFIX_BYTES = 9
 export const QUARANTINE_KEY_BYTES = ROW_PREFIX_BYTES + DIGEST_BYTES
 export const STATE_KEY = rowKey('state')
@@ -132,6 +132,11 @@ export function regionKey(region: number, grade?: number): Uint8Array {
     : rowKey('grade', Uint8Array.of(grade), number)
 }
 
+/** The key of a region's checksum. */
+export function sumKey(region: number): Uint8Array {
+  return rowKey('sum', sequenceKey(region))
+}
+
 export function regionOfKey(key: Uint8Array): number {
   return readU64(key, key.length - SEQUENCE_BYTES)
 }
@@ -144,6 +149,14 @@ export function encodeCounts(first: number, second: number): Uint8Array {
 /** A missing or damaged value counts as zeros, until scrubbing corrects it. */
 export function decodeCounts(value: Uint8Array | undefined): [number, number] {
   return value?.length === 2 * SEQUENCE_BYTES ? [readU64(value, 0), readU64(value, 8)] : [0, 0]
+}
+
+export function encodeSum(sum: number): Uint8Array {
+  return sequenceKey(sum >>> 0)
+}
+
+export function decodeSum(value: Uint8Array | undefined): number | undefined {
+  return value?.length === SEQUENCE_BYTES ? readU64(value, 0) : undefined
 }
 
 export function encodeQuarantine(at: Location, reason: string): Uint8Array {

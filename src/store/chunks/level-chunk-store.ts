@@ -50,6 +50,7 @@ import { QuickReads } from './quick-reads.js'
 import { type RecentChunk, RecentChunks } from './recent-chunks.js'
 import { reclaim } from './reclaim.js'
 import { RecordReader } from './record-reader.js'
+import { reindex } from './reindex.js'
 import { storeMetrics } from './store-metrics.js'
 import { REPAIR_HINT, type VolumeSizes } from './volumes.js'
 
@@ -544,6 +545,7 @@ export class LevelChunkStore implements ChunkStore, Part {
           makeRoom: (bytes) => this.#space.makeRoom(bytes),
           isAlmostFull: isAlmostFull(await this.stats()),
           indexedBelow: () => this.#firstUnindexed(),
+          reindex: (region) => this.#reindex(region, options),
           damaged: async (digest, { at, reason }) => {
             await this.#databases.index.quarantine(digest, at, reason)
             this.#reportDamage(digest, at, reason)
@@ -578,7 +580,25 @@ export class LevelChunkStore implements ChunkStore, Part {
     await this.#databases.readable()
     const { log, index } = this.#databases
     await log.volumes.measure()
-    return index.recount(options.pace)
+    const { wereTotalsWrong, doubted } = await index.recount(options.pace)
+    for (const region of doubted) {
+      await this.#whileFreeing({}, () => this.#reindex(region))
+      await options.pace()
+    }
+    return wereTotalsWrong || doubted.length > 0
+  }
+
+  #reindex(region: number, options?: AbortOptions): Promise<void> {
+    this.#log.warn(
+      { path: this.#init.path, region },
+      'the index is damaged: repairing a part of it',
+    )
+    const indexedBelow = () => this.#firstUnindexed()
+    return reindex(
+      { databases: this.#databases, reads: this.#reads, indexedBelow },
+      region,
+      options,
+    )
   }
 
   #totals(): Totals {

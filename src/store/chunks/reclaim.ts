@@ -3,6 +3,7 @@
  * clears and compacts only those ranges.
  *
  * The counts of the regions say where to look. Whether a record is live is asked of the index, for each one.
+ * Nothing is cleared until both agree.
  * Quarantined records stay where they are, because a later read may succeed.
  */
 import { type AbortOptions, DpsError } from '../../base/index.js'
@@ -13,7 +14,7 @@ import type { ReclaimOptions } from './chunk-store.js'
 import type { Databases } from './databases.js'
 import { recordBytes, recordOfKey, type SequenceRange } from './keys.js'
 import type { Damaged, RecordReader } from './record-reader.js'
-import { GRADE, REGION_BYTES, regionOf } from './regions.js'
+import { GRADE, REGION_BYTES, RegionChanges, regionOf } from './regions.js'
 import { REPAIR_HINT } from './volumes.js'
 
 /** Free space that copying leaves for the databases. */
@@ -38,6 +39,8 @@ export interface ReclaimComponents {
   /** Every live record with a smaller sequence is in the index. */
   indexedBelow(): number
   damaged(digest: Digest, read: Damaged): Promise<void>
+  /** Repairs the entries and the counts of a region. */
+  reindex(region: number): Promise<void>
 }
 
 export async function reclaim(
@@ -112,7 +115,15 @@ async function clearRange(
 ): Promise<number> {
   const { databases, indexedBelow } = components
   const { log, index } = databases
-  const movedBytes = await copyLive(components, { from, to }, options)
+  const listed = new RegionChanges()
+  let movedBytes = await copyLive(components, { from, to }, { ...options, listed })
+  for (const region of regions) {
+    if (isDamaged(log, region)) continue
+    if (await index.isEmptied(region, listed.get(region)?.liveBytes ?? 0)) continue
+    await components.reindex(region)
+    const again = { from: region * REGION_BYTES, to: (region + 1) * REGION_BYTES }
+    movedBytes += await copyLive(components, again, options)
+  }
   const damaged = log.volumes.damagedWithin({ from, to })
   const quarantined = index
     .quarantinedRecords()
@@ -142,10 +153,11 @@ function* gapsBetween(kept: SequenceRange[], range: SequenceRange): Generator<Se
   if (from < range.to) yield { from, to: range.to }
 }
 
+/** @param options.listed gets all records of the range */
 async function copyLive(
   components: ReclaimComponents,
   { from, to }: SequenceRange,
-  { signal }: AbortOptions,
+  { signal, listed }: AbortOptions & { listed?: RegionChanges },
 ): Promise<number> {
   const { databases, reads } = components
   const { log, index } = databases
@@ -173,7 +185,7 @@ async function copyLive(
     signal?.throwIfAborted()
     const entries = keys.flatMap((key) => recordOfKey(key) ?? [])
     const current = await index.find(entries.map(({ digest }) => digest))
-    await index.checkAbsent(entries.filter((_, i) => current[i] === undefined))
+    for (const entry of entries) listed?.stored(entry)
     for (const [i, { digest, at }] of entries.entries()) {
       const indexed = current[i]
       if (indexed?.sequence !== at.sequence) continue

@@ -1,4 +1,9 @@
-/** Counts the live and the dead bytes of each region of the log. The counts only say where a reclaim should look. */
+/**
+ * Counts the live and the dead bytes of each region of the log. The counts say where a reclaim should look, and show
+ * whether the index has lost an entry.
+ */
+import { crc32 } from '../../base/index.js'
+import type { Digest } from '../../content/index.js'
 import { type Location, recordBytes } from './keys.js'
 
 /**
@@ -30,8 +35,29 @@ export function gradeOf({ liveBytes, deadBytes }: RegionUse): number | undefined
   return deadBytes === 0 || grade < 0 ? undefined : grade
 }
 
+interface PlacedRecord {
+  digest: Digest
+  at: Location
+}
+
+/** The checksum of a region is the sum of those of its live records, modulo 2^32. */
+export function checksumOf({ digest, at }: PlacedRecord): number {
+  return (crc32(digest) + at.dataCrc + at.sizeBytes + (at.sequence >>> 0)) >>> 0
+}
+
 /** Sums of changes, by region. */
 export class RegionChanges extends Map<number, RegionUse> {
+  readonly #sums = new Map<number, number>()
+
+  /** The change of a region's checksum. */
+  sumOf(region: number): number {
+    return this.#sums.get(region) ?? 0
+  }
+
+  addToSum(region: number, change: number): void {
+    this.#sums.set(region, (this.sumOf(region) + change) >>> 0)
+  }
+
   add(region: number, { liveBytes, deadBytes }: RegionUse): void {
     const sum = this.get(region)
     if (sum === undefined) this.set(region, { liveBytes, deadBytes })
@@ -41,12 +67,16 @@ export class RegionChanges extends Map<number, RegionUse> {
     }
   }
 
-  stored({ sequence, sizeBytes }: Location): void {
+  stored(record: PlacedRecord): void {
+    const { sequence, sizeBytes } = record.at
     this.add(regionOf(sequence), { liveBytes: recordBytes(sizeBytes), deadBytes: 0 })
+    this.addToSum(regionOf(sequence), checksumOf(record))
   }
 
-  freed({ sequence, sizeBytes }: Location): void {
+  freed(record: PlacedRecord): void {
+    const { sequence, sizeBytes } = record.at
     const bytes = recordBytes(sizeBytes)
     this.add(regionOf(sequence), { liveBytes: -bytes, deadBytes: bytes })
+    this.addToSum(regionOf(sequence), -checksumOf(record))
   }
 }

@@ -1,0 +1,117 @@
+/** A chunk index with a damaged table. LevelDB checks no checksum, so it reports nothing. */
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test, vi } from 'vitest'
+import type { Digest } from '../../src/content/index.js'
+import type { LevelDb } from '../../src/leveldb/index.js'
+import { damagedLevelFiles, liveTables } from '../../src/leveldb/scan.js'
+import { ChunkIndex } from '../../src/store/chunks/chunk-index.js'
+import { sumKey } from '../../src/store/chunks/keys.js'
+import type { LevelChunkStore, NewChunk } from '../../src/store/index.js'
+import { all, each, newChunk } from '../support/chunk-store-suite.js'
+import { cleanUp, tempDir } from '../support/temp.js'
+import { openStore, withLevel } from './level-support.js'
+
+const CHUNKS = Array.from({ length: 12 }, (_, i) => newChunk(Buffer.alloc(100 + i, i)))
+const [HIT, ...OTHERS] = CHUNKS as [NewChunk, ...NewChunk[]]
+const NO_PAUSE = { pace: async () => {} }
+
+/** `end` is where the digest of {@link HIT} ends. LevelDB's tag of 8 bytes follows, and then the location. */
+const flip = (distance: number) => (table: Buffer, end: number) => {
+  table[end + distance]! ^= 1
+}
+const DAMAGE = {
+  key: flip(-1),
+  'type of the row': flip(0),
+  sequence: flip(8 + 7),
+  region: flip(8 + 2),
+  size: flip(8 + 12),
+  checksum: flip(8 + 16),
+  /** Also hides the counts. The block's number of restart points is then 0, so it looks empty. */
+  block(table: Buffer) {
+    const footer = table.subarray(-48)
+    table.fill(0, 0, (footer[0]! & 127) + 128 * footer[1]! - 5)
+  },
+}
+
+async function open(path: string, repair = false) {
+  const store = await openStore(path, { repair })
+  cleanUp(() => store.stop())
+  return store
+}
+
+async function damagedDisk(damage: keyof typeof DAMAGE) {
+  const path = tempDir()
+  const store = await open(path)
+  await store.put(CHUNKS)
+  await store.stop()
+  const file = join(path, 'index', (await liveTables(join(path, 'index')))[0]!.name)
+  const table = readFileSync(file)
+  const tail = HIT.digest.subarray(-16)
+  expect(table.includes(Buffer.from(tail))).toBe(true)
+  DAMAGE[damage](table, table.indexOf(tail) + tail.length)
+  writeFileSync(file, table)
+  return path
+}
+
+const free = (store: LevelChunkStore, digests: Digest[]) =>
+  store.collect(each(digests), { isGarbage: () => true })
+
+async function expectAll(store: LevelChunkStore) {
+  for (const { digest, bytes } of CHUNKS) {
+    expect(Buffer.from((await store.get(digest))?.bytes ?? [])).toEqual(Buffer.from(bytes))
+  }
+}
+
+const KINDS = Object.keys(DAMAGE) as (keyof typeof DAMAGE)[]
+
+test.each(KINDS)('damaged index: a reclaim keeps and finds the record: %s', async (damage) => {
+  const store = await open(await damagedDisk(damage))
+  // A collection frees an entry with a wrong key, because nothing refers to it.
+  const listed = (await all(store.list())).map(({ digest }) => digest)
+  const isKnown = (digest: Digest) => CHUNKS.some((it) => Buffer.compare(it.digest, digest) === 0)
+  await free(
+    store,
+    listed.filter((digest) => !isKnown(digest)),
+  )
+  await store.reclaim({ erase: [0] })
+  await expectAll(store)
+})
+
+test.each(KINDS.filter((kind) => kind !== 'block'))(
+  'damaged index: scrubbing finds the record, also after LevelDB has rewritten the table: %s',
+  async (damage) => {
+    const path = await damagedDisk(damage)
+    await withLevel(join(path, 'index'), async (db) => {
+      await db.del(Uint8Array.of(0xff))
+      await (db as LevelDb).compactRange(Uint8Array.of(0), Buffer.alloc(9, 0xff))
+    })
+    expect((await damagedLevelFiles(join(path, 'index'))).tables).toEqual([])
+    const store = await open(path)
+    expect(await store.recount(NO_PAUSE)).toBe(true)
+    await expectAll(store)
+  },
+)
+
+test('damaged index: a repair builds it again', async () => {
+  await expectAll(await open(await damagedDisk('block'), true))
+})
+
+test.each([true, false])('a whole index restores no freed record; with sums: %s', async (has) => {
+  const path = tempDir()
+  const first = await open(path)
+  await first.put(CHUNKS)
+  await first.stop()
+  if (!has) await withLevel(join(path, 'index'), (db) => db.del(sumKey(0)))
+  const reset = vi.spyOn(ChunkIndex.prototype, 'reset')
+  cleanUp(() => reset.mockRestore())
+  const store = await open(path)
+  for (const { digest } of OTHERS.slice(0, 2)) await store.quarantine(digest, 'a test')
+  await store.put([OTHERS[0]!])
+  await free(store, [HIT.digest])
+  expect(await store.recount(NO_PAUSE)).toBe(false)
+  for (let run = 0; run < 2; run++) await store.reclaim({ erase: [0] })
+  expect(await store.recount(NO_PAUSE)).toBe(false)
+  expect(await store.has([HIT.digest])).toEqual([false])
+  expect(reset).not.toHaveBeenCalled()
+})
