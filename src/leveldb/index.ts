@@ -10,9 +10,9 @@
  */
 export * from './database.js'
 export { linkedCopy } from './linked-copy.js'
-export { listTables, ManifestError, OpenTables, type TableFile } from './open-tables.js'
+export { OpenTables, type TableFile } from './open-tables.js'
 export { type ReopeningLevel, reopeningLevel } from './reopening.js'
-export { damagedLevelFiles } from './scan.js'
+export { damagedLevelFiles, listTables, ManifestError } from './scan.js'
 export { seekValues } from './seek-values.js'
 export { fileBytes, levelBytes } from './size.js'
 export {

@@ -1,12 +1,8 @@
 /** Reads values from LevelDB's table files, without LevelDB. */
 import { close, open, read } from 'node:fs'
-import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { LRUCache } from 'lru-cache'
 import { DpsError } from '../base/index.js'
-import { readLevelLog } from './log-format.js'
-import { liveFiles, type TableKeys } from './scan.js'
 import { type BlockHandle, FOOTER_BYTES, findBlock, findValue, readFooter } from './table.js'
 
 /** LevelDB ends a block at this size. So a value of this size is the last one in its block. */
@@ -24,30 +20,9 @@ const OPEN_TABLES_MAX = 64
 const openFile = promisify(open)
 const closeFile = promisify(close)
 
-/** The damage concerns the whole database, not one table. */
-export class ManifestError extends DpsError {}
-
 export interface TableFile {
   path: string
   sizeBytes: number
-}
-
-/**
- * Lists the tables of a database by their numbers.
- *
- * @throws ManifestError (DATA_LOSS) if CURRENT or MANIFEST is missing or damaged, and other errors of the file system
- */
-export async function listTables(path: string): Promise<Map<number, TableKeys>> {
-  const damage = (what: string) => new ManifestError('DATA_LOSS', `${path} is damaged: ${what}`)
-  const bytesOf = (name: string) =>
-    readFile(join(path, name)).catch((error: NodeJS.ErrnoException) => {
-      throw error.code === 'ENOENT' ? damage(`its file ${name} is missing`) : error
-    })
-  const name = (await bytesOf('CURRENT')).toString().trim()
-  if (!/^MANIFEST-\d+$/.test(name)) throw damage('its file CURRENT names no MANIFEST')
-  const { records, damagedAt } = readLevelLog(await bytesOf(name))
-  if (damagedAt !== undefined || records.length === 0) throw damage(`${name} can't be read`)
-  return liveFiles(records).tables
 }
 
 /** One table. Its methods throw the errors of the file system, and DATA_LOSS or RangeError if it is damaged or compressed. */

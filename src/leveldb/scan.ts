@@ -12,6 +12,7 @@
  */
 import { open, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { DpsError } from '../base/index.js'
 import { readLevelLog } from './log-format.js'
 import { isWholeTable } from './table.js'
 import { VarintReader } from './varint.js'
@@ -46,8 +47,7 @@ export async function damagedLevelFiles(
   { skipsTables = false } = {},
 ): Promise<LevelDamage> {
   const damage: LevelDamage = { logs: [], tables: [] }
-  const manifest = await readManifest(path)
-  // LevelDB itself reports a missing MANIFEST.
+  const manifest = await readManifest(path).catch(unlessMissing)
   if (manifest === undefined) return damage
   const { damagedAt, records } = manifest
   if (damagedAt !== undefined) damage.logs.push(`${manifest.name} at byte ${damagedAt}`)
@@ -68,11 +68,40 @@ export async function damagedLevelFiles(
   return damage
 }
 
+/** The damage concerns the whole database, not one table. */
+export class ManifestError extends DpsError {
+  constructor(path: string, what: string) {
+    super('DATA_LOSS', `${path} is damaged: ${what}`)
+  }
+}
+
+/** @throws ManifestError if there is none, and other errors of the file system */
 async function readManifest(path: string) {
-  const name = (await readFile(join(path, 'CURRENT'), 'utf8').catch(() => '')).trim()
-  if (!/^MANIFEST-\d+$/.test(name)) return undefined
-  const bytes = await readFile(join(path, name)).catch(() => undefined)
-  return bytes && { name, ...readLevelLog(bytes) }
+  const bytesOf = (name: string) =>
+    readFile(join(path, name)).catch((error: NodeJS.ErrnoException) => {
+      throw error.code === 'ENOENT' ? new ManifestError(path, `its file ${name} is missing`) : error
+    })
+  const name = (await bytesOf('CURRENT')).toString().trim()
+  if (!/^MANIFEST-\d+$/.test(name))
+    throw new ManifestError(path, 'its file CURRENT names no MANIFEST')
+  return { name, ...readLevelLog(await bytesOf(name)) }
+}
+
+/** Without a MANIFEST, the database is new, or LevelDB itself reports the loss. */
+function unlessMissing(error: unknown): undefined {
+  if (!(error instanceof ManifestError)) throw error
+}
+
+/**
+ * Lists the tables that MANIFEST names, by their numbers.
+ *
+ * @throws ManifestError (DATA_LOSS) if CURRENT or MANIFEST is missing or damaged, and other errors of the file system
+ */
+export async function listTables(path: string): Promise<Map<number, TableKeys>> {
+  const { name, records, damagedAt } = await readManifest(path)
+  if (damagedAt !== undefined || records.length === 0)
+    throw new ManifestError(path, `${name} can't be read`)
+  return liveFiles(records).tables
 }
 
 export interface LiveTable extends TableKeys {
@@ -82,7 +111,7 @@ export interface LiveTable extends TableKeys {
 
 /** The tables that a database uses, the newest first. It may be open: LevelDB names only complete tables in MANIFEST. */
 export async function liveTables(path: string): Promise<LiveTable[]> {
-  const { tables } = liveFiles((await readManifest(path))?.records ?? [])
+  const { tables } = liveFiles((await readManifest(path).catch(unlessMissing))?.records ?? [])
   const names = tables.size === 0 ? [] : await readdir(path)
   const found = names.flatMap((name) => {
     const number = Number.parseInt(name, 10)
@@ -118,7 +147,7 @@ export function fileReader(): (path: string) => Promise<Buffer> {
 }
 
 /** The first and the last key of a table, and the size of its file. */
-export interface TableKeys {
+interface TableKeys {
   first: Uint8Array
   last: Uint8Array
   bytes: number
@@ -132,7 +161,7 @@ interface LiveFiles {
 }
 
 /** Reads the records of a MANIFEST. */
-export function liveFiles(records: readonly Buffer[]): LiveFiles {
+function liveFiles(records: readonly Buffer[]): LiveFiles {
   const live: LiveFiles = { tables: new Map(), log: 0 }
   for (const record of records) {
     try {
