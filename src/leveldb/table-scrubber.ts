@@ -10,6 +10,7 @@ import {
   DAY_MS,
   DISK_REST_MS,
   DpsError,
+  HOUR_MS,
   PacedWorker,
   type PacedWorkerComponents,
   SerialQueue,
@@ -25,7 +26,9 @@ export interface KeySpan {
   lt: Uint8Array
 }
 
-export type ScrubbedDb = LevelDb & {
+export type ScrubbedDb = LevelDb & Scrubbed
+
+export interface Scrubbed {
   /**
    * Makes sure that the tables with these keys were checked or written since the database was opened. Each is read once.
    * Call it before anything is destroyed because of what was read: a damaged table can hide a record without an error.
@@ -69,6 +72,11 @@ export interface TableScrubberInit {
   onError?(error: unknown): void
   /** Bytes of one database that a start checks, and one step in the background. @default 16 MiB */
   stepBytes?: number
+  /**
+   * Whether the databases can be replaced now without a loss. Only then is a table with a bad sector treated as damaged.
+   * @default false
+   */
+  isReplaceable?(): boolean
 }
 
 /** Time in which each table is checked once. */
@@ -76,6 +84,8 @@ const PERIOD_MS = 7 * DAY_MS
 /** A node that was off catches up after this time. */
 const FIRST_STEP_MS = 60_000
 const SHARE = 0.1
+/** A table has a bad sector if each read of it has failed for this long, while its disk works. */
+const BAD_SECTOR_MS = HOUR_MS
 /** After so many crashes in a row, a table may be their cause. */
 const CRASHES_SUSPECT = 2
 /** With each further crash, the start checks this many times more. */
@@ -92,16 +102,16 @@ const NEWEST = Number.MAX_SAFE_INTEGER
 
 export class TableScrubber {
   readonly #clock: Clock
-  readonly #stepBytes: number
+  readonly #init: ScrubInit
   readonly #worker: PacedWorker
   readonly #scrubs = new Set<Scrub>()
 
   constructor(
     components: TableScrubberComponents,
-    { stepBytes = 16 * 2 ** 20, ...init }: TableScrubberInit,
+    { stepBytes = 16 * 2 ** 20, isReplaceable = () => false, ...init }: TableScrubberInit,
   ) {
     this.#clock = components.clock
-    this.#stepBytes = stepBytes
+    this.#init = { stepBytes, isReplaceable }
     this.#worker = new PacedWorker(components, () => this.#step(), {
       ...init,
       share: SHARE,
@@ -119,16 +129,25 @@ export class TableScrubber {
   }
 
   /** Checks the logs, MANIFEST and the next few tables. The others follow until the database is closed. See {@link OpenChecked}. */
-  async open(...[path, init, onDamage]: Parameters<OpenChecked>): Promise<ScrubbedDb> {
+  open(...[path, init, onDamage]: Parameters<OpenChecked>): Promise<ScrubbedDb> {
+    return this.openWith(path, () => openLevel(() => levelDb(path, init), path), onDamage)
+  }
+
+  /** Like {@link open}, for another kind of database. */
+  async openWith<DB extends Pick<LevelDb, 'attachResource'>>(
+    path: string,
+    open: () => Promise<DB>,
+    onDamage: (error: DpsError) => void,
+  ): Promise<DB & Scrubbed> {
     const { logs } = await damagedLevelFiles(path, { skipsTables: true })
-    const scrub = new Scrub(path, this.#clock, this.#stepBytes)
+    const scrub = new Scrub(path, this.#clock, this.#init)
     const where = logs[0] ?? (await scrub.begin())
     if (where !== undefined) throw damaged(path, where)
     const close = () => {
       this.#scrubs.delete(scrub)
       return scrub.end()
     }
-    const db = await openLevel(() => levelDb(path, init), path).catch(async (error) => {
+    const db = await open().catch(async (error) => {
       await close()
       throw error
     })
@@ -168,6 +187,8 @@ export class TableScrubber {
   }
 }
 
+type ScrubInit = Required<Pick<TableScrubberInit, 'stepBytes' | 'isReplaceable'>>
+
 interface Progress {
   /** A pass goes from the newest table to the oldest. It continues below the table with this number. */
   below: number
@@ -191,19 +212,23 @@ class Scrub {
   readonly path: string
   readonly #clock: Clock
   readonly #stepBytes: number
+  readonly #isReplaceable: () => boolean
   readonly #queue = new SerialQueue()
   #progress: Progress
   /** The tables from before the start that were not read since, by their numbers. */
   readonly #unchecked = new Map<number, LiveTable>()
+  /** The tables whose last reads have failed with an I/O error, by their numbers. */
+  readonly #unreadable = new Map<number, { table: LiveTable; sinceMs: number }>()
   #damage: DpsError | undefined
   onDamage: (error: DpsError) => void = () => {}
   /** An error of the passes that was not reported yet. */
   failure: unknown
 
-  constructor(path: string, clock: Clock, stepBytes: number) {
+  constructor(path: string, clock: Clock, { stepBytes, isReplaceable }: ScrubInit) {
     this.path = path
     this.#clock = clock
     this.#stepBytes = stepBytes
+    this.#isReplaceable = isReplaceable
     this.#progress = { below: NEWEST, doneUntilMs: clock.now(), isOpen: false, crashes: 0 }
   }
 
@@ -240,7 +265,7 @@ class Scrub {
       const path = join(this.path, table.name)
       const isSafe = await link(path, path + UNCHECKED).then(
         () => true,
-        () => this.#isWhole(table, read),
+        () => this.#mayBeWhole(table, read),
       )
       if (!isSafe) return table.name
     }
@@ -249,7 +274,7 @@ class Scrub {
       const [name, number] = [each.slice(0, -UNCHECKED.length), Number.parseInt(each, 10)]
       const table = { name, number, bytes: 0, ...ALL_KEYS }
       this.#unchecked.set(number, table)
-      if (!(await this.#isWhole(table, read))) return name
+      if (!(await this.#mayBeWhole(table, read))) return name
     }
     return undefined
   }
@@ -260,10 +285,19 @@ class Scrub {
     const live = new Set((await liveTables(this.path)).map(({ number }) => number))
     const read = fileReader()
     for (const table of this.#unchecked.values()) {
-      if (live.has(table.number)) continue
-      await this.#isWhole(table, read).catch((error) => {
-        this.failure = error
-      })
+      if (!live.has(table.number)) await this.#mayBeWhole(table, read)
+    }
+  }
+
+  /** Reads the tables again that have been unreadable for long. */
+  async #findBadSectors(): Promise<void> {
+    const read = fileReader()
+    for (const { table, sinceMs } of this.#unreadable.values()) {
+      if (this.#clock.now() - sinceMs < BAD_SECTOR_MS) continue
+      await this.#mayBeWhole(table, read)
+      // A disk that has failed as a whole may come back with all its tables.
+      if (!this.#unreadable.has(table.number) || !(await this.#save({ flush: true }))) continue
+      if (this.#isReplaceable()) this.#report(`${table.name} has a bad sector`)
     }
   }
 
@@ -271,6 +305,7 @@ class Scrub {
   step(): Promise<Checked> {
     return this.#queue.run(async () => {
       await this.#checkMerged()
+      await this.#findBadSectors()
       const before = JSON.stringify(this.#progress)
       const isDue = (dueMs: number) => this.isHurried || dueMs <= this.#clock.now()
       const checked = await this.#check(this.#stepBytes, isDue)
@@ -311,6 +346,14 @@ class Scrub {
     if ((this.#damage ?? failure) !== undefined) throw this.#damage ?? failure
   }
 
+  /** True also if the table can't be read. That is noted as a failure. */
+  #mayBeWhole(table: LiveTable, read: ReturnType<typeof fileReader>): Promise<boolean> {
+    return this.#isWhole(table, read).catch((error) => {
+      this.failure = error
+      return true
+    })
+  }
+
   /** @throws UNAVAILABLE */
   async #isWhole(table: LiveTable, read: ReturnType<typeof fileReader>): Promise<boolean> {
     const path = join(this.path, table.name)
@@ -318,16 +361,24 @@ class Scrub {
       read(path).catch((cause: NodeJS.ErrnoException) => {
         // LevelDB has replaced a missing table meanwhile, or it reports the loss itself.
         if (cause.code === 'ENOENT') return undefined
+        if (cause.code !== 'EIO') this.#unreadable.delete(table.number)
+        else if (!this.#unreadable.has(table.number))
+          this.#unreadable.set(table.number, { table, sinceMs: this.#clock.now() })
         throw new DpsError('UNAVAILABLE', `${path} can't be read: ${cause.message}`, { cause })
       })
     const file = (await readIfThere(path)) ?? (await readIfThere(path + UNCHECKED))
+    this.#unreadable.delete(table.number)
     if (file === undefined || isWholeTable(file)) {
       if (this.#unchecked.delete(table.number)) await rm(path + UNCHECKED).catch(() => {})
       return true
     }
-    this.#damage ??= damaged(this.path, table.name)
-    this.onDamage(this.#damage)
+    this.#report(table.name)
     return false
+  }
+
+  #report(where: string): void {
+    this.#damage ??= damaged(this.path, where)
+    this.onDamage(this.#damage)
   }
 
   async end(): Promise<void> {
@@ -351,12 +402,7 @@ class Scrub {
       if (progress.doneUntilMs > nowMs) progress.doneUntilMs = nowMs
       if (bytes >= allBytes || !isDue(dueMs)) break
       if (bytes >= bytesMax) return { isDone: false }
-      try {
-        if (!(await this.#isWhole(table, read))) return { where: table.name, isDone: true }
-      } catch (error) {
-        // The next pass tries it again.
-        this.failure = error
-      }
+      if (!(await this.#mayBeWhole(table, read))) return { where: table.name, isDone: true }
       bytes += table.bytes
       progress.below = table.number
       progress.doneUntilMs = Math.min(nowMs, dueMs)
@@ -388,9 +434,13 @@ class Scrub {
     return { doneUntilMs: 0 }
   }
 
-  /** Needs no sync and may fail: a check that was not noted is repeated. */
-  async #save(): Promise<void> {
-    await writeFile(join(this.path, PROGRESS_FILE), JSON.stringify(this.#progress)).catch(() => {})
+  /** Needs no sync and may fail: a check that was not noted is repeated. @returns whether it has succeeded */
+  #save({ flush = false } = {}): Promise<boolean> {
+    const text = JSON.stringify(this.#progress)
+    return writeFile(join(this.path, PROGRESS_FILE), text, { flush }).then(
+      () => true,
+      () => false,
+    )
   }
 }
 

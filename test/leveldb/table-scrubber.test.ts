@@ -1,8 +1,8 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { DAY_MS, type DpsError } from '../../src/base/index.js'
+import { DAY_MS, type DpsError, HOUR_MS } from '../../src/base/index.js'
 import { levelDb, TableScrubber } from '../../src/leveldb/index.js'
 import { liveTables } from '../../src/leveldb/scan.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -36,12 +36,12 @@ async function database() {
     },
   }
   const clock = { now: () => nowMs, monotonicMs: () => 0 }
-  const start = async () => {
+  const start = async (isReplaceable = () => false) => {
     look = undefined
     const errors: unknown[] = []
     const scrubber = new TableScrubber(
       { clock, timers, log: {} },
-      { name: 't', stepBytes: STEP_BYTES, onError: (error) => errors.push(error) },
+      { name: 't', stepBytes: STEP_BYTES, isReplaceable, onError: (error) => errors.push(error) },
     )
     const damage: DpsError[] = []
     const db = await scrubber.open(path, INIT, (error) => damage.push(error))
@@ -181,6 +181,35 @@ test('table scrubber: a pass goes on after a table that it cannot read, and repo
   await node.db.checkTables()
   // The start and the pass have checked four.
   expect(tablesRead()).toBe(TABLES - 4)
+  await node.stop()
+})
+
+test('table scrubber: a bad sector is damage if it stays, the disk works, and the database can be replaced', async () => {
+  const { path, start, read } = await database()
+  let isReplaceable = true
+  const node = await start(() => isReplaceable)
+  const fail = () => read.mockRejectedValue(Object.assign(new Error('EIO'), { code: 'EIO' }))
+  const check = (key: number) =>
+    node.db.checkTables([{ gte: Uint8Array.of(key), lt: Uint8Array.of(key + 1) }])
+  fail()
+  await expect(check(0)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  await node.run(HOUR_MS - 1)
+  read.mockReset()
+  await node.run(1)
+  expect(node.damage, 'it has passed').toEqual([])
+  fail()
+  await expect(check(1)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  isReplaceable = false
+  await node.run(HOUR_MS)
+  expect(node.damage, 'it is the only copy').toEqual([])
+  isReplaceable = true
+  rmSync(join(path, 'SCRUB'))
+  mkdirSync(join(path, 'SCRUB'))
+  await node.run(0)
+  expect(node.damage, 'the disk fails').toEqual([])
+  rmSync(join(path, 'SCRUB'), { recursive: true })
+  await node.run(0)
+  expect(node.damage).toMatchObject([{ ...LOST, message: expect.stringContaining('bad sector') }])
   await node.stop()
 })
 

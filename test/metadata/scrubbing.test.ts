@@ -46,3 +46,16 @@ test.each([
     expect(c!.current.replica!.machine.isDamaged).toBe(false)
   },
 )
+
+test('scrubbing: only a replica whose cluster can do without it gives up a table with a bad sector', async () => {
+  const nodes = new LocalNodes()
+  const a = await nodes.start('a')
+  const answers = [a.current.replica!.isReplaceable]
+  for (const name of ['b', 'c']) {
+    await nodes.join(await nodes.start(name), a)
+    const voters = () => a.current.replica!.machine.mark.configuration.voters
+    if (name === 'c') await eventually('all vote', () => voters()[2])
+    answers.push(a.current.replica!.isReplaceable)
+  }
+  expect(answers).toEqual([false, false, true])
+})
