@@ -16,7 +16,8 @@ export type LevelSnapshot = ReturnType<ScrubbedDb['snapshot']>
 const PAGE_BYTES = 2 ** 20
 /**
  * The native iterator takes only the low 32 bits of its limit. So with this added, it runs out at the limit, before
- * the JavaScript around it stops asking. That only saves time: a page that has not run out is read again.
+ * the JavaScript around it stops asking. That only saves time: a page that has not run out is read again. See
+ * findings/classic-level-limit-32-bits.sh.
  */
 const NATIVE_ONLY = 2 ** 32
 
