@@ -10,15 +10,16 @@
  */
 export * from './database.js'
 export { linkedCopy } from './linked-copy.js'
+export { MIRROR, type MirroredLevel, mirroredLevel } from './mirrored.js'
 export { OpenTables, type TableFile } from './open-tables.js'
-export { type ReopeningLevel, reopeningLevel } from './reopening.js'
+export { reopeningLevel } from './reopening.js'
 export { damagedLevelFiles, listTables, ManifestError } from './scan.js'
-export { seekValues } from './seek-values.js'
 export { fileBytes, levelBytes } from './size.js'
 export {
   type KeySpan,
   type OpenChecked,
   openFullyChecked,
+  type Scrubbed,
   type ScrubbedDb,
   TableScrubber,
 } from './table-scrubber.js'

@@ -25,17 +25,17 @@ const FREE_BYTES_MIN = 16 * 2 ** 20
 /** Time between two attempts to open the files again. */
 const RETRY_MS = 1_000
 
-type Format = string | Uint8Array
-type Files = Level<Format, Format>
-interface Encodings {
+export type Format = string | Uint8Array
+export type Files = Level<Format, Format>
+export interface Encodings {
   keyEncoding: 'utf8' | 'view'
   valueEncoding: 'utf8' | 'view'
 }
-interface ReopeningInit extends Encodings {
+export interface ReopeningInit extends Encodings {
   /** In bytes; at most 8 MiB. @default 4 MiB */
   writeBufferSize?: number
 }
-type Range = AbstractIteratorOptions<Format, Format> & Encodings
+export type Range = AbstractIteratorOptions<Format, Format> & Encodings
 
 type FilesIterator = AbstractIterator<Files, Format, Format>
 
@@ -51,7 +51,7 @@ export type ReopeningLevel<K, V> = Level<K, V> & {
 }
 
 /** Tries to have so many bytes free on the disk. */
-type MakeRoom = (neededBytes: number) => Promise<unknown>
+export type MakeRoom = (neededBytes: number) => Promise<unknown>
 
 /**
  * Creates a database that is not open yet, like `new Level(path)`.
@@ -67,7 +67,7 @@ export function reopeningLevel<K, V>(
   return new Reopening<K, V>(path, options, makeRoom) as unknown as ReopeningLevel<K, V>
 }
 
-class Reopening<K, V> extends AbstractLevel<Format, K, V> {
+export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
   readonly #path: string
   readonly #makeRoom: MakeRoom | undefined
   readonly #newFiles: () => Files

@@ -5,6 +5,7 @@
  */
 import { crc32c } from '../base/index.js'
 import { masked } from './log-format.js'
+import { decompress } from './snappy.js'
 import { VarintReader } from './varint.js'
 
 export const FOOTER_BYTES = 48
@@ -13,6 +14,8 @@ const TABLE_MAGIC = Buffer.from('57fb808b247547db', 'hex')
 const TAG_BYTES = 8
 /** The type of an entry that is no deletion. */
 const VALUE = 1
+/** The type of a block that is compressed. */
+const SNAPPY = 1
 const NO_KEY: Buffer = Buffer.alloc(0)
 
 /** Where a block is in its file. */
@@ -29,7 +32,8 @@ export function isWholeTable(file: Buffer): boolean {
     const { filters, index } = readFooter(file.subarray(footer))
     return [filters, index].every((handle) => {
       if (!blockAt(file, handle)) return false
-      const list = file.subarray(handle.offset, handle.offset + handle.size)
+      const stored = file.subarray(handle.offset, handle.offset + handle.size)
+      const list = file[handle.offset + handle.size] === SNAPPY ? decompress(stored) : stored
       return [...entriesOf(list)].every(({ value }) => blockAt(file, handleOf(value)))
     })
   } catch {

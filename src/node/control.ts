@@ -56,7 +56,7 @@ export interface ControlComponents {
   discovery: Discovery | undefined
   store: Pick<ChunkStore, 'stats' | 'damaged' | 'has'>
   disks: Pick<Disks, 'damagedVolumes' | 'list' | 'problems' | 'isHanging'>
-  meta: { problem(): DpsError | undefined }
+  meta: Record<'problem' | 'damage', () => DpsError | undefined>
   references: Pick<References, 'countKeptRoots' | 'pinOf' | 'placements' | 'share'>
   cluster: Pick<Cluster, 'brief' | 'timeWarnings' | 'problems' | 'failure' | 'open' | 'isElecting'>
   /** Undefined if the settings name no cluster to join. */
@@ -228,7 +228,9 @@ export class Control implements NodeControl {
       if (failing.length === 0) failing.push(toDpsError(error))
     }
     for (const { message, hint } of failing) add('store', message, hint)
-    const doesStoreWork = failing.length === 0
+    const damage = this.#components.meta.damage()
+    if (damage !== undefined) add('store', damage.message, damage.hint)
+    const doesStoreWork = failing.length === 0 && damage === undefined
     const { cluster, automaticJoin } = this.#components
     const unknown = await this.#unknown(call)
     if (unknown !== undefined) add('cluster', unknown, 'try again in a moment')

@@ -195,7 +195,10 @@ export function durabilityPlane(
       table,
       log,
       ...systemTime,
-      checkMetadata: metadataParts.scrub,
+      checkMetadata: async (options) => {
+        await metadataParts.scrub(options)
+        await environment.meta.scrub(options)
+      },
       findGarbage: (digests) => references.unreferenced.check(digests),
       recount: async (options) => {
         if (await store.recount({ pace: () => delay(RECOUNT_REST_MS, options) })) {

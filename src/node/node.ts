@@ -32,7 +32,7 @@ import {
   UserDelays,
   workerMetrics,
 } from '../observability/index.js'
-import { DataDir, makeRoom, openMeta } from '../store/index.js'
+import { DataDir, makeRoom, openMeta, repairMeta } from '../store/index.js'
 import { dataPlane } from './data.js'
 import { durabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
@@ -127,6 +127,9 @@ export class DpsNode {
   }
 }
 
+/** The tables of `meta/` that a node can't fill again by itself, besides its roots. */
+const SAVED_BY_REPAIR = ['kept-folders', 'ipfs', 'ipfs-roots', 'time']
+
 interface Running {
   peerId: string
   host: Host | undefined
@@ -166,7 +169,11 @@ async function startParts(
     const metrics = new Metrics()
     metrics.collectProcess()
     workerMetrics(metrics, workers)
-    const meta = await openMeta(dir.paths.meta, (bytes) => makeRoom(dir.paths.disk, bytes))
+    if (settings.repair) await repairMeta(dir.paths.meta, log, SAVED_BY_REPAIR)
+    const meta = await openMeta(dir.paths.meta, {
+      log,
+      makeRoom: (bytes) => makeRoom(dir.paths.disk, bytes),
+    })
     undo.push(() => meta.close())
     const userDelays = new UserDelays(systemTime)
     const shared = {

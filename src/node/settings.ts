@@ -19,7 +19,7 @@ export interface NodeSettings {
    * without a node.
    */
   offline: boolean
-  /** Rebuilds damaged volumes of chunks at the start. Set by `verify --repair`. */
+  /** Rebuilds damaged volumes of chunks, their index and `meta/` at the start. Set by `verify --repair`. */
   repair: boolean
   /** True when the command itself reports damaged chunks, so the log doesn't. Set by `verify`. */
   reportsDamage?: boolean

@@ -13,7 +13,7 @@ async function controlWith(given: Partial<Record<keyof ControlComponents, object
   const parts = {
     disks: { list: async () => [], problems: () => [], damagedVolumes: () => [], isHanging: false },
     store: new MemoryChunkStore({ capacityBytes: 2 ** 40 }),
-    meta: { problem: () => undefined },
+    meta: { problem: () => undefined, damage: () => undefined },
     references: { countKeptRoots: async () => 0 },
     cluster: clusterWith(undefined),
     paths: { problems: () => [], namespace: { past: { space: async () => undefined } } },

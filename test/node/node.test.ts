@@ -108,7 +108,7 @@ test('node: only stored content is announced', async () => {
         isHanging: false,
       },
       store,
-      meta: { problem: () => undefined },
+      meta: { problem: () => undefined, damage: () => undefined },
       references: {
         countKeptRoots: async () => 0,
         pinOf: async () => undefined,

@@ -80,10 +80,10 @@ test('a pinned chunk stays if a damaged filter of meta/ hides its count', async 
   const spy = vi.spyOn(Level.prototype, 'getMany')
   cleanUp(() => spy.mockRestore())
   spy.mockImplementation(async function (this: Level<unknown, unknown>, keys, options) {
-    const isHidden = (key: unknown) => Buffer.from(key as string).includes('!refs!')
+    const isHidden = (key: unknown) => Buffer.from(key as string).indexOf('!refs!') === 0
     return Promise.all(keys.map((key) => (isHidden(key) ? undefined : this.get(key, options))))
   })
-  expect((await collect()).at(-1)).toMatchObject({ chunks: 2 })
+  await expect(collect()).rejects.toMatchObject({ code: 'DATA_LOSS' })
   expect(await store.has([kept.digest])).toEqual([true])
 })
 

@@ -63,7 +63,13 @@ export interface CollectorComponents extends GarbageComponents {
   references: GarbageComponents['references'] &
     Pick<
       References,
-      'sweep' | 'expire' | 'former' | 'releaseFormer' | 'suspendedLeases' | 'endShares'
+      | 'sweep'
+      | 'expire'
+      | 'former'
+      | 'releaseFormer'
+      | 'suspendedLeases'
+      | 'endShares'
+      | 'checkIntact'
     >
   log?: Log
   /**
@@ -347,7 +353,8 @@ export class Collector implements Part {
     const free = async (nominated: readonly ChunkInfo[]) => {
       if (nominated.length === 0) return
       const digests = nominated.map(({ digest }) => digest)
-      const isReferenced = await references.areReferenced(digests, { isFinal: true })
+      await references.checkIntact()
+      const isReferenced = await references.areReferenced(digests)
       const candidates = nominated.filter((_, i) => !isReferenced[i])
       const { chunks, bytes } = await store.collect(digestsOf(candidates), { isGarbage, signal })
       freed.chunks += chunks

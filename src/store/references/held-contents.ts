@@ -5,7 +5,7 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
-import type { MetaDb } from './meta.js'
+import { bothCopies, type MetaDb } from './meta.js'
 import type { MetaBatch } from './reference-counts.js'
 
 const LISTED_TOGETHER = 512
@@ -13,15 +13,18 @@ const LISTED_TOGETHER = 512
 export class HeldContents {
   /** Maps the binary form of each CID to its note: the id of the cluster that placed it, or nothing. */
   readonly #rows: ReturnType<typeof rowsOf>
+  readonly #copies: ReturnType<typeof bothCopies>
   /** False while the table is empty, which is the usual case: then no lookup is made. */
   #hasAny = false
 
   constructor(meta: MetaDb, name: string) {
     this.#rows = rowsOf(meta, name)
+    this.#copies = bothCopies(meta, name)
   }
 
   async load(): Promise<void> {
-    this.#hasAny = (await this.#rows.keys({ limit: 1 }).all()).length > 0
+    const firsts = await Promise.all(this.#copies.map((rows) => rows.keys({ limit: 1 }).all()))
+    this.#hasAny = firsts.flat().length > 0
   }
 
   put(batch: MetaBatch, cid: CID, note: string): void {

@@ -25,7 +25,7 @@ import {
   formatCid,
   manifestChildren,
 } from '../../content/index.js'
-import { seekValues, wholePage } from '../../leveldb/index.js'
+import { wholePage } from '../../leveldb/index.js'
 import type { ChunkStore } from '../chunks/chunk-store.js'
 import { bytesTable, type MetaDb, type MetaRow } from './meta.js'
 
@@ -333,11 +333,8 @@ export class ReferenceCounts {
     }
   }
 
-  /** @param options.isFinal slower, but right also if a filter of LevelDB is damaged */
-  async areReferenced(digests: readonly Digest[], { isFinal = false } = {}): Promise<boolean[]> {
-    const entries = await (isFinal
-      ? seekValues(this.#entries, digests)
-      : this.#entries.getMany([...digests]))
+  async areReferenced(digests: readonly Digest[]): Promise<boolean[]> {
+    const entries = await this.#entries.getMany([...digests])
     return entries.map((entry) => entry !== undefined)
   }
 

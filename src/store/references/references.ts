@@ -15,7 +15,7 @@ import {
   SerialQueue,
   systemClock,
 } from '../../base/index.js'
-import { cidOf, type Digest, digestKey, digestOf } from '../../content/index.js'
+import { cidOf, DIGEST_BYTES, type Digest, digestKey, digestOf } from '../../content/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
 import type { ChunkInfo, ChunkStore } from '../chunks/chunk-store.js'
 import type { Lease } from '../lease.js'
@@ -58,6 +58,11 @@ export interface ReferencesInit {
 
 /** Largest number of new references that a sweep remembers. Beyond it, it frees nothing. */
 const NEW_REFERENCES_MAX = 100_000
+/** These rows keep chunks too, but only for a short time. So the tables of earlier processes are checked instead. */
+const NOT_MIRRORED = ['!lease', '!refs-work!'].map((prefix) => ({
+  gte: Buffer.from(prefix),
+  lt: Buffer.from(prefix + '\xff'.repeat(DIGEST_BYTES), 'latin1'),
+}))
 
 /** The roots, reference counts and leases that decide which chunks garbage collection must keep. */
 export class References implements Part {
@@ -546,8 +551,13 @@ export class References implements Part {
   }
 
   /** Whether something refers to each digest, as far as {@link settle} has counted. */
-  areReferenced(digests: readonly Digest[], options?: { isFinal: boolean }): Promise<boolean[]> {
-    return this.#counts.areReferenced(digests, options)
+  areReferenced(digests: readonly Digest[]): Promise<boolean[]> {
+    return this.#counts.areReferenced(digests)
+  }
+
+  /** Call it before chunks are freed. @throws DATA_LOSS if `meta/` is damaged, UNAVAILABLE if it can't be checked */
+  checkIntact(): Promise<void> {
+    return this.#meta.checkTables(NOT_MIRRORED)
   }
 
   /**
@@ -631,6 +641,7 @@ export class References implements Part {
       mayFree: (chunk) =>
         chunk.sequence < firstNewSequence &&
         this.#keepers.areNone &&
+        this.#meta.damage() === undefined &&
         // Every pin written before the sweep began must be counted, because its lease may have
         // ended. Pins written later are protected by their lease.
         this.#settledChanges >= changes &&
@@ -658,7 +669,7 @@ export class References implements Part {
   }
 }
 
-const RECOUNT = 'recount'
+export const RECOUNT = 'recount'
 const PLACED_BY = 'placed-by'
 
 function countDistinct(cids: readonly CID[], isCounted: (at: number) => boolean): number {

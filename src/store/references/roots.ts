@@ -28,7 +28,7 @@ import {
   parseCid,
 } from '../../content/index.js'
 import { HeldContents } from './held-contents.js'
-import { bytesTable, type MetaDb, textTable } from './meta.js'
+import { bothCopies, bytesTable, type MetaDb, textTable } from './meta.js'
 import type { MetaBatch, RootDigest } from './reference-counts.js'
 
 export interface Pin {
@@ -82,6 +82,7 @@ const FILES = 'files'
 export class Roots {
   readonly former: HeldContents
   readonly kept: HeldContents
+  readonly #meta: MetaDb
   readonly #clock: Clock
   readonly #pins: ReturnType<typeof textTable>
   /** The pins that expire, by the times at which they were created and expire; see {@link timeKeys}. */
@@ -97,6 +98,7 @@ export class Roots {
   readonly #shared: ReturnType<typeof bytesTable>
 
   constructor(meta: MetaDb, clock: Clock) {
+    this.#meta = meta
     this.#clock = clock
     this.#pins = textTable(meta, 'pins')
     this.#pinTimes = textTable(meta, 'pin-times')
@@ -356,12 +358,18 @@ export class Roots {
     return eitherKind(digests, isPublic)
   }
 
-  /** Lists every root that keeps chunks, including expired pins, for a recount. */
+  /**
+   * Lists every root that keeps chunks, including expired pins, for a recount. Each comes twice: a damaged table may
+   * hide it from the listing of one copy.
+   */
   async *allKeptRoots(): AsyncGenerator<RootDigest> {
-    for await (const { cid } of this.allPins()) yield rootDigest(cid)
-    for await (const { cid } of this.placed()) yield rootDigest(cid)
-    for (const held of [this.former, this.kept]) {
-      for await (const cids of held.list()) yield* cids.map(rootDigest)
+    for (const name of ['pins', 'placed', 'former', 'kept']) {
+      for (const table of bothCopies(this.#meta, name)) {
+        for await (const key of table.keys())
+          yield rootDigest(
+            name === 'pins' ? parseCid(Buffer.from(key).toString()) : cidOfBytes(key),
+          )
+      }
     }
   }
 
@@ -402,7 +410,8 @@ function isThere(row: unknown): boolean {
   return row !== undefined
 }
 
-function rowOf(key: string, text: string): PinRow {
+/** @throws DATA_LOSS */
+export function rowOf(key: string, text: string): PinRow {
   try {
     const row = JSON.parse(text) as Partial<PinRow>
     const { name = '', createdAt = 0, expiresAt } = row

@@ -8,6 +8,7 @@ export interface Sweep {
    *
    * Returns false when any of these is true:
    * - a caller of `keepEverything` doesn't know yet what must be kept
+   * - `meta/` is damaged
    * - the chunk was stored after the sweep began
    * - a pin that has no lease is not counted yet
    * - a referenced manifest cannot be read

@@ -138,7 +138,7 @@ export const FILES_BUGS: readonly Mutation[] = [
     name: 'garbage collection ignores references',
     patches: patch(
       'store/references/references.ts',
-      'return this.#counts.areReferenced(digests, options)',
+      'return this.#counts.areReferenced(digests)',
       'return Promise.resolve(digests.map(() => false))',
     ),
   },

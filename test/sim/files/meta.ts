@@ -71,6 +71,12 @@ export class MetaOnDisk extends AbstractLevel<Uint8Array, string, Uint8Array> {
     return undefined
   }
 
+  damage(): undefined {
+    return undefined
+  }
+
+  async checkTables(): Promise<void> {}
+
   async _get(key: Uint8Array): Promise<Uint8Array | undefined> {
     await this.#life.check()
     return this.#disk.rows.get(textOf(key))

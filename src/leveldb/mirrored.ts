@@ -1,0 +1,148 @@
+/**
+ * A database that writes the rows of some sublevels twice, and compares both at each lookup.
+ *
+ * classic-level lets LevelDB check no checksums. So a damaged table can hide or change a row without an error, and a
+ * compaction makes a table of it that looks whole. See docs/decisions/0131-damaged-rows.md.
+ */
+import type { AbstractBatchOperation } from 'abstract-level'
+import { batches } from '../base/index.js'
+import {
+  type Encodings,
+  type Files,
+  type Format,
+  type MakeRoom,
+  type Range,
+  Reopening,
+  type ReopeningLevel,
+} from './reopening.js'
+
+/** The copy of the sublevel `name` is the sublevel `[MIRROR, name]`. It sorts last, so it is mostly in other blocks. */
+export const MIRROR = '~mirror'
+/** Also the key of a row that says that the copies are complete. */
+const PREFIX = `!${MIRROR}!`
+const PREFIX_BYTES = Buffer.from(PREFIX)
+const WRITTEN_TOGETHER = 10_000
+const BYTES = { keyEncoding: 'view', valueEncoding: 'view' } as const
+
+type Operation = AbstractBatchOperation<Files, Format, Format>
+
+export interface MirrorInit {
+  sublevels: readonly string[]
+  /** Called when a row differs from its copy. The lookup then throws the returned error. */
+  onMismatch(sublevel: string): Error
+  /** See `reopeningLevel`. */
+  makeRoom?: MakeRoom | undefined
+}
+
+/** Only `get` and `getMany` compare. Iterators and `has` don't. */
+export type MirroredLevel<K, V> = ReopeningLevel<K, V> & {
+  /** Call it after opening, before anything else. Makes the copies if there are none. If it fails, nothing is compared. */
+  startMirror(): Promise<void>
+}
+
+/** Creates a database that is not open yet, like `reopeningLevel`. */
+export function mirroredLevel<K, V>(
+  path: string,
+  options: Encodings,
+  init: MirrorInit,
+): MirroredLevel<K, V> {
+  return new Mirrored(path, options, init) as unknown as MirroredLevel<K, V>
+}
+
+class Mirrored extends Reopening<Format, Format> {
+  readonly #init: MirrorInit
+  readonly #mirrored: { name: string; text: string; bytes: Buffer }[]
+  #hasAllCopies = false
+
+  constructor(path: string, options: Encodings, init: MirrorInit) {
+    super(path, options, init.makeRoom)
+    this.#init = init
+    this.#mirrored = init.sublevels.map((name) => {
+      return { name, text: `!${name}!`, bytes: Buffer.from(`!${name}!`) }
+    })
+  }
+
+  async startMirror(): Promise<void> {
+    if (!(await this.has(PREFIX))) {
+      for (const { name, bytes } of this.#mirrored) {
+        const rows = this.iterator<Format, Format>({
+          gte: bytes,
+          lt: Buffer.from(`!${name}"`),
+          ...BYTES,
+        })
+        for await (const page of batches(rows, WRITTEN_TOGETHER)) {
+          const puts = page.map(([key, value]) => copyOf({ type: 'put', key, value, ...BYTES }))
+          await super._batch(puts, { sync: true })
+        }
+      }
+      await this.put(PREFIX, new Uint8Array(0), { valueEncoding: 'view' })
+    }
+    this.#hasAllCopies = true
+  }
+
+  /** The name of the key's sublevel, if that is mirrored. */
+  #sublevelOf(key: Format): string | undefined {
+    return this.#mirrored.find(({ text, bytes }) =>
+      typeof key === 'string' ? key.startsWith(text) : startsWith(key, bytes),
+    )?.name
+  }
+
+  override async _get(key: Format, options: Encodings): Promise<Format | undefined> {
+    if (this.#sublevelOf(key) === undefined) return super._get(key, options)
+    return (await this._getMany([key], options))[0]
+  }
+
+  override async _getMany(keys: Format[], options: Encodings): Promise<(Format | undefined)[]> {
+    const twice = [...keys.keys()].filter((i) => this.#sublevelOf(keys[i]!) !== undefined)
+    if (twice.length === 0 || !this.#hasAllCopies) return super._getMany(keys, options)
+    // One call reads one state.
+    const values = await super._getMany([...keys, ...twice.map((i) => copyKey(keys[i]!))], options)
+    const copies = values.splice(keys.length)
+    const wrong = twice.find((at, i) => !isSame(values[at], copies[i]))
+    if (wrong !== undefined) throw this.#init.onMismatch(this.#sublevelOf(keys[wrong]!)!)
+    return values
+  }
+
+  override _put(key: Format, value: Format, options: Encodings): Promise<void> {
+    if (this.#sublevelOf(key) === undefined) return super._put(key, value, options)
+    return this._batch([{ ...options, type: 'put', key, value }], options)
+  }
+
+  override _del(key: Format, options: Encodings): Promise<void> {
+    if (this.#sublevelOf(key) === undefined) return super._del(key, options)
+    return this._batch([{ ...options, type: 'del', key }], options)
+  }
+
+  override _batch(operations: Operation[], options: object): Promise<void> {
+    const twice = operations.filter(({ key }) => this.#sublevelOf(key) !== undefined)
+    return super._batch(operations.concat(twice.map(copyOf)), options)
+  }
+
+  /** Each row goes in the same write as its copy. */
+  override async _clear(options: Range): Promise<void> {
+    const { keyEncoding } = options
+    if (this.#sublevelOf(options.gte ?? options.gt ?? '') === undefined)
+      return super._clear(options)
+    for await (const keys of batches(this.keys<Format>(options), WRITTEN_TOGETHER)) {
+      const deletions = keys.map((key): Operation => ({ type: 'del', key, keyEncoding }))
+      await this._batch(deletions, {})
+    }
+  }
+}
+
+function startsWith(key: Uint8Array, prefix: Uint8Array): boolean {
+  for (let at = 0; at < prefix.length; at++) if (key[at] !== prefix[at]) return false
+  return true
+}
+
+function copyKey(key: Format): Format {
+  return typeof key === 'string' ? PREFIX + key : Buffer.concat([PREFIX_BYTES, key])
+}
+
+function copyOf(operation: Operation): Operation {
+  return { ...operation, key: copyKey(operation.key) }
+}
+
+function isSame(a: Format | undefined, b: Format | undefined): boolean {
+  return typeof a === 'object' && typeof b === 'object' ? Buffer.compare(a, b) === 0 : a === b
+}

@@ -1,0 +1,214 @@
+/** Collections on a `meta/` with one flipped bit. LevelDB checks no checksum, so it reports nothing. */
+import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { CID } from 'multiformats/cid'
+import { expect, test } from 'vitest'
+import { buildSegment, cidOf, digestOf, formatCid } from '../../src/content/index.js'
+import { Collector } from '../../src/healing/index.js'
+import type { LevelDb } from '../../src/leveldb/index.js'
+import { damagedLevelFiles, liveTables } from '../../src/leveldb/scan.js'
+import { silentLog } from '../../src/observability/index.js'
+import { type NewChunk, openMeta, References, repairMeta } from '../../src/store/index.js'
+import { openStore, withLevel } from '../store/level-support.js'
+import { all, each, newChunk } from '../support/chunk-store-suite.js'
+import { cleanUp, tempDir } from '../support/temp.js'
+
+const DAMAGED = { code: 'DATA_LOSS', hint: expect.stringContaining('verify --repair') }
+const [FIRST, LAST] = [Buffer.from('!'), Buffer.from('~')]
+/** LevelDB's tag is between a key and its value. */
+const VALUE = 8
+
+const chunkOf = (text: string) => newChunk(Buffer.from(text))
+const [SHARED, OF_A, OF_B, OF_C] = ['shared', 'a', 'b', 'c'].map(chunkOf) as [
+  NewChunk,
+  NewChunk,
+  NewChunk,
+  NewChunk,
+]
+const fileOf = (own: NewChunk) =>
+  buildSegment([SHARED, own].map(({ digest, bytes }) => ({ digest, sizeBytes: bytes.length })))
+
+/** The files `a` and `b` are pinned, and share a chunk. `b` is also placed. A former cluster has placed {@link OF_C}. */
+async function world() {
+  const path = join(tempDir(), 'meta')
+  const store = await openStore(tempDir())
+  cleanUp(() => store.stop())
+  const start = async () => {
+    const meta = await openMeta(path)
+    cleanUp(() => meta.close())
+    const references = new References({ meta, store })
+    await references.start()
+    const gc = async () => (await all(new Collector({ store, references }).collect())).at(-1)
+    return { meta, references, gc }
+  }
+  const [a, b, c] = [await fileOf(OF_A), await fileOf(OF_B), await fileOf(OF_C)]
+  await store.put([SHARED, OF_A, OF_B, OF_C, ...a.blocks, ...b.blocks])
+  const { meta, references, gc } = await start()
+  const former = cidOf('chunk', OF_C.digest)
+  for (const { cid } of [a, b]) await references.pin(cid, { ttlMs: 10 ** 9 })
+  await references.place([b.cid, former])
+  await references.unplace([former], { former: 'a cluster' })
+  await gc()
+  await meta.close()
+  const needed = [SHARED, OF_B, OF_C, ...b.blocks].map(({ digest }) => digest)
+  const expectKept = async () => expect(await store.has(needed)).not.toContain(false)
+  return { path, store, start, a, b, c, former, expectKept }
+}
+
+/** Rewrites all tables, without compression. */
+function compact(path: string): Promise<void> {
+  return withLevel(path, async (db) => {
+    await db.batch([FIRST, LAST].map((key) => ({ type: 'del', key })))
+    await (db as LevelDb).compactRange(FIRST, LAST)
+  })
+}
+
+/** Flips a bit at this distance from the end of a row's key. */
+async function flip(path: string, sublevel: string, key: Uint8Array | string, distance: number) {
+  await compact(path)
+  const whole = Buffer.concat([Buffer.from(`!${sublevel}!`), Buffer.from(key)])
+  const tail = whole.subarray(-16)
+  const keys = await withLevel(path, (db) => db.keys({ lte: whole }).all())
+  const file = join(path, (await liveTables(path))[0]!.name)
+  const table = readFileSync(file)
+  let at = -1
+  for (const each of keys) if (Buffer.from(each).includes(tail)) at = table.indexOf(tail, at + 1)
+  table[at + tail.length + distance]! ^= 2
+  writeFileSync(file, table)
+}
+
+async function flipAndMerge(...args: Parameters<typeof flip>) {
+  await flip(...args)
+  expect((await damagedLevelFiles(args[0])).tables).toHaveLength(1)
+  await compact(args[0])
+  expect((await damagedLevelFiles(args[0])).tables).toEqual([])
+}
+
+type World = Awaited<ReturnType<typeof world>>
+type Case = (it: World) => {
+  row: [sublevel: string, key: Uint8Array | string, distance: number]
+  act(references: References): Promise<unknown>
+}
+
+const CASES: Record<string, Case> = {
+  'the key of a count': () => ({
+    row: ['refs', OF_B.digest, -1],
+    act: (references) => references.unreferenced.check([OF_B.digest]),
+  }),
+  'a count': ({ a }) => ({
+    row: ['refs', SHARED.digest, VALUE + 4],
+    act: (references) => references.unpin(a.cid),
+  }),
+  'a count that is hidden while it is changed': ({ c, store }) => ({
+    row: ['refs', SHARED.digest, -1],
+    async act(references) {
+      await store.put(c.blocks)
+      await references.pin(c.cid)
+      await references.settle().finally(() => references.unpin(c.cid))
+    },
+  }),
+  'the copy of a count': ({ a }) => ({
+    row: ['~mirror!!refs', SHARED.digest, VALUE + 4],
+    act: (references) => references.unpin(a.cid),
+  }),
+  'the pin of a file whose placement ends': ({ b }) => ({
+    row: ['pins', formatCid(b.cid), -2],
+    act: (references) => references.unplace([b.cid]),
+  }),
+  'a root, before a recount': ({ a, former, store }) => ({
+    row: ['former', former.bytes, -1],
+    async act(references) {
+      await store.collect(each([digestOf(a.cid)]), { isGarbage: () => true })
+      await references.unpin(a.cid)
+    },
+  }),
+}
+
+test.each(Object.keys(CASES))('damaged meta/: nothing needed is freed: %s', async (name) => {
+  const it = await world()
+  const { row, act } = CASES[name]!(it)
+  await flipAndMerge(it.path, ...row)
+  const { meta, references, gc } = await it.start()
+  const failure = await act(references)
+    .then(gc)
+    .catch((error) => error)
+  await it.expectKept()
+  expect(failure).toMatchObject(DAMAGED)
+  await meta.close()
+  expect((await it.start()).meta.damage(), 'after a restart').toMatchObject(DAMAGED)
+})
+
+const pinsOf = async (references: References) =>
+  new Map((await all(references.pins())).map((pin) => [formatCid(pin.cid), pin.expiresAt]))
+
+test('damaged meta/: a start finds a damaged table, and a repair saves the roots', async () => {
+  const { path, store, start, a, b, former, expectKept } = await world()
+  const row = JSON.stringify({ name: '', createdAt: Date.now(), expiresAt: Date.now() })
+  await flip(path, 'pins', formatCid(b.cid), VALUE + row.length - 3)
+  const damaged = await start()
+  await damaged.references.unpin(a.cid)
+  await expect(damaged.gc()).rejects.toMatchObject(DAMAGED)
+  expect(await store.has([OF_A.digest])).toEqual([true])
+  await damaged.meta.sublevel('wishes').put('a', 'folder')
+  await damaged.meta.close()
+  await repairMeta(path, silentLog, ['wishes'])
+  // As if it had been interrupted before its last step.
+  renameSync(path, `${path}.repaired`)
+  const { meta, references, gc } = await start()
+  expect(await meta.sublevel('wishes').get('a')).toBe('folder')
+  expect(await pinsOf(references)).toEqual(new Map([[formatCid(b.cid), undefined]]))
+  expect((await all(references.former({ of: 'a cluster' }))).flat()).toEqual<CID[]>([former])
+  expect(await gc()).toMatchObject({ chunks: 1 + a.blocks.length })
+  await expectKept()
+})
+
+test('damaged meta/: a repair saves a hidden pin, and leaves a whole database alone', async () => {
+  const { path, start, a, b } = await world()
+  await repairMeta(path, silentLog)
+  expect(existsSync(`${path}.damaged`)).toBe(false)
+  await flip(path, 'refs', SHARED.digest, VALUE)
+  await withLevel(path, (db) => db.del(Buffer.from(`!pins!${formatCid(b.cid)}`)))
+  await repairMeta(path, silentLog)
+  expect(await pinsOf((await start()).references)).toEqual(
+    new Map([
+      [formatCid(a.cid), expect.any(Number)],
+      [formatCid(b.cid), undefined],
+    ]),
+  )
+})
+
+test('damaged meta/: nothing is freed after LevelDB has skipped a pin in its log', async () => {
+  const { path, store, start, c } = await world()
+  const { meta, references } = await start()
+  await store.put(c.blocks)
+  for (let twice = 0; twice < 2; twice++) await references.pin(c.cid)
+  await meta.close()
+  const log = join(path, readdirSync(path).find((name) => name.endsWith('.log'))!)
+  writeFileSync(log, readFileSync(log).fill(1, 30, 31))
+  await (await start()).meta.close()
+  await expect((await start()).gc()).rejects.toMatchObject(DAMAGED)
+  expect(await store.has([digestOf(c.cid)])).toEqual([true])
+})
+
+test('the compressed tables of a large meta/ count as whole', async () => {
+  const path = tempDir()
+  const meta = await openMeta(path)
+  const rows = Array.from({ length: 20_000 }, (_, i) => `${i}`.repeat(1 + (i % 40)))
+  await meta.batch(rows.map((key) => ({ type: 'put', key, value: chunkOf(key).digest })))
+  await meta.close()
+  const again = await openMeta(path)
+  cleanUp(() => again.close())
+  await again.scrub()
+  const table = readFileSync(join(path, (await liveTables(path))[0]!.name))
+  expect(table.at(-48 - 5), 'the type of the index block').toBe(1)
+})
+
+test('a meta/ without copies gets them at its start', async () => {
+  const { path, start, a, expectKept } = await world()
+  await withLevel(path, (db) => db.clear({ gte: Buffer.from('!~mirror!') }))
+  await (await start()).meta.close()
+  const { references, gc } = await start()
+  await references.unpin(a.cid)
+  expect(await gc()).toMatchObject({ chunks: 1 + a.blocks.length })
+  await expectKept()
+})
