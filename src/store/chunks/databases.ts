@@ -248,9 +248,11 @@ export class Databases {
     }
   }
 
-  /** Only a repair reads all tables of the index. */
+  /** Only a repair reads all tables of the index. One that can't be read counts as damaged. */
   async #needsIndexRepair(): Promise<boolean> {
-    return this.#init.repair && (await damagedLevelFiles(this.#indexPath)).tables.length > 0
+    if (!this.#init.repair) return false
+    const damage = await damagedLevelFiles(this.#indexPath).catch(() => undefined)
+    return damage?.tables.length !== 0
   }
 
   async #moveIndexAside(): Promise<void> {
