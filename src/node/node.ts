@@ -190,7 +190,10 @@ async function startParts(
     }
     const { parts, ...running } = await createParts(shared, askToStop)
     const lifecycle = new Lifecycle(parts)
-    await lifecycle.start()
+    await lifecycle.start().catch((error) => {
+      // LevelDB's own error names neither the database nor a way out.
+      throw (toDpsError(error).code === 'INTERNAL' && meta.damage()) || error
+    })
     undo.push(() => lifecycle.stop())
     return { peerId, ...running, stop }
   } catch (error) {

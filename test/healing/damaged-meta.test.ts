@@ -177,6 +177,19 @@ test('damaged meta/: a repair saves a hidden pin, and leaves a whole database al
   )
 })
 
+test('damaged meta/: a repair saves the roots beside a table that LevelDB refuses', async () => {
+  const { path, store, start, c } = await world()
+  const { meta, references } = await start()
+  await store.put(c.blocks)
+  await references.pin(c.cid)
+  await meta.close()
+  const file = join(path, (await liveTables(path))[0]!.name)
+  const table = readFileSync(file)
+  writeFileSync(file, table.fill(0, table.length - 1))
+  await repairMeta(path, silentLog)
+  expect([...(await pinsOf((await start()).references)).keys()]).toEqual([formatCid(c.cid)])
+})
+
 test('damaged meta/: nothing is freed after LevelDB has skipped a pin in its log', async () => {
   const { path, store, start, c } = await world()
   const { meta, references } = await start()

@@ -64,10 +64,6 @@ export function bothCopies(meta: MetaDb, name: string) {
   )
 }
 
-export function asideHint(path: string): string {
-  return `move ${path} aside and start again: chunks stay, pins must be added again`
-}
-
 /**
  * Opens the database, and creates it if needed. Its tables are scrubbed until `db.close()`. A damaged database is never
  * recreated automatically, because it holds the pins.
@@ -93,7 +89,9 @@ export async function openMeta(
   let wasTried = false
   const open = () => {
     wasTried = true
-    return openLevel(make, path, { hint: asideHint(path) })
+    return openLevel(make, path, {
+      hint: `move ${path} aside and start again: chunks stay, pins must be added again`,
+    })
   }
   const onError = (err: unknown) => log.warn({ component: 'store', err }, 'could not check meta/')
   const scrubber = new TableScrubber(

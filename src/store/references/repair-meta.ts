@@ -1,18 +1,11 @@
 /** Replaces a damaged `meta/`, and saves the roots that nothing else knows: pins, and the contents of former clusters. */
 import { rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { batches, DpsError, syncFolder, systemClock } from '../../base/index.js'
+import { batches, syncFolder, systemClock } from '../../base/index.js'
 import { cidOfBytes, parseCid } from '../../content/index.js'
+import { isUnreadable, levelCode } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
-import {
-  asideHint,
-  bothCopies,
-  bytesTable,
-  type MetaDb,
-  openMeta,
-  REPAIRED,
-  textTable,
-} from './meta.js'
+import { bothCopies, bytesTable, type MetaDb, openMeta, REPAIRED, textTable } from './meta.js'
 import { RECOUNT } from './references.js'
 import { type PinRow, Roots, rowOf } from './roots.js'
 
@@ -23,7 +16,7 @@ const COPIED_TOGETHER = 1000
  * one of its two rows is saved too.
  *
  * @param others further sublevels that are saved, as far as they can be read
- * @throws the errors of {@link openMeta}. DATA_LOSS if neither copy of the roots can be read
+ * @throws the errors of {@link openMeta}
  */
 export async function repairMeta(
   path: string,
@@ -40,7 +33,7 @@ export async function repairMeta(
     const meta = await openMeta(repaired)
     try {
       for (const name of others) await copyRows(old, meta, name)
-      await copyRoots(old, meta, path)
+      await copyRoots(old, meta)
     } finally {
       await meta.close()
     }
@@ -51,12 +44,15 @@ export async function repairMeta(
   await rename(path, aside)
   await rename(repaired, path)
   await syncFolder(dirname(path))
-  log.warn({ component: 'store', aside }, 'replaced the damaged meta/; check: dps-node pin ls')
+  log.warn(
+    { component: 'store', aside },
+    'replaced the damaged meta/. Pins may be missing; add them again before the node runs. See: dps-node pin ls',
+  )
 }
 
 async function copyRows(from: MetaDb, to: MetaDb, name: string): Promise<void> {
   const table = bytesTable(to, name)
-  const rows = readable(bytesTable(from, name), [])
+  const rows = readable(bytesTable(from, name))
   for await (const page of batches(rows, COPIED_TOGETHER)) {
     await table.batch(
       page.map(([key, value]) => ({ type: 'put', key, value })),
@@ -65,20 +61,25 @@ async function copyRows(from: MetaDb, to: MetaDb, name: string): Promise<void> {
   }
 }
 
-/** Lists rows until the first error, which it adds to `failures`. */
-async function* readable(table: ReturnType<typeof bytesTable>, failures: unknown[]) {
+/** Lists the rows that can be read. LevelDB skips the others, and says so at the end of the range. */
+async function* readable(table: ReturnType<typeof bytesTable>) {
+  const iterator = table.iterator()
   try {
-    yield* table.iterator()
+    // One by one, because the page that has the error is lost.
+    for (let rows = await iterator.nextv(1); rows.length > 0; rows = await iterator.nextv(1))
+      yield* rows
   } catch (error) {
-    failures.push(error)
+    if (levelCode(error) !== 'LEVEL_CORRUPTION' && !isUnreadable(error)) throw error
+  } finally {
+    await iterator.close()
   }
 }
 
-async function copyRoots(from: MetaDb, to: MetaDb, path: string): Promise<void> {
+async function copyRoots(from: MetaDb, to: MetaDb): Promise<void> {
   const roots = new Roots(to, systemClock)
   const batch = to.batch()
   let pins = 0
-  for (const [key, texts] of await readBoth(from, 'pins', path)) {
+  for (const [key, texts] of await readBoth(from, 'pins')) {
     const cid = attempt(() => parseCid(key))
     if (cid === undefined) continue
     const rows = texts.flatMap((text) => attempt(() => rowOf(key, text)) ?? [])
@@ -88,7 +89,7 @@ async function copyRoots(from: MetaDb, to: MetaDb, path: string): Promise<void> 
     roots.setPin(batch, cid, undefined, { ...forEver, ...(isSure && { expiresAt }) })
     pins++
   }
-  for (const [key, [clusterId]] of await readBoth(from, 'former', path)) {
+  for (const [key, [clusterId]] of await readBoth(from, 'former')) {
     const cid = attempt(() => cidOfBytes(Buffer.from(key, 'latin1')))
     if (cid !== undefined) roots.former.put(batch, cid, clusterId!)
   }
@@ -97,20 +98,15 @@ async function copyRoots(from: MetaDb, to: MetaDb, path: string): Promise<void> 
 }
 
 /** @returns the one or two values of each key, by the key's bytes as Latin-1 */
-async function readBoth(meta: MetaDb, name: string, path: string): Promise<Map<string, string[]>> {
+async function readBoth(meta: MetaDb, name: string): Promise<Map<string, string[]>> {
   const rows = new Map<string, string[]>()
-  const failures: unknown[] = []
   for (const table of bothCopies(meta, name)) {
-    for await (const [bytes, value] of readable(table, failures)) {
+    for await (const [bytes, value] of readable(table)) {
       const key = Buffer.from(bytes).toString('latin1')
       rows.set(key, [...(rows.get(key) ?? []), Buffer.from(value).toString()])
     }
   }
-  if (failures.length < 2) return rows
-  throw new DpsError('DATA_LOSS', `${path} can't be repaired: its list "${name}" is unreadable`, {
-    cause: failures[0],
-    hint: asideHint(path),
-  })
+  return rows
 }
 
 function attempt<T>(parse: () => T): T | undefined {
