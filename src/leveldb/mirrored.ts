@@ -13,6 +13,7 @@ import {
   type MakeRoom,
   type Range,
   Reopening,
+  type ReopeningInit,
   type ReopeningLevel,
 } from './reopening.js'
 
@@ -43,7 +44,7 @@ export type MirroredLevel<K, V> = ReopeningLevel<K, V> & {
 /** Creates a database that is not open yet, like `reopeningLevel`. */
 export function mirroredLevel<K, V>(
   path: string,
-  options: Encodings,
+  options: ReopeningInit,
   init: MirrorInit,
 ): MirroredLevel<K, V> {
   return new Mirrored(path, options, init) as unknown as MirroredLevel<K, V>
@@ -54,7 +55,7 @@ class Mirrored extends Reopening<Format, Format> {
   readonly #mirrored: { name: string; text: string; bytes: Buffer }[]
   #hasAllCopies = false
 
-  constructor(path: string, options: Encodings, init: MirrorInit) {
+  constructor(path: string, options: ReopeningInit, init: MirrorInit) {
     super(path, options, init.makeRoom)
     this.#init = init
     this.#mirrored = init.sublevels.map((name) => {
