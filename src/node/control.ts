@@ -27,7 +27,7 @@ import type {
   PingResult,
   SwarmPeer,
 } from '../gateway/index.js'
-import type { AlertSender, ClusterWatch, SpaceMeter } from '../healing/index.js'
+import type { AlertSender, ClusterWatch, PurgedContents, SpaceMeter } from '../healing/index.js'
 import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
@@ -66,6 +66,7 @@ export interface ControlComponents {
     buckets: Pick<Buckets, 'public'>
   }
   space: Pick<SpaceParts, 'problems'> & { meter: Pick<SpaceMeter, 'current' | 'ageMs'> }
+  purged: Pick<PurgedContents, 'problems'>
   watch: Pick<ClusterWatch, 'cluster'>
   alertSenders: readonly Pick<AlertSender, 'problems'>[]
   /** Undefined without a network. */
@@ -254,6 +255,7 @@ export class Control implements NodeControl {
       if (!problem) add('cluster', message, hint)
     for (const sender of this.#components.alertSenders)
       for (const { message, hint } of sender.problems()) add('alerts', message, hint)
+    for (const { message, hint } of this.#components.purged.problems()) add('store', message, hint)
     const ofSpace = doesStoreWork && (await this.#unlessDisksFail(call, () => space.problems()))
     for (const { message, hint } of ofSpace || []) add('store', message, hint)
     return {

@@ -141,7 +141,7 @@ export function durabilityPlane(
     },
     { peerId },
   )
-  const collector = new Collector(
+  const collector: Collector = new Collector(
     {
       store,
       references,
@@ -156,6 +156,7 @@ export function durabilityPlane(
         const own = reports.of(peerId)
         return own !== undefined && isNearlyFull(own)
       },
+      isPurging: (options) => purged.isPending(options),
       onFreed: async (cids) => discovery?.forgetFreed(cids),
     },
     { intervalMs: settings.gc.intervalMs, cacheBytesMax: settings.store.cacheMaxBytes },
@@ -171,6 +172,7 @@ export function durabilityPlane(
   const purged = new PurgedContents({
     metadata: metadataParts.metadata,
     store,
+    disks: storage.disks,
     collector,
     forgetPicture: forgetPicture.bind(undefined, tableOf(environment, 'thumbnails')),
     table: tableOf(environment, 'durability'),

@@ -54,6 +54,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       automaticJoin,
       paths,
       space: durability.space,
+      purged: durability.purged,
       watch,
       alertSenders,
       reputation,

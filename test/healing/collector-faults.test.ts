@@ -3,11 +3,10 @@ import { readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { Level } from 'level'
 import { expect, test, vi } from 'vitest'
-import { DiskFullError, DpsError } from '../../src/base/index.js'
+import { DiskFullError } from '../../src/base/index.js'
 import { buildSegment, cidOf } from '../../src/content/index.js'
 import { Collector } from '../../src/healing/index.js'
 import type { LevelDb } from '../../src/leveldb/index.js'
-import { silentLog } from '../../src/observability/index.js'
 import { JoinedChunkStore } from '../../src/store/disks/joined-chunk-store.js'
 import { type ChunkStore, type NewChunk, openMeta, References } from '../../src/store/index.js'
 import { Roots } from '../../src/store/references/roots.js'
@@ -38,12 +37,10 @@ async function world(store: ChunkStore, { path = tempDir(), isFull = false } = {
   cleanUp(() => meta.close())
   const references = new References({ meta, store })
   await references.start()
-  const error = vi.fn()
-  const log = { child: () => ({ warn: silentLog.warn, error }) } as never
-  const collector = new Collector({ store, references, log, isNearlyFull: () => isFull })
+  const collector = new Collector({ store, references, isNearlyFull: () => isFull })
   const gc = async (options?: { dryRun?: boolean; erases?: boolean }) =>
     (await all(collector.collect(options))).at(-1)
-  return { meta, references, gc, error }
+  return { meta, references, gc }
 }
 
 test('a recount that fails is repeated before anything is freed', async () => {
@@ -200,29 +197,25 @@ test('garbage on a disk that did not answer is freed later, and the other disk i
   expect(await gc()).toMatchObject({ chunks: 23 })
 })
 
-test('a purge that cannot erase on one disk says so once, and erases on the others', async () => {
+test('a purge fails while one disk is too full to free its chunks, and erases on the others', async () => {
   const { store, first, second } = await twoDisks()
-  const { gc, error } = await world(store)
+  const { gc } = await world(store)
   await first.put(chunks(1))
   await second.put(chunks(1))
-  const reclaim = first.reclaim.bind(first)
-  first.reclaim = async (options) => {
-    if (options?.erase?.length) throw new DpsError('DATA_LOSS', 'a volume is damaged')
-    return reclaim(options)
-  }
-  const other = vi.spyOn(second, 'reclaim')
-  expect(await gc({ erases: true })).toMatchObject({ chunks: 2 })
-  expect(other.mock.calls[0]![0]!.erase).toHaveLength(2)
-  await gc({ erases: true })
-  expect(error).toHaveBeenCalledTimes(1)
+  const full = vi.spyOn(first, 'collect').mockRejectedValue(new DiskFullError('full'))
+  await expect(gc({ erases: true })).rejects.toThrow('its garbage was not freed')
+  expect([(await second.stats()).chunks, second.unerased()]).toEqual([0, undefined])
+  full.mockRestore()
+  expect(await gc({ erases: true })).toMatchObject({ chunks: 1 })
 })
 
-test('a purge whose reclaim has failed erases the same records at its next attempt', async () => {
+test('a purge whose reclaim has failed erases the same records at the next collection', async () => {
   const store = await disk()
   const { gc } = await world(store)
   await store.put(chunks(2))
-  const reclaim = vi.spyOn(store, 'reclaim').mockRejectedValueOnce(new DiskFullError('full'))
+  vi.spyOn(store, 'reclaim').mockRejectedValueOnce(new DiskFullError('full'))
   await expect(gc({ erases: true })).rejects.toThrow('full')
-  await gc({ erases: true })
-  expect(reclaim.mock.calls[1]![0]!.erase).toHaveLength(2)
+  expect(store.unerased()).toBeDefined()
+  await gc()
+  expect(store.unerased()).toBeUndefined()
 })

@@ -19,6 +19,7 @@ async function controlWith(given: Partial<Record<keyof ControlComponents, object
     paths: { problems: () => [], namespace: { past: { space: async () => undefined } } },
     watch: { cluster: () => ({ peerId: 'p', alerts: [], files: FILES }) },
     space: { problems: async () => [], meter: { current: async () => undefined } },
+    purged: { problems: () => [] },
     alertSenders: [],
     ...given,
   }

@@ -109,6 +109,7 @@ test('node: only stored content is announced', async () => {
       },
       store,
       meta: { problem: () => undefined, damage: () => undefined },
+      purged: { problems: () => [] },
       references: {
         countKeptRoots: async () => 0,
         pinOf: async () => undefined,

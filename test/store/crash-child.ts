@@ -39,9 +39,8 @@ async function eraser(): Promise<void> {
     const bytes = randomBytes(1000)
     const digest = new Uint8Array(createHash('sha256').update(bytes).digest())
     await store.put([{ digest, kind: 'chunk', bytes }])
-    const [info] = await store.info([digest])
-    await store.collect(Readable.from([digest]), { isGarbage: () => true })
-    await store.reclaim({ erase: [info!.sequence] })
+    await store.collect(Readable.from([digest]), { isGarbage: () => true, erases: true })
+    await store.reclaim()
   }
 }
 

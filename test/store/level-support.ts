@@ -1,6 +1,6 @@
 /** A chunk store on a real disk, and functions that damage it. */
 
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { Level } from 'level'
 import type { LevelDb } from '../../src/leveldb/index.js'
@@ -25,6 +25,16 @@ export function volumesOf(disk: string): string[] {
 /** The folder of the volume that takes a disk's appends. */
 export function lastVolume(disk: string): string {
   return volumesOf(disk).at(-1)!
+}
+
+/** Whether a file of a disk's volumes has the beginning of these bytes. */
+export function hasBytes(disk: string, { bytes }: { bytes: Uint8Array }): boolean {
+  const start = Buffer.from(bytes.subarray(0, 16))
+  return volumesOf(disk).some((volume) =>
+    readdirSync(volume, { withFileTypes: true }).some(
+      (file) => file.isFile() && readFileSync(join(volume, file.name)).includes(start),
+    ),
+  )
 }
 
 export async function withLevel<T>(

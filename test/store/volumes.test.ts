@@ -1,17 +1,19 @@
 /** A disk whose chunks are in many volumes. */
 import { appendFile, cp, readdir, rename, rm, stat, truncate, writeFile } from 'node:fs/promises'
-import { basename, join } from 'node:path'
+import { join } from 'node:path'
 import { Level } from 'level'
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
+import type { LevelDb } from '../../src/leveldb/index.js'
 import { ChunkIndex } from '../../src/store/chunks/chunk-index.js'
 import { ChunkLog } from '../../src/store/chunks/chunk-log.js'
 import { encodeCounts, regionKey, TOTALS_KEY } from '../../src/store/chunks/keys.js'
+import { DiskSpace } from '../../src/store/disk/disk-space.js'
 import type { LevelChunkStore, LevelChunkStoreInit, NewChunk } from '../../src/store/index.js'
 import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
-import { lastVolume, openStore, volumesOf, withLevel } from './level-support.js'
+import { hasBytes, lastVolume, openStore, volumesOf, withLevel } from './level-support.js'
 
 const MIB = 2 ** 20
 const LAYOUT = { volumeBytes: MIB, tableBytes: 2 ** 17 }
@@ -57,8 +59,8 @@ async function filesOf(folders: readonly string[]): Promise<string[]> {
   return files
 }
 
-const free = (store: LevelChunkStore, chunks: readonly NewChunk[]) =>
-  store.collect(each(chunks.map(({ digest }) => digest)), { isGarbage: () => true })
+const free = (store: LevelChunkStore, chunks: readonly NewChunk[], erases = false) =>
+  store.collect(each(chunks.map(({ digest }) => digest)), { isGarbage: () => true, erases })
 
 test('volumes: a start, reads and new chunks write nothing to the earlier ones', async () => {
   const { path, chunks } = await filledDisk()
@@ -118,8 +120,8 @@ test('volumes: one with a quarantined record stays', async () => {
   const store = await open(path)
   const [first, ...others] = chunks.slice(1)
   await store.quarantine(first!.digest, 'a test')
-  await free(store, others)
-  await store.reclaim({ erase: [0] })
+  await free(store, others, true)
+  await store.reclaim()
   expect(await store.volumeBytes()).toBeLessThan(100_000)
   expect(await unreadable(store, [first!, chunks[0]!])).toEqual([])
 })
@@ -160,8 +162,14 @@ for (const [which, at] of [
       await store.stop()
       await rm(join(path, 'index'), { recursive: true })
       store = await open(path)
-      await store.reclaim({ erase: [0] })
-      await expect(store.reclaim({ erase: [Number(basename(volume))] })).rejects.toThrow('may stay')
+      const isLost = (chunk: NewChunk) => lost.includes(chunk)
+      const erased = chunks.splice(
+        chunks.findIndex((chunk) => !isLost(chunk)),
+        1,
+      )
+      await free(store, erased, true)
+      await store.reclaim()
+      expect(store.unerased(), 'the damaged volume never had it').toBeUndefined()
       expect(await unreadable(store, chunks)).toEqual(lost.slice(1))
       await store.stop()
       expect(await tables()).toEqual(before)
@@ -201,7 +209,9 @@ test('volumes: a table that LevelDB skips in a long listing is not taken for gar
     await cp(join(path, 'index'), crashed, { recursive: true })
     return clear.apply(this, args)
   })
-  await expect(store.reclaim({ erase: [1] })).rejects.toThrow('may stay')
+  await free(store, chunks.splice(0, 1), true)
+  await store.reclaim()
+  expect(store.unerased()).toMatchObject({ code: 'DATA_LOSS' })
   await store.stop()
   // As after a crash while the range was cleared, and then the damage passes.
   await rm(join(path, 'index'), { recursive: true })
@@ -264,9 +274,10 @@ test('volumes: the chunks of one that is given up are absent', async () => {
 test('a reclaim deletes no record that a damaged filter of the index hides', async () => {
   const { path, chunks } = await filledDisk()
   let store = await open(path)
+  await free(store, chunks.splice(0, 1), true)
   const spy = vi.spyOn(ChunkIndex.prototype, 'find').mockResolvedValueOnce([])
   cleanUp(() => spy.mockRestore())
-  await store.reclaim({ erase: [0] })
+  await store.reclaim()
   await store.stop()
   store = await open(path)
   expect(await unreadable(store, chunks)).toEqual([])
@@ -324,6 +335,66 @@ test('volumes: a copy of one that was still written is read, with its log file',
   await rm(volume, { recursive: true })
   await cp(early, volume, { recursive: true })
   expect(await unreadable(await open(path), chunks)).toEqual([])
+})
+
+test('erasing: outlasts a crash before the reclaim, and a disk without room', async () => {
+  const { path, chunks } = await filledDisk()
+  const [secret] = chunks.splice(5, 1)
+  const [first, crashed] = [await open(path), tempDir()]
+  await free(first, [secret!], true)
+  await cp(path, crashed, { recursive: true })
+  const store = await open(crashed)
+  const spy = vi.spyOn(DiskSpace.prototype, 'freeBytes').mockResolvedValue(MIB)
+  cleanUp(() => spy.mockRestore())
+  await store.reclaim()
+  expect(store.unerased()?.message).toMatch(/its disk has less than \d+ MB free/)
+  expect(hasBytes(crashed, secret!)).toBe(true)
+  spy.mockRestore()
+  await store.reclaim()
+  expect(store.unerased()).toBeUndefined()
+  expect(await unreadable(store, chunks)).toEqual([])
+  await store.stop()
+  expect(hasBytes(crashed, secret!)).toBe(false)
+  expect((await open(crashed)).unerased()).toBeUndefined()
+})
+
+test('erasing: is done by one reclaim while chunks are put', async () => {
+  const store = await open(tempDir())
+  const secret = randomChunk(100)
+  await store.put([secret])
+  await free(store, [secret], true)
+  const { nominated } = ChunkIndex.prototype
+  const spy = vi.spyOn(ChunkIndex.prototype, 'nominated')
+  cleanUp(() => spy.mockRestore())
+  spy.mockImplementationOnce(async function (this: ChunkIndex, grade) {
+    await store.put([randomChunk(100)])
+    return nominated.call(this, grade)
+  })
+  await store.reclaim()
+  expect(store.unerased()).toBeUndefined()
+})
+
+test.for([0, -1])('erasing: is not done if the compaction of volume %i fails', async (at) => {
+  const { path, chunks } = await filledDisk()
+  const store = await open(path)
+  const volume = volumesOf(path).at(at)!
+  // It keeps its volume from being deleted whole.
+  const [kept, secret] = at === 0 ? chunks : chunks.toReversed()
+  if (at === 0) await store.quarantine(kept!.digest, 'a test')
+  await free(store, at === 0 ? [secret!] : chunks, true)
+  const level = Level.prototype as unknown as LevelDb
+  const { compactRange } = level
+  const spy = vi.spyOn(level, 'compactRange')
+  cleanUp(() => spy.mockRestore())
+  spy.mockImplementation(async function (this: LevelDb, from, to) {
+    if (this.location !== volume || from === to) return compactRange.call(this, from, to)
+    // As LevelDB does on a full disk: the compaction reports nothing, and later writes fail.
+    for (const write of ['put', 'del'] as const) {
+      this[write] = () => Promise.reject(new Error('No space left on device'))
+    }
+  })
+  await expect(store.reclaim()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
+  expect(store.unerased()).toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
 })
 
 test('counts: a start after a crash, the statistics and a reclaim read no other entries', async () => {

@@ -14,7 +14,6 @@ import {
   SerialQueue,
   systemTime,
   type Timers,
-  toDpsError,
 } from '../../base/index.js'
 import { cidOf } from '../../content/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
@@ -86,6 +85,8 @@ export interface CollectorComponents extends GarbageComponents {
   time?: { clock: MonotonicClock; timers: Pick<Timers, 'after'> }
   /** True if this node has hardly any space left. Then it keeps no cache. */
   isNearlyFull?: () => boolean
+  /** True while a purge is not done. Then every collection erases what it frees, because it may be purged bytes. */
+  isPurging?: (options: AbortOptions) => Promise<boolean>
   /** Called with chunks that were probably freed. If it fails, the error is logged. */
   onFreed?: (cids: readonly CID[]) => Promise<void>
 }
@@ -97,7 +98,10 @@ export interface CollectOptions extends AbortOptions {
   former?: boolean
   /** Also frees chunks that interrupted operations kept so that they can be resumed. */
   all?: boolean
-  /** Also rewrites the store's files that contained the freed chunks, whatever that costs. */
+  /**
+   * Also rewrites the store's files that contained the freed chunks, whatever that costs. The collection then fails
+   * with UNAVAILABLE at its end if it had to leave garbage.
+   */
   erases?: boolean
 }
 
@@ -142,8 +146,6 @@ export class Collector implements Part {
   readonly #collecting = new SerialQueue()
   readonly #clock: MonotonicClock
   #wasRefused = false
-  /** Sequences of freed chunks that must leave the store's files. They wait here if a run fails. */
-  #toErase: number[] = []
   #seen = { changes: 0, endsMs: Number.POSITIVE_INFINITY }
   /** The last background run. */
   #last = { endedMs: 0, tookMs: 0, changes: 0, wasFull: false }
@@ -342,21 +344,26 @@ export class Collector implements Part {
     sweep: Sweep,
     options: { signal: AbortSignal; mustReclaim: boolean; cacheBytes?: number; erases?: boolean },
   ): Promise<Freed> {
-    const { store, references, onFreed } = this.#components
+    const { store, references, onFreed, isPurging } = this.#components
     const { signal, cacheBytes = 0, erases = false } = options
     const freed = { chunks: 0, bytes: 0, reclaimedBytes: 0 }
-    const isGarbage = (chunk: ChunkInfo) => {
-      const mayFree = sweep.mayFree(chunk)
-      if (mayFree && erases) this.#toErase.push(chunk.sequence)
-      return mayFree
+    let hasSkippedDisk = false
+    const onSkippedDisk = () => {
+      hasSkippedDisk = true
     }
+    const reclaim = async () => (await store.reclaim({ signal })).reclaimedBytes
     const free = async (nominated: readonly ChunkInfo[]) => {
       if (nominated.length === 0) return
       const digests = nominated.map(({ digest }) => digest)
       await references.checkIntact()
       const isReferenced = await references.areReferenced(digests)
       const candidates = nominated.filter((_, i) => !isReferenced[i])
-      const { chunks, bytes } = await store.collect(digestsOf(candidates), { isGarbage, signal })
+      const { chunks, bytes } = await store.collect(digestsOf(candidates), {
+        isGarbage: (chunk) => sweep.mayFree(chunk),
+        erases: erases || (await isPurging?.({ signal })) === true,
+        onSkippedDisk,
+        signal,
+      })
       freed.chunks += chunks
       freed.bytes += bytes
       await onFreed?.(candidates.map(({ kind, digest }) => cidOf(kind, digest))).catch((err) => {
@@ -373,28 +380,21 @@ export class Collector implements Part {
       }
     } catch (error) {
       // The space of what was freed so far lets the next run go on.
-      if (error instanceof DiskFullError) await this.#reclaim(signal).catch(() => {})
+      if (error instanceof DiskFullError) await reclaim().catch(() => {})
       throw error
     }
     // Only now: a reclaim copies garbage that is not freed yet to the end of the log, where this sweep can't free it.
-    if (freed.chunks > 0 || options.mustReclaim) freed.reclaimedBytes = await this.#reclaim(signal)
+    if (freed.chunks > 0 || options.mustReclaim) freed.reclaimedBytes = await reclaim()
     sweep.collected()
-    return freed
-  }
-
-  /** @returns the bytes that went back to the disk, as far as they are known */
-  async #reclaim(signal: AbortSignal): Promise<number> {
-    const erase = this.#toErase
-    const { reclaimedBytes } = await this.#components.store
-      .reclaim({ signal, erase })
-      .catch((err) => {
-        if (erase.length === 0 || toDpsError(err).code !== 'DATA_LOSS') throw err
-        // Another attempt would fail in the same way.
-        this.#log.error({ err }, 'bytes of purged contents may stay in damaged files')
-        return { reclaimedBytes: 0 }
+    if (erases && hasSkippedDisk) {
+      throw new DpsError('UNAVAILABLE', 'a disk is full or fails, so its garbage was not freed', {
+        hint: 'see: dps-node disk ls',
       })
-    this.#toErase = []
-    return reclaimedBytes
+    }
+    if (erases && references.keepsEverything) {
+      throw new DpsError('UNAVAILABLE', 'this node does not know yet what it must keep')
+    }
+    return freed
   }
 
   /** The damaged chunks that nothing needs. They are not in the index, so they are in no group. */

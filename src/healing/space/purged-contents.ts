@@ -1,6 +1,6 @@
 /**
  * Deletes the bytes of purged contents from this node. Without it, the collector would keep them as a cache for some
- * time.
+ * time. A purge is done when a collection has run on all disks, and no disk has bytes left to erase.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -12,6 +12,7 @@ import {
   type Part,
   type Table,
   type Timers,
+  toDpsError,
   WorkerPart,
 } from '../../base/index.js'
 import { cidOfBytes, digestOf, formatCid } from '../../content/index.js'
@@ -26,16 +27,17 @@ import {
   purges,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
-import type { ChunkStore } from '../../store/index.js'
+import type { ChunkStore, Disks } from '../../store/index.js'
 import type { Collector } from './collector.js'
 
 export interface PurgedContentsComponents {
   metadata: Pick<Metadata, 'read' | 'onApplied'>
   store: Pick<ChunkStore, 'has'>
+  disks: Pick<Disks, 'unerased'>
   collector: Pick<Collector, 'collect'>
   /** Removes the thumbnail of a content, and all else that was derived from it. */
   forgetPicture(cid: string): Promise<void>
-  /** Stores the time of the latest purge for which a collection has run. */
+  /** Stores which purges are done. */
   table: Pick<Table, 'get' | 'put'>
   clock: Clock
   timers: Timers
@@ -44,6 +46,8 @@ export interface PurgedContentsComponents {
 
 /** Time until the next attempt, if something on this node still needs the bytes. */
 const RETRY_MS = 60 * 60_000
+/** Longest time between two attempts after a failure. Each one drops the cache. */
+const FAILED_RETRY_MS_MAX = 15 * 60_000
 const KEY = 'purge'
 const NO_PURGE = Buffer.alloc(0)
 
@@ -51,8 +55,12 @@ export class PurgedContents extends WorkerPart implements Part {
   readonly serviceId = 'purged-contents'
   readonly #components: PurgedContentsComponents
   protected readonly worker: PacedWorker
-  /** Counts the purged contents that were released. */
+  /** Counts the purges, and the purged contents that were released. */
   readonly #requests = { made: 0, done: 0 }
+  /** Whether the worker has found a purge that is not done. Undefined until it has looked. */
+  #isBehind: boolean | undefined
+  /** Why the last attempt has not finished a purge. */
+  #failure: DpsError | undefined
 
   constructor(components: PurgedContentsComponents) {
     super()
@@ -62,14 +70,34 @@ export class PurgedContents extends WorkerPart implements Part {
       follow: () => [
         components.metadata.onApplied((keys, state) => {
           // A segment or a slice with purged bytes is released later, when it has been rewritten.
-          const isReleased = keys !== 'all' && keys.some((key) => isPurgedAndGone(state, key))
-          if (isReleased) this.#requests.made++
-          if (isReleased || keys === 'all' || keys.some(isPurgeKey)) this.worker.wake()
+          if (keys === 'all') this.#isBehind = undefined
+          else if (keys.some((key) => isPurgeKey(key) || isPurgedAndGone(state, key)))
+            this.#requests.made++
+          else return
+          this.worker.wake()
         }),
       ],
       retryMinMs: 10_000,
-      onError: (err) => components.log.warn({ err }, 'could not delete purged contents yet'),
+      retryMaxMs: FAILED_RETRY_MS_MAX,
+      onError: (err) => {
+        if (this.#isBehind) this.#failure = toDpsError(err)
+        components.log.warn({ err }, 'could not delete purged contents yet')
+      },
     })
+  }
+
+  /** Why a purge is waiting on this node. */
+  problems(): { message: string; hint: string }[] {
+    if (this.#failure === undefined) return []
+    const { message, hint = '' } = this.#failure
+    return [{ message: `purged bytes may still be on this node: ${message}`, hint }]
+  }
+
+  /** Whether a purge is not done on this node, or may not be. Also answers while the worker doesn't run. */
+  async isPending(options: AbortOptions): Promise<boolean> {
+    if (this.#requests.made > this.#requests.done) return true
+    const compare = async () => !(await this.#isNoted((await this.#purges(options)).latest))
+    return this.#isBehind ?? compare().catch(() => true)
   }
 
   /** @throws NOT_FOUND if the content was purged, and isn't stored here for another reason */
@@ -91,26 +119,36 @@ export class PurgedContents extends WorkerPart implements Part {
   }
 
   async #delete(options: AbortOptions): Promise<number | undefined> {
-    const { collector, log, forgetPicture, table } = this.#components
+    const { collector, disks, log, forgetPicture, table } = this.#components
     const { made, done } = this.#requests
     const { latest, gone } = await this.#purges(options)
-    for (const cid of gone) await forgetPicture(formatCid(cid))
     // The holders of an erasure coded file don't have its first block, so each purge needs a collection.
-    const isNew = made > done || !latest.equals((await table.get(KEY)) ?? NO_PURGE)
-    if (!isNew && (await this.#stored(gone, options)) === 0) return undefined
+    this.#isBehind ||= made > done || !(await this.#isNoted(latest))
+    for (const cid of gone) await forgetPicture(formatCid(cid))
+    if (!this.#isBehind) this.#failure = undefined
+    if (!this.#isBehind && (await this.#stored(gone, options)) === 0) return undefined
+    this.#isBehind = true
     // Also frees the cache, because chunks don't know to which contents they belong.
     for await (const _ of collector.collect({ ...options, erases: true }));
+    const [reason] = disks.unerased()
+    if (reason !== undefined) throw reason
     await table.put(KEY, latest)
     this.#requests.done = made
+    this.#isBehind = false
+    this.#failure = undefined
     const left = await this.#stored((await this.#purges(options)).gone, options)
     if (left === 0) return undefined
     log.warn({ left }, 'purged contents are still pinned, published or in use on this node')
     return RETRY_MS
   }
 
+  async #isNoted(latest: Buffer): Promise<boolean> {
+    return latest.equals((await this.#components.table.get(KEY)) ?? NO_PURGE)
+  }
+
   /**
-   * @returns `gone`: the purged contents that nobody has put again. `latest` changes with each purge, as it is stored in
-   * the table. The latest time would not, after a clock that was ahead
+   * @returns `gone`: the purged contents that nobody has put again. `latest` changes with each purge, and when one of
+   * its contents is released. The latest time would not, after a clock that was ahead
    */
   async #purges(options: AbortOptions): Promise<{ latest: Buffer; gone: CID[] }> {
     const view = await this.#components.metadata.read({ ...options, stale: true })
@@ -118,7 +156,7 @@ export class PurgedContents extends WorkerPart implements Part {
     const sum = all.reduce((sum, { timeMs }) => sum + BigInt(timeMs), 0n)
     const gone = all.filter(({ fileId }) => contentOf(view, fileId) === undefined)
     return {
-      latest: all.length === 0 ? NO_PURGE : Buffer.from(String(sum)),
+      latest: all.length === 0 ? NO_PURGE : Buffer.from(`${sum} ${gone.length}`),
       gone: gone.map(({ fileId }) => cidOfBytes(fileId)),
     }
   }

@@ -28,6 +28,7 @@ import {
   encodeLocation,
   encodeQuarantine,
   encodeSum,
+  eraseKey,
   type Location,
   QUARANTINE_KEY_BYTES,
   quarantineKey,
@@ -51,6 +52,7 @@ const ROW_OVERHEAD_BYTES = 64
 const UNFLUSHED_BYTES_PER_CHUNK = 8
 const REBUILD_HINT = 'restart the node: the index is rebuilt from the chunks'
 const LIST_BATCH = 1000
+const EMPTY = new Uint8Array(0)
 const REGIONS_MAX = Number.MAX_SAFE_INTEGER
 const AFTER_ALL = new Uint8Array(DIGEST_BYTES + 2).fill(0xff)
 
@@ -104,6 +106,7 @@ export class ChunkIndex {
   readonly #changing = new SerialQueue()
   /** The records that {@link quarantined} lists, by the keys of their digests. */
   readonly #quarantine = new Map<string, Location>()
+  readonly #toErase = new Set<number>()
 
   constructor(path: string) {
     this.#path = path
@@ -132,6 +135,8 @@ export class ChunkIndex {
     this.#totals = totalsOf(totals)
     for await (const { digest, at } of this.quarantined())
       this.#quarantine.set(digestKey(digest), at)
+    const toErase = this.#db.keys({ gte: eraseKey(0), lt: eraseKey(Number.MAX_SAFE_INTEGER) })
+    for (const key of await this.#guard(toErase.all())) this.#toErase.add(regionOfKey(key))
     return state
   }
 
@@ -234,9 +239,15 @@ export class ChunkIndex {
   }
 
   /**
-   * Removes entries, also quarantined ones, that have not changed since the caller read them. @returns the removed ones.
+   * Removes entries, also quarantined ones, that have not changed since the caller read them.
+   *
+   * @param placeToErase returns the place of a record. The same write adds it to {@link toErase}
+   * @returns the removed ones
    */
-  remove(entries: readonly IndexEntry[]): Promise<IndexEntry[]> {
+  remove(
+    entries: readonly IndexEntry[],
+    placeToErase?: (at: Location) => number,
+  ): Promise<IndexEntry[]> {
     return this.#changing.run(async () => {
       const now = await this.find(entries.map(({ digest }) => digest))
       const same: IndexEntry[] = []
@@ -246,7 +257,12 @@ export class ChunkIndex {
         same.push({ digest, at })
         ops.push({ type: 'del', digest, before: now[i] })
       }
-      await this.#apply(ops)
+      const places = new Set(placeToErase && same.map(({ at }) => placeToErase(at)))
+      const rows = [...places].map(
+        (place): Write => ({ type: 'put', key: eraseKey(place), value: EMPTY }),
+      )
+      await this.#apply(ops, new RegionChanges(), rows)
+      for (const place of places) this.#toErase.add(place)
       return same
     })
   }
@@ -261,8 +277,11 @@ export class ChunkIndex {
     })
   }
 
-  async #apply(ops: readonly IndexOp[], regions = new RegionChanges()): Promise<void> {
-    const writes: Write[] = []
+  async #apply(
+    ops: readonly IndexOp[],
+    regions = new RegionChanges(),
+    writes: Write[] = [],
+  ): Promise<void> {
     const totals = { chunks: 0, bytes: 0 }
     for (const op of ops) {
       if (op.before !== undefined) count(totals, op.before, -1)
@@ -380,8 +399,20 @@ export class ChunkIndex {
     return new Map(rows.map(([key, value]) => [regionOfKey(key), useOf(value)]))
   }
 
-  /** Notes that these regions have no dead records any more. @returns their dead bytes until now */
-  cleared(regions: readonly number[]): Promise<number> {
+  /**
+   * The places with removed records whose bytes must still leave the disk. A place is the part of a region that is in
+   * one volume, and is named by its first sequence.
+   */
+  get toErase(): number[] {
+    return [...this.#toErase]
+  }
+
+  /**
+   * Notes that these regions, and these places of {@link toErase}, have no dead records any more.
+   *
+   * @returns the dead bytes of the regions until now
+   */
+  cleared(regions: readonly number[], places: readonly number[]): Promise<number> {
     return this.#changing.run(async () => {
       const changes = new RegionChanges()
       let bytes = 0
@@ -389,7 +420,9 @@ export class ChunkIndex {
         changes.add(regions[i]!, { liveBytes: 0, deadBytes: -deadBytes })
         bytes += deadBytes
       }
-      await this.#write([], { chunks: 0, bytes: 0 }, changes)
+      const rows = places.map((place): Write => ({ type: 'del', key: eraseKey(place) }))
+      await this.#write(rows, { chunks: 0, bytes: 0 }, changes)
+      for (const place of places) this.#toErase.delete(place)
       return bytes
     })
   }

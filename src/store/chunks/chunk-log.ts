@@ -95,6 +95,8 @@ export class ChunkLog {
   readonly #syncing = new SerialQueue()
   /** True during a sync or a flush. */
   #isSyncing = false
+  /** True while the last volume is compacted, which begins new log files at unknown moments. */
+  #isCompacting = false
   #unsynced = false
   /** Sequence of the last record passed to LevelDB. */
   #lastWritten = 0
@@ -120,6 +122,11 @@ export class ChunkLog {
 
   get #db(): LevelDb {
     return this.volumes.last.db
+  }
+
+  /** Whether a synced write makes all earlier ones durable too. See {@link sync}. */
+  get #isOneLog(): boolean {
+    return this.#appendedBytes <= this.#oneLogBytes && !this.#isCompacting
   }
 
   /** The first error of a write. After it, every write and every sync fails. */
@@ -240,7 +247,7 @@ export class ChunkLog {
   async #write(items: readonly Queued[]): Promise<void> {
     // Under the same conditions as a marker, a synced write makes all earlier ones durable too.
     const isAlone = this.#inFlight === 1 && this.#head === this.#queue.length && !this.#isSyncing
-    const sync = items.at(-1)!.group.isLast && isAlone && this.#appendedBytes <= this.#oneLogBytes
+    const sync = items.at(-1)!.group.isLast && isAlone && this.#isOneLog
     const options = sync ? { sync } : {}
     const [first] = items
     const last = this.#lastWritten
@@ -251,7 +258,7 @@ export class ChunkLog {
     }
     // A marker that was sent later may have overtaken these records on another thread.
     if (!sync) this.#unsynced = true
-    else if (this.#lastWritten === last) this.#unsynced = false
+    else if (this.#lastWritten === last && !this.#isCompacting) this.#unsynced = false
   }
 
   /**
@@ -267,11 +274,11 @@ export class ChunkLog {
     return this.#exclusive(async () => {
       if (!this.#unsynced) return
       this.#unsynced = false
-      if (this.#appendedBytes <= this.#oneLogBytes) {
+      if (this.#isOneLog) {
         await this.#writeMarker()
         // Records that were appended while the marker was written are counted too: still one log
         // file.
-        if (this.#appendedBytes <= this.#oneLogBytes) return
+        if (this.#isOneLog) return
       }
       await this.#flush()
       await this.#writeMarker()
@@ -398,7 +405,8 @@ export class ChunkLog {
    */
   async #clearIn(volume: Volume, db: LevelDb, { from, to }: SequenceRange): Promise<void> {
     const keys = { gte: sequenceKey(from), lt: sequenceKey(to) }
-    if (volume === this.volumes.last) {
+    const isLast = volume === this.volumes.last
+    if (isLast) {
       // Flushes most of the memtable while appends can go on.
       await this.flush()
       await this.#whilePaused(async () => {
@@ -407,8 +415,21 @@ export class ChunkLog {
         await this.#flush()
       })
     } else await db.clear(keys)
-    await db.compactRange(keys.gte, keys.lt)
+    // A compaction keeps the records that an earlier read can still see.
+    await volume.readsSettled()
+    this.#isCompacting = isLast
+    try {
+      await db.compactRange(keys.gte, keys.lt)
+      // LevelDB may have moved a table meanwhile, below the levels that the first call had chosen.
+      await db.compactRange(keys.gte, keys.lt)
+    } finally {
+      this.#isCompacting = false
+    }
     await volume.forgetTables()
+    // A compaction hides its errors, for example a full disk. The next write reveals them.
+    if (volume === this.volumes.last) return this.#exclusive(() => this.#writeMarker())
+    await db.del(keys.gte)
+    await db.compactRange(AFTER_ALL_CHUNKS, AFTER_ALL_CHUNKS)
   }
 
   /** Runs `work` while nothing else writes or syncs. */

@@ -66,11 +66,6 @@ export interface ChunkPutOptions extends AbortOptions {
   isCache?: boolean
 }
 
-export interface ReclaimOptions extends AbortOptions {
-  /** Sequences of freed chunks whose bytes must leave the store's files, even if that gains little space. */
-  erase?: readonly number[]
-}
-
 export interface SkipOptions extends AbortOptions {
   /** Called when one of several disks fails, so that the answer lacks its chunks. */
   onSkippedDisk?(): void
@@ -81,7 +76,12 @@ export interface RecountOptions {
   pace(): Promise<void>
 }
 
-export interface ChunkCollectOptions extends AbortOptions {
+export interface ChunkCollectOptions extends SkipOptions {
+  /**
+   * True if the bytes must leave the store's files, even if that gains little space. Each {@link ChunkStore.reclaim}
+   * tries that until it has succeeded, also after a restart.
+   */
+  erases?: boolean
   /**
    * Final check of one chunk, called in the same turn in which the chunk is marked for deletion.
    * If the chunk is put again after that turn, it is stored again.
@@ -169,12 +169,8 @@ export interface ChunkStore {
     options: ChunkCollectOptions,
   ): Promise<{ chunks: number; bytes: number }>
 
-  /**
-   * Gives the space of freed chunks back to the disk.
-   *
-   * @throws DATA_LOSS at the end, if a record that should be erased may be in a damaged volume
-   */
-  reclaim(options?: ReclaimOptions): Promise<{ reclaimedBytes: number }>
+  /** Gives the space of freed chunks back to the disk. Leaves out damaged volumes, and what it has no room to copy. */
+  reclaim(options?: AbortOptions): Promise<{ reclaimedBytes: number }>
 
   /** Reads counters, so it costs the same at any size. */
   stats(options?: AbortOptions): Promise<StoreStats>

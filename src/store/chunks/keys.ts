@@ -47,7 +47,15 @@ const SEQUENCE_BYTES = 8
 export const CHUNK_KEY_BYTES = SEQUENCE_BYTES + RECORD_HEADER_BYTES
 const LOCATION_BYTES = 17
 /** The keys of the index that are no digests begin with eight bytes 0xff and a letter. */
-const ROW = { quarantine: 'q', state: 's', totals: 't', region: 'u', grade: 'g', sum: 'c' } as const
+const ROW = {
+  sum: 'c',
+  erase: 'e',
+  grade: 'g',
+  quarantine: 'q',
+  state: 's',
+  totals: 't',
+  region: 'u',
+} as const
 const ROW_PREFIX_BYTES = 9
 export const QUARANTINE_KEY_BYTES = ROW_PREFIX_BYTES + DIGEST_BYTES
 export const STATE_KEY = rowKey('state')
@@ -137,6 +145,12 @@ export function sumKey(region: number): Uint8Array {
   return rowKey('sum', sequenceKey(region))
 }
 
+/** The key of a place whose dead records must be erased. */
+export function eraseKey(place: number): Uint8Array {
+  return rowKey('erase', sequenceKey(place))
+}
+
+/** Also reads the place from an {@link eraseKey}. */
 export function regionOfKey(key: Uint8Array): number {
   return readU64(key, key.length - SEQUENCE_BYTES)
 }

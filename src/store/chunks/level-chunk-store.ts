@@ -17,6 +17,7 @@ import {
   raceSignal,
   SerialQueue,
   systemClock,
+  toDpsError,
 } from '../../base/index.js'
 import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES, sha256 } from '../../content/index.js'
 import { type Log, type Metrics, silentLog } from '../../observability/index.js'
@@ -36,7 +37,6 @@ import {
   isAlmostFull,
   type NewChunk,
   type PartOfChunk,
-  type ReclaimOptions,
   type RecountOptions,
   type StoredChunk,
   type StoreStats,
@@ -48,7 +48,7 @@ import { LostChunks } from './lost-chunks.js'
 import { OwnWrites } from './own-writes.js'
 import { QuickReads } from './quick-reads.js'
 import { type RecentChunk, RecentChunks } from './recent-chunks.js'
-import { reclaim } from './reclaim.js'
+import { placeOf, reclaim } from './reclaim.js'
 import { RecordReader } from './record-reader.js'
 import { reindex } from './reindex.js'
 import { storeMetrics } from './store-metrics.js'
@@ -132,6 +132,8 @@ export class LevelChunkStore implements ChunkStore, Part {
   /** Runs collections and reclaims one at a time. */
   readonly #freeing = new SerialQueue()
   readonly #lost = new LostChunks()
+  /** Why the last reclaim has not done all its work. */
+  #reclaimProblem: DpsError | undefined
 
   constructor(components: LevelChunkStoreComponents, init: LevelChunkStoreInit) {
     this.#init = init
@@ -190,6 +192,18 @@ export class LevelChunkStore implements ChunkStore, Part {
     return this.#databases.log.volumes.damaged.map(
       ({ damage }) => new DpsError('DATA_LOSS', damage!.message, { hint: REPAIR_HINT }),
     )
+  }
+
+  /** Why bytes that `collect` should erase are still on this disk. Undefined if none are. */
+  unerased(): DpsError | undefined {
+    const { log, index } = this.#databases
+    const { toErase } = index
+    if (toErase.length === 0) return undefined
+    const damage = toErase.map((place) => log.volumes.of(place)?.damage).find(Boolean)
+    if (damage !== undefined)
+      return new DpsError('DATA_LOSS', damage.message, { hint: REPAIR_HINT })
+    const waiting = `${log.volumes.path} is not rewritten yet`
+    return this.#reclaimProblem ?? new DpsError('UNAVAILABLE', waiting)
   }
 
   #isInDamagedVolume({ sequence }: Location): boolean {
@@ -516,7 +530,9 @@ export class LevelChunkStore implements ChunkStore, Part {
       deleting.push({ digest, at })
     }
     try {
-      return (await this.#databases.index.remove(deleting)).map(infoOf)
+      const { log, index } = this.#databases
+      const placeToErase = options.erases ? (at: Location) => placeOf(log, at) : undefined
+      return (await index.remove(deleting, placeToErase)).map(infoOf)
     } finally {
       for (const { digest } of deleting) this.#deleting.delete(digestKey(digest))
     }
@@ -535,9 +551,9 @@ export class LevelChunkStore implements ChunkStore, Part {
     })
   }
 
-  reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
-    return this.#whileFreeing(options, async () => {
-      const reclaimed = await reclaim(
+  reclaim(options: AbortOptions = {}): Promise<{ reclaimedBytes: number }> {
+    const reclaiming = this.#whileFreeing(options, async () => {
+      const { reclaimedBytes, noRoom } = await reclaim(
         {
           databases: this.#databases,
           reads: this.#reads,
@@ -546,6 +562,7 @@ export class LevelChunkStore implements ChunkStore, Part {
           isAlmostFull: isAlmostFull(await this.stats()),
           indexedBelow: () => this.#firstUnindexed(),
           reindex: (region) => this.#reindex(region, options),
+          settle: () => this.#settle(options),
           damaged: async (digest, { at, reason }) => {
             await this.#databases.index.quarantine(digest, at, reason)
             this.#reportDamage(digest, at, reason)
@@ -555,7 +572,12 @@ export class LevelChunkStore implements ChunkStore, Part {
       )
       this.#space.noteWrite()
       await this.#space.refillBallast()
-      return reclaimed
+      this.#reclaimProblem = noRoom
+      return { reclaimedBytes }
+    })
+    return reclaiming.catch((error) => {
+      this.#reclaimProblem = toDpsError(error)
+      throw error
     })
   }
 

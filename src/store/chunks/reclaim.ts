@@ -2,20 +2,18 @@
  * Gives disk space back: copies the live records of sparse ranges of the log to its end, then
  * clears and compacts only those ranges.
  *
- * The counts of the regions say where to look. Whether a record is live is asked of the index, for each one.
+ * The counts of the regions, and the places to erase, say where to look. Whether a record is live is asked of the index, for each one.
  * Nothing is cleared until both agree.
  * Quarantined records stay where they are, because a later read may succeed.
  */
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DiskFullError, type DpsError } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import type { IndexMove } from './chunk-index.js'
 import type { ChunkLog, NewRecord } from './chunk-log.js'
-import type { ReclaimOptions } from './chunk-store.js'
 import type { Databases } from './databases.js'
-import { recordBytes, recordOfKey, type SequenceRange } from './keys.js'
+import { type Location, recordBytes, recordOfKey, type SequenceRange } from './keys.js'
 import type { Damaged, RecordReader } from './record-reader.js'
 import { GRADE, REGION_BYTES, RegionChanges, regionOf } from './regions.js'
-import { REPAIR_HINT } from './volumes.js'
 
 /** Free space that copying leaves for the databases. */
 const SPARE_BYTES = 4 * 1024 * 1024
@@ -38,36 +36,47 @@ export interface ReclaimComponents {
   isAlmostFull: boolean
   /** Every live record with a smaller sequence is in the index. */
   indexedBelow(): number
+  /** Indexes all that was put so far. */
+  settle(): Promise<void>
   damaged(digest: Digest, read: Damaged): Promise<void>
   /** Repairs the entries and the counts of a region. */
   reindex(region: number): Promise<void>
 }
 
+/** @returns `noRoom` if it has left ranges, because their live records don't fit on the disk */
 export async function reclaim(
   components: ReclaimComponents,
-  { erase = [], ...options }: ReclaimOptions,
-): Promise<{ reclaimedBytes: number }> {
+  options: AbortOptions,
+): Promise<{ reclaimedBytes: number; noRoom?: DpsError }> {
   let reclaimedBytes = 0
-  const ranges = await sparseRanges(components, new Set(erase.map(regionOf)))
+  const ranges = await sparseRanges(components)
   // The emptiest first, because they make room for the copies of the others.
   for (const range of ranges.sort((a, b) => a.liveBytes - b.liveBytes)) {
     options.signal?.throwIfAborted()
     const neededBytes = range.liveBytes + SPARE_BYTES
     // Clearing may also rewrite the tables at both edges.
     await components.makeRoom(neededBytes + REGION_BYTES)
-    if (range.liveBytes > 0 && (await components.freeBytes()) < neededBytes) break
+    if (range.liveBytes > 0 && (await components.freeBytes()) < neededBytes) {
+      const what = `${components.databases.log.volumes.path} can't be rewritten`
+      const needed = `${Math.ceil(neededBytes / 1e6)} MB`
+      const noRoom = new DiskFullError(`${what}: its disk has less than ${needed} free`, {
+        hint: 'free space on that disk',
+      })
+      return { reclaimedBytes, noRoom }
+    }
     reclaimedBytes += await clearRange(components, range, options)
   }
-  const { volumes } = components.databases.log
-  const holder = erase.map((sequence) => volumes.of(sequence)).find((volume) => volume?.damage)
-  if (holder === undefined) return { reclaimedBytes }
-  throw new DpsError(
-    'DATA_LOSS',
-    `bytes that should be erased may stay in ${holder.path}, which is damaged`,
-    {
-      hint: REPAIR_HINT,
-    },
-  )
+  return { reclaimedBytes }
+}
+
+/** The place of a record, as `ChunkIndex.toErase` names it. */
+export function placeOf({ volumes }: ChunkLog, { sequence }: Location): number {
+  return Math.max(regionOf(sequence) * REGION_BYTES, volumes.of(sequence)?.first ?? 0)
+}
+
+/** The places to erase that are not in damaged volumes. */
+function erasable({ log, index }: Databases): number[] {
+  return index.toErase.filter((place) => log.volumes.of(place)?.damage === undefined)
 }
 
 interface SparseRange extends SequenceRange {
@@ -75,11 +84,10 @@ interface SparseRange extends SequenceRange {
   liveBytes: number
 }
 
-/** @param erased regions that count as sparse in any case */
-async function sparseRanges(
-  { databases: { log, index }, indexedBelow, freeBytes, isAlmostFull }: ReclaimComponents,
-  erased: ReadonlySet<number>,
-): Promise<SparseRange[]> {
+async function sparseRanges(components: ReclaimComponents): Promise<SparseRange[]> {
+  const { databases, indexedBelow, freeBytes, isAlmostFull } = components
+  const { log, index } = databases
+  const erased = new Set(erasable(databases).map(regionOf))
   const sparse = await index.nominated(isAlmostFull ? GRADE.holey : GRADE.sparse)
   for (const { sequence } of index.quarantinedRecords()) sparse.delete(regionOf(sequence))
   for (const region of sparse.keys()) if (isDamaged(log, region)) sparse.delete(region)
@@ -89,6 +97,8 @@ async function sparseRanges(
   if (erased.has(open) || (sparse.get(open)?.deadBytes ?? 0) > OPEN_REGION_DEAD_BYTES_MIN) {
     log.skipTo((open + 1) * REGION_BYTES)
   }
+  // Otherwise a busy disk would leave out the region that was just closed.
+  if (erased.size > 0) await components.settle()
   const end = regionOf(Math.min(indexedBelow(), log.nextSequence))
   const copiedBytesMax = (await freeBytes()) / 2
   const ranges: SparseRange[] = []
@@ -132,7 +142,11 @@ async function clearRange(
   for (const gap of gapsBetween([...damaged, ...quarantined], { from, to })) {
     await databases.clear(gap, indexedBelow(), options)
   }
-  const deadBytes = await index.cleared(regions.filter((region) => !isDamaged(log, region)))
+  const deadBytes = await index.cleared(
+    regions.filter((region) => !isDamaged(log, region)),
+    // A volume may have turned out to be damaged meanwhile.
+    erasable(databases).filter((place) => place >= from && place < to),
+  )
   await databases.checkpoint(indexedBelow())
   return Math.max(0, deadBytes - movedBytes)
 }

@@ -103,9 +103,14 @@ export class Volume {
     if (db === undefined) return
     this.#opened = undefined
     await this.#switch(async () => {
-      await Promise.allSettled(this.#reading)
+      await this.readsSettled()
       await db.close()
     })
+  }
+
+  /** Waits for the reads that LevelDB is doing now. */
+  async readsSettled(): Promise<void> {
+    await Promise.allSettled(this.#reading)
   }
 
   async delete(): Promise<void> {

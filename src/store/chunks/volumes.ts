@@ -57,6 +57,10 @@ export class Volumes {
     this.#layout = layout
   }
 
+  get path(): string {
+    return this.#path
+  }
+
   /** The volume that takes appends. */
   get last(): Volume {
     const last = this.#all.at(-1)
@@ -274,6 +278,7 @@ export class Volumes {
       if (!this.#all.includes(volume)) return
       await volume.delete()
       this.#all = this.#all.filter((each) => each !== volume)
+      await syncFolder(this.#path)
     })
     return true
   }

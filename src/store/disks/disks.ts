@@ -201,6 +201,14 @@ export class Disks implements Part {
     return this.#disks.flatMap(({ opened }) => opened?.store.damagedVolumes() ?? [])
   }
 
+  /** Why bytes that should be erased are still on disks, or may be: nothing is erased on a disk that can't be used. */
+  unerased(): DpsError[] {
+    return this.#disks.flatMap(({ opened, problem }) => {
+      if (opened === undefined) return problem ?? new DpsError('UNAVAILABLE', 'a disk is not open')
+      return opened.store.problem() ?? opened.store.unerased() ?? []
+    })
+  }
+
   /** The size of the files of all volumes on the disks that are open. */
   async volumeBytes(): Promise<number> {
     let bytes = 0

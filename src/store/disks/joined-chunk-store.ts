@@ -26,7 +26,6 @@ import type {
   Damage,
   NewChunk,
   PartOfChunk,
-  ReclaimOptions,
   RecountOptions,
   SkipOptions,
   StoredChunk,
@@ -357,13 +356,17 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /** Leaves out disks that fail. */
-  async #onEach<T>(work: (store: ChunkStore, member: Member) => Promise<T>): Promise<T[]> {
+  async #onEach<T>(
+    work: (store: ChunkStore, member: Member) => Promise<T>,
+    { onSkippedDisk }: SkipOptions = {},
+  ): Promise<T[]> {
     const results: T[] = []
     for (const member of this.#members) {
       try {
         results.push(await work(member.store, member))
       } catch (error) {
         if (this.#members.length === 1 || !isOfDisk(error)) throw error
+        onSkippedDisk?.()
       }
     }
     return results
@@ -381,7 +384,7 @@ export class JoinedChunkStore implements ChunkStore {
         const { chunks, bytes } = await store.collect(each(digests), options)
         freed.chunks += chunks
         freed.bytes += bytes
-      })
+      }, options)
     }
     let batch: Digest[] = []
     for await (const digest of candidates) {
@@ -393,7 +396,7 @@ export class JoinedChunkStore implements ChunkStore {
     return freed
   }
 
-  async reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
+  async reclaim(options: AbortOptions = {}): Promise<{ reclaimedBytes: number }> {
     let damage: unknown
     // Damage on one disk must not keep the others from their work.
     const all = await this.#onEach((store) =>

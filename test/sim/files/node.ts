@@ -311,7 +311,7 @@ export class SimNode {
         storage: {
           store,
           references,
-          disks: { list: async () => [] },
+          disks: { list: async () => [], unerased: () => [] },
           makeRoom: async () => false,
         } as never,
         // Only used to tell who is there without a leader.

@@ -1,0 +1,69 @@
+/** A purge that can't be finished at once, with a whole node in this process. */
+import { renameSync } from 'node:fs'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { expect, test, vi } from 'vitest'
+import { PurgedContents } from '../../src/healing/index.js'
+import { LevelChunkStore } from '../../src/store/index.js'
+import { hasBytes } from '../store/level-support.js'
+import { all, randomChunk } from '../support/chunk-store-suite.js'
+import { type LocalPeer, startPeer } from '../support/nodes.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
+
+async function withSecret() {
+  const peer = await startPeer('purge')
+  const secret = randomChunk(100)
+  await all(peer.client.put(Readable.from([secret.bytes]), '/secret'))
+  const isOnDisk = () => hasBytes(join(peer.dataDir, 'disk'), secret)
+  // LevelDB may delete a file meanwhile.
+  const isErased = () =>
+    Promise.resolve()
+      .then(isOnDisk)
+      .then(
+        (is) => !is,
+        () => false,
+      )
+  expect(await isErased()).toBe(false)
+  return { ...peer, isErased }
+}
+
+async function warningOf({ client }: Pick<LocalPeer, 'client'>): Promise<string | undefined> {
+  const { health } = await client.node.status({})
+  return health?.problems.find(({ message }) => message.startsWith('purged bytes'))?.message
+}
+
+test('a purge whose bytes are left is named by the health, and goes on after a restart', async () => {
+  const it = await withSecret()
+  const spy = vi
+    .spyOn(LevelChunkStore.prototype, 'reclaim')
+    .mockResolvedValue({ reclaimedBytes: 0 })
+  cleanUp(() => spy.mockRestore())
+  await it.client.history.purge({ path: '/secret' })
+  await eventually('the health warns', async () => (await warningOf(it))?.includes('not rewritten'))
+  await it.node.stop()
+  spy.mockRestore()
+  await startPeer('purge', {}, it.dataDir)
+  await eventually('the bytes are gone', it.isErased)
+})
+
+test('a purge waits for a disk that is away', async () => {
+  const it = await withSecret()
+  const [path, aside] = [tempDir(), join(tempDir(), 'aside')]
+  await it.client.disks.addDisk({ path, capacityBytes: 2 ** 30 })
+  await it.node.stop()
+  renameSync(path, aside)
+  const peer = await startPeer('purge', {}, it.dataDir)
+  await peer.client.history.purge({ path: '/secret' })
+  await eventually('the health warns', async () => (await warningOf(peer))?.includes(path))
+})
+
+test('a collection that comes before that of a purge erases too', async () => {
+  const spy = vi.spyOn(PurgedContents.prototype, 'start').mockResolvedValue()
+  cleanUp(() => spy.mockRestore())
+  const it = await withSecret()
+  await it.client.history.purge({ path: '/secret' })
+  await eventually('the bytes are gone', async () => {
+    await all(it.client.content.collect({}))
+    return it.isErased()
+  })
+})
