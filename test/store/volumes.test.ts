@@ -337,6 +337,48 @@ test('volumes: a copy of one that was still written is read, with its log file',
   expect(await unreadable(await open(path), chunks)).toEqual([])
 })
 
+/** Replaces a folder of a stopped disk with the copy that it had before `later` were stored. */
+async function stepBack(path: string, folder: string, later: readonly NewChunk[]): Promise<void> {
+  const [backup, layout] = [tempDir(), { ...LAYOUT, volumeBytes: 64 * MIB }]
+  await cp(folder, backup, { recursive: true })
+  const store = await open(path, { layout })
+  await store.put(later)
+  await store.stop()
+  await rm(folder, { recursive: true })
+  await rename(backup, folder)
+}
+
+test('restored: an older index lacks no chunk, so that a reclaim deletes none', async () => {
+  const { path, chunks } = await filledDisk()
+  const later = [randomChunk(100)]
+  await stepBack(path, join(path, 'index'), later)
+  const store = await open(path)
+  await free(store, chunks)
+  await store.reclaim()
+  expect(await unreadable(store, later)).toEqual([])
+})
+
+test('restored: the chunks that an older last volume lacks do not count as stored', async () => {
+  const { path, chunks } = await filledDisk()
+  const later = [randomChunk(100), randomChunk(100)]
+  await stepBack(path, lastVolume(path), later)
+  const store = await open(path)
+  expect(await store.has(later.map(({ digest }) => digest))).toEqual([false, false])
+  expect(await all(store.damaged())).toHaveLength(2)
+  await store.put(later)
+  expect(await all(store.damaged())).toEqual([])
+  expect(await unreadable(store, [...chunks, ...later])).toEqual([])
+})
+
+test('restored: a volume that was given up and is put back is indexed again', async () => {
+  const { path, chunks } = await filledDisk()
+  const [volume, aside] = [volumesOf(path)[1]!, join(tempDir(), 'aside')]
+  await rename(volume, aside)
+  await (await open(path, { repair: true })).stop()
+  await rename(aside, volume)
+  expect(await unreadable(await open(path), chunks)).toEqual([])
+})
+
 test('erasing: outlasts a crash before the reclaim, and a disk without room', async () => {
   const { path, chunks } = await filledDisk()
   const [secret] = chunks.splice(5, 1)

@@ -30,6 +30,7 @@ import {
   encodeSum,
   eraseKey,
   type Location,
+  NEWEST_KEY,
   QUARANTINE_KEY_BYTES,
   quarantineKey,
   recordBytes,
@@ -38,6 +39,8 @@ import {
   type SequenceRange,
   STATE_KEY,
   sumKey,
+  sequenceKey,
+  sequenceOfKey,
   TOTALS_KEY,
 } from './keys.js'
 import { gradeOf, RegionChanges, type RegionUse, regionOf } from './regions.js'
@@ -62,8 +65,6 @@ export interface IndexState {
   checkpoint: number
   /** This sequence and all larger ones were never used. */
   nextSequence: number
-  /** True after a clean stop: no record follows the checkpoint. */
-  clean: boolean
   volumes: VolumeNotes
   /** A range of the log without live records that is being cleared. The next start finishes it. */
   clearing?: SequenceRange
@@ -107,6 +108,7 @@ export class ChunkIndex {
   /** The records that {@link quarantined} lists, by the keys of their digests. */
   readonly #quarantine = new Map<string, Location>()
   readonly #toErase = new Set<number>()
+  #newest: number | undefined
 
   constructor(path: string) {
     this.#path = path
@@ -135,6 +137,8 @@ export class ChunkIndex {
     this.#totals = totalsOf(totals)
     for await (const { digest, at } of this.quarantined())
       this.#quarantine.set(digestKey(digest), at)
+    const newest = await this.#guard(this.#db.get(NEWEST_KEY))
+    this.#newest = newest?.length === 8 ? sequenceOfKey(newest) : undefined
     const toErase = this.#db.keys({ gte: eraseKey(0), lt: eraseKey(Number.MAX_SAFE_INTEGER) })
     for (const key of await this.#guard(toErase.all())) this.#toErase.add(regionOfKey(key))
     return state
@@ -283,11 +287,13 @@ export class ChunkIndex {
     writes: Write[] = [],
   ): Promise<void> {
     const totals = { chunks: 0, bytes: 0 }
+    const newest = this.#newest
     for (const op of ops) {
       if (op.before !== undefined) count(totals, op.before, -1)
       if (op.type === 'put') {
         count(totals, op.at, 1)
         regions.stored(op)
+        this.#newest = Math.max(this.#newest ?? 0, op.at.sequence)
         writes.push({ type: 'put', key: op.digest, value: encodeLocation(op.at) })
       } else {
         writes.push({ type: 'del', key: op.digest })
@@ -305,6 +311,8 @@ export class ChunkIndex {
       this.#quarantine.delete(digestKey(op.digest))
       writes.push({ type: 'del', key: quarantineKey(op.digest) })
     }
+    if (this.#newest !== newest)
+      writes.push({ type: 'put', key: NEWEST_KEY, value: sequenceKey(this.#newest!) })
     await this.#write(writes, totals, regions)
   }
 
@@ -515,6 +523,11 @@ export class ChunkIndex {
       return liveBytes === 0 && (sums.get(region) ?? sum) === sum ? [] : region
     })
     return { wereTotalsWrong: lacking.chunks !== 0 || lacking.bytes !== 0, doubted }
+  }
+
+  /** The largest sequence that was ever indexed, if it is known. */
+  get newest(): number | undefined {
+    return this.#newest
   }
 
   get totals(): Totals {

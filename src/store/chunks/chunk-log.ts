@@ -134,11 +134,13 @@ export class ChunkLog {
     return this.#failure
   }
 
-  async open(options?: VolumesStart): Promise<void> {
+  /** @returns a sequence above those of all keys on this disk */
+  async open(options?: VolumesStart): Promise<number> {
     const last = await this.volumes.open(options)
     const { first } = this.volumes.last
     this.#lastWritten = last === undefined ? first : sequenceOfKey(last)
     this.skipTo(this.#lastWritten + (last === undefined ? 0 : lengthOfKey(last)))
+    return this.#lastWritten + (last === undefined ? 0 : 1)
   }
 
   async close(): Promise<void> {

@@ -219,9 +219,10 @@ export class Databases {
   async #openBoth(nextSequence: number): Promise<void> {
     try {
       const state = await this.#openIndex()
-      await this.#log.open({ notes: state?.volumes, clearing: state?.clearing })
+      const end = await this.#log.open({ notes: state?.volumes, clearing: state?.clearing })
       const used = Math.max(nextSequence, state?.nextSequence ?? 0)
       this.#log.nextSequence = Math.max(this.#log.nextSequence, used)
+      await this.#quarantineFrom(end, state?.clearing)
       await this.#recover(state)
     } catch (error) {
       await this.#index.close().catch(() => {})
@@ -262,15 +263,34 @@ export class Databases {
   }
 
   /**
-   * Adds records that were written after the last checkpoint, and that a crash left without an
-   * index entry.
+   * Quarantines the chunks behind the end of the log, so that they don't count as stored. There are some if the last
+   * volume is older than the index, for example in a backup that was made while the node ran.
+   *
+   * @param clearing the range in which an interrupted reclaim may have deleted the last records
+   */
+  async #quarantineFrom(end: number, clearing: SequenceRange | undefined): Promise<void> {
+    const { newest } = this.#index
+    if (newest === undefined || newest < end) return
+    if (clearing !== undefined && clearing.from <= end && newest < clearing.to) return
+    this.#log.skipTo(newest + 1)
+    const reason = `its record is missing: ${this.#log.volumes.lastPath} is older than the index`
+    for await (const entries of this.#index.list()) {
+      for (const { digest, at } of entries) {
+        if (at.sequence >= end) await this.#index.quarantine(digest, at, reason)
+      }
+    }
+  }
+
+  /**
+   * Adds records that were written after the last checkpoint. A crash leaves some without an index entry, and so does
+   * an index from a backup.
    */
   async #recover(state: IndexState | undefined): Promise<void> {
     this.#checkpoint = state?.checkpoint ?? 0
     const clearing = state?.clearing
     this.#clearingRange = clearing
     let found = await this.#recoverVolumes(state)
-    if (!state?.clean) found += await this.#indexRecords({ from: this.#checkpoint })
+    found += await this.#indexRecords({ from: this.#checkpoint })
     const part = this.#state(this.nextSequence)
     if (found > 0) {
       this.#components.log.info({ records: found }, 'added records to the index again')
@@ -283,7 +303,8 @@ export class Databases {
   }
 
   /**
-   * Indexes the volumes that were damaged and are not any more, because their records may have been left out.
+   * Indexes the volumes that were damaged and are not any more, because their records may have been left out. So are
+   * those of a volume that the index doesn't know, for example one that was given up and has been put back.
    *
    * @returns the number of records
    */
@@ -291,14 +312,17 @@ export class Databases {
     const { volumes } = this.#log
     if (this.#init.repair) await volumes.check()
     const damaged = [...new Set([...(state?.volumes.damaged ?? []), ...volumes.notes.damaged])]
+    const known = new Set(state?.volumes.sizes.map(([first]) => first))
     // Saved first, so that they are indexed also if the process ends after the repair.
     if (this.#init.repair && state !== undefined) {
-      await this.#index.save({ ...state, volumes: { ...volumes.notes, damaged } })
+      await this.#index.save({ ...state, volumes: { ...state.volumes, damaged } })
     }
     let found = 0
     for (const { volume, ...range } of volumes.within({ from: 0, to: this.nextSequence })) {
-      if (!damaged.includes(volume.first)) continue
-      if (this.#init.repair) {
+      const wasDamaged = damaged.includes(volume.first)
+      // The caller indexes all that follows the checkpoint.
+      if (!wasDamaged && (known.has(volume.first) || volume.first >= this.#checkpoint)) continue
+      if (wasDamaged && this.#init.repair) {
         this.#components.log.warn({ path: volume.path }, 'rebuilding a volume from its tables')
         if (!(await exists(volume.path))) await this.#forgetRecords(range)
         await volumes.repair(volume)
@@ -331,7 +355,7 @@ export class Databases {
   #state(checkpoint: number) {
     const { nextSequence } = this
     const [volumes, clearing] = [this.#log.volumes.notes, this.#clearingRange]
-    return { checkpoint, nextSequence, clean: false, volumes, ...(clearing && { clearing }) }
+    return { checkpoint, nextSequence, volumes, ...(clearing && { clearing }) }
   }
 
   /**
@@ -372,7 +396,7 @@ export class Databases {
     await this.#clearing
     const clean = this.#failure === undefined && this.#log.failure === undefined
     try {
-      if (clean) await this.#index.checkpoint({ ...this.#state(checkpoint), clean })
+      if (clean) await this.#index.checkpoint(this.#state(checkpoint))
     } finally {
       await this.#log.close()
       await this.#index.close()

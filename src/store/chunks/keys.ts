@@ -51,6 +51,7 @@ const ROW = {
   sum: 'c',
   erase: 'e',
   grade: 'g',
+  newest: 'n',
   quarantine: 'q',
   state: 's',
   totals: 't',
@@ -59,6 +60,7 @@ const ROW = {
 const ROW_PREFIX_BYTES = 9
 export const QUARANTINE_KEY_BYTES = ROW_PREFIX_BYTES + DIGEST_BYTES
 export const STATE_KEY = rowKey('state')
+export const NEWEST_KEY = rowKey('newest')
 export const TOTALS_KEY = rowKey('totals')
 /** Larger than every key of `chunks/`, because sequences stay below 2^53. */
 export const AFTER_ALL_CHUNKS = new Uint8Array(SEQUENCE_BYTES).fill(0xff)
