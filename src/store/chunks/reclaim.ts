@@ -50,8 +50,9 @@ export async function reclaim(
 ): Promise<{ reclaimedBytes: number; noRoom?: DpsError }> {
   let reclaimedBytes = 0
   const ranges = await sparseRanges(components)
-  // The emptiest first, because they make room for the copies of the others.
-  for (const range of ranges.sort((a, b) => a.liveBytes - b.liveBytes)) {
+  // The emptiest first, and of those the longest, because they make room for the copies of the others.
+  ranges.sort((a, b) => a.liveBytes - b.liveBytes || b.regions.length - a.regions.length)
+  for (const range of ranges) {
     options.signal?.throwIfAborted()
     const neededBytes = range.liveBytes + SPARE_BYTES
     // Clearing may also rewrite the tables at both edges.
