@@ -2,6 +2,7 @@
 import { readdir } from 'node:fs/promises'
 import { Level } from 'level'
 import { DiskFullError, DpsError } from '../base/index.js'
+import { boundInfoLog } from './info-log.js'
 
 const EXIT_IN_USE = 11
 
@@ -110,16 +111,14 @@ export function levelError(error: unknown, what: string, hint?: string): DpsErro
 }
 
 /**
- * Opens a database. Throws the errors of {@link levelError}.
+ * Opens a database, and bounds its `LOG` until it is closed. Throws the errors of {@link levelError}.
  *
  * LevelDB treats a directory without the file `CURRENT` as a new database and deletes the tables in
  * it. So a directory that has lost this file is refused here.
  */
-export async function openLevel<DB extends { open(): Promise<void> }>(
-  make: () => DB,
-  path: string,
-  options: { hint?: string } = {},
-): Promise<DB> {
+export async function openLevel<
+  DB extends { open(): Promise<void>; once(event: 'closed', listener: () => void): unknown },
+>(make: () => DB, path: string, options: { hint?: string } = {}): Promise<DB> {
   const names = await readdir(path).catch((): string[] => [])
   if (!names.includes('CURRENT') && names.some((name) => /\.(ldb|sst)$/.test(name))) {
     throw new DpsError('DATA_LOSS', `${path} is damaged: its file CURRENT is missing`, {
@@ -130,6 +129,7 @@ export async function openLevel<DB extends { open(): Promise<void> }>(
   const db = make()
   try {
     await db.open()
+    db.once('closed', boundInfoLog(path))
     return db
   } catch (error) {
     throw levelError(error, path, options.hint)

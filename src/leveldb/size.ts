@@ -2,6 +2,7 @@
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { LevelDb } from './database.js'
+import { INFO_LOG_BYTES_MAX } from './info-log.js'
 
 const FIRST_KEY = Uint8Array.of(0)
 const LAST_KEY = new Uint8Array(64).fill(0xff)
@@ -22,7 +23,9 @@ export async function fileBytes(
   for (const name of (await readdir(path).catch((): string[] => [])).filter(counts)) {
     // A file may be deleted meanwhile.
     const stats = await stat(join(path, name)).catch(() => undefined)
-    if (stats?.isFile()) bytes += stats.size
+    if (!stats?.isFile()) continue
+    const mayHaveHole = name.startsWith('LOG') && stats.size > INFO_LOG_BYTES_MAX
+    bytes += mayHaveHole ? stats.blocks * 512 : stats.size
   }
   return bytes
 }
