@@ -1,0 +1,70 @@
+/** A recorded disk with closed volumes can be read, changed and reclaimed. See docs/hacking.md#changing-the-format. */
+import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import type { ChunkStore, NewChunk } from '../../src/store/index.js'
+import { IS_RECORDING, VOLUMES_FIXTURE } from '../format/fixtures.js'
+import { hasBytes, openStore, volumesOf } from '../store/level-support.js'
+import { all, each, newChunk } from '../support/chunk-store-suite.js'
+import { cleanUp, tempDir } from '../support/temp.js'
+
+const SIZES = [100, 5000, 140_000]
+const CHUNKS = Array.from({ length: 18 }, (_, i) =>
+  newChunk(Buffer.alloc(SIZES[i % SIZES.length]!, `chunk ${i}, `)),
+)
+const [FREED, PURGED, QUARANTINED, ...KEPT] = CHUNKS as [
+  NewChunk,
+  NewChunk,
+  NewChunk,
+  ...NewChunk[],
+]
+
+const free = (store: ChunkStore, { digest }: NewChunk, erases: boolean) =>
+  store.collect(each([digest]), { isGarbage: () => true, erases })
+
+async function expectChunks(store: ChunkStore, chunks: readonly NewChunk[]): Promise<void> {
+  for (const { digest, bytes } of chunks) {
+    expect(Buffer.compare((await store.get(digest))!.bytes, bytes)).toBe(0)
+  }
+}
+
+test.runIf(IS_RECORDING && !existsSync(VOLUMES_FIXTURE))('records the volumes', async () => {
+  const path = tempDir()
+  const store = await openStore(path, { layout: { volumeBytes: 2 ** 18, tableBytes: 2 ** 17 } })
+  for (const chunk of CHUNKS) await store.put([chunk])
+  await free(store, FREED, false)
+  await free(store, PURGED, true)
+  await store.quarantine(QUARANTINED.digest, 'recorded so')
+  await store.stop()
+  execFileSync('tar', ['-czf', VOLUMES_FIXTURE, '-C', path, '.'])
+})
+
+test('format: recorded volumes are read, changed and reclaimed', async () => {
+  const path = tempDir()
+  execFileSync('tar', ['-xzf', VOLUMES_FIXTURE, '-C', path])
+  const recorded = volumesOf(path)
+  expect(recorded).toHaveLength(3)
+  let store = await openStore(path)
+  cleanUp(() => store.stop())
+  await expectChunks(store, KEPT)
+  const large = KEPT[2]!
+  const part = await store.getPart(large.digest, { offset: 70_000, length: 9 })
+  expect(Buffer.compare(part!, large.bytes.subarray(70_000, 70_009))).toBe(0)
+  expect(await store.has([FREED.digest, PURGED.digest])).toEqual([false, false])
+  expect(await all(store.damaged())).toMatchObject([{ reason: 'recorded so' }])
+  expect(await store.recount({ pace: async () => {} }), 'a count is wrong').toBe(false)
+  expect([hasBytes(path, PURGED), store.unerased()]).toEqual([true, expect.anything()])
+
+  const added = newChunk(Buffer.from('added'))
+  await store.put([added])
+  await store.reclaim()
+  await store.stop()
+  expect(hasBytes(path, PURGED)).toBe(false)
+  const left = volumesOf(path).filter((volume) => recorded.includes(volume))
+  expect(left, 'the one with the quarantined chunk, and the last').toEqual([
+    recorded[0],
+    recorded[2],
+  ])
+  store = await openStore(path)
+  await expectChunks(store, [...KEPT, QUARANTINED, added])
+})
