@@ -501,7 +501,7 @@ test('index: freeing a few of many chunks writes no table, and many changes do',
   const volumes = { sizes: [], damaged: [] }
   const tablesAfter = async (change: Promise<unknown>) => {
     await change
-    await index.checkpoint({ checkpoint: 0, nextSequence: 0, clean: false, volumes })
+    await index.checkpoint({ checkpoint: 0, nextSequence: 0, volumes })
     return (await readdir(path)).filter((name) => name.endsWith('.ldb'))
   }
   const tables = await tablesAfter(index.add(entries))

@@ -38,9 +38,9 @@ import {
   regionOfKey,
   type SequenceRange,
   STATE_KEY,
-  sumKey,
   sequenceKey,
   sequenceOfKey,
+  sumKey,
   TOTALS_KEY,
 } from './keys.js'
 import { gradeOf, RegionChanges, type RegionUse, regionOf } from './regions.js'
@@ -149,12 +149,15 @@ export class ChunkIndex {
     await this.#opened?.close()
   }
 
-  /** Makes everything written so far survive a power loss, then saves the state that says so. */
-  checkpoint(part: Checkpoint): Promise<void> {
+  /**
+   * Makes everything written so far survive a power loss, then saves the state that says so.
+   *
+   * @param options.isLast before a stop: it leaves the next start no log to read
+   */
+  checkpoint(part: Checkpoint, { isLast = false } = {}): Promise<void> {
     return this.#changing.run(async () => {
       const dueBytes = Math.min(this.#bufferBytes, this.#totals.chunks * UNFLUSHED_BYTES_PER_CHUNK)
-      // Before a stop, so that the start has no log to read.
-      if (part.clean || this.#unflushedBytes >= dueBytes) {
+      if (isLast || this.#unflushedBytes >= dueBytes) {
         await this.#guard(this.#db.compactRange(AFTER_ALL, AFTER_ALL))
         this.#unflushedBytes = 0
       }

@@ -396,7 +396,7 @@ export class Databases {
     await this.#clearing
     const clean = this.#failure === undefined && this.#log.failure === undefined
     try {
-      if (clean) await this.#index.checkpoint(this.#state(checkpoint))
+      if (clean) await this.#index.checkpoint(this.#state(checkpoint), { isLast: true })
     } finally {
       await this.#log.close()
       await this.#index.close()
