@@ -10,7 +10,7 @@
  */
 export * from './database.js'
 export { linkedCopy } from './linked-copy.js'
-export { MIRROR, type MirroredLevel, mirroredLevel } from './mirrored.js'
+export { BOTH_COPIES, MIRROR, type MirroredLevel, mirroredLevel } from './mirrored.js'
 export { OpenTables, type TableFile } from './open-tables.js'
 export { reopeningLevel } from './reopening.js'
 export { damagedLevelFiles, listTables, ManifestError } from './scan.js'
@@ -19,7 +19,6 @@ export {
   type KeySpan,
   type OpenChecked,
   openFullyChecked,
-  type Scrubbed,
   type ScrubbedDb,
   TableScrubber,
 } from './table-scrubber.js'

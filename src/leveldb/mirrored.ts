@@ -22,6 +22,8 @@ export const MIRROR = '~mirror'
 /** Also the key of a row that says that the copies are complete. */
 const PREFIX = `!${MIRROR}!`
 const PREFIX_BYTES = Buffer.from(PREFIX)
+/** A table that has both a row and its copy spans these keys. One damaged block or filter of it can hide both. */
+export const BOTH_COPIES = { gte: PREFIX_BYTES, lt: Buffer.from(`${PREFIX}\0`) }
 const WRITTEN_TOGETHER = 10_000
 const BYTES = { keyEncoding: 'view', valueEncoding: 'view' } as const
 

@@ -61,6 +61,11 @@ export const openFullyChecked: OpenChecked = async (path, init) => {
   return Object.assign(db, { checkTables: async () => {} })
 }
 
+export interface CheckOptions extends AbortOptions {
+  /** Leaves out the tables without these keys. @default all keys */
+  spans?: readonly KeySpan[]
+}
+
 export interface TableScrubberComponents extends PacedWorkerComponents {
   clock: Clock
 }
@@ -76,7 +81,7 @@ export interface TableScrubberInit {
    * Whether the databases can be replaced now without a loss. Only then is a table with a bad sector treated as damaged.
    * @default false
    */
-  isReplaceable?(): boolean
+  isReplaceable?(): boolean | Promise<boolean>
 }
 
 /** Time in which each table is checked once. */
@@ -97,6 +102,8 @@ const PROGRESS_FILE = 'SCRUB'
  * whole, and delete it. The link keeps it for its check.
  */
 const UNCHECKED = '.unchecked'
+/** A start checks this many merged tables, and the first step the others. LevelDB may have merged all of its tables. */
+const MERGED_AT_START_MAX = 16
 const ALL_KEYS = { first: new Uint8Array(0), last: Uint8Array.of(0xff) }
 const NEWEST = Number.MAX_SAFE_INTEGER
 
@@ -160,8 +167,12 @@ export class TableScrubber {
     return Object.assign(db, { checkTables: scrub.checkOnce.bind(scrub) })
   }
 
-  /** Reads all tables of the open databases now. @throws the first DATA_LOSS or UNAVAILABLE, after the last database */
-  async checkAll(options: AbortOptions = {}): Promise<void> {
+  /**
+   * Reads the tables of the open databases now, and those that were merged before their check.
+   *
+   * @throws the first DATA_LOSS or UNAVAILABLE, after the last database
+   */
+  async checkAll(options: CheckOptions = {}): Promise<void> {
     const failures: unknown[] = []
     for (const scrub of [...this.#scrubs]) {
       await scrub.checkAgain(options).catch((error) => failures.push(error))
@@ -212,7 +223,7 @@ class Scrub {
   readonly path: string
   readonly #clock: Clock
   readonly #stepBytes: number
-  readonly #isReplaceable: () => boolean
+  readonly #isReplaceable: ScrubInit['isReplaceable']
   readonly #queue = new SerialQueue()
   #progress: Progress
   /** The tables from before the start that were not read since, by their numbers. */
@@ -269,12 +280,12 @@ class Scrub {
       )
       if (!isSafe) return table.name
     }
-    // The others were merged before this start. Opening may need their space.
-    for (const each of linked) {
+    // The others were merged before this start. Opening may need the space of some.
+    for (const [at, each] of [...linked].entries()) {
       const [name, number] = [each.slice(0, -UNCHECKED.length), Number.parseInt(each, 10)]
       const table = { name, number, bytes: 0, ...ALL_KEYS }
       this.#unchecked.set(number, table)
-      if (!(await this.#mayBeWhole(table, read))) return name
+      if (at < MERGED_AT_START_MAX && !(await this.#mayBeWhole(table, read))) return name
     }
     return undefined
   }
@@ -294,10 +305,11 @@ class Scrub {
     const read = fileReader()
     for (const { table, sinceMs } of this.#unreadable.values()) {
       if (this.#clock.now() - sinceMs < BAD_SECTOR_MS) continue
+      // The write comes first: a disk that sleeps, or has failed as a whole, may come back with all its tables.
+      if (!(await this.#save({ flush: true }))) continue
       await this.#mayBeWhole(table, read)
-      // A disk that has failed as a whole may come back with all its tables.
-      if (!this.#unreadable.has(table.number) || !(await this.#save({ flush: true }))) continue
-      if (this.#isReplaceable()) this.#report(`${table.name} has a bad sector`)
+      if (this.#unreadable.has(table.number) && (await this.#isReplaceable()))
+        this.#report(`${table.name} has a bad sector`)
     }
   }
 
@@ -325,7 +337,7 @@ class Scrub {
     const read = fileReader()
     for (const table of this.#unchecked.values()) {
       if (this.#damage !== undefined) break
-      if (spans?.some((span) => overlaps(table, span)) === false) continue
+      if (!overlaps(table, spans)) continue
       await this.#queue.run(async () => {
         if (this.#unchecked.has(table.number)) await this.#isWhole(table, read)
       })
@@ -333,12 +345,13 @@ class Scrub {
     if (this.#damage !== undefined) throw this.#damage
   }
 
-  async checkAgain({ signal }: AbortOptions): Promise<void> {
+  async checkAgain({ signal, spans }: CheckOptions): Promise<void> {
     const read = fileReader()
     let failure: unknown
     await this.#checkMerged()
     for (const table of await liveTables(this.path)) {
       signal?.throwIfAborted()
+      if (!overlaps(table, spans)) continue
       await this.#isWhole(table, read).catch((error) => {
         failure ??= error
       })
@@ -444,8 +457,10 @@ class Scrub {
   }
 }
 
-function overlaps({ first, last }: LiveTable, { gte, lt }: KeySpan): boolean {
-  return Buffer.compare(first, lt) < 0 && Buffer.compare(last, gte) >= 0
+function overlaps({ first, last }: LiveTable, spans: readonly KeySpan[] | undefined): boolean {
+  const has = ({ gte, lt }: KeySpan) =>
+    Buffer.compare(first, lt) < 0 && Buffer.compare(last, gte) >= 0
+  return spans?.some(has) ?? true
 }
 
 function damaged(path: string, where: string): DpsError {

@@ -32,7 +32,7 @@ import {
   UserDelays,
   workerMetrics,
 } from '../observability/index.js'
-import { DataDir, makeRoom, openMeta, repairMeta } from '../store/index.js'
+import { DataDir, makeRoom, openMeta, repairMeta, type SavedRows } from '../store/index.js'
 import { dataPlane } from './data.js'
 import { durabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
@@ -127,8 +127,16 @@ export class DpsNode {
   }
 }
 
-/** The tables of `meta/` that a node can't fill again by itself, besides its roots. */
-const SAVED_BY_REPAIR = ['kept-folders', 'ipfs', 'ipfs-roots', 'time']
+/** The rows of `meta/` that a node can't make again by itself, besides its roots and leases. */
+const SAVED_BY_REPAIR: SavedRows = {
+  'automatic-join': (value) => value,
+  durability: (value, key) => (key === 'unclean' ? value : undefined),
+  ipfs: (value) => value,
+  'ipfs-roots': (value) => value,
+  // Without the last look, which says that their files are kept.
+  'kept-folders': () => new Uint8Array(0),
+  time: (value) => value,
+}
 
 interface Running {
   peerId: string

@@ -7,6 +7,7 @@ import { buildSegment, cidOf, digestOf, formatCid } from '../../src/content/inde
 import { Collector } from '../../src/healing/index.js'
 import type { LevelDb } from '../../src/leveldb/index.js'
 import { damagedLevelFiles, liveTables } from '../../src/leveldb/scan.js'
+import { FOOTER_BYTES } from '../../src/leveldb/table.js'
 import { silentLog } from '../../src/observability/index.js'
 import { type NewChunk, openMeta, References, repairMeta } from '../../src/store/index.js'
 import { openStore, withLevel } from '../store/level-support.js'
@@ -151,7 +152,7 @@ test('damaged meta/: a start finds a damaged table, and a repair saves the roots
   expect(await store.has([OF_A.digest])).toEqual([true])
   await damaged.meta.sublevel('wishes').put('a', 'folder')
   await damaged.meta.close()
-  await repairMeta(path, silentLog, ['wishes'])
+  await repairMeta(path, silentLog, { wishes: (value) => value })
   // As if it had been interrupted before its last step.
   renameSync(path, `${path}.repaired`)
   const { meta, references, gc } = await start()
@@ -201,6 +202,40 @@ test('damaged meta/: nothing is freed after LevelDB has skipped a pin in its log
   await (await start()).meta.close()
   await expect((await start()).gc()).rejects.toMatchObject(DAMAGED)
   expect(await store.has([digestOf(c.cid)])).toEqual([true])
+})
+
+test('damaged meta/: each collection checks the tables that have a row and its copy', async () => {
+  const { path, store, start, a } = await world()
+  await compact(path)
+  const { references, gc } = await start()
+  await references.unpin(a.cid)
+  await gc()
+  // After its check, the table gets a wrong checksum before its footer.
+  const file = join(path, (await liveTables(path))[0]!.name)
+  const table = readFileSync(file)
+  table[table.length - FOOTER_BYTES - 1]! ^= 1
+  writeFileSync(file, table, { flag: 'r+' })
+  await store.put([OF_A])
+  await expect(gc()).rejects.toMatchObject(DAMAGED)
+  expect(await store.has([OF_A.digest])).toEqual([true])
+})
+
+test('damaged meta/: what a cluster or a lease keeps is still kept after a repair', async () => {
+  const { path, store, start, b, expectKept } = await world()
+  const before = await start()
+  await before.references.setPlacedBy('the cluster')
+  await before.references.unpin(b.cid)
+  await before.references.openLease({ ttlMs: 10 ** 9, purpose: 'upload' })
+  const uploaded = chunkOf('uploaded')
+  await store.put([uploaded])
+  await before.meta.close()
+  writeFileSync(join(path, 'DAMAGED'), 'a test')
+  await repairMeta(path, silentLog)
+  const { references, gc } = await start()
+  await gc()
+  await expectKept()
+  expect(await store.has([uploaded.digest])).toEqual([true])
+  expect((await all(references.former({ of: 'the cluster' }))).flat()).toEqual<CID[]>([b.cid])
 })
 
 test('the compressed tables of a large meta/ count as whole', async () => {

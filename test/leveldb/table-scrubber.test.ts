@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -210,6 +210,36 @@ test('table scrubber: a bad sector is damage if it stays, the disk works, and th
   rmSync(join(path, 'SCRUB'), { recursive: true })
   await node.run(0)
   expect(node.damage).toMatchObject([{ ...LOST, message: expect.stringContaining('bad sector') }])
+  await node.stop()
+})
+
+test('table scrubber: a disk that fails only the access that wakes it has no bad sector', async () => {
+  const { path, start, read } = await database()
+  const node = await start(() => true)
+  const isAwake = () => existsSync(join(path, 'SCRUB'))
+  rmSync(join(path, 'SCRUB'))
+  read.mockImplementation(function (this: FileHandle, ...args) {
+    if (!isAwake()) return Promise.reject(Object.assign(new Error('EIO'), { code: 'EIO' }))
+    read.mockReset()
+    return this.read(...args)
+  })
+  await expect(node.db.checkTables()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  await node.run(HOUR_MS)
+  expect(node.damage).toEqual([])
+  await node.stop()
+})
+
+test('table scrubber: a start checks only some of the merged tables, and the first step the others', async () => {
+  const { path, start } = await database()
+  const links = () => readdirSync(path).filter((name) => name.endsWith('.unchecked')).length
+  const before = await start()
+  await before.db.batch([0, TABLES].map((key) => ({ type: 'del', key: Uint8Array.of(key) })))
+  await before.db.compactRange(Uint8Array.of(0), Uint8Array.of(255))
+  await before.stop()
+  const node = await start()
+  expect(links()).toBe(TABLES - 1 - 16)
+  await node.run(0)
+  expect(links()).toBe(0)
   await node.stop()
 })
 

@@ -352,10 +352,12 @@ export class Collector implements Part {
       hasSkippedDisk = true
     }
     const reclaim = async () => (await store.reclaim({ signal })).reclaimedBytes
+    let intact: Promise<void> | undefined
     const free = async (nominated: readonly ChunkInfo[]) => {
       if (nominated.length === 0) return
       const digests = nominated.map(({ digest }) => digest)
-      await references.checkIntact()
+      intact ??= references.checkIntact()
+      await intact
       const isReferenced = await references.areReferenced(digests)
       const candidates = nominated.filter((_, i) => !isReferenced[i])
       const { chunks, bytes } = await store.collect(digestsOf(candidates), {

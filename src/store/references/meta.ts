@@ -12,7 +12,6 @@ import {
   type MirroredLevel,
   mirroredLevel,
   openLevel,
-  type Scrubbed,
   TableScrubber,
 } from '../../leveldb/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
@@ -29,13 +28,12 @@ export const REPAIRED = '.repaired'
 const SCRUB_STEP_BYTES = 4 * 2 ** 20
 
 /** The `meta/` database of a node, with UTF-8 keys. See docs/formats.md#meta. */
-export type MetaDb = MirroredLevel<string, Uint8Array> &
-  Scrubbed & {
-    /** The damage that was found, also before this start. No chunk may be freed until it is repaired. */
-    damage(): DpsError | undefined
-    /** Reads all tables now. @throws DATA_LOSS, UNAVAILABLE */
-    scrub: TableScrubber['checkAll']
-  }
+export type MetaDb = MirroredLevel<string, Uint8Array> & {
+  /** The damage that was found, also before this start. No chunk may be freed until it is repaired. */
+  damage(): DpsError | undefined
+  /** Reads the tables now: all, or those with some keys. @throws DATA_LOSS, UNAVAILABLE */
+  scrub: TableScrubber['checkAll']
+}
 
 export interface MetaComponents {
   log?: Log
@@ -98,20 +96,18 @@ export async function openMeta(
     { ...systemTime, log },
     { name: 'meta-scrub', stepBytes: SCRUB_STEP_BYTES, isReplaceable: () => true, onError },
   )
-  const scrubbed = await scrubber
+  const scrubbed: MirroredLevel<string, Uint8Array> = await scrubber
     .openWith(path, open, ({ message }) => mark.note(message))
     .catch(async (error) => {
       if (wasTried || !(error instanceof DpsError) || error.code !== 'DATA_LOSS') throw error
       mark.note(error.message)
       // Opening removes a damaged log.
       await mark.saved
-      return Object.assign(await open(), { checkTables: async () => {} })
+      return open()
     })
-  const { checkTables } = scrubbed
   const db: MetaDb = Object.assign(scrubbed, {
     damage: () => mark.damage,
     scrub: (options) => mark.after(scrubber.checkAll(options)),
-    checkTables: (spans) => mark.after(checkTables(spans)),
   } satisfies Partial<MetaDb>)
   const close = () => Promise.allSettled([scrubber.stop(), mark.saved]).then(() => {})
   db.attachResource({ close, [Symbol.asyncDispose]: close })

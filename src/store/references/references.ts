@@ -16,6 +16,7 @@ import {
   systemClock,
 } from '../../base/index.js'
 import { cidOf, DIGEST_BYTES, type Digest, digestKey, digestOf } from '../../content/index.js'
+import { BOTH_COPIES } from '../../leveldb/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
 import type { ChunkInfo, ChunkStore } from '../chunks/chunk-store.js'
 import type { Lease } from '../lease.js'
@@ -58,7 +59,7 @@ export interface ReferencesInit {
 
 /** Largest number of new references that a sweep remembers. Beyond it, it frees nothing. */
 const NEW_REFERENCES_MAX = 100_000
-/** These rows keep chunks too, but only for a short time. So the tables of earlier processes are checked instead. */
+/** These rows keep chunks too, but only for a short time. So their tables are checked instead. */
 const NOT_MIRRORED = ['!lease', '!refs-work!'].map((prefix) => ({
   gte: Buffer.from(prefix),
   lt: Buffer.from(prefix + '\xff'.repeat(DIGEST_BYTES), 'latin1'),
@@ -555,9 +556,13 @@ export class References implements Part {
     return this.#counts.areReferenced(digests)
   }
 
-  /** Call it before chunks are freed. @throws DATA_LOSS if `meta/` is damaged, UNAVAILABLE if it can't be checked */
+  /**
+   * Reads the few tables in which the comparison of two copies can miss damage. Call it before a sweep frees its first chunk.
+   *
+   * @throws DATA_LOSS if `meta/` is damaged, UNAVAILABLE if it can't be checked
+   */
   checkIntact(): Promise<void> {
-    return this.#meta.checkTables(NOT_MIRRORED)
+    return this.#meta.scrub({ spans: [BOTH_COPIES, ...NOT_MIRRORED] })
   }
 
   /**
@@ -670,7 +675,7 @@ export class References implements Part {
 }
 
 export const RECOUNT = 'recount'
-const PLACED_BY = 'placed-by'
+export const PLACED_BY = 'placed-by'
 
 function countDistinct(cids: readonly CID[], isCounted: (at: number) => boolean): number {
   const counted = cids.filter((_, i) => isCounted(i))

@@ -75,7 +75,7 @@ export class MetaOnDisk extends AbstractLevel<Uint8Array, string, Uint8Array> {
     return undefined
   }
 
-  async checkTables(): Promise<void> {}
+  async scrub(): Promise<void> {}
 
   async _get(key: Uint8Array): Promise<Uint8Array | undefined> {
     await this.#life.check()
