@@ -94,7 +94,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     members,
     network,
   })
-  const cluster = new Cluster(
+  const cluster: Cluster = new Cluster(
     {
       clock,
       timers,
@@ -117,6 +117,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
             log,
             metrics,
             feed,
+            isReplaceable: () => cluster.hasMajorityOfOthers(),
             makeTransport: () => transportOf({ clusterId, id }),
             sealing: { metadata: direct, signer, others: pageCalls, memberKeys },
           },

@@ -50,12 +50,14 @@ test.each([
 test('scrubbing: only a replica whose cluster can do without it gives up a table with a bad sector', async () => {
   const nodes = new LocalNodes()
   const a = await nodes.start('a')
-  const answers = [a.current.replica!.isReplaceable]
   for (const name of ['b', 'c']) {
+    expect(await a.cluster.hasMajorityOfOthers()).toBe(false)
     await nodes.join(await nodes.start(name), a)
-    const voters = () => a.current.replica!.machine.mark.configuration.voters
-    if (name === 'c') await eventually('all vote', () => voters()[2])
-    answers.push(a.current.replica!.isReplaceable)
   }
-  expect(answers).toEqual([false, false, true])
+  await eventually('three voters can spare one', () => a.cluster.hasMajorityOfOthers())
+  await nodes.stop('c')
+  await eventually('two cannot', async () => {
+    const isSpare = await a.cluster.hasMajorityOfOthers()
+    return !isSpare && a.cluster.brief().leader !== undefined
+  })
 })

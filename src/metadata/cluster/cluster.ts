@@ -48,7 +48,7 @@ import {
 import { historyKeyId, newSeal } from '../seals/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import { mayManage } from '../users/index.js'
-import { checkMajorityWithout } from './majority.js'
+import { checkMajorityWithout, hasMajorityOfOthers } from './majority.js'
 import { MemberServer } from './member-server.js'
 import { ClusterMembership, type ClusterMembershipComponents } from './membership.js'
 import { type MembershipInit, membershipWorker } from './membership-worker.js'
@@ -257,6 +257,11 @@ export class Cluster implements Part {
       role: current.removed ? 'removed' : roleOf(this.#membership, current.nodeId),
       mode: this.#mode(),
     }
+  }
+
+  /** Whether a majority of all voters answers besides this node. Asks the leader. */
+  hasMajorityOfOthers(): Promise<boolean> {
+    return hasMajorityOfOthers({ membership: this.#membership, client: this.#client })
   }
 
   /** The current term. 0 without a replica. */

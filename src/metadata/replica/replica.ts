@@ -5,7 +5,6 @@ import {
   type AbortOptions,
   type Clock,
   DpsError,
-  majorityOf,
   type Part,
   type Random,
   type Timers,
@@ -51,6 +50,8 @@ export interface ReplicaComponents {
   metrics?: Metrics
   /** Receives the changes of the namespace. */
   feed?: ChangeFeed
+  /** Whether the cluster can go on while this replica is restored. Only then is a table with a bad sector given up. */
+  isReplaceable?(): Promise<boolean>
   /** Signs the blocks of this node. Without it, the replica seals nothing. */
   sealing?: Pick<StateSealerComponents, 'metadata' | 'signer' | 'others' | 'memberKeys'>
 }
@@ -101,7 +102,7 @@ export class Replica implements Part {
     const { sealing, clock, timers, log } = components
     this.#scrubber = new TableScrubber(components, {
       name: 'metadata-scrub',
-      isReplaceable: () => this.isReplaceable,
+      isReplaceable: () => components.isReplaceable?.() ?? false,
       onError: (err) => log.warn({ component: 'metadata', err }, 'could not check the metadata'),
     })
     const pages = new StoredPages(
@@ -234,14 +235,6 @@ export class Replica implements Part {
   /** Reads all tables of the state and of the open pages now. Damage is repaired as usual. @throws DATA_LOSS, UNAVAILABLE */
   scrub(options?: AbortOptions): Promise<void> {
     return this.#scrubber.checkAll(options)
-  }
-
-  /** Whether the cluster works now, and has enough other voters to go on while this replica is restored. */
-  get isReplaceable(): boolean {
-    const { leader, configuration } = this.#runner.status()
-    const { voters } = configuration
-    const others = voters.filter((id) => id !== this.#init.id)
-    return leader !== undefined && others.length >= majorityOf(voters.length)
   }
 
   #checkState(): void {
