@@ -3,7 +3,7 @@ import { readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { Level } from 'level'
 import { expect, test, vi } from 'vitest'
-import { DiskFullError } from '../../src/base/index.js'
+import { DiskFullError, DpsError } from '../../src/base/index.js'
 import { buildSegment, cidOf } from '../../src/content/index.js'
 import { Collector } from '../../src/healing/index.js'
 import type { LevelDb } from '../../src/leveldb/index.js'
@@ -207,6 +207,15 @@ test('a purge fails while one disk is too full to free its chunks, and erases on
   expect([(await second.stats()).chunks, second.unerased()]).toEqual([0, undefined])
   full.mockRestore()
   expect(await gc({ erases: true })).toMatchObject({ chunks: 1 })
+})
+
+test('a purge fails if the reclaim of one disk finds damage, and erases on the others', async () => {
+  const { store, first, second } = await twoDisks()
+  const { gc } = await world(store)
+  for (const disk of [first, second]) await disk.put(chunks(1))
+  vi.spyOn(first, 'reclaim').mockRejectedValue(new DpsError('DATA_LOSS', 'a volume is damaged'))
+  await expect(gc({ erases: true })).rejects.toThrow('a volume is damaged')
+  expect([first.unerased(), second.unerased()]).toEqual([expect.anything(), undefined])
 })
 
 test('a purge whose reclaim has failed erases the same records at the next collection', async () => {

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { expect, test, vi } from 'vitest'
 import { PurgedContents } from '../../src/healing/index.js'
+import { ChunkIndex } from '../../src/store/chunks/chunk-index.js'
 import { LevelChunkStore } from '../../src/store/index.js'
 import { hasBytes } from '../store/level-support.js'
 import { all, randomChunk } from '../support/chunk-store-suite.js'
@@ -55,6 +56,15 @@ test('a purge waits for a disk that is away', async () => {
   const peer = await startPeer('purge', {}, it.dataDir)
   await peer.client.history.purge({ path: '/secret' })
   await eventually('the health warns', async () => (await warningOf(peer))?.includes(path))
+})
+
+test('a purge erases the records that a repair of the index has brought back', async () => {
+  const it = await withSecret()
+  const spy = vi.spyOn(ChunkIndex.prototype, 'isEmptied').mockResolvedValueOnce(false)
+  cleanUp(() => spy.mockRestore())
+  await it.client.history.purge({ path: '/secret' })
+  await eventually('the bytes are gone', it.isErased)
+  expect(spy).toHaveBeenCalledTimes(2)
 })
 
 test('a collection that comes before that of a purge erases too', async () => {

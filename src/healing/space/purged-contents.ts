@@ -119,7 +119,7 @@ export class PurgedContents extends WorkerPart implements Part {
   }
 
   async #delete(options: AbortOptions): Promise<number | undefined> {
-    const { collector, disks, log, forgetPicture, table } = this.#components
+    const { log, forgetPicture, table } = this.#components
     const { made, done } = this.#requests
     const { latest, gone } = await this.#purges(options)
     // The holders of an erasure coded file don't have its first block, so each purge needs a collection.
@@ -128,10 +128,9 @@ export class PurgedContents extends WorkerPart implements Part {
     if (!this.#isBehind) this.#failure = undefined
     if (!this.#isBehind && (await this.#stored(gone, options)) === 0) return undefined
     this.#isBehind = true
-    // Also frees the cache, because chunks don't know to which contents they belong.
-    for await (const _ of collector.collect({ ...options, erases: true }));
-    const [reason] = disks.unerased()
-    if (reason !== undefined) throw reason
+    await this.#erase(options)
+    // A repair of the index or of a volume brings freed records back. The first run has copied them, so this one finds them.
+    await this.#erase(options)
     await table.put(KEY, latest)
     this.#requests.done = made
     this.#isBehind = false
@@ -140,6 +139,14 @@ export class PurgedContents extends WorkerPart implements Part {
     if (left === 0) return undefined
     log.warn({ left }, 'purged contents are still pinned, published or in use on this node')
     return RETRY_MS
+  }
+
+  /** Also frees the cache, because chunks don't know to which contents they belong. @throws why bytes are left */
+  async #erase(options: AbortOptions): Promise<void> {
+    const { collector, disks } = this.#components
+    for await (const _ of collector.collect({ ...options, erases: true }));
+    const [reason] = disks.unerased()
+    if (reason !== undefined) throw reason
   }
 
   async #isNoted(latest: Buffer): Promise<boolean> {
