@@ -6,9 +6,10 @@ import type { Digest } from '../../src/content/index.js'
 import type { LevelDb } from '../../src/leveldb/index.js'
 import { damagedLevelFiles, liveTables } from '../../src/leveldb/scan.js'
 import { ChunkIndex } from '../../src/store/chunks/chunk-index.js'
-import { sumKey } from '../../src/store/chunks/keys.js'
+import { ChunkLog } from '../../src/store/chunks/chunk-log.js'
+import { NEWEST_KEY, sumKey } from '../../src/store/chunks/keys.js'
 import type { LevelChunkStore, NewChunk } from '../../src/store/index.js'
-import { all, each, newChunk } from '../support/chunk-store-suite.js'
+import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 import { openStore, withLevel } from './level-support.js'
 
@@ -54,8 +55,21 @@ async function damagedDisk(damage: keyof typeof DAMAGE) {
   return path
 }
 
-const free = (store: LevelChunkStore, digests: Digest[]) =>
-  store.collect(each(digests), { isGarbage: () => true })
+const free = (store: LevelChunkStore, digests: Digest[], erases = false) =>
+  store.collect(each(digests), { isGarbage: () => true, erases })
+
+/** Makes a reclaim clear the region of this chunk. */
+async function erase(store: LevelChunkStore, { digest }: NewChunk) {
+  expect(await free(store, [digest], true)).toMatchObject({ chunks: 1 })
+  await store.reclaim()
+  expect(store.unerased()).toBeUndefined()
+}
+
+async function clearOpenRegion(store: LevelChunkStore) {
+  const chunk = randomChunk(100)
+  await store.put([chunk])
+  await erase(store, chunk)
+}
 
 async function expectAll(store: LevelChunkStore) {
   for (const { digest, bytes } of CHUNKS) {
@@ -74,8 +88,36 @@ test.each(KINDS)('damaged index: a reclaim keeps and finds the record: %s', asyn
     store,
     listed.filter((digest) => !isKnown(digest)),
   )
-  await store.reclaim({ erase: [0] })
+  await clearOpenRegion(store)
   await expectAll(store)
+})
+
+test('damaged index: the dead bytes find a hidden entry in a region without a checksum', async () => {
+  const path = await damagedDisk('type of the row')
+  await withLevel(join(path, 'index'), (db) => db.del(sumKey(0)))
+  const store = await open(path)
+  await clearOpenRegion(store)
+  await expectAll(store)
+})
+
+test('damaged index: a wrong newest sequence does not move the end of the log', async () => {
+  const path = tempDir()
+  await (await open(path)).stop()
+  await withLevel(join(path, 'index'), (db) => db.put(NEWEST_KEY, Buffer.alloc(8, 1)))
+  expect((await open(path)).nextSequence).toBe(1)
+})
+
+test('a repaired region lists no record that the next start will clear', async () => {
+  const store = await open(tempDir())
+  await store.put([HIT])
+  const spy = vi.spyOn(ChunkLog.prototype, 'clear').mockRejectedValueOnce(new Error('aborted'))
+  cleanUp(() => spy.mockRestore())
+  await expect(erase(store, HIT)).rejects.toThrow('aborted')
+  const recount = vi.spyOn(ChunkIndex.prototype, 'recount')
+  cleanUp(() => recount.mockRestore())
+  recount.mockResolvedValueOnce({ wereTotalsWrong: false, doubted: [0] })
+  await store.recount(NO_PAUSE)
+  expect(await store.has([HIT.digest])).toEqual([false])
 })
 
 test.each(KINDS.filter((kind) => kind !== 'block'))(
@@ -106,11 +148,13 @@ test.each([true, false])('a whole index restores no freed record; with sums: %s'
   const reset = vi.spyOn(ChunkIndex.prototype, 'reset')
   cleanUp(() => reset.mockRestore())
   const store = await open(path)
-  for (const { digest } of OTHERS.slice(0, 2)) await store.quarantine(digest, 'a test')
+  for (const { digest } of OTHERS.slice(0, 3)) await store.quarantine(digest, 'a test')
   await store.put([OTHERS[0]!])
   await free(store, [HIT.digest])
   expect(await store.recount(NO_PAUSE)).toBe(false)
-  for (let run = 0; run < 2; run++) await store.reclaim({ erase: [0] })
+  await clearOpenRegion(store)
+  // Now the region has only quarantined records.
+  await erase(store, OTHERS[1]!)
   expect(await store.recount(NO_PAUSE)).toBe(false)
   expect(await store.has([HIT.digest])).toEqual([false])
   expect(reset).not.toHaveBeenCalled()

@@ -362,12 +362,32 @@ test('restored: the chunks that an older last volume lacks do not count as store
   const { path, chunks } = await filledDisk()
   const later = [randomChunk(100), randomChunk(100)]
   await stepBack(path, lastVolume(path), later)
+  await (await open(path)).stop()
+  const list = vi.spyOn(ChunkIndex.prototype, 'list')
+  cleanUp(() => list.mockRestore())
   const store = await open(path)
+  expect(list, 'only the first start reads the index').not.toHaveBeenCalled()
   expect(await store.has(later.map(({ digest }) => digest))).toEqual([false, false])
   expect(await all(store.damaged())).toHaveLength(2)
   await store.put(later)
   expect(await all(store.damaged())).toEqual([])
   expect(await unreadable(store, [...chunks, ...later])).toEqual([])
+})
+
+test('restored: a chunk that follows the missing ones can be erased', async () => {
+  const [path, restored, secret] = [tempDir(), tempDir(), randomChunk(100)]
+  const first = await open(path)
+  await cp(path, restored, { recursive: true })
+  await first.put([randomChunk(5000)])
+  await all(first.list())
+  await cp(join(path, 'index'), join(restored, 'index'), { recursive: true })
+  const store = await open(restored)
+  expect(await all(store.damaged())).toHaveLength(1)
+  await store.put([secret])
+  await free(store, [secret], true)
+  await store.reclaim()
+  await store.stop()
+  expect(hasBytes(restored, secret)).toBe(false)
 })
 
 test('restored: a volume that was given up and is put back is indexed again', async () => {
@@ -414,6 +434,16 @@ test('erasing: is done by one reclaim while chunks are put', async () => {
   })
   await store.reclaim()
   expect(store.unerased()).toBeUndefined()
+})
+
+test('erasing: does not wait for a damaged volume before the one that it has deleted', async () => {
+  const { path, chunks } = await filledDisk()
+  await rm(join(volumesOf(path)[0]!, 'CURRENT'))
+  const store = await open(path)
+  const lost = await unreadable(store, chunks)
+  await free(store, [chunks.find((chunk) => !lost.includes(chunk))!], true)
+  await store.reclaim()
+  expect([store.damagedVolumes().length, store.unerased()]).toEqual([1, undefined])
 })
 
 test.for([0, -1])('erasing: is not done if the compaction of volume %i fails', async (at) => {

@@ -528,9 +528,17 @@ export class ChunkIndex {
     return { wereTotalsWrong: lacking.chunks !== 0 || lacking.bytes !== 0, doubted }
   }
 
-  /** The largest sequence that was ever indexed, if it is known. */
+  /** No entry has a larger sequence. Undefined if that is not known. */
   get newest(): number | undefined {
     return this.#newest
+  }
+
+  /** Call it when the removal of all entries with a larger sequence is durable. */
+  lowerNewest(sequence: number): Promise<void> {
+    return this.#changing.run(async () => {
+      await this.#batch([{ type: 'put', key: NEWEST_KEY, value: sequenceKey(sequence) }])
+      this.#newest = sequence
+    })
   }
 
   get totals(): Totals {

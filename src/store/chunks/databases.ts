@@ -13,7 +13,7 @@ import { BALLAST_BYTES, type DiskSpace } from '../disk/disk-space.js'
 import { writeFileDurably } from '../disk/write-file.js'
 import { ChunkIndex, type IndexEntry, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
 import { ChunkLog, type SharedSequence } from './chunk-log.js'
-import { recordOfKey, type SequenceRange } from './keys.js'
+import { recordBytes, recordOfKey, type SequenceRange } from './keys.js'
 import { isReadOnly, linkDisk, ReadOnlyError } from './read-only.js'
 import type { VolumeSizes } from './volumes.js'
 
@@ -222,8 +222,14 @@ export class Databases {
       const end = await this.#log.open({ notes: state?.volumes, clearing: state?.clearing })
       const used = Math.max(nextSequence, state?.nextSequence ?? 0)
       this.#log.nextSequence = Math.max(this.#log.nextSequence, used)
-      await this.#quarantineFrom(end, state?.clearing)
+      const isLogOlder = this.#isIndexBeyond(end, state?.clearing)
+      if (isLogOlder) await this.#quarantineFrom(end)
       await this.#recover(state)
+      if (isLogOlder) {
+        // Otherwise the next start would read the whole index again.
+        await this.checkpoint(this.#checkpoint)
+        await this.#index.lowerNewest(Math.max(0, end - 1))
+      }
     } catch (error) {
       await this.#index.close().catch(() => {})
       await this.#log.close().catch(() => {})
@@ -263,22 +269,28 @@ export class Databases {
   }
 
   /**
-   * Quarantines the chunks behind the end of the log, so that they don't count as stored. There are some if the last
-   * volume is older than the index, for example in a backup that was made while the node ran.
+   * Whether the index may list chunks behind the end of the log. It does if the last volume is older than the index, for
+   * example in a backup that was made while the node ran.
    *
    * @param clearing the range in which an interrupted reclaim may have deleted the last records
    */
-  async #quarantineFrom(end: number, clearing: SequenceRange | undefined): Promise<void> {
+  #isIndexBeyond(end: number, clearing: SequenceRange | undefined): boolean {
     const { newest } = this.#index
-    if (newest === undefined || newest < end) return
-    if (clearing !== undefined && clearing.from <= end && newest < clearing.to) return
-    this.#log.skipTo(newest + 1)
+    if (newest === undefined || newest < end) return false
+    return clearing === undefined || end < clearing.from || newest >= clearing.to
+  }
+
+  /** Quarantines the chunks behind the end of the log, so that they don't count as stored. */
+  async #quarantineFrom(end: number): Promise<void> {
     const reason = `its record is missing: ${this.#log.volumes.lastPath} is older than the index`
     for await (const entries of this.#index.list()) {
       for (const { digest, at } of entries) {
         if (at.sequence >= end) await this.#index.quarantine(digest, at, reason)
       }
     }
+    // No reclaim clears the range of a quarantined record, so new records must begin behind it.
+    const last = this.#index.quarantinedRecords().at(-1)
+    if (last !== undefined) this.#log.skipTo(last.sequence + recordBytes(last.sizeBytes))
   }
 
   /**
@@ -333,8 +345,7 @@ export class Databases {
   }
 
   async #indexRecords({ from, to }: { from: number; to?: number }): Promise<number> {
-    const { from: first = 0, to: end = 0 } = this.#clearingRange ?? {}
-    const isKept = ({ at }: IndexEntry) => at.sequence < first || at.sequence >= end
+    const isKept = this.keptRecords()
     let found = 0
     for await (const keys of this.#log.keysFrom(from, to)) {
       const entries = keys.flatMap((key) => recordOfKey(key) ?? []).filter(isKept)
@@ -342,6 +353,12 @@ export class Databases {
       found += entries.length
     }
     return found
+  }
+
+  /** Returns a filter that leaves out the records of an unfinished {@link clear}. They must not be indexed again. */
+  keptRecords(): (record: IndexEntry) => boolean {
+    const { from = 0, to = 0 } = this.#clearingRange ?? {}
+    return ({ at }) => at.sequence < from || at.sequence >= to
   }
 
   /** Removes the entries of a volume that is given up, so that its chunks don't count as stored. */

@@ -616,8 +616,9 @@ export class LevelChunkStore implements ChunkStore, Part {
       'the index is damaged: repairing a part of it',
     )
     const indexedBelow = () => this.#firstUnindexed()
+    const settle = () => this.#settle(options)
     return reindex(
-      { databases: this.#databases, reads: this.#reads, indexedBelow },
+      { databases: this.#databases, reads: this.#reads, indexedBelow, settle },
       region,
       options,
     )

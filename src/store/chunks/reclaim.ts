@@ -75,11 +75,6 @@ export function placeOf({ volumes }: ChunkLog, { sequence }: Location): number {
   return Math.max(regionOf(sequence) * REGION_BYTES, volumes.of(sequence)?.first ?? 0)
 }
 
-/** The places to erase that are not in damaged volumes. */
-function erasable({ log, index }: Databases): number[] {
-  return index.toErase.filter((place) => log.volumes.of(place)?.damage === undefined)
-}
-
 interface SparseRange extends SequenceRange {
   regions: number[]
   liveBytes: number
@@ -88,7 +83,8 @@ interface SparseRange extends SequenceRange {
 async function sparseRanges(components: ReclaimComponents): Promise<SparseRange[]> {
   const { databases, indexedBelow, freeBytes, isAlmostFull } = components
   const { log, index } = databases
-  const erased = new Set(erasable(databases).map(regionOf))
+  const erasable = index.toErase.filter((place) => log.volumes.of(place)?.damage === undefined)
+  const erased = new Set(erasable.map(regionOf))
   const sparse = await index.nominated(isAlmostFull ? GRADE.holey : GRADE.sparse)
   for (const { sequence } of index.quarantinedRecords()) sparse.delete(regionOf(sequence))
   for (const region of sparse.keys()) if (isDamaged(log, region)) sparse.delete(region)
@@ -139,6 +135,10 @@ async function clearRange(
   const quarantined = index
     .quarantinedRecords()
     .map(({ sequence, sizeBytes }) => ({ from: sequence, to: sequence + recordBytes(sizeBytes) }))
+  // Looked up now: the sequences of a deleted volume count as those of the one before it.
+  const places = index.toErase
+    .filter((place) => place >= from && place < to)
+    .map((place) => ({ place, volume: log.volumes.of(place) }))
   // The order matters, and each step is durable before the next: copies, index entries, deletion.
   for (const gap of gapsBetween([...damaged, ...quarantined], { from, to })) {
     await databases.clear(gap, indexedBelow(), options)
@@ -146,7 +146,7 @@ async function clearRange(
   const deadBytes = await index.cleared(
     regions.filter((region) => !isDamaged(log, region)),
     // A volume may have turned out to be damaged meanwhile.
-    erasable(databases).filter((place) => place >= from && place < to),
+    places.filter(({ volume }) => volume?.damage === undefined).map(({ place }) => place),
   )
   await databases.checkpoint(indexedBelow())
   return Math.max(0, deadBytes - movedBytes)

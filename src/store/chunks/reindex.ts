@@ -19,17 +19,22 @@ export interface ReindexComponents {
   reads: RecordReader
   /** Every live record with a smaller sequence is in the index. */
   indexedBelow(): number
+  /** Indexes all that was put so far. */
+  settle(): Promise<void>
 }
 
 /** No collection or reclaim may run meanwhile. Leaves a region of a damaged volume as it is. */
 export async function reindex(
-  { databases: { log, index }, reads, indexedBelow }: ReindexComponents,
+  { databases, reads, indexedBelow, settle }: ReindexComponents,
   region: number,
   { signal }: AbortOptions = {},
 ): Promise<void> {
+  const { log, index } = databases
+  const isKept = databases.keptRecords()
   const [from, to] = [region * REGION_BYTES, (region + 1) * REGION_BYTES]
   // New records would be missing in the counts.
   if (log.nextSequence >= from) log.skipTo(to)
+  await settle()
   const records: IndexEntry[] = []
   for await (const keys of log.keysFrom(from, Math.min(to, indexedBelow()))) {
     signal?.throwIfAborted()
@@ -46,7 +51,7 @@ export async function reindex(
     if (entry.at.sequence > record.at.sequence && (await isReadable(entry))) return false
     return isReadable(record)
   }
-  const latest = new Map(records.map((record) => [digestKey(record.digest), record]))
+  const latest = new Map(records.filter(isKept).map((record) => [digestKey(record.digest), record]))
   for await (const page of batches(latest.values(), LOOKED_UP_TOGETHER)) {
     signal?.throwIfAborted()
     const found = await index.find(page.map(({ digest }) => digest))
