@@ -96,7 +96,7 @@ export async function openMeta(
     { ...systemTime, log },
     { name: 'meta-scrub', stepBytes: SCRUB_STEP_BYTES, isReplaceable: () => true, onError },
   )
-  const scrubbed: MirroredLevel<string, Uint8Array> = await scrubber
+  const scrubbed = await scrubber
     .openWith(path, open, ({ message }) => mark.note(message))
     .catch(async (error) => {
       if (wasTried || !(error instanceof DpsError) || error.code !== 'DATA_LOSS') throw error
@@ -105,7 +105,7 @@ export async function openMeta(
       await mark.saved
       return open()
     })
-  const db: MetaDb = Object.assign(scrubbed, {
+  const db: MetaDb = Object.assign(scrubbed as MirroredLevel<string, Uint8Array>, {
     damage: () => mark.damage,
     scrub: (options) => mark.after(scrubber.checkAll(options)),
   } satisfies Partial<MetaDb>)
