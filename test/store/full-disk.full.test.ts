@@ -172,6 +172,35 @@ test.runIf(mountable)(
   },
 )
 
+test.runIf(mountable).each([
+  { chunks: 57, freeMib: 44, fits: true },
+  { chunks: 57, freeMib: 34, fits: false },
+  // The copies of each region would fit, but not the table that the two share.
+  { chunks: 110, freeMib: 40, fits: false },
+])(
+  'full disk: a reclaim begins only what it can finish ($chunks chunks, $freeMib MiB free)',
+  async ({ chunks, freeMib, fits }) => {
+    const path = smallDisk(200)
+    const layout = { tableBytes: (chunks > 64 ? 40 : 32) * MIB }
+    const store = await openStore(path, { reserveBytes: 0, layout })
+    cleanUp(() => store.stop())
+    const stored = Array.from({ length: chunks }, () => randomChunk(MIB))
+    for (const chunk of stored) await store.put([chunk])
+    await store.barrier()
+    const free = async (dead: NewChunk[]) => {
+      await store.collect(each(dead.map(({ digest }) => digest)), { isGarbage: () => true })
+      await store.reclaim()
+      expect(store.problem()).toBeUndefined()
+      return Math.round((await store.volumeBytes()) / MIB)
+    }
+    await writeFile(join(path, 'filler'), Buffer.alloc(freeBytes(path) - freeMib * MIB))
+    const kept = stored.filter((_, i) => i % 2 === 1)
+    expect(await free(stored.filter((_, i) => i % 2 === 0))).toBe(fits ? kept.length : chunks)
+    await expectAll(store, kept)
+    expect(await free(kept)).toBe(0)
+  },
+)
+
 test.runIf(mountable)('full disk: earlier volumes are read without a free byte', async () => {
   const path = smallDisk(40)
   const init = { reserveBytes: 0, layout: { volumeBytes: MIB, tableBytes: MIB } }

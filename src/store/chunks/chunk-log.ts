@@ -6,7 +6,7 @@
  */
 import { type AbortOptions, DpsError, memoryFor, SerialQueue } from '../../base/index.js'
 import { type Digest, MAX_CHUNK_BYTES } from '../../content/index.js'
-import { type LevelDb, levelError } from '../../leveldb/index.js'
+import { fileBytes, type LevelDb, levelError, listTables } from '../../leveldb/index.js'
 import type { PartOfChunk } from './chunk-store.js'
 import {
   AFTER_ALL_CHUNKS,
@@ -305,6 +305,11 @@ export class ChunkLog {
     return sequence
   }
 
+  /** The free space that {@link flush} needs for a moment. */
+  unflushedBytes(): Promise<number> {
+    return fileBytes(this.volumes.lastPath, (name) => name.endsWith('.log'))
+  }
+
   /** Resolves when everything written so far is in tables. */
   flush(): Promise<void> {
     return this.#exclusive(() => this.#flush())
@@ -398,6 +403,34 @@ export class ChunkLog {
         await this.volumes.use(volume, (db) => this.#clearIn(volume, db, step))
       }
     }
+  }
+
+  /**
+   * The free space that {@link clear} needs before it frees any: what the tables at the edges of the range have outside
+   * of it is written again. Call {@link flush} first. A volume that can't be read is left out.
+   */
+  async bytesToClear(range: SequenceRange): Promise<number> {
+    let bytesMax = 0
+    for (const { volume, from, to } of this.volumes.within(range)) {
+      const step = { from, to: Math.min(to, from + CLEAR_BYTES_MAX) }
+      bytesMax = Math.max(bytesMax, await this.#edgeBytes(volume, step).catch(() => 0))
+    }
+    return bytesMax
+  }
+
+  async #edgeBytes(volume: Volume, { from, to }: SequenceRange): Promise<number> {
+    const bytesBetween = async (start: number, end: number) => {
+      const measure = (db: LevelDb) => db.approximateSize(sequenceKey(start), sequenceKey(end))
+      return start < end ? ((await this.volumes.use(volume, measure)) ?? 0) : 0
+    }
+    let [start, end] = [from, to]
+    for (const table of (await listTables(volume.path)).values()) {
+      const [first, last] = [sequenceOfKey(table.first), sequenceOfKey(table.last)]
+      if (first >= to || last < from) continue
+      start = Math.min(start, first)
+      end = Math.max(end, last + 1)
+    }
+    return (await bytesBetween(start, from)) + (await bytesBetween(to, end))
   }
 
   /**

@@ -553,25 +553,29 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   reclaim(options: AbortOptions = {}): Promise<{ reclaimedBytes: number }> {
     const reclaiming = this.#whileFreeing(options, async () => {
-      const { reclaimedBytes, noRoom } = await reclaim(
-        {
-          databases: this.#databases,
-          reads: this.#reads,
-          freeBytes: () => this.#space.freeBytes(),
-          makeRoom: (bytes) => this.#space.makeRoom(bytes),
-          isAlmostFull: isAlmostFull(await this.stats()),
-          indexedBelow: () => this.#firstUnindexed(),
-          reindex: (region) => this.#reindex(region, options),
-          settle: () => this.#settle(options),
-          damaged: async (digest, { at, reason }) => {
-            await this.#databases.index.quarantine(digest, at, reason)
-            this.#reportDamage(digest, at, reason)
+      const { reclaimedBytes, noRoom } = await this.#space.withoutRefill(async () =>
+        reclaim(
+          {
+            databases: this.#databases,
+            reads: this.#reads,
+            freeBytes: () => this.#space.freeBytes(),
+            makeRoom: (bytes) => this.#space.makeRoom(bytes),
+            isAlmostFull: isAlmostFull(await this.stats()),
+            indexedBelow: () => this.#firstUnindexed(),
+            reindex: (region) => this.#reindex(region, options),
+            settle: () => this.#settle(options),
+            damaged: async (digest, { at, reason }) => {
+              await this.#databases.index.quarantine(digest, at, reason)
+              this.#reportDamage(digest, at, reason)
+            },
           },
-        },
-        options,
+          options,
+        ),
       )
       this.#space.noteWrite()
       await this.#space.refillBallast()
+      if (noRoom !== undefined && noRoom.message !== this.#reclaimProblem?.message)
+        this.#log.warn({ reason: noRoom.message }, 'some garbage stays until the disk has room')
       this.#reclaimProblem = noRoom
       return { reclaimedBytes }
     })

@@ -25,6 +25,10 @@ const OPEN_REGION_DEAD_BYTES_MIN = 1024 * 1024
 /** Largest number of adjacent regions that are cleared together, unless nothing in them is live. */
 const REGIONS_AT_ONCE = 16
 const COPY_BYTES_AT_ONCE = 8 * 1024 * 1024
+/** With this much free beside the copies, full log files and the tables at both edges of a range fit in any case. */
+const AMPLE_BYTES = 2 * REGION_BYTES
+/** With less, the copies are written as a table after each step of this size. */
+const TIGHT_COPY_BYTES_AT_ONCE = 4 * 1024 * 1024
 
 export interface ReclaimComponents {
   databases: Databases
@@ -43,7 +47,7 @@ export interface ReclaimComponents {
   reindex(region: number): Promise<void>
 }
 
-/** @returns `noRoom` if it has left ranges, because their live records don't fit on the disk */
+/** @returns `noRoom` if it has left ranges, because the disk has no room to rewrite them */
 export async function reclaim(
   components: ReclaimComponents,
   options: AbortOptions,
@@ -52,22 +56,53 @@ export async function reclaim(
   const ranges = await sparseRanges(components)
   // The emptiest first, and of those the longest, because they make room for the copies of the others.
   ranges.sort((a, b) => a.liveBytes - b.liveBytes || b.regions.length - a.regions.length)
+  let noRoom: DpsError | undefined
   for (const range of ranges) {
     options.signal?.throwIfAborted()
-    const neededBytes = range.liveBytes + SPARE_BYTES
-    // Clearing may also rewrite the tables at both edges.
-    await components.makeRoom(neededBytes + REGION_BYTES)
-    if (range.liveBytes > 0 && (await components.freeBytes()) < neededBytes) {
-      const what = `${components.databases.log.volumes.path} can't be rewritten`
-      const needed = `${Math.ceil(neededBytes / 1e6)} MB`
-      const noRoom = new DiskFullError(`${what}: its disk has less than ${needed} free`, {
-        hint: 'free space on that disk',
-      })
-      return { reclaimedBytes, noRoom }
+    const { isTight, neededBytes } = await prepare(components, range)
+    if (neededBytes === undefined) {
+      reclaimedBytes += await clearRange(components, range, { ...options, isTight })
+      continue
     }
-    reclaimedBytes += await clearRange(components, range, options)
+    const what = `${components.databases.log.volumes.path} can't be rewritten`
+    const needed = `${Math.ceil(neededBytes / 1e6)} MB`
+    noRoom ??= new DiskFullError(`${what}: its disk has less than ${needed} free`, {
+      hint: 'free space on that disk',
+    })
   }
-  return { reclaimedBytes }
+  return { reclaimedBytes, ...(noRoom && { noRoom }) }
+}
+
+/**
+ * Makes room for clearing a range. If LevelDB runs out of space midway, it keeps what it has written, and may lack the
+ * room to open again.
+ *
+ * @returns `neededBytes` if the range must not be begun, because less than that is free
+ */
+async function prepare(
+  { databases, makeRoom, freeBytes }: ReclaimComponents,
+  range: SparseRange,
+): Promise<{ isTight: boolean; neededBytes?: number }> {
+  const { log } = databases
+  const { liveBytes } = range
+  await makeRoom(liveBytes + SPARE_BYTES + REGION_BYTES)
+  if ((await freeBytes()) >= liveBytes + AMPLE_BYTES) return { isTight: false }
+  const lacking = async (bytes: number) => {
+    const neededBytes = bytes + (liveBytes > 0 ? SPARE_BYTES : Math.min(bytes, SPARE_BYTES))
+    await makeRoom(neededBytes)
+    return (await freeBytes()) < neededBytes ? { isTight: true, neededBytes } : undefined
+  }
+  // A step is in the log file and in its table at once. After a crash, opening writes that table again.
+  let passingBytes = 2 * Math.min(liveBytes, TIGHT_COPY_BYTES_AT_ONCE)
+  if (liveBytes > 0 || range.to > log.volumes.last.first) {
+    const refusal = await lacking(Math.max(await log.unflushedBytes(), liveBytes + passingBytes))
+    if (refusal !== undefined) return refusal
+    // Otherwise the copies would share a table with the end of the range, and be written once more.
+    await log.flush()
+  }
+  for (const gap of clearableParts(databases, range))
+    passingBytes = Math.max(passingBytes, await log.bytesToClear(gap))
+  return (await lacking(liveBytes + passingBytes)) ?? { isTight: true }
 }
 
 /** The place of a record, as `ChunkIndex.toErase` names it. */
@@ -78,6 +113,10 @@ export function placeOf({ volumes }: ChunkLog, { sequence }: Location): number {
 interface SparseRange extends SequenceRange {
   regions: number[]
   liveBytes: number
+}
+
+interface CopyOptions extends AbortOptions {
+  isTight: boolean
 }
 
 async function sparseRanges(components: ReclaimComponents): Promise<SparseRange[]> {
@@ -118,7 +157,7 @@ async function sparseRanges(components: ReclaimComponents): Promise<SparseRange[
 async function clearRange(
   components: ReclaimComponents,
   { from, to, regions }: SparseRange,
-  options: AbortOptions,
+  options: CopyOptions,
 ): Promise<number> {
   const { databases, indexedBelow } = components
   const { log, index } = databases
@@ -131,16 +170,12 @@ async function clearRange(
     const again = { from: region * REGION_BYTES, to: (region + 1) * REGION_BYTES }
     movedBytes += await copyLive(components, again, options)
   }
-  const damaged = log.volumes.damagedWithin({ from, to })
-  const quarantined = index
-    .quarantinedRecords()
-    .map(({ sequence, sizeBytes }) => ({ from: sequence, to: sequence + recordBytes(sizeBytes) }))
   // Looked up now: the sequences of a deleted volume count as those of the one before it.
   const places = index.toErase
     .filter((place) => place >= from && place < to)
     .map((place) => ({ place, volume: log.volumes.of(place) }))
   // The order matters, and each step is durable before the next: copies, index entries, deletion.
-  for (const gap of gapsBetween([...damaged, ...quarantined], { from, to })) {
+  for (const gap of clearableParts(databases, { from, to })) {
     await databases.clear(gap, indexedBelow(), options)
   }
   const deadBytes = await index.cleared(
@@ -155,6 +190,14 @@ async function clearRange(
 function isDamaged(log: ChunkLog, region: number): boolean {
   const from = region * REGION_BYTES
   return log.volumes.damagedWithin({ from, to: from + REGION_BYTES }).length > 0
+}
+
+/** A range without its damaged volumes and its quarantined records. */
+function clearableParts({ log, index }: Databases, range: SequenceRange): SequenceRange[] {
+  const quarantined = index
+    .quarantinedRecords()
+    .map(({ sequence, sizeBytes }) => ({ from: sequence, to: sequence + recordBytes(sizeBytes) }))
+  return [...gapsBetween([...log.volumes.damagedWithin(range), ...quarantined], range)]
 }
 
 /** The parts of a range that are outside of all of `kept`. */
@@ -172,7 +215,7 @@ function* gapsBetween(kept: SequenceRange[], range: SequenceRange): Generator<Se
 async function copyLive(
   components: ReclaimComponents,
   { from, to }: SequenceRange,
-  { signal, listed }: AbortOptions & { listed?: RegionChanges },
+  { signal, isTight, listed }: CopyOptions & { listed?: RegionChanges },
 ): Promise<number> {
   const { databases, reads } = components
   const { log, index } = databases
@@ -188,6 +231,7 @@ async function copyLive(
       return { ...record, at: { ...record.at, sequence } }
     })
     await log.append(copies)
+    if (isTight) await log.flush()
     await log.sync()
     await index.move(
       copies.map(({ digest, at }, i): IndexMove => ({ digest, at, from: records[i]!.at.sequence })),
@@ -210,6 +254,7 @@ async function copyLive(
         await components.damaged(digest, read)
         continue
       }
+      if (isTight && bytes + recordBytes(at.sizeBytes) > TIGHT_COPY_BYTES_AT_ONCE) await copy()
       records.push({ digest, at: indexed, bytes: read.bytes })
       bytes += recordBytes(at.sizeBytes)
       if (bytes >= COPY_BYTES_AT_ONCE) await copy()

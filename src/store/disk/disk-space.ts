@@ -159,6 +159,13 @@ export class DiskSpace {
     if (this.#hadBallast) await this.#writeBallastInTurn()
   }
 
+  /** Runs work that counts on the free space. The ballast doesn't grow meanwhile, so `work` must not wait for that. */
+  withoutRefill<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#writing.then(work)
+    this.#writing = Promise.allSettled([done]).then(() => {})
+    return done
+  }
+
   #writeBallastAfter(delayMs: number): void {
     if (this.#init.ballastBytes === 0 || this.#stopped) return
     this.#ballast = setTimeout(() => {
