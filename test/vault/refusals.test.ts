@@ -181,6 +181,34 @@ test('a store that denies uploads because it is full can be pruned', async () =>
   expect((await home.json('vault prune')).freedBytes).toBeGreaterThan(LARGE.length)
 })
 
+test('a prune of a full vault goes pack by pack, or says how much room it needs', async () => {
+  const provider = await Provider.start()
+  const home = await Home.with({ small: 'fine' }, provider)
+  const kept = { a: randomBytes(0.75 * MIB, 2), b: randomBytes(0.5 * MIB, 3) }
+  for (const [name, bytes] of Object.entries(kept)) {
+    await home.put({ [name]: bytes, [`${name}-gone`]: randomBytes(MIB, bytes.length) })
+    await home.ok('vault run')
+    await home.ok(`rm /files/${name}-gone`)
+  }
+  await home.keepOnlyNewest()
+  await home.ok('vault run')
+  const takeUpTo = (bytesMax: number) => {
+    provider.answer = ({ method, sizeBytes }) =>
+      method === 'PUT' && sizeBytes > bytesMax && s3Error(400, 'QuotaExceeded', 'no room')
+  }
+  takeUpTo(0.25 * MIB)
+  const { stderr } = await home.run('vault prune')
+  expect(stderr).toMatch(/is full.* needs about 1\.[56] MiB free/)
+  expect(stderr).not.toContain('vault prune')
+  takeUpTo(MIB)
+  expect((await home.json('vault prune')).freedBytes).toBeGreaterThan(1.5 * MIB)
+  expect((await home.restore()).tree).toEqual({
+    'files/small': 'fine',
+    'files/a': sha256(kept.a),
+    'files/b': sha256(kept.b),
+  })
+})
+
 test('a catalog that arrives after the next one does not pass for that of a former cluster', async () => {
   const provider = await Provider.start()
   const home = await Home.with({ small: 'fine' }, provider)

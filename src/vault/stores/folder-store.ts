@@ -19,6 +19,7 @@ import {
   type ObjectStore,
   refusal,
   type StoredVersion,
+  StoreFullError,
 } from './store.js'
 
 /** The folder in which objects are written before they get their names. */
@@ -151,8 +152,10 @@ export class FolderStore implements ObjectStore {
       if (syscall === undefined) throw cause
       const { code, message } = toDpsError(cause)
       if (errno === 'ENOSPC' || errno === 'EDQUOT') {
-        const hint = 'make room on its disk, or free some: dps-node vault prune'
-        throw new DpsError(code, `${this.#root} is full`, { cause, hint })
+        throw new StoreFullError(`${this.#root} is full`, {
+          cause,
+          remedy: 'make room on its disk',
+        })
       }
       if (code === 'PERMISSION_DENIED') throw new DpsError(code, message, { cause })
       const what = code === 'NOT_FOUND' ? 'is not there' : `can't be used: ${message}`

@@ -32,6 +32,7 @@ import {
   type ObjectStore,
   refusal,
   type StoredVersion,
+  StoreFullError,
   type VaultAddress,
   type VaultLogin,
 } from './store.js'
@@ -423,8 +424,8 @@ export class S3Store implements ObjectStore {
     }
     if (cause.code === 'EPROTO') return this.#away("this port doesn't speak TLS", cause)
     if (status === 507 || FULL.test(`${cause.name} ${cause.Reason}`) || FULL_MESSAGE.test(said)) {
-      const hint = 'give the bucket more room, or free some: dps-node vault prune'
-      return new DpsError('RESOURCE_EXHAUSTED', `${location} is full: ${said}`, { cause, hint })
+      const remedy = 'give the bucket more room'
+      return new StoreFullError(`${location} is full: ${said}`, { cause, remedy })
     }
     const isPassing =
       status === undefined || status === 408 || status === 429 || (status >= 500 && status !== 501)

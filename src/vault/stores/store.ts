@@ -11,6 +11,18 @@ export interface VaultAddress {
   ca: string
 }
 
+/** The store has no room for an object. */
+export class StoreFullError extends DpsError {
+  /** The hint for those who can't prune. */
+  readonly remedy: string
+
+  constructor(message: string, { cause, remedy }: { cause: unknown; remedy: string }) {
+    const hint = `${remedy}, or free some: dps-node vault prune`
+    super('RESOURCE_EXHAUSTED', message, { cause, hint })
+    this.remedy = remedy
+  }
+}
+
 /** The credentials of an S3 store. Must not be logged. */
 export interface VaultLogin {
   accessKeyId: string

@@ -4,15 +4,16 @@
  */
 
 import { hash } from 'node:crypto'
-import { batches, readAhead, toDpsError } from '../../base/index.js'
+import { batches, DpsError, humanBytes, readAhead, toDpsError } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import { lastHeight, purges, retiredObjects, type View } from '../../metadata/index.js'
-import { isObjectName, PART_BYTES } from '../format/envelope.js'
-import { PACK_COPIES, positionsIn } from '../format/pack.js'
+import { isObjectName, PART_BYTES, paddedBytes } from '../format/envelope.js'
+import { PACK_COPIES, type PackKind, positionsIn } from '../format/pack.js'
 import type { IndexedPack } from '../repository/blob-index.js'
 import { notKept, REQUESTS_AT_ONCE } from '../repository/objects.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
-import { PACK_BYTES } from '../repository/packer.js'
+import { PACK_BYTES, type Packer } from '../repository/packer.js'
+import { StoreFullError } from '../stores/store.js'
 import { ownCatalog, writeCatalog } from './catalog.js'
 import { renewLocks } from './locks.js'
 import { beginSurvey, endSurvey, hasEnoughToGain } from './prune-gain.js'
@@ -23,8 +24,10 @@ import type { VaultTurn } from './turn.js'
 
 /** Names in one command. */
 const RETIRED_AT_ONCE = 500
-/** Packs that are rewritten before they are deleted. A vault needs this much spare room. */
+/** Packs that are rewritten before they are deleted. In a vault without room for that, it is one. */
 const REWRITTEN_AT_ONCE = 32
+/** Room for the table of a new pack, and for a catalog. */
+const SPARE_BYTES = 2 ** 20
 /** Each backup leaves small packs. They are merged when there are this many, because a restore reads the table of each. */
 const SMALL_PACKS_MAX = 100
 const SMALL_PACK_BYTES = PACK_BYTES / 8
@@ -79,7 +82,7 @@ async function surveyAndPrune(turn: VaultTurn, request: TaskOptions): Promise<vo
     decided.filter((name) => !survey.uses.has(name)),
   )
   const wasteful = packsToRewrite(turn, decided, survey, all || isPurging)
-  for await (const some of batches(wasteful, REWRITTEN_AT_ONCE)) await rewrite(turn, some)
+  await rewriteAll(turn, wasteful)
   if (packs.some((name) => !repository.index.pack(name))) await repository.index.sweep()
   await repository.removeFormerPointers(turn.options)
   report.freedBytes = Math.max(0, storedBytes - repository.storedBytes)
@@ -149,24 +152,93 @@ function packsToRewrite(
     .sort((a, b) => a.pack.number - b.pack.number)
 }
 
-/** Copies the needed blobs into new packs, and reads those back. A pack stays if one of them can't be read. */
-async function rewrite(turn: VaultTurn, packs: readonly UsedPack[]): Promise<void> {
+/** @throws RESOURCE_EXHAUSTED if the vault has no room to rewrite even one pack at a time */
+async function rewriteAll(turn: VaultTurn, packs: readonly UsedPack[]): Promise<void> {
+  if (packs.length === 0) return
+  const packer = await turn.packer().catch(lacksRoom(0))
+  const checked = new Set(packer.uploaded)
+  for await (const some of batches(packs, REWRITTEN_AT_ONCE)) {
+    try {
+      await rewrite(turn, some, checked)
+    } catch (error) {
+      if (!(error instanceof StoreFullError)) throw error
+      // Only a flush makes the packer forget the blobs that have not arrived.
+      await packer.flush().catch(unlessFull)
+      await rewriteOneByOne(turn, some, checked)
+    }
+  }
+}
+
+/** Begins with the pack that has the least left to copy. Each one makes room for the next. */
+async function rewriteOneByOne(
+  turn: VaultTurn,
+  packs: readonly UsedPack[],
+  checked: Set<string>,
+): Promise<void> {
+  const left: { each: UsedPack; bytes: number }[] = []
+  for (const each of packs) {
+    const { pack, use } = each
+    if (!turn.repository.index.pack(pack.name)) continue
+    const blobs = (await uncopiedBlobs(turn, each).catch(unlessDamaged))?.length ?? 0
+    const share = blobs / Math.max(1, use.neededBlobs)
+    left.push({ each, bytes: share * use.neededBytes * PACK_COPIES[pack.kind] })
+  }
+  for (const { each, bytes } of left.sort((a, b) => a.bytes - b.bytes))
+    await rewrite(turn, [each], checked).catch(lacksRoom(bytes))
+}
+
+/** The error of a full store suggests a prune. This one says what the prune needs. */
+function lacksRoom(copiedBytes: number): (error: unknown) => never {
+  return (cause) => {
+    if (!(cause instanceof StoreFullError)) throw cause
+    const needed = humanBytes(paddedBytes(copiedBytes + SPARE_BYTES))
+    const message = `${cause.message}; the prune needs about ${needed} free there, to copy what is still used`
+    throw new DpsError(cause.code, message, { cause, hint: cause.remedy })
+  }
+}
+
+/** The twin of a tree pack may have been rewritten already. */
+function isCopied(
+  { repository }: VaultTurn,
+  packer: Packer,
+  kind: PackKind,
+  digest: Digest,
+): boolean {
+  const copies = repository.copiesOf(digest).filter(({ pack }) => packer.uploaded.has(pack.name))
+  return copies.length >= PACK_COPIES[kind]
+}
+
+async function uncopiedBlobs(
+  turn: VaultTurn,
+  { pack, use }: UsedPack,
+): Promise<{ digest: Digest }[]> {
+  const packer = await turn.packer()
+  const { table } = await turn.repository.reader.table(pack.name, turn.options)
+  return [...positionsIn(table)]
+    .filter(
+      ([digest, { row }]) => use.marks[row] !== 0 && !isCopied(turn, packer, pack.kind, digest),
+    )
+    .map(([digest]) => ({ digest }))
+}
+
+/**
+ * Copies the needed blobs into new packs, and reads those back. A pack stays if one of them can't be read.
+ *
+ * @param checked the uploaded packs that need not be read back. It adds the others, also those of a call that has failed
+ */
+async function rewrite(
+  turn: VaultTurn,
+  packs: readonly UsedPack[],
+  checked: Set<string>,
+): Promise<void> {
   const { repository, options } = turn
   const packer = await turn.packer()
   const emptied: string[] = []
-  const earlier = packer.uploaded.size
   for (const { pack, use } of packs) {
     try {
-      const { table } = await repository.reader.table(pack.name, options)
-      // The twin of a tree pack may have been rewritten already.
-      const isCopied = (digest: Digest) =>
-        repository.copiesOf(digest).filter((copy) => packer.uploaded.has(copy.pack.name)).length >=
-        PACK_COPIES[pack.kind]
-      const needed = [...positionsIn(table)]
-        .filter(([digest, { row }]) => use.marks[row] !== 0 && !isCopied(digest))
-        .map(([digest]) => ({ digest }))
+      const needed = await uncopiedBlobs(turn, { pack, use })
       for await (const [{ digest }, read] of repository.readSorted(needed, options)) {
-        if (isCopied(digest)) continue
+        if (isCopied(turn, packer, pack.kind, digest)) continue
         const bytes = read ?? (await repository.read(digest, options))
         await packer.add(pack.kind, { digest, bytes })
         turn.doneBytes += bytes.length
@@ -178,10 +250,12 @@ async function rewrite(turn: VaultTurn, packs: readonly UsedPack[]): Promise<voi
     }
   }
   await packer.flush()
-  for (const name of [...packer.uploaded].slice(earlier)) {
-    if (await repository.readWhole(name, options)) continue
-    await repository.noteDamaged(name)
-    throw notKept(turn.vault.settings.location, name)
+  for (const name of [...packer.uploaded].filter((each) => !checked.has(each))) {
+    if (!(await repository.readWhole(name, options))) {
+      await repository.noteDamaged(name)
+      throw notKept(turn.vault.settings.location, name)
+    }
+    checked.add(name)
   }
   await writeCatalog(turn)
   await retire(turn, emptied)
