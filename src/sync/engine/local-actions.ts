@@ -1,6 +1,6 @@
 /** Carries out the actions that change the local folder. Each checks the disk again just before it changes it. */
 import { createHash } from 'node:crypto'
-import { type AbortOptions, DpsError, type MonotonicClock } from '../../base/index.js'
+import { type AbortOptions, DpsError, humanBytes, type MonotonicClock } from '../../base/index.js'
 import {
   changed,
   isSameContent,
@@ -171,7 +171,8 @@ export class LocalActions {
     const { local, trash } = this.#components
     await trash.makeRoom(sizeBytes + RESERVE_BYTES, this.#options)
     if (local.disk.freeBytes() >= sizeBytes + RESERVE_BYTES) return
-    throw new DpsError('RESOURCE_EXHAUSTED', 'the disk of this machine has no room for it', {
+    const message = `the disk of this machine has no room for it: sync leaves ${humanBytes(RESERVE_BYTES)} free`
+    throw new DpsError('RESOURCE_EXHAUSTED', message, {
       hint: "make room. Nothing leaves .dps-sync/trash while the drive can't read a file; see: dps-node repair ls",
     })
   }
