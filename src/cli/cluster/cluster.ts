@@ -163,7 +163,9 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
     proposesPartTime: isLaptop && isPartTime === undefined,
   })
   if (context.json) return
-  if (usableBytes !== undefined && usableBytes >= MIB) {
+  if (kind === 'witness') {
+    context.note('this node is a witness: it votes, and stores no files')
+  } else if (usableBytes !== undefined && usableBytes >= MIB) {
     context.note(`with this node, the cluster can store ${humanBytes(usableBytes)} more`)
   } else if (usableBytes !== undefined) {
     context.note('this node gets copies of the files, and adds no room for more of them yet')

@@ -239,8 +239,12 @@ export function temporaryBeside(path: string): string {
 export function localError(path: string, error: unknown): unknown {
   if (!(error instanceof Error) || !('syscall' in error)) return error
   const { code, message } = toDpsError(error)
+  const isFull = ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')
   return new DpsError(code, withPath(message, path), {
     cause: error,
+    ...(isFull && {
+      hint: 'free space on that disk and repeat the command, or write to another disk',
+    }),
     exitCode: 1,
   })
 }

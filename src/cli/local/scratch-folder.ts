@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { lstat, mkdtemp, readdir, readlink, rm } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { DpsError, toDpsError } from '../../base/index.js'
 import { isAlive } from '../api/node-process.js'
 
 const NAME = /^(dps-scratch-\w{8}-)(\d+)-\w{6}$/
@@ -22,7 +23,12 @@ export async function withScratchFolder<T>(use: (folder: string) => Promise<T>):
     // Another command may be removing it too.
     await removeIfOwn(join(tmpdir(), name)).catch(() => {})
   }
-  const folder = await mkdtemp(join(tmpdir(), `${prefix}${process.pid}-`))
+  const folder = await mkdtemp(join(tmpdir(), `${prefix}${process.pid}-`)).catch((cause) => {
+    const what = `can't create a temporary folder in ${tmpdir()}: ${toDpsError(cause).message}`
+    const variable = process.platform === 'win32' ? 'TEMP' : 'TMPDIR'
+    const hint = `set ${variable} to a folder that exists and has free space`
+    throw new DpsError('FAILED_PRECONDITION', what, { cause, hint })
+  })
   try {
     return await use(folder)
   } finally {

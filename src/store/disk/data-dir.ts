@@ -7,6 +7,7 @@ import {
   FORMAT,
   OWN_STAMP,
   parseStamp,
+  shellWord,
   toDpsError,
 } from '../../base/index.js'
 import { checkDiskFormat, diskIdOf, eraseDisk, otherDisks } from './disk-list.js'
@@ -238,6 +239,7 @@ const IN_THE_WAY = 'a file or a dangling link is in the way'
 const WHY_NO_FOLDER: Readonly<Record<string, string>> = {
   EEXIST: IN_THE_WAY,
   ENOTDIR: IN_THE_WAY,
+  EROFS: 'its file system is read-only',
   // The parents exist by then, so the file system itself refuses the folder.
   ENOENT: 'its file system allows no new folders',
 }
@@ -267,6 +269,12 @@ async function takeLock(paths: DataDirPaths): Promise<LockFile> {
   try {
     return await LockFile.take(paths.lock, paths.root)
   } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EROFS') {
+      throw new DpsError('FAILED_PRECONDITION', `${paths.root} is on a read-only file system`, {
+        cause: error,
+        hint: `mount it for writing, or copy its files out with: dps-node salvage ${shellWord(paths.root)} --to OUT`,
+      })
+    }
     if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
     if (await makeRoom(paths.disk)) return await LockFile.take(paths.lock, paths.root)
     throw new DpsError('RESOURCE_EXHAUSTED', `the disk of ${paths.root} is full`, {
