@@ -13,7 +13,7 @@ import type { Metrics } from '../observability/index.js'
 import type { Disks } from '../store/index.js'
 
 export interface MachineReporterComponents {
-  storage: { disks: Pick<Disks, 'list'> }
+  storage: { disks: Pick<Disks, 'list' | 'damagedIds'> }
   /** Undefined without a network. */
   host: Pick<Host, 'peers'> | undefined
   cluster: Pick<Cluster, 'writeMs'>
@@ -38,13 +38,16 @@ export class MachineReporter {
   async report(): Promise<MachineReport> {
     const { storage, cluster } = this.#components
     const disks = await storage.disks.list()
+    const damaged = storage.disks.damagedIds()
     const space = this.space()
     return {
       ...(space && { space }),
       version: this.#version,
       uptimeMs: Math.round(process.uptime() * 1000),
       disks: disks.slice(0, REPORTED_DISKS_MAX).map(({ path, ...disk }) => {
-        return { ...disk, path: path.slice(-REPORTED_PATH_CHARS_MAX) }
+        // The other members must know that a repair may bring files back.
+        const state = damaged.includes(disk.id) ? 'failing' : disk.state
+        return { ...disk, state, path: path.slice(-REPORTED_PATH_CHARS_MAX) }
       }),
       links: this.#links(),
       apiPort: this.apiPort,

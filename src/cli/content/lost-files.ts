@@ -28,7 +28,9 @@ export const repairList: CliCommand = async (context, [path = '/']) => {
   if (files.some(({ vault }) => vault !== ''))
     context.note('hint: see what is wrong with the vault: dps-node vault status')
   if (waiting.some(({ away, vault }) => away.length === 0 && vault === ''))
-    context.note('hint: the rebuild has not restored all files yet; see why: dps-node status')
+    context.note(
+      'hint: a disk is damaged or away, or the rebuild has not restored all files yet; see what to do: dps-node status',
+    )
   if (files.some(({ state }) => state === 'lost')) {
     context.note(
       `hint: put lost files again, let a former member join again, or give them up: dps-node repair give-up ${shellWord(String(path))}`,
@@ -46,7 +48,7 @@ export const repairGiveUp: CliCommand = async (context, [path = '/'], options) =
   const pins = found.files.filter((file) => file.path === '')
   if (found.waiting > 0) {
     context.note(
-      `not given up: ${count(found.waiting, 'file')} whose node or vault may return; see: dps-node repair ls`,
+      `not given up: ${count(found.waiting, 'file')} whose node, disk or vault may return; see: dps-node repair ls`,
     )
   }
   for (const { cid } of pins) context.note(`hint: give up the pin with: dps-node pin rm ${cid}`)
@@ -130,7 +132,7 @@ async function confirm(context: CommandContext, files: EndangeredFile[]): Promis
   const waiting = files.filter(({ state }) => state === 'unavailable').length
   if (waiting > 0)
     context.note(
-      `note: ${waiting} of them may not be lost: their nodes are away, or have not restored them yet`,
+      `note: ${waiting} of them may not be lost: their nodes or disks are away, or need a repair, or have not restored them yet`,
     )
   await confirmLoss(context, {
     warning: `this removes ${what}, as rm does`,

@@ -40,7 +40,7 @@ export interface EndangeredFile {
   /** The version of the entry, with which exactly this file can be removed. 0 for a pin. */
   version: number
   /**
-   * `lost`: the members together don't have all of it. `unavailable`: it can be read again when members return, or have restored it after a rebuild.
+   * `lost`: the members together don't have all of it. `unavailable`: it can be read again when members or disks return, or after a repair or a rebuild.
    * `at-risk`: it can be read, but unlike its policy demands, the failure of one more node may end that.
    */
   state: 'lost' | 'unavailable' | 'at-risk'
@@ -61,6 +61,8 @@ export interface EndangeredInput {
   /** Contents that their last holder has reported as lost, although the state says that it has them. */
   lost: readonly FileId[]
   rebuild?: UnfinishedRebuild | undefined
+  /** The names of the members with a disk that is damaged or away. While there are any, people are not told that files are lost. */
+  withBadDisk?: readonly string[]
 }
 
 /**
@@ -75,7 +77,12 @@ export async function* endangeredFiles(
   { scope, ...options }: AbortOptions & ScopeOptions = {},
 ): AsyncGenerator<EndangeredFile[]> {
   const { view } = input
-  const judge = judgeOf(input, policiesOf(view))
+  const strictly = judgeOf(input, policiesOf(view))
+  const judge: typeof strictly = (fileId, policy) => {
+    const found = strictly(fileId, policy)
+    const mayReturn = found?.state === 'lost' && !found.vault && input.withBadDisk?.length
+    return mayReturn ? { ...found, state: 'unavailable' } : found
+  }
   const names = namesOfPath(path)
   const top = statEntry(view, { directoryId: ROOT_DIRECTORY, names })
   if (top.directoryId === undefined) {
@@ -149,13 +156,19 @@ export function whyUnreadable(
   input: EndangeredInput,
   fileId: FileId,
 ): UnreadableContent | undefined {
-  const { view, rebuild } = input
+  const { view, rebuild, withBadDisk = [] } = input
   // Readers of slices try other slices.
   if (contentOf(view, fileId) === undefined || isSlice(view, fileId)) return undefined
   const found = judgeOf(input, policiesOf(view))(fileId, '')
   // Readers of a cold file always ask the vaults, which may be back.
   if (found === undefined || found.state === 'at-risk' || found.vault) return undefined
   const { state, away, awayNames } = found
+  if (state === 'lost' && withBadDisk.length > 0) {
+    const names = withBadDisk.join(', ')
+    const what = `the file can't be read: a disk of ${names} is damaged or away`
+    const hint = `repair the disk or bring it back; see how on ${names}: dps-node status`
+    return { away, error: new DpsError('DATA_LOSS', what, { hint }) }
+  }
   if (state === 'lost') {
     const hint = 'put it again; list all lost files: dps-node repair ls'
     const error = new DpsError('DATA_LOSS', 'the file is lost: no member has all of it', { hint })

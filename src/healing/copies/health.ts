@@ -58,6 +58,8 @@ export interface HealthInput {
   hasLosses?: boolean
   /** The same for a removed or replaced file. */
   hasPastLosses?: boolean
+  /** True if a member has a disk that is damaged or away. */
+  hasBadDisk?: boolean
   /** Those of the groups that contain only removed or replaced files, although their policies don't show it. */
   pastGroups?: ReadonlySet<object>
   rebuild?: UnfinishedRebuild | undefined
@@ -153,6 +155,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
         ? 'part-time'
         : (['copies', 'past', 'policy'] as const).find((each) => weaknesses.has(each)),
     isLost,
+    hasBadDisk: input.hasBadDisk === true,
     rebuild: isUnrestored ? rebuild : undefined,
     lack: lackOf(),
   }

@@ -54,6 +54,11 @@ export interface MemberInput {
   graceMs: number
 }
 
+/** Whether a reported disk is away, fails or has a damaged volume. Its chunks count as absent, but may be intact. */
+export function needsRepair({ state }: { state: string }): boolean {
+  return state === 'failing' || state === 'missing'
+}
+
 /** The members on which copies count. */
 export function countedMembers(members: ReadonlyMap<string, CopyMember>): Map<string, CopyMember> {
   return new Map([...members].filter(([, { kind }]) => kind !== 'part-time'))

@@ -37,7 +37,7 @@ import {
   type HealthInput,
   withColdFiles,
 } from './health.js'
-import type { CopyMember } from './members.js'
+import { type CopyMember, needsRepair } from './members.js'
 import type { ExtentOverview } from './overview.js'
 import { PastGroups } from './past-groups.js'
 import type { UnfinishedRebuild } from './summary.js'
@@ -183,7 +183,24 @@ export class CopiesService {
     const { metadata, members } = this.#components
     const view = await metadata.read({ ...options, stale: true })
     const lost = this.#losses().flatMap(({ lost }) => lost)
-    return { view, members: members(), lost, rebuild: this.#rebuild() }
+    return {
+      view,
+      members: members(),
+      lost,
+      rebuild: this.#rebuild(),
+      withBadDisk: this.#withBadDisk(),
+    }
+  }
+
+  /** The names of the members that have a disk which is damaged or away. */
+  #withBadDisk(): string[] {
+    const { records, reportOf } = this.#components
+    return records()
+      .filter(
+        ({ peerId, state }) =>
+          state !== 'removed' && reportOf(peerId)?.machine?.disks.some(needsRepair),
+      )
+      .map(({ peerId, name }) => name || peerId)
   }
 
   #rebuild(): UnfinishedRebuild | undefined {
@@ -262,6 +279,7 @@ export class CopiesService {
       ...files,
       members: members(),
       rebuild: this.#rebuild(),
+      hasBadDisk: this.#withBadDisk().length > 0,
       ...(overview.index && { policyOf: overview.index.policies.of }),
       rateBytesPerSecond: overview.rate.bytesPerSecond,
     })

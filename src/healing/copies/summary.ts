@@ -19,6 +19,8 @@ export interface Outlook {
   weakness: keyof typeof WEAKNESSES | 'part-time' | undefined
   /** True if some files stay unreadable when all members are back. */
   isLost: boolean
+  /** True if a disk is damaged or away. The files that seem lost may be on it. */
+  hasBadDisk: boolean
   /** Set if files wait for it. */
   rebuild: UnfinishedRebuild | undefined
   /**
@@ -47,6 +49,8 @@ export function summaryOf(outlook: Outlook): string {
   const { failuresTolerated, absent, isLost, rebuild } = outlook
   const away = absences(absent)
   if (failuresTolerated >= 0) return [...away, ...toleranceOf(outlook)].join('. ')
+  if (isLost && outlook.hasBadDisk)
+    return ["Some files can't be read: a disk is damaged or away", ...away].join('. ')
   if (isLost) return ['Some files are lost: no member has them', ...away].join('. ')
   if (rebuild !== undefined)
     return [`Some files are not restored yet: ${explainRebuild(rebuild).cause}`, ...away].join('. ')

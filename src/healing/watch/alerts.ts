@@ -1,6 +1,7 @@
 /** Finds what needs the attention of a person. Pure. */
 
 import type { FilesHealth } from '../copies/health.js'
+import { needsRepair } from '../copies/members.js'
 import { explainSpace } from '../space/explain.js'
 import type { Alert, WatchedNode } from './watched-cluster.js'
 
@@ -47,9 +48,11 @@ export function alertsOf(input: AlertsInput): Alert[] {
     const hint = 'see why: dps-node vault status; list the files: dps-node repair ls'
     add('critical', 'unreadable', files.summary, hint)
   } else if (files !== undefined && files.failuresTolerated < 0) {
-    const isLost = files.unreadable === 'lost'
+    const hasBadDisk = nodes.some(({ disks }) => disks.some(needsRepair))
+    const isLost = files.unreadable === 'lost' && !hasBadDisk
     const message = isLost ? 'Some files are lost' : "Some files can't be read"
-    const first = isLost ? '' : 'bring back the nodes or disks that are away; '
+    const repair = hasBadDisk ? 'repair the disks that are damaged, and ' : ''
+    const first = isLost ? '' : `${repair}bring back the nodes or disks that are away; `
     add('critical', 'unreadable', message, `${first}list the files: dps-node repair ls`)
   } else if (files?.failuresTolerated === 0 && !isAlone && !isLeaderless) {
     add('critical', 'no-failure-tolerated', 'No node may fail now', toleranceHint(files, nodes))
@@ -89,10 +92,7 @@ export function alertsOf(input: AlertsInput): Alert[] {
           ? 'start it'
           : `start it, or remove it: dps-node node remove ${operand}`,
       )
-    if (
-      node.hasDiskTrouble &&
-      node.disks.every(({ state }) => state !== 'failing' && state !== 'missing')
-    ) {
+    if (node.hasDiskTrouble && !node.disks.some(needsRepair)) {
       const hint = `run on ${name}: dps-node status`
       add('critical', id('disks'), `A disk of ${name} does not answer`, hint, node.peerId)
     }
@@ -108,7 +108,7 @@ export function alertsOf(input: AlertsInput): Alert[] {
       const title = node.disks.length > 1 ? `Disk ${at + 1} of ${name}` : `The disk of ${name}`
       const { state, capacityBytes } = disk
       const leftBytes = disk.leftBytes + cacheShare * disk.usedBytes
-      if (state === 'failing' || state === 'missing') {
+      if (needsRepair(disk)) {
         const problem = state === 'failing' ? 'does not work' : 'is not there'
         add('critical', id(`disk/${disk.id}`), `${title} ${problem}`, disk.path, node.peerId)
       } else if (capacityBytes > 0 && leftBytes < (1 - NEARLY_FULL) * capacityBytes) {

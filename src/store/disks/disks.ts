@@ -201,6 +201,13 @@ export class Disks implements Part {
     return this.#disks.flatMap(({ opened }) => opened?.store.damagedVolumes() ?? [])
   }
 
+  /** The ids of the disks that have a damaged volume. */
+  damagedIds(): string[] {
+    return this.#disks.flatMap(({ opened }) =>
+      opened?.store.damagedVolumes().length ? opened.id : [],
+    )
+  }
+
   /** Why bytes that should be erased are still on disks, or may be: nothing is erased on a disk that can't be used. */
   unerased(): DpsError[] {
     return this.#disks.flatMap(({ opened, problem }) => {
