@@ -14,7 +14,7 @@ import {
   type WorkerStatus,
   withDeadline,
 } from '../base/index.js'
-import { digestOf, formatCid } from '../content/index.js'
+import { cidOf, digestOf, formatCid } from '../content/index.js'
 import type { Buckets, Namespace } from '../drive/index.js'
 import type { Reputation } from '../exchange/index.js'
 import type {
@@ -72,6 +72,8 @@ export interface ControlComponents {
   /** Undefined without a network. */
   reputation: Pick<Reputation, 'recordOf'> | undefined
   workers: Pick<WorkerRegistry, 'list'>
+  /** Makes the report of this node anew. The health of the files is calculated from the reports. */
+  renewReport?(): Promise<unknown>
   askToStop(): void
 }
 
@@ -144,6 +146,8 @@ export class Control implements NodeControl {
     const { mode, ...place } = cluster.brief()
     const isLocal = settings.node.mode === 'local_only'
     const space = await ofEverybody(() => this.#components.space.meter.current())
+    // The last report may be older than the losses that are listed.
+    if (paths.problems().length > 0) await this.#components.renewReport?.()
     const health = await this.health(call)
     const ifKnown = <T>(work: () => Promise<T>) =>
       this.#unlessDisksFail(call, work).catch(() => {
@@ -291,9 +295,11 @@ export class Control implements NodeControl {
       const add = (message: string, hint = '') => found.push({ serviceId: 'store', message, hint })
       for (const { message, hint } of this.#components.disks.damagedVolumes()) add(message, hint)
       let damaged = 0
-      for await (const { reason } of this.#components.store.damaged()) {
+      for await (const { kind, digest, reason } of this.#components.store.damaged()) {
         damaged++
-        if (damaged <= DAMAGED_NAMED_MAX) add(reason, 'run: dps-node verify --repair')
+        if (damaged > DAMAGED_NAMED_MAX) continue
+        const name = `${kind} ${formatCid(cidOf(kind, digest))}`
+        add(`${name} is damaged: ${reason}`, 'run: dps-node verify --repair')
       }
       if (damaged > DAMAGED_NAMED_MAX) add(`${damaged} chunks are damaged in total`)
       return found

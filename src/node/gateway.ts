@@ -59,6 +59,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       alertSenders,
       reputation,
       workers: environment.workers,
+      renewReport: () => metadataParts.reports.renewOwn(),
       askToStop,
     },
     { settings, instanceId, peerId },

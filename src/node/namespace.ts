@@ -267,7 +267,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       const { appliedIndex } = await metadata.read({ ...options, stale: true })
       await placementSync.place(cids, undefined, appliedIndex, { isComplete: false })
     },
-    problems: () => holderFetch.problems(),
+    problems: () => holderFetch.problems({ isAlone: cluster.others().length === 0 }),
     lostContents: () => holderFetch.lostContents(),
     restoring: () => ({
       ...((placementSync.isComparing || formerSlices.isRestoring) && { isRestoring: true }),

@@ -173,12 +173,14 @@ export class HolderFetch implements Part {
   }
 
   /** Reports files that must be here and that nobody could send at the last attempt. */
-  problems(): { message: string; hint: string }[] {
+  problems({ isAlone = false } = {}): { message: string; hint: string }[] {
     if (this.#lacksRoom && this.#failures.size > 0) {
       const message = `this node has no room for its copies of some files (${this.#failures.size})`
       return [{ message, hint: 'give the node more space; see what takes it: dps-node status' }]
     }
-    const hint = 'start the nodes that have them; see: dps-node cluster status'
+    const hint = isAlone
+      ? 'see what to do: dps-node repair ls'
+      : 'start the nodes that have them; see: dps-node cluster status'
     const named = [...this.#failures.values()].slice(0, NAMED_MAX)
     const problems = named.flatMap(({ cid, missing, paths, isUnsearched }) => {
       // Reported in a moment, when its paths are known.

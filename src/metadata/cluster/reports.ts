@@ -170,7 +170,7 @@ export class NodeReports implements Part {
     if (clusterId !== id) throw new DpsError('FAILED_PRECONDITION', `this node is in cluster ${id}`)
     this.#learn({ ...own, peerId: peer, ageMs: 0 })
     // The files may have been put again since.
-    if (this.#own?.lost !== undefined) await this.#renewOwn()
+    if (this.#own?.lost !== undefined) await this.renewOwn()
     return { payload: encodeReports(this.#all()) }
   }
 
@@ -182,13 +182,14 @@ export class NodeReports implements Part {
   /** Gets new reports from the members that have reported losses. The old report stays for those that don't answer. */
   async recheckLosses({ signal = new AbortController().signal }: AbortOptions = {}): Promise<void> {
     const losers = this.#all().filter(({ lost = [] }) => lost.length > 0)
-    const report = losers.length > 0 ? await this.#renewOwn() : undefined
+    const report = losers.length > 0 ? await this.renewOwn() : undefined
     if (report === undefined) return
     const { id } = this.#components.cluster.brief()
     await Promise.allSettled(losers.map(({ peerId }) => this.#exchange(peerId, id, report, signal)))
   }
 
-  async #renewOwn(): Promise<NodeReport | undefined> {
+  /** Makes the report of this node anew, without sending it. */
+  async renewOwn(): Promise<NodeReport | undefined> {
     const own = await this.#ownReport()
     const report = own && { ...own, peerId: this.#peerId, ageMs: 0 }
     if (report !== undefined) this.#learn(report)
@@ -197,7 +198,7 @@ export class NodeReports implements Part {
 
   async #report(signal: AbortSignal): Promise<number> {
     const { cluster, members } = this.#components
-    const report = await this.#renewOwn()
+    const report = await this.renewOwn()
     const { id, leader } = cluster.brief()
     if (report === undefined || leader === undefined) this.noteChange()
     if (report === undefined) return RETRY_MS
