@@ -9,6 +9,7 @@
  * Non-goals: deciding what to keep (pins and the cluster's state do that).
  */
 export { CopiesCheck } from './checks/copies-check.js'
+export { refetcher } from './checks/refetch.js'
 export { Scrubber } from './checks/scrubber.js'
 export { Verifier, type VerifyEvent } from './checks/verifier.js'
 export { Balancer } from './copies/balancer.js'

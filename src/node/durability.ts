@@ -31,6 +31,7 @@ import {
   Monitor,
   Policies,
   PurgedContents,
+  refetcher,
   Scrubber,
   UncleanStart,
   Verifier,
@@ -85,8 +86,14 @@ export function durabilityPlane(
           reportAgeMs: (other) => reportOf(other)?.ageMs,
           nowMs: metadataParts.clock.now(),
         })
+  // With a damaged `meta/`, placements may never settle. That too looks like a cluster that doesn't answer.
+  const refuseDamagedMeta = () => {
+    const damage = environment.meta.damage()
+    if (damage !== undefined) throw damage
+  }
   const settled = async (options: AbortOptions) => {
     await paths.settled(options).catch(async (cause) => {
+      refuseDamagedMeta()
       // A replica that can't write looks like a cluster that doesn't answer.
       const isSilent = cause instanceof DpsError && cause.code === 'UNAVAILABLE'
       if (!isSilent || (await store.stats()).freeBytes >= TIGHT_BYTES) throw cause
@@ -146,7 +153,10 @@ export function durabilityPlane(
       store,
       references,
       log,
-      settled,
+      settled: async (options) => {
+        refuseDamagedMeta()
+        await settled(options)
+      },
       cache,
       lastCopies,
       changes,
@@ -182,9 +192,20 @@ export function durabilityPlane(
   const verifier = new Verifier({
     store,
     references,
-    refetch: async (cid, options) => {
-      if (!(await paths.repairSlice(options.root, options))) await files.refetch(cid, options)
-    },
+    refetch: refetcher({
+      repairSlice: paths.repairSlice,
+      fetch: (cid, options) => files.refetch(cid, options),
+      network: data.swarm,
+      hasPeers: () => host !== undefined && host.peers().length > 0,
+      expectsMember: () =>
+        records().some(
+          ({ peerId: other, state }) =>
+            other !== peerId &&
+            state !== 'offline' &&
+            state !== 'removed' &&
+            !host?.isConnected(other),
+        ),
+    }),
     pathsOf: paths.pathsOf,
     onLost: paths.noteIncomplete,
     checkPurged: (cid, options) => purged.check(cid, options),

@@ -40,6 +40,8 @@ export interface SessionOptions extends RequestIds {
   from?: string
   /** Asks only members of the cluster. @default true for roots that the cluster keeps private */
   membersOnly?: boolean
+  /** Uses only the other sources: vaults, and slices. @default false */
+  skipsPeers?: boolean
 }
 
 /** Adds another source of blocks to a session. @param open opens the session with the peers */

@@ -73,6 +73,14 @@ interface KnownProviders {
   isHolderConnected: boolean
 }
 
+const NO_PEERS: ContentSession = {
+  fetch: async ({ cid }) => {
+    throw new DpsError('NOT_FOUND', `no connected peer has ${formatCid(cid)}`)
+  },
+  peers: () => [],
+  close: () => {},
+}
+
 interface SharedSession {
   session: ContentSession
   users: number
@@ -106,7 +114,7 @@ export class SwarmNetwork implements FilesNetwork {
    */
   openSession(root: CID, options: SessionOptions): ContentSession {
     const { from, timeoutMs, requestId = '', membersOnly = false } = options
-    if (from !== undefined) return this.#newSession(root, options)
+    if (from !== undefined || options.skipsPeers) return this.#newSession(root, options)
     const key = `${requestId} ${timeoutMs} ${membersOnly} ${formatCid(root)}`
     const shared = this.#shared.get(key) ?? { session: this.#newSession(root, options), users: 0 }
     this.#shared.set(key, shared)
@@ -148,10 +156,12 @@ export class SwarmNetwork implements FilesNetwork {
       return found
     }
     const whyUnreadable = () => this.whyUnreadable(root)
-    const session = new FetchSession(
-      { client, hashes, reputation, log },
-      { root, findProviders, whyUnreadable, stallTimeoutMs: timeoutMs, ...ids },
-    )
+    const session = options.skipsPeers
+      ? NO_PEERS
+      : new FetchSession(
+          { client, hashes, reputation, log },
+          { root, findProviders, whyUnreadable, stallTimeoutMs: timeoutMs, ...ids },
+        )
     const { metadata, store, host } = this.#components
     if (metadata === undefined) return session
     const isConnected = (peerId: string) => host.isConnected(peerId)

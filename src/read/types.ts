@@ -70,6 +70,8 @@ export interface FetchOptions extends CallOptions {
    * cluster
    */
   membersOnly?: boolean
+  /** Uses only the other sources: vaults, and slices. @default false */
+  skipsPeers?: boolean
 }
 
 /** A content that this node keeps until the pin is removed or expires. */

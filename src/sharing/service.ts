@@ -434,12 +434,13 @@ export class FilesService {
   }
 
   #session(cid: CID, options: FetchOptions): ContentSession {
-    const { root, timeoutMs, membersOnly } = options
+    const { root, timeoutMs, membersOnly, skipsPeers } = options
     const { network, noteCached } = this.#components
     const session = network.openSession(root ?? cid, {
       timeoutMs: timeoutMs || FETCH_TIMEOUT_MS,
       ...requestIdsOf(options),
       ...(membersOnly !== undefined && { membersOnly }),
+      ...(skipsPeers && { skipsPeers }),
     })
     return notingFetches(session, () => noteCached?.(root ?? cid))
   }

@@ -8,6 +8,7 @@ import {
   FileTreeBuilder,
   fixedChunking,
   formatCid,
+  kindOf,
 } from '../../src/content/index.js'
 import { Verifier, type VerifyEvent } from '../../src/healing/index.js'
 import { type NewChunk, openMeta, References } from '../../src/store/index.js'
@@ -208,4 +209,20 @@ test('verify: the roots can be checked in parts, each root once', async () => {
     after = last
   }
   expect(sums).toEqual({ calls: 9, checked: 4 + 1 + 3 + 3, repaired: 1 })
+})
+
+test('verify --repair: waits for many chunks at once, and for each only once', async () => {
+  const { store, references, chunks } = await world()
+  for (const { digest } of chunks) store.damage(digest)
+  for (let i = 0; i < 5; i++) await references.place([cidOf('manifest', randomChunk().digest)])
+  const waiting = { chunk: 0, manifest: 0 }
+  const refetch = vi.fn(async (cid: CID) => {
+    const kind = kindOf(cid)
+    waiting[kind]++
+    await vi.waitUntil(() => waiting[kind] >= (kind === 'chunk' ? 3 : 5), { timeout: 5000 })
+    throw new Error('nobody has it')
+  })
+  await all(new Verifier({ store, references, refetch }).verify({ repair: true }))
+  const reasons = refetch.mock.settledResults.map(({ value }) => value.message)
+  expect(reasons).toEqual(Array(8).fill('nobody has it'))
 })

@@ -3,7 +3,7 @@
  * follows all kept roots to find missing chunks, and the files that need damaged ones.
  */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, batches } from '../../base/index.js'
+import { type AbortOptions, batches, readAhead } from '../../base/index.js'
 import {
   type ChunkKind,
   cidOf,
@@ -70,6 +70,8 @@ export interface VerifyOptions extends AbortOptions {
 
 /** Number of chunks that are read and hashed at the same time. */
 const READ_AHEAD = 4
+/** Number of chunks that are fetched at the same time, so that their timeouts don't add up. */
+const REPAIRS_AT_ONCE = 32
 const LOOKUP_CHUNKS = 512
 const PROGRESS_EVERY_MS = 100
 /** Largest number of file names reported with one damaged chunk. */
@@ -94,6 +96,8 @@ interface Damage {
   /** Roots that need the chunk; at most {@link FILES_MAX}. */
   roots: KeptRoot[]
   repaired: boolean
+  /** Attempts that have failed, so that the run doesn't wait for them again. */
+  failed?: string[]
 }
 
 /** Where a check of the kept roots goes on. */
@@ -266,9 +270,12 @@ class VerifyRun {
     if (this.#asked === undefined || this.#damages.size > 0) await this.#followKept(roots)
     const names = await this.#namesOfRoots()
     let repaired = 0
-    for (const damage of this.#damages.values()) {
+    const repair = async (damage: Damage) => {
+      if (this.#repair) await this.#refetch(damage, damage.roots)
+      return damage
+    }
+    for await (const damage of readAhead(this.#damages.values(), repair, REPAIRS_AT_ONCE)) {
       const { ref, reason, roots } = damage
-      damage.repaired ||= this.#repair && (await this.#refetch(damage))
       if (damage.repaired) repaired++
       const cid = formatCid(cidOf(ref.kind, ref.digest))
       const files = [...new Set(roots.flatMap((root) => names(root)))].slice(0, FILES_MAX)
@@ -382,7 +389,7 @@ class VerifyRun {
       }
       batch = []
     }
-    for await (const root of roots ?? this.#components.references.keptRoots(this.#options)) {
+    for await (const root of roots ?? this.#allRoots()) {
       for await (const ref of this.#walk(root)) {
         this.followed++
         batch.push({ ref, root })
@@ -390,6 +397,21 @@ class VerifyRun {
       }
     }
     await look()
+  }
+
+  /** A repair fetches the missing manifests of the next roots meanwhile: the walk would wait for one after the other. */
+  #allRoots(): Roots {
+    const { store, references } = this.#components
+    const roots = references.keptRoots(this.#options)
+    if (!this.#repair) return roots
+    const prepare = async (root: KeptRoot) => {
+      const ref = { digest: digestOf(root.cid), kind: kindOf(root.cid) }
+      if (ref.kind !== 'manifest') return root
+      const [isHere] = await store.has([ref.digest], this.#options)
+      if (!isHere) await this.#children(ref, root)
+      return root
+    }
+    return readAhead(roots, prepare, REPAIRS_AT_ONCE)
   }
 
   /**
@@ -421,7 +443,7 @@ class VerifyRun {
         return []
       // The manifest is repaired at once, so that its children can be checked too.
       const damage = this.#addDamage(ref, bytes)
-      damage.repaired ||= await this.#refetch({ ...damage, roots: [root] })
+      await this.#refetch(damage, [root])
       if (damage.repaired) bytes = await this.#readable(ref.digest)
     }
     if (!(bytes instanceof Uint8Array)) return []
@@ -465,23 +487,28 @@ class VerifyRun {
     }
   }
 
-  async #refetch({ ref, roots }: Damage): Promise<boolean> {
+  /** Sets `damage.repaired` if it succeeds. */
+  async #refetch(damage: Damage, roots: readonly KeptRoot[]): Promise<void> {
+    const { ref } = damage
     const { refetch, store } = this.#components
-    if (refetch === undefined) return false
+    if (refetch === undefined || damage.repaired) return
     const cid = cidOf(ref.kind, ref.digest)
     const membersOnly = !(await this.#isPublic(ref, roots))
     const given = this.#asked === undefined ? [] : [this.#asked]
     const parts = [...given, ...roots.map((root) => root.cid)]
     for (const root of parts.length === 0 ? [cid] : parts.slice(0, ROOTS_MAX)) {
+      const attempt = `${formatCid(root)} ${membersOnly}`
+      if (damage.failed?.includes(attempt)) continue
       try {
         await refetch(cid, { ...this.#options, root, membersOnly })
         await store.barrier(this.#options)
-        if ((await this.#check(ref)) === undefined) return true
+        if ((await this.#check(ref)) === undefined) damage.repaired = true
       } catch {
         this.#options.signal?.throwIfAborted()
       }
+      if (damage.repaired) return
+      damage.failed = [...(damage.failed ?? []).slice(0, FILES_MAX), attempt]
     }
-    return false
   }
 
   /** Whether peers outside of the cluster may learn the chunk's CID. */

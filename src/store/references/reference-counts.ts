@@ -289,14 +289,19 @@ export class ReferenceCounts {
     digest: Digest,
   ): Promise<Iterable<{ digest: Digest; kind: ChunkKind }> | DpsError> {
     const name = `manifest ${formatCid(cidOf('manifest', digest))}`
+    const hint = 'run: dps-node verify --repair'
     try {
       const stored = await this.#store.get(digest)
-      if (stored === undefined) return new DpsError('DATA_LOSS', `${name} is not stored here`)
+      if (stored === undefined)
+        return new DpsError('DATA_LOSS', `${name} is not stored here`, { hint })
       return [...manifestChildren(decodeManifest(stored.bytes))]
     } catch (error) {
       const known = error instanceof DpsError && /DATA_LOSS|INVALID_ARGUMENT/.test(error.code)
       if (!known) throw error
-      return new DpsError('DATA_LOSS', `${name} cannot be read`, { cause: error })
+      return new DpsError('DATA_LOSS', `${name} cannot be read`, {
+        cause: error,
+        hint: error.hint ?? hint,
+      })
     }
   }
 
