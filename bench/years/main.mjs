@@ -32,8 +32,6 @@ const flags = [
   '--heap-growing-percent=100',
   '--max-semi-space-size=48',
   '--single-threaded-gc',
-  // What runs once a day would be compiled again after each measurement of the heap.
-  '--no-flush-bytecode',
   ...process.execArgv,
 ]
 const { status } = spawnSync(process.execPath, [...flags, outfile, ...process.argv.slice(2)], {
