@@ -66,8 +66,13 @@ export interface FilesNetwork {
   /**
    * Returns for each content the connected members of the cluster that have its first block. Asks
    * nobody else.
+   *
+   * @param options.orSilent also returns the members that don't answer in time. @default false
    */
-  membersWith(cids: readonly CID[], options?: AbortOptions): Promise<string[][]>
+  membersWith(
+    cids: readonly CID[],
+    options?: AbortOptions & { orSilent?: boolean },
+  ): Promise<string[][]>
   /**
    * Stores chunks on the disk of another member, which keeps them until the transaction `lease` has
    * ended. See `ChunkClient.store`.

@@ -278,14 +278,18 @@ export class SwarmNetwork implements FilesNetwork {
     return results
   }
 
-  async membersWith(cids: readonly CID[], options: AbortOptions = {}): Promise<string[][]> {
+  async membersWith(
+    cids: readonly CID[],
+    { orSilent = false, ...options }: AbortOptions & { orSilent?: boolean } = {},
+  ): Promise<string[][]> {
     const { client } = this.#components
     const found = cids.map((): string[] => [])
     const ask = async ({ peerId }: { peerId: string }) => {
-      const has = await client.has(peerId, cids, { ...options, timeoutMs: MEMBERS_WAIT_MS })
+      const has = await client
+        .has(peerId, cids, { ...options, timeoutMs: MEMBERS_WAIT_MS })
+        .catch(() => cids.map(() => orSilent))
       for (const [i, isThere] of has.entries()) if (isThere) found[i]!.push(peerId)
     }
-    // A member that doesn't answer counts as not having them.
     await Promise.allSettled(this.#members().map(ask))
     options.signal?.throwIfAborted()
     return found

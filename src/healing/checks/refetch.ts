@@ -24,7 +24,8 @@ export function refetcher(components: RefetchComponents) {
   const mayPeerSend = async (cid: CID, { membersOnly, signal }: RefetchOptions) => {
     if (network === undefined || expectsMember()) return true
     if (!membersOnly) return hasPeers()
-    const [members = []] = await network.membersWith([cid], { signal })
+    // On a slow link, the answer may wait behind the chunks of the other repairs.
+    const [members = []] = await network.membersWith([cid], { signal, orSilent: true })
     return members.length > 0
   }
   return async (cid: CID, options: RefetchOptions): Promise<void> => {

@@ -97,7 +97,7 @@ interface Damage {
   roots: KeptRoot[]
   repaired: boolean
   /** Attempts that have failed, so that the run doesn't wait for them again. */
-  failed?: string[]
+  failed?: string[] | undefined
 }
 
 /** Where a check of the kept roots goes on. */
@@ -272,6 +272,8 @@ class VerifyRun {
     let repaired = 0
     const repair = async (damage: Damage) => {
       if (this.#repair) await this.#refetch(damage, damage.roots)
+      // A lost disk has millions of them.
+      damage.failed = undefined
       return damage
     }
     for await (const damage of readAhead(this.#damages.values(), repair, REPAIRS_AT_ONCE)) {
