@@ -166,7 +166,7 @@ export function whyUnreadable(
   if (state === 'lost' && withBadDisk.length > 0) {
     const names = withBadDisk.join(', ')
     const what = `the file can't be read: a disk of ${names} is damaged or away`
-    const hint = `repair the disk or bring it back; see how on ${names}: dps-node status`
+    const hint = `repair the disk or bring it back; to see how, run on ${names}: dps-node status`
     return { away, error: new DpsError('DATA_LOSS', what, { hint }) }
   }
   if (state === 'lost') {

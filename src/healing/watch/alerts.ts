@@ -109,9 +109,12 @@ export function alertsOf(input: AlertsInput): Alert[] {
       const { state, capacityBytes } = disk
       const leftBytes = disk.leftBytes + cacheShare * disk.usedBytes
       if (needsRepair(disk)) {
-        const problem = state === 'failing' ? 'does not work' : 'is not there'
-        add('critical', id(`disk/${disk.id}`), `${title} ${problem}`, disk.path, node.peerId)
-      } else if (capacityBytes > 0 && leftBytes < (1 - NEARLY_FULL) * capacityBytes) {
+        const problem = state === 'failing' ? 'is damaged or does not work' : 'is not there'
+        const hint = `it is ${disk.path}; run on ${name}: dps-node status`
+        add('critical', id(`disk/${disk.id}`), `${title} ${problem}`, hint, node.peerId)
+      }
+      // A disk with a damaged volume still takes new chunks.
+      if (capacityBytes > 0 && leftBytes < (1 - NEARLY_FULL) * capacityBytes) {
         warn(`full/${disk.id}`, `${title} is nearly full`, fullHint(node.space))
       }
     })

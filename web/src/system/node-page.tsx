@@ -219,7 +219,7 @@ function RemovalQuestion({ node, onClose }: Pick<RemovalProps, 'node' | 'onClose
 const DISK_STATES: Record<string, string> = {
   ok: 'works',
   full: 'full',
-  failing: 'does not work',
+  failing: 'damaged or failing',
   missing: 'not there',
   retiring: 'is being emptied',
 }
