@@ -67,10 +67,15 @@ export async function pass(ms: number): Promise<void> {
 
 /** Resolves when no worker is in a step. */
 export async function rest(): Promise<void> {
-  const isWorking = () => [...workers].some((each) => each.status().stepMs !== undefined)
-  const endMs = realMs() + STEP_MS_MAX
-  do await sleep(3)
-  while (isWorking() && realMs() < endMs)
+  for (const endMs = realMs() + STEP_MS_MAX; realMs() < endMs; ) {
+    const before = performance.eventLoopUtilization()
+    await sleep(3)
+    const { utilization } = performance.eventLoopUtilization(before)
+    const busy = [...workers].map((each) => each.status()).filter((it) => it.stepMs !== undefined)
+    if (busy.length === 0) return
+    // Its pauses would be a third of the run.
+    if (utilization < 0.3 && busy.every(({ name }) => name === 'history-check')) skip(100)
+  }
 }
 
 async function until(what: string, isDone: () => Promise<boolean>): Promise<void> {

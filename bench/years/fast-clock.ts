@@ -50,7 +50,7 @@ class Timer {
   }
 
   arm(delayMs = Math.max(0, Math.ceil(this.dueMs - performance.now()))): void {
-    real.clearTimeout(this.#real)
+    this.#disarm()
     this.#real = real.setTimeout(() => {
       if (this.#repeats) this.refresh()
       else pending.delete(this)
@@ -61,7 +61,12 @@ class Timer {
 
   close(): void {
     pending.delete(this)
-    real.clearTimeout(this.#real)
+    this.#disarm()
+  }
+
+  /** Node.js keeps the list of an unreferenced timer until that is due, which would look like a leak. */
+  #disarm(): void {
+    real.clearTimeout(this.#real?.ref())
   }
 
   hasRef(): boolean {
