@@ -170,7 +170,6 @@ export class SimNode {
     const { peerId, replica } = this
     const log = silentLog
     const meta = new MetaOnDisk(this.#meta, life) as unknown as MetaDb
-    meta.damage = () => undefined
     await meta.open()
     const store = chunksOf(this.chunks, life)
     const table = meta.sublevel<string, Uint8Array>('time', {
