@@ -37,7 +37,7 @@ export interface MirrorInit {
   makeRoom?: MakeRoom | undefined
 }
 
-/** Only `get` and `getMany` compare. Iterators and `has` don't. */
+/** Lookups compare, iterators don't. */
 export type MirroredLevel<K, V> = ReopeningLevel<K, V> & {
   /** Call it after opening, before anything else. Makes the copies if there are none. If it fails, nothing is compared. */
   startMirror(): Promise<void>

@@ -108,11 +108,13 @@ export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
   }
 
   async _has(key: Format, options: Encodings): Promise<boolean> {
-    return (await this.#readable()).has(key, options)
+    return (await this._hasMany([key], options))[0]!
   }
 
+  /** classic-level's own method walks over all deleted rows behind each key. See findings/classic-level-has-walks-tombstones.sh. */
   async _hasMany(keys: Format[], options: Encodings): Promise<boolean[]> {
-    return (await this.#readable()).hasMany(keys, options)
+    const values = await this._getMany(keys, { ...options, valueEncoding: 'view' })
+    return values.map((value) => value !== undefined)
   }
 
   _iterator(options: Range): Iterator {

@@ -1,7 +1,8 @@
 /** Uses a small file system of its own, which only root can mount. */
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { Level } from 'level'
+import { expect, test, vi } from 'vitest'
 import { reopeningLevel } from '../../src/leveldb/index.js'
 import { canMount, smallDisk } from '../support/small-disk.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -22,6 +23,18 @@ test('leveldb: a database that can reopen works like any other', async () => {
   await texts.clear()
   expect(await texts.has('b')).toBe(false)
   expect(db.problem()).toBeUndefined()
+})
+
+test('leveldb: has() looks its keys up, and does not seek past deleted rows', async () => {
+  const db = reopeningLevel<string, Uint8Array>(tempDir(), ENCODINGS)
+  cleanUp(() => db.close())
+  await db.open()
+  await db.batch().put('a', value(1)).put('b', Buffer.alloc(0)).put('c', value(3)).del('c').write()
+  const seeks = (['has', 'hasMany'] as const).map((name) => vi.spyOn(Level.prototype, name))
+  cleanUp(() => void vi.restoreAllMocks())
+  expect(await db.hasMany(['a', 'b', 'c', 'd'])).toEqual([true, true, false, false])
+  expect([await db.has('b'), await db.has('c')]).toEqual([true, false])
+  for (const seek of seeks) expect(seek).not.toHaveBeenCalled()
 })
 
 test.runIf(canMount())('leveldb: a database works again after its disk was full', async () => {
