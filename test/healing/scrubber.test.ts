@@ -1,5 +1,5 @@
 /** The regular check of all chunks: its pace, its progress over restarts, and what happens with damage. */
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { Scrubber, type VerifyEvent } from '../../src/healing/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { memoryTable } from '../gateway/fakes.js'
@@ -69,6 +69,22 @@ test('scrub: reads the chunks evenly over the period, also after a restart, and 
   const { lastEndedMs = 0, checked: next } = second.status()
   expect(lastEndedMs / DAY_MS).toBeCloseTo(30, 0)
   expect(next).toBeLessThan(CHUNKS / 10)
+  await second.stop()
+})
+
+test('scrub: a node that was off catches up only a minute after its start', async () => {
+  const { scrubber, store, time, until } = await world()
+  const first = scrubber()
+  await first.start()
+  await first.stop()
+  time.goTo(10 * DAY_MS)
+  const list = vi.spyOn(store, 'list')
+  const second = scrubber()
+  await second.start()
+  await until(10 + 59_000 / DAY_MS)
+  expect(list).not.toHaveBeenCalled()
+  await until(10 + 61_000 / DAY_MS)
+  expect(second.status().done).toBeCloseTo(1 / 3, 1)
   await second.stop()
 })
 

@@ -70,6 +70,8 @@ interface Progress {
 const KEY = 'scrub'
 /** A short period is read in at least this many bursts. */
 const BURSTS_MIN = 4
+/** The first requests after a start don't share the node with a burst. */
+const FIRST_BURST_MS = 60_000
 const RETRY_MS = 10 * 60_000
 /** The worker rests after this many bytes, so that users' requests stay fast. */
 const STEP_BYTES = 64 * 1024 * 1024
@@ -105,7 +107,8 @@ export class Scrubber implements Part {
     if (stored !== undefined) this.#progress = JSON.parse(Buffer.from(stored).toString())
     // A machine that never runs until the next burst must catch up at its next start. A full disk may refuse this.
     else await this.#save({ startedMs: clock.now() }).catch(() => {})
-    if (this.#periodMs > 0) this.#worker.start()
+    if (this.#periodMs > 0)
+      this.#worker.start(Math.min(FIRST_BURST_MS, this.#periodMs / BURSTS_MIN))
   }
 
   stop(): Promise<void> {
