@@ -201,9 +201,7 @@ function readEdit(reader: VarintReader, live: LiveFiles): void {
         reader.number()
         const number = reader.number()
         const bytes = reader.number()
-        const first = keyOf(reader.bytes(reader.number()))
-        const last = keyOf(reader.bytes(reader.number()))
-        live.tables.set(number, { first, last, bytes })
+        live.tables.set(number, { first: readKey(reader), last: readKey(reader), bytes })
         break
       }
       default:
@@ -213,6 +211,8 @@ function readEdit(reader: VarintReader, live: LiveFiles): void {
 }
 
 /** LevelDB appends a sequence number and a type to each key in its files. */
-function keyOf(internalKey: Uint8Array): Uint8Array {
-  return internalKey.subarray(0, -8)
+function readKey(reader: VarintReader): Uint8Array {
+  const key = reader.bytes(reader.number() - 8)
+  reader.skip(8)
+  return key
 }

@@ -207,6 +207,7 @@ function writeU64(out: Uint8Array, offset: number, value: number): void {
 }
 
 function readU64(bytes: Uint8Array, offset: number): number {
-  const view = new DataView(bytes.buffer, bytes.byteOffset + offset, 8)
-  return view.getUint32(0) * 2 ** 32 + view.getUint32(4)
+  let value = 0
+  for (let at = offset; at < offset + 8; at++) value = value * 256 + bytes[at]!
+  return value
 }
