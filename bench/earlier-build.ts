@@ -6,19 +6,21 @@ import { note, ROOT } from './harness.js'
 
 /** The last commit whose holders kept whole files. `BENCH_COMMIT` names another one, or `none`. */
 export const EARLIER_COMMIT = process.env.BENCH_COMMIT ?? '5ca7d905'
+/** The same for small requests, sync and restores: the last commit before their steps were counted. */
+export const BASELINE_COMMIT = process.env.BENCH_COMMIT ?? 'bb18ac4f'
 
 /**
  * The build uses the packages of this clone, so both programs have the same LevelDB and libp2p.
  *
  * @returns the path of its program; undefined, with a note, if the clone doesn't have the commit
  */
-export function buildEarlier(): string | undefined {
-  const found = spawnSync('git', ['rev-parse', '--verify', `${EARLIER_COMMIT}^{commit}`], {
+export function buildEarlier(name = EARLIER_COMMIT): string | undefined {
+  const found = spawnSync('git', ['rev-parse', '--verify', `${name}^{commit}`], {
     cwd: ROOT,
     encoding: 'utf8',
   })
   if (found.status !== 0) {
-    note(`the baseline is skipped: this clone has no commit ${EARLIER_COMMIT}`)
+    note(`the baseline is skipped: this clone has no commit ${name}`)
     return undefined
   }
   const commit = found.stdout.trim()

@@ -6,14 +6,14 @@
  */
 import { COPIES, startCluster } from './cluster.js'
 import { until } from './cluster-meter.js'
-import { buildEarlier, EARLIER_COMMIT } from './earlier-build.js'
-import { median, note, report } from './harness.js'
+import { OWN, reportComparison, type Targets } from './comparison.js'
+import { BASELINE_COMMIT, buildEarlier } from './earlier-build.js'
+import { median, note } from './harness.js'
 import { type LoadResult, load, PHASES, type PhaseName, type PhaseResult } from './s3-load.js'
 import { garage, minio, type S3Server, seaweedfs, serverOf, using } from './s3-servers.js'
 
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3)
 const ALL_PHASES = Object.keys(PHASES) as PhaseName[]
-const OWN = 'dps-node'
 const CODED = 'dps-node at 2+1'
 
 interface Server {
@@ -29,25 +29,23 @@ const UNITS = {
   MB: (result: PhaseResult) => result.anonymousBytes / 1e6,
 }
 
-interface Row {
+interface Row extends Targets {
   phase: PhaseName
   unit: keyof typeof UNITS
-  /** For the ratio of `own` to `against`. */
-  target: `${'<=' | '>='} ${number}`
   bench?: string
   own?: string
-  against?: string
+  peer?: string
 }
 
 const ROWS: Row[] = [
-  { phase: 'put-4k-1', unit: 'ms', target: '<= 2' },
-  { phase: 'put-4k-64', unit: 'requests/s', target: '>= 1.1' },
-  { phase: 'put-1m-16', unit: 'MB/s', target: '>= 0.6' },
-  { phase: 'put-64m-2', unit: 'MB/s', target: '>= 0.35', own: CODED, against: 'minio' },
-  { phase: 'get-4k-1', unit: 'ms', target: '<= 1.5' },
-  { phase: 'get-4k-64', unit: 'requests/s', target: '>= 0.8' },
-  { phase: 'get-1m-16', unit: 'MB/s', target: '>= 0.7' },
-  { phase: 'get-64m-2', unit: 'MB', target: '<= 0.5', bench: 'memory', against: EARLIER_COMMIT },
+  { phase: 'put-4k-1', unit: 'ms', must: '<= 0.6', aim: '<= 1.5' },
+  { phase: 'put-4k-64', unit: 'requests/s', must: '>= 1.6', aim: '>= 1.3' },
+  { phase: 'put-1m-16', unit: 'MB/s', must: '>= 1.25', aim: '>= 0.5' },
+  { phase: 'put-64m-2', unit: 'MB/s', aim: '>= 0.35', own: CODED, peer: 'minio' },
+  { phase: 'get-4k-1', unit: 'ms', aim: '<= 1.5' },
+  { phase: 'get-4k-64', unit: 'requests/s', must: '>= 1.8', aim: '>= 2.5' },
+  { phase: 'get-1m-16', unit: 'MB/s', must: '>= 1.25', aim: '>= 0.85' },
+  { phase: 'get-4k-64', unit: 'MB', must: '<= 0.8', aim: '<= 0.7', bench: 'memory' },
 ]
 
 export async function run(): Promise<void> {
@@ -71,11 +69,11 @@ function ownServers(): Server[] {
     return serverOf(nodes)
   }
   const copied = (bin?: string) => () => startCluster(COPIES, { bin }).then(serverOf)
-  const earlier = buildEarlier()
+  const earlier = buildEarlier(BASELINE_COMMIT)
   return [
     { name: OWN, start: copied() },
     { name: CODED, start: coded, phases: ['warm-up', 'put-1m-16', 'put-64m-2'] },
-    ...(earlier === undefined ? [] : [{ name: EARLIER_COMMIT, start: copied(earlier) }]),
+    ...(earlier === undefined ? [] : [{ name: BASELINE_COMMIT, start: copied(earlier) }]),
   ]
 }
 
@@ -89,28 +87,25 @@ function installedRivals(): Server[] {
 }
 
 function reportRow(row: Row, results: Map<string, LoadResult[]>): void {
-  const { phase, unit, target, bench = phase, own = OWN, against = 'seaweedfs' } = row
-  const roundsOf = (name: string, figure: (result: PhaseResult) => number) =>
-    (results.get(name) ?? []).flatMap((round) => round[phase] ?? []).map(figure)
-  const ofAll = (figure: (result: PhaseResult) => number) =>
+  const { phase, bench = phase, peer = 'seaweedfs', ...targets } = row
+  const roundsOf = (figure: (result: PhaseResult) => number) =>
+    [...results]
+      .map(
+        ([name, rounds]) =>
+          [name, rounds.flatMap((each) => each[phase] ?? []).map(figure)] as const,
+      )
+      .filter(([, rounds]) => rounds.length > 0)
+  const medians = (figure: (result: PhaseResult) => number) =>
     Object.fromEntries(
-      [...results.keys()]
-        .map((name) => [name, roundsOf(name, figure)] as const)
-        .filter(([, rounds]) => rounds.length > 0)
-        .map(([name, rounds]) => [name, Math.floor(100 * median(rounds)) / 100]),
+      roundsOf(figure).map(([name, rounds]) => [name, Math.floor(100 * median(rounds)) / 100]),
     )
-  const [values, baselines] = [roundsOf(own, UNITS[unit]), roundsOf(against, UNITS[unit])]
-  const ratios = baselines.map((baseline, round) => values[round]! / baseline)
-  const [ratio, limit] = [median(ratios), Number(target.slice(3))]
-  report({
-    bench: `rivals-${bench}`,
-    unit,
-    value: median(values),
-    ...(ratios.length > 0 && { baseline: median(baselines), against, ratio }),
-    target,
-    reached: target.startsWith('<') ? ratio <= limit : ratio >= limit,
-    rounds: ratios.map((each) => each.toFixed(2)).join(' '),
-    all: ofAll(UNITS[unit]),
-    ...(unit !== 'MB' && { processorMsEach: ofAll(({ processorMs }) => processorMs) }),
+  const more = {
+    all: medians(UNITS[row.unit]),
+    ...(row.unit !== 'MB' && { processorMsEach: medians(({ processorMs }) => processorMs) }),
+  }
+  reportComparison(`rivals-${bench}`, new Map(roundsOf(UNITS[row.unit])), {
+    ...targets,
+    peer,
+    ...more,
   })
 }

@@ -60,12 +60,19 @@ async function removeAll(computers: readonly SyncComputer[]): Promise<void> {
 }
 
 class Device extends SyncComputer {
+  readonly #bin: string
+
+  constructor(bin: string) {
+    super()
+    this.#bin = bin
+  }
+
   command(...words: string[]): Promise<string> {
-    return run(process.execPath, [BIN, ...words, '--data-dir', this.home])
+    return run(process.execPath, [this.#bin, ...words, '--data-dir', this.home])
   }
 
   start(): void {
-    this.spawn(process.execPath, [BIN, 'start', '--data-dir', this.home])
+    this.spawn(process.execPath, [this.#bin, 'start', '--data-dir', this.home])
   }
 
   async isReady(): Promise<boolean> {
@@ -85,9 +92,9 @@ class Device extends SyncComputer {
   }
 }
 
-export async function ownSetup(): Promise<SyncSetup> {
-  const node = await startNode()
-  const computers: [Device, Device] = [new Device(), new Device()]
+export async function ownSetup(bin = BIN): Promise<SyncSetup> {
+  const node = await startNode({ bin })
+  const computers: [Device, Device] = [new Device(bin), new Device(bin)]
   for (const [at, device] of computers.entries()) {
     const { code } = await node.client.devices.inviteDevice({ name: `device-${at}` })
     await device.command('device', 'join', code)

@@ -1,7 +1,7 @@
 /**
- * Two-way sync beside Syncthing 2, in turns: from the folder of one computer to that of another, ours through one node.
+ * Two-way sync beside an earlier commit and Syncthing 2, in turns: from the folder of one computer to that of another, ours through one node.
  *
- * `BENCH_ROUNDS` sets the rounds (1), `BENCH_SYNC=small,large,edit,insert,many` selects the measures, and `BENCH_RIVALS=`
+ * `BENCH_ROUNDS` sets the rounds (3), `BENCH_SYNC=small,large,edit,busy,insert,many` selects the measures, and `BENCH_RIVALS=`
  * leaves out Syncthing. A round takes about a quarter of an hour, most of it for Syncthing.
  */
 import { execFileSync } from 'node:child_process'
@@ -10,6 +10,8 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { receivedBytes, until } from './cluster-meter.js'
+import { Figures, OWN, reportComparison, type Targets } from './comparison.js'
+import { BASELINE_COMMIT, buildEarlier } from './earlier-build.js'
 import {
   MIB,
   median,
@@ -17,34 +19,35 @@ import {
   peakRssAnon,
   processorSeconds,
   randomFile,
-  report,
   rssAnon,
   sum,
 } from './harness.js'
 import { versionOf } from './s3-servers.js'
 import { ownSetup, type SyncComputer, type SyncSetup, syncthingSetup } from './sync-programs.js'
 
-const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 1)
+const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3)
 const MANY_FILES = Number(process.env.BENCH_FILES ?? 200_000)
 const FILES_IN_FOLDER = 100
 const EDITS = 5
 const POLL_MS = 20
 const WAIT_MS = 30 * 60_000
 
-type Figures = Record<string, number>
+const PEER = 'Syncthing'
 
-/** The unit of each figure, and the most that it may be of Syncthing's. */
-const TARGETS: Record<string, [unit: string, ratioMax?: number, valueMax?: number]> = {
-  'small-files': ['s', 1],
-  'large-files': ['s', 2],
-  edit: ['s', 0.5, 3],
-  insert: ['MB', 0.05],
-  'memory-peak': ['MB', 1.5],
-  'memory-idle': ['MB', 1.5],
-  start: ['s', 1],
-}
+const TARGETS = {
+  'small-files': { unit: 's', aim: '<= 1' },
+  'large-files': { unit: 's', must: '<= 0.7', aim: '<= 1.5' },
+  edit: { unit: 's', aim: '<= 0.5', atMost: 3 },
+  'edit-during-upload': { unit: 's', aim: '<= 0.5', atMost: 3 },
+  insert: { unit: 'MB', aim: '<= 0.05' },
+  'memory-peak': { unit: 'MB', must: '<= 0.5', aim: '<= 1.2' },
+  'memory-idle': { unit: 'MB', must: '<= 0.7', aim: '<= 1.2' },
+  start: { unit: 's', aim: '<= 1' },
+} satisfies Record<string, Targets>
 
-const MEASURES: Record<string, (setup: SyncSetup) => Promise<Figures>> = {
+type Figure = keyof typeof TARGETS
+
+const MEASURES: Record<string, (setup: SyncSetup) => Promise<Partial<Record<Figure, number>>>> = {
   async small(setup) {
     const names = writeSmallFiles(setup.computers[0].folder, 20_000, 4096)
     return { 'small-files': await firstSync(setup, names) }
@@ -58,22 +61,23 @@ const MEASURES: Record<string, (setup: SyncSetup) => Promise<Figures>> = {
   },
 
   async edit(setup) {
-    const [from, to] = setup.computers.map(({ folder }) => path.join(folder, 'notes.txt')) as [
-      string,
-      string,
-    ]
-    fs.writeFileSync(from, 'first')
-    await firstSync(setup, ['notes.txt'])
+    const edit = await editedFile(setup)
     const times: number[] = []
-    for (let edit = 0; edit < EDITS; edit++) {
+    for (let n = 0; n < EDITS; n++) {
       await sleep(2_000)
-      const text = `edit ${edit}`
-      fs.writeFileSync(from, text)
-      // Syncthing removes the old file before the new one gets its name.
-      const read = () => fs.promises.readFile(to, 'utf8').catch(() => '')
-      times.push(await secondsUntil(async () => (await read()) === text))
+      times.push(await edit(`edit ${n}`))
     }
     return { edit: median(times) }
+  },
+
+  async busy(setup) {
+    const edit = await editedFile(setup)
+    fs.renameSync(randomFile(2048 * MIB), path.join(setup.computers[0].folder, 'large'))
+    await sleep(3_000)
+    const seconds = await edit('edit')
+    if (fs.existsSync(path.join(setup.computers[1].folder, 'large')))
+      note('  the large file came first')
+    return { 'edit-during-upload': seconds }
   },
 
   /** Counts all bytes on all connections, so ours twice: to the node, and from it. */
@@ -114,7 +118,11 @@ const MEASURES: Record<string, (setup: SyncSetup) => Promise<Figures>> = {
       start = await secondsUntil(() => computer.isIdle(startedAtMs), 100)
       await sleep(30_000)
     })
-    return { start, 'memory-peak': peak! / 1e6, 'memory-idle': rssAnon(computer.pid) / 1e6 }
+    return {
+      start,
+      'memory-peak': Math.max(firstPeak!, peak!) / 1e6,
+      'memory-idle': rssAnon(computer.pid) / 1e6,
+    }
   },
 }
 
@@ -124,36 +132,27 @@ export async function run(): Promise<void> {
       ? undefined
       : versionOf('syncthing', 'version', /v\d+\.\d+\.\d+/)
   note(`Syncthing: ${version ?? 'skipped, because it is not installed or not wanted'}`)
-  const programs = [ownSetup, ...(version === undefined ? [] : [syncthingSetup])]
+  const earlier = buildEarlier(BASELINE_COMMIT)
+  const programs = new Map([[OWN, () => ownSetup()]])
+  if (earlier !== undefined) programs.set(BASELINE_COMMIT, () => ownSetup(earlier))
+  if (version !== undefined) programs.set(PEER, syncthingSetup)
   for (const name of process.env.BENCH_SYNC?.split(',') ?? Object.keys(MEASURES)) {
-    const rounds: Figures[][] = programs.map(() => [])
+    const figures = new Figures<Figure>()
     for (let round = 1; round <= ROUNDS; round++) {
-      for (const [at, create] of programs.entries()) {
-        note(`${name}, round ${round}: ${at === 0 ? 'dps-node' : 'Syncthing'}`)
+      for (const [program, create] of programs) {
+        note(`${name}, round ${round}: ${program}`)
         const setup = await create()
         for (const computer of setup.computers) computer.start()
         for (const computer of setup.computers) await until('both run', () => computer.isReady())
-        rounds[at]!.push(await MEASURES[name]!(setup))
+        for (const [figure, value] of Object.entries(await MEASURES[name]!(setup)))
+          figures.add(figure as Figure, program, value)
         await setup.destroy()
       }
     }
-    for (const figure of Object.keys(rounds[0]![0]!)) reportFigure(figure, rounds)
+    for (const [figure, rounds] of figures)
+      reportComparison(`sync-${figure}`, rounds, { ...TARGETS[figure], peer: PEER })
   }
   process.exit(0)
-}
-
-function reportFigure(name: string, [own, rival]: Figures[][]): void {
-  const [unit, ratioMax, valueMax = Infinity] = TARGETS[name]!
-  const medianOf = (rounds: Figures[]) => median(rounds.map((figures) => figures[name]!))
-  const [value, baseline] = [medianOf(own!), rival && medianOf(rival)]
-  report({
-    bench: `sync-${name}`,
-    unit,
-    value,
-    ...(baseline && { baseline, against: 'Syncthing', ratio: value / baseline }),
-    target: `<= ${ratioMax}${valueMax < Infinity ? `, and <= ${valueMax} ${unit}` : ''}`,
-    reached: baseline !== undefined && value / baseline <= ratioMax! && value <= valueMax,
-  })
 }
 
 function writeSmallFiles(root: string, count: number, sizeBytes: number): string[] {
@@ -189,6 +188,19 @@ async function firstSync(setup: SyncSetup, names: readonly string[]): Promise<nu
   )
   checkEqual(setup)
   return seconds
+}
+
+/** Syncs a small file. @returns a function that saves a text in it, and gives the seconds until that has arrived */
+async function editedFile(setup: SyncSetup): Promise<(text: string) => Promise<number>> {
+  const [from, to] = setup.computers.map(({ folder }) => path.join(folder, 'notes.txt'))
+  fs.writeFileSync(from!, 'first')
+  await firstSync(setup, ['notes.txt'])
+  // Syncthing removes the old file before the new one gets its name.
+  const read = () => fs.promises.readFile(to!, 'utf8').catch(() => '')
+  return (text) => {
+    fs.writeFileSync(from!, text)
+    return secondsUntil(async () => (await read()) === text)
+  }
 }
 
 function untilIdle(computer: SyncComputer, sinceMs: number): Promise<void> {

@@ -1,8 +1,8 @@
 /**
- * Backup and restore beside restic with its defaults, in turns: the same files, and the same MinIO on loopback.
+ * Backup and restore beside an earlier commit, and restic with its defaults, in turns: the same files, and the same MinIO on loopback.
  * Our files are in one node before the clock starts, so it has already chunked and hashed them.
  *
- * `BENCH_ROUNDS` sets the rounds (1), `BENCH_VAULT=mixed,incremental` selects the measures, and `BENCH_SCALE=0.1` takes a
+ * `BENCH_ROUNDS` sets the rounds (3), `BENCH_VAULT=mixed,incremental` selects the measures, and `BENCH_SCALE=0.1` takes a
  * tenth of the files. conda-forge has the programs: `micromamba create -p DIR -c conda-forge minio-server restic`.
  */
 import { execFile } from 'node:child_process'
@@ -11,14 +11,14 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import type { S3Access } from '../test/support/s3-client.js'
+import { Figures, OWN, reportComparison, type Targets } from './comparison.js'
+import { BASELINE_COMMIT, buildEarlier } from './earlier-build.js'
 import {
   BIN,
   MIB,
-  median,
   note,
   peakRssAnon,
   ROOT,
-  report,
   rssAnon,
   startNode,
   sum,
@@ -28,19 +28,20 @@ import {
 import { LightClient } from './s3-client.js'
 import { minio, singleMinio, using, versionOf } from './s3-servers.js'
 
-const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 1)
+const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3)
 const SCALE = Number(process.env.BENCH_SCALE ?? 1)
 const FILES_IN_FOLDER = 100
 const CHANGED_FILES = 100
 const INCREMENTS = 3
 
-/** The unit of each figure, the most that it may be of restic's, and the ratio that we aim at. */
+const PEER = 'restic'
+
 const TARGETS = {
-  'first-backup': ['s', 1.5, 0.8],
-  restore: ['s', 1.5, 0.8],
-  size: ['MB', 1.2, 1.05],
-  incremental: ['s', 0.3, 0.05],
-} as const
+  'first-backup': { unit: 's', aim: '<= 1.5' },
+  restore: { unit: 's', must: '<= 0.6', aim: '<= 1' },
+  size: { unit: 'MB', aim: '<= 1.2' },
+  incremental: { unit: 's', aim: '<= 0.3' },
+} satisfies Record<string, Targets>
 
 type Figure = keyof typeof TARGETS
 type RecordFigure = (figure: Figure, value: number) => void
@@ -112,19 +113,24 @@ export async function run(): Promise<void> {
   const versions = [versionOf('restic', 'version', /\d+\.\d+\.\d+/), minio.version()]
   if (versions.includes(undefined)) return note('skipped, because restic or minio is not installed')
   note(`restic ${versions[0]}, MinIO ${versions[1]}`)
+  const earlier = buildEarlier(BASELINE_COMMIT)
+  const programs = [
+    ownProgram.bind(null, OWN, BIN),
+    ...(earlier === undefined ? [] : [ownProgram.bind(null, BASELINE_COMMIT, earlier)]),
+    resticProgram,
+  ]
   for (const name of process.env.BENCH_VAULT?.split(',') ?? Object.keys(WORKLOADS)) {
     const folder = tempPath(name)
     WORKLOADS[name]!.write(folder)
-    const figures = new Map<Figure, number[][]>()
+    const figures = new Figures<Figure>()
     for (let round = 1; round <= ROUNDS; round++) {
       await using(singleMinio(), async ({ access }) => {
-        for (const [at, create] of [ownProgram, resticProgram].entries()) {
+        for (const create of programs) {
           const program = await create(access, folder)
           note(`${name}, round ${round}: ${program.name}`)
           const record: RecordFigure = (figure, value) => {
-            note(`  ${figure}: ${value.toFixed(2)} ${TARGETS[figure][0]}`)
-            if (!figures.has(figure)) figures.set(figure, [[], []])
-            figures.get(figure)![at]!.push(value)
+            note(`  ${figure}: ${value.toFixed(2)} ${TARGETS[figure].unit}`)
+            figures.add(figure, program.name, value)
           }
           await program.load(folder)
           await WORKLOADS[name]!.measure(program, folder, record, access)
@@ -132,35 +138,20 @@ export async function run(): Promise<void> {
         }
       })
     }
-    for (const [figure, [own, rival]] of figures) reportFigure(figure, median(own!), median(rival!))
+    for (const [figure, rounds] of figures)
+      reportComparison(`vault-${figure}`, rounds, { ...TARGETS[figure], peer: PEER })
   }
   process.exit(0)
 }
 
-function reportFigure(figure: Figure, value: number, baseline: number): void {
-  const [unit, ratioMax, aim] = TARGETS[figure]
-  const ratio = value / baseline
-  report({
-    bench: `vault-${figure}`,
-    unit,
-    value,
-    baseline,
-    against: 'restic',
-    ratio,
-    target: `<= ${ratioMax}`,
-    aim: `<= ${aim}`,
-    reached: ratio <= ratioMax,
-  })
-}
-
-async function ownProgram(access: S3Access): Promise<BackupProgram> {
-  const node = await startNode()
+async function ownProgram(name: string, bin: string, access: S3Access): Promise<BackupProgram> {
+  const node = await startNode({ bin })
   const env = { ...loginOf(access), DPS_PATH: node.dataDir }
-  const dps = (args: string[], input = '') => execute(process.execPath, [BIN, ...args], env, input)
-  const location = ['s3://bench/dps-node', '--endpoint', access.endpoint]
+  const dps = (args: string[], input = '') => execute(process.execPath, [bin, ...args], env, input)
+  const location = [`s3://bench/${name}`, '--endpoint', access.endpoint]
   let words = ''
   return {
-    name: 'dps-node',
+    name,
     load: (folder) => dps(['put', '-r', folder, '/files']),
     async firstBackup() {
       const before = rssAnon(node.pid)
@@ -191,7 +182,7 @@ async function resticProgram(access: S3Access, folder: string): Promise<BackupPr
   const restic = (...args: string[]) => execute('restic', args, env)
   const backup = () => restic('backup', folder)
   return {
-    name: 'restic',
+    name: PEER,
     // Reads the files into the page cache, where those of the node are too.
     load: (files) => execute('sh', ['-c', 'find "$0" -type f -exec cat {} + > /dev/null', files]),
     firstBackup: () => restic('init').then(backup),

@@ -1,0 +1,61 @@
+/** Reports a figure of ours beside those of other programs that ran in the same rounds. */
+import { BASELINE_COMMIT } from './earlier-build.js'
+import { median, report } from './harness.js'
+
+export const OWN = 'dps-node'
+
+/** A limit for our figure divided by another one. */
+export type RatioLimit = `${'<=' | '>='} ${number}`
+
+export interface Targets {
+  unit: string
+  /** Against {@link BASELINE_COMMIT}. */
+  must?: RatioLimit
+  /** Against the peer. */
+  aim: RatioLimit
+  /** A limit for our figure itself. */
+  atMost?: number
+}
+
+/** The figures of one measure: by program, one for each round. */
+export type Rounds = ReadonlyMap<string, readonly number[]>
+
+/** Prints one line for each target. A ratio is the median of the rounds' ratios. A program that didn't run gives none. */
+export function reportComparison(
+  bench: string,
+  rounds: Rounds,
+  { unit, must, aim, atMost, peer, own = OWN, ...more }: Targets & { peer: string; own?: string },
+): void {
+  const values = rounds.get(own)!
+  const value = median(values)
+  if (atMost !== undefined)
+    report({ bench, unit, value, kind: 'must', target: `<= ${atMost}`, reached: value <= atMost })
+  for (const [kind, target, against] of [
+    ['must', must, BASELINE_COMMIT],
+    ['aim', aim, peer],
+  ] as const) {
+    if (target === undefined) continue
+    const baselines = rounds.get(against) ?? []
+    const ratios = baselines.map((baseline, round) => values[round]! / baseline)
+    const [ratio, limit] = [median(ratios), Number(target.slice(3))]
+    report({
+      bench,
+      unit,
+      value,
+      ...(ratios.length > 0 && { baseline: median(baselines), against, ratio }),
+      kind,
+      target,
+      reached: target.startsWith('<') ? ratio <= limit : ratio >= limit,
+      rounds: ratios.map((each) => each.toFixed(2)).join(' '),
+      ...more,
+    })
+  }
+}
+
+/** Collects figures by measure and program. */
+export class Figures<Name extends string> extends Map<Name, Map<string, number[]>> {
+  add(name: Name, program: string, value: number): void {
+    const rounds = this.get(name) ?? new Map<string, number[]>()
+    this.set(name, rounds.set(program, [...(rounds.get(program) ?? []), value]))
+  }
+}
