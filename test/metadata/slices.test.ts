@@ -1,7 +1,7 @@
 /** Erasure coded extents: the holders of the slices, and the release of the whole copies. */
 
-import { expect, test } from 'vitest'
-import { systemTime } from '../../src/base/index.js'
+import { expect, test, vi } from 'vitest'
+import { DpsError, systemTime } from '../../src/base/index.js'
 import { cidOfBytes } from '../../src/content/index.js'
 import { Confirmations } from '../../src/healing/holder/confirmations.js'
 import { LastCopies } from '../../src/healing/space/last-copies.js'
@@ -201,6 +201,30 @@ test.each([
     expect(checks).toBe(2)
   },
 )
+
+test('confirmations: a damaged row counts as a lacking file, and is checked again', async () => {
+  const state = new NamespaceState()
+  putText(state, '/file', 'file')
+  const extent = contentOf(state, fileId('file'))!.extent!
+  const record = () => extentOf(state, extent)!
+  const extents = [{ extent, version: record().version, holders: ['me', 'new'] }]
+  state.run({ type: 'placeExtents', extents })
+  const areComplete = vi.fn(async () => [true])
+  areComplete.mockRejectedValueOnce(new DpsError('DATA_LOSS', 'a row differs from its copy'))
+  const confirmations = new Confirmations(
+    {
+      metadata: { read: async () => state, execute: async (command) => state.run(command) },
+      store: undefined as never,
+      references: { areComplete },
+    },
+    'new',
+  )
+  await confirmations.send({})
+  expect(record().holders.at(-1)!.state).not.toBe('confirmed')
+  confirmations.checkAgain()
+  await confirmations.send({})
+  expect(record().holders.at(-1)!.state).toBe('confirmed')
+})
 
 test('slices: a node with a released copy leaves them alone, also if their holders joined while it was cut off', async () => {
   const sliced = new Sliced()

@@ -6,7 +6,7 @@
  * many extents. A crash before that loses nothing, because the state lists the unconfirmed extents of each node.
  */
 import type { CID } from 'multiformats/cid'
-import type { AbortOptions } from '../../base/index.js'
+import { type AbortOptions, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   CHANGED_EXTENTS_MAX,
@@ -178,7 +178,12 @@ export class Confirmations {
     for await (const fileIds of contentsOfExtents(view, [extent], options)) {
       cids.push(...fileIds.filter((fileId) => this.#mustKeep(record, fileId)).map(cidOfBytes))
     }
-    const last = (await references.areComplete(cids)).lastIndexOf(false)
+    const areComplete = await references.areComplete(cids).catch((error) => {
+      // A damaged row of one extent must not hold up the others. Health reports it.
+      if (toDpsError(error).code !== 'DATA_LOSS') throw error
+      return cids.map(() => false)
+    })
+    const last = areComplete.lastIndexOf(false)
     if (last !== -1) return cids[last]!.bytes
     for (const cid of releasesCopy(view, record) ? cids : []) {
       const missing = await missingOf(cid, store, { ...options, reads: true })

@@ -267,7 +267,6 @@ export class Roots {
     return !notes.flat().some(isThere)
   }
 
-  /** Faster than {@link placements}. */
   arePlaced(cids: readonly CID[]): Promise<boolean[]> {
     return this.#placed.hasMany(cids.map(({ bytes }) => bytes))
   }
