@@ -10,6 +10,7 @@
  * CRC-32 of the bytes, checksums of its parts. The other rows are behind those, so that listing
  * them reads no chunk's row: see {@link ROW}.
  */
+import { DpsError } from '../../base/index.js'
 import {
   type ChunkKind,
   DIGEST_BYTES,
@@ -207,6 +208,7 @@ function writeU64(out: Uint8Array, offset: number, value: number): void {
 }
 
 function readU64(bytes: Uint8Array, offset: number): number {
+  if (offset < 0 || offset + 8 > bytes.length) throw new DpsError('DATA_LOSS', 'a row is too short')
   let value = 0
   for (let at = offset; at < offset + 8; at++) value = value * 256 + bytes[at]!
   return value
