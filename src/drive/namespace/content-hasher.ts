@@ -44,6 +44,8 @@ export class ContentHasher extends WorkerPart implements Part {
   readonly #restMs: number
   /** Contents by the time at which they were added. */
   readonly #queue: ReturnType<typeof queueOf>
+  /** The key that was done last. A search from the front would walk over all deleted ones. */
+  #after: Uint8Array | undefined
   protected readonly worker: PacedWorker
 
   constructor(components: ContentHasherComponents, { restMs = REST_MS } = {}) {
@@ -73,8 +75,13 @@ export class ContentHasher extends WorkerPart implements Part {
   }
 
   async #step(signal: AbortSignal): Promise<number | undefined> {
-    const [key] = await this.#queue.keys({ limit: 1 }).all()
-    if (key === undefined) return undefined
+    const gt = this.#after
+    const [key] = await this.#queue.keys({ ...(gt && { gt }), limit: 1 }).all()
+    if (key === undefined) {
+      // An earlier key may have been added meanwhile.
+      this.#after = undefined
+      return gt && 0
+    }
     const addedAt = Number(new DataView(key.buffer, key.byteOffset).getBigUint64(0))
     const leftMs = addedAt + this.#restMs - Date.now()
     // More is left only if the clock was ahead when the content was added.
@@ -91,6 +98,7 @@ export class ContentHasher extends WorkerPart implements Part {
       await metadata.execute({ type: 'setContentHash', fileId: cid.bytes, sha256 }, { signal })
     }
     await this.#queue.del(key)
+    this.#after = key
     return 0
   }
 

@@ -194,6 +194,7 @@ export class ProvideQueue {
         for (const { text, dueAtMs: before } of await this.#known(part)) {
           const dueAtMs = dueAt(byText.get(text)!)
           moved.push(text)
+          this.#nextAtMs = Math.min(this.#nextAtMs ?? 0, dueAtMs)
           operations.push({ type: 'del', key: timeRow(text, before) }, ...rows(text, dueAtMs))
           if (before <= now) this.#waiting -= 1
           if (dueAtMs <= now) this.#waiting += 1
@@ -213,9 +214,11 @@ export class ProvideQueue {
     })
   }
 
+  /** No key is due before `#nextAtMs`. A search from the front would walk over all rows that were deleted there. */
   async #findNext(): Promise<void> {
+    const gte = `t${hex(this.#nextAtMs ?? 0)}`
     this.#nextAtMs = undefined
-    for await (const [row] of this.#table.iterator({ gte: 't', lt: 'u', limit: 1 })) {
+    for await (const [row] of this.#table.iterator({ gte, lt: 'u', limit: 1 })) {
       this.#nextAtMs = dueOfRow(row)
     }
   }
