@@ -101,6 +101,47 @@ test('raft: a new commit index waits for another message, but not for long', () 
   expect(known()).toBe(5)
 })
 
+/** The leader has just announced its commit index, and entries of 300 bytes follow without a tick. */
+function streaming() {
+  const cluster = led({ announceTicks: 2, announceBytes: 1_000 })
+  const propose = () => {
+    cluster.raft('a').propose(bytes('x'.repeat(300)))
+    cluster.settle()
+    return cluster.raft('b').status().committed
+  }
+  return { cluster, propose }
+}
+
+test('raft: followers learn the commits of a stream in groups', () => {
+  const { cluster, propose } = streaming()
+  expect(Array.from({ length: 8 }, propose)).toEqual([1, 1, 1, 4, 4, 4, 4, 8])
+  cluster.tick(2)
+  expect(cluster.raft('b').status().committed).toBe(9)
+})
+
+test('raft: a configuration change brings the commit index of the one before it', () => {
+  const { cluster } = streaming()
+  for (const id of ['d', 'e']) {
+    cluster.add(id, emptyDisk(configurationOf(['a', 'b', 'c'])))
+    cluster.raft('a').proposeConfChange({ kind: 'addLearner', id, context: bytes('') })
+    cluster.settle()
+  }
+  expect(cluster.raft('b').status()).toMatchObject({ committed: 2, lastIndex: 3 })
+})
+
+test('raft: a follower that reads gets the commit index without a tick', () => {
+  const { cluster, propose } = streaming()
+  const deliver = cluster.deliver.bind(cluster)
+  // Without this answer, a heartbeat can't tell `b` about the entry.
+  cluster.deliver = (message) => {
+    if (message.type !== 'appendReply' || message.from !== 'b') deliver(message)
+  }
+  expect(propose()).toBe(1)
+  cluster.raft('b').readIndex('r')
+  cluster.settle()
+  expect(cluster.raft('b').status().committed).toBe(2)
+})
+
 test('raft: the own vote and the own entries count when they are on disk', () => {
   const cluster = Cluster.of(['a'])
   const { raft } = cluster.get('a')

@@ -28,6 +28,8 @@ export class MemberProgress {
   next: number
   /** Highest commit index that the member can know from the messages sent to it. */
   sentCommit = 0
+  /** Size of the entries that were sent since an append last raised `sentCommit`. */
+  unannouncedBytes = 0
   state: ProgressState = 'probe'
   /** Set only in state `snapshot`. */
   pendingSnapshot: SnapshotMeta | undefined
@@ -106,6 +108,7 @@ export class MemberProgress {
       this.paused = true
     }
     this.appendDue = false
+    this.unannouncedBytes = commit > this.sentCommit ? 0 : this.unannouncedBytes + bytes
     this.sentCommit = Math.max(this.sentCommit, Math.min(commit, last))
   }
 

@@ -39,7 +39,7 @@ import {
   transferTo,
 } from './leader.js'
 import { RaftState } from './node-state.js'
-import { replicate } from './replication.js'
+import { announceCommit, replicate } from './replication.js'
 import type { RaftInit } from './settings.js'
 import { type RaftStatus, statusOf } from './status.js'
 import type { Entry, HardState, Message, ReadState, Ready, Role, SnapshotMeta } from './types.js'
@@ -318,8 +318,7 @@ export class Raft {
 
   /** At the leader: tells this member the commit index now, instead of with the next append or tick. */
   announceCommit(id: NodeId): void {
-    const progress = this.#state.tracker.progress.get(id)
-    if (progress && progress.sentCommit < this.#state.log.announceable) progress.appendDue = true
+    announceCommit(this.#state, id, this.#state.log.announceable)
   }
 
   /** Handles a lost connection: messages that were in flight may be lost. */

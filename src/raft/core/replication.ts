@@ -48,7 +48,14 @@ function sendAppend(
   if (entries.length === 0 && !due) return false
   let bytes = 0
   for (const entry of entries) bytes += entryBytes(entry)
-  const commit = log.announceable
+  // A member that is behind needs the commit index. So does one that gets a configuration change,
+  // because it accepts only one uncommitted change.
+  const announces =
+    due ||
+    next <= log.committed ||
+    progress.unannouncedBytes + bytes >= settings.announceBytes ||
+    entries.some(({ kind }) => kind === 'config')
+  const commit = announces ? log.announceable : Math.min(log.announceable, progress.sentCommit)
   const prevChecksum = log.idAt(prevIndex).checksum
   const checked = prevChecksum !== 0 && { prevChecksum }
   state.send(to, { type: 'append', prevIndex, prevTerm, ...checked, entries, commit })
@@ -141,6 +148,15 @@ export function confirmReads(state: RaftState): void {
   assert(leadership !== undefined, 'only a leader confirms reads')
   for (const { context, from, index } of leadership.reads.confirm(tracker.agreedRound())) {
     if (from === state.id) state.readStates.push({ context, index })
-    else state.send(from, { type: 'readIndexReply', context, heal: false, index })
+    else {
+      state.send(from, { type: 'readIndexReply', context, heal: false, index })
+      announceCommit(state, from, index)
+    }
   }
+}
+
+/** Sends the commit index to a member that waits for the entry at `index`, unless it has been told. */
+export function announceCommit({ tracker }: RaftState, id: NodeId, index: number): void {
+  const progress = tracker.progress.get(id)
+  if (progress !== undefined && progress.sentCommit < index) progress.appendDue = true
 }

@@ -66,6 +66,12 @@ export interface RaftInit {
    * append announces it, and heartbeats do too. @default 0: announce it at once
    */
   announceTicks?: number
+  /**
+   * Between two announcements, an append carries a newer commit index only after this many bytes of
+   * entries were sent without one. Followers then apply a stream of small entries in groups.
+   * @default 0: every append carries it
+   */
+  announceBytes?: number
 }
 
 export type RaftSettings = Required<Omit<RaftInit, 'id' | 'start' | 'diverged' | 'random'>>
@@ -81,6 +87,7 @@ const DEFAULTS = {
   applyBytesMax: 4 * MIB,
   readsMax: 65_536,
   announceTicks: 0,
+  announceBytes: 0,
 }
 
 /** @throws INVALID_ARGUMENT that names the invalid setting */
@@ -96,9 +103,10 @@ export function settingsOf(init: RaftInit): RaftSettings {
     applyBytesMax: init.applyBytesMax ?? DEFAULTS.applyBytesMax,
     readsMax: init.readsMax ?? DEFAULTS.readsMax,
     announceTicks: init.announceTicks ?? DEFAULTS.announceTicks,
+    announceBytes: init.announceBytes ?? DEFAULTS.announceBytes,
   }
   for (const [name, value] of Object.entries(settings)) {
-    if (name === 'announceTicks' && value === 0) continue
+    if (name.startsWith('announce') && value === 0) continue
     if (!Number.isSafeInteger(value) || value < 1) {
       throw new DpsError('INVALID_ARGUMENT', `raft: ${name} must be a positive integer: ${value}`)
     }

@@ -32,6 +32,8 @@ import type {
  * messages for each proposal.
  */
 const ANNOUNCE_TICKS = 1
+/** About 15 small commands. Applied together, each takes a fraction of the CPU time, and delays no acknowledgement. */
+const ANNOUNCE_BYTES = 8 * 1024
 /** Longer than any write to a working disk; bulk writes may delay one for seconds. */
 const STUCK_DISK_MS = 10_000
 /** The least time for a handover. Elections may be much shorter, but the machine may be busy. */
@@ -97,10 +99,8 @@ export class RaftRunner implements Part {
       const nonce = this.#nonce()
       const start = await raftStart({ log, machine }, contents, nonce)
       const { random } = this.#components
-      this.#parts = this.#build(
-        new Raft({ announceTicks: ANNOUNCE_TICKS, ...this.#init, random, start }),
-        nonce,
-      )
+      const announce = { announceTicks: ANNOUNCE_TICKS, announceBytes: ANNOUNCE_BYTES }
+      this.#parts = this.#build(new Raft({ ...announce, ...this.#init, random, start }), nonce)
       this.#state = 'running'
       await transport.start(this.#receiver())
     } catch (error) {
