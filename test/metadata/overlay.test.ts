@@ -57,6 +57,19 @@ describe('overlay: what is known of the store', () => {
     expect(overlay.known('a')).toBeUndefined()
   })
 
+  test('keeps a new record only until the next flush, and forgets that it was missing', () => {
+    const overlay = new Overlay()
+    const value = record(1)
+    overlay.learn('a', 'nothing')
+    overlay.add(new Map([['a', { key: 'a', value, fresh: true }]]))
+    overlay.take()
+    overlay.written()
+    expect(overlay.known('a')).toBe(value)
+    overlay.take()
+    overlay.written()
+    expect(overlay.known('a')).toBeUndefined()
+  })
+
   test('drops records that were not used for long', () => {
     const overlay = new Overlay()
     const value = StateValue.ofBytes(new Uint8Array(2 ** 16))
@@ -102,6 +115,21 @@ test('machine: reads a record that many commands need only once from the store',
   for (let at = 0; at < 3; at++) expect(again.get(sessionKey(1))).toBeDefined()
   expect(store.asked).toEqual([sessionKey(1)])
   await again.close()
+})
+
+test('machine: asks the store only once for a key that it lacks', async () => {
+  const store = new CountingStore()
+  const machine = machineOn(store, { flushDelayMs: 0 })
+  await machine.open(0)
+  store.asked.length = 0
+  for (let at = 0; at < 3; at++) expect(machine.get(sessionKey(1))).toBeUndefined()
+  expect(store.asked).toEqual([sessionKey(1)])
+  for (const index of [1, 2, 3]) {
+    await machine.apply([entryOf(index, open)])
+    await flushed(machine)
+    expect(machine.get(sessionKey(1))).toBeDefined()
+  }
+  await machine.close()
 })
 
 test('machine: removing a record also removes it from memory', async () => {

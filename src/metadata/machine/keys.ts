@@ -110,37 +110,38 @@ export type KeyText = string
 export type KeyPart = string | number | Uint8Array
 
 const encoder = new TextEncoder()
+const NOT_ASCII = /[\x80-\uffff]/
 
 /** Numbers become big-endian u64, text becomes UTF-8. */
 export function keyOf(...parts: readonly KeyPart[]): KeyText {
   let key = ''
   for (const part of parts) {
     if (typeof part === 'number') key += textOfU64(part)
-    else if (typeof part === 'string') key += textOfUtf8(part)
-    else key += textOfKey(part)
+    else if (typeof part !== 'string') key += textOfKey(part)
+    else key += NOT_ASCII.test(part) ? textOfKey(encoder.encode(part)) : part
   }
   return key
 }
 
 function textOfU64(value: number): string {
-  assert(Number.isSafeInteger(value) && value >= 0, `${value} is not a valid u64`)
-  const high = Math.floor(value / 2 ** 32)
-  return textOfU32(high) + textOfU32(value % 2 ** 32)
+  if (!Number.isSafeInteger(value) || value < 0) assert(false, `${value} is not a valid u64`)
+  const high = value < 2 ** 32 ? '\0\0\0\0' : textOfU32(Math.floor(value / 2 ** 32))
+  return high + textOfU32(value % 2 ** 32)
 }
 
 function textOfU32(value: number): string {
-  const byte = (shift: number) => (value >>> shift) & 0xff
-  return value === 0 ? '\0\0\0\0' : String.fromCharCode(byte(24), byte(16), byte(8), value & 0xff)
-}
-
-function textOfUtf8(text: string): string {
-  // If there are as many bytes as characters, the text is ASCII and needs no conversion.
-  return Buffer.byteLength(text) === text.length ? text : textOfKey(encoder.encode(text))
+  return String.fromCharCode(
+    value >>> 24,
+    (value >>> 16) & 0xff,
+    (value >>> 8) & 0xff,
+    value & 0xff,
+  )
 }
 
 export function bytesOfKey(key: KeyText): Uint8Array {
   const bytes = new Uint8Array(key.length)
-  latin1Write.call(bytes, key, 0, key.length)
+  // A native call would first move a small array out of V8's heap, which takes longer than this loop.
+  for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at)
   return bytes
 }
 
@@ -191,10 +192,9 @@ export function keyAfter(key: Uint8Array): Uint8Array {
   return next
 }
 
-/** The methods of `Buffer`, called on plain arrays: this saves creating a `Buffer` for each key. */
-const { latin1Slice, latin1Write } = Buffer.prototype as unknown as {
+/** A method of `Buffer`, called on plain arrays: this saves creating a `Buffer` for each key. */
+const { latin1Slice } = Buffer.prototype as unknown as {
   latin1Slice(this: Uint8Array, start: number, end: number): string
-  latin1Write(this: Uint8Array, text: string, at: number, length: number): number
 }
 
 export function textOfKey(key: Uint8Array): KeyText {

@@ -121,7 +121,8 @@ class LevelGeneration implements StateGeneration {
 
   #get(key: Uint8Array, snapshot?: LevelSnapshot): Uint8Array | undefined {
     try {
-      return this.#db.getSync(key, { ...(snapshot && { snapshot }) })
+      // Without options, abstract-level takes a shorter way.
+      return snapshot ? this.#db.getSync(key, { snapshot }) : this.#db.getSync(key)
     } catch (error) {
       throw this.#readError(error)
     }

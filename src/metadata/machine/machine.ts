@@ -34,7 +34,7 @@ import { mergeRows, Overlay } from './overlay.js'
 import { StoredSnapshot } from './snapshot.js'
 import type { StateGeneration, StateStore, StoreWrite } from './state-store.js'
 import { StateValue } from './state-value.js'
-import { checkedValue, plainBytes, storeWrite, withChecksum } from './values.js'
+import { checkedValue, plainBytes, pooledKey, storeWrite, withChecksum } from './values.js'
 import type { Getter, KeyRange, PageRange, Row, View } from './view.js'
 
 export interface MachineComponents {
@@ -74,7 +74,7 @@ export interface MachineInit {
   /**
    * Milliseconds between applying a change and writing it. The log already has the change, so the delay only
    * makes the replay after a crash longer. In return the log's disk barriers are disturbed less, and a key
-   * that changes several times is written once. @default 200
+   * that changes several times is written once. @default 1_000
    */
   flushDelayMs?: number
 }
@@ -125,7 +125,7 @@ export class MetadataMachine implements StateMachine, View {
     this.#init = {
       overlayBytesMax: 16 * 2 ** 20,
       flushBytes: 4 * 2 ** 20,
-      flushDelayMs: 200,
+      flushDelayMs: 1_000,
       ...init,
     }
     this.#mark = bootMark(init.boot)
@@ -215,12 +215,11 @@ export class MetadataMachine implements StateMachine, View {
     const write = this.#overlay.get(key)
     if (write !== undefined) return write.value
     const known = this.#overlay.known(key)
-    if (known !== undefined) return known
-    const bytes = bytesOfKey(key)
+    if (known !== undefined) return known === 'nothing' ? undefined : known
+    const bytes = pooledKey(key)
     const stored = this.#generation().get(bytes)
-    if (stored === undefined) return undefined
-    const value = StateValue.ofBytes(this.#open(bytes, stored))
-    this.#overlay.learn(key, value)
+    const value = stored && StateValue.ofBytes(this.#open(bytes, stored))
+    this.#overlay.learn(key, value ?? 'nothing')
     return value
   }
 

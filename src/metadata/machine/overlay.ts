@@ -8,20 +8,27 @@ import type { KeyRange, Row } from './view.js'
 /** Estimated memory of a write besides its bytes. */
 const WRITE_OVERHEAD_BYTES = 160
 
+/** What the store has at a key. */
+type Stored = StateValue | 'nothing'
+
 /**
  * Changes that are applied but not durable, in two layers. The lower layer is being written to disk. The
  * upper layer collects the changes that follow. Below both is a cache of records that are on disk, because
- * commands read the same records again and again.
+ * commands read the same records again and again. It also knows keys that the store lacks: most settings have
+ * no record.
  */
 export class Overlay {
   #upper = new Map<KeyText, RowWrite>()
   #lower = new Map<KeyText, RowWrite>()
   #upperBytes = 0
   #lowerBytes = 0
+  /** The writes of the last flush. Workers read its new records a moment later, and most are never read again. */
+  #flushed = new Map<KeyText, RowWrite>()
   /** Invariant: a cached value equals the value in the store, or a layer above hides it. */
-  readonly #known = new LRUCache<KeyText, StateValue>({
+  readonly #known = new LRUCache<KeyText, Stored>({
     maxSize: memoryFor('stateRecords'),
-    sizeCalculation: (value, key) => bytesOf({ key, value }),
+    sizeCalculation: (value, key) =>
+      bytesOf({ key, value: value === 'nothing' ? undefined : value }),
   })
 
   /** Estimated memory of both layers. */
@@ -40,12 +47,13 @@ export class Overlay {
   }
 
   /** The cached value of a key that is in neither layer. @returns undefined if the store must be read */
-  known(key: KeyText): StateValue | undefined {
-    return this.#known.get(key)
+  known(key: KeyText): Stored | undefined {
+    const write = this.#flushed.get(key)
+    return write?.fresh ? write.value : this.#known.get(key)
   }
 
   /** Caches the store's value of a key that is in neither layer. */
-  learn(key: KeyText, value: StateValue): void {
+  learn(key: KeyText, value: Stored): void {
     this.#known.set(key, value)
   }
 
@@ -76,11 +84,12 @@ export class Overlay {
 
   /** Called when the store has written the lower layer. */
   written(): void {
-    for (const [key, { value }] of this.#lower) {
-      // Caches only records. Plain bytes, mostly outcomes, are seldom read again.
-      if (value?.isRecord) this.learn(key, value)
+    for (const { key, value, fresh } of this.#lower.values()) {
+      // A record that has changed will probably change again. Plain bytes are seldom read.
+      if (value?.isRecord && !fresh) this.learn(key, value)
       else this.#known.delete(key)
     }
+    this.#flushed = this.#lower
     this.#lower = new Map()
     this.#lowerBytes = 0
   }
@@ -91,6 +100,7 @@ export class Overlay {
     this.#upperBytes = 0
     this.#lower = new Map()
     this.#lowerBytes = 0
+    this.#flushed = new Map()
     this.#known.clear()
   }
 

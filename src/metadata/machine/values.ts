@@ -17,9 +17,14 @@ export function withChecksum(key: Uint8Array, value: Uint8Array): Uint8Array {
   return stored
 }
 
+/** The bytes of a key for a call of the store. They share their memory with other short-lived arrays. */
+export function pooledKey(text: KeyText): Uint8Array {
+  return plainBytes(Buffer.from(text, 'latin1'))
+}
+
 /** @param value undefined removes the key */
 export function storeWrite(text: KeyText, value: StateValue | undefined): StoreWrite {
-  const key = plainBytes(Buffer.from(text, 'latin1'))
+  const key = pooledKey(text)
   return { key, value: value && withChecksum(key, value.bytes) }
 }
 
