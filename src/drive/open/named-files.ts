@@ -1,6 +1,7 @@
 /** The open files that have a path, by their place in the namespace. */
 import { DpsError } from '../../base/index.js'
 import {
+  type Change,
   type ChangeFeed,
   currentPathOf,
   type DirectoryId,
@@ -75,9 +76,9 @@ export class NamedFiles {
     { feed, metadata }: FollowComponents,
     options: { signal: AbortSignal },
   ): Promise<void> {
-    for await (const { changes } of feed.read(options)) {
-      for (const { kind, from } of changes) {
-        if (kind !== 'moved' || from === undefined) continue
+    const seenAs = (change: Change) => (change.kind === 'moved' ? change : undefined)
+    for await (const { changes } of feed.read({ ...options, seenAs })) {
+      for (const { from } of changes) {
         for (const named of this.all()) {
           if (named.path === from || named.path.startsWith(`${from}/`))
             this.locate(named, await metadata.read({ stale: true }))

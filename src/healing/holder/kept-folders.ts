@@ -225,7 +225,8 @@ export class KeptFolders implements Part {
 
   async #follow(signal: AbortSignal): Promise<void> {
     let isFirst = true
-    for await (const { isReset, changes } of this.#components.feed.read({ signal })) {
+    const seenAs = (change: Change) => (this.#folders.size > 0 ? change : undefined)
+    for await (const { isReset, changes } of this.#components.feed.read({ signal, seenAs })) {
       const paths = changes.flatMap((change) => this.#keptPathsOf(change))
       if (!isReset && paths.length === 0) continue
       // After a later reset, a damaged state may have been replaced by one with the same versions.

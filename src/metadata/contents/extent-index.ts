@@ -8,6 +8,7 @@ import type { ExtentRecord, Holder, HolderState, LedgerPage } from '../../wire/s
 import { type Getter, type KeyText, textOfKey, type View } from '../machine/index.js'
 import { endOfPage, type LedgerPosition, ledgerKeysSince } from './changes.js'
 import { EXTENTS } from './codec.js'
+import { areSamePolicies } from './extents.js'
 import { ALL_EXTENTS, extentOfKey } from './keys.js'
 import { PolicyTable } from './policies.js'
 import type { ExtentNumber } from './types.js'
@@ -68,6 +69,8 @@ export class ExtentIndex {
   readonly #pages = new Map<number, Page>()
   /** Extents that have changed since `load` began. `load` skips them, because it may read older records. */
   #changed: Set<ExtentNumber> | undefined
+  /** The record that was set last. Small files join the same extent one after the other. */
+  #last: { extent: ExtentNumber; record: ExtentRecord | undefined } | undefined
   /** The policies of this replica. */
   readonly policies = new PolicyTable()
   /** All bytes that new holders have confirmed since `load`. */
@@ -184,6 +187,13 @@ export class ExtentIndex {
     const slot = extent % PAGE_EXTENTS
     const page = this.#pages.get(at) ?? newPage()
     const before = page.groups[slot]!
+    const last = this.#last?.extent === extent ? this.#last.record : undefined
+    this.#last = { extent, record }
+    if (last !== undefined && record !== undefined && keepsGroup(last, record)) {
+      this.#groups[before]!.sizeBytes += record.sizeBytes - last.sizeBytes
+      page.sizes[slot] = record.sizeBytes
+      return
+    }
     if (before !== 0) {
       if (record !== undefined) this.copiedBytes += copiedBytes(this.#groups[before]!, record)
       this.#leave(before, page.sizes[slot]!)
@@ -220,6 +230,12 @@ export class ExtentIndex {
     this.#groups[number] = undefined
     this.#unused.push(number)
   }
+}
+
+/** True only if both records have the same key, which takes much longer to build. */
+function keepsGroup(before: ExtentRecord, after: ExtentRecord): boolean {
+  const hasSameHolders = before.holders === after.holders && before.coding === after.coding
+  return hasSameHolders && areSamePolicies(before.policies, after.policies)
 }
 
 function copiedBytes({ holders }: ExtentGroup, after: ExtentRecord): number {

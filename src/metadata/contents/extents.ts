@@ -112,7 +112,8 @@ export function plainPolicy(policy: string): string {
 
 /** The names of a content's policies after {@link plainPolicy}, sorted and without duplicates. */
 export function keepingPolicies({ policies }: Pick<ContentRecord, 'policies'>): string[] {
-  return [...new Set(policies.map(({ policy }) => plainPolicy(policy)))].sort()
+  const names = policies.map(({ policy }) => plainPolicy(policy))
+  return names.length < 2 ? names : [...new Set(names)].sort()
 }
 
 /** Whether both lists have the same policies, however many references each one has. */

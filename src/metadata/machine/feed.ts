@@ -99,14 +99,26 @@ export class ChangeFeed {
     options: AbortOptions & { since?: FeedPosition; seenAs?: SeenAs } = {},
   ): AsyncGenerator<FeedPage> {
     const { signal, seenAs = (change) => change } = options
-    for (let position = options.since; ; ) {
-      signal?.throwIfAborted()
-      const page = this.#next(position, seenAs)
-      if (page === undefined) await this.#changed(signal)
-      else {
-        position = page.position
-        if (page.isReset || page.changes.length > 0) yield page
+    let resume = () => {}
+    const wake = () => resume()
+    signal?.addEventListener('abort', wake)
+    try {
+      for (let position = options.since; ; ) {
+        signal?.throwIfAborted()
+        const page = this.#next(position, seenAs)
+        if (page === undefined) {
+          await new Promise<void>((resolve) => {
+            resume = resolve
+            this.#waiting.add(resolve)
+          })
+        } else {
+          position = page.position
+          if (page.isReset || page.changes.length > 0) yield page
+        }
       }
+    } finally {
+      this.#waiting.delete(resume)
+      signal?.removeEventListener('abort', wake)
     }
   }
 
@@ -143,20 +155,9 @@ export class ChangeFeed {
     return low
   }
 
-  #changed(signal: AbortSignal | undefined): Promise<void> {
-    return new Promise((resolve) => {
-      const end = () => {
-        this.#waiting.delete(end)
-        signal?.removeEventListener('abort', end)
-        resolve()
-      }
-      this.#waiting.add(end)
-      signal?.addEventListener('abort', end)
-    })
-  }
-
   #wakeReaders(): void {
-    for (const wake of [...this.#waiting]) wake()
+    for (const wake of this.#waiting) wake()
+    this.#waiting.clear()
   }
 }
 

@@ -8,11 +8,16 @@ import type { Getter } from './view.js'
  */
 export type AppliedListener = (keys: readonly KeyText[] | 'all', state: Getter) => void
 
+interface Subscription {
+  listener: AppliedListener
+  prefixes: readonly KeyText[] | undefined
+}
+
 /** Tells listeners what was applied. One that has named prefixes costs nothing while other keys are written. */
 export class AppliedListeners {
-  readonly #all = new Set<{ listener: AppliedListener; prefixes: readonly KeyText[] | undefined }>()
+  readonly #all = new Set<Subscription>()
   /** The prefixes of all listeners, by their first character. */
-  #prefixes = new Map<string, Set<KeyText>>()
+  #prefixes = new Map<string, { prefix: KeyText; entry: Subscription }[]>()
 
   get size(): number {
     return this.#all.size
@@ -25,33 +30,37 @@ export class AppliedListeners {
   add(listener: AppliedListener, prefixes?: readonly KeyText[]): () => void {
     const entry = { listener, prefixes }
     this.#all.add(entry)
-    this.#index(prefixes)
+    this.#index(entry)
     return () => {
       this.#all.delete(entry)
       if (prefixes === undefined) return
       this.#prefixes = new Map()
-      for (const each of this.#all) this.#index(each.prefixes)
+      for (const each of this.#all) this.#index(each)
     }
   }
 
   announce(keys: readonly KeyText[] | 'all', state: Getter): void {
-    const written = new Set<KeyText>()
-    for (const key of keys === 'all' ? [] : keys) {
-      for (const prefix of this.#prefixes.get(key[0]!) ?? [])
-        if (key.startsWith(prefix)) written.add(prefix)
-    }
-    for (const { listener, prefixes } of this.#all) {
-      const isHeard =
-        keys === 'all' ||
-        !prefixes ||
-        (written.size > 0 && prefixes.some((each) => written.has(each)))
-      if (isHeard) listener(keys, state)
+    const concerned = keys === 'all' ? this.#all : this.#concernedBy(keys)
+    for (const entry of this.#all) {
+      if (entry.prefixes === undefined || concerned.has(entry)) entry.listener(keys, state)
     }
   }
 
-  #index(prefixes: readonly KeyText[] = []): void {
-    for (const prefix of prefixes) {
-      this.#prefixes.set(prefix[0]!, (this.#prefixes.get(prefix[0]!) ?? new Set()).add(prefix))
+  #concernedBy(keys: readonly KeyText[]): Set<Subscription> {
+    const concerned = new Set<Subscription>()
+    for (const key of keys) {
+      const candidates = this.#prefixes.get(key[0]!)
+      if (candidates === undefined) continue
+      for (const { prefix, entry } of candidates) if (key.startsWith(prefix)) concerned.add(entry)
+    }
+    return concerned
+  }
+
+  #index(entry: Subscription): void {
+    for (const prefix of entry.prefixes ?? []) {
+      const others = this.#prefixes.get(prefix[0]!)
+      if (others === undefined) this.#prefixes.set(prefix[0]!, [{ prefix, entry }])
+      else others.push({ prefix, entry })
     }
   }
 }

@@ -40,8 +40,10 @@ export const SEALED = [
   PREFIX.pastVersions,
 ]
 
+const SEALED_KEY = new RegExp(`^(?:${SEALED.join('|')})`)
+
 export function isSealed(key: KeyText): boolean {
-  return SEALED.some((prefix) => key.startsWith(prefix))
+  return SEALED_KEY.test(key)
 }
 
 /** The sealed rows in a range, in the order of their keys. */
