@@ -85,9 +85,11 @@ class Mirrored extends Reopening<Format, Format> {
 
   /** The name of the key's sublevel, if that is mirrored. */
   #sublevelOf(key: Format): string | undefined {
-    return this.#mirrored.find(({ text, bytes }) =>
-      typeof key === 'string' ? key.startsWith(text) : startsWith(key, bytes),
-    )?.name
+    const isText = typeof key === 'string'
+    for (const { name, text, bytes } of this.#mirrored) {
+      if (isText ? key.startsWith(text) : key[1] === bytes[1] && startsWith(key, bytes)) return name
+    }
+    return undefined
   }
 
   override async _get(key: Format, options: Encodings): Promise<Format | undefined> {

@@ -55,6 +55,9 @@ import { PlacementCheck } from './placement-check.js'
 const BATCH = 512
 /** Changes wait this long for further ones, unless somebody waits for them. Leases protect their chunks meanwhile. */
 const GATHER_MS = 100
+/** Each step ends with a synced write. So while steps find this many changes, the wait doubles, up to the limit. */
+const STREAM_CHANGES = 4
+const GATHER_MS_MAX = 800
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 10_000
 /** Interval for checking whether a running import has ended. */
@@ -122,6 +125,7 @@ export class PlacementSync implements Part, LocalPlacements {
   readonly #worker: PacedWorker
   readonly #checker: PacedWorker
   #checkSteps = 0
+  #gatherMs = GATHER_MS
   #waiting: (() => void)[] = []
 
   constructor(components: PlacementSyncComponents, { peerId, lazy = false }: PlacementSyncInit) {
@@ -280,7 +284,7 @@ export class PlacementSync implements Part, LocalPlacements {
 
   #wakeSoon(): void {
     if (this.#isUrgent()) this.#worker.wake()
-    else this.#worker.wakeWithin(GATHER_MS)
+    else this.#worker.wakeWithin(this.#gatherMs)
   }
 
   #isUrgent(): boolean {
@@ -334,12 +338,16 @@ export class PlacementSync implements Part, LocalPlacements {
   async #work(options: { signal: AbortSignal }): Promise<number | undefined> {
     this.#busy = true
     this.#steps++
+    const found = Math.max(this.#changes.size, this.#ended.length)
+    const isStream = found >= STREAM_CHANGES && found < BATCH && !this.#isUrgent()
+    this.#gatherMs = isStream ? Math.min(2 * this.#gatherMs, GATHER_MS_MAX) : GATHER_MS
     await this.#step(options)
     if (!this.#compare) await this.#position.save()
     this.#busy = false
     this.#notifyWaiting()
-    if (this.#isIdle()) return undefined
-    return this.#compare ? 0 : GATHER_MS
+    // After a stream, one more step finds that it has ended.
+    if (this.#isIdle() && !isStream) return undefined
+    return this.#compare ? 0 : this.#gatherMs
   }
 
   async #step(options: { signal: AbortSignal }): Promise<void> {

@@ -103,6 +103,11 @@ export class PlacementChanges {
     this.#peerId = peerId
   }
 
+  /** The number of changed extents and contents. */
+  get size(): number {
+    return this.#extents.size + this.#contents.size
+  }
+
   get isEmpty(): boolean {
     return this.#extents.size === 0 && this.#contents.size === 0
   }
