@@ -139,6 +139,14 @@ test.each(Object.keys(CASES))('damaged meta/: nothing needed is freed: %s', asyn
   expect((await it.start()).meta.damage(), 'after a restart').toMatchObject(DAMAGED)
 })
 
+test('damaged meta/: a start that finds no pin in one copy still looks pins up', async () => {
+  const { path, start, b, expectKept } = await world()
+  await withLevel(path, (db) => db.clear({ gt: Buffer.from('!pins!'), lt: Buffer.from('!pins"') }))
+  const { references, gc } = await start()
+  await expect(references.unplace([b.cid]).then(gc)).rejects.toMatchObject(DAMAGED)
+  await expectKept()
+})
+
 const pinsOf = async (references: References) =>
   new Map((await all(references.pins())).map((pin) => [formatCid(pin.cid), pin.expiresAt]))
 

@@ -120,6 +120,30 @@ test('space: a measurement during which the machine has slept puts the next one 
   }
 })
 
+test('space: for dashboards, many new files are counted with rests, in which a caller passes', async () => {
+  const { ofMeter, references, store, time } = await setUp()
+  const chunks = Array.from({ length: 600 }, () => randomChunk(10))
+  await store.put(chunks)
+  await references.place(chunks.map(({ digest }) => cidOf('chunk', digest)))
+  const counted = async () =>
+    (await references.areReferenced(chunks.map(({ digest }) => digest))).filter(Boolean).length
+  const meter = new SpaceMeter(ofMeter, { peerId: SELF })
+  cleanUp(() => meter.stop())
+  const settleSome = references.settleSome.bind(references)
+  const steps = vi.spyOn(references, 'settleSome').mockImplementation((after) => {
+    // The rest after such a slow step outlasts the test.
+    time.nowMs += 10_000
+    return settleSome(after)
+  })
+  time.nowMs += 15_000
+  expect(meter.latest()).toBeUndefined()
+  await eventually('the first step has ended', () => steps.mock.settledResults[0]?.value)
+  expect(await counted()).toBe(256)
+  expect(await meter.measure()).toMatchObject({ filesBytes: 6_000 })
+  expect(await counted()).toBe(600)
+  expect(steps).toHaveBeenCalledTimes(1)
+})
+
 test('space: each chunk counts once, for the reason that keeps it', async () => {
   const { namespace, references, store, put, chunksUsed } = await setUp()
   // The old version shares three of its four chunks with the current one.

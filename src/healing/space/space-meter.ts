@@ -5,12 +5,13 @@ import {
   type Clock,
   DISK_REST_MS,
   DpsError,
+  delay,
   hasPassedMultipleOf,
   type Part,
   raceSignal,
   restAfter,
 } from '../../base/index.js'
-import { digestKey, digestOf } from '../../content/index.js'
+import { type Digest, digestKey, digestOf } from '../../content/index.js'
 import type { SpaceUse, StateReader, View } from '../../metadata/index.js'
 import type { ChunkInfo, ChunkStore, Lease, References } from '../../store/index.js'
 import type { CachedContents } from './cached-contents.js'
@@ -33,7 +34,7 @@ export interface SpaceMeterComponents extends GarbageComponents, PastMeterCompon
   metadata: StateReader
   store: Pick<ChunkStore, 'stats'>
   references: GarbageComponents['references'] &
-    Pick<References, 'settle' | 'uncounted' | 'simulateUnplace'>
+    Pick<References, 'settle' | 'settleSome' | 'uncounted' | 'simulateUnplace'>
   cache: NonNullable<GarbageComponents['cache']> & Pick<CachedContents, 'chunksOf'>
   collector: Pick<Collector, 'exclusive' | 'isNearlyFull'>
   /** Whether a lease belongs to a peer's upload that has ended. It is released by the next collection. */
@@ -49,6 +50,9 @@ export interface SpaceMeterComponents extends GarbageComponents, PastMeterCompon
 const SHARE = 0.01
 /** The same for slow measurements that callers ask for. */
 const SHARE_ON_DEMAND = 0.2
+/** The share for counting the references of many new files before such a measurement, and the longest time for that. */
+const SHARE_OF_COUNTING = 0.05
+const COUNTING_MS_MAX = 120_000
 /** Time between two measurements for dashboards, while something changes. */
 const CHANGED_MS = 15_000
 /** A caller waits this long for a new measurement. */
@@ -64,6 +68,7 @@ export class SpaceMeter implements Part {
   #use: SpaceUse | undefined
   #last: { endedMs: number; tookMs: number; changes: number | undefined }
   #running: Promise<void> | undefined
+  #counting: Promise<void> | undefined
 
   constructor(components: SpaceMeterComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -73,14 +78,40 @@ export class SpaceMeter implements Part {
 
   async stop(): Promise<void> {
     this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
+    await this.#counting
     await this.#running
   }
 
   /** Returns the last result at once, and starts a new measurement if one is due. Undefined before the first. */
   latest(): SpaceUse | undefined {
     const isDue = this.ageMs >= Math.max(CHANGED_MS, restAfter(this.#last.tookMs, SHARE))
-    if (isDue && this.#mayDiffer()) void this.#refresh()
+    if (isDue && this.#mayDiffer() && this.#running === undefined) {
+      // After a failure, the measurement finds out what can be known.
+      this.#counting ??= this.#countSlowly()
+        .catch(() => {})
+        .then(() => {
+          this.#counting = undefined
+          void this.#refresh()
+        })
+    }
     return this.#use
+  }
+
+  /** Counting many files at once would slow down the requests that store them. The rests hold no lock, so they delay nobody else. */
+  async #countSlowly(): Promise<void> {
+    const { references, collector, clock } = this.#components
+    const endMs = clock.monotonicMs() + COUNTING_MS_MAX
+    for (let after: Digest | undefined; ; ) {
+      let startedMs = 0
+      after = await collector.exclusive(() => {
+        startedMs = clock.monotonicMs()
+        return references.settleSome(after)
+      })
+      const nowMs = clock.monotonicMs()
+      if (after === undefined || nowMs >= endMs) return
+      const restMs = Math.min(restAfter(nowMs - startedMs, SHARE_OF_COUNTING), endMs - nowMs)
+      await delay(restMs, { signal: this.#stopping.signal })
+    }
   }
 
   #mayDiffer(): boolean {

@@ -30,7 +30,7 @@ import type { ChunkStore } from '../chunks/chunk-store.js'
 import { bytesTable, type MetaDb, type MetaRow } from './meta.js'
 
 /** Limits of one round: they bound the size of its batch and the memory for its manifests. */
-const ROUND_ITEMS_MAX = 256
+export const ROUND_ITEMS_MAX = 256
 const ROUND_MANIFEST_BYTES_MAX = 8 * 1024 * 1024
 const ENTRY_BYTES = 9
 const RECOUNTED_TOGETHER = 512
@@ -132,14 +132,8 @@ export class ReferenceCounts {
       let released = false
       while (true) {
         signal?.throwIfAborted()
-        const range = after === undefined ? {} : { gt: after }
-        const round = await this.#init.exclusive(async () => {
-          const page = { ...range, limit: ROUND_ITEMS_MAX }
-          const rows = await wholePage<Digest, Uint8Array>(this.#work, page)
-          return rows.length === 0 ? undefined : this.#round(rows)
-        })
+        const round = await this.nextRound(after)
         if (round === undefined) break
-        this.#init.onRound?.()
         unreadable.push(...round.unreadable)
         after = round.last
         const { last } = round
@@ -150,6 +144,21 @@ export class ReferenceCounts {
       // again.
       if (!hasEarlierWork && !(released && unreadable.length > 0)) return unreadable
     }
+  }
+
+  /**
+   * Does one round of the pending work at the digests after `after`.
+   *
+   * @returns undefined if fewer than `least` of them have work. Then it does nothing
+   */
+  async nextRound(after: Digest | undefined, least = 1): Promise<Round | undefined> {
+    const page = { ...(after && { gt: after }), limit: ROUND_ITEMS_MAX }
+    const round = await this.#init.exclusive(async () => {
+      const rows = await wholePage<Digest, Uint8Array>(this.#work, page)
+      return rows.length < least ? undefined : this.#round(rows)
+    })
+    if (round !== undefined) this.#init.onRound?.()
+    return round
   }
 
   /** Lists the needed blocks that have pending work. They and their children may be missing in the counts. */
@@ -288,17 +297,17 @@ export class ReferenceCounts {
   async #children(
     digest: Digest,
   ): Promise<Iterable<{ digest: Digest; kind: ChunkKind }> | DpsError> {
-    const name = `manifest ${formatCid(cidOf('manifest', digest))}`
+    const name = () => `manifest ${formatCid(cidOf('manifest', digest))}`
     const hint = 'run: dps-node verify --repair'
     try {
       const stored = await this.#store.get(digest)
       if (stored === undefined)
-        return new DpsError('DATA_LOSS', `${name} is not stored here`, { hint })
+        return new DpsError('DATA_LOSS', `${name()} is not stored here`, { hint })
       return [...manifestChildren(decodeManifest(stored.bytes))]
     } catch (error) {
       const known = error instanceof DpsError && /DATA_LOSS|INVALID_ARGUMENT/.test(error.code)
       if (!known) throw error
-      return new DpsError('DATA_LOSS', `${name} cannot be read`, {
+      return new DpsError('DATA_LOSS', `${name()} cannot be read`, {
         cause: error,
         hint: error.hint ?? hint,
       })

@@ -28,7 +28,7 @@ import { type MetaDb, textTable } from './meta.js'
 import type { PinOptions, PlaceOptions, ReleaseOptions, UnplaceOptions } from './options.js'
 import { PublicContents } from './public-contents.js'
 import { Readers } from './readers.js'
-import { type MetaBatch, ReferenceCounts } from './reference-counts.js'
+import { type MetaBatch, ReferenceCounts, ROUND_ITEMS_MAX } from './reference-counts.js'
 import {
   isFile,
   type KeptRoot,
@@ -526,6 +526,20 @@ export class References implements Part {
       }
       this.#settledChanges = changes
       return this.#unreadable
+    })
+  }
+
+  /**
+   * Counts a few hundred of the changed roots, so that a caller can rest between the parts of a long {@link settle}.
+   * Don't call it during a sweep.
+   *
+   * @param after the result of the previous call
+   * @returns undefined if little is left. Only `settle` counts that
+   */
+  settleSome(after?: Digest): Promise<Digest | undefined> {
+    return this.#settling.run(async () => {
+      if (this.#settledChanges === this.#changes || this.#counts.needsRecount) return undefined
+      return (await this.#counts.nextRound(after, ROUND_ITEMS_MAX))?.last
     })
   }
 

@@ -87,8 +87,8 @@ export class Roots {
   readonly #pins: ReturnType<typeof textTable>
   /** The pins that expire, by the times at which they were created and expire; see {@link timeKeys}. */
   readonly #pinTimes: ReturnType<typeof textTable>
-  /** False while there is no pin, which is the usual case: then {@link arePinned} makes no lookup. */
-  #hasPins = false
+  /** False while there is no pin, which is the usual case: then no pin is looked up. */
+  #hasPins = true
   readonly #flags: ReturnType<typeof textTable>
   /** Keys are CIDs in binary form. The value is one byte with the bits of {@link FLAG}, or empty if none is set. */
   readonly #placed: ReturnType<typeof bytesTable>
@@ -112,7 +112,9 @@ export class Roots {
 
   async load(): Promise<void> {
     await Promise.all([this.former.load(), this.kept.load()])
-    this.#hasPins = (await this.#pins.keys({ limit: 1 }).all()).length > 0
+    // A damaged table may hide the pins from the listing of one copy.
+    const firsts = bothCopies(this.#meta, 'pins').map((pins) => pins.keys({ limit: 1 }).all())
+    this.#hasPins = (await Promise.all(firsts)).flat().length > 0
   }
 
   /** Replaces, adds or removes a pin. @param before the result of {@link pinRow} */
@@ -333,14 +335,14 @@ export class Roots {
    */
   async areKept(digests: readonly Digest[]): Promise<boolean[]> {
     const cids = bothKinds(digests)
-    const [pins, placed, former, kept] = await Promise.all([
-      this.#pins.getMany(cids.map(formatCid)),
+    const [isPinned, placed, former, kept] = await Promise.all([
+      this.arePinned(cids),
       this.placements(cids),
       this.former.notesOf(cids),
       this.kept.notesOf(cids),
     ])
     return eitherKind(digests, (at) => {
-      return [pins[at], placed[at], former[at], kept[at]].some(isThere)
+      return isPinned[at]! || [placed[at], former[at], kept[at]].some(isThere)
     })
   }
 
