@@ -297,6 +297,16 @@ function resolveNodeModules({ onResolve, onLoad }) {
   }))
 }
 
+/**
+ * In Node.js 20, each object from `{ ...a, b }` gets a hidden class of its own. That takes ten times as long, slows down
+ * all code that reads such objects, and fills the old generation. `{ ...null, ...a, b }` is the same object without this.
+ * esbuild would remove the `null` from a source file. See docs/decisions/0140-less-work-for-each-commit.md.
+ */
+function withSharedClasses(contents) {
+  // `{...a}` may be a pattern, and adds nothing.
+  return `${Buffer.from(contents)}`.replace(/\{(?=\s*\.\.\.(?![\w$]+\s*\}))/g, '{...null,')
+}
+
 /** `bin/load.cjs` finds the compiled code of a bundle by the hash in its last line. */
 function withHash(contents) {
   const hash = createHash('sha256').update(contents).digest('hex').slice(0, 16)
@@ -316,7 +326,10 @@ async function bundle() {
   const files = results.flatMap(({ outputFiles }) => outputFiles)
   files.sort((a, b) => Number(b.path.endsWith('node.cjs')) - Number(a.path.endsWith('node.cjs')))
   for (const { path, contents } of files) {
-    writeAtomically(path, path.endsWith('.cjs') ? withHash(contents) : contents)
+    if (!path.endsWith('.cjs')) writeAtomically(path, contents)
+    // Commands make few objects, and each of them reads its whole file.
+    else if (path.endsWith('cli.cjs')) writeAtomically(path, withHash(contents))
+    else writeAtomically(path, withHash(withSharedClasses(contents)))
   }
   return { inputs: Object.assign({}, ...results.map(({ metafile }) => metafile.inputs)) }
 }

@@ -14,6 +14,7 @@ import {
 } from 'node:fs'
 import { builtinModules } from 'node:module'
 import { dirname, join } from 'node:path'
+import { transform } from 'esbuild'
 import ts from 'typescript'
 import { beforeAll, expect, test } from 'vitest'
 import { ensureBuilt, ROOT } from '../support/processes.js'
@@ -155,6 +156,17 @@ test('package: the commands are one file without the code of a node', () => {
   const path = join(ROOT, 'dist', 'cli.cjs')
   expect(statSync(path).size).toBeLessThan(COMMANDS_BYTES_MAX)
   expect(packagesOf(path)).toEqual([])
+})
+
+test('package: the build puts a null before leading spreads, and never into a text', async () => {
+  const bundles = readdirSync(join(ROOT, 'dist')).filter((name) => name.endsWith('.cjs'))
+  const read = (name: string) => readFileSync(join(ROOT, 'dist', name), 'utf8')
+  expect(read('node.cjs').split('{...null,').length).toBeGreaterThan(1_000)
+  for (const name of bundles) {
+    // This removes them from the code, but not from strings.
+    const { code } = await transform(read(name), { minifySyntax: true, minifyWhitespace: true })
+    expect(code.includes('{...null,'), name).toBe(false)
+  }
 })
 
 /** The package as installed, with only what the bundle leaves outside, and what those need. */
