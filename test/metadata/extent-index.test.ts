@@ -1,12 +1,14 @@
 /** The index counts extents by their holders, however the state changes. */
 import { expect, test } from 'vitest'
-import { extentOfKey } from '../../src/metadata/contents/keys.js'
+import { extentKey, extentOfKey } from '../../src/metadata/contents/keys.js'
 import {
   EXTENTS,
   type ExtentGroup,
   ExtentIndex,
   latestLedgerPage,
 } from '../../src/metadata/index.js'
+import { StateValue } from '../../src/metadata/machine/state-value.js'
+import type { ExtentRecord } from '../../src/wire/state/types.js'
 import { NamespaceState } from './namespace-support.js'
 import { seeds } from './random.js'
 import { RandomCommands } from './random-commands.js'
@@ -28,6 +30,23 @@ function counted(state: NamespaceState): Map<string, [extents: number, sizeBytes
 function shownGroup({ holders, policies }: ExtentGroup): string {
   return `${holders.map((each) => `${each.peerId} ${each.state} ${each.isComplete}`)} ${policies}`
 }
+
+test('an extent that only grows stays in its group, and one with other policies or holders moves', () => {
+  const index = new ExtentIndex()
+  const holder = { peerId: 'a', state: 'confirmed', missing: [] } as const
+  const policies = [{ policy: 'default', references: 1 }]
+  let record: ExtentRecord = { contents: 1, sizeBytes: 1, version: 1, holders: [holder], policies }
+  const change = (to: Partial<ExtentRecord>) => {
+    record = { ...record, ...to }
+    index.update([extentKey(7)], { get: () => StateValue.ofRecord(record, EXTENTS) })
+    return index.groups().map((group) => `${shownGroup(group)} ${group.extents} ${group.sizeBytes}`)
+  }
+  change({})
+  expect(change({ sizeBytes: 5 })).toEqual(['a confirmed true default 1 5'])
+  expect(index.extentsLargerThan(4)).toEqual([7])
+  expect(change({ policies: [] })).toEqual(['a confirmed true  1 5'])
+  expect(change({ holders: [{ ...holder, state: 'pending' }] })).toEqual(['a pending true  1 5'])
+})
 
 test.each(seeds(20))('any history of commands, counted while it is read (%i)', async (seed) => {
   const state = new NamespaceState()

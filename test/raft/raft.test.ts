@@ -132,9 +132,12 @@ test('raft: a configuration change brings the commit index of the one before it'
 test('raft: a follower that reads gets the commit index without a tick', () => {
   const { cluster, propose } = streaming()
   const deliver = cluster.deliver.bind(cluster)
-  // Without this answer, a heartbeat can't tell `b` about the entry.
+  // The acknowledgement of `b` crosses the heartbeat of the read, which so can't commit the entry there.
+  const late: Message[] = []
   cluster.deliver = (message) => {
-    if (message.type !== 'appendReply' || message.from !== 'b') deliver(message)
+    if (message.type === 'heartbeat') late.splice(0).forEach(deliver)
+    if (message.type === 'appendReply' && message.from === 'b') late.push(message)
+    else deliver(message)
   }
   expect(propose()).toBe(1)
   cluster.raft('b').readIndex('r')
