@@ -129,7 +129,9 @@ test('machine: asks the store only once for a key that it lacks', async () => {
     await flushed(machine)
     expect(machine.get(sessionKey(1))).toBeDefined()
   }
+  expect(machine.get(sessionKey(9))).toBeUndefined()
   await machine.close()
+  expect(() => machine.get(sessionKey(9))).toThrow('not open')
 })
 
 test('machine: removing a record also removes it from memory', async () => {

@@ -215,9 +215,12 @@ export class MetadataMachine implements StateMachine, View {
     const write = this.#overlay.get(key)
     if (write !== undefined) return write.value
     const known = this.#overlay.known(key)
-    if (known !== undefined) return known === 'nothing' ? undefined : known
+    if (known instanceof StateValue) return known
+    // A closed state never says that a key is missing, because that may release a copy.
+    const store = this.#generation()
+    if (known === 'nothing') return undefined
     const bytes = pooledKey(key)
-    const stored = this.#generation().get(bytes)
+    const stored = store.get(bytes)
     const value = stored && StateValue.ofBytes(this.#open(bytes, stored))
     this.#overlay.learn(key, value ?? 'nothing')
     return value
