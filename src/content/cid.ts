@@ -183,8 +183,13 @@ export function digestHex(digest: Digest): string {
  * {@link digestHex}.
  */
 export function digestKey(digest: Digest): string {
-  return bufferOver(digest).toString('latin1')
+  if (digest.length !== KEY_BYTES.length) return bufferOver(digest).toString('latin1')
+  KEY_BYTES.set(digest)
+  return KEY_BYTES.toString('latin1')
 }
+
+/** A copy is much cheaper than a view, for which V8 first moves a small array out of its heap. */
+const KEY_BYTES = Buffer.alloc(32)
 
 /** The reverse of {@link digestKey}. */
 export function digestOfKey(key: string): Digest {

@@ -256,7 +256,8 @@ export class ChunkLog {
     if (items.length === 1) await this.#db.put(first!.key, first!.bytes, options)
     else {
       const puts = items.map(({ key, bytes }) => ({ type: 'put' as const, key, value: bytes }))
-      await this.#db.batch(puts, options)
+      // Options are copied into each operation, which doubles its cost.
+      await (sync ? this.#db.batch(puts, options) : this.#db.batch(puts))
     }
     // A marker that was sent later may have overtaken these records on another thread.
     if (!sync) this.#unsynced = true

@@ -256,17 +256,13 @@ export class LevelChunkStore implements ChunkStore, Part {
     const isDeleting = keys.map((key) => this.#deleting.has(key))
     await this.#databases.writable()
     const found = this.#locateNow(digests) ?? (await this.#lookUp(digests))
-    const hits = await Promise.all(
-      chunks.map(async ({ digest }, i) => {
-        const at = found[i]
-        if (at === undefined || isDeleting[i] || this.#isInDamagedVolume(at)) return false
-        if (this.#recent.has(keys[i]!)) return true
-        if (this.#ownWrites.has(at.sequence, this.nextSequence)) return true
-        const reason = await this.#reads.check(digest, at)
-        if (reason !== undefined) this.#reportDamage(digest, at, reason)
-        return reason === undefined
-      }),
-    )
+    const checks = chunks.map(({ digest }, i) => {
+      const at = found[i]
+      if (at === undefined || isDeleting[i] || this.#isInDamagedVolume(at)) return false
+      if (this.#recent.has(keys[i]!)) return true
+      return this.#ownWrites.has(at.sequence, this.nextSequence) || this.#isIntact(digest, at)
+    })
+    const hits = checks.every((each) => each === false) ? checks : await Promise.all(checks)
     signal?.throwIfAborted()
     const fresh = chunks.filter((_, i) => !hits[i])
     if (fresh.length > 0) await this.#checkSpace(fresh, isCache)
@@ -300,6 +296,12 @@ export class LevelChunkStore implements ChunkStore, Part {
     }
     if (waits.length > 0) await Promise.all(waits)
     return stored
+  }
+
+  async #isIntact(digest: Digest, at: Location): Promise<boolean> {
+    const reason = await this.#reads.check(digest, at)
+    if (reason !== undefined) this.#reportDamage(digest, at, reason)
+    return reason === undefined
   }
 
   async #checkSpace(chunks: readonly NewChunk[], isCache: boolean): Promise<void> {
