@@ -174,14 +174,14 @@ export async function sendVersion(
   http.response.setHeader('x-amz-version-id', id)
 }
 
-/** Removes one version, or the object. @returns what S3 says about it */
+/** Removes one version, or the object. Call `bucketOf` first. @returns what S3 says about it */
 export async function removeVersion(
   request: S3Request,
   { key, id }: { key: string; id: string | undefined },
   expected: { version?: number } = {},
 ): Promise<{ id?: string; isMarker: boolean }> {
   const { buckets, bucket, call } = request
-  const status = await buckets.versions.status(bucket, call.options)
+  const status = await buckets.versions.status(bucket, { stale: true })
   if (id !== undefined && (status !== undefined || id !== 'null')) {
     const versions = await buckets.versions.of(bucket, key, call.options)
     const named = versions.find((version) => version.id === id)

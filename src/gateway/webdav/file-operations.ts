@@ -42,7 +42,7 @@ export async function put(request: DavRequest): Promise<void> {
   const { namespace, http, call, path } = request
   await writeFile(request, (options) =>
     withFileBody(request, async (source) => {
-      const put = { ...options, exactly: true }
+      const put = { ...options, exactly: true, hasRead: true }
       const { cid } = await namespace.putFile(source, path, put, call.options)
       http.response.setHeader('etag', `"${formatCid(cid)}"`)
     }),
