@@ -26,6 +26,9 @@ export class HolderLink {
   readonly #components: HolderLinkComponents
   readonly #lease: string
   readonly #leaving = childController()
+  #isBehind = false
+  /** The number of calls that the holder has not answered. */
+  #calls = 0
   readonly #storing = new Map<Promise<boolean>, Unsynced | undefined>()
 
   constructor(components: HolderLinkComponents, { lease }: { lease: string }, peerId: string) {
@@ -35,12 +38,14 @@ export class HolderLink {
   }
 
   get isBehind(): boolean {
-    return this.#leaving.signal.aborted
+    return this.#isBehind
   }
 
   /** Sends nothing more to this holder. */
   dropReplica(): void {
-    this.#leaving.abort()
+    this.#isBehind = true
+    // An abort creates an exception, which takes time.
+    if (this.#calls > 0) this.#leaving.abort()
   }
 
   /** Returns whether the holder has the chunks: on its disk, unless `unsynced` is given. Never rejects. */
@@ -67,6 +72,7 @@ export class HolderLink {
   ): Promise<boolean> {
     if (this.isBehind) return false
     const { network, log, holderChoice } = this.#components
+    this.#calls++
     try {
       await call(network, this.#leaving.signal)
       this.silentMs = 0
@@ -80,6 +86,8 @@ export class HolderLink {
         holderChoice.avoid(this.peerId)
       }
       return false
+    } finally {
+      this.#calls--
     }
   }
 }
