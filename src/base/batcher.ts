@@ -11,33 +11,27 @@ export interface BatcherInit<Item, Result> {
   concurrency?: number
 }
 
-/** From this number of callers on, the node counts as busy. */
-const CALLERS_MIN = 8
+interface Caller<Result> {
+  resolve(result: Result | Promise<Result>): void
+  reject(error: unknown): void
+}
 
 export class Batcher<Item extends object, Result> {
   readonly #init: BatcherInit<Item, Result>
-  readonly #waiting = new Map<Item, (result: Promise<Result>) => void>()
+  readonly #waiting = new Map<Item, Caller<Result>>()
   #freeSlots: number
   #isScheduled = false
   #timer: NodeJS.Timeout | undefined
-  /** The number of items in the last batch, and of those that waited at its end. */
-  #callers = 0
 
   constructor(init: BatcherInit<Item, Result>) {
     this.#init = init
     this.#freeSlots = init.concurrency ?? 1
   }
 
-  /** Whether many callers have items now, or are expected back with their next ones. */
-  get isBusy(): boolean {
-    const isActive = this.#freeSlots === 0 || this.#waiting.size > 0
-    return isActive && Math.max(this.#callers, this.#waiting.size) >= CALLERS_MIN
-  }
-
   /** @param item a new object for each call */
   add(item: Item): Promise<Result> {
-    return new Promise((resolve) => {
-      this.#waiting.set(item, resolve)
+    return new Promise((resolve, reject) => {
+      this.#waiting.set(item, { resolve, reject })
       this.wake()
     })
   }
@@ -60,11 +54,16 @@ export class Batcher<Item extends object, Result> {
       if (delayMs > 0) this.#timer = setTimeout(() => this.#start(), delayMs)
       const batch = delayMs > 0 ? [] : (this.#init.choose?.(waiting) ?? waiting)
       if (batch.length === 0) return
-      const results = this.#run(batch)
-      for (const [at, item] of batch.entries()) {
-        this.#waiting.get(item)!(results.then((all) => all[at]!))
-        this.#waiting.delete(item)
-      }
+      const callers = batch.map((item) => this.#waiting.get(item)!)
+      for (const item of batch) this.#waiting.delete(item)
+      this.#run(batch).then(
+        (results) => {
+          for (const [at, { resolve }] of callers.entries()) resolve(results[at]!)
+        },
+        (error) => {
+          for (const { reject } of callers) reject(error)
+        },
+      )
     }
   }
 
@@ -74,7 +73,6 @@ export class Batcher<Item extends object, Result> {
       return await this.#init.handle(batch)
     } finally {
       this.#freeSlots++
-      this.#callers = batch.length + this.#waiting.size
       this.wake()
     }
   }

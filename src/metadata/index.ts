@@ -184,6 +184,7 @@ export {
   type Attributes,
   BUDGETS,
   type BucketPolicy,
+  basisOf,
   type ChangeNote,
   COPY_ITEMS_MAX,
   type CopyItem,

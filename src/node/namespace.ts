@@ -219,6 +219,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     table: tableOf(init, 'janitor'),
   })
   const settle = async (signal: AbortSignal) => {
+    writes.endSharedTransaction()
     await metadata.read({ signal })
     await janitor.pruning.settled({ signal })
     await placementSync.settled({ signal })

@@ -50,6 +50,10 @@ export interface CommitsComponents {
 
 export interface CommitsInit {
   transaction: TransactionName
+  /** True if other writes use the transaction too. It stays open, and each command is a change of its own. */
+  isShared?: boolean | undefined
+  /** See `WriteInit.isBatch`. */
+  isBatch?: boolean | undefined
   lease: Lease
   wanted: WantedCopies
   caller: Caller | undefined
@@ -131,14 +135,14 @@ export class Commits {
     this.#throwFailure()
   }
 
-  /** Resolves when everything is committed and the transaction is closed. The command with the last entries closes it. */
+  /** Resolves when everything is committed. The command with the last entries closes the transaction, unless it is shared. */
   async finish(
     last: readonly { item: PutItem; file: WrittenFile }[],
   ): Promise<Promise<Committed>[]> {
     const outcomes = last.map(({ item, file }) => this.#enqueue(item, file))
     this.#isFinishing = true
     await this.drain()
-    if (!this.#isClosed) await this.#commit([])
+    if (!this.#isClosed && !this.#init.isShared) await this.#commit([])
     return outcomes
   }
 
@@ -197,24 +201,25 @@ export class Commits {
       own.map(({ file }) => file!),
       index,
     )
-    const copiesOnline = this.#components.holderChoice.onlineCounter()
+    const known = this.#init.isBatch ? undefined : view
+    const copiesOnline = known && this.#components.holderChoice.onlineCounter()
     for (const [i, { item, file, done, failed }] of batch.entries()) {
       const change = items[i]
       if (change === undefined)
         failed(new DpsError('INTERNAL', 'the cluster returned no result for a put'))
       else if ('code' in change) failed(refusal(change))
       else {
-        const copies = file && view && copiesOnline(view, file.cid.bytes)
-        done({ ...change, path: view && pathAt(view, item.place), copies })
+        const copies = file && known && copiesOnline?.(known, file.cid.bytes)
+        done({ path: known && pathAt(known, item.place), copies, ...change })
       }
     }
   }
 
   async #put(batch: readonly PendingEntry[]): Promise<Required<ResultOf<'put'>>> {
     const { metadata, transactions, peerId: by } = this.#components
-    const { transaction, wanted, caller, change, signal } = this.#init
+    const { transaction, isShared, wanted, caller, change, signal } = this.#init
     const { transactionId, clusterId } = transaction
-    const closes = this.#isFinishing && this.#waiting.length === 0
+    const closes = !isShared && this.#isFinishing && this.#waiting.length === 0
     const nextTtlMs = closes ? transactions.nextTtlMs : undefined
     const next = nextTtlMs !== undefined && { nextTtlMs }
     const put = {
@@ -222,6 +227,7 @@ export class Commits {
       ...withPlacements(batch),
       closes,
       ...next,
+      ...(isShared && { change: 0 }),
       copies: wanted.copies,
       by,
     }

@@ -69,6 +69,8 @@ export interface CopiesInit {
   /** The write's lease on this node. */
   lease: Lease
   wanted: WantedCopies
+  /** See `WriteInit.isBatch`. */
+  isBatch?: boolean | undefined
   signal: AbortSignal
 }
 
@@ -422,8 +424,8 @@ export class ExtentCopies {
    */
   async add(blocks: readonly (NewChunk & { having?: readonly string[] })[]): Promise<void> {
     const { components, init } = this.#write
-    const { lease, signal } = init
-    const storing = this.isOwn ? components.store.put(blocks, { lease, signal }) : []
+    const { lease, isBatch: isLast = false, signal } = init
+    const storing = this.isOwn ? components.store.put(blocks, { lease, isLast, signal }) : []
     const sending = this.#send(blocks, (own) =>
       this.#links.map(({ peerId }) => own.filter((_, i) => !blocks[i]!.having?.includes(peerId))),
     )

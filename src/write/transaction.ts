@@ -97,6 +97,13 @@ export class WriteTransactions {
   }
 }
 
+/** A transaction as one write sees it. */
+export interface TransactionUse
+  extends Pick<WriteTransaction, 'name' | 'lease' | 'isOver' | 'end' | 'abandon'> {
+  /** True if other writes use it too. Then the write doesn't close it, and `end` and `abandon` have no effect. */
+  readonly isShared?: boolean
+}
+
 export class WriteTransaction {
   readonly name: TransactionName
   readonly lease: Lease

@@ -28,6 +28,7 @@ import {
   type CommandOf,
   callerKey,
   contentOf,
+  type EntryChange,
   holdersOf,
   isVaultSound,
   type MetadataClient,
@@ -48,18 +49,21 @@ import { ExtentWriter, endedOf, SMALL_BYTES } from './extent-writer.js'
 import { FileWriter, type SharingOptions } from './file-writer.js'
 import { type ClusterNode, HolderChoice } from './holder-choice.js'
 import type { SharedChange } from './shared-change.js'
+import { SharedTransactions } from './shared-transaction.js'
 import {
   leaseNameOf,
   PUT_PURPOSE,
   REWRITE_PURPOSE,
   type TransactionComponents,
-  type WriteTransaction,
+  type TransactionUse,
   WriteTransactions,
 } from './transaction.js'
 import type { WantedCopies } from './wanted-copies.js'
 
 /** The most small files of different calls in one write. */
 const SHARED_FILES_MAX = 256
+/** The holders can store the files of one such write while the cluster commits those of another. */
+const SHARED_WRITES_MAX = 2
 
 /** Each attempt sees the current segments, so more than two are rarely needed. */
 const GONE_ATTEMPTS = 3
@@ -93,6 +97,8 @@ export interface WriteInit {
   change?: SharedChange | undefined
   /** Is asked for each block before this disk and the members. Returns verified bytes, or undefined. */
   loadFirst?(...block: Parameters<LoadManifest>): Promise<Uint8Array | undefined>
+  /** True if all blocks come with one call, and the only commit follows at once. Its results have no path and no copies. */
+  isBatch?: boolean | undefined
   signal: AbortSignal
 }
 
@@ -140,8 +146,13 @@ function likeTheFirst(waiting: readonly SmallFile[]): SmallFile[] {
 /** Begins the writes of one node. They share their memory, and what is known about slow holders. */
 export class Writes {
   readonly #components: WriteComponents
-  readonly #small = new Batcher<SmallFile, Committed>({
-    choose: likeTheFirst,
+  readonly #shared: SharedTransactions
+  /** The number of small files in running writes. */
+  #smallFiles = 0
+  readonly #small = new Batcher<SmallFile, EntryChange>({
+    concurrency: SHARED_WRITES_MAX,
+    // A write costs as much as several files, so a second one begins only if that doesn't make the writes smaller.
+    choose: (waiting) => (waiting.length < this.#smallFiles ? [] : likeTheFirst(waiting)),
     handle: (batch) => this.#commitTogether(batch),
   })
 
@@ -150,6 +161,7 @@ export class Writes {
     const transactions = new WriteTransactions(components)
     const window = new ByteWindow(memoryFor('copies'))
     this.#components = { ...components, transactions, holderChoice, window }
+    this.#shared = new SharedTransactions(transactions, components.metadata)
   }
 
   /** The nodes that may hold files, including this one. */
@@ -176,25 +188,35 @@ export class Writes {
    * Stores and commits a file of one chunk. Files that arrive while others are being committed share a write, a message
    * to each holder, a command, and so a change for `undo`.
    *
-   * @param init.signal ends the write of the other files too
+   * @param init.signal ends the writes of other files too
    */
-  commitSmall(tree: SmallTree, item: PutItem, init: SmallFile['init']): Promise<Committed> {
+  commitSmall(tree: SmallTree, item: PutItem, init: SmallFile['init']): Promise<EntryChange> {
     const kind = JSON.stringify(init.wanted) + callerKey(init.caller)
     return this.#small.add({ tree, item, init, kind })
   }
 
-  /** Whether many callers commit small files at the same time. */
-  get isBusy(): boolean {
-    return this.#small.isBusy
+  /** Ends the transaction that small files share, so that its lease doesn't keep garbage from a collection. */
+  endSharedTransaction(): void {
+    this.#shared.retire()
   }
 
-  async #commitTogether(batch: readonly SmallFile[]): Promise<Promise<Committed>[]> {
-    const write = await this.begin(batch[0]!.init)
+  async #commitTogether(batch: readonly SmallFile[]): Promise<Promise<EntryChange>[]> {
+    const init = { isBatch: true, ...batch[0]!.init }
+    const trees = batch.map(({ tree }) => tree)
+    const bytes = trees.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    this.#smallFiles += batch.length
     try {
-      const files = await write.addSmall(batch.map(({ tree }) => tree))
-      return await write.finish(batch.map(({ item }, i) => ({ item, file: files[i]! })))
+      return await this.#shared.run(bytes, init.signal, async (transaction) => {
+        const write = new Write(this.#components, init, transaction)
+        try {
+          const files = await write.addSmall(trees)
+          return await write.finish(batch.map(({ item }, i) => ({ item, file: files[i]! })))
+        } finally {
+          write.close()
+        }
+      })
     } finally {
-      write.close()
+      this.#smallFiles -= batch.length
     }
   }
 }
@@ -205,7 +227,7 @@ export class Write {
   readonly caller: Caller | undefined
   readonly #components: WriteComponents
   readonly #signal: AbortSignal
-  readonly #transaction: WriteTransaction
+  readonly #transaction: TransactionUse
   readonly #copies: Copies
   readonly #commits: Commits
   readonly #loadFirst: WriteInit['loadFirst']
@@ -215,19 +237,27 @@ export class Write {
 
   constructor(
     components: WriteComponents,
-    { wanted, caller, change, loadFirst, signal }: WriteInit,
-    transaction: WriteTransaction,
+    { wanted, caller, change, loadFirst, isBatch, signal }: WriteInit,
+    transaction: TransactionUse,
   ) {
-    const { name, lease } = transaction
+    const { name, lease, isShared } = transaction
     this.wanted = wanted
     this.caller = caller
     this.#components = components
     this.#signal = signal
     this.#transaction = transaction
     this.#loadFirst = loadFirst
-    this.#copies = new Copies(components, { name: leaseNameOf(name), lease, wanted, signal })
+    this.#copies = new Copies(components, {
+      name: leaseNameOf(name),
+      lease,
+      wanted,
+      isBatch,
+      signal,
+    })
     this.#commits = new Commits(components, {
       transaction: name,
+      isShared,
+      isBatch,
       lease,
       wanted,
       caller,

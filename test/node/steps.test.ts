@@ -98,7 +98,7 @@ test('a small put takes one round to the holders and one entry, and a small get 
     const calls = at === 0 ? 2 : 3
     // The chunks and the entry on three nodes. One of them may sync the entry after the answer.
     const syncs = expect.toBeOneOf([5, 6])
-    await expectSteps(put(4096), { ...NONE, reads: 1, entries: 1, calls, syncs, otherWrites: 3 })
+    await expectSteps(put(4096), { ...NONE, entries: 1, calls, syncs, otherWrites: 2 })
     await expectSteps(get, { ...NONE, reads: 1 })
     await expectSteps(put(512 * 1024), { reads: 1, entries: 1 })
   }

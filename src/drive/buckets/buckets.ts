@@ -3,7 +3,7 @@
  * Each folder at the top of the namespace is a bucket too.
  */
 
-import { Batcher, DpsError, raceSignal, toDpsError } from '../../base/index.js'
+import { DpsError, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   listEntries,
@@ -33,7 +33,7 @@ import {
   type StoredObject,
 } from './entries.js'
 import { type KeyPage, type ListKeysOptions, pageOf, pageOfFolder } from './list-keys.js'
-import { ObjectLocks } from './locks.js'
+import { defaultLockIn, ObjectLocks } from './locks.js'
 import {
   composeObject,
   type MultipartUpload,
@@ -47,16 +47,13 @@ import { ObjectVersions, type ObjectVersionsComponents } from './versions.js'
 
 export interface BucketsComponents extends ObjectVersionsComponents {
   metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
-  namespace: Pick<Namespace, 'putFile' | 'isBusy' | 'open' | 'mkdir' | 'join'>
+  namespace: Pick<Namespace, 'putFile' | 'putObject' | 'open' | 'mkdir' | 'join'>
 }
 
 /** Which version the object must have for a change to be made; 0: there must be none. */
 export interface ExpectedObject extends CallOptions {
   version?: number
 }
-
-/** Each read of the cluster's state sends a message to all members. Without this pause, that is a tenth of the work of many puts. */
-const READ_PAUSE_MS = 5
 
 /**
  * Buckets and objects, as S3 sees them. `bucket` and `name` are bare names like `photos`, and a `key` is the rest of
@@ -68,17 +65,6 @@ export class Buckets {
   readonly locks: ObjectLocks
   readonly public: PublicBuckets
   readonly #components: BucketsComponents
-  readonly #reads = new Batcher<object, View>({
-    delayMs: () =>
-      this.#components.namespace.isBusy ? this.#readMs + READ_PAUSE_MS - performance.now() : 0,
-    handle: async (batch) => {
-      const view = await this.#components.metadata.read()
-      this.#readMs = performance.now()
-      return batch.map(() => view)
-    },
-  })
-  /** When the last shared read ended. */
-  #readMs = 0
 
   constructor(components: BucketsComponents) {
     this.#components = components
@@ -114,11 +100,6 @@ export class Buckets {
   /** Undefined if there is no such bucket. */
   async find(name: string, options: BucketReadOptions = {}): Promise<Bucket | undefined> {
     return bucketNamed(await this.#components.metadata.read(options), name)
-  }
-
-  /** Like {@link find}, before an object is put. Concurrent callers share one linearizable read. */
-  async findForPut(name: string, options: CallOptions = {}): Promise<Bucket | undefined> {
-    return bucketNamed(await raceSignal(this.#reads.add({}), options.signal), name)
   }
 
   /** @throws NOT_FOUND if there is no such bucket */
@@ -214,7 +195,8 @@ export class Buckets {
   }
 
   /**
-   * Stores an object. Missing folders are created, as implicit ones.
+   * Stores an object. Missing folders are created, as implicit ones. Without a lock in its details, it gets the default
+   * retention of the bucket. The replica of this node may be behind.
    *
    * @returns the number of its version, unless it is a folder
    * @param options.details called after the last byte of `source`
@@ -227,28 +209,32 @@ export class Buckets {
     source: AsyncIterable<Uint8Array>,
     { details, version, ...options }: ExpectedObject & { details: () => ObjectDetails },
   ): Promise<number | undefined> {
-    const { namespace } = this.#components
-    const { names, isFile } = await this.#placeOfNew(bucket, key, options)
-    if (isFile && key.endsWith('/')) {
-      await checkEmpty(source)
-      await namespace.mkdir(
-        pathOfNames(names),
-        { parents: true, hasImplicitParents: true },
-        options,
-      )
-      return undefined
+    const { metadata, namespace } = this.#components
+    if (key.endsWith('/')) {
+      const { names, isFile } = placeOfNew(await metadata.read(options), bucket, key)
+      if (isFile) {
+        await checkEmpty(source)
+        const folder = { parents: true, hasImplicitParents: true }
+        await namespace.mkdir(pathOfNames(names), folder, options)
+        return undefined
+      }
     }
-    const put = { version, parents: isFile, exactly: true, hasRead: true, sharesChange: true }
-    const described = { ...put, details: () => encodeDetails(details()) }
-    return (await namespace.putFile(source, pathOfNames(names), described, options)).version
+    const plan = (view: View) => {
+      const { names, isFile: parents, info } = placeOfNew(view, bucket, key)
+      const lock = defaultLockIn(info)
+      const encoded = () => {
+        const given = details()
+        return encodeDetails(given.lock || !lock ? given : { ...given, lock })
+      }
+      return { path: pathOfNames(names), version, parents, details: encoded }
+    }
+    return namespace.putObject(source, plan, options)
   }
 
   async #placeOfNew(bucket: string, key: string, options: CallOptions) {
     // The caller has just looked for the bucket, so this node knows it.
     const view = await this.#components.metadata.read({ ...options, stale: true })
-    const isFile = bucketIn(view, bucket)?.hasKeys === false
-    if (isFile) checkFileKey(key)
-    return { names: namesIn(view, bucket, key), isFile }
+    return placeOfNew(view, bucket, key)
   }
 
   /** Creates an object from the parts of an upload. @throws like {@link put} */
@@ -350,6 +336,14 @@ export class Buckets {
       return undefined
     }
   }
+}
+
+/** @throws NOT_FOUND if there is no such bucket, INVALID_ARGUMENT if it is a folder and the key can't be a path */
+function placeOfNew(view: View, bucket: string, key: string) {
+  const found = bucketIn(view, bucket)
+  if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
+  if (!found.hasKeys) checkFileKey(key)
+  return { names: namesIn(view, bucket, key), isFile: !found.hasKeys, info: found.info }
 }
 
 async function checkEmpty(source: AsyncIterable<Uint8Array>): Promise<void> {

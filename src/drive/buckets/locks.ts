@@ -33,6 +33,12 @@ export class ObjectLocks {
     return found && bucketLockIn(found.info)
   }
 
+  /** The lock of a new object whose client has chosen none. The caller must have just read the cluster's state. */
+  async ofNew(bucket: string, options: CallOptions = {}): Promise<ObjectDetails['lock']> {
+    const found = bucketIn(await this.#metadata.read({ ...options, stale: true }), bucket)
+    return found && defaultLockIn(found.info)
+  }
+
   /**
    * Enables Object Lock for good, and sets the default lock of new objects. The bucket must keep versions.
    *
@@ -73,6 +79,12 @@ export class ObjectLocks {
       options,
     )
   }
+}
+
+/** The lock of a new object whose client has chosen none. @param bucket the entry of its bucket */
+export function defaultLockIn(bucket: EntryInfo): ObjectDetails['lock'] {
+  const { mode, days } = bucketLockIn(bucket) ?? {}
+  return mode === undefined || days === undefined ? undefined : { mode, days }
 }
 
 function bucketLockIn({ attributes }: EntryInfo): BucketLock | undefined {

@@ -66,6 +66,7 @@ import { PastVersions } from './past-versions.js'
 import { copiesOf, pathInfo, putAuthorOf, statInScope } from './paths.js'
 import { type PutComponents, putPath, putStream } from './put.js'
 import { type PutFileResult, putFile } from './put-file.js'
+import { type PlanObject, putObject } from './put-object.js'
 import { type GarbageBudget, RunningPuts } from './quotas.js'
 import { ResumableUploads } from './resumable-uploads.js'
 import { Stars } from './stars.js'
@@ -92,7 +93,7 @@ export interface NamespaceComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
   clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
-  writes: Pick<Writes, 'begin' | 'commitSmall' | 'isBusy' | 'nodes' | 'loader'>
+  writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes' | 'loader'>
   files: Pick<FilesService, 'open' | 'complete'>
   store: Pick<ChunkStore, 'put' | 'get'>
   known: KnownFiles
@@ -152,11 +153,6 @@ export class Namespace {
     this.#slabs.close()
   }
 
-  /** Whether many callers put small files at the same time. */
-  get isBusy(): boolean {
-    return this.#components.writes.isBusy
-  }
-
   /** Puts a file or folder from this node's own file system. See {@link putPath}. */
   putPath(
     source: PublishSource,
@@ -198,6 +194,15 @@ export class Namespace {
     call: CallOptions = {},
   ): Promise<PutFileResult> {
     return putFile(this.#putComponents, source, path, options, call)
+  }
+
+  /** Puts an object of a program, and returns its version. See {@link putObject}. */
+  putObject(
+    source: AsyncIterable<Uint8Array>,
+    plan: PlanObject,
+    call: CallOptions = {},
+  ): Promise<number> {
+    return putObject(this.#putComponents, source, plan, call)
   }
 
   /** Like `putFile`, but yields events. See {@link putStream}. */

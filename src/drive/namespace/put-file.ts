@@ -1,9 +1,9 @@
 /** Puts a stream of bytes at a path: for every size, and for S3, WebDAV, Nextcloud, links and the API alike. */
 
 import type { CID } from 'multiformats/cid'
-import { nowNs, type RunningOperations, raceSignal, type WallClock } from '../../base/index.js'
+import { nowNs, type RunningOperations, type WallClock } from '../../base/index.js'
 import type { Chunking, HashPool, SlabPool } from '../../content/index.js'
-import { chunkingOf, Ingest, type Ingested, StreamReader, smallTree } from '../../ingest/index.js'
+import { chunkingOf, Ingest, type Ingested, StreamReader } from '../../ingest/index.js'
 import {
   checkVersion,
   DEFAULT_POLICY,
@@ -25,9 +25,6 @@ import { destinationOf } from './paths.js'
 import { checkRoom, type GarbageBudget, type RunningPuts, roomAt, within } from './quotas.js'
 import type { PutFileOptions, PutOptions } from './types.js'
 
-/** For a file up to this size, its write and its command cost far more than its bytes. */
-const SMALL_BYTES_MAX = 64 * 1024
-
 export interface PutFileComponents {
   writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes'>
   metadata: StateReader
@@ -47,7 +44,7 @@ export interface PutFileResult
     Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks' | 'newBytes'> {
   /** Where it is now. A folder above it may have been renamed meanwhile. */
   path: string
-  /** The number by which it can be undone. 0 if it has shared its command. */
+  /** The number by which it can be undone. */
   change: number
   wanted: WantedCopies
 }
@@ -66,7 +63,7 @@ export async function putFile(
   options: PutFileOptions,
   { signal, caller }: CallOptions,
 ): Promise<PutFileResult> {
-  const { metadata, writes, garbageBudget, hashes, running, clock } = components
+  const { metadata, writes, garbageBudget, running, clock } = components
   const { version, link, hasRead = false } = options
   const chunking = chunkingOf(options)
 
@@ -83,23 +80,10 @@ export async function putFile(
   const itemOf = (file: FileIdentity) =>
     fileItem(file, at.place, unsetAttributes('file', nowNs(clock)), options)
 
-  const body = options.sharesChange ? await readIfSmall(source) : source
-  if (body instanceof Uint8Array) {
-    checkRoom(room, body.length)
-    garbageBudget.takeWrite(limits, body.length)
-    const tree = await smallTree(body, hashes, chunking)
-    const { cid, sizeBytes, chunks } = tree
-    const item = itemOf({ cid, sizeBytes, sha256: tree.digest })
-    const committing = writes.commitSmall(tree, item, { wanted, caller, signal: running.signal })
-    const committed = await raceSignal(running.track(committing), signal)
-    const path = committed.path ?? at.path
-    return { ...committed, path, cid, sizeBytes, chunks, newBytes: 0, change: 0, wanted }
-  }
-
   garbageBudget.takeWrite(limits)
   let isOver = false
   const count = components.puts.counter()
-  const counted = within(body, (sizeBytes, moreBytes) => {
+  const counted = within(source, (sizeBytes, moreBytes) => {
     if (isOver) return
     checkRoom(room, sizeBytes)
     count(room, sizeBytes)
@@ -174,26 +158,4 @@ export function attributesOfPut(
   // The owner of a local file must not take a file of the drive away from somebody else.
   const keepsOwner = given?.uid === undefined && given?.gid === undefined
   return keepsOwner ? { ...all, mode: all.mode | OWNER_IF_NEW } : all
-}
-
-/** @returns all bytes of a small stream. Otherwise a stream that has all of them */
-async function readIfSmall(
-  source: AsyncIterable<Uint8Array>,
-): Promise<Uint8Array | AsyncIterable<Uint8Array>> {
-  const rest = source[Symbol.asyncIterator]()
-  const pieces: Uint8Array[] = []
-  for (let bytes = 0; bytes <= SMALL_BYTES_MAX; ) {
-    const { done, value } = await rest.next()
-    if (done) return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces)
-    pieces.push(value)
-    bytes += value.length
-  }
-  return (async function* () {
-    try {
-      yield* pieces
-      yield* { [Symbol.asyncIterator]: () => rest }
-    } finally {
-      await rest.return?.()
-    }
-  })()
 }

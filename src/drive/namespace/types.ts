@@ -130,11 +130,6 @@ export interface PutFileOptions extends PutOptions {
   details?: () => Uint8Array
   /** The link through which a guest sends the file. */
   link?: LinkLimit
-  /**
-   * Lets a small file share its write and its command with those of other calls, which costs far less. They are then one
-   * change for `undo`, so this is for the objects of programs, and not for files that people put.
-   */
-  sharesChange?: boolean
   /** True for a later part of a larger file. Like that file's later extents, it may go to any nodes, and not to this one. */
   isContinuation?: boolean
   /** Called with the number of bytes that were just read. */

@@ -25,14 +25,18 @@ export function checkOwner(request: S3Request): void {
   }
 }
 
-/** @throws S3Error if there is no such bucket */
+/**
+ * @param options.isPut the commit checks the bucket again, so the quorum is asked only if this node doesn't know it
+ * @throws S3Error if there is no such bucket
+ */
 export async function bucketOf(
   { buckets, bucket, call }: S3Request,
   { isPut = false } = {},
 ): Promise<Bucket> {
   if (!call.isPublic && !canSee(call.principal, `/${bucket}`)) throw new S3Error('AccessDenied')
   if (!BUCKET_NAME.test(bucket)) throw new S3Error('NoSuchBucket')
-  const found = await buckets[isPut ? 'findForPut' : 'find'](bucket, call.options)
+  const known = isPut ? await buckets.find(bucket, { stale: true }) : undefined
+  const found = known ?? (await buckets.find(bucket, call.options))
   if (found === undefined) throw new S3Error('NoSuchBucket')
   return found
 }

@@ -79,14 +79,16 @@ function defaultIn(rule: XmlElement): BucketLock {
 /** The lock of a new object: that in the headers of the request, or that of the bucket. @throws S3Error */
 export async function lockOfNew(request: S3Request): Promise<Pick<ObjectDetails, 'lock'>> {
   const { buckets, bucket, call } = request
+  const lock = (await lockInHeaders(request)) ?? (await buckets.locks.ofNew(bucket, call.options))
+  return lock === undefined ? {} : { lock }
+}
+
+/** The lock that a request asks for, if any. @throws S3Error */
+export async function lockInHeaders(request: S3Request): Promise<Lock | undefined> {
   const [mode, until, hold] = ['mode', 'retain-until-date', 'legal-hold'].map((name) =>
     headerOf(request, HEADER + name),
   )
-  if (mode === undefined && until === undefined && hold === undefined) {
-    const { mode, days } =
-      (await buckets.locks.ofBucket(bucket, { ...call.options, stale: true })) ?? {}
-    return mode === undefined || days === undefined ? {} : { lock: { mode, days } }
-  }
+  if (mode === undefined && until === undefined && hold === undefined) return undefined
   if ((mode === undefined) !== (until === undefined)) {
     throw new S3Error(
       'InvalidArgument',
@@ -99,7 +101,7 @@ export async function lockOfNew(request: S3Request): Promise<Pick<ObjectDetails,
   const given = mode === undefined ? undefined : periodOf(request, mode, until ?? '')
   const { mode: usual, days } = await lockOfBucket(request, 'ObjectLockConfiguration')
   const period = given ?? (usual && { mode: usual, days: days! })
-  return { lock: { ...period, hasHold: hold === 'ON' } }
+  return { ...period, hasHold: hold === 'ON' }
 }
 
 function periodOf(

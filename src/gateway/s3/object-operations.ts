@@ -12,7 +12,7 @@ import { aclOfObject } from './acl.js'
 import { bucketOf } from './bucket-operations.js'
 import { checksumFields, checksumNamed, checksumOf } from './checksums.js'
 import { invalidArgument, S3Error, type S3ErrorCode } from './errors.js'
-import { lockOfNew } from './lock-operations.js'
+import { lockInHeaders, lockOfNew } from './lock-operations.js'
 import { checkVersionId, versionOf } from './named-version.js'
 import type { ObjectBody } from './object-body.js'
 import {
@@ -55,7 +55,8 @@ export async function putObject(request: S3Request): Promise<void> {
   const { buckets, bucket, key, call, http, publicCalls } = request
   checkKey(key)
   await bucketOf(request, { isPut: true })
-  const described = { ...describedIn(request), ...(await lockOfNew(request)) }
+  const described = describedIn(request)
+  const lock = await lockInHeaders(request)
   const expected = await expectedVersion(request)
   let details: ObjectDetails | undefined
   let version: number | undefined
@@ -65,16 +66,19 @@ export async function putObject(request: S3Request): Promise<void> {
   const sizeBytes = await withObject(request, async (body) => {
     const acl = await aclOfObject(request)
     const put = {
-      ...expected,
-      ...call.options,
       details: () => {
-        details = { ...described, ...acl, ...sumsOf(body) }
+        details = { lock, ...described, ...acl, ...sumsOf(body) }
         return details
       },
+      ...expected,
+      ...call.options,
     }
     version = await buckets
       .put(bucket, key, publicCalls.within(call, body), put)
-      .catch(asPrecondition(request))
+      .catch(async (error) => {
+        if (toDpsError(error).code === 'NOT_FOUND') await bucketOf(request)
+        return asPrecondition(request)(error)
+      })
     return body.sizeBytes
   })
   await sendVersion(request, version)

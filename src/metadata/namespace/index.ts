@@ -19,6 +19,7 @@ export type {
   PutItem,
   RestoreItem,
 } from '../../wire/state/types.js'
+export { basisOf } from './basis.js'
 export {
   isBucketName,
   isForS3Only,

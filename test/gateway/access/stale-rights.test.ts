@@ -3,6 +3,7 @@ import { Readable } from 'node:stream'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'
 import type { Role, ShareKind, SyncChangeKind } from '../../../src/contract/index.js'
+import { Buckets } from '../../../src/drive/index.js'
 import { newToken } from '../../../src/gateway/access/principals.js'
 import { type Caller, type Command, MetadataClient, placeOf } from '../../../src/metadata/index.js'
 import { type LocalPeer, startPeer } from '../../support/nodes.js'
@@ -282,6 +283,43 @@ test('a removed S3 key ends its running calls, and their commits are refused', a
   const { calls, results } = vi.mocked(metadata.execute).mock
   const commit = results[calls.findIndex(([command]) => isCommit(command))]!.value
   await expect(commit).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+})
+
+describe('a small object, whose node has not asked the quorum', () => {
+  async function putWhile(bucket: string, meanwhile: (s3: S3Client) => Promise<unknown>) {
+    const s3 = new S3Client(await owner.s3.createKey({}))
+    await s3.send('PUT', bucket)
+    beforeCommand(isCommit, () => meanwhile(s3))
+    return { s3, answer: await s3.send('PUT', `${bucket}/key`, { body: 'x' }) }
+  }
+
+  test('is refused if its bucket is deleted before the commit', async () => {
+    const { answer } = await putWhile('/deleted', (s3) => s3.send('DELETE', '/deleted'))
+    expect(valuesOf(answer, 'Code')).toEqual(['NoSuchBucket'])
+  })
+
+  test('gets the default retention that is set before the commit, and a version', async () => {
+    const rule = '<DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention>'
+    const body = `<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>${rule}</Rule></ObjectLockConfiguration>`
+    const { s3, answer } = await putWhile('/retained', async (s3) => {
+      await s3.send('PUT', '/retained?versioning', { body: VERSIONING })
+      await s3.send('PUT', '/retained?object-lock', { body })
+    })
+    const { headers } = await s3.send('HEAD', '/retained/key')
+    expect(headers.get('x-amz-object-lock-mode')).toBe('GOVERNANCE')
+    expect(answer.headers.get('x-amz-version-id')).toBe(headers.get('x-amz-version-id') ?? 'an id')
+  })
+
+  test('is stored without a linearizable read', async () => {
+    const s3 = new S3Client(await owner.s3.createKey({}))
+    await s3.send('PUT', '/quick')
+    const { calls } = vi.spyOn(MetadataClient.prototype, 'read').mock
+    const signals = vi.spyOn(Buckets.prototype, 'put').mock.calls
+    expect((await s3.send('PUT', '/quick/key', { body: 'x' })).status).toBe(200)
+    // Workers read too, with other signals.
+    const own = calls.filter(([options]) => options?.signal === signals[0]![3].signal)
+    expect(new Set(own.map(([options]) => options!.stale))).toEqual(new Set([true]))
+  })
 })
 
 describe('the past from before a move', () => {

@@ -10,6 +10,7 @@ import {
   type NewReference,
   type PlacedHolder,
 } from '../../contents/index.js'
+import { basisOf } from '../basis.js'
 import { isUploadPath } from '../bucket-names.js'
 import { DEFAULT_POLICY, ownPolicy, SAME_POLICY } from '../folder-policies.js'
 import { resolveAttributes, unsetAttributes } from '../inheritance.js'
@@ -54,10 +55,12 @@ function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
   const { transactionId, items, closes, nextTtlMs, by } = command
   checkAuthor(by)
   const transaction = transactionId === undefined ? undefined : draft.openTransaction(transactionId)
-  const change = command.change ?? transaction?.change ?? draft.version
+  const change = (command.change ?? transaction?.change) || draft.version
   draft.author = { by: by ?? '', change }
   const target = transaction && targetOf(draft, command, transaction.holder)
+  const bases = new Map<string, Uint8Array>()
   const result = applyItems(draft, items, (item) => {
+    checkBasis(draft, item, bases)
     if (item.ttlMs && item.content.kind === 'directory' && !isUploadPath(pathOf(draft, item.place)))
       checkMayExpire(draft)
     const made = putItem(draft, item, target, { ...command, change })
@@ -73,6 +76,23 @@ function applyPut(draft: NamespaceDraft, command: PutOptions): PutResult {
     draft.setTransaction(transactionId, { holder, ...rest, change })
   if (nextTtlMs !== undefined) open(draft, { holder, ttlMs: nextTtlMs })
   return { ...result, index: draft.version }
+}
+
+/** @param known the basis of each folder that earlier items of the command had. No item changes one */
+function checkBasis(
+  draft: NamespaceDraft,
+  { place, basis }: PutItem,
+  known: Map<string, Uint8Array>,
+): void {
+  if (basis === undefined) return
+  const folder = place.names.slice(0, -1)
+  const key = JSON.stringify(folder)
+  if (!known.has(key)) {
+    checkNames(draft, place)
+    known.set(key, basisOf(draft.ledger.view, folder))
+  }
+  if (Buffer.compare(known.get(key)!, basis) === 0) return
+  throw new DpsError('FAILED_PRECONDITION', 'the bucket or its policy has changed')
 }
 
 /** Where the contents of a put go. */
