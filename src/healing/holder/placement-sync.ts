@@ -338,7 +338,7 @@ export class PlacementSync implements Part, LocalPlacements {
   async #work(options: { signal: AbortSignal }): Promise<number | undefined> {
     this.#busy = true
     this.#steps++
-    const found = Math.max(this.#changes.size, this.#ended.length)
+    const found = Math.max(this.#changes.size, this.#ended.length, this.#committed.length)
     const isStream = found >= STREAM_CHANGES && found < BATCH && !this.#isUrgent()
     this.#gatherMs = isStream ? Math.min(2 * this.#gatherMs, GATHER_MS_MAX) : GATHER_MS
     await this.#step(options)
