@@ -1,10 +1,12 @@
 /** The commands for a machine that has only the words and the login: `vault snapshots`, `restore` and `rebuild`. */
 import { resolve } from 'node:path'
 import { DpsError } from '../../base/index.js'
+import type { RebuildFromVaultResponse } from '../../contract/index.js'
 import { plainPath } from '../../metadata/index.js'
 import type { SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
+import { unfinished } from '../api/unfinished.js'
 import { collectGarbageAtOnce } from '../local/garbage.js'
 import { requireParentFolder } from '../local/get-place.js'
 import { withScratchFolder } from '../local/scratch-folder.js'
@@ -12,8 +14,7 @@ import { SavedFilesWriter } from '../local/write-saved.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, localTime, shown } from '../output/format.js'
 import { accessOf, wordsOf } from './access.js'
-import { SETUP_TIMEOUT_MS } from './setup.js'
-import { runTask } from './tasks.js'
+import { runTask, waitNotices } from './tasks.js'
 
 async function withVault(
   context: CommandContext,
@@ -27,7 +28,7 @@ async function withVault(
   return withScratchFolder(async (indexPath) => {
     context.progress.waiting('reading the vault')
     const vault = await UnlockedVault.open(
-      { address, login, words, indexPath },
+      { address, login, words, indexPath, onWait: waitNotices(context) },
       { signal: context.signal },
     )
     const warnings = vault.warnings()
@@ -144,10 +145,13 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
     ...choiceOf(flags),
   }
   context.progress.waiting('reading the vault')
-  const rebuilt = await client.vaults.rebuildFromVault(request, {
-    signal: context.signal,
-    timeoutMs: SETUP_TIMEOUT_MS,
-  })
+  const onWait = waitNotices(context)
+  let rebuilt: RebuildFromVaultResponse | undefined
+  for await (const message of client.vaults.rebuildFromVault(request, { signal: context.signal })) {
+    if (message.notice === undefined) rebuilt = message
+    else onWait(message.notice)
+  }
+  if (rebuilt === undefined) throw unfinished()
   const { clusterId, vault, height, timeMs, files, folders, warnings } = rebuilt
   if (context.json)
     context.value({

@@ -8,8 +8,8 @@ import { columns, shown } from '../output/format.js'
 import { answerTo, isAsked } from '../questions.js'
 import { accessOf, givenAddress, loginOf, wordsOf } from './access.js'
 
-/** A take-over or a rebuild reads the tables of all packs. */
-export const SETUP_TIMEOUT_MS = 12 * HOUR_MS
+/** A take-over reads the tables of all packs. */
+const SETUP_TIMEOUT_MS = 12 * HOUR_MS
 const ASKED_WORDS = 3
 const WORDS_PER_LINE = 4
 const KEEP_THEM =

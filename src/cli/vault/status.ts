@@ -93,12 +93,13 @@ function screen(context: CommandContext, vault: VaultDetails): void {
     'Writer',
     activity === undefined ? vault.writer : `${vault.writer}, ${activityText(activity)}`,
   )
+  if (activity?.notice) row('Problem', activity.notice)
   for (const { message, hint } of vault.alerts)
     row('Problem', [message, context.hint(hint)].filter(Boolean).join('; '))
 }
 
-export function activityText({ task, doneBytes }: VaultProgress): string {
-  return `${DOING[task] ?? task}: ${humanBytes(doneBytes)} so far`
+export function activityText({ task, doneBytes, notice }: VaultProgress): string {
+  return `${DOING[task] ?? task}: ${humanBytes(doneBytes)} so far${notice && '; waiting for the store'}`
 }
 
 /** The line of `status`. */
@@ -169,7 +170,9 @@ function detailsJson(vault: VaultDetails) {
     writer,
     snapshots,
     newestSnapshot: vault.newestId || null,
-    activity: activity ? { task: activity.task, doneBytes: activity.doneBytes } : null,
+    activity: activity
+      ? { task: activity.task, doneBytes: activity.doneBytes, notice: activity.notice || null }
+      : null,
     problems: vault.alerts.map(({ level, message, hint }) => ({ level, message, hint })),
   }
 }

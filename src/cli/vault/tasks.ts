@@ -9,6 +9,15 @@ import { count, grouped, humanBytes, localTime, shown } from '../output/format.j
 import { confirmLoss } from '../questions.js'
 import { activityText, chosenVaults, isoOrNull } from './status.js'
 
+/** Returns a function that prints why a job waits for its store, once for each wait. An empty notice ends a wait. */
+export function waitNotices(context: CommandContext): (notice: string) => void {
+  let last = ''
+  return (notice) => {
+    if (notice !== '' && notice !== last) context.noteAsIs(`warning: ${notice}`)
+    last = notice
+  }
+}
+
 /** Runs a task on the writer of a vault, and prints its problems. */
 export async function runTask(
   context: CommandContext,
@@ -26,9 +35,11 @@ export async function runTask(
     abandoned: abandoned === true,
     confirmation,
   }
+  const onWait = waitNotices(context)
   for await (const { progress, report } of client.vaults.runVaultTask(request, {
     signal: context.signal,
   })) {
+    onWait(progress?.notice ?? '')
     if (progress !== undefined) context.progress.waiting(`${name}: ${activityText(progress)}`)
     if (report === undefined) continue
     const { findings, problems, problemCount } = report

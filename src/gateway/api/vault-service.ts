@@ -42,8 +42,22 @@ export function vaultService(
     rebuildFromVault: {
       // See addVault.
       verb: 'local',
-      run: ({ words, options, snapshotId, atMs }, call) =>
-        setup.rebuild(words, changesOf(options), { snapshotId, atMs }, call.options),
+      async *run({ words, options, snapshotId, atMs }, call) {
+        let notice = ''
+        const onWait = (text: string) => {
+          notice = text
+        }
+        const choice = { snapshotId, atMs }
+        const running = setup.rebuild(words, changesOf(options), choice, {
+          ...call.options,
+          onWait,
+        })
+        for (;;) {
+          const outcome = await Promise.race([running, delay(PROGRESS_EVERY_MS, call.options)])
+          if (outcome) return yield outcome
+          yield { notice }
+        }
+      },
     },
     runVaultTask: {
       verb: 'manage',

@@ -182,11 +182,14 @@ export class VaultReads {
     const repository = await this.#components.repositories.of(vault)
     const { losses } = repository
     let isAway = false
-    try {
-      const bytes = await repository.read(digest, options).catch(unlessUnreadable)
+    const read = async ({ signal }: AbortOptions) => {
+      const bytes = await repository.read(digest, { signal }).catch(unlessUnreadable)
       if (bytes !== undefined) return bytes
-      await raceSignal(this.#listed(repository, vault), options.signal)
-      return await repository.read(digest, options)
+      await raceSignal(this.#listed(repository, vault), signal)
+      return repository.read(digest, { signal })
+    }
+    try {
+      return await repository.store.patience.briefly(read, options)
     } catch (error) {
       isAway = toDpsError(error).code !== 'DATA_LOSS' && !options.signal?.aborted
       throw error

@@ -40,7 +40,11 @@ import type { VaultSnapshot } from '../format/snapshot.js'
 import { notKept, VaultObjects } from '../repository/objects.js'
 import { PackReader, unlessDamaged } from '../repository/pack-reader.js'
 import { sealBlob } from '../repository/packer.js'
-import { type SnapshotChoice, UnlockedVault } from '../repository/unlocked-vault.js'
+import {
+  type SnapshotChoice,
+  UnlockedVault,
+  type UnlockInit,
+} from '../repository/unlocked-vault.js'
 import { openStore } from '../stores/open-store.js'
 import {
   isInS3,
@@ -90,6 +94,8 @@ const LOCK_MS_MAX = 366 * DAY_MS
 const LIMIT_BYTES_MIN = 1024
 /** All vaults share one record of the state. */
 const SETTINGS_CHARS_MAX = 16 * 1024
+
+type WaitOptions = AbortOptions & Pick<UnlockInit, 'onWait'>
 
 /** Settings, with the login before its encryption. */
 interface Access {
@@ -276,11 +282,11 @@ export class VaultSetup {
     words: string,
     changes: VaultChanges,
     choice: SnapshotChoice,
-    options: AbortOptions = {},
+    { onWait, ...options }: WaitOptions = {},
   ): Promise<RebuildOutcome & { vault: string; warnings: string[] }> {
     const { metadata, cluster } = this.#components
     const { settings, login } = await this.#changed(DEFAULTS, changes)
-    return this.#unlocked({ settings, login }, words, options, async (vault) => {
+    return this.#unlocked({ settings, login }, words, { ...options, onWait }, async (vault) => {
       // Unless a person has chosen one, the snapshot must be the newest.
       if (!choice.snapshotId)
         vault.checkAllSeen(
@@ -360,7 +366,7 @@ export class VaultSetup {
   async #unlocked<T>(
     { settings, login }: Access,
     words: string,
-    options: AbortOptions,
+    { onWait, ...options }: WaitOptions,
     use: (vault: UnlockedVault) => Promise<T>,
   ): Promise<T> {
     // After a crash, it is deleted like the index of a removed vault.
@@ -369,7 +375,7 @@ export class VaultSetup {
     )
     try {
       const vault = await UnlockedVault.open(
-        { address: settings, login, words, indexPath },
+        { address: settings, login, words, indexPath, onWait },
         options,
       )
       return await use(vault).finally(() => vault.close())

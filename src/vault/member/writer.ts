@@ -77,7 +77,13 @@ export class VaultWriter {
     { untilMs: number; forMs: number; cause: string | undefined }
   >()
   #running:
-    | { task: VaultTask; vault: VaultRecord; ending: AbortController; turn?: VaultTurn }
+    | {
+        task: VaultTask
+        vault: VaultRecord
+        ending: AbortController
+        notice: string
+        turn?: VaultTurn
+      }
     | undefined
   #scan = { appliedIndex: -1, nextMs: 0, restUntilMs: 0, cool: 0, recall: 0 }
   /** The last search for lost contents. `repeats` counts the searches that have had the same cause and result. */
@@ -114,9 +120,9 @@ export class VaultWriter {
   }
 
   get activity(): VaultActivity | undefined {
-    return (
-      this.#running && { task: this.#running.task, doneBytes: this.#running.turn?.doneBytes ?? 0 }
-    )
+    if (this.#running === undefined) return undefined
+    const { task, turn, notice } = this.#running
+    return { task, doneBytes: turn?.doneBytes ?? 0, notice }
   }
 
   noteChange(): void {
@@ -246,12 +252,24 @@ export class VaultWriter {
     const { task } = request
     const vault = await this.#claim(task, options)
     const ending = childController(options.signal)
-    this.#running = { task, vault, ending }
+    this.#running = { task, vault, ending, notice: '' }
     if (task === 'backup' || vault.settings.isReadOnly) this.#isDoubted = false
     let turn: VaultTurn | undefined
     try {
       turn = new VaultTurn(this.#components, vault, await repositories.of(vault), ending.signal)
-      this.#running.turn = turn
+      const running = Object.assign(this.#running, { turn })
+      turn.repository.store.patience.begin({
+        isScheduled: !request.isAsked,
+        onWait: (notice) => {
+          running.notice = notice
+          if (notice !== '') log.warn({ vault: vault.name, task }, notice)
+        },
+        // During the outage, another member or cluster may have become the writer.
+        checkMayWrite: async () => {
+          await running.turn.checkOwner()
+          await running.turn.view()
+        },
+      })
       await TASKS[task](turn, request)
       await turn.checkNothingRefused()
       // A prune that only asks has mended nothing.
@@ -275,6 +293,7 @@ export class VaultWriter {
     } finally {
       ending.abort(new DpsError('CANCELLED', 'the task has ended'))
       ending.dispose()
+      turn?.repository.store.patience.end()
       await turn?.end()
       this.#running = undefined
     }

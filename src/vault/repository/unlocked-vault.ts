@@ -7,6 +7,7 @@ import { hashInName } from '../format/envelope.js'
 import { keyObject, recipientOf, unwrapKey } from '../format/keys.js'
 import { snapshotIdOf, type VaultSnapshot } from '../format/snapshot.js'
 import { openStore } from '../stores/open-store.js'
+import type { LongJob } from '../stores/patience.js'
 import { isRefusal, refusal, type VaultAddress, type VaultLogin } from '../stores/store.js'
 import { BlobIndex } from './blob-index.js'
 import { unlessDamaged, unlessUnreadable } from './pack-reader.js'
@@ -23,6 +24,8 @@ export interface UnlockInit {
   words: string
   /** A folder for the index. The caller removes it after {@link UnlockedVault.close}. */
   indexPath: string
+  /** With it, reads wait for minutes for a store that is busy or has gone away. */
+  onWait?: LongJob['onWait'] | undefined
 }
 
 export interface SnapshotChoice {
@@ -68,11 +71,12 @@ export class UnlockedVault {
    * the store
    */
   static async open(
-    { address, login, words, indexPath }: UnlockInit,
+    { address, login, words, indexPath, onWait }: UnlockInit,
     options: AbortOptions,
   ): Promise<UnlockedVault> {
     const recipient = await recipientOf(words)
     const store = await openStore(address, login)
+    if (onWait !== undefined) store.patience.begin({ onWait })
     const index = await BlobIndex.open(indexPath)
     const vault = new UnlockedVault(recipient, { store, index, location: address.location })
     try {

@@ -12,7 +12,9 @@ import {
   toDpsError,
 } from '../../base/index.js'
 import { writeFileDurably } from '../../store/index.js'
+import { Patience } from './patience.js'
 import {
+  isRefusal,
   type NewObject,
   type ObjectPutOptions,
   type ObjectRef,
@@ -26,8 +28,11 @@ import {
 const UNFINISHED = '.dps-unfinished'
 /** Calls of a disk that hangs keep their threads, and the node needs the others. */
 const STATS_AT_ONCE = 2
+/** The errors of a disk or a network share that is away. */
+const AWAY = /^E(NOENT|IO|NODEV|NXIO|NOTCONN|STALE|TIMEDOUT|HOST\w+|NET\w+|CONN\w+)$/
 
 export class FolderStore implements ObjectStore {
+  readonly patience = new Patience()
   readonly #root: string
   #cleared: Promise<void> | undefined
 
@@ -37,39 +42,47 @@ export class FolderStore implements ObjectStore {
 
   create({ isLocked, signal }: AbortOptions & { isLocked: boolean }): Promise<void> {
     if (isLocked) return this.lock()
-    return this.#explained(signal, async () => {
+    return this.#send({ signal }, async () => {
       await makeFolder(this.#root)
       await makeFolder(join(this.#root, 'keys'))
     })
   }
 
   list(folder: string, { signal }: AbortOptions): Promise<StoredVersion[]> {
-    const found: StoredVersion[] = []
-    const visit = async (prefix: string): Promise<void> => {
+    const visit = async (prefix: string, found: StoredVersion[]): Promise<void> => {
       signal?.throwIfAborted()
       const entries = await readdir(join(this.#root, prefix), { withFileTypes: true }).catch(
         unlessMissing,
       )
       const files = entries?.filter((entry) => entry.isFile()) ?? []
       await forEachConcurrently(STATS_AT_ONCE, files, async ({ name }) => {
-        const version = await this.find(prefix + name, {})
+        const version = await this.#versionOf(prefix + name)
         if (version) found.push(version)
       })
       for (const entry of entries ?? [])
-        if (entry.isDirectory()) await visit(`${prefix}${entry.name}/`)
+        if (entry.isDirectory()) await visit(`${prefix}${entry.name}/`, found)
     }
-    return this.#explained(signal, async () => {
-      await visit(folder)
+    return this.#send({ signal }, async () => {
+      const found: StoredVersion[] = []
+      await this.#checkStillMounted()
+      await visit(folder, found)
       await stat(this.#root)
+      await this.#checkStillMounted()
       return found
     })
   }
 
   find(name: string, { signal }: AbortOptions): Promise<StoredVersion | undefined> {
-    return this.#explained(signal, async () => {
-      const stats = await stat(join(this.#root, name)).catch(unlessMissing)
-      return stats && { name, sizeBytes: stats.size, storedAtMs: stats.mtimeMs }
+    return this.#send({ signal }, async () => {
+      const version = await this.#versionOf(name)
+      if (version === undefined) await this.#checkStillMounted()
+      return version
     })
+  }
+
+  async #versionOf(name: string): Promise<StoredVersion | undefined> {
+    const stats = await stat(join(this.#root, name)).catch(unlessMissing)
+    return stats && { name, sizeBytes: stats.size, storedAtMs: stats.mtimeMs }
   }
 
   read({ name }: ObjectRef, start: number, end: number, { signal }: AbortOptions): Promise<Buffer> {
@@ -81,7 +94,7 @@ export class FolderStore implements ObjectStore {
         hint: 'check its permissions, the cable and the disk. If only this file stays unreadable, move it out of the vault: the next backup replaces what the cluster still has',
       })
     }
-    return this.#explained(signal, async () => {
+    const read = async () => {
       const file = await open(path).catch(unlessMissing).catch(refused)
       if (file === undefined) throw new DpsError('DATA_LOSS', `${name} is missing`)
       try {
@@ -93,22 +106,32 @@ export class FolderStore implements ObjectStore {
             throw new DpsError('DATA_LOSS', `${name} is damaged: it is too short`)
           at += bytesRead
         }
+        this.patience.noteRead()
         return bytes
       } finally {
         await file.close()
       }
-    })
+    }
+    return this.#send({ signal }, () =>
+      read().catch(async (error) => {
+        if (!this.patience.hasReached) throw error
+        await this.#checkMounted()
+        // The disk may have come back just now.
+        return read()
+      }),
+    )
   }
 
   put(
     { name, pieces, sizeBytes }: NewObject,
-    { limit = new BandwidthLimit(0), signal }: ObjectPutOptions,
+    { limit = new BandwidthLimit(0), onSent, signal }: ObjectPutOptions,
   ): Promise<StoredVersion> {
     const unfinished = join(this.#root, UNFINISHED)
     async function* paced() {
       for (const piece of pieces) yield* limit.slices(piece, { signal })
+      onSent?.()
     }
-    return this.#explained(signal, async () => {
+    return this.#send({ signal, isWrite: true }, async () => {
       await this.#checkMounted()
       this.#cleared ??= rm(unfinished, { recursive: true, force: true }).catch(() => {})
       await this.#cleared
@@ -120,7 +143,7 @@ export class FolderStore implements ObjectStore {
   }
 
   async remove({ name }: StoredVersion, { signal }: AbortOptions): Promise<undefined> {
-    await this.#explained(signal, async () => {
+    await this.#send({ signal, isWrite: true }, async () => {
       await rm(join(this.#root, name), { force: true })
       await this.#checkMounted()
     })
@@ -136,11 +159,22 @@ export class FolderStore implements ObjectStore {
     return Date.now()
   }
 
-  close(): void {}
+  close(): void {
+    this.patience.end()
+  }
 
   /** An empty mount point must not be filled in place of its disk. */
   async #checkMounted(): Promise<void> {
     await stat(join(this.#root, 'keys'))
+  }
+
+  /** A job that has found the vault here waits for its disk, where others learn that the folder is empty. */
+  async #checkStillMounted(): Promise<void> {
+    if (this.patience.hasReached) await this.#checkMounted()
+  }
+
+  #send<T>(options: AbortOptions & { isWrite?: boolean }, work: () => Promise<T>): Promise<T> {
+    return this.patience.run(() => this.#explained(options.signal, work), { ...options, outageOf })
   }
 
   async #explained<T>(signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T> {
@@ -165,6 +199,11 @@ export class FolderStore implements ObjectStore {
       })
     }
   }
+}
+
+function outageOf(error: DpsError): 'away' | undefined {
+  const { code = '' } = (error.cause ?? {}) as NodeJS.ErrnoException
+  return AWAY.test(code) && !isRefusal(error) ? 'away' : undefined
 }
 
 async function makeFolder(path: string): Promise<void> {

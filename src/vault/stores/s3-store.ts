@@ -1,6 +1,7 @@
 /** A vault in a bucket of any S3 store, through the AWS SDK. */
 import { createHash } from 'node:crypto'
 import { Readable } from 'node:stream'
+import { finished } from 'node:stream/promises'
 import {
   type BucketLocationConstraint,
   CreateBucketCommand,
@@ -25,7 +26,9 @@ import {
   toDpsError,
   yieldEvery,
 } from '../../base/index.js'
+import { Patience } from './patience.js'
 import {
+  isRefusal,
   type NewObject,
   type ObjectPutOptions,
   type ObjectRef,
@@ -46,8 +49,10 @@ export interface S3StoreInit extends VaultAddress {
 
 /** A request is given up when no byte has moved for this long. */
 const SILENCE_MS = 30_000
-/** Longer for uploads, because the buffers of a slow line hide their progress. */
-const UPLOAD_SILENCE_MS = 180_000
+/** The buffers of a line hide the progress of an upload. It gets the time to empty this much of them at 256 kbit/s. */
+const BUFFERED_BYTES_MAX = 8 * 2 ** 20
+const SLOW_BYTES_PER_MS = 32
+/** Quick retries, for every request. Those of a long job then go on: see {@link Patience}. */
 const RETRIES_MS = [100, 500, 2_000]
 const DEFAULT_REGION = 'us-east-1'
 /** Hashing this many pieces of an object takes about two milliseconds. */
@@ -57,10 +62,16 @@ const FULL = /Quota|StorageFull|InsufficientStorage|InsufficientCapacity|QUOTA_E
 /** Garage answers AccessDenied, as for a wrong login. Only its message differs. */
 const FULL_MESSAGE = /quota is reached/
 
-/** Sends one request. It calls `moved` whenever bytes have passed. */
-type Attempt<T> = (options: { abortSignal: AbortSignal }, moved: () => void) => Promise<T>
+/** Sends one request. It calls `moved` whenever bytes have passed, with the number of those that it has sent. */
+type Attempt<T> = (
+  options: { abortSignal: AbortSignal },
+  moved: (sentBytes?: number) => void,
+) => Promise<T>
+
+type SendOptions = AbortOptions & { isWrite?: boolean }
 
 export class S3Store implements ObjectStore {
+  readonly patience = new Patience()
   hidesVersions = false
   readonly #init: S3StoreInit
   readonly #client: S3Client
@@ -146,8 +157,11 @@ export class S3Store implements ObjectStore {
   async #versions(where: { Bucket: string; Prefix: string }, options: AbortOptions) {
     const found: ObjectVersion[] = []
     for (let next = {}; ; ) {
-      const command = new ListObjectVersionsCommand({ ...where, ...next })
-      const page = await this.#send((call) => this.#client.send(command, call), options)
+      const command = () => new ListObjectVersionsCommand({ ...where, ...next })
+      const page = await this.#send(
+        (call, moved) => this.#client.send(watched(command(), moved), call),
+        options,
+      )
       this.hidesVersions = false
       found.push(...(page.Versions ?? []))
       if (!page.IsTruncated) return found
@@ -161,8 +175,11 @@ export class S3Store implements ObjectStore {
   async #objects(where: { Bucket: string; Prefix: string }, options: AbortOptions) {
     const found: ObjectVersion[] = []
     for (let next = {}; ; ) {
-      const command = new ListObjectsV2Command({ ...where, ...next })
-      const page = await this.#send((call) => this.#client.send(command, call), options)
+      const command = () => new ListObjectsV2Command({ ...where, ...next })
+      const page = await this.#send(
+        (call, moved) => this.#client.send(watched(command(), moved), call),
+        options,
+      )
       found.push(...(page.Contents ?? []).map(({ StorageClass: _, ...object }) => object))
       if (!page.IsTruncated) return found
       next = this.#advanced(next, { ContinuationToken: page.NextContinuationToken })
@@ -214,27 +231,42 @@ export class S3Store implements ObjectStore {
     end: number,
     options: AbortOptions,
   ): Promise<Buffer> {
-    const Range = `bytes=${start}-${end - 1}`
-    const attempt: Attempt<Buffer> = async (call, moved) => {
+    const bytes = Buffer.allocUnsafe(end - start)
+    /** A request that follows a cut asks only for the rest. */
+    let filled = 0
+    const attempt: Attempt<void> = async (call, moved) => {
+      const from = filled
+      const Range = `bytes=${start + from}-${end - 1}`
       const command = new GetObjectCommand({ ...this.#named(object), Range })
       const answer = await this.#client.send(command, call)
-      const bytes = Buffer.allocUnsafe(end - start)
-      let filled = 0
-      for await (const piece of answer.Body as AsyncIterable<Buffer>) {
-        piece.copy(bytes, filled)
-        filled += piece.length
-        if (filled > bytes.length) break
+      const body = answer.Body as Readable
+      // The beginning of another body, such as the page of a proxy, would later pass for damage.
+      const isRange = answer.ContentLength === bytes.length - from
+      let at = from
+      body.on('data', (piece: Buffer) => {
+        if (call.abortSignal.aborted || at > bytes.length) return
+        piece.copy(bytes, at)
+        at += piece.length
+        if (isRange) filled = at
+        if (at > bytes.length) body.destroy()
         moved()
-      }
-      if (filled === bytes.length) return bytes
+      })
+      const cut = await finished(body).catch((error: Error) => error)
+      if (at === bytes.length) filled = at
+      if (filled > from) return
+      if (cut && at < bytes.length) throw cut
       if ((objectBytesOf(answer) ?? end) < end) throw tooShort(object.name)
       throw refusal(`${this.#init.location} doesn't send the wanted range of ${object.name}`, {
         hint: 'check whether a proxy answers in place of the store',
       })
     }
-    return await this.#sendFor(object, attempt, options).catch((cause) => {
-      throw this.#readError(object.name, cause)
-    })
+    while (filled < bytes.length) {
+      await this.#sendFor(object, attempt, options).catch((cause) => {
+        throw this.#readError(object.name, cause)
+      })
+      this.patience.noteRead()
+    }
+    return bytes
   }
 
   #readError(name: string, cause: unknown): unknown {
@@ -253,7 +285,7 @@ export class S3Store implements ObjectStore {
 
   async put(
     { name, pieces, sizeBytes, sha256 }: NewObject,
-    { limit = new BandwidthLimit(0), lockUntilMs, signal }: ObjectPutOptions,
+    { limit = new BandwidthLimit(0), lockUntilMs, onSent, signal }: ObjectPutOptions,
   ): Promise<StoredVersion> {
     const input = {
       ...this.#named({ name }),
@@ -268,10 +300,11 @@ export class S3Store implements ObjectStore {
       async function* paced() {
         for (const piece of pieces) {
           for await (const slice of limit.slices(piece, { signal: call.abortSignal })) {
-            moved()
+            moved(slice.length)
             yield slice
           }
         }
+        onSent?.()
       }
       // The stream fails only with an abort, which ends the request too.
       const Body = Readable.from(paced(), { objectMode: false }).on('error', () => {})
@@ -285,7 +318,7 @@ export class S3Store implements ObjectStore {
       )
       return (await this.#client.send(command, call)).VersionId
     }
-    const versionId = await this.#send(attempt, { signal }, UPLOAD_SILENCE_MS).catch((error) => {
+    const versionId = await this.#send(attempt, { signal, isWrite: true }).catch((error) => {
       // The bucket may have got Object Lock meanwhile.
       this.#mayKeepVersions = true
       throw error
@@ -298,7 +331,7 @@ export class S3Store implements ObjectStore {
     const attempt: Attempt<unknown> = (call) =>
       this.#client.send(new DeleteObjectCommand(this.#named(object)), call)
     try {
-      await this.#sendFor(object, attempt, options)
+      await this.#sendFor(object, attempt, { ...options, isWrite: true })
       return undefined
     } catch (error) {
       if (isGone(error)) return undefined
@@ -350,6 +383,7 @@ export class S3Store implements ObjectStore {
   }
 
   close(): void {
+    this.patience.end()
     this.#client.destroy()
   }
 
@@ -359,7 +393,7 @@ export class S3Store implements ObjectStore {
   }
 
   /** Like `#send`, for a request that names a listed version. */
-  async #sendFor<T>(object: ObjectRef, attempt: Attempt<T>, options: AbortOptions): Promise<T> {
+  async #sendFor<T>(object: ObjectRef, attempt: Attempt<T>, options: SendOptions): Promise<T> {
     const namesNull = this.#named(object).VersionId === 'null'
     try {
       return await this.#send(attempt, options)
@@ -372,17 +406,26 @@ export class S3Store implements ObjectStore {
   }
 
   /** @throws a `DpsError` whose cause is the error of the SDK */
-  async #send<T>(
-    attempt: Attempt<T>,
-    { signal }: AbortOptions,
-    silenceMs = SILENCE_MS,
-  ): Promise<T> {
+  #send<T>(attempt: Attempt<T>, { signal, isWrite = false }: SendOptions): Promise<T> {
+    return this.patience.run(() => this.#sendNow(attempt, signal), { signal, isWrite, outageOf })
+  }
+
+  async #sendNow<T>(attempt: Attempt<T>, signal: AbortSignal | undefined): Promise<T> {
     for (let failures = 0; ; failures++) {
       const request = childController(signal)
-      const timer = setTimeout(() => request.abort(this.#away('it does not answer')), silenceMs)
+      let bufferedBytes = 0
+      let drain: NodeJS.Timeout | undefined
+      const giveUp = () => request.abort(this.#away('it does not answer'))
+      const timer = setTimeout(() => {
+        drain = setTimeout(giveUp, bufferedBytes / SLOW_BYTES_PER_MS)
+      }, SILENCE_MS)
+      const moved = (sentBytes = 0) => {
+        bufferedBytes = Math.min(BUFFERED_BYTES_MAX, bufferedBytes + sentBytes)
+        clearTimeout(drain)
+        timer.refresh()
+      }
       try {
-        const sent = attempt({ abortSignal: request.signal }, () => void timer.refresh())
-        return await raceSignal(sent, request.signal)
+        return await raceSignal(attempt({ abortSignal: request.signal }, moved), request.signal)
       } catch (thrown) {
         request.signal.throwIfAborted()
         request.abort()
@@ -393,6 +436,7 @@ export class S3Store implements ObjectStore {
         if (!mayPass || failures === RETRIES_MS.length) throw error
       } finally {
         clearTimeout(timer)
+        clearTimeout(drain)
         request.dispose()
       }
       await delay(RETRIES_MS[failures]!, { signal })
@@ -429,7 +473,9 @@ export class S3Store implements ObjectStore {
     }
     const isPassing =
       status === undefined || status === 408 || status === 429 || (status >= 500 && status !== 501)
-    if (isPassing || cause.name === 'RequestTimeout') return this.#away(said, cause)
+    // The body of a listing may be cut after its status.
+    if (isPassing || cause.name === 'RequestTimeout' || cause.code === 'ECONNRESET')
+      return this.#away(said, cause)
     if (status === 401 || status === 403) {
       const hint = 'check the access key, its rights, and the quota of the bucket'
       return new DpsError('PERMISSION_DENIED', `${location} refuses: ${said}`, { cause, hint })
@@ -452,6 +498,37 @@ export class S3Store implements ObjectStore {
       },
     )
   }
+}
+
+/** The SDK collects the body of a listing itself, which may take minutes on a slow line. */
+function watched<Command extends ListObjectsV2Command | ListObjectVersionsCommand>(
+  command: Command,
+  moved: () => void,
+): Command {
+  async function* pieces(body: Readable) {
+    for await (const piece of body) {
+      moved()
+      yield piece
+    }
+  }
+  const { middlewareStack } = command as ListObjectsV2Command
+  middlewareStack.add(
+    (next) => async (args) => {
+      const result = await next(args)
+      const response = result.response as { body: Readable }
+      response.body = Readable.from(pieces(response.body), { objectMode: false })
+      return result
+    },
+    { step: 'deserialize', priority: 'low' },
+  )
+  return command
+}
+
+/** A server that answers, or that cuts connections, is at least there. */
+function outageOf(error: DpsError): 'busy' | 'away' | undefined {
+  if (error.code !== 'UNAVAILABLE' || isRefusal(error)) return undefined
+  const { $metadata, code } = answerOf(error) as S3ServiceException & { code?: string }
+  return $metadata?.httpStatusCode !== undefined || code === 'ECONNRESET' ? 'busy' : 'away'
 }
 
 function headersOf(message: unknown): Record<string, string | undefined> {

@@ -1,5 +1,6 @@
 /** What a vault needs from the place that keeps its objects. It needs no conditional writes, and no order of listings. */
 import { type AbortOptions, type BandwidthLimit, DpsError } from '../../base/index.js'
+import type { Patience } from './patience.js'
 
 export interface VaultAddress {
   /** `s3://bucket/prefix`, or the absolute path of a folder. */
@@ -55,6 +56,8 @@ export interface ObjectPutOptions extends AbortOptions {
   limit?: BandwidthLimit
   /** Locks the object in COMPLIANCE mode. */
   lockUntilMs?: number | undefined
+  /** Called when the last bytes are on their way. After a failure, they may be sent again. */
+  onSent?(): void
 }
 
 /**
@@ -62,6 +65,8 @@ export interface ObjectPutOptions extends AbortOptions {
  * RESOURCE_EXHAUSTED if it is full.
  */
 export interface ObjectStore {
+  /** Decides how long failed requests are repeated. */
+  readonly patience: Patience
   /** True if the login may not list versions. Then listings have only the latest ones. */
   readonly hidesVersions?: boolean
   /** Creates the bucket or folder if it is missing. */

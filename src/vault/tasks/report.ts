@@ -25,6 +25,8 @@ export interface TaskOptions extends VaultTaskRequest {
 export interface VaultActivity {
   task: VaultTask
   doneBytes: number
+  /** Says why the task waits for the store. Empty if it doesn't. */
+  notice: string
 }
 
 /** Fields that a task doesn't concern are 0. */

@@ -1,4 +1,5 @@
 /** A bucket at a bad provider. It refuses, delays and lies, but it keeps each object that it has stored until somebody deletes it. */
+import { Readable } from 'node:stream'
 import type { Rng } from '../random.js'
 import type { Journal } from './journal.js'
 
@@ -127,7 +128,7 @@ export class Bucket {
     return {
       ...this.#idOf(version),
       LastModified,
-      Body: [part],
+      Body: Readable.from([part]),
       ContentLength: part.length,
       ContentRange: `bytes ${start}-${start + part.length - 1}/${bytes.length}`,
     }

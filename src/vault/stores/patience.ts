@@ -1,0 +1,119 @@
+/**
+ * Lets the requests of a long job outlast an outage of the store. It repeats single requests, so the job keeps all its
+ * progress. Without a job, a failed request fails at once.
+ */
+import {
+  type AbortOptions,
+  childController,
+  type DpsError,
+  delay,
+  MINUTE_MS,
+  systemClock,
+  toDpsError,
+  withoutPauses,
+} from '../../base/index.js'
+
+/** A job fails when one request has failed for this long. */
+const PATIENCE_MS = 5 * MINUTE_MS
+const PAUSE_MS_MIN = 500
+const PAUSE_MS_MAX = 8_000
+/** Of one attempt, at most this much counts, because the machine may have slept. */
+const ATTEMPT_MS_MAX = MINUTE_MS
+/** A person's read gets this long for its own attempt, before the failures of a job end it. */
+const OWN_ATTEMPT_MS = 2_000
+
+export interface LongJob {
+  /** Gets a text for people when requests begin to wait for the store, and an empty one when none waits any more. */
+  onWait(notice: string): void
+  /** True if the schedule repeats the job. Then it doesn't wait for a store that is busy from the beginning. */
+  isScheduled?: boolean
+  /** Runs before a write is repeated, and throws if the job has lost its right to write meanwhile. */
+  checkMayWrite?(): Promise<void>
+}
+
+export interface PatientRequest extends AbortOptions {
+  isWrite?: boolean
+  /** `busy` if the store is at its address, `away` if that address may be wrong, and undefined if the failure will last. */
+  outageOf(error: DpsError): 'busy' | 'away' | undefined
+}
+
+export class Patience {
+  #job: (LongJob & { hasRead: boolean; waiting: number }) | undefined
+  readonly #readers = new Set<(error: DpsError) => void>()
+
+  /** True once the job has read an object, so that its address and login are right. */
+  get hasReached(): boolean {
+    return this.#job?.hasRead === true
+  }
+
+  /** From now on, all requests of the store wait for it, also those that readers share with the job. */
+  begin(job: LongJob): void {
+    this.#job = { ...job, hasRead: false, waiting: 0 }
+  }
+
+  /** Requests that wait fail after their pause. */
+  end(): void {
+    this.#job = undefined
+  }
+
+  /** The store calls this when it has sent bytes of an object. */
+  noteRead(): void {
+    if (this.#job !== undefined) this.#job.hasRead = true
+  }
+
+  /** Runs a request until it succeeds, or fails for good. Then the job waits for no further request. */
+  async run<T>(
+    attempt: () => Promise<T>,
+    { signal, isWrite = false, outageOf }: PatientRequest,
+  ): Promise<T> {
+    const job = this.#job
+    if (job === undefined) return attempt()
+    const clock = withoutPauses(systemClock, ATTEMPT_MS_MAX)
+    let isWaiting = false
+    try {
+      for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+        try {
+          return await attempt()
+        } catch (thrown) {
+          signal?.throwIfAborted()
+          const error = toDpsError(thrown)
+          const outage = outageOf(error)
+          const mayWait = job.hasRead ? outage : outage === 'busy' && !job.isScheduled
+          if (!mayWait || job !== this.#job) throw thrown
+          if (clock.monotonicMs() >= PATIENCE_MS) {
+            this.end()
+            throw thrown
+          }
+          if (!isWaiting && job.waiting++ === 0) job.onWait(noticeOf(error))
+          isWaiting = true
+          if (!isWrite) for (const giveUp of this.#readers) giveUp(error)
+          await delay(pauseMs, { signal })
+          if (job !== this.#job) throw thrown
+        }
+        if (isWrite) await job.checkMayWrite?.()
+      }
+    } finally {
+      if (isWaiting && --job.waiting === 0) job.onWait('')
+    }
+  }
+
+  /** For a read that a person waits for. Its signal aborts with the store's error, where a job would go on waiting. */
+  async briefly<T>(read: (options: AbortOptions) => Promise<T>, options: AbortOptions): Promise<T> {
+    const ending = childController(options.signal)
+    const startMs = systemClock.monotonicMs()
+    const giveUp = (error: DpsError) => {
+      if (systemClock.monotonicMs() - startMs >= OWN_ATTEMPT_MS) ending.abort(error)
+    }
+    this.#readers.add(giveUp)
+    try {
+      return await read({ signal: ending.signal })
+    } finally {
+      this.#readers.delete(giveUp)
+      ending.dispose()
+    }
+  }
+}
+
+function noticeOf({ message }: DpsError): string {
+  return `${message}; trying again for up to ${PATIENCE_MS / MINUTE_MS} minutes`
+}
