@@ -229,11 +229,14 @@ function keepUsedFiles({ onResolve }) {
   })
 }
 
-/** The thread that makes thumbnails, with its WebAssembly code in one file. */
-async function buildThumbnailWorker(build) {
+/** The threads of a restore, and the one that makes thumbnails, with its WebAssembly code in one file. */
+async function buildWorkers(build) {
   return await build({
     ...COMMON,
-    entryPoints: { 'thumbnail-worker': 'src/gateway/thumbnails/thumbnail-worker.ts' },
+    entryPoints: {
+      'run-worker': 'src/vault/repository/run-worker.ts',
+      'thumbnail-worker': 'src/gateway/thumbnails/thumbnail-worker.ts',
+    },
     format: 'esm',
     define: DEFINE,
     banner: { js: MODULE_BANNER },
@@ -319,7 +322,7 @@ async function bundle() {
     buildNode(build),
     buildCommands(build),
     buildOwnBundles(build),
-    buildThumbnailWorker(build),
+    buildWorkers(build),
     buildRarelyUsed(build),
   ])
   // `node.cjs` before the files that load it.

@@ -370,7 +370,7 @@ function isMissing(error: unknown): boolean {
 let version: string | undefined
 
 /** The folder of this package: the one above this file with a package.json, bundled or not. */
-function packageDir(): string {
+export function packageDir(): string {
   let directory = dirname(fileURLToPath(import.meta.url))
   while (!existsSync(join(directory, 'package.json')) && dirname(directory) !== directory) {
     directory = dirname(directory)

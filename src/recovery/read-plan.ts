@@ -13,7 +13,7 @@ import type { SizedContent } from '../metadata/index.js'
 import { type ScratchTable, sortable } from '../vault/index.js'
 import type { MissingParts, SavedBlocks } from './saved-blocks.js'
 
-/** Verified bytes of a file, or its end. At the end, `missing` is undefined if the file is complete. */
+/** Verified bytes of a file, which are valid until the next piece is asked for, or its end. At the end, `missing` is undefined if the file is complete. */
 export type FilePiece<File> = { file: File; number: number } & (
   | { bytes: Uint8Array; offset: number }
   | { bytes?: undefined; missing: MissingParts | undefined }

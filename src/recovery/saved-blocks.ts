@@ -14,7 +14,7 @@ export interface SavedBlocks {
   order?: {
     /** A text of fixed length, by which the chunks sort. */
     placeOf(digest: Digest): string
-    /** Yields each item with its verified bytes. Without them, the chunk is loaded once more through `open`. */
+    /** Yields each item with its verified bytes, which are valid until the next one. Without them, the chunk is loaded once more through `open`. */
     read<T extends { digest?: Digest | undefined }>(
       sorted: AsyncIterable<T>,
     ): AsyncIterable<[T, Uint8Array | undefined]>

@@ -2,7 +2,7 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
 import { cidOfBytes, digestOf, formatCid } from '../content/index.js'
 import { PastView } from '../metadata/index.js'
-import type { UnlockedVault, VaultSnapshot } from '../vault/index.js'
+import type { RunThreads, UnlockedVault, VaultSnapshot } from '../vault/index.js'
 import { SavedFiles } from './saved-files.js'
 
 /**
@@ -13,7 +13,7 @@ import { SavedFiles } from './saved-files.js'
 export async function snapshotFiles(
   vault: UnlockedVault,
   snapshot: VaultSnapshot,
-  options: AbortOptions,
+  { threads, ...options }: AbortOptions & { threads?: RunThreads },
 ): Promise<SavedFiles> {
   const view = new PastView(await vault.pagesOf(snapshot, options), snapshot.block)
   const missing = new Set(snapshot.missing)
@@ -31,7 +31,7 @@ export async function snapshotFiles(
     scratch: repository.index.scratch,
     order: {
       placeOf: (digest) => repository.placeOf(digest),
-      read: (sorted) => repository.readSorted(sorted, options),
+      read: (sorted) => repository.readSorted(sorted, { ...options, threads }),
     },
     open: (root) => ({ load: (cid) => load(root, cid) }),
     explain: (fileId) => {

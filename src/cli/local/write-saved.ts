@@ -292,7 +292,7 @@ export class SavedFilesWriter {
         else if (bytes !== undefined) this.#showBytes(bytes.length)
         else if (piece.missing !== undefined) await this.#keepIncomplete(file, piece.missing)
         else {
-          const stamp = stamps.get(`${number}`)
+          const stamp = output.lastStamp
           const commit = this.#guarded(file, () => this.#commit(unfinished, file, stamp))
           // Its error is thrown when it has its turn.
           commit.catch(() => {})
@@ -413,7 +413,9 @@ export class SavedFilesWriter {
 
 /** Writes synchronously, which takes a fraction of the time for small files. Only the last file stays open. */
 class PieceWriter {
-  /** By the numbers of the files, as they were closed. */
+  /** Of the file that was closed last. */
+  lastStamp = DOUBTED
+  /** By the numbers of the files that were closed before their end. */
   readonly #stamps: ScratchTable<string>
   #open: { number: number; path: string; file: number; isDoubted: boolean } | undefined
 
@@ -427,12 +429,14 @@ class PieceWriter {
    * @throws DATA_LOSS if it is gone since, EEXIST if somebody else has created it
    */
   async write(path: string, piece: FilePiece<PlannedFile>): Promise<void> {
-    if (this.#open?.number !== piece.number) await this.#leave()
+    const left = this.#open?.number
+    if (left !== undefined && left !== piece.number)
+      await this.#stamps.set(`${left}`, this.#leave())
     this.#open ??= this.#enter(path, piece)
     const { file } = this.#open
     if (piece.bytes === undefined) {
-      ftruncateSync(file, piece.file.entry.sizeBytes)
-      return this.#leave()
+      this.#leave(piece.file.entry.sizeBytes)
+      return
     }
     const { bytes, offset } = piece
     if (offset >= piece.file.writtenBytes) {
@@ -453,17 +457,15 @@ class PieceWriter {
     return { number, path, isDoubted, file: openSync(localPath(path), flags, NEW_FILE_MODE) }
   }
 
-  /** The stamp is taken after the close, which may set the time. */
-  #leave(): Promise<void> | undefined {
-    if (this.#open === undefined) return undefined
-    const { number, path, file, isDoubted } = this.#open
-    const { ino } = fstatSync(file)
+  /** @returns its stamp, which is taken after the close, because that may set the time */
+  #leave(sizeBytes?: number): string {
+    const { path, file, isDoubted } = this.#open!
+    const { ino, size } = fstatSync(file)
+    if (sizeBytes !== undefined && size !== sizeBytes) ftruncateSync(file, sizeBytes)
     this.close()
     const stats = statOf(path)
-    return this.#stamps.set(
-      `${number}`,
-      !isDoubted && stats?.ino === ino ? stampOf(stats) : DOUBTED,
-    )
+    this.lastStamp = !isDoubted && stats?.ino === ino ? stampOf(stats) : DOUBTED
+    return this.lastStamp
   }
 
   close(): void {

@@ -1,6 +1,7 @@
 /** The commands for a machine that has only the words and the login: `vault snapshots`, `restore` and `rebuild`. */
-import { resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { DpsError } from '../../base/index.js'
+import { packageDir } from '../../config/index.js'
 import type { RebuildFromVaultResponse } from '../../contract/index.js'
 import { plainPath } from '../../metadata/index.js'
 import type { SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'
@@ -91,15 +92,12 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     const absent = covered.filter((path) => snapshot.missing.includes(path))
     for (const path of absent) context.noteAsIs(`warning: ${path} did not exist then`)
     const { snapshotFiles } = await import('../../recovery/index.js')
-    const writer = new SavedFilesWriter(
-      context,
-      await snapshotFiles(vault, snapshot, { signal: context.signal }),
-      out,
-    )
-    await writer.write(
-      covered.filter((path) => !absent.includes(path)),
-      { allowsAnyLink: true },
-    )
+    const { RunThreads } = await import('../../vault/index.js')
+    const threads = new RunThreads(join(packageDir(), 'dist'))
+    const files = await snapshotFiles(vault, snapshot, { signal: context.signal, threads })
+    const writer = new SavedFilesWriter(context, files, out)
+    const present = covered.filter((path) => !absent.includes(path))
+    await writer.write(present, { allowsAnyLink: true }).finally(() => threads.close())
     return Math.max(writer.report(), absent.length > 0 ? EXIT_PARTLY : 0)
   })
 }

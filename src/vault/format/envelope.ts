@@ -124,9 +124,9 @@ export function envelopeOf(name: string, parts: number, trailer: Buffer): Object
  */
 export function openParts(
   { name, salt, parts }: ObjectEnvelope,
-  key: HistoryKey,
+  key: Pick<HistoryKey, 'secret'>,
   first: number,
-  sealed: Buffer,
+  sealed: Uint8Array,
 ): (Buffer | undefined)[] {
   const secret = objectSecret(key, Buffer.from(salt, 'hex'), name.slice(0, name.indexOf('/')))
   return Array.from({ length: Math.floor(sealed.length / SEALED_PART_BYTES) }, (_, at) => {
@@ -147,7 +147,11 @@ export function damagedObject(name: string, cause?: unknown): DpsError {
 }
 
 /** The folder is part of it, so that the store can't pass a pack with a user's file off as a snapshot. */
-function objectSecret({ secret }: HistoryKey, salt: Uint8Array, folder: string): Buffer {
+function objectSecret(
+  { secret }: Pick<HistoryKey, 'secret'>,
+  salt: Uint8Array,
+  folder: string,
+): Buffer {
   return Buffer.from(hkdfSync('sha256', secret, salt, `dps-node/vault/${folder}`, 32))
 }
 

@@ -3,7 +3,7 @@
  * list of blocks, and is named by its sha2-256. A frame is one or more blobs that are compressed together.
  */
 import { promisify } from 'node:util'
-import { brotliCompress, brotliCompressSync, brotliDecompress, constants } from 'node:zlib'
+import { brotliCompress, brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 import { DIGEST_BYTES, type Digest } from '../../content/index.js'
 import { damagedObject, paddedBytes } from './envelope.js'
 
@@ -70,20 +70,13 @@ function looksRandom(bytes: Uint8Array): boolean {
   return brotliCompressSync(sample, { params: QUALITY }).length > 0.98 * sample.length
 }
 
-/** @throws DATA_LOSS */
-export async function decompressFrame(
-  name: string,
-  stored: Buffer,
-  plainBytes: number,
-): Promise<Buffer> {
+/** Takes about a millisecond for a full frame. Undefined if it is damaged. */
+export function decompressFrame(stored: Uint8Array, plainBytes: number): Buffer | undefined {
   const maxOutputLength = Math.min(DECODED_BYTES_MAX, plainBytes + SAMPLE_BYTES)
   try {
-    return await promisify(brotliDecompress)(stored, {
-      maxOutputLength,
-      chunkSize: maxOutputLength,
-    })
-  } catch (cause) {
-    throw damagedObject(name, cause)
+    return brotliDecompressSync(stored, { maxOutputLength, chunkSize: maxOutputLength })
+  } catch {
+    return undefined
   }
 }
 

@@ -32,6 +32,7 @@ import {
   positionsIn,
   TABLE_LENGTH_BYTES,
 } from '../format/pack.js'
+import type { SealedRun } from '../format/run.js'
 import { isRefusal, type ObjectStore, type StoredVersion } from '../stores/store.js'
 
 export interface PackReaderComponents {
@@ -131,7 +132,11 @@ export class PackReader {
   frame(pack: ObjectEnvelope, position: BlobPosition, { signal }: AbortOptions): Promise<Buffer> {
     const { frameOffset, frameStoredBytes, framePlainBytes } = position
     const stored = () => this.#range(pack, frameOffset, frameStoredBytes)
-    const decompress = async () => decompressFrame(pack.name, await stored(), framePlainBytes)
+    const decompress = async () => {
+      const plain = decompressFrame(await stored(), framePlainBytes)
+      if (plain === undefined) throw damagedObject(pack.name)
+      return plain
+    }
     return raceSignal(
       framePlainBytes === 0
         ? stored()
@@ -140,32 +145,18 @@ export class PackReader {
     )
   }
 
-  /** Reads parts with one request, past the cache. @returns a function like {@link blob}, for the blobs in them */
-  async run(
+  /** Reads parts with one request, past the cache. They are neither decrypted nor verified. */
+  async sealedRun(
     pack: ObjectEnvelope,
     { from, to }: PartRange,
     options: AbortOptions,
-  ): Promise<(position: BlobPosition, digest: Digest) => Promise<Buffer>> {
-    const parts = await this.#fromAnyVersion(pack.name, (version) =>
-      this.#parts(pack, version, from, to, options),
+  ): Promise<Omit<SealedRun, 'blobs'>> {
+    const { secret } = await this.#keyOf(pack)
+    const [start, end] = [from * SEALED_PART_BYTES, to * SEALED_PART_BYTES]
+    const sealed = await this.#fromAnyVersion(pack.name, async (version) =>
+      from === to ? Buffer.alloc(0) : this.#components.store.read(version, start, end, options),
     )
-    const range = (start: number, length: number) => {
-      const own = partsAround(start, length)
-      return cut(pack.name, parts.slice(own.from - from, own.to - from), start, length)
-    }
-    let last: { frameOffset: number; plain: Promise<Buffer> } | undefined
-    return async (
-      { frameOffset, frameStoredBytes, framePlainBytes, offset, sizeBytes },
-      digest,
-    ) => {
-      if (framePlainBytes === 0)
-        return verified(pack, range(frameOffset + offset, sizeBytes), digest)
-      if (last?.frameOffset !== frameOffset) {
-        const stored = range(frameOffset, frameStoredBytes)
-        last = { frameOffset, plain: decompressFrame(pack.name, stored, framePlainBytes) }
-      }
-      return verified(pack, (await last.plain).subarray(offset, offset + sizeBytes), digest)
-    }
+    return { pack, secret, from, sealed }
   }
 
   /** The one blob of a snapshot or a catalog. */

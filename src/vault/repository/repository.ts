@@ -22,7 +22,7 @@ import {
   unlessDamaged,
   unlessUnreadable,
 } from './pack-reader.js'
-import { readRuns, type WantedBlob } from './read-runs.js'
+import { type RunOptions, readRuns, type WantedBlob } from './read-runs.js'
 import { sortable } from './scratch.js'
 
 export interface RepositoryComponents
@@ -290,8 +290,8 @@ export class Repository extends VaultObjects {
    */
   readSorted<T extends WantedBlob>(
     wanted: AsyncIterable<T> | Iterable<T>,
-    options: AbortOptions,
-  ): AsyncGenerator<[T, Buffer | undefined]> {
+    options: RunOptions,
+  ): AsyncGenerator<[T, Uint8Array | undefined]> {
     return readRuns(this.reader, wanted, (digest) => this.copiesOf(digest)[0], options)
   }
 

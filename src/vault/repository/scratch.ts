@@ -44,6 +44,7 @@ export class Scratch {
     const table = {
       size: 0,
       get: (key: string): T | undefined => {
+        if (table.size === 0) return undefined
         const bytes = this.#unwritten.get(prefix + key) ?? this.#db.get(Buffer.from(prefix + key))
         return bytes && deserialize<T>(bytes)
       },

@@ -1,5 +1,5 @@
 /** A Brotli that saves nothing, so that no frame is compressed. The real one waits for other threads. */
-export { brotliCompressSync, brotliDecompress, constants } from 'node:zlib'
+export { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 
 export function brotliCompress(
   plain: Uint8Array,
