@@ -31,6 +31,8 @@ export interface CliOptions {
   columns?: number
   /** Sends a signal when called. */
   onStart?: (signal: (name: NodeJS.Signals) => void) => void
+  /** Gets each piece of stderr when it is written. */
+  onStderr?: (text: string) => void
   /** Bytes of stdout after which its reader leaves. */
   readerLeavesAfterBytes?: number
   /** The error code of all later writes. @default EPIPE */
@@ -49,6 +51,7 @@ export interface CliResult {
 export async function cli(argv: readonly string[], options: CliOptions = {}): Promise<CliResult> {
   const out = collector(options.tty ?? false, options.readerLeavesAfterBytes, options.stdoutError)
   const err = collector(options.tty ?? false)
+  err.onText = options.onStderr
   if (options.columns !== undefined) Object.assign(out.stream, { columns: options.columns })
   const listeners = new Set<(signal: NodeJS.Signals) => void>()
   const exits: number[] = []
@@ -90,12 +93,15 @@ function collector(tty: boolean, leavesAfterBytes = Number.POSITIVE_INFINITY, co
         return
       }
       pieces.push(piece)
+      collected.onText?.(piece.toString())
       setImmediate(done)
     },
   })
   if (tty) Object.assign(stream, { isTTY: true, columns: 100 })
   const bytes = () => Buffer.concat(pieces)
-  return { stream, bytes, text: () => bytes().toString() }
+  const onText = undefined as CliOptions['onStderr']
+  const collected = { stream, bytes, text: () => bytes().toString(), onText }
+  return collected
 }
 
 export interface FakeNode {

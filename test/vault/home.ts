@@ -94,9 +94,10 @@ export class Home {
   }
 
   /** On a machine without a node. */
-  async restore(flags = '', to = tempDir()) {
+  async restore(flags = '', to = tempDir(), options: CliOptions = {}) {
     const env = { DPS_PATH: join(tempDir(), 'none') }
     const result = await this.run(`vault restore ${this.place.location} --to ${to} ${flags}`, {
+      ...options,
       env,
     })
     return { ...result, tree: localTree(to) }

@@ -115,7 +115,7 @@ export class FolderStore implements ObjectStore {
     return this.#send({ signal }, () =>
       read().catch(async (error) => {
         if (!this.patience.hasReached) throw error
-        await this.#checkMounted()
+        await this.#checkStillMounted()
         // The disk may have come back just now.
         return read()
       }),
@@ -170,7 +170,9 @@ export class FolderStore implements ObjectStore {
 
   /** A job that has found the vault here waits for its disk, where others learn that the folder is empty. */
   async #checkStillMounted(): Promise<void> {
-    if (this.patience.hasReached) await this.#checkMounted()
+    if (!this.patience.hasReached) return
+    // Members can still read a vault that has lost its keys.
+    await this.#checkMounted().catch(() => stat(join(this.#root, 'packs')))
   }
 
   #send<T>(options: AbortOptions & { isWrite?: boolean }, work: () => Promise<T>): Promise<T> {
