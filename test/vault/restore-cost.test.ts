@@ -16,11 +16,12 @@ import { DpsError } from '../../src/base/index.js'
 import { scratchPrefix } from '../../src/cli/local/scratch-folder.js'
 import { ReadPlan } from '../../src/recovery/read-plan.js'
 import { PART_BYTES } from '../../src/vault/format/envelope.js'
+import { BlobIndex } from '../../src/vault/repository/blob-index.js'
 import { PackReader } from '../../src/vault/repository/pack-reader.js'
 import { KIB, MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
 import { cleanUp, tempDir } from '../support/temp.js'
-import { driveTree } from '../support/trees.js'
+import { driveTree, manyFiles } from '../support/trees.js'
 import { Home } from './home.js'
 import { Traffic } from './traffic.js'
 
@@ -116,7 +117,7 @@ test('an interrupted restore gives only complete files their names, and goes on 
   const home = await Home.with({ a: 'early', large, z: 'late' })
   const traffic = new Traffic()
   traffic.beforeRead = (bytes) => {
-    if (bytes > MIB && traffic.readBytes > MIB)
+    if (bytes > MIB && traffic.readBytes > 5 * MIB)
       throw new DpsError('UNAVAILABLE', 'the line is down')
   }
   const to = tempDir()
@@ -134,6 +135,35 @@ test('an interrupted restore gives only complete files their names, and goes on 
   expect(code).toBe(0)
   expect(tree).toEqual({ 'files/a': 'early', 'files/large': sha256(large), 'files/z': 'late' })
   expect(traffic.readBytes).toBeLessThan(8 * MIB)
+})
+
+test('a restore that is ended at any moment has downloaded less than 18 MiB that it has not written', async () => {
+  const large = randomBytes(30 * MIB, 1)
+  const home = await Home.with({ large })
+  const traffic = new Traffic()
+  const { read } = ReadPlan.prototype
+  const spy = vi.spyOn(ReadPlan.prototype, 'read')
+  cleanUp(() => spy.mockRestore())
+  let [writtenBytes, aheadBytes] = [0, 0]
+  spy.mockImplementationOnce(async function* (this: ReadPlan<unknown>, options) {
+    for await (const piece of read.call(this, options)) {
+      aheadBytes = Math.max(aheadBytes, traffic.readBytes - writtenBytes)
+      yield piece
+      writtenBytes += piece.bytes?.length ?? 0
+    }
+  })
+  expect((await home.restore()).tree).toEqual({ 'files/large': sha256(large) })
+  expect(aheadBytes).toBeLessThan(18 * MIB)
+})
+
+test('a plan that is too large for the memory restores the same', async () => {
+  const files = { ...manyFiles(40, 'a/'), x: 'one', 'x.incomplete': 'two' }
+  const home = await Home.with({ ...files, large: randomBytes(8 * CHUNK_BYTES, 1) })
+  const { open } = BlobIndex
+  const spy = vi.spyOn(BlobIndex, 'open').mockImplementation((path) => open(path, 5 * KIB))
+  cleanUp(() => spy.mockRestore())
+  const tree = await driveTree(home.peer.client, '')
+  expect(await home.restore()).toMatchObject({ code: 0, tree })
 })
 
 test.each([

@@ -59,6 +59,8 @@ interface Item {
 interface PlannedFile extends Omit<Item, 'entry'> {
   entry: Pick<SavedEntry, 'fileId' | 'sizeBytes' | 'attributes'>
   writtenBytes: number
+  /** The local path that it has until it is complete. */
+  unfinished: string
   /** See {@link stampOf}. Set if that attempt has left a file. */
   stamp: string | undefined
 }
@@ -208,11 +210,11 @@ export class SavedFilesWriter {
     if (problem !== undefined) return this.#leaveOut(item, problem)
     const path = this.#local.pathOf(names)
     const stats = entry.kind === 'file' ? statOf(path) : undefined
-    const isPlanned = entry.kind === 'file' && stats === undefined
-    if (!(await this.#claim(path, isPlanned))) return this.#postponed.push(item)
+    const unfinished = entry.kind === 'file' && !stats ? unfinishedPath(path) : undefined
+    if (!(await this.#claim(path, unfinished))) return this.#postponed.push(item)
     if (entry.kind === 'symlink') await this.#links.push(item)
-    else if (entry.kind === 'file')
-      await (stats ? this.#compare(item, stats) : this.#planFile(item))
+    else if (unfinished !== undefined) await this.#planFile(item, unfinished)
+    else if (stats !== undefined) await this.#compare(item, stats)
     else {
       await this.#local.makeFolder(names, { isPrivate: true })
       await this.#children(item)
@@ -221,21 +223,24 @@ export class SavedFilesWriter {
   }
 
   /**
+   * @param unfinished only for a file that will be planned
    * @returns false if the entry must wait for the files of the current plan
    * @throws ALREADY_EXISTS if the file system doesn't tell its name from that of an earlier entry
    */
-  async #claim(own: string, isPlanned: boolean): Promise<boolean> {
-    const claims = (isPlanned ? [own, unfinishedPath(own)] : [own]).map((path) => ({
-      path,
-      twin: this.#claims.get(twinKey(path)),
-    }))
+  async #claim(own: string, unfinished: string | undefined): Promise<boolean> {
+    const isPlanned = unfinished !== undefined
+    const claims = (isPlanned ? [own, unfinished] : [own]).map((path) => {
+      const key = twinKey(path)
+      return { path, key, twin: this.#claims.get(key) }
+    })
     if (claims.some(({ twin }) => twin?.round === this.#round)) return false
     for (const { path, twin } of claims) {
+      if (twin === undefined) continue
       const written = new WrittenNames()
-      if (twin !== undefined) for (const each of [twin.path, path]) written.claim(each)
+      for (const each of [twin.path, path]) written.claim(each)
     }
-    for (const { path } of claims)
-      await this.#claims.set(twinKey(path), { path, ...(isPlanned && { round: this.#round }) })
+    for (const { path, key } of claims)
+      await this.#claims.set(key, { path, ...(isPlanned && { round: this.#round }) })
     return true
   }
 
@@ -257,9 +262,8 @@ export class SavedFilesWriter {
     return true
   }
 
-  async #planFile(item: Item): Promise<void> {
+  async #planFile(item: Item, unfinished: string): Promise<void> {
     const { fileId, sizeBytes, attributes } = item.entry
-    const unfinished = unfinishedPath(this.#local.pathOf(item.names))
     const stats = statOf(unfinished)
     // An attempt may have ended after it had set the final mode.
     if (stats?.isFile()) await chmod(localPath(unfinished), NEW_FILE_MODE).catch(() => {})
@@ -268,6 +272,7 @@ export class SavedFilesWriter {
       ...item,
       entry: { fileId, sizeBytes, attributes },
       writtenBytes: stats?.size ?? 0,
+      unfinished,
       stamp: stats && stampOf(stats),
     }
     const options = { signal: this.#context.signal, written }
@@ -287,13 +292,12 @@ export class SavedFilesWriter {
       for await (const piece of plan.read(this.#context)) {
         const { file, number, bytes } = piece
         if (leftOut.has(number)) continue
-        const unfinished = unfinishedPath(this.#local.pathOf(file.names))
-        if (!(await this.#guarded(file, () => output.write(unfinished, piece)))) leftOut.add(number)
+        if (!(await this.#guarded(file, () => output.write(piece)))) leftOut.add(number)
         else if (bytes !== undefined) this.#showBytes(bytes.length)
         else if (piece.missing !== undefined) await this.#keepIncomplete(file, piece.missing)
         else {
           const stamp = output.lastStamp
-          const commit = this.#guarded(file, () => this.#commit(unfinished, file, stamp))
+          const commit = this.#guarded(file, () => this.#commit(file, stamp))
           // Its error is thrown when it has its turn.
           commit.catch(() => {})
           if (commits.push(commit) > COMMITS_AT_ONCE) await commits.shift()
@@ -307,11 +311,7 @@ export class SavedFilesWriter {
     await stamps.drop()
   }
 
-  async #commit(
-    unfinished: string,
-    { entry, names }: PlannedFile,
-    stamp: string | undefined,
-  ): Promise<void> {
+  async #commit({ entry, names, unfinished }: PlannedFile, stamp: string): Promise<void> {
     const { attributes, sizeBytes } = entry
     const stats = statOfUnfinished(unfinished)
     // Some file systems change stamps by themselves, so the bytes decide.
@@ -346,13 +346,13 @@ export class SavedFilesWriter {
   }
 
   async #keepIncomplete(
-    { entry: { sizeBytes }, path, names, writtenBytes }: PlannedFile,
+    { entry: { sizeBytes }, path, unfinished, writtenBytes }: PlannedFile,
     missing: MissingParts,
   ): Promise<void> {
     const { missingBytes, nodes = [], reason } = missing
     // An earlier attempt may have got bytes from another source.
     if (missingBytes === sizeBytes && writtenBytes === 0)
-      await rm(localPath(unfinishedPath(this.#local.pathOf(names))), { force: true })
+      await rm(localPath(unfinished), { force: true })
     this.#showBytes(missingBytes)
     if (this.#context.json)
       this.#context.value({ event: 'incomplete', path, sizeBytes, ...missing })
@@ -428,11 +428,11 @@ class PieceWriter {
    *
    * @throws DATA_LOSS if it is gone since, EEXIST if somebody else has created it
    */
-  async write(path: string, piece: FilePiece<PlannedFile>): Promise<void> {
+  async write(piece: FilePiece<PlannedFile>): Promise<void> {
     const left = this.#open?.number
     if (left !== undefined && left !== piece.number)
       await this.#stamps.set(`${left}`, this.#leave())
-    this.#open ??= this.#enter(path, piece)
+    this.#open ??= this.#enter(piece)
     const { file } = this.#open
     if (piece.bytes === undefined) {
       this.#leave(piece.file.entry.sizeBytes)
@@ -450,7 +450,8 @@ class PieceWriter {
       done += writevSync(file, [bytes.subarray(done)], offset + done)
   }
 
-  #enter(path: string, { number, file: planned }: FilePiece<PlannedFile>) {
+  #enter({ number, file: planned }: FilePiece<PlannedFile>) {
+    const path = planned.unfinished
     const stamp = this.#stamps.get(`${number}`) ?? planned.stamp
     const isDoubted = stamp !== undefined && stamp !== stampOf(statOfUnfinished(path))
     const flags = stamp === undefined ? CREATING_FLAGS : UNFINISHED_FLAGS

@@ -78,14 +78,19 @@ export class BlobIndex {
   })
   readonly #changes = new SerialQueue()
 
-  private constructor(db: CheckedDb) {
+  private constructor(db: CheckedDb, scratchBytes: number | undefined) {
     this.#db = db
-    this.scratch = new Scratch(db)
+    this.scratch = new Scratch(db, scratchBytes)
   }
 
-  /** Replaces a damaged index by an empty one. @throws RESOURCE_EXHAUSTED if the disk is full */
-  static async open(path: string): Promise<BlobIndex> {
-    const index = new BlobIndex(await CheckedDb.open(path))
+  /**
+   * Replaces a damaged index by an empty one.
+   *
+   * @param scratchBytes the memory of {@link scratch}
+   * @throws RESOURCE_EXHAUSTED if the disk is full
+   */
+  static async open(path: string, scratchBytes?: number): Promise<BlobIndex> {
+    const index = new BlobIndex(await CheckedDb.open(path), scratchBytes)
     await index.dropTemporary()
     return index
   }

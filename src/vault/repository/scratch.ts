@@ -1,17 +1,17 @@
-/** Sorted tables on the disk, for plans that would not fit into the memory. They last until their task ends. */
-import { SerialQueue } from '../../base/index.js'
-import { CheckedDb } from './checked-db.js'
+/** Sorted tables for plans of any size. What doesn't fit into the memory goes to the disk. They last until their task ends. */
+import { batches, SerialQueue } from '../../base/index.js'
+import { CheckedDb, type DbChange } from './checked-db.js'
 
 /** Values may be what JSON has, bytes and bigints. Methods throw the errors of {@link CheckedDb}. */
 export interface ScratchTable<T> {
   /** How often a value was set. */
   readonly size: number
   get(key: string): T | undefined
-  /** Await the result, which limits the memory. */
+  /** Await the result, which limits the memory. Don't change the value afterwards, nor one that the table returns. */
   set(key: string, value: T): Promise<void> | undefined
   /** Sets the value for a key that begins with `rank`. Values of equal rank keep their order. */
   push(value: T, rank?: string): Promise<void> | undefined
-  /** In the order of the keys. Don't set values meanwhile. */
+  /** In the order of the keys, which must be ASCII for this. Don't set values meanwhile. */
   values(): AsyncGenerator<T>
   /** Frees the room on the disk. */
   drop(): Promise<void>
@@ -20,18 +20,33 @@ export interface ScratchTable<T> {
 const PREFIX = 's'
 /** No JSON begins with it. */
 const RAW = Buffer.of(0)
-const UNWRITTEN_BYTES_MAX = 256 * 1024
+/** About the memory of a value that is not bytes. */
+const ROW_BYTES = 512
+const ROWS_IN_A_WRITE = 2048
+
+interface TableRows {
+  prefix: string
+  unwritten: Map<string, unknown>
+  isOnDisk: boolean
+}
 
 export class Scratch {
   readonly #db: CheckedDb
-  readonly #unwritten = new Map<string, Buffer>()
+  readonly #memoryBytes: number
+  /** The tables that have unwritten rows. */
+  readonly #changed = new Set<TableRows>()
   readonly #writes = new SerialQueue()
   #unwrittenBytes = 0
   #tables = 0
 
-  /** The database may have other rows too. Call {@link clear} first if it was used before. */
-  constructor(db: CheckedDb) {
+  /**
+   * The database may have other rows too. Call {@link clear} first if it was used before.
+   *
+   * @param memoryBytes all rows are written when the unwritten ones take about this much
+   */
+  constructor(db: CheckedDb, memoryBytes = 2 ** 20) {
     this.#db = db
+    this.#memoryBytes = memoryBytes
   }
 
   /** In a database of its own. The caller closes it, and removes the folder. */
@@ -41,54 +56,70 @@ export class Scratch {
 
   table<T>(): ScratchTable<T> {
     const prefix = `${PREFIX}${this.#tables++}/`
+    const unwritten = new Map<string, T>()
+    const rows = { prefix, unwritten, isOnDisk: false }
     const table = {
       size: 0,
       get: (key: string): T | undefined => {
-        if (table.size === 0) return undefined
-        const bytes = this.#unwritten.get(prefix + key) ?? this.#db.get(Buffer.from(prefix + key))
+        if (unwritten.has(key) || !rows.isOnDisk) return unwritten.get(key)
+        const bytes = this.#db.get(Buffer.from(prefix + key))
         return bytes && deserialize<T>(bytes)
       },
       set: (key: string, value: T) => {
-        const bytes = serialize(value)
         table.size++
-        this.#unwritten.set(prefix + key, bytes)
-        this.#unwrittenBytes += key.length + bytes.length
-        return this.#unwrittenBytes > UNWRITTEN_BYTES_MAX ? this.#flush() : undefined
+        unwritten.set(key, value)
+        this.#changed.add(rows)
+        this.#unwrittenBytes +=
+          key.length + (value instanceof Uint8Array ? value.length : ROW_BYTES)
+        return this.#unwrittenBytes > this.#memoryBytes ? this.#flush() : undefined
       },
       push: (value: T, rank = '') => table.set(rank + sortable(table.size), value),
-      values: () => this.#values<T>(prefix),
-      drop: () => this.#clear(prefix),
+      values: () => this.#values<T>(rows),
+      drop: () => this.#drop([rows], prefix),
     }
     return table
   }
 
   /** Drops all tables. */
   clear(): Promise<void> {
-    return this.#clear(PREFIX)
+    return this.#drop([...this.#changed], PREFIX)
   }
 
   close(): Promise<void> {
     return this.#db.close()
   }
 
-  async *#values<T>(prefix: string): AsyncGenerator<T> {
-    await this.#flush()
-    for await (const [, bytes] of this.#db.rows(prefix)) yield deserialize(bytes)
+  async *#values<T>(rows: TableRows): AsyncGenerator<T> {
+    const { prefix, unwritten, isOnDisk } = rows
+    if (isOnDisk) {
+      await this.#flush()
+      for await (const [, bytes] of this.#db.rows(prefix)) yield deserialize(bytes)
+    } else yield* [...unwritten.keys()].sort().map((key) => unwritten.get(key) as T)
   }
 
+  /** Rows stay in the memory until they are written, so that reads find them meanwhile. */
   #flush(): Promise<void> {
     this.#unwrittenBytes = 0
     return this.#writes.run(async () => {
-      const rows = [...this.#unwritten]
-      await this.#db.write(rows.map(([key, bytes]) => [Buffer.from(key), bytes]))
-      for (const [key, bytes] of rows)
-        if (this.#unwritten.get(key) === bytes) this.#unwritten.delete(key)
+      for (const rows of [...this.#changed]) {
+        const { prefix, unwritten } = rows
+        rows.isOnDisk = true
+        for await (const some of batches([...unwritten], ROWS_IN_A_WRITE)) {
+          await this.#db.write(
+            some.map(([key, value]): DbChange => [Buffer.from(prefix + key), serialize(value)]),
+          )
+          for (const [key, value] of some) if (unwritten.get(key) === value) unwritten.delete(key)
+        }
+        if (unwritten.size === 0) this.#changed.delete(rows)
+      }
     })
   }
 
-  #clear(prefix: string): Promise<void> {
-    for (const key of this.#unwritten.keys())
-      if (key.startsWith(prefix)) this.#unwritten.delete(key)
+  #drop(tables: readonly TableRows[], prefix: string): Promise<void> {
+    for (const rows of tables) {
+      rows.unwritten.clear()
+      this.#changed.delete(rows)
+    }
     return this.#writes.run(() => this.#db.clear(prefix))
   }
 }

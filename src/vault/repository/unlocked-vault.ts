@@ -35,6 +35,9 @@ export interface SnapshotChoice {
   atMs?: number | undefined
 }
 
+/** The part of a restore's plan that is in the memory. It has room for about 10,000 files. */
+const PLAN_BYTES = 32 * 2 ** 20
+
 export class UnlockedVault {
   readonly repository: Repository
   /** The public key of the words, as `age1…`. */
@@ -77,7 +80,7 @@ export class UnlockedVault {
     const recipient = await recipientOf(words)
     const store = await openStore(address, login)
     if (onWait !== undefined) store.patience.begin({ onWait })
-    const index = await BlobIndex.open(indexPath)
+    const index = await BlobIndex.open(indexPath, PLAN_BYTES)
     const vault = new UnlockedVault(recipient, { store, index, location: address.location })
     try {
       await vault.#readKeys(address, words, options)
