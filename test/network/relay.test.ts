@@ -1,4 +1,6 @@
 /** Connections between two members that only a third one can reach. */
+
+import { noise } from '@chainsafe/libp2p-noise'
 import { circuitRelayTransport } from '@libp2p/circuit-relay-v2'
 import { identify } from '@libp2p/identify'
 import type { Stream } from '@libp2p/interface'
@@ -9,7 +11,6 @@ import { createLibp2p } from 'libp2p'
 import { expect, test } from 'vitest'
 import { CallClient } from '../../src/network/calls/client.js'
 import { CallServer } from '../../src/network/calls/server.js'
-import { unsplitNoise } from '../../src/network/host/noise.js'
 import { limitedYamux } from '../../src/network/host/yamux.js'
 import { joinStreams } from '../../src/network/relay/forward.js'
 import { silentLog } from '../../src/observability/index.js'
@@ -69,7 +70,7 @@ test('relay: speaks circuit relay v2 with other programs', async () => {
   const other = await createLibp2p({
     addresses: { listen: [] },
     transports: [tcp(), circuitRelayTransport()],
-    connectionEncrypters: [unsplitNoise()],
+    connectionEncrypters: [noise()],
     streamMuxers: [limitedYamux({}, 2 * MIB)],
     services: { identify: identify() },
   })

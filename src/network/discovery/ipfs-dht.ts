@@ -3,6 +3,7 @@
  * hundreds of strangers that a query visits never enter the connections, the peer store or the DHT of the node.
  */
 import '../host/polyfill.js'
+import { noise } from '@chainsafe/libp2p-noise'
 import { identify } from '@libp2p/identify'
 import type { Libp2p, PeerId } from '@libp2p/interface'
 import { type KadDHT, kadDHT } from '@libp2p/kad-dht'
@@ -15,7 +16,6 @@ import { type AbortOptions, DpsError, withDeadline } from '../../base/index.js'
 import { parseMultiaddr, withoutPeer } from '../host/address.js'
 import { peerError } from '../host/errors.js'
 import type { Identity } from '../host/identity.js'
-import { unsplitNoise } from '../host/noise.js'
 import { limitedYamux } from '../host/yamux.js'
 import { encodeProvider, encodeProviderRecord, sendRecords } from './kad.js'
 
@@ -55,7 +55,7 @@ export class IpfsDht {
       privateKey: init.identity.privateKey,
       addresses: { listen: [] },
       transports: [tcp()],
-      connectionEncrypters: [unsplitNoise()],
+      connectionEncrypters: [noise()],
       streamMuxers: [limitedYamux({ streamOptions }, WINDOW_BYTES)],
       services: {
         identify: identify(),

@@ -59,10 +59,16 @@ export class FrameWriter {
     this.#stream = stream
     // The stream dispatches `idle` inside its send loop, which ignores data that is sent from
     // there. So sending always happens in a microtask.
-    const wake = () => this.#schedule()
+    const wake = () => {
+      if (!this.#isEmpty) this.#schedule()
+    }
     stream.addEventListener('drain', wake)
     stream.addEventListener('idle', wake)
     stream.addEventListener('close', () => this.end())
+  }
+
+  get #isEmpty(): boolean {
+    return this.#small.length === 0 && this.#bulk.length === 0
   }
 
   /**
@@ -100,7 +106,7 @@ export class FrameWriter {
 
   /** Resolves when every frame written so far was handed to the connection or dropped. */
   flushed(): Promise<void> {
-    if (this.#small.length === 0 && this.#bulk.length === 0) return Promise.resolve()
+    if (this.#isEmpty) return Promise.resolve()
     return new Promise((resolve) => {
       const earlier = this.#onIdle
       this.#onIdle = () => {
@@ -142,8 +148,8 @@ export class FrameWriter {
   #pump(): void {
     while (!this.#ended) {
       if (!writable(this.#stream)) break
-      if (this.#stream.writeBufferLength >= WRITE_QUEUE_BYTES) return
-      const batch = this.#nextBatch()
+      if (!this.#isEmpty && this.#stream.writeBufferLength >= WRITE_QUEUE_BYTES) return
+      const batch = this.#isEmpty ? [] : this.#nextBatch()
       if (batch.length === 0) {
         this.#signalIdle()
         return
@@ -155,10 +161,11 @@ export class FrameWriter {
       }
       let sent = true
       try {
-        for (let at = 0; at < data.byteLength; at += SEND_PIECE_BYTES) {
-          const end = Math.min(at + SEND_PIECE_BYTES, data.byteLength)
-          this.#stream.send(data.sublist(at, end))
+        while (data.length > SEND_PIECE_BYTES) {
+          this.#stream.send(data.sublist(0, SEND_PIECE_BYTES))
+          data.consume(SEND_PIECE_BYTES)
         }
+        this.#stream.send(data)
       } catch {
         sent = false
       }

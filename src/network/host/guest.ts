@@ -1,5 +1,6 @@
 /** Connects to one peer of another system. Listens nowhere, has a new identity, and joins no DHT. */
 import './polyfill.js'
+import { noise } from '@chainsafe/libp2p-noise'
 import { identify } from '@libp2p/identify'
 import type { Connection, Libp2p, Stream } from '@libp2p/interface'
 import { tcp } from '@libp2p/tcp'
@@ -7,7 +8,6 @@ import { createLibp2p } from 'libp2p'
 import type { AbortOptions } from '../../base/index.js'
 import { parseMultiaddr } from './address.js'
 import { peerError } from './errors.js'
-import { unsplitNoise } from './noise.js'
 import { limitedYamux } from './yamux.js'
 
 const MIB = 1024 * 1024
@@ -31,7 +31,7 @@ export class Guest {
     const libp2p = await createLibp2p({
       addresses: { listen: [] },
       transports: [tcp()],
-      connectionEncrypters: [unsplitNoise()],
+      connectionEncrypters: [noise()],
       streamMuxers: [limitedYamux({ streamOptions }, 2 * MIB)],
       services: { identify: identify() },
     })

@@ -78,7 +78,7 @@ class Inbox {
   readonly #handle: YamuxMuxer['onData']
   readonly #checker: FrameChecker
   readonly #limits: YamuxLimits
-  readonly #waiting = new Uint8ArrayList()
+  #waiting = new Uint8ArrayList()
   #isPaused = false
   /** Frames handled since the last pause. */
   #handled = 0
@@ -127,9 +127,10 @@ class Inbox {
     }
     this.#handled += frames
     if (this.#handled >= framesPerTurn) this.#pauseForATurn()
-    const ready = this.#waiting.sublist(0, bytes)
-    this.#waiting.consume(bytes)
-    this.#handle(ready)
+    const all = this.#waiting
+    const isAll = bytes === all.length
+    this.#waiting = isAll ? new Uint8ArrayList() : all.sublist(bytes)
+    this.#handle(isAll ? all : all.sublist(0, bytes))
   }
 
   #pauseForATurn(): void {
