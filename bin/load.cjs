@@ -19,6 +19,10 @@ const FILES_MAX = 16
 /** The build writes a hash of each bundle into its last line. */
 const HASH_CHARACTERS = 16
 
+/** Around the text of a bundle. */
+const HEAD = '(function (exports, require, module, __filename, __dirname) {'
+const TAIL = '})'
+
 const bundles = new Map()
 
 /** Returns what `dist/<name>.cjs` exports. */
@@ -32,20 +36,24 @@ function load(name) {
   const requireHere = createRequire(file)
   // Both need code that Node.js has compiled itself.
   if (process.env.NODE_V8_COVERAGE || process.sourceMapsEnabled) return requireHere(file)
-  // The build writes only ASCII characters, and these are faster to read as latin1.
-  const source = fs.readFileSync(file, 'latin1')
-  const hash = source.slice(-HASH_CHARACTERS - 1, -1)
+  // The build writes only ASCII characters. Node.js keeps a long latin1 text outside of the heap, where it would count
+  // twice, because the heap may double between collections. Joining texts would copy it there.
+  const source = withFile(file, (bytes) => bytes.toString('latin1'), HEAD, TAIL)
+  const hash = source.slice(0, -TAIL.length - 1).slice(-HASH_CHARACTERS)
   const path = join(cacheFolder(), `${name}-${hash}-${cachedDataVersionTag().toString(16)}.bin`)
-  const cachedData = read(path)
-  const script = new Script(
-    `(function (exports, require, module, __filename, __dirname) {${source}})`,
-    {
+  const compile = (cachedData) =>
+    new Script(source, {
       filename: file,
       cachedData,
       importModuleDynamically: constants.USE_MAIN_CONTEXT_DEFAULT_LOADER,
-    },
-  )
-  if (cachedData === undefined || script.cachedDataRejected) keep(script, path)
+    })
+  let script
+  try {
+    script = withFile(path, compile)
+  } catch {
+    script = compile()
+  }
+  if (script.cachedDataRejected !== false) keep(script, path)
   const module = { exports: {} }
   script.runInThisContext()(module.exports, requireHere, module, file, dirname(file))
   return module.exports
@@ -57,11 +65,27 @@ function cacheFolder() {
   return join(folder, 'dps-node')
 }
 
-function read(path) {
+/** Passes the bytes of a file to `use`, between two texts. Then their memory returns to the system. */
+function withFile(path, use, head = '', tail = '') {
+  const file = fs.openSync(path, 'r')
   try {
-    return fs.readFileSync(path)
-  } catch {
-    return undefined
+    const end = head.length + fs.fstatSync(file).size
+    const size = end + tail.length
+    // A resizable buffer doesn't come from the C library, which would keep its memory.
+    const memory = new ArrayBuffer(size, { maxByteLength: size })
+    const bytes = Buffer.from(memory, 0, size)
+    bytes.write(head)
+    bytes.write(tail, end)
+    for (let at = head.length; at < end; ) {
+      const count = fs.readSync(file, bytes, at, end - at, null)
+      if (count === 0) throw new Error(`${path} has changed`)
+      at += count
+    }
+    const result = use(bytes)
+    memory.resize(0)
+    return result
+  } finally {
+    fs.closeSync(file)
   }
 }
 
