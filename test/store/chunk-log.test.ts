@@ -47,6 +47,8 @@ for (const sizeBytes of [0, 300, 700, 1000, 1100, 4096, 60_000, 300_000]) {
     }
     expect(await tables(path)).toBe(0)
     await log.sync()
+    // So many small records are flushed anyway.
+    if (sizeBytes < 64 * 1024) return expect(await tables(path)).toBe(1)
     expect(await tables(path)).toBe(0)
     // Above the limit, the memtable is flushed before the marker.
     await log.append([
@@ -57,6 +59,18 @@ for (const sizeBytes of [0, 300, 700, 1000, 1100, 4096, 60_000, 300_000]) {
     expect(await tables(path)).toBeGreaterThan(0)
   })
 }
+
+test('chunk log: a barrier flushes small records when they take 8 MiB', async () => {
+  const { log, path } = await openLog()
+  const found: number[] = []
+  for (const mib of [7, 2, 7]) {
+    const bytes = new Uint8Array(MIB / 32 - OVERHEAD)
+    await log.append(Array.from({ length: 32 * mib }, () => record(log, bytes)))
+    await log.sync()
+    found.push(await tables(path))
+  }
+  expect(found).toEqual([0, 1, 1])
+})
 
 test('chunk log: with the smallest budget, writes that a flush may overtake count for the next log', async () => {
   setMemoryBudget(MEMORY_BYTES_MIN)

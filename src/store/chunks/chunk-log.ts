@@ -38,6 +38,11 @@ const SINGLE_PUT_BYTES = 64 * 1024
 const GROUP_BYTES_MAX = 1024 * 1024
 const GROUP_RECORDS_MAX = 1024
 /**
+ * A barrier flushes the memtable once it has this much of small records. They arrive slowly, and would keep the whole
+ * write buffer in memory. Large tables are only needed for large records, of which a disk has terabytes.
+ */
+const SMALL_BYTES_MAX = 8 * 1024 * 1024
+/**
  * With more writes in flight, LevelDB stalls them, and they block libuv threads that other work
  * needs.
  */
@@ -90,6 +95,8 @@ export class ChunkLog {
   #idleWaiters: (() => void)[] = []
   /** Bytes since the last flush, including the overhead of each record; see `#oneLogBytes`. */
   #appendedBytes = 0
+  /** The part of them that is in small records. */
+  #smallBytes = 0
   /** The part of them that LevelDB is still writing. */
   #inFlightBytes = 0
   readonly #syncing = new SerialQueue()
@@ -127,6 +134,10 @@ export class ChunkLog {
   /** Whether a synced write makes all earlier ones durable too. See {@link sync}. */
   get #isOneLog(): boolean {
     return this.#appendedBytes <= this.#oneLogBytes && !this.#isCompacting
+  }
+
+  get #needsFlush(): boolean {
+    return !this.#isOneLog || this.#smallBytes > SMALL_BYTES_MAX
   }
 
   /** The first error of a write. After it, every write and every sync fails. */
@@ -192,6 +203,7 @@ export class ChunkLog {
       const items = this.#next()
       const bytes = items.reduce((sum, item) => sum + item.bytes.length + RECORD_OVERHEAD_BYTES, 0)
       this.#appendedBytes += bytes
+      if (items[0]!.bytes.length < SINGLE_PUT_BYTES) this.#smallBytes += bytes
       this.#inFlightBytes += bytes
       this.#inFlight++
       this.#write(items)
@@ -249,7 +261,7 @@ export class ChunkLog {
   async #write(items: readonly Queued[]): Promise<void> {
     // Under the same conditions as a marker, a synced write makes all earlier ones durable too.
     const isAlone = this.#inFlight === 1 && this.#head === this.#queue.length && !this.#isSyncing
-    const sync = items.at(-1)!.group.isLast && isAlone && this.#isOneLog
+    const sync = items.at(-1)!.group.isLast && isAlone && !this.#needsFlush
     const options = sync ? { sync } : {}
     const [first] = items
     const last = this.#lastWritten
@@ -277,7 +289,7 @@ export class ChunkLog {
     return this.#exclusive(async () => {
       if (!this.#unsynced) return
       this.#unsynced = false
-      if (this.#isOneLog) {
+      if (!this.#needsFlush) {
         await this.#writeMarker()
         // Records that were appended while the marker was written are counted too: still one log
         // file.
@@ -324,6 +336,7 @@ export class ChunkLog {
     // Reset before the flush, because records that are being written or appended meanwhile may
     // already be in the new log file.
     this.#appendedBytes = this.#inFlightBytes
+    this.#smallBytes = 0
     await this.#db.compactRange(AFTER_ALL_CHUNKS, AFTER_ALL_CHUNKS)
   }
 
@@ -373,7 +386,7 @@ export class ChunkLog {
    */
   async readPart(digest: Digest, at: Location, part: PartOfChunk): Promise<Uint8Array | undefined> {
     const volume = this.volumes.of(at.sequence)
-    return volume?.readPart(chunkKey(digest, at), { ...part, valueBytes: at.sizeBytes })
+    return await volume?.readPart(chunkKey(digest, at), { valueBytes: at.sizeBytes, ...part })
   }
 
   /**
