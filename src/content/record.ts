@@ -30,17 +30,20 @@ export interface RecordHeader {
 /**
  * Returns the 48 bytes before a stored chunk. See docs/formats.md#chunk-records.
  *
+ * @param header where to write them
  * @throws INVALID_ARGUMENT above 4 MiB, or if the digest doesn't have 32 bytes
  */
-export function encodeRecordHeader({ kind, digest, sizeBytes, dataCrc }: RecordHeader): Uint8Array {
+export function encodeRecordHeader(
+  { kind, digest, sizeBytes, dataCrc }: RecordHeader,
+  header: Uint8Array = new Uint8Array(RECORD_HEADER_BYTES),
+): Uint8Array {
   if (sizeBytes > MAX_CHUNK_BYTES) {
     throw new DpsError('INVALID_ARGUMENT', `chunk of ${sizeBytes} bytes: the limit is 4 MiB`)
   }
   if (digest.length !== DIGEST_BYTES) {
     throw new DpsError('INVALID_ARGUMENT', `digest of ${digest.length} bytes: 32 are needed`)
   }
-  const header = new Uint8Array(RECORD_HEADER_BYTES)
-  const view = new DataView(header.buffer)
+  const view = new DataView(header.buffer, header.byteOffset, RECORD_HEADER_BYTES)
   header[0] = RECORD_VERSION
   header[AT_KIND] = KIND_BYTE[kind]
   view.setUint16(AT_FLAGS, 0)

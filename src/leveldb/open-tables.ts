@@ -1,5 +1,5 @@
 /** Reads values from LevelDB's table files, without LevelDB. */
-import { close, open, read } from 'node:fs'
+import { close, open, readv } from 'node:fs'
 import { promisify } from 'node:util'
 import { LRUCache } from 'lru-cache'
 import { DpsError } from '../base/index.js'
@@ -15,6 +15,8 @@ const BLOCK_END_BYTES = 8
 /** The end of a table that is read first. With large values, it contains the whole index. */
 const TAIL_BYTES = 8192
 const OPEN_TABLES_MAX = 64
+/** Values that follow each other share one system call, up to this size, because each call wakes a thread. */
+const JOINED_BYTES_MAX = 1024 * 1024
 
 // With callbacks, because file handles take twice as much processor time.
 const openFile = promisify(open)
@@ -25,11 +27,18 @@ export interface TableFile {
   sizeBytes: number
 }
 
+interface Read extends BlockHandle {
+  resolve(bytes: Buffer): void
+  reject(error: unknown): void
+}
+
 /** One table. Its methods throw the errors of the file system, and DATA_LOSS or RangeError if it is damaged or compressed. */
 class Table {
   readonly #file: number
   readonly #sizeBytes: number
   #index: Buffer = Buffer.alloc(0)
+  /** The reads that were requested since the last tick. */
+  readonly #waiting: Read[] = []
 
   private constructor(file: number, sizeBytes: number) {
     this.#file = file
@@ -61,33 +70,76 @@ class Table {
     return findValue(bytes.subarray(0, -1), key)
   }
 
-  /** Doesn't even check that the table has the key. Undefined for values below 4 KiB. */
-  async readPart(
+  /** Doesn't even check that the table has the key. Undefined for values below 4 KiB. After a failure, use {@link read}. */
+  readPart(
     key: Uint8Array,
     { valueBytes, offset, length }: { valueBytes: number; offset: number; length: number },
-  ): Promise<Uint8Array | undefined> {
+  ): Promise<Uint8Array> | undefined {
     const block = valueBytes < BLOCK_BYTES ? undefined : findBlock(this.#index, key)
     if (block === undefined) return undefined
     const valueAt = block.offset + block.size - BLOCK_END_BYTES - valueBytes
-    return this.#read({ offset: valueAt + offset, size: length })
+    return this.#read({ offset: valueAt + offset, size: length }, { mayJoin: true })
   }
 
   close(): Promise<void> {
     return closeFile(this.#file)
   }
 
-  #read({ offset, size }: BlockHandle): Promise<Buffer> {
+  /** @param options.mayJoin whether it may share a call with its neighbours, and so fail with them */
+  #read({ offset, size }: BlockHandle, { mayJoin = false } = {}): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       if (offset < 0 || offset + size > this.#sizeBytes)
         throw new DpsError('DATA_LOSS', 'no such block')
-      const buffer = Buffer.allocUnsafeSlow(size)
-      read(this.#file, buffer, 0, size, offset, (error, bytesRead) => {
-        if (error || bytesRead < size)
-          reject(error ?? new DpsError('DATA_LOSS', 'the file is too short'))
-        else resolve(buffer)
+      const read = { offset, size, resolve, reject }
+      if (!mayJoin) return this.#readRun([read])
+      if (this.#waiting.push(read) > 1) return
+      process.nextTick(() => {
+        for (const run of runsOf(this.#waiting.splice(0))) this.#readRun(run)
       })
     })
   }
+
+  /** Each read gets a buffer of its own. If the call fails, all of them fail. */
+  #readRun(run: readonly Read[]): void {
+    const fail = (error: unknown) => {
+      for (const { reject } of run) reject(error)
+    }
+    const start = run[0]!.offset
+    const buffers: Buffer[] = []
+    let end = start
+    try {
+      for (const { offset, size } of run) {
+        buffers.push(Buffer.allocUnsafe(offset - end), Buffer.allocUnsafeSlow(size))
+        end = offset + size
+      }
+      // On some systems, an empty buffer ends the call.
+      const filled = buffers.filter(({ length }) => length > 0)
+      readv(this.#file, filled, start, (error, bytesRead) => {
+        if (error) fail(error)
+        else if (bytesRead < end - start) fail(new DpsError('DATA_LOSS', 'the file is too short'))
+        else for (const [i, { resolve }] of run.entries()) resolve(buffers[2 * i + 1]!)
+      })
+    } catch (error) {
+      fail(error)
+    }
+  }
+}
+
+/** Groups the reads between which there is less than a block. */
+function runsOf(reads: Read[]): Read[][] {
+  const runs: Read[][] = []
+  let [end, bytes] = [Number.NEGATIVE_INFINITY, 0]
+  for (const read of reads.sort((a, b) => a.offset - b.offset)) {
+    const isNext = read.offset >= end && read.offset < end + BLOCK_BYTES
+    if (!isNext || bytes + read.size > JOINED_BYTES_MAX) {
+      runs.push([])
+      bytes = 0
+    }
+    runs.at(-1)!.push(read)
+    bytes += read.size
+    end = read.offset + read.size
+  }
+  return runs
 }
 
 interface Shared {
@@ -105,7 +157,7 @@ export class OpenTables {
   })
 
   /** Opens a table, and keeps it open at least until `work` has ended. */
-  async use<T>(file: TableFile, work: (table: Table) => Promise<T>): Promise<T> {
+  async use<T>(file: TableFile, work: (table: Table) => T | Promise<T>): Promise<T> {
     let shared = this.#tables.get(file.path)
     if (shared === undefined) {
       shared = { table: Table.open(file), users: 1 }

@@ -85,9 +85,10 @@ export function sequenceOfKey(key: Uint8Array): number {
 
 export function chunkKey(digest: Digest, at: Location): Uint8Array {
   const { kind, sizeBytes, dataCrc } = at
-  const key = new Uint8Array(CHUNK_KEY_BYTES)
+  // From Node's pool: memory of its own would cost more than all else here.
+  const key = Buffer.allocUnsafe(CHUNK_KEY_BYTES)
   writeU64(key, 0, at.sequence)
-  key.set(encodeRecordHeader({ kind, digest, sizeBytes, dataCrc }), SEQUENCE_BYTES)
+  encodeRecordHeader({ kind, digest, sizeBytes, dataCrc }, headerOfKey(key))
   return key
 }
 

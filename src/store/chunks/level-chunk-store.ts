@@ -418,6 +418,8 @@ export class LevelChunkStore implements ChunkStore, Part {
     options.signal?.throwIfAborted()
     const [at] = this.#locateNow([digest]) ?? (await this.#lookUp([digest]))
     if (at === undefined) return this.#retryQuarantined(digest)
+    const bytes = this.#reads.readNow(digest, at)
+    if (bytes !== undefined) return { kind: at.kind, bytes }
     const read = await this.#stalls.track(this.#reads.read(digest, at))
     if (read === undefined) return undefined
     if ('bytes' in read) return { kind: read.at.kind, bytes: read.bytes }
@@ -642,7 +644,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     const { index } = this.#databases
     const located: (Location | undefined)[] = []
     for (const digest of digests) {
-      const recent = this.#recent.get(digestKey(digest))
+      const recent = this.#recent.size > 0 ? this.#recent.get(digestKey(digest)) : undefined
       if (recent?.written !== undefined) return undefined
       if (recent === undefined && !this.#quick.allows(digests.length - located.length))
         return undefined

@@ -45,8 +45,24 @@ export class RecordReader {
     this.#locate = locate
   }
 
+  /** Reads and checks a small record without waiting. Undefined if that fails: {@link read} finds out why. */
+  readNow(digest: Digest, at: Location): Uint8Array | undefined {
+    if (at.sizeBytes > QUICK_BYTES_MAX || !this.#quick.allows(1)) return undefined
+    try {
+      const { log } = this.#databases
+      const bytes = log.canReadSync(at)
+        ? this.#quick.run(() => log.readSync(digest, at))
+        : undefined
+      return bytes?.length === at.sizeBytes && crc32(bytes) === at.dataCrc ? bytes : undefined
+    } catch {
+      return undefined
+    }
+  }
+
   /** Returns `undefined` when the chunk was deleted meanwhile. */
   async read(digest: Digest, at: Location): Promise<ReadResult | undefined> {
+    const bytes = this.readNow(digest, at)
+    if (bytes !== undefined) return { at, bytes }
     let place = at
     while (true) {
       const limit = place.sizeBytes < PART_BYTES ? this.#smallReads : this.#reads
@@ -94,12 +110,7 @@ export class RecordReader {
       const whole = { offset: 0, length: at.sizeBytes }
       const direct = at.sizeBytes < PART_BYTES ? undefined : await this.readPart(digest, at, whole)
       if (direct !== undefined) return { at, bytes: direct }
-      const { log } = this.#databases
-      const isQuick =
-        at.sizeBytes <= QUICK_BYTES_MAX && log.canReadSync(at) && this.#quick.allows(1)
-      const bytes = isQuick
-        ? this.#quick.run(() => log.readSync(digest, at))
-        : await log.read(digest, at)
+      const bytes = await this.#databases.log.read(digest, at)
       if (bytes === undefined) return { at, reason: 'its record is missing' }
       if (bytes.length !== at.sizeBytes) {
         return { at, reason: `its record has ${bytes.length} bytes instead of ${at.sizeBytes}` }
