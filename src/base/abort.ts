@@ -37,7 +37,13 @@ export function raceSignal<T>(promise: Promise<T>, signal?: AbortSignal): Promis
   return new Promise((resolve, reject) => {
     const onAbort = () => reject(signal.reason)
     signal.addEventListener('abort', onAbort, { once: true })
-    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort))
+    const settle =
+      <V>(finish: (value: V) => void) =>
+      (value: V) => {
+        signal.removeEventListener('abort', onAbort)
+        finish(value)
+      }
+    promise.then(settle(resolve), settle(reject))
   })
 }
 

@@ -117,9 +117,15 @@ function base58(bytes: Uint8Array): string {
   return String.fromCharCode(...codes.reverse())
 }
 
-/** Returns the CID of a chunk or a manifest. @param digest of its bytes */
+/** Returns the CID of a chunk or a manifest. @param digest of its bytes @throws INVALID_ARGUMENT unless it has 32 bytes */
 export function cidOf(kind: ChunkKind, digest: Digest): CID {
-  return CID.createV1(codecOf(kind), MultihashDigest.create(CODE_SHA256, digest))
+  if (digest.length !== DIGEST_BYTES) {
+    throw new DpsError('INVALID_ARGUMENT', `digest of ${digest.length} bytes: 32 are needed`)
+  }
+  const bytes = new Uint8Array(CID_BYTES)
+  bytes.set([1, codecOf(kind), CODE_SHA256, DIGEST_BYTES])
+  bytes.set(digest, CID_BYTES - DIGEST_BYTES)
+  return cidOver(bytes)
 }
 
 /**

@@ -44,14 +44,15 @@ export class MapNode {
     this.position = position
     this.#digests = new Uint8Array(digests.length * DIGEST_BYTES)
     this.#ends = new Float64Array(digests.length)
+    this.#chunks = new Float64Array(digests.length)
     let end = start
     for (let i = 0; i < digests.length; i++) {
       this.#digests.set(digests[i]!, i * DIGEST_BYTES)
       end += sizesBytes[i]!
       this.#ends[i] = end
+      this.#chunks[i] = chunksBelow(node, i)
     }
     this.end = end
-    this.#chunks = Float64Array.from(digests, (_, i) => chunksBelow(node, i))
   }
 
   /** Memory that the node takes. */
@@ -143,6 +144,16 @@ export class FileMap {
    */
   leafAt(offset: number, options: AbortOptions = {}): Promise<MapNode | undefined> {
     return this.nodeAt(offset, 0, options)
+  }
+
+  /** Like {@link leafAt}, without waiting. Also undefined if a manifest is not in memory. */
+  knownLeafAt(offset: number): MapNode | undefined {
+    let node = this.#nodes.get(ROOT_LEVEL, 0)
+    if (node === undefined || offset >= node.end) return undefined
+    while (node !== undefined && node.level > 0) {
+      node = this.#nodes.get(node.level - 1, node.child(node.indexAt(offset)).offset)
+    }
+    return node
   }
 
   /** Like {@link leafAt}, for the node of any level. Returns the root if its level is lower. */

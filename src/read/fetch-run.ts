@@ -331,7 +331,7 @@ export async function getIfIntact(
   signal?: AbortSignal,
 ): Promise<Uint8Array | undefined> {
   try {
-    return (await store.get(digest, { ...(signal && { signal }) }))?.bytes
+    return (await store.get(digest, { signal }))?.bytes
   } catch (error) {
     if (error instanceof DpsError && error.code === 'DATA_LOSS') return undefined
     throw error

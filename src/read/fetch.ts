@@ -1,7 +1,7 @@
 /** Fetches content from the store or from peers, verifies it, and stores what is new. */
 
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, type RunningOperations, streamEvents } from '../base/index.js'
+import { type AbortOptions, copyOf, type RunningOperations, streamEvents } from '../base/index.js'
 import {
   decodeManifest,
   digestKey,
@@ -162,7 +162,7 @@ export class Fetcher {
   }
 
   /**
-   * Loads one manifest or chunk from the store or from peers.
+   * Loads one manifest or chunk from the store or from peers. Unless `session` was asked, nobody else has the bytes.
    *
    * @throws INVALID_ARGUMENT if a peer's manifest is malformed
    */
@@ -174,8 +174,9 @@ export class Fetcher {
   ): Promise<Uint8Array> {
     const { store } = this.#components
     const { signal, sizeBytes, offset } = options
-    const arriving = this.#arriving.get(digestKey(digestOf(cid)))
-    const here = arriving ?? (await getIfIntact(store, digestOf(cid), signal))
+    const arriving =
+      this.#arriving.size > 0 ? this.#arriving.get(digestKey(digestOf(cid))) : undefined
+    const here = arriving ? copyOf(arriving) : await getIfIntact(store, digestOf(cid), signal)
     if (here !== undefined) return here
     const bytes = await session.fetch(
       {

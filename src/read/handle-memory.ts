@@ -4,7 +4,6 @@
  * gives way first.
  */
 
-import { LRUCache } from 'lru-cache'
 import { memoryFor } from '../base/index.js'
 
 const IDLE_MS = 10_000
@@ -25,6 +24,7 @@ export class HandleMemory {
   readonly #init: Required<HandleMemoryInit>
   /** The shares that hold something, the least recently used first. */
   readonly #shares = new Set<MemoryShare>()
+  #newest: MemoryShare | undefined
   #usedBytes = 0
   #timer: NodeJS.Timeout | undefined
 
@@ -50,6 +50,8 @@ export class HandleMemory {
 
   /** Called by a share that was used. */
   touch(share: MemoryShare): void {
+    if (share === this.#newest && this.#shares.has(share)) return
+    this.#newest = share
     this.#shares.delete(share)
     this.#shares.add(share)
   }
@@ -83,14 +85,13 @@ export class HandleMemory {
 /** The chunks that one handle keeps in memory. */
 export class MemoryShare {
   readonly #memory: HandleMemory
-  readonly #items: LRUCache<string | number, { value: unknown }>
-  /** The size that {@link HandleMemory} knows. */
-  #countedBytes = 0
+  /** The least recently used first. Creating an `LRUCache` would cost more than reading a small file. */
+  readonly #items = new Map<string | number, { value: unknown; sizeBytes: number }>()
+  #usedBytes = 0
   usedAtMs = 0
 
   constructor(memory: HandleMemory) {
     this.#memory = memory
-    this.#items = new LRUCache({ maxSize: memory.shareBytes })
   }
 
   get isEmpty(): boolean {
@@ -100,37 +101,47 @@ export class MemoryShare {
   get(key: string | number): unknown {
     const item = this.#items.get(key)
     if (item === undefined) return undefined
+    this.#items.delete(key)
+    this.#items.set(key, item)
     this.#touch()
     return item.value
   }
 
+  /** A value that is larger than a share is not kept. */
   set(key: string | number, value: unknown, sizeBytes: number): void {
-    this.#items.set(key, { value }, { size: Math.max(1, sizeBytes) })
+    const { shareBytes } = this.#memory
+    this.delete(key)
+    if (sizeBytes > shareBytes) return
+    while (this.#usedBytes + sizeBytes > shareBytes) this.dropOldest()
+    const item = { value, sizeBytes: Math.max(1, sizeBytes) }
+    this.#items.set(key, item)
     this.#touch()
-    this.#count()
+    this.#count(item.sizeBytes)
   }
 
   /** Replaces `before` by a value of the same size, or drops it, if it is still there. */
   replace(key: string | number, before: unknown, value: unknown): void {
-    const item = this.#items.peek(key)
+    const item = this.#items.get(key)
     if (item?.value !== before) return
     if (value === undefined) this.delete(key)
     else item!.value = value
   }
 
   delete(key: string | number): void {
+    const item = this.#items.get(key)
+    if (item === undefined) return
     this.#items.delete(key)
-    this.#count()
+    this.#count(-item.sizeBytes)
   }
 
   dropOldest(): void {
-    this.#items.pop()
-    this.#count()
+    const [oldest] = this.#items.keys()
+    if (oldest !== undefined) this.delete(oldest)
   }
 
   clear(): void {
     this.#items.clear()
-    this.#count()
+    this.#count(-this.#usedBytes)
   }
 
   #touch(): void {
@@ -138,9 +149,8 @@ export class MemoryShare {
     this.#memory.touch(this)
   }
 
-  #count(): void {
-    const changeBytes = this.#items.calculatedSize - this.#countedBytes
-    this.#countedBytes += changeBytes
+  #count(changeBytes: number): void {
+    this.#usedBytes += changeBytes
     this.#memory.count(this, changeBytes)
   }
 }

@@ -4,6 +4,7 @@ import {
   type AbortOptions,
   childController,
   DpsError,
+  freeMemory,
   type RunningOperations,
   raceSignal,
 } from '../base/index.js'
@@ -65,11 +66,10 @@ export class ContentHandle {
   #kind: EntryKind = 'file'
   #sizeBytes = 0
   readonly #components: HandleComponents
-  readonly #closing: ReturnType<typeof childController>
   readonly #endReading: () => void
   readonly #share: MemoryShare
   /** Opened by the first request: a content that is stored here needs no session. */
-  #session: ContentSession | undefined
+  #peers: { session: ContentSession; closing: ReturnType<typeof childController> } | undefined
   #map: FileMap | undefined
   #isClosed = false
   /** The last reads that followed each other: where they began and ended. */
@@ -94,7 +94,6 @@ export class ContentHandle {
   private constructor(cid: CID, components: HandleComponents) {
     this.cid = cid
     this.#components = components
-    this.#closing = childController(components.running.signal)
     this.#endReading = components.references.read(cid)
     this.#share = new MemoryShare(components.memory)
   }
@@ -111,11 +110,12 @@ export class ContentHandle {
   async #open(): Promise<void> {
     const { cid } = this
     const bytes = await this.#load(cid)
+    this.#checkOpen()
     const nodes = {
       get: (level: number, start: number) =>
-        this.#share.get(`${level}/${start}`) as MapNode | undefined,
+        this.#share.get(nodeKey(level, start)) as MapNode | undefined,
       set: (level: number, start: number, node: MapNode) =>
-        this.#share.set(`${level}/${start}`, node, node.sizeBytes),
+        this.#share.set(nodeKey(level, start), node, node.sizeBytes),
     }
     if (kindOf(cid) === 'chunk') {
       this.#sizeBytes = bytes.length
@@ -146,7 +146,7 @@ export class ContentHandle {
     const end = this.#endOf(offset, length)
     const chunks: FileChunk[] = []
     for (let at = offset; at < end; ) {
-      const chunk = await this.#chunkAt(at)
+      const chunk = this.#knownChunkAt(at) ?? (await this.#chunkAt(at))
       chunks.push(chunk)
       at = chunk.offset + chunk.sizeBytes
     }
@@ -175,15 +175,17 @@ export class ContentHandle {
     const end = this.#endOf(offset, length)
     let aheadTo = offset
     for (let at = offset; at < end; ) {
+      const chunk = this.#knownChunkAt(at) ?? (await this.#chunkAt(at))
+      const loading = this.#bytesOf(chunk)
       const { aheadBytes } = this.#components.memory
       // Several chunks are requested together, because each request wakes a thread.
       if (aheadTo - at <= aheadBytes * 0.75) {
-        const from = Math.max(at, aheadTo)
+        const from = Math.max(chunk.offset + chunk.sizeBytes, aheadTo)
         aheadTo = Math.min(end, at + aheadBytes)
         this.#loadRange(from, aheadTo)
       }
-      const chunk = await this.#chunkAt(at)
-      const bytes = await raceSignal(Promise.resolve(this.#bytesOf(chunk)), signal)
+      signal?.throwIfAborted()
+      const bytes = loading instanceof Uint8Array ? loading : await raceSignal(loading, signal)
       const piece = bytes.subarray(at - chunk.offset, end - chunk.offset)
       at += piece.length
       if (at === chunk.offset + chunk.sizeBytes) this.#share.delete(chunk.offset)
@@ -191,19 +193,34 @@ export class ContentHandle {
     }
   }
 
+  /**
+   * Frees the memory of a piece of {@link stream} at once, if nothing else can have it. The piece is empty afterwards.
+   * Only for a caller that shares the handle with nobody.
+   */
+  free(piece: Uint8Array): void {
+    // Chunks from peers also go to the store, and a part of a chunk stays in the share.
+    if (this.#peers === undefined && piece.length === piece.buffer.byteLength) freeMemory(piece)
+  }
+
   /** Cancels running reads, and frees the memory and the chunks. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#closing.abort(CLOSED)
-    this.#closing.dispose()
+    this.#peers?.closing.abort(CLOSED)
+    this.#peers?.closing.dispose()
     this.#endReading()
-    this.#session?.close()
+    this.#peers?.session.close()
     this.#share.clear()
   }
 
+  /** @throws after {@link close}, and when the node stops */
+  #checkOpen(): void {
+    if (this.#isClosed) throw CLOSED
+    this.#components.running.signal.throwIfAborted()
+  }
+
   #endOf(offset: number, length: number): number {
-    this.#closing.signal.throwIfAborted()
+    this.#checkOpen()
     if (this.#kind === 'directory') {
       throw new DpsError('INVALID_ARGUMENT', `${formatCid(this.cid)} is a directory`, {
         hint: `list it with: dps-node ls ${formatCid(this.cid)}`,
@@ -213,6 +230,12 @@ export class ContentHandle {
       throw new DpsError('INVALID_ARGUMENT', 'offset and length must not be negative')
     }
     return Math.min(offset + length, this.#sizeBytes)
+  }
+
+  /** Undefined if a manifest must be loaded first. */
+  #knownChunkAt(offset: number): FileChunk | undefined {
+    const leaf = this.#map!.knownLeafAt(offset)
+    return leaf?.child(leaf.indexAt(offset))
   }
 
   async #chunkAt(offset: number): Promise<FileChunk> {
@@ -238,7 +261,7 @@ export class ContentHandle {
     this.#share.set(key, readBytes, PARTS_ENTRY_BYTES)
     const range = { offset: from, length: to - from }
     return this.#components.store.getPart(chunk.digest, range).then(async (part) => {
-      this.#closing.signal.throwIfAborted()
+      this.#checkOpen()
       return part ?? (await this.#bytesOf(chunk)).subarray(from, to)
     })
   }
@@ -248,6 +271,7 @@ export class ContentHandle {
     if (here !== undefined) return here
     const cid = cidOf('chunk', digest)
     const loading = this.#load(cid, { sizeBytes, offset }).then((bytes) => {
+      this.#checkOpen()
       if (bytes.length === sizeBytes) return bytes
       throw new DpsError('DATA_LOSS', `${formatCid(cid)} is not as long as its manifest says`)
     })
@@ -257,16 +281,17 @@ export class ContentHandle {
     return loading
   }
 
-  readonly #load = (cid: CID, options: BlockOptions = {}): Promise<Uint8Array> => {
-    const { fetcher, openSession } = this.#components
-    const session = {
-      fetch: (...args: Parameters<ContentSession['fetch']>) => {
-        this.#session ??= openSession()
-        return this.#session.fetch(...args)
-      },
-    }
-    const { signal } = this.#closing
-    return fetcher.loadBlock(cid, session, undefined, { ...options, signal, ahead: true })
+  readonly #load = (cid: CID, { sizeBytes, offset }: BlockOptions = {}): Promise<Uint8Array> => {
+    if (this.#isClosed) return Promise.reject(CLOSED)
+    const options = { sizeBytes, offset, ahead: true }
+    return this.#components.fetcher.loadBlock(cid, { fetch: this.#fetch }, undefined, options)
+  }
+
+  readonly #fetch: ContentSession['fetch'] = (block, into) => {
+    this.#checkOpen()
+    const { openSession, running } = this.#components
+    this.#peers ??= { session: openSession(), closing: childController(running.signal) }
+    return this.#peers.session.fetch(block, into, { signal: this.#peers.closing.signal })
   }
 
   /** Loads at most twice as much ahead as the last reads have read in order. */
@@ -288,7 +313,7 @@ export class ContentHandle {
     if (from >= to) return
     const load = async () => {
       for (let at = from; at < to; ) {
-        const chunk = await this.#chunkAt(at)
+        const chunk = this.#knownChunkAt(at) ?? (await this.#chunkAt(at))
         this.#bytesOf(chunk)
         at = chunk.offset + chunk.sizeBytes
       }
@@ -298,5 +323,11 @@ export class ContentHandle {
   }
 }
 
+/** The key of a manifest in a share. Those of chunks are their offsets. */
+function nodeKey(level: number, start: number): string | number {
+  return level < 0 ? level : `${level}/${start}`
+}
+
 /** The part of a handle that the gateway uses. */
-export type OpenContent = Pick<ContentHandle, 'cid' | 'kind' | 'sizeBytes' | 'stream' | 'close'>
+export type OpenContent = Pick<ContentHandle, 'cid' | 'kind' | 'sizeBytes' | 'stream' | 'close'> &
+  Partial<Pick<ContentHandle, 'free'>>

@@ -13,7 +13,7 @@ import type { NewChunk } from '../store/index.js'
 /** A chunk or manifest that is fetched. */
 export interface BlockRef {
   cid: CID
-  sizeBytes?: number
+  sizeBytes?: number | undefined
   /** An offset in the file at which this block is needed. Erasure coded files are searched from there. */
   offset?: number | undefined
   /** Connected peers that have it. */

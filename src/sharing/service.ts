@@ -183,7 +183,7 @@ export class FilesService {
       running: this.#running,
       openSession: () => this.#session(cid, options),
     }
-    return ContentHandle.open(cid, components, options.signal ? { signal: options.signal } : {})
+    return ContentHandle.open(cid, components, options)
   }
 
   /**

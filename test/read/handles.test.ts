@@ -15,6 +15,7 @@ import {
 } from '../../src/content/index.js'
 import { ContentHandle } from '../../src/read/handle.js'
 import { HandleMemory, type HandleMemoryInit } from '../../src/read/handle-memory.js'
+import type { ContentSession } from '../../src/read/network.js'
 import { randomBytes } from '../content/support.js'
 import { collect } from '../support/files.js'
 import { eventually } from '../support/temp.js'
@@ -31,6 +32,8 @@ class Disk {
   /** The ranges of chunks that were loaded alone. */
   parts: { offset: number; length: number }[] = []
   hasParts = true
+  /** Whether the blocks come from peers. */
+  isElsewhere = false
   /** Loads wait for this promise. */
   ready: Promise<void> = Promise.resolve()
   readonly memory: HandleMemory
@@ -57,16 +60,18 @@ class Disk {
   }
 
   async open(cid: CID): Promise<ContentHandle> {
+    const copyOfBlock = (cid: CID) => new Uint8Array(this.blocks.get(digestKey(digestOf(cid)))!)
     const loadBlock = async (
       cid: CID,
+      session: Pick<ContentSession, 'fetch'>,
       _: unknown,
-      __: unknown,
       options?: { signal?: AbortSignal; offset?: number },
     ) => {
       this.offsets.push(options?.offset)
       await this.ready
       options?.signal?.throwIfAborted()
-      const bytes = this.blocks.get(digestKey(digestOf(cid)))!
+      if (this.isElsewhere) return session.fetch({ cid })
+      const bytes = copyOfBlock(cid)
       this.loaded.push(bytes.length)
       return bytes
     }
@@ -82,7 +87,14 @@ class Disk {
       },
     }
     const { memory, running } = this
-    const openSession = () => expect.unreachable()
+    const openSession = () => {
+      expect(this.isElsewhere).toBe(true)
+      return {
+        fetch: async ({ cid }: { cid: CID }) => copyOfBlock(cid),
+        peers: () => [],
+        close() {},
+      }
+    }
     const handle = await ContentHandle.open(cid, {
       store: { getPart },
       fetcher: { loadBlock },
@@ -97,6 +109,21 @@ class Disk {
     return handle
   }
 }
+
+test('handle: only whole chunks from this disk are freed at once', async () => {
+  const chunkBytes = 256 * KIB
+  const disk = new Disk()
+  const cid = await disk.file(randomBytes(2 * chunkBytes, 1), chunkBytes)
+  const lengthsAfterFree = async () => {
+    const handle = await disk.open(cid)
+    const pieces = await collect(handle.stream({ length: chunkBytes + KIB }))
+    for (const piece of pieces) handle.free(piece)
+    return pieces.map(({ length }) => length)
+  }
+  expect(await lengthsAfterFree()).toEqual([0, KIB])
+  disk.isElsewhere = true
+  expect(await lengthsAfterFree()).toEqual([chunkBytes, KIB])
+})
 
 test('handle: every read returns its range of the bytes', async () => {
   const bytes = randomBytes(7 * CHUNK + 123, 1)

@@ -4,7 +4,7 @@ import { DpsError, raceSignal } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import { type BytesService, CALL_BYTES_MAX, type WriteBytesRequest } from '../../contract/index.js'
 import type { PutOptions } from '../../drive/index.js'
-import { withRoom } from '../http/body.js'
+import { roomFor } from '../http/body.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
@@ -32,8 +32,11 @@ export function bytesService(
           const length = Math.min(sizeBytes - offset, wanted)
           yield { cid: formatCid(info.cid), sizeBytes, version: info.version }
           if (length === 0) return
-          const pieces = () => content.stream({ ...options, offset, length })
-          for await (const data of withRoom(pieces, content, call)) yield { data }
+          const hold = await roomFor(content, call)
+          for await (const data of content.stream({ ...options, offset, length })) {
+            hold(data)
+            yield { data }
+          }
         } finally {
           content.close()
         }

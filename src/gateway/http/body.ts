@@ -3,6 +3,7 @@
  * piece.
  */
 
+import { Socket } from 'node:net'
 import { type AbortOptions, DpsError, StreamPieces } from '../../base/index.js'
 import { MAX_CHUNK_BYTES } from '../../content/index.js'
 import type { CallMemory } from '../limits/budget.js'
@@ -28,21 +29,20 @@ export function requestBody(request: HttpRequest): StreamPieces {
 }
 
 /**
- * Passes on the pieces of a content as soon as there is memory for them. The size of its chunks is known only when the
- * first one is here.
+ * Waits until there is memory for sending a content. The size of its chunks is known only when the first one is here.
+ *
+ * @returns corrects the reservation. Call it with each piece
  */
-export async function* withRoom(
-  pieces: () => AsyncIterable<Uint8Array>,
+export async function roomFor(
   { sizeBytes }: { sizeBytes: number },
   { memory, options }: { memory: CallMemory; options: AbortOptions },
-): AsyncGenerator<Uint8Array> {
+): Promise<(piece: Uint8Array) => void> {
   let keptBytes = Math.max(memory.reservedBytes, Math.min(sizeBytes, DOWNLOAD_BYTES_MIN))
   await memory.reserveAnswer(Math.min(sizeBytes, MAX_CHUNK_BYTES), options)
-  for await (const piece of pieces()) {
+  return (piece) => {
     // A piece keeps its whole chunk in memory.
     keptBytes = Math.max(keptBytes, Math.min(piece.buffer.byteLength, sizeBytes, MAX_CHUNK_BYTES))
     memory.setReserved(keptBytes)
-    yield piece
   }
 }
 
@@ -50,6 +50,8 @@ export async function* withRoom(
 export class ResponseWriter {
   readonly #response: HttpResponse
   readonly #memory: CallMemory
+  /** Other transports may report a write while they still have its bytes in a queue. */
+  readonly #ownsSocket: boolean
   #unsentBytes = 0
   #closed = false
   #wake: (() => void) | undefined
@@ -57,6 +59,7 @@ export class ResponseWriter {
   constructor(response: HttpResponse, memory: CallMemory) {
     this.#memory = memory
     this.#response = response
+    this.#ownsSocket = !('stream' in response) && response.socket instanceof Socket
     this.#closed = isClosed(response)
     response.once('close', () => {
       this.#closed = true
@@ -72,18 +75,25 @@ export class ResponseWriter {
    * an event-loop turn, else a promise that resolves when there is space. `piece` must not change
    * until the response is sent. Rejects with CANCELLED when the client has disconnected, or with
    * the signal's reason.
+   *
+   * @param onSent called when nothing uses the piece any more, if this writer can know that
    */
-  write(piece: Uint8Array, { signal }: AbortOptions = {}): Promise<void> | undefined {
+  write(
+    piece: Uint8Array,
+    { signal }: AbortOptions = {},
+    onSent?: () => void,
+  ): Promise<void> | undefined {
     if (this.#closed) return Promise.reject(clientGone())
     // The answer may have been ended with an error already.
     if (signal?.aborted) return Promise.reject(signal.reason)
     const { byteLength } = piece
     this.#count(byteLength)
     const response = this.#response as NodeJS.WritableStream
-    response.write(piece, () => {
+    response.write(piece, (error) => {
       // Node.js 24 also calls this for a broken socket. If that made room, a source that never has to wait would go
       // on, and no other event of this process would be handled meanwhile, not even `close`.
       if (this.#closed || isClosed(this.#response)) return
+      if (this.#ownsSocket && !error) onSent?.()
       this.#count(-byteLength)
       if (this.#unsentBytes <= (this.#memory.hasPlenty ? WRITE_BYTES_RESUME : 0)) this.#wake?.()
     })

@@ -13,7 +13,7 @@ import type { OpenContent } from '../../read/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { CallRecorder } from '../api/call-recorder.js'
 import { throttleProgress } from '../api/progress.js'
-import { ResponseWriter, requestBody, withRoom } from '../http/body.js'
+import { ResponseWriter, requestBody, roomFor } from '../http/body.js'
 import { endEarly, type HttpCall, type HttpResponse, matchesEtag, SANDBOXED } from '../http/http.js'
 import { storedType } from '../http/media-types.js'
 import {
@@ -24,7 +24,7 @@ import {
   parseRanges,
 } from '../http/ranges.js'
 
-type ContentToSend = Pick<OpenContent, 'cid' | 'sizeBytes' | 'stream' | 'close'>
+type ContentToSend = Pick<OpenContent, 'cid' | 'sizeBytes' | 'stream' | 'close' | 'free'>
 
 export interface SentContent {
   content: ContentToSend
@@ -126,11 +126,12 @@ export class ByteTransfer {
     let sentBytes = 0
     try {
       if (length > 0) {
-        const pieces = () => content.stream({ offset, length, ...options })
-        for await (const piece of withRoom(pieces, content, call)) {
+        const hold = await roomFor(content, call)
+        for await (const piece of content.stream({ offset, length, signal: options.signal })) {
+          hold(piece)
           sentBytes += piece.byteLength
           if (sentBytes > length) break
-          const ready = writer.write(piece, options)
+          const ready = writer.write(piece, options, () => content.free?.(piece))
           if (ready !== undefined) await ready
         }
       }
