@@ -16,6 +16,8 @@ const MESSAGES_MAX = 12
 const SMALL_MESSAGES_MAX = 2
 /** A message takes no further chunk at this size. Smaller than the window, to fill it evenly. */
 const MESSAGE_BYTES = 1024 * 1024
+/** Further room in a message, so that the manifest of a file goes with its last chunks. */
+const MANIFEST_BYTES = 1024
 
 /** Chunks that one peer has taken, and that may not be on its disk yet. */
 export interface Unsynced {
@@ -79,7 +81,7 @@ export class StoreQueue {
     if (!isFull && this.#messages >= SMALL_MESSAGES_MAX) return []
     if (this.#bytes > 0 && this.#bytes + sizeBytes > WINDOW_BYTES) return []
     const alike = waiting.filter((each) => each.lease === lease && each.unsynced === unsynced)
-    return firstUpTo(MESSAGE_BYTES, alike).slice(0, STORE_CHUNKS_MAX)
+    return firstUpTo(MESSAGE_BYTES + MANIFEST_BYTES, alike).slice(0, STORE_CHUNKS_MAX)
   }
 
   async #sendMessage(batch: readonly Waiting[]): Promise<boolean[]> {

@@ -47,12 +47,14 @@ export interface IngestInit {
 
 /** Receives every chunk and manifest of a file in their order, also if the store doesn't. */
 export interface ChunkSink {
-  /** Resolves when the bytes may be reused. */
+  /** Resolves when the bytes may be reused. One call may have both chunks and manifests. */
   add(chunks: readonly NewChunk[]): Promise<void>
 }
 
 export interface IngestOptions extends AbortOptions {
   sink?: ChunkSink
+  /** Set if the source hashes its bytes itself, so that they aren't hashed twice. Called after its end. */
+  sha256?: (() => Digest) | undefined
 }
 
 /** The result of storing one file. */
@@ -123,7 +125,6 @@ export class Ingest {
     // Not a `SerialQueue`: an error must stop everything after it.
     let inOrder: Promise<void> = Promise.resolve()
     let hashedBefore: Promise<unknown> = Promise.resolve()
-    let onlyDigest: Digest | undefined
     let runs = 0
     const backlog = new ConcurrencyLimit()
     try {
@@ -145,9 +146,11 @@ export class Ingest {
         }
         runs++
         this.#init.onRead(run.bytes)
-        // The hash of a file with one chunk is that chunk's digest, so it is not computed twice.
-        const single = run.last && runs === 1 && run.sizes.length === 1
-        const hashed = single ? Promise.resolve() : whole.update(slab.buffer.subarray(0, run.bytes))
+        if (run.last && runs === 1) {
+          return await this.#onlyRun(slab.buffer, run, storing).finally(slab.release)
+        }
+        const bytes = slab.buffer.subarray(0, run.bytes)
+        const hashed = options.sha256 ? Promise.resolve() : whole.update(bytes)
         const chunks = inTurn(hashedBefore, this.#hash(slab.buffer, run))
         const work = chunks.then(async (all) => {
           await this.#put(all, result, storing)
@@ -160,7 +163,6 @@ export class Ingest {
           .then(async (digests) => {
             for (const [i, digest] of digests.entries()) await builder.add(digest, run.sizes[i]!)
             this.#init.onStored?.(digests, run.sizes)
-            if (single) onlyDigest = digests[0]
           })
           .finally(async () => {
             await hashed.catch(() => {})
@@ -172,7 +174,7 @@ export class Ingest {
         if (run.last) break
       }
       await inOrder
-      const sha256 = onlyDigest ?? (await whole.digest())
+      const sha256 = options.sha256?.() ?? (await whole.digest())
       return { ...(await builder.finish(sha256)), ...result, sha256 }
     } catch (error) {
       controller.abort(error)
@@ -182,6 +184,27 @@ export class Ingest {
       whole.close()
       controller.dispose()
     }
+  }
+
+  /** Stores a file that fits into one slab. Its chunks and its manifest take one call of the store. */
+  async #onlyRun(buffer: Uint8Array, run: Run, options: IngestOptions): Promise<Ingested> {
+    const bytes = buffer.subarray(0, run.bytes)
+    const hashing = Promise.resolve(options.sha256?.() ?? this.#components.hashes.digest(bytes))
+    // The hash of a file with one chunk is that chunk's digest.
+    const blocks: NewChunk[] =
+      run.sizes.length === 1
+        ? [{ digest: await hashing, kind: 'chunk', bytes }]
+        : await inTurn(hashing, this.#hash(buffer, run))
+    const digests = blocks.map(({ digest }) => digest)
+    const builder = new FileTreeBuilder(this.#init.chunking, (block) => {
+      blocks.push({ ...block, kind: 'manifest' })
+    })
+    for (const [i, digest] of digests.entries()) await builder.add(digest, run.sizes[i]!)
+    const sha256 = await hashing
+    const result = { ...(await builder.finish(sha256)), newBytes: 0, sha256 }
+    await this.#put(blocks, result, options)
+    this.#init.onStored?.(digests, run.sizes)
+    return result
   }
 
   async #hash(buffer: Uint8Array, run: Run): Promise<NewChunk[]> {
@@ -198,7 +221,7 @@ export class Ingest {
   async #put(
     chunks: readonly NewChunk[],
     result: { newBytes: number },
-    { sink, ...options }: IngestOptions,
+    { sink, sha256: _, ...options }: IngestOptions,
   ): Promise<void> {
     if (this.#init.onlyHash) return sink?.add(chunks)
     const { lease } = this.#init
@@ -217,17 +240,18 @@ export interface SmallTree extends Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks'
   blocks: readonly NewChunk[]
 }
 
-/** Hashes a file that fits into one chunk, and creates its manifest. */
+/** Hashes a file that fits into one chunk, and creates its manifest. @param known its sha2-256, if the caller has it */
 export async function smallTree(
   bytes: Uint8Array,
   hashes: HashPool,
   chunking: Chunking = AUTO_CHUNKING,
+  known?: Digest,
 ): Promise<SmallTree> {
   const blocks: NewChunk[] = []
   const builder = new FileTreeBuilder(chunking, (block) => {
     blocks.push({ ...block, kind: 'manifest' })
   })
-  const digest = await hashes.digest(bytes)
+  const digest = known ?? (await hashes.digest(bytes))
   if (bytes.length > 0) {
     blocks.push({ digest, bytes, kind: 'chunk' })
     await builder.add(digest, bytes.length)

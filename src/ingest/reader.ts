@@ -22,6 +22,8 @@ export interface ByteReader {
  * many small ones.
  */
 const GATHER_MS = 50
+/** The same for the first bytes. A file that ends within them takes one message to each holder, and one barrier there. */
+const FIRST_GATHER_MS = 250
 
 export class FileReader implements ByteReader {
   readonly #handle: FileHandle
@@ -58,6 +60,7 @@ export class StreamReader implements ByteReader {
   #bytes = 0
   /** The next piece, which was requested and has not arrived yet. */
   #next: Promise<IteratorResult<Uint8Array>> | undefined
+  #gatherMs = FIRST_GATHER_MS
   hasEnded = false
 
   constructor(source: AsyncIterable<Uint8Array>) {
@@ -65,19 +68,34 @@ export class StreamReader implements ByteReader {
   }
 
   async gather(bytesMin: number, bytesMax: number, { signal }: AbortOptions = {}): Promise<void> {
-    const untilMs = performance.now() + GATHER_MS
-    while (!this.hasEnded && this.#bytes < bytesMax) {
-      this.#next ??= this.#source.next()
-      let next: IteratorResult<Uint8Array> | undefined
-      if (this.#bytes < bytesMin) next = await raceSignal(this.#next, signal)
-      else next = await within(untilMs - performance.now(), this.#next)
-      if (next === undefined) return
-      this.#next = undefined
-      if (next.done) this.hasEnded = true
-      else {
-        this.#pieces.push(next.value)
-        this.#bytes += next.value.length
+    let interrupt: (() => void) | undefined
+    let isLate = false
+    const timer = setTimeout(() => {
+      isLate = true
+      interrupt?.()
+    }, this.#gatherMs)
+    this.#gatherMs = GATHER_MS
+    try {
+      while (!this.hasEnded && this.#bytes < bytesMax) {
+        if (isLate && this.#bytes >= bytesMin) return
+        this.#next ??= this.#source.next()
+        const arriving = this.#next
+        const next = await (this.#bytes < bytesMin
+          ? raceSignal(arriving, signal)
+          : new Promise<IteratorResult<Uint8Array> | undefined>((resolve, reject) => {
+              interrupt = () => resolve(undefined)
+              arriving.then(resolve, reject)
+            }))
+        if (next === undefined) return
+        this.#next = undefined
+        if (next.done) this.hasEnded = true
+        else {
+          this.#pieces.push(next.value)
+          this.#bytes += next.value.length
+        }
       }
+    } finally {
+      clearTimeout(timer)
     }
   }
 
@@ -107,12 +125,4 @@ export class StreamReader implements ByteReader {
     if (this.#next === undefined) await closed
     else for (const ending of [closed, this.#next]) ending?.catch(() => {})
   }
-}
-
-/** Returns undefined if the promise doesn't settle in time. */
-function within<T>(ms: number, promise: Promise<T>): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => resolve(undefined), Math.max(0, ms))
-    promise.then(resolve, reject).finally(() => clearTimeout(timer))
-  })
 }

@@ -98,6 +98,7 @@ export async function putFile(
         const ingested = await ingestOf(components, chunking, options.onRead).stream(reader, {
           signal,
           sink,
+          sha256: options.sha256,
         })
         const { cid, sizeBytes, chunks } = ingested
         const written = await sink.finish(cid, sizeBytes)

@@ -114,8 +114,8 @@ async function storeRun(
     },
   })
   const add = async (blocks: readonly NewChunk[]) => {
-    if (blocks[0]?.kind === 'manifest') manifests.push(...blocks)
-    else await file.add(blocks)
+    manifests.push(...blocks.filter(({ kind }) => kind === 'manifest'))
+    await file.add(blocks.filter(({ kind }) => kind === 'chunk'))
   }
   const reader = new StreamReader(bytes)
   try {

@@ -128,6 +128,8 @@ export interface PutFileOptions extends PutOptions {
   parents?: boolean
   /** Returns the {@link PathInfo.details} of the file. Called after the last byte was read. */
   details?: () => Uint8Array
+  /** Returns the sha2-256 of all bytes, if the source computes it anyway. Called after the last byte was read. */
+  sha256?: (() => Uint8Array) | undefined
   /** The link through which a guest sends the file. */
   link?: LinkLimit
   /** True for a later part of a larger file. Like that file's later extents, it may go to any nodes, and not to this one. */
