@@ -16,7 +16,6 @@ export {
   type Bucket,
   type ListedObject,
   listedObject,
-  objectOf,
   type StoredObject,
 } from './buckets/entries.js'
 export { compareKeys } from './buckets/folder-keys.js'

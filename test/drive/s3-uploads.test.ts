@@ -64,7 +64,7 @@ async function startUpload(
   }
   const read = async () => {
     await collected(node)
-    const object = await buckets.open('backups', 'a')
+    const { content: object } = await buckets.open('backups', 'a')
     const bytes = Buffer.concat(await collect(object.stream()))
     object.close()
     return bytes

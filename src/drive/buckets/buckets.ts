@@ -6,6 +6,7 @@
 import { DpsError, toDpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
+  fileAt,
   listEntries,
   type Metadata,
   nameOfS3Bucket,
@@ -15,10 +16,10 @@ import {
   S3_LOCK_ATTRIBUTE,
   s3BucketName,
   type View,
+  versioningOf,
 } from '../../metadata/index.js'
-import type { CallOptions } from '../../read/index.js'
+import type { CallOptions, ContentHandle } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
-import type { OpenPath } from '../namespace/types.js'
 import { encodeDetails, type ObjectDetails } from './codec.js'
 import {
   BUCKET_NAME,
@@ -26,8 +27,10 @@ import {
   type BucketReadOptions,
   bucketIn,
   checkFileKey,
+  existingBucket,
   lookUp,
   millisecondsOf,
+  namesBelow,
   namesIn,
   objectOf,
   type StoredObject,
@@ -36,6 +39,7 @@ import { type KeyPage, type ListKeysOptions, pageOf, pageOfFolder } from './list
 import { defaultLockIn, ObjectLocks } from './locks.js'
 import {
   composeObject,
+  type DescribedBytes,
   type MultipartUpload,
   MultipartUploads,
   type UploadedPart,
@@ -47,7 +51,15 @@ import { ObjectVersions, type ObjectVersionsComponents } from './versions.js'
 
 export interface BucketsComponents extends ObjectVersionsComponents {
   metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
-  namespace: Pick<Namespace, 'putFile' | 'putObject' | 'open' | 'mkdir' | 'join'>
+  namespace: Pick<Namespace, 'putFile' | 'putObject' | 'mkdir' | 'join'>
+}
+
+/** The current version of an object, with its bytes. */
+export interface OpenObject {
+  object: StoredObject
+  content: ContentHandle
+  /** Whether its bucket keeps versions, or has ever done so. */
+  isVersioned: boolean
 }
 
 /** Which version the object must have for a change to be made; 0: there must be none. */
@@ -175,23 +187,24 @@ export class Buckets {
   ): Promise<StoredObject | undefined> {
     const view = await this.#components.metadata.read(options)
     const found = bucketIn(view, bucket)
-    const info = found && lookUp(view, namesIn(view, bucket, key))
+    const info = found && lookUp(view, namesBelow(found, key))
     if (info?.kind !== 'file' || (!found?.hasKeys && key.endsWith('/'))) return undefined
     return objectOf(key, info)
   }
 
   /**
-   * Opens the current version of an object. The caller must close it.
+   * Opens the current version of an object. The caller must close its content.
    *
-   * @throws NOT_FOUND if the bucket or the key doesn't exist
+   * @throws NOT_FOUND if the bucket or the key doesn't exist, FAILED_PRECONDITION if the key names no file
    */
-  async open(bucket: string, key: string, options: CallOptions = {}): Promise<OpenPath> {
+  async open(bucket: string, key: string, options: CallOptions = {}): Promise<OpenObject> {
     const view = await this.#components.metadata.read(options)
-    if (key.endsWith('/') && !bucketIn(view, bucket)?.hasKeys) {
-      throw new DpsError('NOT_FOUND', `${key} is no file`)
-    }
-    const path = pathOfNames(namesIn(view, bucket, key))
-    return this.#components.namespace.open(path, { ...options, stale: true })
+    const found = existingBucket(view, bucket)
+    if (key.endsWith('/') && !found.hasKeys) throw new DpsError('NOT_FOUND', `${key} is no file`)
+    const names = namesBelow(found, key).filter((name) => name !== '')
+    const object = objectOf(key, fileAt(view, { directoryId: ROOT_DIRECTORY, names }))
+    const isVersioned = versioningOf(view, found.info.directoryId!) !== undefined
+    return { object, content: await this.versions.open(object, options), isVersioned }
   }
 
   /**
@@ -199,7 +212,6 @@ export class Buckets {
    * retention of the bucket. The replica of this node may be behind.
    *
    * @returns the number of its version, unless it is a folder
-   * @param options.details called after the last byte of `source`
    * @throws ABORTED or ALREADY_EXISTS if the object has another version; NOT_FOUND if there is no such bucket;
    * INVALID_ARGUMENT if the bucket is a folder and the key can't be a path; the errors of `Namespace.putFile`
    */
@@ -207,7 +219,7 @@ export class Buckets {
     bucket: string,
     key: string,
     source: AsyncIterable<Uint8Array>,
-    { details, version, ...options }: ExpectedObject & { details: () => ObjectDetails },
+    { details, sha256, version, ...options }: ExpectedObject & DescribedBytes,
   ): Promise<number | undefined> {
     const { metadata, namespace } = this.#components
     if (key.endsWith('/')) {
@@ -228,7 +240,7 @@ export class Buckets {
       }
       return { path: pathOfNames(names), version, parents, details: encoded }
     }
-    return namespace.putObject(source, plan, options)
+    return namespace.putObject(source, plan, { sha256, ...options })
   }
 
   async #placeOfNew(bucket: string, key: string, options: CallOptions) {

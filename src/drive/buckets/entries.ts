@@ -3,6 +3,7 @@ import { DpsError } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   type EntryInfo,
+  entryIn,
   ROOT_DIRECTORY,
   s3BucketName,
   statEntry,
@@ -41,24 +42,38 @@ export type BucketReadOptions = CallOptions & { stale?: boolean }
 /** A valid name of a bucket: 3 to 63 characters, after "Bucket naming rules" in the Amazon S3 User Guide. */
 export const BUCKET_NAME = /^(?!xn--|.*\.\.|\d+\.\d+\.\d+\.\d+$)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/
 
+interface BucketEntry {
+  names: [string]
+  info: EntryInfo
+  /** False for a folder of the drive. */
+  hasKeys: boolean
+}
+
 /** The entry of a bucket. A bucket with S3's own keys hides a folder with the same name. */
-export function bucketIn(
-  view: View,
-  name: string,
-): { names: [string]; info: EntryInfo; hasKeys: boolean } | undefined {
+export function bucketIn(view: View, name: string): BucketEntry | undefined {
   const own = s3BucketName(name)
   const folder = name
-  const found = lookUp(view, [own])
+  const found = entryIn(view, ROOT_DIRECTORY, own)
   if (found !== undefined) return { names: [own], info: found, hasKeys: true }
-  const info = lookUp(view, [folder])
+  const info = entryIn(view, ROOT_DIRECTORY, folder)
   return info?.kind === 'directory' ? { names: [folder], info, hasKeys: false } : undefined
 }
 
 /** The names of an object's place. @throws NOT_FOUND if there is no such bucket */
 export function namesIn(view: View, bucket: string, key: string): string[] {
-  const found = bucketIn(view, bucket)
-  if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
-  return [...found.names, ...(found.hasKeys ? [key] : key.replace(/\/$/, '').split('/'))]
+  return namesBelow(existingBucket(view, bucket), key)
+}
+
+/** Like {@link bucketIn}. @throws NOT_FOUND if there is no such bucket */
+export function existingBucket(view: View, name: string): BucketEntry {
+  const found = bucketIn(view, name)
+  if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${name}`)
+  return found
+}
+
+/** The names of an object's place in a bucket that was found already. */
+export function namesBelow({ names: [name], hasKeys }: BucketEntry, key: string): string[] {
+  return hasKeys ? [name, key] : [name, ...key.replace(/\/$/, '').split('/')]
 }
 
 /** @throws INVALID_ARGUMENT if the key can't be the path of a file */

@@ -51,6 +51,13 @@ export interface MultipartUpload {
   details: ObjectDetails
 }
 
+/** What the source of an object or a part knows about its bytes. Both are called after the last byte. */
+export interface DescribedBytes {
+  details: () => ObjectDetails
+  /** Set if the source computes the sha2-256 of all bytes anyway. */
+  sha256?: (() => Uint8Array) | undefined
+}
+
 export interface UploadedPart extends Omit<ListedObject, 'fileId'>, WholeFile {
   /** The part number, from 1 to 10,000. */
   number: number
@@ -103,12 +110,12 @@ export class MultipartUploads {
     upload: MultipartUpload,
     number: number,
     source: AsyncIterable<Uint8Array>,
-    { details, ...options }: CallOptions & { details: () => ObjectDetails },
+    { details, sha256, ...options }: CallOptions & DescribedBytes,
   ): Promise<void> {
     const room = await this.#roomFor(upload, number, options)
     const limited = within(source, (sizeBytes) => checkRoom(room, sizeBytes))
     const policy = await this.#policyFor(upload, options)
-    const put = { policy, details: () => encodeDetails(details()) }
+    const put = { policy, sha256, details: () => encodeDetails(details()) }
     await putPart(this.#components, `${upload.id}/${nameOf(number)}`, limited, put, options)
   }
 

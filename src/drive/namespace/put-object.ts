@@ -28,7 +28,7 @@ export async function putObject(
   components: PutFileComponents,
   source: AsyncIterable<Uint8Array>,
   plan: PlanObject,
-  call: CallOptions,
+  { sha256, ...call }: CallOptions & Pick<PutFileOptions, 'sha256'>,
 ): Promise<number> {
   const { metadata, writes, garbageBudget, hashes, running, clock } = components
   const { signal, caller } = call
@@ -36,11 +36,11 @@ export async function putObject(
   if (!(body instanceof Uint8Array)) {
     // A stream can't be sent twice, so its plan must be current.
     const { path, ...options } = plan(await metadata.read({ signal }))
-    const put = { exactly: true, hasRead: true, ...options }
+    const put = { exactly: true, hasRead: true, sha256, ...options }
     return (await putFile(components, body, path, put, call)).version
   }
 
-  const tree = await smallTree(body, hashes)
+  const tree = await smallTree(body, hashes, undefined, sha256?.())
   const file = { cid: tree.cid, sizeBytes: tree.sizeBytes, sha256: tree.digest }
   /** Has no `await`, so that all decisions are from one state. */
   const decide = (view: View) => {

@@ -8,25 +8,25 @@ import {
   type StreamHash,
 } from '../../content/index.js'
 
-/** Smaller bodies are hashed in this thread. */
+/** Bodies up to this size are hashed in this thread. */
 const SLAB_BYTES = 1024 * 1024
 /** For all bodies. A slab is taken only when its bytes have arrived, so slow clients keep none. */
 const slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: 8 })
 
 export type BodyHashes = Pick<HashPool, 'stream'>
 
-/** Call `close` at the end. */
+/** Computes several hashes of the same bytes. Call `close` at the end. */
 export class BodyHash {
-  readonly #algorithm: HashAlgorithm
+  readonly #algorithms: readonly HashAlgorithm[]
   readonly #hashes: BodyHashes
-  #stream: StreamHash | undefined
+  #streams: StreamHash[] | undefined
   #pieces: Uint8Array[] = []
   #bytes = 0
-  /** The last bytes that the worker has got. If earlier ones have failed, these fail too. */
-  #sent: Promise<void> | undefined
+  /** The last bytes that the workers have got. If earlier ones have failed, these fail too. */
+  #sent: Promise<unknown> | undefined
 
-  constructor(algorithm: HashAlgorithm, hashes: BodyHashes) {
-    this.#algorithm = algorithm
+  constructor(algorithms: readonly HashAlgorithm[], hashes: BodyHashes) {
+    this.#algorithms = algorithms
     this.#hashes = hashes
   }
 
@@ -34,25 +34,31 @@ export class BodyHash {
   async update(piece: Uint8Array): Promise<void> {
     this.#pieces.push(piece)
     this.#bytes += piece.byteLength
-    while (this.#bytes >= SLAB_BYTES) await this.#send()
+    while (this.#bytes > SLAB_BYTES) await this.#send()
   }
 
-  async digest(): Promise<Buffer> {
-    if (this.#stream === undefined) {
-      const hash = createHash(this.#algorithm)
-      for (const piece of this.#pieces) hash.update(piece)
-      return hash.digest()
+  /** Returns the hashes in the order of their algorithms. */
+  async digests(): Promise<Buffer[]> {
+    if (this.#streams === undefined) {
+      return this.#algorithms.map((algorithm) => {
+        const hash = createHash(algorithm)
+        for (const piece of this.#pieces) hash.update(piece)
+        return hash.digest()
+      })
     }
     await this.#send()
-    await this.#sent
-    return Buffer.from(await this.#stream.digest())
+    const [, ...digests] = await Promise.all([
+      this.#sent,
+      ...this.#streams.map((each) => each.digest()),
+    ])
+    return digests.map((digest) => Buffer.from(digest))
   }
 
   close(): void {
-    this.#stream?.close()
+    for (const stream of this.#streams ?? []) stream.close()
   }
 
-  /** Gives the worker as many of the bytes as fit into a slab. */
+  /** Gives the workers as many of the bytes as fit into a slab. */
   async #send(): Promise<void> {
     const { buffer, release } = await slabs.acquire()
     const length = Math.min(this.#bytes, SLAB_BYTES)
@@ -66,8 +72,12 @@ export class BodyHash {
     }
     this.#pieces = rest
     this.#bytes -= length
-    this.#stream ??= this.#hashes.stream(this.#algorithm)
-    this.#sent = this.#stream.update(buffer.subarray(0, length)).finally(release)
+    this.#streams ??= this.#algorithms.map((algorithm) => this.#hashes.stream(algorithm))
+    const updates = this.#streams.map((stream) => stream.update(buffer.subarray(0, length)))
+    this.#sent = Promise.allSettled(updates).then(() => {
+      release()
+      return Promise.all(updates)
+    })
     this.#sent.catch(() => {})
   }
 }

@@ -113,13 +113,14 @@ async function putPart(
   { buckets, call, publicCalls }: S3Request,
   upload: MultipartUpload,
   number: number,
-  body: AsyncIterable<Uint8Array>,
+  body: AsyncIterable<Uint8Array> & Partial<Pick<ObjectBody, 'sha256'>>,
   sums: () => Pick<ObjectDetails, 'etag' | 'checksum'>,
 ): Promise<ObjectDetails> {
   const none = new Map<string, string>()
   let details: ObjectDetails | undefined
   await buckets.multipart.putPart(upload, number, publicCalls.within(call, body), {
     ...call.options,
+    sha256: body.sha256,
     details: () => {
       details = { headers: none, metadata: none, tags: none, ...sums() }
       return details

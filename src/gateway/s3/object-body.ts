@@ -1,9 +1,9 @@
 /** Reads the body of an upload, and compares it with all sizes and checksums that the client has sent. */
+import { assert } from '../../base/index.js'
 import { BodyHash, type BodyHashes } from './body-hash.js'
 import {
   algorithmOfHeaders,
   CHECKSUM_HEADER,
-  type Checksum,
   type ChecksumName,
   checksumHeadersIn,
   checksumOf,
@@ -48,13 +48,17 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
   sizeBytes = 0
   /** The checksum that the client has sent, or that was wanted. Set at the end of the body. */
   checksum: { algorithm: string; value: string } | undefined
+  /** Returns the SHA-256 of the body after its end. Undefined if no check needs it. */
+  readonly sha256: (() => Uint8Array) | undefined
+  #foundSha256: Buffer | undefined
   readonly #source: AsyncIterable<Uint8Array>
   readonly #chunked: ChunkedBody | undefined
   readonly #sha256: string | undefined
   readonly #expectedMd5: string | undefined
   readonly #expectedBytes: number | undefined
   readonly #named: NamedChecksum | undefined
-  readonly #wanted: string | undefined
+  /** The algorithm of `checksum`. */
+  readonly #summed: ChecksumName | undefined
   readonly #hashes: BodyHashes
 
   /**
@@ -91,7 +95,14 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
     if (length === undefined && headers['transfer-encoding'] === undefined) this.#expectedBytes = 0
     if (isNumber) this.#expectedBytes = Number(length)
     this.#named = checksumIn(headers, streaming?.hasTrailer ?? false)
-    this.#wanted = wanted
+    const summed = this.#named?.algorithm ?? wanted ?? ''
+    if (isChecksum(summed)) this.#summed = summed
+    if (this.#sha256 !== undefined || summed === 'sha256') {
+      this.sha256 = () => {
+        assert(this.#foundSha256 !== undefined, 'the body has not ended')
+        return new Uint8Array(this.#foundSha256)
+      }
+    }
   }
 
   /** The algorithm of the checksum that the client sends. */
@@ -100,30 +111,33 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
-    const md5 = new BodyHash('md5', this.#hashes)
-    const sha256 = this.#sha256 === undefined ? undefined : new BodyHash('sha256', this.#hashes)
-    const sum = await this.#startChecksum()
+    const summed = this.#summed
+    const hash = new BodyHash(this.sha256 ? ['md5', 'sha256'] : ['md5'], this.#hashes)
+    const isOther = summed !== undefined && summed !== 'md5' && summed !== 'sha256'
+    const sum = isOther ? await checksumOf(summed) : undefined
     try {
       for await (const piece of this.#source) {
         this.sizeBytes += piece.byteLength
-        await md5.update(piece)
-        await sha256?.update(piece)
+        await hash.update(piece)
         sum?.update(piece)
         yield piece
       }
-      this.#check(await md5.digest(), await sha256?.digest(), sum)
+      const [md5, sha256] = await hash.digests()
+      this.#check(md5!, sha256)
+      this.#endChecksum(sum?.end() ?? (summed === 'md5' ? md5 : sha256)?.toString('base64'))
+      this.md5 = md5!.toString('hex')
+      this.#foundSha256 = sha256
     } finally {
-      md5.close()
-      sha256?.close()
+      hash.close()
     }
   }
 
-  #check(digest: Buffer, sha256: Buffer | undefined, sum: Checksum | undefined): void {
+  #check(digest: Buffer, sha256: Buffer | undefined): void {
     if (this.#expectedBytes !== undefined && this.sizeBytes !== this.#expectedBytes) {
       throw new S3Error('IncompleteBody')
     }
     const found = sha256?.toString('hex')
-    if (found !== this.#sha256) {
+    if (this.#sha256 !== undefined && found !== this.#sha256) {
       throw errorWith('XAmzContentSHA256Mismatch', {
         ClientComputedContentSHA256: this.#sha256,
         S3ComputedContentSHA256: found,
@@ -135,20 +149,12 @@ export class ObjectBody implements AsyncIterable<Uint8Array> {
         ExpectedDigest: Buffer.from(this.#expectedMd5, 'base64').toString('hex'),
       })
     }
-    this.#endChecksum(sum)
-    this.md5 = digest.toString('hex')
   }
 
-  #startChecksum(): Promise<Checksum> | undefined {
-    const algorithm = this.#named?.algorithm ?? this.#wanted ?? ''
-    return isChecksum(algorithm) ? checksumOf(algorithm) : undefined
-  }
-
-  #endChecksum(sum: Checksum | undefined): void {
+  #endChecksum(value = ''): void {
     const expected = this.#expectedChecksum()
-    if (sum === undefined) return
-    const algorithm = this.#named?.algorithm ?? this.#wanted!
-    const value = sum.end()
+    const algorithm = this.#summed
+    if (algorithm === undefined) return
     if (expected !== undefined && expected !== value) throw wrongChecksum(algorithm)
     this.checksum = { algorithm, value }
   }
@@ -180,7 +186,7 @@ export class HashedBytes implements AsyncIterable<Uint8Array> {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
-    const md5 = new BodyHash('md5', this.#hashes)
+    const md5 = new BodyHash(['md5'], this.#hashes)
     const sum = this.#algorithm && (await checksumOf(this.#algorithm))
     try {
       for await (const piece of this.#source) {
@@ -188,7 +194,7 @@ export class HashedBytes implements AsyncIterable<Uint8Array> {
         sum?.update(piece)
         yield piece
       }
-      this.md5 = (await md5.digest()).toString('hex')
+      this.md5 = (await md5.digests())[0]!.toString('hex')
     } finally {
       md5.close()
     }

@@ -1,7 +1,7 @@
 /** Stores, reads, copies and removes objects. */
 import { posix } from 'node:path'
 import { toDpsError } from '../../base/index.js'
-import { BUCKET_NAME, type ObjectDetails, objectOf, type StoredObject } from '../../drive/index.js'
+import { BUCKET_NAME, type ObjectDetails, type StoredObject } from '../../drive/index.js'
 import type { OpenContent } from '../../read/index.js'
 import { isAnonymous } from '../access/principal.js'
 import { ResponseWriter } from '../http/body.js'
@@ -66,6 +66,7 @@ export async function putObject(request: S3Request): Promise<void> {
   const sizeBytes = await withObject(request, async (body) => {
     const acl = await aclOfObject(request)
     const put = {
+      sha256: body.sha256,
       details: () => {
         details = { lock, ...described, ...acl, ...sumsOf(body) }
         return details
@@ -174,30 +175,30 @@ export async function headObject(request: S3Request): Promise<void> {
 export async function getObject(request: S3Request): Promise<void> {
   partOf(request)
   const { buckets, bucket, key, call } = request
-  const version = await versionOf(request)
+  const version = request.http.query.size > 0 ? await versionOf(request) : undefined
   if (version !== undefined) {
     await sendObject(request, version, await buckets.versions.open(version, call.options))
     return
   }
-  const content = await buckets.open(bucket, key, call.options).catch(async (error) => {
+  const opening = buckets.open(bucket, key, call.options)
+  const { object, content, isVersioned } = await opening.catch(async (error) => {
     if (!['NOT_FOUND', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)) throw error
     await bucketOf(request)
     return nameMarker(request, new S3Error('NoSuchKey', undefined, { cause: error }))
   })
-  const { info, cid } = content
-  const object = objectOf(key, { ...info, fileId: cid.bytes })
-  await nameVersion(request, object)
-  await sendObject(request, object, content)
+  await sendObject(request, object, content, isVersioned)
 }
 
-/** Closes the content. */
+/** Closes the content. @param namesVersion whether the client has yet to learn the id of the version */
 async function sendObject(
   request: S3Request,
   object: StoredObject,
   content: OpenContent,
+  namesVersion = false,
 ): Promise<void> {
   const { http, transfer, call } = request
   try {
+    if (namesVersion) await nameVersion(request, object)
     const range = await begin(request, object)
     if (range === undefined) return
     http.response.setHeader('content-length', range.length)
@@ -384,7 +385,7 @@ export async function copyObject(request: S3Request): Promise<void> {
   }
   const open = () =>
     earlier === undefined
-      ? buckets.open(from.bucket, from.key, call.options)
+      ? buckets.open(from.bucket, from.key, call.options).then(({ content }) => content)
       : buckets.versions.open(earlier, call.options)
   const details = {
     ...source.details,

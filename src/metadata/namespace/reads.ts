@@ -145,7 +145,7 @@ export function statEntry(state: Getter, place: Place): EntryInfo {
 export function fileAt(state: Getter, place: Place): EntryInfo & { fileId: FileId } {
   const info = statEntry(state, place)
   const { fileId } = info
-  if (fileId !== undefined) return { ...info, fileId }
+  if (fileId !== undefined) return info as EntryInfo & { fileId: FileId }
   const path = pathOf(namespaceTree(state), place)
   if (info.kind === 'directory') {
     throw new DpsError('FAILED_PRECONDITION', `${path} is a directory`, {
