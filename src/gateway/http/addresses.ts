@@ -48,5 +48,5 @@ export function isFromHere({
   remoteAddress = '',
   localAddress,
 }: Pick<Socket, 'remoteAddress' | 'localAddress'>): boolean {
-  return LOOPBACK.has(remoteAddress) || remoteAddress === localAddress
+  return remoteAddress === localAddress || LOOPBACK.has(remoteAddress)
 }

@@ -31,6 +31,8 @@ export class Senders {
   readonly #log: Log
   readonly #publicUrl: URL | undefined
   readonly #proxies: Networks
+  /** Looking an address up in a list of networks costs more than the rest, and it is the same for a whole connection. */
+  readonly #peers = new WeakMap<object, { peer: string; isTrusted: boolean; isHere: boolean }>()
   #hasWarned = false
 
   constructor(log: Log, { publicUrl, trustedProxies }: SendersInit) {
@@ -42,19 +44,28 @@ export class Senders {
   /** If a trusted proxy has changed the `Host`, this also restores it in the request: S3 clients have signed it. */
   of(request: HttpRequest): Sender {
     const { headers, socket } = request
-    const peer = unmapped(socket.remoteAddress)
-    const isTrusted = this.#proxies.has(peer)
+    const { peer, isTrusted, isHere } = this.#peerOf(socket)
     const isForwarded = FORWARDING_HEADERS.some((name) => headers[name] !== undefined)
     if (isForwarded && isTrusted) this.#restoreHost(request)
-    if (isForwarded && !isTrusted && isFromHere(socket)) this.#warnOnce(peer)
+    if (isForwarded && !isTrusted && isHere) this.#warnOnce(peer)
     const origin = this.#originOf(request, { isTrusted, isForwarded })
     return {
       address: isTrusted ? this.#clientBehind(peer, listOf(headers['x-forwarded-for'])) : peer,
       origin,
       isSecure: origin.startsWith('https:'),
       // A proxy may also send none of these headers.
-      isLocal: !isTrusted && !isForwarded && isFromHere(socket),
+      isLocal: !isTrusted && !isForwarded && isHere,
     }
+  }
+
+  #peerOf(socket: HttpRequest['socket']) {
+    let known = this.#peers.get(socket)
+    if (known === undefined) {
+      const peer = unmapped(socket.remoteAddress)
+      known = { peer, isTrusted: this.#proxies.has(peer), isHere: isFromHere(socket) }
+      this.#peers.set(socket, known)
+    }
+    return known
   }
 
   /** Each proxy appends the address of its client. All entries before that of an untrusted client may be forged. */

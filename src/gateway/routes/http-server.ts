@@ -19,6 +19,7 @@ import {
 } from '../http/http.js'
 import { H2_WINDOW_BYTES } from '../http/listener.js'
 import type { Senders } from '../http/senders.js'
+import { splitOnce } from '../http/split-once.js'
 import {
   type AwaitedClient,
   type CallMemory,
@@ -54,7 +55,7 @@ export class HttpServer {
 
   /** @param onAccepted called when the client may send its body. */
   handle(request: HttpRequest, response: HttpResponse, onAccepted?: () => void): void {
-    const [path = '', search = ''] = (request.url ?? '').split(/\?(.*)/s, 2)
+    const [path, search] = splitOnce(request.url ?? '', '?')
     const sender = this.#components.senders.of(request)
     const http: HttpCall = { request, response, sender, path, query: new URLSearchParams(search) }
     const route = this.#components.routes.find(http)
@@ -69,7 +70,7 @@ export class HttpServer {
         route.authenticate === undefined
           ? identify(this.#authenticate(http))
           : route.authenticate(http).then(identify),
-      ...(route.paths && { paths: [] }),
+      paths: route.paths && [],
       connection: connectionOf(request),
       client: clientOf(http),
       // With HTTP/1.1, the bytes that nobody reads stay with the operating system.

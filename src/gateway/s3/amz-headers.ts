@@ -11,6 +11,7 @@ const SIGNING = /^x-amz-(algorithm|credential|date|expires|signedheaders|signatu
 
 /** Joins repeated headers with `,`, as the signature has them. Node.js does it with `, `. */
 export function joinRepeated({ headers, rawHeaders }: HttpRequest): void {
+  if (2 * Object.keys(headers).length === rawHeaders.length) return
   const values = new Map<string, string[]>()
   for (let at = 0; at < rawHeaders.length; at += 2) {
     const name = rawHeaders[at]!.toLowerCase()
@@ -24,6 +25,7 @@ export function joinRepeated({ headers, rawHeaders }: HttpRequest): void {
  * @throws S3Error
  */
 export function addPresigned({ request, query }: HttpCall): void {
+  if (query.size === 0) return
   const hoisted = query.has('AWSAccessKeyId') ? HOISTED_IN_V2 : AMZ
   for (const [name, value] of query) {
     if (!hoisted.test(name) || SIGNING.test(name)) continue
@@ -55,6 +57,7 @@ const OF_NOTHING = Object.entries({
  * one. Removes such a checksum from the headers.
  */
 export function dropPlaceholderChecksum({ request: { headers }, query }: HttpCall): void {
+  if (query.size === 0) return
   for (const [name, value] of OF_NOTHING) {
     if (query.get(name) !== value || headers[name] !== value) continue
     delete headers[name]

@@ -1,4 +1,5 @@
 /** Reads what a request says about its signature of version 4. The texts of the errors are those of AWS. Pure. */
+import { splitOnce } from '../http/split-once.js'
 import { invalidArgument, S3Error } from './errors.js'
 import { ALGORITHM, type Claim, type SignedRequest, TIME, UNSIGNED } from './signature.js'
 
@@ -37,7 +38,7 @@ function headerClaim({ headers }: SignedRequest, authorization: string): Claim {
 }
 
 function fieldsOf(authorization: string): Map<string, string> {
-  const [algorithm = '', rest] = authorization.split(/ (.*)/s, 2)
+  const [algorithm, rest] = splitOnce(authorization, ' ')
   if (rest === undefined) {
     const why = "Authorization header is invalid -- one and only one ' ' (space) required."
     throw invalidArgument('Authorization', authorization, why)
@@ -51,13 +52,15 @@ function fieldsOf(authorization: string): Map<string, string> {
       'the authorization header requires three components: Credential, SignedHeaders, and Signature.',
     )
   }
-  return new Map(
-    components.map((component) => {
-      const [name = '', value] = component.trim().split(/=(.*)/s, 2)
-      if (value !== undefined) return [name, value]
+  const fields = new Map<string, string>()
+  for (const component of components) {
+    const [name, value] = splitOnce(component.trim(), '=')
+    if (value === undefined) {
       throw malformedHeader(`the authorization component "${name}" is malformed.`)
-    }),
-  )
+    }
+    fields.set(name, value)
+  }
+  return fields
 }
 
 function queryClaim(query: URLSearchParams): Claim {

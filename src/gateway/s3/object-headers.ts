@@ -90,7 +90,7 @@ export function setObjectHeaders(request: S3Request, object: StoredObject): void
   if (ARCHIVE_CLASSES.includes(storageClass)) {
     response.setHeader('x-amz-restore', 'ongoing-request="false"')
   }
-  for (const name of KEPT) {
+  for (const name of request.http.query.size > 0 ? KEPT : []) {
     const value = request.http.query.get(`response-${name}`)
     if (value !== null) response.setHeader(name, headerValueOf(`response-${name}`, value))
   }

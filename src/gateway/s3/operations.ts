@@ -290,6 +290,18 @@ export const OPERATIONS: readonly S3Operation[] = [
   },
 ]
 
+/** The operations by what they are about, and then by their method. */
+const OPERATIONS_ON = {
+  service: byMethod('service'),
+  bucket: byMethod('bucket'),
+  object: byMethod('object'),
+}
+
+function byMethod(on: S3Operation['on']): Map<string, S3Operation[]> {
+  const here = OPERATIONS.filter((one) => one.on === on)
+  return new Map(here.map(({ method }) => [method, here.filter((one) => one.method === method)]))
+}
+
 const HEADER_BYTES_MAX = 8192
 
 /** Browsers send it without a signature, with the parameters of the request that follows. */
@@ -313,12 +325,15 @@ export function operationOf(
     throw errorWith('RequestHeaderSectionTooLarge', { MaxSizeAllowed: HEADER_BYTES_MAX })
   }
   refuseNonsense(method, on, query, headers)
-  const here = OPERATIONS.filter((one) => one.method === method && one.on === on)
-  if (here.length === 0)
+  const here = OPERATIONS_ON[on].get(method)
+  if (here === undefined)
     throw errorWith('MethodNotAllowed', { Method: method, ResourceType: 'SERVICE' })
+  const hasQuery = query.size > 0
   // Only what every signature covers may choose the operation: a sub-resource, or a header of Amazon.
   const isGiven = (selector: string) =>
-    selector.startsWith('x-amz-') ? headers[selector] !== undefined : query.has(selector)
+    selector.startsWith('x-amz-')
+      ? headers[selector] !== undefined
+      : hasQuery && query.has(selector)
   const found =
     here.find(({ selector }) => selector !== undefined && isGiven(selector)) ??
     here.find(({ selector }) => selector === undefined)

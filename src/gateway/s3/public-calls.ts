@@ -88,8 +88,10 @@ export class PublicCalls {
       paths.every((path) => mayUse(principal, path))
     // For anonymous callers the quorum is asked, because another node may have just made the bucket public.
     const mayBePublic =
-      action !== undefined && (isAnonymous(principal) || this.#isPublicBucket(bucket))
-    if (hasOwnRights || !mayBePublic || !(await this.#enter(request, wanted))) {
+      !hasOwnRights &&
+      action !== undefined &&
+      (isAnonymous(principal) || this.#isPublicBucket(bucket))
+    if (!mayBePublic || !(await this.#enter(request, wanted))) {
       call.usePaths(isAnonymous(principal) && paths.length === 0 ? [`/${bucket}`] : paths)
       return
     }

@@ -12,6 +12,7 @@ import {
   principalWith,
 } from '../access/principal.js'
 import type { HttpCall } from '../http/http.js'
+import { splitOnce } from '../http/split-once.js'
 import { LISTING_BYTES, UPLOAD_BYTES, xmlBytes } from '../limits/budget.js'
 import type { Route } from '../routes/routes.js'
 import { addPresigned, joinRepeated } from './amz-headers.js'
@@ -33,7 +34,13 @@ import {
   verifyForm,
 } from './post-object.js'
 import { PublicCalls, type Wanted } from './public-calls.js'
-import { type ObjectAddress, type S3Components, type S3Operation, targetOf } from './request.js'
+import {
+  type ObjectAddress,
+  type S3Components,
+  type S3Operation,
+  type S3Request,
+  targetOf,
+} from './request.js'
 import {
   ALGORITHM,
   type Claim,
@@ -111,7 +118,8 @@ export class S3Api {
   routeOf(http: HttpCall): Route {
     joinRepeated(http.request)
     // Without the headers that `addPresigned` adds, because signature version 4 covers them as parameters.
-    const signed = { ...signedPartOf(http), headers: { ...http.request.headers } }
+    const signed = signedPartOf(http)
+    if (http.query.size > 0) signed.headers = { ...signed.headers }
     const refusal = this.#hosts.refusalOf(http)
     if (refusal !== undefined) return this.#failing(signed, refusal, 'probe')
     try {
@@ -134,6 +142,7 @@ export class S3Api {
 
   #route(signed: SignedRequest, target: ObjectAddress, operation: S3Operation): Route {
     const { name, verb, audit, run, method } = operation
+    const { requestBytes, answerBytes } = memoryOf(name)
     let signing: BodySigning | undefined
     return {
       method,
@@ -142,7 +151,8 @@ export class S3Api {
       verb,
       audit,
       asksForBody: true,
-      ...memoryOf(name),
+      requestBytes,
+      answerBytes,
       staleReads: this.#allowsStaleReads ? 'default' : 'never',
       authenticate: async (http) => {
         if (verb === 'probe') return NOBODY
@@ -150,29 +160,21 @@ export class S3Api {
           signing = unsigned('', http.request.headers['x-amz-content-sha256'])
           return verb === 'read' ? ANONYMOUS_READER : ANONYMOUS_WRITER
         }
-        const { principal, ...found } = await this.#authenticate(http, signed)
-        signing = found
+        const { principal, claim, signingKey } = await this.#authenticate(http, signed)
+        signing = { claim, signingKey }
         return principal
       },
       // The rights may depend on the policy of the bucket, which the handler reads.
       paths: () => [],
       handler: async (http, call) => {
         const publicCalls = this.#publicCalls
-        const request = {
-          http,
-          call,
-          signing: signing!,
-          publicCalls,
-          // Last, because Node.js 20 is slow with objects that begin with a copy.
-          ...this.#components,
-          ...target,
-        }
+        const request = this.#requestOf(http, call, target, signing!)
         if (verb === 'probe') return run(request)
         try {
           if (http.request.headers.origin !== undefined) {
             await allowOrigin(request, http.request.method ?? '')
           }
-          await this.#hosts.checkBucket(request)
+          if (this.#hosts.mayNameBucket(http)) await this.#hosts.checkBucket(request)
           // The keys of DeleteObjects are in its body.
           if (name !== 'DeleteObjects') {
             await publicCalls.authorise(request, wantedBy(operation, target, http))
@@ -185,6 +187,17 @@ export class S3Api {
       },
       sendError: sendS3Error,
     }
+  }
+
+  #requestOf(
+    http: HttpCall,
+    call: S3Request['call'],
+    { bucket, key }: ObjectAddress,
+    signing: BodySigning,
+  ): S3Request {
+    const { clock, buckets, transfer, hashes } = this.#components
+    const publicCalls = this.#publicCalls
+    return { http, call, bucket, key, signing, publicCalls, clock, buckets, transfer, hashes }
   }
 
   /** A form contains its signature, so its fields are read before anything else. */
@@ -213,9 +226,8 @@ export class S3Api {
       // The key of the object is a field. The operation checks the rights for it.
       paths: () => [],
       handler: async (http, call) => {
-        const signing = unsigned(accessKeyId)
         const publicCalls = this.#publicCalls
-        const request = { ...this.#components, ...target, http, call, signing, publicCalls }
+        const request = this.#requestOf(http, call, target, unsigned(accessKeyId))
         try {
           if (http.request.headers.origin !== undefined) await allowOrigin(request, 'POST')
           await this.#hosts.checkBucket(request)
@@ -302,8 +314,8 @@ export class S3Api {
 
 /** The web app trusts the scripts of its own origin, so no object may be one: neither a public nor a presigned one. */
 function isScriptOfOwnPage({ request: { headers } }: HttpCall): boolean {
-  const isScript = /script|work/.test(String(headers['sec-fetch-dest']))
-  return isScript && headers['sec-fetch-site'] === 'same-origin'
+  const isOwn = headers['sec-fetch-site'] === 'same-origin'
+  return isOwn && /script|work/.test(String(headers['sec-fetch-dest']))
 }
 
 function memoryOf(operation: string): Pick<Route, 'requestBytes' | 'answerBytes'> {
@@ -325,7 +337,7 @@ function unsigned(accessKeyId: string, payload: unknown = UNSIGNED): BodySigning
 }
 
 function signedPartOf({ request, path }: HttpCall): SignedRequest {
-  const [, search = ''] = (request.url ?? '').split(/\?(.*)/s, 2)
+  const [, search = ''] = splitOnce(request.url ?? '', '?')
   return { method: request.method ?? '', path, search, headers: request.headers }
 }
 

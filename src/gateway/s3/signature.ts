@@ -1,5 +1,6 @@
 /** Verifies signature version 4 of AWS, in the header `authorization` or in the query. Pure. */
-import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
+import { createHmac, hash, timingSafeEqual } from 'node:crypto'
+import { splitOnce } from '../http/split-once.js'
 import { errorWith, S3Error } from './errors.js'
 
 export interface SignedRequest {
@@ -29,6 +30,8 @@ export interface Claim {
 export const ALGORITHM = 'AWS4-HMAC-SHA256'
 export const TIME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/
 export const UNSIGNED = 'UNSIGNED-PAYLOAD'
+/** A path that no client encodes. */
+const UNRESERVED = /^[\w/.~-]*$/
 /** How far the clock of a client may be wrong. */
 const SKEW_MS = 15 * 60_000
 
@@ -40,8 +43,8 @@ export function isSigned({ headers, search }: Pick<SignedRequest, 'headers' | 's
 }
 
 function millisecondsOf(time: string): number {
-  const [, year, month, day, hour, minute, second] = TIME.exec(time)!.map(Number)
-  return Date.UTC(year!, month! - 1, day!, hour!, minute!, second!)
+  const parts = TIME.exec(time)!
+  return Date.UTC(+parts[1]!, +parts[2]! - 1, +parts[3]!, +parts[4]!, +parts[5]!, +parts[6]!)
 }
 
 /** The key with which a secret signs requests of one day. */
@@ -75,7 +78,7 @@ export function verify(
       { fields: { HeadersNotSigned: unsigned.join(', ') } },
     )
   }
-  const expected = hmac(signingKey, textToSign(request, claim)).toString('hex')
+  const expected = createHmac('sha256', signingKey).update(textToSign(request, claim)).digest('hex')
   if (!isEqual(expected, signature)) throw new S3Error('SignatureDoesNotMatch')
 }
 
@@ -112,32 +115,33 @@ export function isEqual(a: string, b: string): boolean {
   return first.length === second.length && timingSafeEqual(first, second)
 }
 
-function textToSign(request: SignedRequest, { time, scope, ...claim }: Claim): string {
+function textToSign(request: SignedRequest, claim: Claim): string {
   const canonical = canonicalRequest(request, claim)
   // Node.js returns the bytes of headers as one character each.
-  const digest = createHash('sha256').update(canonical, 'latin1').digest('hex')
-  return [ALGORITHM, time, scope, digest].join('\n')
+  const digest = hash('sha256', Buffer.from(canonical, 'latin1'))
+  return `${ALGORITHM}\n${claim.time}\n${claim.scope}\n${digest}`
 }
 
 export function canonicalRequest(
   { method, path, search, headers }: SignedRequest,
   { signedHeaders, payload }: Pick<Claim, 'signedHeaders' | 'payload'>,
 ): string {
-  const fields = signedHeaders.map((name) => {
+  let fields = ''
+  for (const name of signedHeaders) {
     const value = headers[name] ?? (name === 'host' ? headers[':authority'] : undefined) ?? ''
-    const text = Array.isArray(value) ? value.join(',') : value
-    return `${name}:${text.trim().replace(/ +/g, ' ')}\n`
-  })
-  const encodedPath = path.split('/').map(encodeAgain).join('/')
-  const parts = [method, encodedPath, canonicalQuery(search), fields.join('')]
-  return [...parts, signedHeaders.join(';'), payload].join('\n')
+    const text = (Array.isArray(value) ? value.join(',') : value).trim()
+    fields += `${name}:${text.includes('  ') ? text.replace(/ +/g, ' ') : text}\n`
+  }
+  const encodedPath = UNRESERVED.test(path) ? path : path.split('/').map(encodeAgain).join('/')
+  const query = search === '' ? '' : canonicalQuery(search)
+  return `${method}\n${encodedPath}\n${query}\n${fields}\n${signedHeaders.join(';')}\n${payload}`
 }
 
 function canonicalQuery(search: string): string {
   const pairs = search.split('&').filter((pair) => pair !== '')
   return pairs
-    .map((pair) => pair.replaceAll('+', '%20').split(/=(.*)/s, 2))
-    .map(([name = '', value = '']) => [encodeAgain(name), encodeAgain(value)] as const)
+    .map((pair) => splitOnce(pair.replaceAll('+', '%20'), '='))
+    .map(([name, value = '']) => [encodeAgain(name), encodeAgain(value)] as const)
     .filter(([name]) => name !== 'X-Amz-Signature')
     .sort(([a, x], [b, y]) => (a === b ? compare(x, y) : compare(a, b)))
     .map(([name, value]) => `${name}=${value}`)

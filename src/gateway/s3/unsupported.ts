@@ -93,6 +93,9 @@ const DEMANDS: readonly Demand[] = [
   },
 ]
 
+/** Matches the headers of all demands. Most requests have none of them. */
+const DEMANDING = new RegExp(DEMANDS.map(({ headers }) => headers.source).join('|'))
+
 /** @throws S3Error `NotImplemented` */
 export function refuseUnsupported(
   { name: operation, method, selector, parameters = [] }: S3Operation,
@@ -108,7 +111,9 @@ export function refuseUnsupported(
     const hint = name === 'encryption' ? ` ${NO_ENCRYPTION}` : ''
     throw new S3Error('NotImplemented', `The parameter ${name} is not implemented here.${hint}`)
   }
-  refuseDemands(operation, Object.entries(headers))
+  if (Object.keys(headers).some((name) => DEMANDING.test(name))) {
+    refuseDemands(operation, Object.entries(headers))
+  }
 }
 
 /** @param headers with their names in lower case @throws S3Error */

@@ -3,6 +3,7 @@
  * such a request would change an object of another bucket. So it is refused if its domain isn't set.
  */
 import { isIPv4 } from 'node:net'
+import { LRUCache } from 'lru-cache'
 import { BUCKET_NAME } from '../../drive/index.js'
 import { canSee } from '../access/principal.js'
 import type { HttpCall } from '../http/http.js'
@@ -22,7 +23,20 @@ interface Reading {
   domain: string
 }
 
+/** What the header `host` of a request means. */
+interface Meaning {
+  /** Empty for a domain itself, and undefined outside of all domains. */
+  bucket: string | undefined
+  isOwnName: boolean
+  /** The buckets that it may mean. None if the settings say what it means. */
+  readings: readonly Reading[]
+}
+
+/** Most nodes are reached by a few names. */
+const KNOWN_HOSTS_MAX = 64
+
 export class VirtualHosts {
+  readonly #known = new LRUCache<string, Meaning>({ max: KNOWN_HOSTS_MAX })
   readonly #domains: readonly string[]
   readonly #ownNames: readonly string[]
 
@@ -33,19 +47,24 @@ export class VirtualHosts {
 
   /** Returns the path of the request in path style: `/bucket/key`, percent-encoded. */
   pathOf(http: HttpCall): string {
-    const bucket = this.#bucketIn(hostOf(http))
+    const { bucket } = this.#meaningOf(http)
     return bucket ? `/${bucket}${http.path}` : http.path
   }
 
   /** Whether the host is a bucket below one of the domains. */
   namesBucket(http: HttpCall): boolean {
-    const host = hostOf(http)
-    return Boolean(this.#bucketIn(host)) && !this.#ownNames.includes(host)
+    const { bucket, isOwnName } = this.#meaningOf(http)
+    return Boolean(bucket) && !isOwnName
+  }
+
+  /** If not, {@link checkBucket} has nothing to check. */
+  mayNameBucket(http: HttpCall): boolean {
+    return this.#meaningOf(http).readings.length > 0
   }
 
   /** Returns the error for a request whose host is a bucket's name before a name or address of this machine. */
   refusalOf(http: HttpCall): S3Error | undefined {
-    const found = this.#readings(http).find(
+    const found = this.#meaningOf(http).readings.find(
       ({ domain }) => isIPv4(domain) || this.#ownNames.includes(domain),
     )
     return found && unknownDomain(found)
@@ -53,7 +72,7 @@ export class VirtualHosts {
 
   /** @throws S3Error if an unknown host begins with the name of an existing bucket, and the path names another one */
   async checkBucket({ http, buckets, bucket, call }: S3Request): Promise<void> {
-    for (const reading of this.#readings(http)) {
+    for (const reading of this.#meaningOf(http).readings) {
       if (reading.bucket === bucket) continue
       // A linearizable read would slow down each request to a host with a dot.
       const options = { ...call.options, stale: true }
@@ -64,25 +83,30 @@ export class VirtualHosts {
     }
   }
 
-  /** Empty for a domain itself, and undefined outside of all domains. The longest domain counts. */
+  /** The longest domain counts. */
   #bucketIn(host: string): string | undefined {
     if (this.#domains.includes(host)) return ''
     return splits(host).find(({ domain }) => this.#domains.includes(domain))?.bucket
   }
 
-  /** The buckets that a host may mean. None if the settings say what it means. */
-  #readings(http: HttpCall): Reading[] {
-    const host = hostOf(http)
-    const isOwn = isIPv4(host) || this.#ownNames.includes(host)
-    if (isOwn || this.#bucketIn(host) !== undefined) return []
-    return splits(host).filter(({ bucket }) => BUCKET_NAME.test(bucket))
+  #meaningOf({ request: { headers } }: HttpCall): Meaning {
+    const address = `${headers[':authority'] ?? headers.host ?? ''}`
+    const known = this.#known.get(address)
+    if (known !== undefined) return known
+    const host = hostOf(address)
+    const bucket = this.#bucketIn(host)
+    const isOwnName = this.#ownNames.includes(host)
+    const isSettled = isOwnName || isIPv4(host) || bucket !== undefined
+    const readings = isSettled ? [] : splits(host).filter((each) => BUCKET_NAME.test(each.bucket))
+    const meaning = { bucket, isOwnName, readings }
+    this.#known.set(address, meaning)
+    return meaning
   }
 }
 
 /** The host without its port. Empty if it is an IPv6 address, or no DNS name. */
-function hostOf({ request: { headers } }: HttpCall): string {
-  const address = `${headers[':authority'] ?? headers.host ?? ''}`.toLowerCase()
-  return /^([\w.-]{1,253}?)\.?(?::\d*)?$/.exec(address)?.[1] ?? ''
+function hostOf(address: string): string {
+  return /^([\w.-]{1,253}?)\.?(?::\d*)?$/.exec(address.toLowerCase())?.[1] ?? ''
 }
 
 /** Splits at each dot, because the name of a bucket may contain dots. */

@@ -55,7 +55,7 @@ export class S3Keys extends WorkerPart {
   readonly serviceId = 's3-keys'
   readonly #components: S3KeysComponents
   /** Decrypted keys, by id. The record shows whether the key is still the same. */
-  readonly #known = new Map<string, { sealed: string; key: S3KeyWithSecret }>()
+  readonly #known = new Map<string, { sealed: Uint8Array; key: S3KeyWithSecret }>()
   readonly #configured: S3KeyWithSecret | undefined
   protected readonly worker: PacedWorker
 
@@ -130,22 +130,21 @@ export class S3Keys extends WorkerPart {
       if (isJoining()) throw new DpsError('UNAVAILABLE', 'this node has not joined its cluster yet')
       return this.#configured
     }
-    const stale = await metadata.read({ ...options, stale: true })
+    const stale = await metadata.read({ stale: true })
     // The key may have been created a moment ago through another member.
     const record = recordOf(stale, id) ?? recordOf(await metadata.read(options), id)
     if (record === undefined) {
       this.#known.delete(id)
       return undefined
     }
-    const { sealed, ...rest } = record
-    const text = Buffer.from(sealed).toString('base64')
     const known = this.#known.get(id)
-    if (known?.sealed === text) return known.key
+    if (known !== undefined && Buffer.compare(known.sealed, record.sealed) === 0) return known.key
+    const { sealed, ...rest } = record
     const key = await this.#components.memberKeys.find(keyIdOf(sealed) ?? '', options)
     const [sealedId, secret] = Buffer.from(key.decrypt(sealed)).toString().split(':')
     if (sealedId !== id || secret === undefined) return undefined
     const found = { ...rest, id, secret }
-    this.#known.set(id, { sealed: text, key: found })
+    this.#known.set(id, { sealed, key: found })
     return found
   }
 

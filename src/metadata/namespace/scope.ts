@@ -24,7 +24,7 @@ export interface ScopeOptions {
 
 /** Whether a path is one of the scope, or below one. */
 export function isInScope(scope: Scope | undefined, path: string): boolean {
-  if (scope === undefined) return true
+  if (scope === undefined || scope.includes('/')) return true
   const names = namesOf(path)
   return scope.some((own) => beginsWith(names, namesOf(own)))
 }
