@@ -10,7 +10,7 @@ export const EARLIER_COMMIT = process.env.BENCH_COMMIT ?? '5ca7d905'
 export const BASELINE_COMMIT = process.env.BENCH_COMMIT ?? 'bb18ac4f'
 
 /**
- * The build uses the packages of this clone, so both programs have the same LevelDB and libp2p.
+ * The commit gets its own packages, with its own patches. The build is kept for later runs.
  *
  * @returns the path of its program; undefined, with a note, if the clone doesn't have the commit
  */
@@ -24,28 +24,13 @@ export function buildEarlier(name = EARLIER_COMMIT): string | undefined {
     return undefined
   }
   const commit = found.stdout.trim()
-  // Below the clone, so that its packages are found.
   const folder = path.join(ROOT, 'dist/bench', commit)
-  fs.mkdirSync(folder, { recursive: true })
-  const input = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 30 })
-  execFileSync('tar', ['-x', '-C', folder], { input })
-  installDropped(folder)
-  execFileSync(process.execPath, ['scripts/build.mjs', '--if-stale'], {
-    cwd: folder,
-    stdio: 'pipe',
-  })
+  if (!fs.existsSync(path.join(folder, 'dist/node.cjs'))) {
+    note(`building commit ${name}`)
+    fs.mkdirSync(folder, { recursive: true })
+    const input = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 30 })
+    execFileSync('tar', ['-x', '-C', folder], { input })
+    execFileSync('npm', ['ci', '--no-audit', '--no-fund'], { cwd: folder, stdio: 'pipe' })
+  }
   return path.join(folder, 'bin/dps-node.cjs')
-}
-
-/** Installs the dependencies of the commit in `folder` that this clone no longer has, one folder above it. */
-function installDropped(folder: string): void {
-  const prefix = path.dirname(folder)
-  const read = (name: string) => JSON.parse(fs.readFileSync(path.join(folder, name), 'utf8'))
-  const { packages } = read('package-lock.json')
-  const dropped = Object.keys(read('package.json').dependencies)
-    .filter((name) => ![ROOT, prefix].some((at) => fs.existsSync(`${at}/node_modules/${name}`)))
-    .map((name) => `${name}@${packages[`node_modules/${name}`].version}`)
-  if (dropped.length === 0) return
-  note(`installing for the baseline: ${dropped.join(' ')}`)
-  execFileSync('npm', ['install', '--prefix', prefix, '--no-save', '--ignore-scripts', ...dropped])
 }
