@@ -200,7 +200,7 @@ export class Namespace {
   putObject(
     source: AsyncIterable<Uint8Array>,
     plan: PlanObject,
-    call: CallOptions = {},
+    call: CallOptions & Pick<PutFileOptions, 'sha256'> = {},
   ): Promise<number> {
     return putObject(this.#putComponents, source, plan, call)
   }
