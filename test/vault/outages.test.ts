@@ -5,7 +5,7 @@ import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, test, vi } from 'vitest'
 import * as abort from '../../src/base/abort.js'
-import { MINUTE_MS, systemClock } from '../../src/base/index.js'
+import { DpsError, MINUTE_MS, systemClock } from '../../src/base/index.js'
 import { Repository } from '../../src/vault/repository/repository.js'
 import { openStore } from '../../src/vault/stores/open-store.js'
 import { KIB, MIB, randomBytes, sha256 } from '../support/data.js'
@@ -72,6 +72,16 @@ test('a download that is cut again and again asks only for the rest, also after 
   expect(sha256(await store.read({ name: 'a' }, 0, LARGE.length, {}))).toBe(sha256(LARGE))
   expect(sentBytes).toBeLessThan(1.2 * LARGE.length)
   expect(notices).toEqual([expect.stringContaining('trying again'), ''])
+})
+
+test('the beginning of a longer answer is not taken for the range, also if it is cut just there', async () => {
+  shortenPauses(1000)
+  let requests = 0
+  const { store } = await storeWith((from, to) => {
+    if (++requests > 1) sendRange(from, to, MIB)
+    else to.writeHead(200, { 'content-length': 100 }).write('<html>', () => to.socket?.end())
+  })
+  expect(sha256(await store.read({ name: 'a' }, 0, 6, {}))).toBe(sha256(LARGE.subarray(0, 6)))
 })
 
 test('a job waits five minutes for a store that it has reached, and not for a wrong address or login', async () => {
@@ -215,6 +225,29 @@ test('a write is not repeated if another cluster has taken the vault over during
   await eventually('the backup waits', () => isWaiting(home))
   await next.ok('vault take-over v')
   expect((await running).stderr).toContain('another cluster has taken over')
+})
+
+test('a job whose read has waited checks its right before the next write, and only once', async () => {
+  shortenPauses(1000)
+  let [reads, deletions, isWriter] = [0, 0, false]
+  const { store } = await storeWith((from, to) => {
+    if (from.method === 'DELETE') deletions++
+    if (from.method === 'DELETE' || ++reads < 6) to.writeHead(deletions > 0 ? 204 : 503).end()
+    else if (from.headers.range) sendRange(from, to, MIB)
+    else to.writeHead(404).end()
+  })
+  const checkMayWrite = vi.fn(async () => {
+    if (!isWriter) throw new DpsError('ABORTED', 'the turn is over')
+  })
+  store.patience.begin({ onWait() {}, checkMayWrite })
+  const object = { name: 'a', sizeBytes: 10, storedAtMs: 0 }
+  await store.read(object, 0, 10, {})
+  await expect(store.remove(object, {})).rejects.toThrow('the turn is over')
+  expect(deletions).toBe(0)
+  isWriter = true
+  await store.remove(object, {})
+  await store.remove(object, {})
+  expect(checkMayWrite).toHaveBeenCalledTimes(2)
 })
 
 test('packs use the line one after the other, so a cut costs only one', async () => {

@@ -27,7 +27,7 @@ export interface LongJob {
   onWait(notice: string): void
   /** True if the schedule repeats the job. Then it doesn't wait for a store that is busy from the beginning. */
   isScheduled?: boolean
-  /** Runs before a write is repeated, and throws if the job has lost its right to write meanwhile. */
+  /** Runs before each write that follows a wait of any request, and throws if the job has lost its right to write meanwhile. */
   checkMayWrite?(): Promise<void>
 }
 
@@ -37,8 +37,17 @@ export interface PatientRequest extends AbortOptions {
   outageOf(error: DpsError): 'busy' | 'away' | undefined
 }
 
+interface RunningJob extends LongJob {
+  hasRead: boolean
+  /** The number of requests that wait now. */
+  waiting: number
+  /** How often requests have paused, and how many of these pauses were before the last `checkMayWrite`. */
+  pauses: number
+  checkedPauses: number
+}
+
 export class Patience {
-  #job: (LongJob & { hasRead: boolean; waiting: number }) | undefined
+  #job: RunningJob | undefined
   readonly #readers = new Set<(error: DpsError) => void>()
 
   /** True once the job has read an object, so that its address and login are right. */
@@ -48,7 +57,7 @@ export class Patience {
 
   /** From now on, all requests of the store wait for it, also those that readers share with the job. */
   begin(job: LongJob): void {
-    this.#job = { ...job, hasRead: false, waiting: 0 }
+    this.#job = { ...job, hasRead: false, waiting: 0, pauses: 0, checkedPauses: 0 }
   }
 
   /** Requests that wait fail after their pause. */
@@ -72,6 +81,11 @@ export class Patience {
     let isWaiting = false
     try {
       for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+        const { pauses } = job
+        if (isWrite && job.checkedPauses < pauses) {
+          await job.checkMayWrite?.()
+          job.checkedPauses = Math.max(job.checkedPauses, pauses)
+        }
         try {
           return await attempt()
         } catch (thrown) {
@@ -89,8 +103,8 @@ export class Patience {
           if (!isWrite) for (const giveUp of this.#readers) giveUp(error)
           await delay(pauseMs, { signal })
           if (job !== this.#job) throw thrown
+          job.pauses++
         }
-        if (isWrite) await job.checkMayWrite?.()
       }
     } finally {
       if (isWaiting && --job.waiting === 0) job.onWait('')

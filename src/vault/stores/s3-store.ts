@@ -252,9 +252,9 @@ export class S3Store implements ObjectStore {
         moved()
       })
       const cut = await finished(body).catch((error: Error) => error)
-      if (at === bytes.length) filled = at
+      if (!cut && at === bytes.length) filled = at
       if (filled > from) return
-      if (cut && at < bytes.length) throw cut
+      if (cut && at <= bytes.length) throw cut
       if ((objectBytesOf(answer) ?? end) < end) throw tooShort(object.name)
       throw refusal(`${this.#init.location} doesn't send the wanted range of ${object.name}`, {
         hint: 'check whether a proxy answers in place of the store',
