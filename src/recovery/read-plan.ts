@@ -1,4 +1,4 @@
-/** Reads the chunks of many files in the order that suits their source. The plan is on the disk, so it may have any size. */
+/** Reads the chunks of many files in the order that suits their source. A large plan goes to the disk, so it may have any size. */
 import type { FileHandle } from 'node:fs/promises'
 import { type AbortOptions, readAhead, toDpsError } from '../base/index.js'
 import {

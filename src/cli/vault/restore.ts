@@ -93,7 +93,9 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     for (const path of absent) context.noteAsIs(`warning: ${path} did not exist then`)
     const { snapshotFiles } = await import('../../recovery/index.js')
     const { RunThreads } = await import('../../vault/index.js')
-    const threads = new RunThreads(join(packageDir(), 'dist'))
+    const threads = new RunThreads(join(packageDir(), 'dist'), (reason) =>
+      context.noteAsIs(`warning: ${reason}; going on without threads`),
+    )
     const files = await snapshotFiles(vault, snapshot, { signal: context.signal, threads })
     const writer = new SavedFilesWriter(context, files, out)
     const present = covered.filter((path) => !absent.includes(path))

@@ -2,7 +2,6 @@
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
-import { DpsError } from '../../base/index.js'
 import { buffersOf, type OpenedRun, openRun, type SealedRun } from '../format/run.js'
 
 /** No more runs are ahead of the one that is being written. */
@@ -13,7 +12,7 @@ const FIRST_RUN_BYTES_MIN = 2 ** 20
 interface Thread {
   worker: Worker
   /** The oldest first. */
-  waiting: { resolve(blobs: OpenedRun): void; reject(error: DpsError): void }[]
+  waiting: ((blobs: OpenedRun) => void)[]
 }
 
 /** A thread starts when the others are busy. The owner must call {@link close}. */
@@ -21,30 +20,35 @@ export class RunThreads {
   readonly #path: string
   readonly #threadsMax = Math.min(THREADS_MAX, availableParallelism() - 1)
   readonly #threads: Thread[] = []
-  #failure: DpsError | undefined
+  readonly #onFailure: (reason: string) => void
+  #isEnded = false
 
-  /** @param builtFolder the folder `dist` of this package */
-  constructor(builtFolder: string) {
+  /**
+   * @param builtFolder the folder `dist` of this package
+   * @param onFailure called once if a thread fails. From then on, the main thread does the work
+   */
+  constructor(builtFolder: string, onFailure: (reason: string) => void) {
+    this.#onFailure = onFailure
     this.#path = join(builtFolder, 'run-worker.js')
   }
 
-  /** Like {@link openRun}. The memory of `sealed` moves to the thread. @throws INTERNAL if a thread has failed */
+  /** Like {@link openRun}. The memory of `sealed` moves to the thread. If a thread fails, the result has no blobs. */
   async open(run: SealedRun): Promise<OpenedRun> {
-    if (this.#failure !== undefined) throw this.#failure
+    if (this.#isEnded) return openRun(run)
     const threads = this.#threads
     const isAllBusy = threads.every(({ waiting }) => waiting.length > 0)
     if (isAllBusy && threads.length < this.#threadsMax && run.sealed.length >= FIRST_RUN_BYTES_MIN)
       threads.push(this.#start())
     const [thread] = threads.sort((a, b) => a.waiting.length - b.waiting.length)
     if (thread === undefined) return openRun(run)
-    return new Promise((resolve, reject) => {
+    return new Promise((resolve) => {
       thread.worker.postMessage(run, buffersOf([run.sealed]))
-      thread.waiting.push({ resolve, reject })
+      thread.waiting.push(resolve)
     })
   }
 
   async close(): Promise<void> {
-    this.#fail(new DpsError('CANCELLED', 'the restore has ended'))
+    this.#end()
     await Promise.all(this.#threads.map(({ worker }) => worker.terminate()))
   }
 
@@ -52,16 +56,19 @@ export class RunThreads {
     // Loaders and preloaded modules of the parent would delay the start.
     const worker = new Worker(this.#path, { execArgv: [], env: {} })
     const waiting: Thread['waiting'] = []
-    worker.on('message', (blobs) => waiting.shift()?.resolve(blobs))
-    worker.on('error', (cause: Error) =>
-      this.#fail(new DpsError('INTERNAL', `a thread has failed: ${cause.message}`, { cause })),
-    )
+    worker.on('message', (blobs) => waiting.shift()?.(blobs))
+    worker.on('error', ({ message }: Error) => this.#fail(`a thread has failed: ${message}`))
+    worker.on('exit', () => this.#fail('a thread has ended'))
     return { worker, waiting }
   }
 
-  #fail(error: DpsError): void {
-    this.#failure ??= error
-    for (const { waiting } of this.#threads)
-      for (const { reject } of waiting.splice(0)) reject(this.#failure)
+  #fail(reason: string): void {
+    if (!this.#isEnded) this.#onFailure(reason)
+    this.#end()
+  }
+
+  #end(): void {
+    this.#isEnded = true
+    for (const { waiting } of this.#threads) for (const resolve of waiting.splice(0)) resolve([])
   }
 }
