@@ -156,6 +156,17 @@ test('a restore that is ended at any moment has downloaded less than 18 MiB that
   expect(aheadBytes).toBeLessThan(18 * MIB)
 })
 
+test('a plan keeps only the attributes that are restored, because extended ones may be large', async () => {
+  const home = await Home.with({ a: 'one' })
+  const spy = vi.spyOn(ReadPlan.prototype, 'add')
+  cleanUp(() => spy.mockRestore())
+  await home.restore()
+  expect(spy.mock.lastCall?.[0]).toHaveProperty('entry.attributes', {
+    mode: expect.any(Number),
+    mtimeNs: expect.any(BigInt),
+  })
+})
+
 test('a plan that is too large for the memory restores the same', async () => {
   const files = { ...manyFiles(40, 'a/'), x: 'one', 'x.incomplete': 'two' }
   const home = await Home.with({ ...files, large: randomBytes(8 * CHUNK_BYTES, 1) })

@@ -57,7 +57,7 @@ interface Item {
 
 /** A file that gets its bytes later. `writtenBytes` is the size that an interrupted attempt has left. */
 interface PlannedFile extends Omit<Item, 'entry'> {
-  entry: Pick<SavedEntry, 'fileId' | 'sizeBytes' | 'attributes'>
+  entry: Pick<SavedEntry, 'fileId' | 'sizeBytes'> & { attributes: FileAttributes }
   writtenBytes: number
   /** The local path that it has until it is complete. */
   unfinished: string
@@ -218,7 +218,7 @@ export class SavedFilesWriter {
     else {
       await this.#local.makeFolder(names, { isPrivate: true })
       await this.#children(item)
-      await this.#endFolder(names, entry.attributes)
+      await this.#endFolder(names, restoredPart(entry.attributes))
     }
   }
 
@@ -270,7 +270,7 @@ export class SavedFilesWriter {
     const written = stats && (await open(localPath(unfinished), UNFINISHED_FLAGS))
     const file = {
       ...item,
-      entry: { fileId, sizeBytes, attributes },
+      entry: { fileId, sizeBytes, attributes: restoredPart(attributes) },
       writtenBytes: stats?.size ?? 0,
       unfinished,
       stamp: stats && stampOf(stats),
@@ -474,6 +474,11 @@ class PieceWriter {
     this.#open = undefined
     if (open !== undefined) closeSync(open.file)
   }
+}
+
+/** A plan has many rows in the memory, and takes them for small. Extended attributes may be large. */
+function restoredPart({ mode, mtimeNs }: FileAttributes): FileAttributes {
+  return { mode, mtimeNs }
 }
 
 /** Changes if a file is replaced or written. The inode alone would not do: a new file often gets that of a removed one. */
