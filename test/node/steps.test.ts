@@ -7,6 +7,7 @@ import { PlacementSync } from '../../src/healing/index.js'
 import { MetadataMachine } from '../../src/metadata/index.js'
 import { CallClient } from '../../src/network/index.js'
 import { RaftRunner } from '../../src/raft/index.js'
+import { QuickReads } from '../../src/store/chunks/quick-reads.js'
 import { type LocalPeer, startPeers } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
 import { eventually } from '../support/temp.js'
@@ -68,6 +69,8 @@ function countSteps(
 test('a small put takes one round to the holders and one entry, and a small get no thread', async () => {
   const placementSyncs = vi.spyOn(PlacementSync.prototype, 'start').mock.contexts as PlacementSync[]
   const applying = vi.spyOn(MetadataMachine.prototype, 'apply').mock.contexts as MetadataMachine[]
+  // On a busy machine, an interrupted read looks like a slow disk, and the next ones would go to threads.
+  vi.spyOn(QuickReads.prototype, 'run').mockImplementation((read) => read())
   const peers = await startPeers(3)
   await eventually('all vote', async () => {
     const { members } = await peers[0]!.client.cluster.clusterStatus({})
