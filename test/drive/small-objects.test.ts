@@ -107,6 +107,42 @@ describe.each([
     expect((await namespace.stat('/folder/inner/new/a')).holders).toHaveLength(3)
   })
 
+  test('gets the copies of its folder if a file was in its way', async () => {
+    const { metadata, namespace, put, elsewhere } = await start()
+    const give = (path: string, policy: string) =>
+      metadata.execute({ type: 'applyPolicy', place: placeOf(path), policy })
+    await give('/', '1-copies')
+    await give('/folder', '3-copies')
+    await put('folder', 'name')
+    await elsewhere(() => namespace.remove('/folder/name'))
+    await put('folder', 'name/a', text)
+    expect((await namespace.stat('/folder/name/a')).holders).toHaveLength(3)
+  })
+
+  test('is stored if its policy demands fewer copies now', async () => {
+    const { metadata, put, elsewhere } = await start()
+    const demand = (minCopies: number) => {
+      const policy = { needed: 1, shards: 4, minCopies, announce: false }
+      return metadata.execute({ type: 'setPolicy', name: 'default', policy })
+    }
+    await demand(4)
+    await elsewhere(() => demand(3))
+    await put('logs', 'a', text)
+  })
+
+  test('does not count the copies of equal bytes that are gone now', async () => {
+    const { world, metadata, namespace, put, elsewhere } = await start()
+    const policy = { needed: 1, shards: 3, minCopies: 3, announce: false }
+    await metadata.execute({ type: 'setPolicy', name: 'default', policy })
+    await put('folder', 'a', text)
+    await elsewhere(() =>
+      metadata.execute({ type: 'remove', place: placeOf('/folder/a'), recursive: false }),
+    )
+    world.onStore = () => Promise.reject(new DpsError('RESOURCE_EXHAUSTED', 'the disk is full'))
+    await expect(put('folder', 'b', text)).rejects.toThrow('needs 3 copies')
+    await expect(namespace.stat('/folder/b')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  })
+
   test('fails if its policy demands more copies now', async () => {
     const { metadata, buckets, put, elsewhere } = await start()
     const policy = { needed: 1, shards: 4, minCopies: 4, announce: false }
@@ -124,6 +160,15 @@ describe.each([
     await elsewhere(limit(1e9))
     await put('folder', 'a', text)
   })
+})
+
+test('a key below a file meets the quota before its bytes are stored', async () => {
+  const { world, metadata, put } = await start()
+  await put('folder', 'name')
+  await metadata.execute({ type: 'setQuota', place: placeOf('/folder'), limitBytes: 10 })
+  const { calls } = vi.spyOn(world, 'onStore').mock
+  await expect(put('folder', 'name/a', 'x'.repeat(100))).rejects.toThrow(DpsError)
+  expect(calls).toHaveLength(0)
 })
 
 test('a commit with an unknown outcome is not repeated', async () => {

@@ -3,7 +3,7 @@
  * command with others. These are then one change for `undo`, so this is not for files that people put.
  */
 
-import { nowNs, raceSignal, toDpsError } from '../../base/index.js'
+import { DpsError, nowNs, raceSignal, toDpsError } from '../../base/index.js'
 import { smallTree } from '../../ingest/index.js'
 import { basisOf, placeOf, policyOfNew, unsetAttributes, type View } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
@@ -43,12 +43,15 @@ export async function putObject(
   const tree = await smallTree(body, hashes, undefined, sha256?.())
   const file = { cid: tree.cid, sizeBytes: tree.sizeBytes, sha256: tree.digest }
   /** Has no `await`, so that all decisions are from one state. */
-  const decide = (view: View) => {
+  const decide = (view: View, { isStale = false } = {}) => {
     const options = plan(view)
     const place = placeOf(options.path)
     const room = roomAt(view, place, { caller })
     checkRoom(room, body.length)
     const wanted = copiesOfPut(view, policyOfNew(view, place))
+    // The commit doesn't check `min-copies`, and an old state may count copies that are gone.
+    if (isStale && wanted.strictPolicy !== undefined)
+      throw new DpsError('FAILED_PRECONDITION', 'the policy needs the current state')
     const item = fileItem(file, place, unsetAttributes('file', nowNs(clock)), options)
     garbageBudget.takeWrite(room, body.length)
     return { item, wanted }
@@ -60,7 +63,7 @@ export async function putObject(
   }
 
   const view = await metadata.read({ signal, stale: true })
-  const early = unlessRefused(() => decide(view))
+  const early = unlessRefused(() => decide(view, { isStale: true }))
   if (early !== undefined) {
     try {
       return await commit(early, basisOf(view, early.item.place.names.slice(0, -1)))

@@ -50,7 +50,8 @@ export function policyOfNew(view: View, place: Place, policy = DEFAULT_POLICY): 
 export function nearestFolder(view: View, { directoryId, names }: Place): EntryInfo {
   for (let depth = names.length; depth > 0; depth--) {
     try {
-      return statEntry(view, { directoryId, names: names.slice(0, depth) })
+      const found = statEntry(view, { directoryId, names: names.slice(0, depth) })
+      if (found.kind === 'directory') return found
     } catch (error) {
       if (toDpsError(error).code !== 'NOT_FOUND') throw error
     }
