@@ -107,6 +107,11 @@ const TINY_SYNC: Patch[] = [
     replace: 'SMALL_FILE_BYTES = 12',
   },
   {
+    file: 'sync/engine/engine.ts',
+    find: 'QUICKLY_READ_BYTES = 128 * 1024 * 1024',
+    replace: 'QUICKLY_READ_BYTES = 16',
+  },
+  {
     file: 'sync/engine/local-folder.ts',
     find: 'PIECE_BYTES = 1024 * 1024',
     replace: 'PIECE_BYTES = 8',

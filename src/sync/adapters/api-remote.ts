@@ -21,6 +21,7 @@ import {
   type ClusterPosition,
   changedMeanwhile,
   type DiskFile,
+  type DownloadSources,
   type LostFile,
   type Pieces,
   piecesOf,
@@ -156,8 +157,23 @@ export class ApiRemote implements SyncRemote {
     return outcomes.map(({ failure, data }) => (failure ? errorOf(failure) : data))
   }
 
-  async *download(file: RemoteVersion, old: DiskFile | undefined, options: AbortOptions) {
+  async download(file: RemoteVersion, sources: DownloadSources, options: AbortOptions) {
+    const { old, part, onKept } = sources
     const { cid, chunks } = await this.#chunksOf(file, options)
+    let keptBytes = 0
+    for await (const bytes of part ? matchingChunks(part, chunks, options) : []) {
+      onKept(bytes)
+      keptBytes += bytes.length
+    }
+    return this.#rest(file, { cid, chunks, keptBytes, old }, options)
+  }
+
+  async *#rest(
+    file: RemoteVersion,
+    from: { cid: string; chunks: ListedChunk[]; keptBytes: number; old: DiskFile | undefined },
+    options: AbortOptions,
+  ): AsyncGenerator<Uint8Array> {
+    const { cid, chunks, keptBytes, old } = from
     /** The offsets in `old`, by digest. */
     const here = new Map<string, number>()
     let oldOffset = 0
@@ -166,9 +182,9 @@ export class ApiRemote implements SyncRemote {
       if (chunk) here.set(chunk.digest, oldOffset)
       oldOffset += bytes.length
     }
-    let done = 0
+    let done = keptBytes
     for (const { digest, offset, sizeBytes } of chunks) {
-      if (!here.has(digest)) continue
+      if (offset < keptBytes || !here.has(digest)) continue
       yield* this.#range(file, { cid, offset: done, length: offset - done }, options)
       options.signal?.throwIfAborted()
       const bytes = await old!.read(here.get(digest)!, sizeBytes)
@@ -190,20 +206,15 @@ export class ApiRemote implements SyncRemote {
       .catch((thrown) => {
         throw toDpsError(thrown).code === 'FAILED_PRECONDITION' ? changedMeanwhile() : thrown
       })
-    for await (const piece of body) {
-      await this.#received.take(piece.length, options)
-      yield piece
-    }
+    for await (const piece of body) yield* this.#received.slices(piece, options)
   }
 
   async isEqual(file: RemoteVersion, local: DiskFile, options: AbortOptions): Promise<boolean> {
     const { chunks } = await this.#chunksOf(file, options)
     if (sizeOf(chunks) !== local.stat().sizeBytes) return false
-    for (const { digest, offset, sizeBytes } of chunks) {
-      options.signal?.throwIfAborted()
-      if (digestOfBytes(await local.read(offset, sizeBytes)) !== digest) return false
-    }
-    return true
+    let matching = 0
+    for await (const _ of matchingChunks(local, chunks, options)) matching++
+    return matching === chunks.length
   }
 
   async hash(file: RemoteVersion, sizeBytes: number, options: AbortOptions): Promise<string> {
@@ -262,6 +273,20 @@ export class ApiRemote implements SyncRemote {
       ...(to !== undefined && { to: this.#at(to) }),
       ...(mtimeMs !== undefined && { mtimeNs: nanosecondsOf(mtimeMs) }),
     }
+  }
+}
+
+/** Yields the bytes of the chunks with which a local file begins. */
+async function* matchingChunks(
+  file: DiskFile,
+  chunks: readonly ListedChunk[],
+  { signal }: AbortOptions,
+): AsyncGenerator<Uint8Array> {
+  for (const { digest, offset, sizeBytes } of chunks) {
+    signal?.throwIfAborted()
+    const bytes = await file.read(offset, sizeBytes)
+    if (digestOfBytes(bytes) !== digest) return
+    yield bytes
   }
 }
 

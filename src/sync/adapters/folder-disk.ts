@@ -4,15 +4,25 @@ import { basename, dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { DpsError } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
-import { type DiskFile, type DiskStat, type Pieces, type SyncDisk, TRASH } from '../engine/index.js'
+import {
+  type DiskFile,
+  type DiskStat,
+  type Pieces,
+  type SyncDisk,
+  TRASH,
+  type WriteOptions,
+} from '../engine/index.js'
 import { allMountPoints, filesOpenForWriting } from './procfs.js'
 
 const [read, writev, fsync] = [promisify(fs.read), promisify(fs.writev), promisify(fs.fsync)]
-const { O_RDONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants
+const ftruncate = promisify(fs.ftruncate)
+const { O_RDONLY, O_WRONLY, O_NOFOLLOW = 0, O_NONBLOCK = 0 } = fs.constants
 
 /** For so few bytes, the way to another thread takes longer than the call itself. */
 const SYNCHRONOUS_BYTES = 64 * 1024
 const WRITE_BYTES = 1024 * 1024
+/** On a slow line, pieces wait at most about this long for others, so that a crash loses little. */
+const GATHER_MS = 1_000
 /** With these, a system says that it can't sync folders. */
 const NO_FOLDER_SYNC = ['EINVAL', 'ENOTSUP', 'ENOSYS', 'EPERM', 'EISDIR', 'EBADF']
 /** FAT has no symlinks, and Windows allows them only to some users. */
@@ -77,24 +87,13 @@ export class FolderDisk implements SyncDisk {
     }
   }
 
-  async write(
-    path: string,
-    pieces: Pieces,
-    { mode, mtimeMs }: { mode: number; mtimeMs: number },
-  ): Promise<void> {
-    const fd = fs.openSync(this.#at(path), 'wx', mode)
+  async write(path: string, pieces: Pieces, options: WriteOptions): Promise<void> {
+    const { mode, mtimeMs, keptBytes } = options
+    const flags = keptBytes === undefined ? 'wx' : O_WRONLY | O_NOFOLLOW | O_NONBLOCK
+    const fd = fs.openSync(this.#at(path), flags, mode)
     try {
-      let gathered: Uint8Array[] = []
-      let gatheredBytes = 0
-      for await (const piece of pieces) {
-        gathered.push(piece)
-        gatheredBytes += piece.byteLength
-        if (gatheredBytes < WRITE_BYTES) continue
-        await writeAll(fd, gathered, gatheredBytes)
-        gathered = []
-        gatheredBytes = 0
-      }
-      await writeAll(fd, gathered, gatheredBytes)
+      if (keptBytes !== undefined) await ftruncate(fd, keptBytes)
+      await writePieces(fd, pieces, keptBytes ?? 0)
       fs.futimesSync(fd, new Date(), timeOf(mtimeMs))
       await fsync(fd)
     } finally {
@@ -218,13 +217,45 @@ async function readAt(fd: number, offset: number, length: number): Promise<Uint8
   return bytes.subarray(0, filled)
 }
 
-async function writeAll(fd: number, pieces: Uint8Array[], sizeBytes: number): Promise<void> {
+/** The next pieces arrive while the earlier ones are written. No write is running when it ends. */
+async function writePieces(fd: number, pieces: Pieces, offset: number): Promise<void> {
+  let gathered: Uint8Array[] = []
+  let [from, to] = [offset, offset]
+  let sinceMs = performance.now()
+  let writing: Promise<void> | undefined
+  const flush = async () => {
+    await writing
+    writing = writeAll(fd, gathered, { offset: from, sizeBytes: to - from })
+    // The next flush throws the error.
+    writing.catch(() => {})
+    gathered = []
+    from = to
+    sinceMs = performance.now()
+  }
+  try {
+    for await (const piece of pieces) {
+      gathered.push(piece)
+      to += piece.byteLength
+      if (to - from >= WRITE_BYTES || performance.now() - sinceMs > GATHER_MS) await flush()
+    }
+  } finally {
+    await flush()
+    await writing
+  }
+}
+
+async function writeAll(
+  fd: number,
+  pieces: Uint8Array[],
+  { offset, sizeBytes }: { offset: number; sizeBytes: number },
+): Promise<void> {
   if (sizeBytes === 0) return
   const written =
     sizeBytes <= SYNCHRONOUS_BYTES
-      ? fs.writevSync(fd, pieces)
-      : (await writev(fd, pieces)).bytesWritten
+      ? fs.writevSync(fd, pieces, offset)
+      : (await writev(fd, pieces, offset)).bytesWritten
   // A disk that fills up takes a part, and fails only at the next call.
-  if (written < sizeBytes)
-    await writeAll(fd, [Buffer.concat(pieces).subarray(written)], sizeBytes - written)
+  if (written === sizeBytes) return
+  const rest = { offset: offset + written, sizeBytes: sizeBytes - written }
+  await writeAll(fd, [Buffer.concat(pieces).subarray(written)], rest)
 }

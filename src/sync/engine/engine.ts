@@ -16,13 +16,27 @@ import {
   type SyncPlan,
   type SyncTree,
 } from '../plan/index.js'
+import { BatchSize } from './batch-size.js'
 import { type FolderSelection, IGNORE_FILE, isLitter, patternOfPath } from './filter.js'
 import { type Exposure, IgnoreRules } from './ignore-rules.js'
 import { LocalActions, mayBeEqual, remoteVersionOf } from './local-actions.js'
-import { isOutdated, isSmallFile, LocalFolder, symbolProblem } from './local-folder.js'
+import {
+  changedMeanwhile,
+  isOutdated,
+  isSmallFile,
+  LocalFolder,
+  symbolProblem,
+} from './local-folder.js'
 import { LocalScan, type StaleFolders, stampOf } from './local-scan.js'
 import { isMassChange, stillRecent } from './mass-change.js'
-import type { RecordStore, RemoteEntry, SyncDisk, SyncRemote, SyncTrash } from './ports.js'
+import type {
+  ClusterPosition,
+  RecordStore,
+  RemoteEntry,
+  SyncDisk,
+  SyncRemote,
+  SyncTrash,
+} from './ports.js'
 import { RemoteActions } from './remote-actions.js'
 import { RemoteScan } from './remote-scan.js'
 import {
@@ -36,9 +50,10 @@ import {
   stepOf,
 } from './report.js'
 import { FolderRevision } from './revision.js'
-import { Round } from './round.js'
+import { type BothActions, ROUND_MS, Round } from './round.js'
 import { PairState } from './state.js'
 import { findRestoredFiles, prepareMerge } from './step-back.js'
+import { type TransferScope, Transfers } from './transfers.js'
 import { BusyItems, FailedItems, MissingItems } from './waiting.js'
 
 /** A local item counts as removed only after this time, because the other half of a move may come late. */
@@ -46,6 +61,10 @@ const REMOVAL_WAIT_MS = 2_000
 /** The position is saved this often also without changes, because the cluster forgets old ones. */
 const POSITION_SAVED_MS = 7 * DAY_MS
 const FOLDER_SYNCS_AT_ONCE = 8
+/** A larger file is hashed beside the rounds, like a transfer. */
+const QUICKLY_READ_BYTES = 128 * 1024 * 1024
+/** For each item of a plan, its round may run this long before a change ends it. So a long queue is not planned all the time. */
+const UNDISTURBED_MS_PER_ITEM = 0.1
 const EXAMPLES = 5
 
 export interface SyncEngineComponents {
@@ -79,7 +98,15 @@ export interface PassOptions extends AbortOptions {
   /** Called after each change, or in place of it in a dry run. */
   onStep?(step: PlannedStep): void
   onProgress?(progress: PassProgress): void
+  /**
+   * Resolves when either side may have changed, but after at least `minMs`, and otherwise after `maxMs`. The pass then
+   * looks at both sides again, while large files travel on. Without it, changes wait until a transfer has ended.
+   */
+  nextLook?(wait: { minMs: number; maxMs: number; signal: AbortSignal }): Promise<Look>
 }
+
+/** A look at both sides that has all hints until now, as at the beginning of a pass. */
+export type Look = Pick<PassOptions, 'isFull'>
 
 /** Everything that belongs to one loaded state. */
 interface Memory {
@@ -98,6 +125,11 @@ interface Pass extends Memory {
   /** Undefined if there is none that wasn't carried out yet. */
   answer: SyncAnswer | undefined
   progress: PassProgress
+  /** Undefined if the next scan only follows up on a round. */
+  look: Look | undefined
+  transfers: Transfers
+  /** See `LocalActionsComponents`. */
+  downloads: Map<Promise<void>, number>
   /** Files that were found lost in the cluster. Each is repaired only once in a pass. */
   lost: Set<SyncItem>
   /** The {@link contentsOf} of files that have only grown at the source of a one-way pair. */
@@ -123,6 +155,7 @@ export class SyncEngine {
   readonly #revision: FolderRevision
   readonly #hints = new Set<string>()
   readonly #ignoreRules: IgnoreRules
+  readonly #batchSizes: Record<Side, BatchSize>
   #memory: Memory | undefined
   /** Names the `undo` that the next changes belong to. */
   #undoId: string
@@ -133,6 +166,8 @@ export class SyncEngine {
     this.#local = new LocalFolder(components.disk, components.clock)
     this.#revision = new FolderRevision(components.disk, components.clock)
     this.#ignoreRules = new IgnoreRules(this.#local, init)
+    const batchSize = () => new BatchSize(components.remote.batchBytes, components.clock)
+    this.#batchSizes = { local: batchSize(), remote: batchSize() }
     this.#undoId = components.newId()
   }
 
@@ -171,14 +206,17 @@ export class SyncEngine {
       options,
       progress,
       answer: isNew ? answer : undefined,
+      look: options,
+      transfers: new Transfers((item) => markStale(pass, item, undefined), options),
+      downloads: new Map(),
       lost: new Set(),
       grown: new Set(),
     }
-    if (options.isFull) pass.stale.set(pass.state.tree.root, true)
     let report: PassReport
     try {
       report = await this.#run(pass)
     } finally {
+      await pass.transfers.endAll()
       this.#ignoreRules.endDryRun()
       // A dry run has changed the tree as if it had acted.
       if (isDryRun) this.#memory = undefined
@@ -242,16 +280,19 @@ export class SyncEngine {
 
   async #run(pass: Pass): Promise<PassReport> {
     const { state, failed, missing, options } = pass
+    if (options.isFull) pass.stale.set(state.tree.root, true)
     if (pass.answer?.choice === 'unignore' && !options.isDryRun)
       await this.#ignoreRules.release(pass.answer.patterns)
     if (this.#init.ignore?.length || state.facts.ignore?.length) await this.#saveOwnPatterns(pass)
-    for (let isFirst = true; ; isFirst = false) {
+    for (;;) {
+      const [isFirst, isFull] = [pass.look !== undefined, pass.look?.isFull]
+      pass.look = undefined
       const halt =
         (await this.#scanLocal(pass, isFirst)) ??
         this.#checkRevision(pass) ??
         (await this.#scanRemote(pass))
       if (halt) return this.#halted(halt)
-      if (isFirst && (options.isFull || options.isDryRun)) await this.#findLost(pass)
+      if (isFull || (isFirst && options.isDryRun)) await this.#findLost(pass)
       if (isFirst) failed.beginPass(state.tree)
       const plan = await this.#plan(pass)
       if (this.#hasRestoredFiles(pass, plan))
@@ -263,9 +304,21 @@ export class SyncEngine {
           return this.#report(pass, plan, question)
         for (const item of plan.losses[question.side]) correct(state.tree, { type: 'forget', item })
       } else if (options.isDryRun) return this.#pretend(pass, plan, question)
-      else if (plan.actions.length > 0) await this.#act(pass, plan)
-      else if (missing.remote.dueInMs() === undefined) return this.#report(pass, plan, undefined)
+      else if (plan.actions.length > 0 || plan.unread.some(isLongRead)) await this.#act(pass, plan)
+      else if (missing.remote.dueInMs() === undefined) {
+        this.#dropUnneededParts(pass)
+        return this.#report(pass, plan, undefined)
+      }
     }
+  }
+
+  /** At the end of a pass, only a download that has failed or waits for its local file will go on. */
+  #dropUnneededParts({ state: { tree }, failed }: Pass): void {
+    this.#local.dropParts((id) => {
+      const item = tree.withId(id)
+      if (!item?.remote || !tree.needsPlan(item)) return true
+      return !failed.isHeld(item) && !(item.local && item.local.content === undefined)
+    })
   }
 
   async #saveOwnPatterns({ state: { tree, facts }, options }: Pass): Promise<void> {
@@ -282,7 +335,7 @@ export class SyncEngine {
   }
 
   async #scanLocal(pass: Pass, isFirst: boolean): Promise<Halt | undefined> {
-    const { state, stale, missing, options } = pass
+    const { state, stale, missing, transfers, options } = pass
     const { tree, facts } = state
     if (await this.#ignoreRules.refresh()) stale.set(tree.root, true)
     for (const path of this.#hints) {
@@ -301,7 +354,13 @@ export class SyncEngine {
       stale.set(folder, stale.get(folder) ?? false)
     }
     const scan = new LocalScan(
-      { tree, local: this.#local, filter: this.#ignoreRules.filter, traits: facts.traits },
+      {
+        tree,
+        local: this.#local,
+        filter: this.#ignoreRules.filter,
+        traits: facts.traits,
+        transfers,
+      },
       options,
     )
     if (stale.size > 0) {
@@ -313,11 +372,13 @@ export class SyncEngine {
         stale.set(tree.root, true)
         return await this.#scanLocal(pass, isFirst)
       }
+      if (await transfers.endBeforeScan((item) => scan.hasLeft(item)))
+        return await this.#scanLocal(pass, isFirst)
       scan.apply()
       stale.clear()
       for (const [folder, isDeep] of scan.again) stale.set(folder, isDeep)
     }
-    // Only the first scan of a pass has all hints, or lists everything.
+    // Only the first scan of a look has all hints, or lists everything.
     missing.local.update(tree, isFirst && scan.again.size === 0)
     return undefined
   }
@@ -358,6 +419,8 @@ export class SyncEngine {
       if ('cause' in after) return after
       // A restore begins a new epoch, and may have taken back what was listed.
       if (state.facts.seen!.epoch !== epoch) return await this.#scanRemote(pass)
+      if (await pass.transfers.endBeforeScan((item) => scan.changes(item)))
+        return await this.#scanRemote(pass)
     }
     scan.apply(before)
     missing.remote.update(state.tree, scan.isComplete)
@@ -407,8 +470,11 @@ export class SyncEngine {
     const [tried, compared] = [new Set<SyncItem>(), new Set<SyncItem>()]
     for (;;) {
       const plan = this.#correctedPlan(pass)
+      if (await pass.transfers.endUnplanned(plan)) continue
       // A file that is still unread has changed meanwhile, and needs a scan first.
-      const unread = plan.unread.filter((item) => !tried.has(item))
+      const unread = plan.unread.filter(
+        (item) => !tried.has(item) && (pass.options.isDryRun || !isLongRead(item)),
+      )
       const conflicts = plan.actions.filter(
         ({ type, item }) => type === 'conflict' && !compared.has(item),
       )
@@ -426,7 +492,7 @@ export class SyncEngine {
     const { tree } = pass.state
     for (;;) {
       const plan = planSync(tree, this.#rules(pass))
-      if (plan.corrections.length === 0) return plan
+      if (plan.corrections.length === 0 || pass.transfers.hinders(plan)) return plan
       for (const correction of plan.corrections) correct(tree, correction)
     }
   }
@@ -500,48 +566,57 @@ export class SyncEngine {
   }
 
   async #act(pass: Pass, plan: SyncPlan): Promise<void> {
-    const { state, progress } = pass
+    const { state, progress, transfers } = pass
     const { tree } = state
     progress.totalItems = progress.doneItems + plan.pending.items
-    progress.totalBytes = progress.doneBytes + plan.pending.sizeBytes
+    progress.totalBytes = progress.doneBytes + plan.pending.sizeBytes - transfers.doneBytes
     pass.options.onProgress?.(progress)
     // New patterns come first, so that nothing is uploaded that they ignore.
     const first = patternChanges(tree, plan)
     const planned = first.length > 0 ? first : plan.actions
+    if (first.length > 0 && (await transfers.endUnplanned({ ...plan, actions: first }))) return
     const actions = await this.#round(pass).verified(planned)
     // With its base, an evicted file would look removed after a crash, if its folder is selected again.
     for (const { type, item } of actions)
       if (type === 'evict') correct(tree, { type: 'forget', item })
     if (actions.some(needsSavedTree)) await this.#save(pass)
-    await this.#round(pass, plan).run(actions)
+    await this.#runUntilChange(pass, plan, actions)
     await this.#save(pass)
     // A failed read may have found damage, and a member tells the others only a few of its losses at a time.
     if (actions.length < planned.length || actions.some(({ type }) => type === 'repair'))
       await this.#findLost(pass)
   }
 
+  async #runUntilChange(pass: Pass, plan: SyncPlan, actions: SyncAction[]): Promise<void> {
+    const { state, stale, missing, failed, busy, options } = pass
+    const round = this.#round(pass, plan)
+    const waits = [
+      missing.local.dueInMs(),
+      missing.remote.dueInMs(),
+      pass.untilQuietMs,
+      stale.size > 0 ? 0 : undefined,
+      ...[...failed.list(), ...busy.list()].map(({ retryInMs }) => retryInMs),
+    ]
+    const waiting = new AbortController()
+    const onLook = (look: Look) => {
+      pass.look = look
+      if (look.isFull) stale.set(state.tree.root, true)
+      round.interrupt()
+    }
+    const minMs = Math.min(ROUND_MS, plan.pending.items * UNDISTURBED_MS_PER_ITEM)
+    const wait = { minMs, maxMs: leastOf(waits) ?? Infinity, signal: waiting.signal }
+    options.nextLook?.(wait).then(onLook, () => {})
+    try {
+      await round.run(actions, plan.unread.filter(isLongRead))
+    } finally {
+      waiting.abort()
+    }
+  }
+
   #round(pass: Pass, plan?: SyncPlan): Round {
-    const { state, stale, touched, failed, progress, options, answer } = pass
+    const { state, failed, transfers, progress, options, answer } = pass
     const { tree, facts } = state
-    const { remote, trash, clock } = this.#components
-    const onBytes = (bytes: number) => {
-      progress.doneBytes += bytes
-      options.onProgress?.(progress)
-    }
-    const shared = {
-      tree,
-      facts,
-      local: this.#local,
-      ignoreRules: this.#ignoreRules,
-      remote,
-      trash,
-      clock,
-      traits: facts.traits,
-      stale,
-      touched,
-      onBytes,
-    }
-    const signal = options.signal && { signal: options.signal }
+    const { remote, clock } = this.#components
     const steps = new Map(
       options.onStep && plan?.actions.map((action) => [action, stepOf(tree, action)]),
     )
@@ -568,9 +643,62 @@ export class SyncEngine {
           facts.recentLosses.push([action.side, key, clock.now(), action.type === 'remove'])
       }
     }
-    const localActions = new LocalActions(shared, options)
-    const remoteActions = new RemoteActions(shared, { pass: this.#undoId, ...signal })
-    return new Round({ tree, localActions, remoteActions, remote, clock, onEnd }, options)
+    const actionsIn = (scope: TransferScope) => this.#actions(pass, scope)
+    const shared = { tree, transfers, remote, batchSizes: this.#batchSizes, clock }
+    return new Round({ ...shared, ...this.#actions(pass), actionsIn, onEnd }, options)
+  }
+
+  /** @param scope of the large file, if the actions are for one */
+  #actions(pass: Pass, scope?: TransferScope): BothActions {
+    const { state, stale, touched, downloads, progress, options } = pass
+    const { tree, facts } = state
+    const { remote, trash, clock } = this.#components
+    const onBytes = (bytes: number) => {
+      scope?.onBytes(bytes)
+      progress.doneBytes += bytes
+      options.onProgress?.(progress)
+    }
+    const shared = {
+      tree,
+      facts,
+      local: this.#local,
+      ignoreRules: this.#ignoreRules,
+      remote,
+      trash,
+      clock,
+      traits: facts.traits,
+      stale,
+      touched,
+      downloads,
+      inTurn: scope?.inTurn,
+      onBytes,
+    }
+    const { signal } = scope ?? options
+    const upload: SyncRemote['upload'] = async (...request) => {
+      const answer = await remote.upload(...request)
+      await scope?.inTurn()
+      await this.#expectSamePast(pass, answer.position)
+      return answer
+    }
+    return {
+      localActions: new LocalActions(shared, scope ?? options),
+      remoteActions: new RemoteActions(
+        { ...shared, remote: { apply: (...request) => remote.apply(...request), upload } },
+        { pass: this.#undoId, ...(signal && { signal }) },
+      ),
+    }
+  }
+
+  /**
+   * The pass has gone on during an upload, and the cluster may have been restored meanwhile. The later of two positions
+   * stands for both only if the cluster has had both.
+   *
+   * @throws ABORTED otherwise. The upload then counts as one whose answer was lost
+   */
+  async #expectSamePast({ state: { facts }, options }: Pass, { epoch }: ClusterPosition) {
+    if (epoch === facts.seen!.epoch) return
+    const { isInPast, position } = await this.#components.remote.check(facts.seen, options)
+    if (!isInPast || position.epoch !== epoch) throw changedMeanwhile()
   }
 
   /** The files that each action removes or replaces. */
@@ -730,12 +858,20 @@ export class SyncEngine {
       conflicts: [...tree.conflicts].map(pathOf).sort(),
       changes: pass.progress.doneItems,
       isSettling,
-      retryInMs: due.reduce(
-        (least, ms) => (ms === undefined ? least : Math.min(ms, least ?? ms)),
-        undefined,
-      ),
+      retryInMs: leastOf(due),
     }
   }
+}
+
+function isLongRead({ local }: SyncItem): boolean {
+  return local!.sizeBytes > QUICKLY_READ_BYTES
+}
+
+function leastOf(times: readonly (number | undefined)[]): number | undefined {
+  return times.reduce(
+    (least, ms) => (ms === undefined ? least : Math.min(ms, least ?? ms)),
+    undefined,
+  )
 }
 
 /**

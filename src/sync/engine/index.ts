@@ -1,5 +1,5 @@
 /** Scans both sides of a pair, carries out plans, and saves the tree. It reaches the outside only through `ports.ts`. */
-export { type PassOptions, SyncEngine, type SyncEngineInit } from './engine.js'
+export { type Look, type PassOptions, SyncEngine, type SyncEngineInit } from './engine.js'
 export { isPattern, STATE_FOLDER } from './filter.js'
 export {
   changedMeanwhile,

@@ -1,6 +1,12 @@
 /** Carries out the actions that change the local folder. Each checks the disk again just before it changes it. */
 import { createHash } from 'node:crypto'
-import { type AbortOptions, DpsError, humanBytes, type MonotonicClock } from '../../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  humanBytes,
+  type MonotonicClock,
+  raceSignal,
+} from '../../base/index.js'
 import {
   changed,
   isSameContent,
@@ -24,7 +30,7 @@ import {
   type Stamp,
 } from './local-folder.js'
 import { type StaleFolders, setStamp, stampOf } from './local-scan.js'
-import type { Pieces, RemoteVersion, SyncRemote, SyncTrash } from './ports.js'
+import type { DiskFile, Pieces, RemoteVersion, SyncRemote, SyncTrash } from './ports.js'
 import type { PairFacts } from './state.js'
 
 /** A download leaves this much free, so that the database of the pair and other programs can still write. */
@@ -44,6 +50,10 @@ export interface LocalActionsComponents {
   stale: StaleFolders
   /** Gets the folders from which names were taken. */
   touched: Set<SyncItem>
+  /** The large downloads that are running, with the bytes that each needs on the disk. */
+  downloads: Map<Promise<void>, number>
+  /** See `TransferScope`. Undefined unless the actions are for a large file. */
+  inTurn: (() => Promise<void>) | undefined
   onBytes(bytes: number): void
 }
 
@@ -78,8 +88,6 @@ export class LocalActions {
   readonly #components: LocalActionsComponents
   readonly #options: AbortOptions
   #openFiles: { has(path: string): boolean; atMs: number } | undefined
-  /** The large downloads that are running, with their sizes in bytes. */
-  readonly #downloads = new Map<Promise<void>, number>()
 
   constructor(components: LocalActionsComponents, options: AbortOptions) {
     this.#components = components
@@ -89,6 +97,7 @@ export class LocalActions {
   async hash(item: SyncItem): Promise<void> {
     const { tree, local } = this.#components
     const content = await local.hash(tree.pathOf(item, 'local'), stampOf(item), this.#options)
+    await this.#components.inTurn?.()
     tree.set(item, 'local', changed(item.local!, { content }))
   }
 
@@ -153,7 +162,7 @@ export class LocalActions {
     else if (item.remote!.kind === 'symlink') {
       const source = { target: item.remote!.content! }
       await this.#components.local.withIncoming(source, (path) => this.#install(action, path))
-    } else if (bytes) await this.#write(action, [bytes])
+    } else if (bytes) await this.#write(action, bytes)
     else await this.#downloadInTurn(action)
   }
 
@@ -275,71 +284,100 @@ export class LocalActions {
 
   /** Waits for other downloads unless all fit together, so that no two count on the same free space. */
   async #downloadInTurn(action: SyncAction): Promise<void> {
-    const downloads = this.#downloads
-    const { sizeBytes } = action.item.remote!
+    const { local, downloads } = this.#components
+    const { item } = action
+    const path = local.partPath(item.id, this.#attributesOf(action).mode)
+    const sizeBytes = Math.max(0, item.remote!.sizeBytes - (local.disk.stat(path)?.sizeBytes ?? 0))
     const allFit = () =>
-      this.#components.local.disk.freeBytes() >=
+      local.disk.freeBytes() >=
       [...downloads.values()].reduce((sum, each) => sum + each, sizeBytes + RESERVE_BYTES)
-    while (downloads.size > 0 && !allFit()) await Promise.allSettled(downloads.keys())
-    const download = this.#download(action).finally(() => downloads.delete(download))
+    while (downloads.size > 0 && !allFit())
+      await raceSignal(Promise.allSettled(downloads.keys()), this.#options.signal)
+    const download = this.makeRoom(sizeBytes)
+      .then(() => this.#download(action, path))
+      .finally(() => downloads.delete(download))
     downloads.set(download, sizeBytes)
     await download
   }
 
-  async #download(action: SyncAction): Promise<void> {
-    const { tree, local, remote } = this.#components
-    const { item } = action
-    await this.makeRoom(item.remote!.sizeBytes)
-    if (!item.local) local.expect(this.#checkedPath(wantedEntry(action)), undefined)
-    const file = remoteVersionOf(tree, item)
-    if (item.local?.kind !== 'file')
-      return await this.#write(action, remote.download(file, undefined, this.#options))
+  /** Goes on with the part at `path`, which stays after a failure unless its bytes are wrong or fill the disk. */
+  async #download(action: SyncAction, path: string): Promise<void> {
+    const { local, traits, inTurn, onBytes } = this.#components
     const { disk } = local
-    const old = disk.open(this.#unchangedPath(item))
-    let isOpen = true
-    // Windows can't replace a file while it is open.
-    const close = () => {
-      if (isOpen) old.close()
-      isOpen = false
-    }
+    if (!action.item.local) local.expect(this.#checkedPath(wantedEntry(action)), undefined)
+    const arrival = new Arrival(onBytes)
     try {
-      await this.#write(action, remote.download(file, old, this.#options), close)
+      await this.#completePart(action, path, arrival)
+    } catch (error) {
+      const isLocal =
+        !(error instanceof DpsError) && (error as { code?: string }).code !== undefined
+      if (isLocal && disk.stat(path)) disk.unlink(path)
+      throw error
+    }
+    await inTurn?.()
+    this.#options.signal?.throwIfAborted()
+    try {
+      this.#checkArrival(action, arrival)
+    } catch (error) {
+      disk.unlink(path)
+      throw error
+    }
+    // While a program has the old file open, the part must stay writable.
+    if (action.item.local) this.#closedPath(action.item)
+    if (traits.hasModes && (this.#attributesOf(action).mode & 0o200) === 0)
+      disk.setAttributes(path, { mode: disk.stat(path)!.mode & ~0o200 })
+    this.#install(action, path)
+  }
+
+  async #completePart(action: SyncAction, path: string, arrival: Arrival): Promise<void> {
+    const { tree, local, remote } = this.#components
+    const { disk } = local
+    const { item } = action
+    const { mode, mtimeMs } = this.#attributesOf(action)
+    let old: DiskFile | undefined
+    let part: DiskFile | undefined
+    try {
+      if (item.local?.kind === 'file') old = disk.open(this.#unchangedPath(item))
+      if (disk.stat(path)) part = disk.open(path)
+      const sources = { old, part, onKept: (bytes: Uint8Array) => arrival.add(bytes) }
+      const rest = await remote.download(remoteVersionOf(tree, item), sources, this.#options)
+      const keptBytes = part && arrival.sizeBytes
+      await disk.write(path, arrival.through(rest), { mode: mode | 0o200, mtimeMs, keptBytes })
     } finally {
-      close()
+      // Windows can't replace a file while it is open.
+      old?.close()
+      part?.close()
     }
   }
 
-  async #write(action: SyncAction, source: Pieces, onWritten = () => {}): Promise<void> {
-    const { tree, local, traits, onBytes } = this.#components
-    const { item } = action
-    const hash = createHash('sha256')
-    let sizeBytes = 0
-    async function* pieces() {
-      for await (const piece of source) {
-        hash.update(piece)
-        sizeBytes += piece.byteLength
-        onBytes(piece.byteLength)
-        yield piece
-      }
-    }
+  async #write(action: SyncAction, bytes: Uint8Array): Promise<void> {
+    const { local, onBytes } = this.#components
+    const arrival = new Arrival(onBytes)
+    arrival.add(bytes)
+    await local.withIncoming({ pieces: [bytes], ...this.#attributesOf(action) }, (path) => {
+      this.#checkArrival(action, arrival)
+      this.#install(action, path)
+    })
+  }
+
+  #attributesOf(action: SyncAction): { mode: number; mtimeMs: number } {
     const { mode, mtimeMs } = wantedEntry(action)
-    const there = item.remote!
     // Windows can't replace a file that is read-only.
-    const ownMode = traits.hasModes ? 0o400 : 0o600
-    await local.withIncoming(
-      { pieces: pieces(), mode: (mode & 0o777) | ownMode, mtimeMs },
-      (path) => {
-        onWritten()
-        const content = hash.digest('base64')
-        const isRight =
-          sizeBytes === there.sizeBytes &&
-          (there.content === there.cid || content === there.content)
-        if (!isRight)
-          throw new DpsError('DATA_LOSS', 'the bytes that arrived have another hash than the file')
-        if (content !== there.content) tree.set(item, 'remote', changed(there, { content }))
-        this.#install(action, path)
-      },
-    )
+    const ownMode = this.#components.traits.hasModes ? 0o400 : 0o600
+    return { mode: (mode & 0o777) | ownMode, mtimeMs }
+  }
+
+  /** Notes the hash if the cluster doesn't know it. @throws DATA_LOSS unless the bytes are those of the remote file */
+  #checkArrival({ item }: SyncAction, arrival: Arrival): void {
+    const there = item.remote!
+    const content = arrival.digest()
+    const isRight =
+      arrival.sizeBytes === there.sizeBytes &&
+      (there.content === there.cid || content === there.content)
+    if (!isRight)
+      throw new DpsError('DATA_LOSS', 'the bytes that arrived have another hash than the file')
+    if (content !== there.content)
+      this.#components.tree.set(item, 'remote', changed(there, { content }))
   }
 
   /** Gives a complete file or symlink its name. */
@@ -380,6 +418,35 @@ export class LocalActions {
       // Its time is so recent that a change now may not alter it.
       tree.set(item, 'local', changed(item.local!, { content: undefined }))
     }
+  }
+}
+
+/** Counts and hashes the bytes of a file as they arrive. */
+class Arrival {
+  sizeBytes = 0
+  readonly #hash = createHash('sha256')
+  readonly #onBytes: (bytes: number) => void
+
+  constructor(onBytes: (bytes: number) => void) {
+    this.#onBytes = onBytes
+  }
+
+  add(piece: Uint8Array): void {
+    this.#hash.update(piece)
+    this.sizeBytes += piece.byteLength
+    this.#onBytes(piece.byteLength)
+  }
+
+  async *through(pieces: Pieces): AsyncGenerator<Uint8Array> {
+    for await (const piece of pieces) {
+      this.add(piece)
+      yield piece
+    }
+  }
+
+  /** The SHA-256 in base64. Call it once. */
+  digest(): string {
+    return this.#hash.digest('base64')
   }
 }
 

@@ -16,6 +16,9 @@ export const RECEIPTS = `${STATE_FOLDER}/receipts`
 /** Files from the trash that may be the last copy of their bytes. They never expire. */
 export const RESCUED = `${STATE_FOLDER}/rescued`
 
+/** In `INCOMING`: the beginning of a large download, by the id and mode of its file. It outlasts a restart. */
+const PART_NAME = /^part-(\d+)-\d+$/
+
 const PIECE_BYTES = 1024 * 1024
 const IGNORE_BYTES_MAX = 1024 * 1024
 /** A file is read only when it hasn't changed for this long. So a later change always gives it another time. */
@@ -142,10 +145,33 @@ export class LocalFolder {
     }
   }
 
-  /** Deletes what a crash has left. */
+  /** Deletes what a crash has left, except the parts of large downloads. */
   clearIncoming(): void {
     this.#mkdirs(INCOMING)
-    for (const name of this.disk.names(INCOMING)) this.disk.unlink(`${INCOMING}/${name}`)
+    for (const name of this.disk.names(INCOMING))
+      if (!PART_NAME.test(name)) this.disk.unlink(`${INCOMING}/${name}`)
+  }
+
+  /** The path for the download of a large file. Nothing is there, or a file. @param id in the cluster */
+  partPath(id: number, mode: number): string {
+    const path = `${INCOMING}/part-${id}-${mode}`
+    // Somebody may have removed the folder.
+    if (this.disk.stat(MARKER)) this.#mkdirs(INCOMING)
+    if ((this.disk.stat(path)?.kind ?? 'file') !== 'file') this.disk.unlink(path)
+    return path
+  }
+
+  /** Deletes parts of downloads. What the disk refuses stays until the next call. */
+  dropParts(isUnneeded: (id: number) => boolean): void {
+    try {
+      if (this.disk.stat(INCOMING)?.kind !== 'folder') return
+      for (const name of this.disk.names(INCOMING)) {
+        const id = PART_NAME.exec(name)?.[1]
+        if (id !== undefined && isUnneeded(Number(id))) this.disk.unlink(`${INCOMING}/${name}`)
+      }
+    } catch (error) {
+      if ((error as { code?: string }).code === undefined) throw error
+    }
   }
 
   /** Finds out by experiment how the file system treats names and modes. */

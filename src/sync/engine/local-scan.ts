@@ -13,6 +13,7 @@ import {
   type Stamp,
 } from './local-folder.js'
 import type { DiskStat } from './ports.js'
+import type { Transfers } from './transfers.js'
 
 /** The folders that must be listed again. True: with all folders below. */
 export type StaleFolders = Map<SyncItem, boolean>
@@ -22,6 +23,7 @@ export interface LocalScanComponents {
   local: LocalFolder
   filter: PathFilter
   traits: DiskTraits
+  transfers: Pick<Transfers, 'defersChange'>
 }
 
 interface Found {
@@ -112,6 +114,11 @@ export class LocalScan {
     await this.#match()
   }
 
+  /** Whether `look` has missed the item at its place. */
+  hasLeft(item: SyncItem): boolean {
+    return this.#departed.has(item)
+  }
+
   #isInPlace(folder: SyncItem): boolean {
     const { tree, local } = this.#components
     try {
@@ -148,8 +155,10 @@ export class LocalScan {
       }
       missing.delete(item)
       if (item.folder) subfolders.push([item, found.path])
-      else if (!isSameStamp(found.stat, stampOf(item)) || this.#hasOtherMode(item, found.stat))
-        this.#observe(item, item.local, found, item.local!)
+      else if (!isSameStamp(found.stat, stampOf(item)) || this.#hasOtherMode(item, found.stat)) {
+        if (!this.#components.transfers.defersChange(item))
+          this.#observe(item, item.local, found, item.local!)
+      }
     }
     for (const item of missing)
       for (const each of tree.subtree(item, 'local')) this.#departed.add(each)

@@ -25,6 +25,23 @@ export interface DiskFile {
 
 export type Pieces = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 
+export interface WriteOptions {
+  mode: number
+  mtimeMs: number
+  /** If it is given, the file exists. It keeps its mode and this many bytes, and the pieces follow them. */
+  keptBytes?: number | undefined
+}
+
+/** Local bytes that a download can use. */
+export interface DownloadSources {
+  /** The version that is replaced. */
+  old: DiskFile | undefined
+  /** What an earlier download has left. It may be damaged, or from another version. */
+  part: DiskFile | undefined
+  /** Gets the beginning of `part`, in order, as far as it has the digests of the file's chunks. */
+  onKept(bytes: Uint8Array): void
+}
+
 /**
  * The local folder of a pair. Paths are relative to it, with `/` between their names. No method follows a symlink at
  * the end of a path. Errors have the `code` of the system.
@@ -37,8 +54,8 @@ export interface SyncDisk {
   names(path: string): string[]
   readLink(path: string): string
   open(path: string): DiskFile
-  /** Creates a file. Its bytes and attributes are durable afterwards, its name isn't. */
-  write(path: string, pieces: Pieces, attributes: { mode: number; mtimeMs: number }): Promise<void>
+  /** Creates a file. Its bytes and attributes are durable afterwards, its name isn't. If `pieces` throws, the earlier ones stay. */
+  write(path: string, pieces: Pieces, options: WriteOptions): Promise<void>
   setAttributes(path: string, attributes: { mode?: number; mtimeMs?: number }): void
   mkdir(path: string, mode: number): void
   symlink(target: string, path: string): void
@@ -161,8 +178,8 @@ export interface SyncRemote {
   ): Promise<RemoteOutcomes>
   /** Reads small files whole. Each has its bytes or its error, in the order of `files`. */
   read(files: readonly RemoteVersion[], options: AbortOptions): Promise<(Uint8Array | DpsError)[]>
-  /** The bytes of a large file. Fetches only chunks that `old` lacks. */
-  download(file: RemoteVersion, old: DiskFile | undefined, options: AbortOptions): Pieces
+  /** Verifies `part`, and returns the bytes of a large file that follow the kept ones. Fetches only chunks that `old` lacks. */
+  download(file: RemoteVersion, sources: DownloadSources, options: AbortOptions): Promise<Pieces>
   /** Compares without a download. */
   isEqual(file: RemoteVersion, local: DiskFile, options: AbortOptions): Promise<boolean>
   /** Lets the cluster read the first bytes of a file. @returns their SHA-256 in base64 @throws DATA_LOSS if they are lost */

@@ -63,6 +63,19 @@ export class RemoteScan {
     await this.#descend(folders.filter((each) => this.#isWanted(each)))
   }
 
+  /** Whether `apply` would move, remove or replace the item, or give its name to another one. */
+  changes(item: SyncItem): boolean {
+    const { parent, name } = (item.remote ?? item.local)!
+    const id = item.remote && item.id
+    return this.#listings.some(({ folder, entries, isWhole }) => {
+      const isParent = folder.id === parent.id
+      const entry = entries.find((each) => each.id === id || (isParent && each.name === name))
+      if (entry === undefined) return isParent && isWhole && id !== undefined
+      const isInPlace = isParent && entry.id === id && entry.name === name
+      return !isInPlace || (!item.folder && entry.version !== item.version)
+    })
+  }
+
   #isWanted({ path, id, version }: RemoteVersion): boolean {
     const { tree, filter } = this.#components
     const item = tree.withId(id)

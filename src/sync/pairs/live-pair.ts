@@ -1,8 +1,8 @@
 /** Decides when a pair gets its passes: after hints from both sides, after a sleep, after errors, and regularly. */
-import { MINUTE_MS, PacedWorker, systemTime } from '../../base/index.js'
+import { delay, MINUTE_MS, PacedWorker, systemTime } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { FolderDisk, FolderWatcher } from '../adapters/index.js'
-import { MARKER, type PassReport } from '../engine/index.js'
+import { type Look, MARKER, type PassOptions, type PassReport } from '../engine/index.js'
 import type { SyncPair } from './pair-files.js'
 import { PairSync, type PairSyncComponents } from './pair-sync.js'
 import type { SyncStatus } from './status.js'
@@ -29,6 +29,8 @@ export class LivePair {
   #markerStamp = ''
   #said = ''
   #localWaitMs = LOCAL_WAIT_MS
+  /** When the events so far should be looked at, by `performance.now`. For a pass that is running. */
+  #lookAtMs = Infinity
 
   constructor(components: PairSyncComponents & { log: Log }, pair: SyncPair) {
     this.pair = pair
@@ -63,7 +65,7 @@ export class LivePair {
 
   /** Says that something may have changed in the cluster, or that the user has answered. */
   wake(): void {
-    this.#worker.wakeWithin(REMOTE_WAIT_MS)
+    this.#lookWithin(REMOTE_WAIT_MS)
   }
 
   /** Notices what no event tells: a disk that has come or gone, and a sleep. Cheap. */
@@ -74,10 +76,24 @@ export class LivePair {
   #onHint(path: string | undefined): void {
     if (path === undefined) this.#scannedAtMs = 0
     else this.#sync.hint(path)
-    this.#worker.wakeWithin(this.#localWaitMs)
+    this.#lookWithin(this.#localWaitMs)
   }
 
-  async #step(signal: AbortSignal): Promise<number> {
+  #lookWithin(delayMs: number): void {
+    this.#lookAtMs = Math.min(this.#lookAtMs, performance.now() + delayMs)
+    this.#worker.wakeWithin(delayMs)
+  }
+
+  readonly #nextLook: NonNullable<PassOptions['nextLook']> = async ({ minMs, maxMs, signal }) => {
+    const endMs = performance.now() + maxMs
+    await delay(Math.max(minMs, REMOTE_WAIT_MS), { signal })
+    while (performance.now() < Math.min(endMs, this.#lookAtMs))
+      await delay(REMOTE_WAIT_MS, { signal })
+    return this.#beginLook()
+  }
+
+  #beginLook(): Look {
+    this.#lookAtMs = Infinity
     const markerStamp = this.#stampOfMarker()
     if (markerStamp !== this.#markerStamp) this.#scannedAtMs = 0
     this.#markerStamp = markerStamp
@@ -87,9 +103,13 @@ export class LivePair {
       // After lost events, watches may belong to folders that are elsewhere now.
       this.#watcher.clear()
     }
+    return { isFull }
+  }
+
+  async #step(signal: AbortSignal): Promise<number> {
     let report: PassReport
     try {
-      report = await this.#sync.pass({ signal, isFull })
+      report = await this.#sync.pass({ ...this.#beginLook(), signal, nextLook: this.#nextLook })
     } catch (error) {
       // The pass may have failed before its scan.
       if (!this.#watcher.isWatching) this.#scannedAtMs = 0

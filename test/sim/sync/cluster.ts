@@ -196,9 +196,8 @@ function entryOf(
   }
 }
 
-async function* onePiece(get: () => Promise<Uint8Array>): AsyncGenerator<Uint8Array> {
-  yield await get()
-}
+/** Of downloads. */
+const CHUNK_BYTES = 8
 
 /**
  * @param travel is awaited before a request arrives and before its answer does. It may throw
@@ -250,10 +249,14 @@ export function remoteOf(
     async upload(
       change,
       { pieces, replaced }: { pieces: Pieces; replaced: RemoteVersion | undefined },
-      { seen },
+      { seen, signal },
     ) {
       const all: Uint8Array[] = []
-      for await (const piece of pieces) all.push(piece)
+      for await (const piece of pieces) {
+        signal?.throwIfAborted()
+        all.push(piece)
+        await travel()
+      }
       return await apply([{ ...change, data: Buffer.concat(all) }], seen, replaced === undefined)
     },
     read: (files) =>
@@ -266,7 +269,22 @@ export function remoteOf(
           }
         }),
       ),
-    download: (file) => onePiece(() => call(() => bytesOf(file))),
+    async download(file, { part, onKept }, { signal }) {
+      const bytes = await call(() => bytesOf(file))
+      const chunkAt = (offset: number) => bytes.subarray(offset, offset + CHUNK_BYTES)
+      let at = 0
+      for (; part && at < bytes.length; at += CHUNK_BYTES) {
+        if (!chunkAt(at).equals(await part.read(at, CHUNK_BYTES))) break
+        onKept(chunkAt(at))
+      }
+      return (async function* () {
+        for (; at < bytes.length; at += CHUNK_BYTES) {
+          await travel()
+          signal?.throwIfAborted()
+          yield chunkAt(at)
+        }
+      })()
+    },
     hash: (file, sizeBytes) => call(() => hashOf(cluster.at(file).data.slice(0, sizeBytes))),
     lost: async () => [],
     isEqual: async (file, local: DiskFile) =>

@@ -27,6 +27,8 @@ export interface DeviceWorld extends DiskWorld {
   cluster: MemoryCluster
   users: Users
   newId(): string
+  /** Like `pause`, but it always waits, and after an abort for ever. */
+  later(signal: AbortSignal): Promise<void>
   log?: ((text: string) => void) | undefined
   count(what: string): void
   fail(check: string, message: string): void
@@ -328,8 +330,16 @@ export class Device {
       this.report = report
       if (report && !report.halt && !isDryRun) this.hasUnsaved = false
     }
+    // It comes at any moment, so that scans and rounds run beside large transfers.
+    const nextLook = async ({ signal }: { signal: AbortSignal }) => {
+      await world.later(signal)
+      signal.throwIfAborted()
+      world.log?.(`    ${this.name} looks again`)
+      world.count('looks within a pass')
+      return { isFull: false }
+    }
     const running = process.engine
-      .pass(process.store, { isFull, isDryRun, answer: this.answer, onStep })
+      .pass(process.store, { isFull, isDryRun, answer: this.answer, onStep, nextLook })
       .then(end, (error) => end(undefined, error))
     if (process.isAlive) this.running = running
   }

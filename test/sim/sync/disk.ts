@@ -5,6 +5,7 @@ import {
   type Pieces,
   REVISION,
   type SyncDisk,
+  type WriteOptions,
 } from '../../../src/sync/engine/index.js'
 import { namesOf, split } from './paths.js'
 
@@ -203,13 +204,11 @@ export class MemoryDisk implements SyncDisk {
     }
   }
 
-  async write(
-    path: string,
-    pieces: Pieces,
-    attributes: { mode: number; mtimeMs: number },
-  ): Promise<void> {
-    const node = this.newNode('file', '', attributes.mode)
-    this.create(path, node)
+  async write(path: string, pieces: Pieces, attributes: WriteOptions): Promise<void> {
+    const { mode, keptBytes } = attributes
+    if (keptBytes === undefined) this.create(path, this.newNode('file', '', mode))
+    const node = this.#get(path)
+    node.data = node.data.slice(0, keptBytes)
     for await (const piece of pieces) {
       if (this.isFull) throw errno('ENOSPC')
       node.data += Buffer.from(piece).toString('latin1')

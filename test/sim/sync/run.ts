@@ -88,7 +88,16 @@ class SyncRun implements DeviceWorld, CheckedWorld {
     this.#nowMs += this.#rng.below(3)
     if (this.#events > 100 * FINAL_TURNS_MAX) this.fail('liveness', 'a pass never ends')
     if (!this.#failure && !this.#rng.chance(this.#pauseShare)) return undefined
-    return new Promise((resolve) => this.#paused.push(resolve))
+    return this.later()
+  }
+
+  later(signal?: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      this.#paused.push(resolve)
+      signal?.addEventListener('abort', () => {
+        if (this.#paused.includes(resolve)) this.#paused.splice(this.#paused.indexOf(resolve), 1)
+      })
+    })
   }
 
   count(what: string): void {
