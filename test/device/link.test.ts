@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { systemClock } from '../../src/base/index.js'
 import type { KnownNode } from '../../src/contract/index.js'
 import { mergeNodes, writeDeviceFile } from '../../src/device/file.js'
@@ -14,6 +14,7 @@ import { findNode } from '../../src/device/search.js'
 import { newToken } from '../../src/gateway/access/principals.js'
 import { DeviceGate } from '../../src/gateway/index.js'
 import type { AccessToken } from '../../src/metadata/index.js'
+import { SendWindow } from '../../src/network/host/send-window.js'
 import { Dialer, StreamSocket } from '../../src/network/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { startHost } from '../network/host-support.js'
@@ -131,6 +132,17 @@ test('link: a slow reader slows down the sender, who may reuse its buffer', asyn
   await Promise.all([sending, once(receiver, 'end')])
   expect(Buffer.concat(pieces).equals(bytes)).toBe(true)
   expect(mostAheadBytes).toBeLessThan(8 * MIB)
+})
+
+test('link: both ends send only a small window before the other one has answered', async () => {
+  const { a, find } = await cluster()
+  const device = new StreamSocket((await find([a.node])).openApi())
+  const node = (await eventually('a connection', () => a.state.sockets[0])) as StreamSocket
+  const onAnswer = vi.spyOn(SendWindow.prototype, 'onAnswer').mockImplementation(() => {})
+  cleanUp(() => onAnswer.mockRestore())
+  for (const socket of [device, node]) socket.resume().write(Buffer.alloc(MIB))
+  await eventually('both have answers', () => new Set(onAnswer.mock.contexts).size === 2)
+  expect(device.trafficBytes + node.trafficBytes).toBeLessThan(MIB / 8)
 })
 
 test('link: keeps the order of its nodes, forgets former ones, and takes addresses only for known ones', () => {

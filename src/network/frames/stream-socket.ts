@@ -2,12 +2,14 @@
 import { Duplex } from 'node:stream'
 import type { Stream } from '@libp2p/interface'
 import { DpsError } from '../../base/index.js'
+import { sendWindowOf } from '../host/send-window.js'
 
 /** More than one packet of noise, so that a reader that keeps up never pauses the stream. */
 const BUFFER_BYTES = 256 * 1024
+const NO_BYTES = Buffer.alloc(0)
 
 /**
- * Has back-pressure in both directions. A reset by the peer ends the readable side after the bytes that have
+ * Has back-pressure in both directions, and shares the `SendWindow` of its connection. A reset by the peer ends the readable side after the bytes that have
  * arrived, so the protocol on top must notice an incomplete message by itself.
  */
 export class StreamSocket extends Duplex {
@@ -18,6 +20,9 @@ export class StreamSocket extends Duplex {
   #isFull = false
   /** Ends the write that waits for the peer. */
   #onSent: ((error?: Error) => void) | undefined
+  /** The rest of that write, which the stream has not got yet. */
+  #unsent: Buffer = NO_BYTES
+  #waitsForWindow = false
 
   /** @param stream if the promise rejects, the socket is destroyed with its error */
   constructor(stream: Stream | Promise<Stream>) {
@@ -45,10 +50,10 @@ export class StreamSocket extends Duplex {
     stream.addEventListener('end', () => this.push(null))
     if (stream.readableEnded) this.push(null)
     // A stream dispatches this inside its send loop, which ignores data that is sent from there.
-    stream.addEventListener('idle', () => queueMicrotask(() => this.#endWrite()))
+    stream.addEventListener('idle', () => queueMicrotask(() => this.#goOn(stream)))
     stream.addEventListener('close', () => {
       if (stream.status === 'aborted') this.destroy(closedError())
-      else if (stream.writeBufferLength > 0) this.#endWrite(closedError())
+      else if (stream.writeBufferLength + this.#unsent.length > 0) this.#endWrite(closedError())
     })
   }
 
@@ -68,25 +73,44 @@ export class StreamSocket extends Duplex {
 
   override _writev(chunks: { chunk: Buffer }[], done: (error?: Error) => void): void {
     // Copied, because the caller may free its buffers after `done`, while the bytes still wait for the encryption.
-    const bytes = Buffer.concat(chunks.map(({ chunk }) => chunk))
-    this.trafficBytes += bytes.byteLength
+    this.#unsent = Buffer.concat(chunks.map(({ chunk }) => chunk))
     this.#onSent = done
-    if (this.#stream !== undefined) this.#send(this.#stream, bytes)
-    else this.#opening.then((stream) => this.#send(stream, bytes), ignore)
+    if (this.#stream !== undefined) this.#goOn(this.#stream)
+    else this.#opening.then((stream) => this.#goOn(stream), ignore)
   }
 
-  #send(stream: Stream, bytes: Buffer): void {
+  /** Sends the next slice of the current write, or ends it, once the stream has passed on all earlier bytes. */
+  #goOn(stream: Stream): void {
+    if (this.#waitsForWindow || stream.writeBufferLength > 0) return
+    if (this.#unsent.length === 0) {
+      this.#endWrite()
+      return
+    }
+    this.#waitsForWindow = true
+    const send = (maxBytes: number) => this.#send(stream, maxBytes)
+    const window = sendWindowOf(stream)
+    if (window) window.request(this.#unsent.length, send)
+    else send(Infinity)
+  }
+
+  /** @returns the number of bytes that it has sent */
+  #send(stream: Stream, maxBytes: number): number {
+    const slice = this.#unsent.subarray(0, maxBytes)
+    this.#unsent = slice.length < this.#unsent.length ? this.#unsent.subarray(maxBytes) : NO_BYTES
+    this.#waitsForWindow = false
     try {
-      stream.send(bytes)
-      if (stream.writeBufferLength === 0) queueMicrotask(() => this.#endWrite())
+      stream.send(slice)
     } catch (cause) {
       this.#endWrite(closedError(cause))
+      return 0
     }
+    this.trafficBytes += slice.length
+    queueMicrotask(() => this.#goOn(stream))
+    return slice.length
   }
 
   #endWrite(error?: Error): void {
-    // The event may be that of an earlier write.
-    if (error === undefined && this.#stream?.writeBufferLength !== 0) return
+    this.#unsent = NO_BYTES
     const done = this.#onSent
     this.#onSent = undefined
     done?.(error)
@@ -102,6 +126,7 @@ export class StreamSocket extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#unsent = NO_BYTES
     try {
       // The reset follows the bytes that were sent. Does nothing if both sides have closed.
       this.#stream?.abort(closedError())

@@ -3,6 +3,7 @@ import { yamux } from '@chainsafe/libp2p-yamux'
 import type { MessageStream, Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError } from '../../base/index.js'
+import { addSendWindow } from './send-window.js'
 import { FrameChecker } from './yamux-frames.js'
 
 export interface YamuxLimits {
@@ -55,6 +56,7 @@ export function limitedYamux(
         const checker = new FrameChecker(frameBytesMax, limits.idleFramesMax)
         const inbox = new Inbox(connection, muxer, checker, limits)
         muxer.onData = (data) => inbox.receive(data)
+        addSendWindow(muxer)
         return muxer
       },
     })
