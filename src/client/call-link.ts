@@ -55,15 +55,18 @@ let readBuffer: Buffer | undefined
 // Far larger than any answer of a node to one call.
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024
 const ID_MAX = 0xffff_ffff
+// Ends calls without a deadline if the node's machine has disappeared, for example during a sleep.
+const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 30_000 }
 
 export class CallLink {
+  /** When the last bytes came from the node, by `performance.now`. 0: never. */
+  heardAtMs = 0
   readonly #socket: Duplex & Partial<Pick<Socket, 'ref' | 'unref'>>
   readonly #writer: CallFrameWriter
   readonly #calls = new Map<number, PendingCall>()
   readonly #onStale: CallLinkInit['onStale']
   #nextId = 1
   #open = true
-  #hasRead = false
   /** Why the server closed the connection, if it said so. */
   #reason: unknown
 
@@ -84,7 +87,7 @@ export class CallLink {
         return true
       },
     }
-    const options = { host, port, noDelay: true, onread }
+    const options = { host, port, noDelay: true, onread, ...KEEP_ALIVE }
     // Most commands don't need TLS, and loading it makes their start slower.
     this.#socket =
       socket?.on('data', (piece: Buffer) => this.#read(reader, piece, piece.byteLength)) ??
@@ -152,8 +155,9 @@ export class CallLink {
   }
 
   #read(reader: CallFrameReader, buffer: Buffer, count: number): void {
-    const isHttp = !this.#hasRead && buffer.toString('latin1', 0, Math.min(count, 5)) === 'HTTP/'
-    this.#hasRead = true
+    const isHttp =
+      this.heardAtMs === 0 && buffer.toString('latin1', 0, Math.min(count, 5)) === 'HTTP/'
+    this.heardAtMs = performance.now()
     if (isHttp) {
       this.#socket.destroy()
       for (const call of this.#takeAll()) call.onHttpOnly()
@@ -173,7 +177,7 @@ export class CallLink {
     else if (kind === KIND.failure) this.#reason = errorOf(body)
     else if (kind === KIND.goodbye) this.closeWhenIdle()
     else if (kind === KIND.stale) this.#onStale?.(body.toString())
-    else throw unknownProtocol()
+    else if (kind !== KIND.arriving) throw unknownProtocol()
   }
 
   #end(thrown: unknown): void {

@@ -96,11 +96,15 @@ export class UnaryClient {
         reject(reason)
       }
       const onAbort = () => stopWaiting(signal!.reason)
-      const onDeadline = () =>
-        stopWaiting(new DpsError('DEADLINE_EXCEEDED', `not done within ${timeoutMs} ms`))
-      // Slightly longer than the node's own deadline, because the node's answer says more.
-      const timer =
-        timeoutMs === undefined ? undefined : setTimeout(onDeadline, timeoutMs + GRACE_MS)
+      // The node keeps the deadline of its work, and its answer says more. Here only silence counts, because the call and
+      // its answer may take long on a slow line.
+      const onDeadline = () => {
+        const silentMs = call.link?.heardAtMs ? performance.now() - call.link.heardAtMs : Infinity
+        const leftMs = timeoutMs! + GRACE_MS - silentMs
+        if (leftMs > 0) timer = setTimeout(onDeadline, leftMs)
+        else stopWaiting(new DpsError('DEADLINE_EXCEEDED', `not done within ${timeoutMs} ms`))
+      }
+      let timer = timeoutMs === undefined ? undefined : setTimeout(onDeadline, timeoutMs + GRACE_MS)
       signal?.addEventListener('abort', onAbort, { once: true })
       this.#send(call)
     })

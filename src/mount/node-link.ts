@@ -49,7 +49,8 @@ export class NodeLink {
     work: (client: ApiClient, attempt: CallAttempt) => Promise<T>,
     options: AbortOptions = {},
   ): Promise<T> {
-    const deadline = performance.now() + (this.#init.maxWaitMs ?? NODE_TIMEOUT_MS)
+    const { maxWaitMs = NODE_TIMEOUT_MS } = this.#init
+    let deadline = performance.now() + maxWaitMs
     const controller = childController(this.#stopped.signal)
     const { signal } = controller
     try {
@@ -57,6 +58,7 @@ export class NodeLink {
         options.signal?.throwIfAborted()
         const client = await this.client()
         if (client !== undefined) {
+          const startMs = performance.now()
           try {
             return await work(client, { signal, timeoutMs: CALL_MS, isRepeated })
           } catch (thrown) {
@@ -64,6 +66,9 @@ export class NodeLink {
             const error = toDpsError(thrown)
             if (!isNodeAway(error) || signal.aborted) throw error
             isRepeated = true
+            // The node was there for all that time, as on a slow line. The wait for it begins only now.
+            if (performance.now() - startMs > NODE_TIMEOUT_MS)
+              deadline = performance.now() + maxWaitMs
           }
           this.#forget(client)
         }

@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { connect, createServer, type Socket } from 'node:net'
 import { errorFromJsonBytes } from '@connectrpc/connect/protocol-connect'
@@ -536,6 +537,25 @@ describe('a connection of calls', () => {
     }
     vi.advanceTimersByTime(requestTimeoutMs)
     await caller.closed
+  })
+
+  test('on a slow line is not hung up on while a frame arrives, and tells the client so', async () => {
+    const api = await startApi(ECHO, { requestTimeoutMs: 60_000 })
+    const caller = new RawCaller(api, HELLO, callFrame(1))
+    await caller.answered(1)
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+    onTestFinished(() => void vi.useRealTimers())
+    const frame = callFrame(3, { addr: 'x'.repeat(100) })
+    caller.socket.write(Buffer.concat([callFrame(2), frame.subarray(0, 10)]))
+    await caller.answered(2)
+    for (let at = 10; at < 50; at += 10) {
+      vi.advanceTimersByTime(50_000)
+      const told = once(caller.socket, 'data')
+      caller.socket.write(frame.subarray(at, at + 10))
+      expect((await told)[0][4]).toBe(KIND.arriving)
+    }
+    caller.socket.write(frame.subarray(50))
+    await caller.answered(3)
   })
 
   test('whose client does not read its answers is not read from', async () => {

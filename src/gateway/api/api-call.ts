@@ -128,6 +128,7 @@ export class ApiCall implements Action {
   #paths: readonly string[]
   #isScoped = false
   #isPublic = false
+  #rightsEndMs = Infinity
 
   constructor(init: ApiCallInit) {
     const { name, verb, paths, connection, requestId, traceparent, timeoutMs } = init
@@ -217,8 +218,9 @@ export class ApiCall implements Action {
   }
 
   /** Cancels the call after its timeout, or when its rights end. @param rightsMs for how long they last */
-  beginDeadline(rightsMs: number): void {
-    const leftMs = this.startedMs + (this.#timeoutMs ?? Infinity) - performance.now()
+  beginDeadline(rightsMs: number, fromMs = this.startedMs): void {
+    this.#rightsEndMs = performance.now() + rightsMs
+    const leftMs = fromMs + (this.#timeoutMs ?? Infinity) - performance.now()
     if (Math.min(leftMs, rightsMs) === Infinity) return
     this.deadline = new Deadline(Math.min(leftMs, rightsMs), () =>
       rightsMs < leftMs
@@ -226,6 +228,13 @@ export class ApiCall implements Action {
         : new DpsError('DEADLINE_EXCEEDED', `not done within ${this.#timeoutMs} ms`),
     )
     this.deadline.onPassed((reason) => this.cancel(reason as DpsError))
+  }
+
+  /** Lets the timeout begin again, because more of the request has arrived. */
+  renewDeadline(): void {
+    if (this.deadline === undefined || this.isOver) return
+    this.deadline.clear()
+    this.beginDeadline(this.#rightsEndMs - performance.now(), performance.now())
   }
 }
 

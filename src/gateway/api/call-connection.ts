@@ -30,6 +30,8 @@ const UNSENT_BYTES_MAX = 1024 * 1024
 const RUNNING_BYTES_MAX = 32 * 1024 * 1024
 // Enough for any token.
 const HELLO_BYTES_MAX = 64 * 1024
+// While a frame arrives, the client hears this often that it does. Its own deadlines count silence.
+const ARRIVING_EVERY_MS = 2_000
 
 export interface CallConnectionComponents {
   /** Unary methods by their full name, for example `dps.api.v1.NodeService/Status`. */
@@ -45,7 +47,7 @@ export interface CallConnectionInit {
   unaryTimeoutMs: number
   /** Longest time until a new client must have sent the token. */
   headersTimeoutMs: number
-  /** Longest time from the first to the last byte of a frame. */
+  /** Longest silence within a frame. */
   requestTimeoutMs: number
   /**
    * After this long without a call the client is asked to close the connection; after twice as
@@ -66,8 +68,10 @@ export class CallConnection {
   readonly #reader: CallFrameReader
   readonly #writer: CallFrameWriter
   readonly #idleTimer: NodeJS.Timeout
-  /** Limits the time for the current frame, or for the token of a new client. */
+  /** Limits the silence within the current frame, or the time for the token of a new client. */
   #frameTimer: NodeJS.Timeout | undefined
+  /** When the current frame began, or the client was last told about it. */
+  #toldAtMs = 0
   #principal = NOBODY
   /** Size of the messages of all running calls. */
   #runningBytes = 0
@@ -130,8 +134,9 @@ export class CallConnection {
   }
 
   #onData(piece: Buffer): void {
+    const wasWithin = this.#reader.isWithin
     try {
-      if (this.#reader.push(piece)) {
+      if (this.#reader.push(piece) || this.#principal !== NOBODY) {
         clearTimeout(this.#frameTimer)
         this.#frameTimer = undefined
       }
@@ -139,8 +144,18 @@ export class CallConnection {
       this.#rejectConnection(thrown)
       return
     }
-    if (this.#reader.isWithin) this.#limitFrameTime(this.#init.requestTimeoutMs)
+    if (this.#reader.isWithin) {
+      this.#limitFrameTime(this.#init.requestTimeoutMs)
+      if (wasWithin) this.#tellArriving()
+      else this.#toldAtMs = performance.now()
+    }
     this.#reserveFrame()
+  }
+
+  #tellArriving(): void {
+    if (this.#principal === NOBODY || performance.now() - this.#toldAtMs < ARRIVING_EVERY_MS) return
+    this.#toldAtMs = performance.now()
+    this.#writer.write(KIND.arriving, 0)
   }
 
   /** Reads a large frame only when there is room for it. */
@@ -308,6 +323,12 @@ export class CallConnection {
 
   #checkIdle(): void {
     if (this.#running.size > 0) return
+    // On a slow line, a call or an answer may be on its way for minutes.
+    if (this.#reader.isWithin || this.#socket.writableLength > 0) this.#wasIdle = false
+    else this.#noteIdle()
+  }
+
+  #noteIdle(): void {
     if (this.#saidGoodbye) this.#socket.destroy()
     else if (this.#wasIdle) {
       // Only asked to close, because a call may be on its way.

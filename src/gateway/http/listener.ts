@@ -281,6 +281,7 @@ export class ApiListener {
     let streams = 0
     let wasIdle = false
     let hasAnswered = true
+    let readBytes = 0
     session.on('stream', (stream) => {
       streams++
       wasIdle = false
@@ -293,10 +294,13 @@ export class ApiListener {
     session.setLocalWindowSize(H2_SESSION_WINDOW_BYTES)
     // A dead connection would keep its streams open. So a silent client must answer a ping.
     const timer = setInterval(() => {
-      if (session.closed || !hasAnswered) session.destroy()
+      // On a slow line, the ping waits behind data. Any other bytes of the client show that it is there.
+      const before = readBytes
+      readBytes = session.destroyed ? before : session.socket.bytesRead
+      if (session.closed || (!hasAnswered && readBytes === before)) session.destroy()
       else if (streams === 0 && wasIdle) session.close()
       wasIdle = true
-      if (streams === 0 || session.destroyed) return
+      if (streams === 0 || session.destroyed || !hasAnswered) return
       hasAnswered = false
       session.ping((error) => {
         hasAnswered = error === null

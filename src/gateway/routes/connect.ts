@@ -200,7 +200,7 @@ async function serve(
   call: ApiCall,
 ): Promise<void> {
   const { request, response } = http
-  // Deadlines limit the handler. This timer limits the time until the request is complete. An upload itself notices when
+  // Deadlines limit the handler. This timer limits the silence until the request is complete. An upload itself notices when
   // its client sends nothing more.
   const timer = method.isUpload
     ? undefined
@@ -214,6 +214,13 @@ async function serve(
     undefined,
     createContextValues().set(CONNECT_CALL, current),
   )
+  // A small request has no reason to take long, and strangers may send some.
+  if (hasOneRequest(method) && method.size.requestBytesMax > CALL_BYTES) {
+    request.on('data', () => {
+      timer?.refresh()
+      call.renewDeadline()
+    })
+  }
   const body = hasOneRequest(method) ? await readMessage(http, method, init) : asked.body
   const answer = await handler({ ...asked, body, signal: call.options.signal })
   // Connect calls it an internal error.
