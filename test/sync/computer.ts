@@ -1,8 +1,6 @@
 /** Pairs on the real disk, with a real node in this process. The test decides when a pass runs, and moves its clock. */
 import { randomBytes, randomUUID } from 'node:crypto'
-import { once } from 'node:events'
 import * as fs from 'node:fs'
-import { type AddressInfo, connect, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { expect } from 'vitest'
@@ -17,6 +15,7 @@ import {
   type PassReport,
   type SyncPair,
 } from '../../src/sync/index.js'
+import { CountingProxy, type Traffic } from '../support/counting-proxy.js'
 import { collect } from '../support/files.js'
 import type { LocalPeer } from '../support/nodes.js'
 import { cleanUp, tempDir } from '../support/temp.js'
@@ -103,8 +102,7 @@ export class Computer {
   client!: ApiClient
   /** The time of the passes. It begins ahead of the disk's, so that all files are quiet. */
   nowMs = Date.now() + 10 * 60_000
-  /** Bytes on its connections to the node during the last `sync`. */
-  traffic = { sent: 0, received: 0 }
+  line!: CountingProxy
   #sync!: PairSync
 
   constructor(name: string, pair: SyncPair, disk: SyncDisk) {
@@ -113,29 +111,16 @@ export class Computer {
     this.disk = disk
   }
 
+  /** Bytes on its connections to the node during the last `sync`. */
+  get traffic(): Traffic {
+    return this.line.traffic
+  }
+
   /** Restarts, and uses this node through a proxy that counts the bytes. */
   async connect({ node }: LocalPeer, token = node.api.token): Promise<void> {
-    const proxy = createServer({ noDelay: true }, (near) => {
-      const far = connect({
-        port: Number(new URL(node.api.url).port),
-        host: '127.0.0.1',
-        noDelay: true,
-      })
-      near
-        .on('data', ({ length }) => (this.traffic.sent += length))
-        .on('error', () => far.destroy())
-      far
-        .on('data', ({ length }) => (this.traffic.received += length))
-        .on('error', () => near.destroy())
-      near.pipe(far).pipe(near)
-    })
-    await once(proxy.listen(0, '127.0.0.1'), 'listening')
-    const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`
-    const client = new ApiClient({ ...node.api, url, token })
-    cleanUp(() => {
-      client.close()
-      proxy.close()
-    })
+    this.line = await CountingProxy.to(node.api.url)
+    const client = new ApiClient({ ...node.api, url: this.line.url, token })
+    cleanUp(() => client.close())
     this.client = client
     this.restart()
   }
@@ -159,7 +144,7 @@ export class Computer {
 
   /** Makes passes until nothing is waited for. `changes` are those of all of them. */
   async sync(): Promise<PassReport> {
-    this.traffic = { sent: 0, received: 0 }
+    this.line.traffic = { sent: 0, received: 0 }
     let changes = 0
     for (let passes = 0; passes < PASSES_MAX; passes++) {
       this.nowMs += BETWEEN_PASSES_MS

@@ -822,10 +822,13 @@ export class SyncEngine {
     const failures = [...failed.list(), ...pass.busy.list()].filter(({ item }) =>
       tree.needsPlan(item),
     )
-    const problems = [...failures, ...plan.obstacles].map(({ item, reason }) => ({
+    const problemOf = ({ item, reason }: { item: SyncItem; reason: string }) => ({
       path: pathOf(item),
       reason,
-    }))
+    })
+    // Transfers end in any order.
+    const sorted = failures.map(problemOf).sort((a, b) => (a.path < b.path ? -1 : 1))
+    const problems = [...sorted, ...plan.obstacles.map(problemOf)]
     const waits = [
       missing.local.dueInMs(),
       pass.untilQuietMs,

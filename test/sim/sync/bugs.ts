@@ -111,6 +111,18 @@ export const SYNC_BUGS: readonly Mutation[] = [
     patches: patch(ENGINE, "return part && { cause: 'restored', part }", 'return undefined'),
   },
   {
+    name: 'a scan of the cluster that overtakes the answer to an upload',
+    patches: patch(ENGINE, '(item) => scan.changes(item)', '() => false'),
+  },
+  {
+    name: 'a scan of the folder that moves a file while it travels',
+    patches: patch(ENGINE, '(item) => scan.hasLeft(item)', '() => false'),
+  },
+  {
+    name: 'an upload that records an edit which it has not sent',
+    patches: patch(LOCAL_SCAN, '!this.#components.transfers.defersChange(item)', 'true'),
+  },
+  {
     name: 'a dry run that saves its state',
     patches: patch(ENGINE, 'if (isDryRun) this.#memory = undefined\n      else await', 'await'),
   },
