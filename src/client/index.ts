@@ -7,5 +7,11 @@
  * const client = new ApiClient({ url, token })
  * const { peerId } = await client.node.id({})
  */
-export { ApiClient, type ApiClientInit, type Download, type UploadOptions } from './client.js'
+export {
+  ApiClient,
+  type ApiClientInit,
+  type Download,
+  type DownloadOptions,
+  type UploadOptions,
+} from './client.js'
 export { trustedBy, trustedWithKey } from './trust.js'

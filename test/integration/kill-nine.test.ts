@@ -175,6 +175,8 @@ test('kill -9: an interrupted get continues', async () => {
         { everyMs: 5 },
       )
       await node.kill('SIGKILL')
+      // It would wait for the node.
+      command.kill('SIGKILL')
       await ended
       await node.start()
     }

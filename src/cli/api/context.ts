@@ -15,7 +15,14 @@ import { columns, fittedColumns, localTime, peerPrefixes, shown } from '../outpu
 import { completeHint, type HintContext } from '../output/hints.js'
 import type { Io, Output } from '../output/io.js'
 import { ProgressBar } from '../output/progress.js'
-import { awaitNode, hasDataDir, isDevice, processUsing, type RunningNode } from './node-process.js'
+import {
+  awaitNode,
+  findRunningNode,
+  hasDataDir,
+  isDevice,
+  processUsing,
+  type RunningNode,
+} from './node-process.js'
 
 export type Operand = string | string[] | undefined
 export type Options = Readonly<Record<string, unknown>>
@@ -78,6 +85,8 @@ export class CommandContext {
   readonly #acceptsStale: boolean
   #saidStale = false
   #connection: Connection | undefined
+  /** Of the node on this machine that `#connection` leads to. */
+  #token: string | undefined
   readonly #closers: (() => Promise<void>)[] = []
 
   constructor(init: CommandContextInit) {
@@ -267,6 +276,15 @@ export class CommandContext {
     return await this.#connect(node.api, true)
   }
 
+  /** Returns the client to use after a cut. A node on this machine that has restarted may have another address and token. */
+  async reconnect(): Promise<ApiClient> {
+    const isFixed = this.isRemote || this.#connection!.offline
+    const found = isFixed ? undefined : await findRunningNode(this.settings.dataDir)
+    if (found && (found.url !== this.#connection!.url || found.token !== this.#token))
+      await this.#connect(found, false)
+    return this.#connection!.client
+  }
+
   async #connectTo({ url, token, ca, sharedKey }: RemoteNode): Promise<Connection> {
     const tls = sharedKey
       ? trustedWithKey(sharedKey)
@@ -281,6 +299,7 @@ export class CommandContext {
         `warning: DPS_TOKEN is ignored, and this command has the owner's rights${advice}`,
       )
     }
+    this.#token = token
     return this.#use(new ApiClient({ url, token, tls, onStale: this.#onStale(offline) }), offline)
   }
 

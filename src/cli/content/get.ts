@@ -2,11 +2,19 @@
 
 import { resolve } from 'node:path'
 import type { ApiClient } from '../../client/index.js'
-import type { FetchEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
-import { checkKept, entryAt, isSymlink, ownFolders, readStateOf } from '../api/paths.js'
+import { byCid, byPath } from '../api/downloaders.js'
+import { isCut, LastingNode } from '../api/lasting-node.js'
+import {
+  checkKept,
+  entryAt,
+  isSymlink,
+  ownFolders,
+  type ReadMoment,
+  readStateOf,
+} from '../api/paths.js'
 import type { Target } from '../api/target.js'
-import { type Downloader, writeFile } from '../local/download.js'
+import { writeFile } from '../local/download.js'
 import {
   placeFor,
   refuseOverwrite,
@@ -16,7 +24,7 @@ import {
 import type { FileAttributes } from '../local/local-writer.js'
 import { toStdout } from '../local/stdout.js'
 import { contentFolder, isMissing, reportSaved, writeFolder } from '../local/write-folder.js'
-import { byPath, getFolder, type PathFolder } from '../namespace/get.js'
+import { getFolder, type PathFolder } from '../namespace/get.js'
 import { usageError } from '../output/errors.js'
 import { downloadOptions, ipfsTarget, targetOf } from './cat.js'
 import { followFetch } from './content.js'
@@ -35,6 +43,7 @@ export const get: CliCommand = async (context, [given], options) => {
   const { client } = await context.node()
   const { signal, settings } = context
   const source = await sourceOf(context, client, target, options)
+  const node = new LastingNode(context, client)
   const { name } = source
   if (output === undefined) requireFileName(name)
   const wanted = resolve(context.io.cwd, output ?? name)
@@ -45,11 +54,12 @@ export const get: CliCommand = async (context, [given], options) => {
   }
   if (source.kind === 'directory') {
     if (output === '-') throw usageError(`${source.path} is a folder`, 'give a folder: -o OUT')
-    return getFolder(context, client, source, { wanted, force })
+    return getFolder(context, node, source, { wanted, force })
   }
   if (source.limited !== undefined) {
     const { ref: cid, limited } = source
-    const { from, ...file } = limited
+    const { place, ...file } = limited
+    const from = byPath(context, node, place)
     if (output === '-') return toStdout(context, from.download(cid, downloadOptions(context)))
     const path = await placeFor(wanted, 'file', name)
     await refuseOverwrite(path, force, 'file')
@@ -68,20 +78,26 @@ export const get: CliCommand = async (context, [given], options) => {
     ? (doneBytes: number, totalBytes: number) =>
         context.value({ event: 'progress', doneBytes, totalBytes })
     : undefined
-  const follow = (events: AsyncIterable<FetchEvent>) =>
-    followFetch(context, events, 'fetching', onProgress)
+  const fetch = () =>
+    node.call(({ content }) =>
+      followFetch(context, content.fetch(request, { signal }), 'fetching', onProgress),
+    )
+  const from = byCid(context, node)
   if (output === '-') {
-    const { cid, kind } = await follow(client.content.fetch(request, { signal }))
+    const { cid, kind } = await fetch()
     if (kind === 'directory') throw usageError(`${cid} is a folder`, 'give a folder: -o OUT')
-    await toStdout(context, client.download(cid, downloadOptions(context)))
+    await toStdout(context, from.download(cid, downloadOptions(context)))
     return 0
   }
   const { attributes } = source
   let isIncomplete = false
-  const fetched = await follow(client.content.fetch(request, { signal })).catch(async (error) => {
+  const fetched = await fetch().catch(async (error) => {
     // Only the files of the namespace have attributes.
     isIncomplete =
-      attributes === undefined && isMissing(error) && (await isFolder(context, client, source.ref))
+      attributes === undefined &&
+      isMissing(error) &&
+      !isCut(error) &&
+      (await node.call((client) => isFolder(context, client, source.ref)))
     if (!isIncomplete) throw error
     const nothing = { sizeBytes: 0, resumedBytes: 0, peers: [] }
     return { ...nothing, cid: source.ref, kind: 'directory' }
@@ -92,12 +108,12 @@ export const get: CliCommand = async (context, [given], options) => {
   context.progress.start('writing')
   const summary = { cid, path, resumedBytes, peers, kind }
   if (kind === 'directory') {
-    const folder = contentFolder(context, client, cid)
+    const folder = contentFolder(context, node, cid)
     const { maxEntries } = request
     const init = { folder, sizeBytes, path, force, maxEntries, hasWaited: isIncomplete }
-    return reportSaved(context, await writeFolder(context, client, init), summary)
+    return reportSaved(context, await writeFolder(context, from, init), summary)
   }
-  await writeFile(context, client, { cid, sizeBytes, path, force, attributes })
+  await writeFile(context, from, { cid, sizeBytes, path, force, attributes })
   return reportSaved(context, { sizeBytes, leftOut: [] }, summary)
 }
 
@@ -124,7 +140,11 @@ interface Source {
   /** Only files of the namespace have attributes. */
   attributes?: FileAttributes
   /** Set for a caller who may use only some folders, and so must download the file by its path. */
-  limited?: { from: Downloader; sizeBytes: number; attributes: FileAttributes }
+  limited?: {
+    place: { path: string; state: ReadMoment }
+    sizeBytes: number
+    attributes: FileAttributes
+  }
 }
 
 /** Looks up a path of the namespace. A file is then fetched by its CID, a folder by its path. */
@@ -136,6 +156,8 @@ async function sourceOf(
 ): Promise<(Source & { kind?: undefined }) | PathFolder> {
   if (typeof target !== 'string') {
     const { ref, names, cid } = target
+    // Later calls wait for a node that doesn't answer. This one fails at once.
+    await ownFolders(context, client)
     return { ref, name: names.at(-1) ?? cid }
   }
   const { signal } = context
@@ -148,6 +170,5 @@ async function sourceOf(
   await checkKept(client, path, { ...state, signal })
   const source = { ref: cid, name, attributes }
   if ((await ownFolders(context, client)) === undefined) return source
-  const from = byPath(client, path, state)
-  return { ...source, limited: { from, sizeBytes: entry.sizeBytes, attributes } }
+  return { ...source, limited: { place: { path, state }, sizeBytes: entry.sizeBytes, attributes } }
 }

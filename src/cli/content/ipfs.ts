@@ -5,7 +5,8 @@ import { CID } from 'multiformats/cid'
 import { DpsError } from '../../base/index.js'
 import type { IpfsReader } from '../../sharing/index.js'
 import type { CommandContext, Options } from '../api/context.js'
-import { type Downloader, writeFile } from '../local/download.js'
+import type { Downloader } from '../api/downloaders.js'
+import { writeFile } from '../local/download.js'
 import {
   placeFor,
   refuseOverwrite,
@@ -115,7 +116,7 @@ function gatewayOf(from: string): string {
   )
 }
 
-function downloaderOf(reader: IpfsReader): Downloader & { doneBytes: number } {
+function downloaderOf(reader: IpfsReader) {
   const downloader = {
     doneBytes: 0,
     download: async (cid: string, range?: { offset?: number; length?: number }) => {
@@ -129,11 +130,12 @@ function downloaderOf(reader: IpfsReader): Downloader & { doneBytes: number } {
       return { sizeBytes, lengthBytes: sizeBytes, body }
     },
   }
-  return downloader
+  return downloader satisfies Downloader
 }
 
 function folderOf(reader: IpfsReader, cid: CID): Folder {
   return {
+    source: `${cid}`,
     async *entries() {
       for await (const entry of reader.entries(cid)) {
         yield { ...entry, cid: `${entry.cid}` }

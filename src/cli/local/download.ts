@@ -1,16 +1,15 @@
 /** Gets the bytes of files from a node, and writes them to new local files. */
 
-import { writeFileSync } from 'node:fs'
-import { type FileHandle, open } from 'node:fs/promises'
-import { DpsError, writeSparse } from '../../base/index.js'
-import type { ApiClient } from '../../client/index.js'
-import { localPath } from '../../content/index.js'
+import { constants, writeFileSync } from 'node:fs'
+import { chmod, copyFile, type FileHandle, lstat, open, rename } from 'node:fs/promises'
+import { DpsError, toDpsError, writeSparse } from '../../base/index.js'
+import { compareDigests, localPath, sha256 } from '../../content/index.js'
 import type { CommandContext } from '../api/context.js'
+import type { ChunkDigest, Downloader } from '../api/downloaders.js'
+import { isCut } from '../api/lasting-node.js'
 import { count } from '../output/format.js'
-import { type FileAttributes, NEW_FILE_MODE, saveFile } from './local-writer.js'
-
-/** The source of the bytes: a node, or programs of IPFS. */
-export type Downloader = Pick<ApiClient, 'download'> & Partial<Pick<ApiClient, 'content'>>
+import { type FileAttributes, NEW_FILE_MODE, saveFile, statOf } from './local-writer.js'
+import { Parts, removeParts } from './parts.js'
 
 export interface WriteFileInit {
   cid: string
@@ -27,16 +26,32 @@ function createFile(path: string, hasAttributes: boolean): Promise<FileHandle> {
   return open(localPath(path), 'wx', hasAttributes ? NEW_FILE_MODE : ANY_FILE_MODE)
 }
 
-/** Saves one file. @throws as {@link saveFile} and {@link download} do */
-export function writeFile(
+/** Saves one file. After a cut, its part stays for the next command. @throws as {@link saveFile} and {@link download} do */
+export async function writeFile(
   context: CommandContext,
   client: Downloader,
   { cid, sizeBytes, path, force, attributes }: WriteFileInit,
 ): Promise<void> {
   const hasAttributes = attributes !== undefined
-  const init = { cid, sizeBytes, hasAttributes, onBytes: showBytes(context, sizeBytes) }
-  return saveFile(path, { force, attributes }, (path) =>
-    download(context, client, { ...init, path }),
+  const { path: temporary, earlier } = await new Parts().begin(path, cid)
+  const init = { cid, sizeBytes, hasAttributes, earlier, onBytes: showBytes(context, sizeBytes) }
+  try {
+    await saveFile(path, { force, attributes, temporary }, (path) =>
+      download(context, client, { ...init, path }),
+    )
+  } catch (error) {
+    const mayPass = isCut(error) || toDpsError(error).code === 'UNAVAILABLE'
+    if (mayPass && client.chunks && statOf(temporary)?.size) noteKept(context)
+    else await removeParts([temporary])
+    throw error
+  } finally {
+    await removeParts(earlier)
+  }
+}
+
+export function noteKept(context: CommandContext): void {
+  context.noteAsIs(
+    'note: what has arrived stays in a hidden .dps-part beside the output; repeat the command to go on',
   )
 }
 
@@ -53,6 +68,10 @@ export interface DownloadInit {
   sizeBytes: number
   /** Must not exist. */
   path: string
+  /** Files that may begin with the right bytes. The first one that exists is moved to `path`. */
+  earlier?: readonly string[]
+  /** A file that may have the right bytes. It is copied if none of `earlier` exists. */
+  similar?: string | undefined
   /** True if the caller sets mode and time next. */
   hasAttributes: boolean
   /** How long the node waits for a peer with the next bytes. @default the setting `get.timeout` */
@@ -83,15 +102,26 @@ const WRITE_BYTES = 1024 * 1024
 export async function download(
   context: CommandContext,
   client: Downloader,
-  { cid, sizeBytes, path, hasAttributes, timeoutMs, onBytes }: DownloadInit,
+  init: DownloadInit,
 ): Promise<void> {
+  const { cid, sizeBytes, path, hasAttributes, timeoutMs, onBytes } = init
   const { settings, signal } = context
-  const handle = await createFile(path, hasAttributes)
+  let handle = await createFile(path, hasAttributes)
   try {
     let seen = 0
-    if (sizeBytes > 0) {
-      const options = { timeoutMs: timeoutMs ?? settings.get.timeoutMs, signal }
-      const writer = new BatchWriter(handle)
+    if (client.chunks && (init.earlier?.length || init.similar)) {
+      const { mode } = await handle.stat()
+      // Windows can't replace a file while it is open.
+      await handle.close()
+      await takeOver(init, mode)
+      handle = await open(localPath(path), 'r+')
+      if ((await handle.stat()).size > 0)
+        seen = await matchingBytes(handle, client.chunks(cid), onBytes)
+      await handle.truncate(seen)
+    }
+    if (seen < sizeBytes) {
+      const options = { offset: seen, timeoutMs: timeoutMs ?? settings.get.timeoutMs, signal }
+      const writer = new BatchWriter(handle, seen)
       try {
         const { body } = await client.download(cid, options)
         for await (const piece of body) {
@@ -111,16 +141,63 @@ export async function download(
   }
 }
 
+/** Replaces the empty file at `path` with the best of the local ones, if there is any. */
+async function takeOver(
+  { path, earlier = [], similar }: DownloadInit,
+  mode: number,
+): Promise<void> {
+  const to = localPath(path)
+  const move = async (from: string | Buffer) => {
+    const stats = await lstat(from)
+    if (!stats.isFile() || stats.nlink > 1 || stats.size === 0) return false
+    await rename(from, to)
+    return true
+  }
+  let isTaken = false
+  // Another command may be faster.
+  for (const each of earlier) isTaken ||= await move(localPath(each)).catch(() => false)
+  if (!isTaken && similar) {
+    // A copy that fails deletes its target.
+    await copyFile(localPath(similar), to, constants.COPYFILE_FICLONE).catch(() =>
+      writeFileSync(to, '', { mode }),
+    )
+  }
+  // Some file systems have no permissions.
+  await chmod(to, mode).catch(() => {})
+}
+
+/** The length of the beginning of a file that has the digests of these chunks. */
+async function matchingBytes(
+  handle: FileHandle,
+  chunks: AsyncIterable<ChunkDigest>,
+  onBytes: (bytes: number) => void,
+): Promise<number> {
+  let offset = 0
+  for await (const { digest, sizeBytes } of chunks) {
+    const { buffer, bytesRead } = await handle.read(
+      Buffer.allocUnsafe(sizeBytes),
+      0,
+      sizeBytes,
+      offset,
+    )
+    if (bytesRead < sizeBytes || compareDigests(sha256(buffer), digest) !== 0) break
+    offset += sizeBytes
+    onBytes(sizeBytes)
+  }
+  return offset
+}
+
 /** Collects pieces and writes them together. The next pieces are read while the previous ones are written. */
 class BatchWriter {
   readonly #handle: FileHandle
   #batch: Uint8Array[] = []
   #batchBytes = 0
-  #offset = 0
+  #offset: number
   #writing: Promise<void> = Promise.resolve()
 
-  constructor(handle: FileHandle) {
+  constructor(handle: FileHandle, offset: number) {
     this.#handle = handle
+    this.#offset = offset
   }
 
   async write(piece: Uint8Array): Promise<void> {

@@ -163,16 +163,17 @@ export class LocalWriter {
 /**
  * Saves one file. It appears completely or not at all.
  *
+ * @param options.temporary the path for `write`. If it is given, the caller deletes the file after a failure
  * @param write creates the file at the given path
  * @throws ALREADY_EXISTS if `path` exists by then, unless `force` is set
  */
 export async function saveFile(
   path: string,
-  { force, attributes }: { force: boolean; attributes?: FileAttributes | undefined },
+  options: { force: boolean; attributes?: FileAttributes | undefined; temporary?: string },
   write: (temporary: string) => Promise<void>,
 ): Promise<void> {
+  const { force, attributes, temporary = temporaryBeside(path) } = options
   const writer = new LocalWriter(dirname(path))
-  const temporary = temporaryBeside(path)
   const beforeRename = () => {
     if (force || statOf(path) === undefined) return
     throw new DpsError('ALREADY_EXISTS', `${path} exists`, { hint: 'overwrite it with: --force' })
@@ -183,7 +184,7 @@ export async function saveFile(
     writer.endFolder([])
     await writer.finish()
   } catch (error) {
-    await rm(localPath(temporary), { force: true })
+    if (options.temporary === undefined) await rm(localPath(temporary), { force: true })
     throw localError(path, error)
   }
 }
@@ -226,8 +227,7 @@ function isUnsupported(error: unknown): boolean {
 }
 
 /** Returns a unique name in the folder of `path`. After a crash, leftovers are recognised by their ending. */
-export function temporaryBeside(path: string): string {
-  const tag = randomBytes(6).toString('hex')
+export function temporaryBeside(path: string, tag = randomBytes(6).toString('hex')): string {
   // Shortened to leave room for the tag, because most file systems allow 255 bytes.
   const stem = Buffer.from(basename(path))
     .subarray(0, 200)

@@ -1,8 +1,5 @@
 /** Reads many small files from the node in one call, which takes a fraction of the time of single downloads. */
 
-import type { ApiClient } from '../../client/index.js'
-import type { CommandContext } from '../api/context.js'
-
 /** The limits of `ReadSmallFiles`. */
 export const SMALL_FILE_BYTES_MAX = 32 * 1024
 export const SMALL_FILES_MAX = 64
@@ -13,14 +10,12 @@ interface Batch {
 }
 
 export class SmallFileReader {
-  readonly #context: CommandContext
-  readonly #content: Pick<ApiClient['content'], 'readSmallFiles'>
+  readonly #readAll: (cids: string[]) => Promise<Uint8Array[]>
   #next: Batch | undefined
   #hasFailed = false
 
-  constructor(context: CommandContext, content: Pick<ApiClient['content'], 'readSmallFiles'>) {
-    this.#context = context
-    this.#content = content
+  constructor(readAll: (cids: string[]) => Promise<Uint8Array[]>) {
+    this.#readAll = readAll
   }
 
   /**
@@ -44,10 +39,7 @@ export class SmallFileReader {
     const call = async () => {
       await new Promise((resolve) => setImmediate(resolve))
       if (this.#next?.cids === cids) this.#next = undefined
-      const { settings, signal } = this.#context
-      const request = { cids, timeoutMs: settings.get.timeoutMs }
-      const { files } = await this.#content.readSmallFiles(request, { signal })
-      return files.map(({ data }) => data)
+      return await this.#readAll(cids)
     }
     const contents = call().catch(() => {
       this.#hasFailed = true

@@ -4,14 +4,16 @@
  */
 
 import { rename, rm, rmdir } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import { DpsError, Limit, syncFolder, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { fileNameProblem, localPath, nameOfBytes, readableName } from '../../content/index.js'
 import type { CommandContext } from '../api/context.js'
+import type { Downloader } from '../api/downloaders.js'
+import { isCut, type LastingNode } from '../api/lasting-node.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, humanBytes, shown } from '../output/format.js'
-import { type Downloader, type DownloadInit, download, writeBytes } from './download.js'
+import { type DownloadInit, download, noteKept, writeBytes } from './download.js'
 import { displayPath } from './get-place.js'
 import {
   type FileAttributes,
@@ -21,11 +23,14 @@ import {
   temporaryBeside,
 } from './local-writer.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
+import { Parts, removeParts } from './parts.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
 import type { FetchedSymlink } from './symlinks.js'
 
 /** A folder that can be read, entry by entry. */
 export interface Folder {
+  /** Its CID or path. */
+  source: string
   entries(): AsyncIterable<FolderEntry>
   /** Returns the folder of one of the entries. */
   folder(entry: FolderEntry): Folder
@@ -49,20 +54,38 @@ export interface FolderEntry {
 }
 
 /** Returns the folder with this CID. */
-export function contentFolder(context: CommandContext, client: ApiClient, cid: string): Folder {
+export function contentFolder(context: CommandContext, node: LastingNode, cid: string): Folder {
   const { settings, signal } = context
   const request = { cid, timeoutMs: settings.get.timeoutMs }
   return {
-    async *entries() {
-      for await (const entry of client.content.list(request, { signal })) {
-        const { nameBytes, targetBytes } = entry
-        if (nameBytes !== undefined) entry.name = nameOfBytes(nameBytes)
-        if (targetBytes !== undefined) entry.target = nameOfBytes(targetBytes)
-        yield entry
-      }
-    },
-    folder: (entry) => contentFolder(context, client, entry.cid),
+    source: cid,
+    entries: () =>
+      lastingEntries(node, async function* (client) {
+        for await (const entry of client.content.list(request, { signal })) {
+          const { nameBytes, targetBytes } = entry
+          if (nameBytes !== undefined) entry.name = nameOfBytes(nameBytes)
+          if (targetBytes !== undefined) entry.target = nameOfBytes(targetBytes)
+          yield entry
+        }
+      }),
+    folder: (entry) => contentFolder(context, node, entry.cid),
   }
+}
+
+/** After a cut, it lists the folder again, without the names that it has had. */
+export function lastingEntries(
+  node: LastingNode,
+  list: (client: ApiClient) => AsyncIterable<FolderEntry>,
+): AsyncIterable<FolderEntry> {
+  const names: string[] = []
+  return node.stream(async function* (client) {
+    const known = new Set(names)
+    for await (const entry of list(client)) {
+      if (known.has(entry.name)) continue
+      names.push(entry.name)
+      yield entry
+    }
+  })
 }
 
 export interface WriteFolderInit {
@@ -106,7 +129,8 @@ const UNKNOWN_TIMEOUT_MS = 5_000
 /**
  * A new folder appears when everything that could be saved is in it.
  *
- * @throws if the folder itself can't be listed or created, or has too many entries. Then no new folder is left
+ * @throws if the folder itself can't be listed or created, or has too many entries. Then no new folder is left. After a
+ * cut, its part stays for the next command
  */
 export async function writeFolder(
   context: CommandContext,
@@ -114,8 +138,10 @@ export async function writeFolder(
   { folder, path, force, ...init }: WriteFolderInit,
 ): Promise<WrittenFolder> {
   const merge = force && statOf(path) !== undefined
-  const root = merge ? path : temporaryBeside(path)
-  const writer = new FolderWriter(context, client, { ...init, root, merge })
+  const parts = new Parts()
+  const { path: temporary, earlier } = await parts.begin(path, folder.source)
+  const root = merge ? path : temporary
+  const writer = new FolderWriter(context, client, { ...init, root, merge, parts, earlier })
   try {
     await writer.folder(folder, [], !merge && (await writer.makeFolder([], folder.attributes)))
     await writer.finish()
@@ -127,9 +153,11 @@ export async function writeFolder(
     }
   } catch (error) {
     await writer.abandon()
-    if (!merge) await rm(root, { recursive: true, force: true })
+    if (isCut(error) && client.chunks && writer.hasLargeFiles) noteKept(context)
+    else await removeParts(isCut(error) ? [temporary] : [temporary, ...earlier])
     throw localError(path, error)
   }
+  await removeParts(earlier)
   return writer.written
 }
 
@@ -165,10 +193,17 @@ export function reportSaved(
 interface FolderWriterInit extends Pick<WriteFolderInit, 'sizeBytes' | 'maxEntries' | 'hasWaited'> {
   root: string
   merge: boolean
+  parts: Parts
+  /** The roots that earlier commands have left. */
+  earlier: readonly string[]
 }
 
 class FolderWriter {
   readonly written: WrittenFolder = { sizeBytes: 0, leftOut: [] }
+  /** Whether it has begun a file whose bytes a later command could use. Small ones cost less to fetch than to verify. */
+  hasLargeFiles = false
+  readonly #parts: Parts
+  readonly #earlier: readonly string[]
   readonly #context: CommandContext
   readonly #client: Downloader
   readonly #local: LocalWriter
@@ -190,7 +225,9 @@ class FolderWriter {
   constructor(context: CommandContext, client: Downloader, init: FolderWriterInit) {
     this.#context = context
     this.#client = client
-    this.#small = client.content && new SmallFileReader(context, client.content)
+    this.#small = client.readSmallFiles && new SmallFileReader(client.readSmallFiles)
+    this.#parts = init.parts
+    this.#earlier = init.earlier
     this.#local = new LocalWriter(init.root)
     this.#sizeBytes = init.sizeBytes
     this.#merge = init.merge
@@ -281,11 +318,19 @@ class FolderWriter {
       const files = count(this.#files + 1, 'file')
       this.#context.progress.update(this.#doneBytes, this.#sizeBytes, files)
     }
+    const isKept = sizeBytes > SMALL_FILE_BYTES_MAX && this.#client.chunks !== undefined
+    this.hasLargeFiles ||= isKept
     // Files of a new folder need no temporary names, because the folder has one until it is complete.
-    const place = this.#merge ? temporaryBeside(path) : path
+    const part = this.#merge && isKept ? await this.#parts.begin(path, cid) : undefined
+    const place = part?.path ?? (this.#merge ? temporaryBeside(path) : path)
+    const earlier = [...(part?.earlier ?? []), ...this.#earlier.map((root) => join(root, ...names))]
     try {
       const hasAttributes = attributes !== undefined
-      const init = { cid, sizeBytes, path: place, hasAttributes, onBytes }
+      const local = isKept && {
+        earlier,
+        similar: part && looksSaved(path, entry) ? path : undefined,
+      }
+      const init = { cid, sizeBytes, path: place, hasAttributes, onBytes, ...local }
       const isSmall = sizeBytes > 0 && sizeBytes <= SMALL_FILE_BYTES_MAX
       const isBatched = isSmall && !this.#hasWaited && entry.from === undefined
       const bytes = isBatched ? await this.#small?.read(cid) : undefined
@@ -297,9 +342,11 @@ class FolderWriter {
       })
     } catch (error) {
       // If the name was taken, the file belongs to another entry.
-      if (this.#merge || !isNameTaken(error)) await rm(localPath(place)).catch(() => {})
+      const isOwn = this.#merge || !isNameTaken(error)
+      if (isOwn && !(isKept && isCut(error))) await rm(localPath(place)).catch(() => {})
       throw error
     }
+    if (earlier.length > 0) await removeParts(earlier)
     this.#files++
     this.written.sizeBytes += sizeBytes
   }
@@ -333,6 +380,7 @@ class FolderWriter {
     this.#context.signal.throwIfAborted()
     if (this.#failure !== undefined) throw this.#failure.error
     const { code, message } = toDpsError(error)
+    if (isCut(error)) throw error
     // The folder itself is invalid or too large, not one of its files.
     if (!isLocal(error) && (code === 'INVALID_ARGUMENT' || code === 'RESOURCE_EXHAUSTED'))
       throw error
@@ -349,6 +397,13 @@ class FolderWriter {
   #refuse(names: readonly string[], reason: string, hasFailed = false): void {
     this.written.leftOut.push({ path: readableName(names.join('/')), reason, hasFailed })
   }
+}
+
+/** Whether an earlier command may have saved the entry at this path. A copy of a sparse file could fill its holes. */
+function looksSaved(path: string, { sizeBytes, attributes }: FolderEntry): boolean {
+  const stats = statOf(path)
+  if (!stats?.isFile() || stats.size !== sizeBytes || stats.blocks * 512 < sizeBytes) return false
+  return !attributes || Math.abs(stats.mtimeMs - Number(attributes.mtimeNs) / 1e6) < 2_000
 }
 
 function isLocal(error: unknown): error is NodeJS.ErrnoException {

@@ -1,0 +1,129 @@
+/** `get` keeps its progress, with a real node in this process. */
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { beforeAll, describe, expect, test, vi } from 'vitest'
+import { Parts } from '../../src/cli/local/parts.js'
+import { ApiClient } from '../../src/client/index.js'
+import { CountingProxy } from '../support/counting-proxy.js'
+import { MIB, randomBytes } from '../support/data.js'
+import { collect } from '../support/files.js'
+import { type LocalPeer, startPeer } from '../support/nodes.js'
+import { tempDir } from '../support/temp.js'
+import { contentOf, localTree } from '../support/trees.js'
+import { cli } from './support.js'
+
+const film = randomBytes(20 * MIB, 1)
+const clips = { a: film.subarray(0, 2 * MIB), b: film.subarray(2 * MIB, 6 * MIB) }
+const CLIPS = { a: contentOf(clips.a), b: contentOf(clips.b), note: 'note' }
+
+let peer: LocalPeer
+const tokens = { owner: '', 'a limited user': '' }
+const put = (path: string, bytes: Buffer, { client } = peer) =>
+  collect(client.put(Readable.from([bytes]), path))
+
+beforeAll(async () => {
+  peer = await startPeer('get')
+  await peer.client.namespace.mkdir({ path: '/in/clips', parents: true })
+  await put('/in/film', film)
+  for (const [name, bytes] of Object.entries({ ...clips, note: Buffer.from('note') }))
+    await put(`/in/clips/${name}`, bytes)
+  tokens.owner = peer.node.api.token
+  const limited = await cli([
+    'token',
+    'create',
+    '--path',
+    '/in',
+    '--json',
+    '--data-dir',
+    peer.dataDir,
+  ])
+  tokens['a limited user'] = JSON.parse(limited.stdout).token
+})
+
+async function remote(token = tokens.owner) {
+  const [line, cwd] = [await CountingProxy.to(peer.node.api.url), tempDir()]
+  const env = { DPS_NODE: line.url, DPS_TOKEN: token }
+  /** @param stopBytes after so many, the user presses Ctrl-C */
+  const get = (args: string[], stopBytes?: number) =>
+    cli(['get', ...args], {
+      cwd,
+      env,
+      onStart: (signal) => stopBytes && line.cutEvery(stopBytes, 1, () => signal('SIGINT')),
+    })
+  return { line, cwd, get }
+}
+
+describe.each(['owner', 'a limited user'] as const)('for %s', (who) => {
+  test('a file that is cut ten times arrives with at most a fifth more bytes', async () => {
+    const { line, cwd, get } = await remote(tokens[who])
+    line.cutEvery(1.8 * MIB, 10)
+    const { code, stderr } = await get(['/in/film'])
+    expect([code, stderr.match(/trying again for 10 minutes/g)?.length]).toEqual([0, 10])
+    expect(localTree(cwd)).toEqual({ film: contentOf(film) })
+    expect(line.traffic.received).toBeLessThan(1.2 * film.length)
+  })
+
+  test('the next command goes on with the part, up to its first damage', async () => {
+    const { line, cwd, get } = await remote(tokens[who])
+    const stopped = await get(['/in/film'], 16 * MIB)
+    expect(stopped).toMatchObject({ code: 130, stderr: expect.stringContaining('.dps-part') })
+    const part = join(cwd, fs.readdirSync(cwd)[0]!)
+    fs.writeFileSync(part, fs.readFileSync(part).fill(0, 5 * MIB, 5 * MIB + 9))
+    line.traffic.received = 0
+    expect((await get(['/in/film'])).code).toBe(0)
+    expect(localTree(cwd)).toEqual({ film: contentOf(film) })
+    expect(line.traffic.received).toBeLessThan(15.2 * MIB)
+  })
+})
+
+test.each([[[]], [['--force']]])('a folder goes on after cuts and commands: %j', async (flags) => {
+  const { line, cwd, get } = await remote()
+  if (flags.length > 0) fs.mkdirSync(join(cwd, 'in'))
+  expect((await get(['/in', ...flags], 20 * MIB)).code).toBe(130)
+  const keptBytes = fs
+    .readdirSync(cwd, { recursive: true, encoding: 'utf8' })
+    .reduce((sum, name) => sum + fs.statSync(join(cwd, name)).size, 0)
+  expect(keptBytes).toBeGreaterThan(4 * MIB)
+  line.traffic.received = 0
+  line.cutEvery(MIB, 3)
+  expect((await get(['/in', ...flags])).code).toBe(0)
+  expect(fs.readdirSync(cwd)).toEqual(['in'])
+  expect(fs.readdirSync(join(cwd, 'in'))).toEqual(['clips', 'film'])
+  expect(localTree(join(cwd, 'in/clips'))).toEqual(CLIPS)
+  expect(fs.readFileSync(join(cwd, 'in/film')).equals(film)).toBe(true)
+  expect(line.traffic.received).toBeLessThan(27 * MIB - keptBytes)
+})
+
+test('the part of an earlier version is deleted, and so is an old one of another file', async () => {
+  const { cwd, get } = await remote()
+  await put('/changing', film)
+  await get(['/changing'], 16 * MIB)
+  await put('/changing', clips.b)
+  await get(['/changing'])
+  expect(localTree(cwd)).toEqual({ changing: CLIPS.b })
+  await get(['/in/film'], 16 * MIB)
+  await get(['/in/clips/note'])
+  expect(fs.readdirSync(cwd)).toHaveLength(3)
+  const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 8 * 24 * 3600_000)
+  await new Parts().begin(join(cwd, 'other'), 'other').finally(() => now.mockRestore())
+  expect(fs.readdirSync(cwd)).toEqual(['changing', 'note'])
+})
+
+test('it finds the node of this machine again after a restart', async () => {
+  const first = await startPeer('restarting')
+  await put('/clip', clips.a, first)
+  const { download } = ApiClient.prototype
+  vi.spyOn(ApiClient.prototype, 'download').mockImplementationOnce(async function (
+    this: ApiClient,
+    ...args
+  ) {
+    await first.node.stop()
+    await startPeer('restarting', {}, first.dataDir)
+    return await download.apply(this, args)
+  })
+  const cwd = tempDir()
+  const { code, stderr } = await cli(['get', '/clip', '--data-dir', first.dataDir], { cwd })
+  expect({ code, stderr }).toEqual({ code: 0, stderr: expect.stringContaining('trying again') })
+  expect(localTree(cwd)).toEqual({ clip: CLIPS.a })
+})
