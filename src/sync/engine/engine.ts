@@ -306,18 +306,18 @@ export class SyncEngine {
       } else if (options.isDryRun) return this.#pretend(pass, plan, question)
       else if (plan.actions.length > 0 || plan.unread.some(isLongRead)) await this.#act(pass, plan)
       else if (missing.remote.dueInMs() === undefined) {
-        this.#dropUnneededParts(pass)
+        this.#dropUnneededParts(state.tree, plan)
         return this.#report(pass, plan, undefined)
       }
     }
   }
 
-  /** At the end of a pass, only a download that has failed or waits for its local file will go on. */
-  #dropUnneededParts({ state: { tree }, failed }: Pass): void {
+  /** @param plan the last one of a pass */
+  #dropUnneededParts(tree: SyncTree, { pending }: SyncPlan): void {
     this.#local.dropParts((id) => {
       const item = tree.withId(id)
-      if (!item?.remote || !tree.needsPlan(item)) return true
-      return !failed.isHeld(item) && !(item.local && item.local.content === undefined)
+      if (pending.items === 0 || !item?.remote || !tree.needsPlan(item)) return true
+      return this.#ignoreRules.filter.isExcluded(tree.pathOf(item, 'remote'), false)
     })
   }
 
