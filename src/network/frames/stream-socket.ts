@@ -1,12 +1,12 @@
 /** A libp2p stream in the form of a socket, so that the HTTP client and server of Node.js can use it. */
 import { Duplex } from 'node:stream'
 import type { Stream } from '@libp2p/interface'
+import { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError } from '../../base/index.js'
 import { sendWindowOf } from '../host/send-window.js'
 
 /** More than one packet of noise, so that a reader that keeps up never pauses the stream. */
 const BUFFER_BYTES = 256 * 1024
-const NO_BYTES = Buffer.alloc(0)
 
 /**
  * Has back-pressure in both directions, and shares the `SendWindow` of its connection. A reset by the peer ends the readable side after the bytes that have
@@ -21,7 +21,7 @@ export class StreamSocket extends Duplex {
   /** Ends the write that waits for the peer. */
   #onSent: ((error?: Error) => void) | undefined
   /** The rest of that write, which the stream has not got yet. */
-  #unsent: Buffer = NO_BYTES
+  #unsent = new Uint8ArrayList()
   #waitsForWindow = false
 
   /** @param stream if the promise rejects, the socket is destroyed with its error */
@@ -72,8 +72,8 @@ export class StreamSocket extends Duplex {
   }
 
   override _writev(chunks: { chunk: Buffer }[], done: (error?: Error) => void): void {
-    // Copied, because the caller may free its buffers after `done`, while the bytes still wait for the encryption.
-    this.#unsent = Buffer.concat(chunks.map(({ chunk }) => chunk))
+    // The caller may free its buffers after `done`. The muxer has encrypted or copied what it has taken by then.
+    this.#unsent.appendAll(chunks.map(({ chunk }) => chunk))
     this.#onSent = done
     if (this.#stream !== undefined) this.#goOn(this.#stream)
     else this.#opening.then((stream) => this.#goOn(stream), ignore)
@@ -95,8 +95,9 @@ export class StreamSocket extends Duplex {
 
   /** @returns the number of bytes that it has sent */
   #send(stream: Stream, maxBytes: number): number {
-    const slice = this.#unsent.subarray(0, maxBytes)
-    this.#unsent = slice.length < this.#unsent.length ? this.#unsent.subarray(maxBytes) : NO_BYTES
+    const length = Math.min(maxBytes, this.#unsent.length)
+    const slice = this.#unsent.sublist(0, length)
+    this.#unsent.consume(length)
     this.#waitsForWindow = false
     try {
       stream.send(slice)
@@ -104,13 +105,13 @@ export class StreamSocket extends Duplex {
       this.#endWrite(closedError(cause))
       return 0
     }
-    this.trafficBytes += slice.length
+    this.trafficBytes += length
     queueMicrotask(() => this.#goOn(stream))
-    return slice.length
+    return length
   }
 
   #endWrite(error?: Error): void {
-    this.#unsent = NO_BYTES
+    this.#unsent = new Uint8ArrayList()
     const done = this.#onSent
     this.#onSent = undefined
     done?.(error)
@@ -126,7 +127,7 @@ export class StreamSocket extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    this.#unsent = NO_BYTES
+    this.#unsent = new Uint8ArrayList()
     try {
       // The reset follows the bytes that were sent. Does nothing if both sides have closed.
       this.#stream?.abort(closedError())

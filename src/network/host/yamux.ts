@@ -57,10 +57,22 @@ export function limitedYamux(
         const inbox = new Inbox(connection, muxer, checker, limits)
         muxer.onData = (data) => inbox.receive(data)
         addSendWindow(muxer)
+        copyWhileBlocked(connection)
         return muxer
       },
     })
   }
+}
+
+/** Bytes are encrypted at once, unless the connection is blocked. Only then are they copied, so that streams may reuse their buffers. */
+function copyWhileBlocked(connection: MessageStream): void {
+  const send = connection.send.bind(connection)
+  connection.send = (data) =>
+    send(
+      connection.writableNeedsDrain
+        ? Buffer.concat(data instanceof Uint8Array ? [data] : [...data])
+        : data,
+    )
 }
 
 /** Connections whose frames wait, in the order in which they resume. */
