@@ -3,7 +3,7 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { beforeAll, describe, expect, test, vi } from 'vitest'
-import { Parts } from '../../src/cli/local/parts.js'
+import { DownloadParts } from '../../src/cli/local/parts.js'
 import { ApiClient } from '../../src/client/index.js'
 import { CountingProxy } from '../support/counting-proxy.js'
 import { MIB, randomBytes } from '../support/data.js'
@@ -106,7 +106,7 @@ test('the part of an earlier version is deleted, and so is an old one of another
   await get(['/in/clips/note'])
   expect(fs.readdirSync(cwd)).toHaveLength(3)
   const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 8 * 24 * 3600_000)
-  await new Parts().begin(join(cwd, 'other'), 'other').finally(() => now.mockRestore())
+  await new DownloadParts().begin(join(cwd, 'other'), 'other').finally(() => now.mockRestore())
   expect(fs.readdirSync(cwd)).toEqual(['changing', 'note'])
 })
 

@@ -1,6 +1,6 @@
 /** The window on a line that is only calculated: it has a rate, a round trip, and a buffer without an end. */
 import { expect, test } from 'vitest'
-import { SendWindow } from '../../src/network/host/send-window.js'
+import { SendWindow } from '../../src/network/frames/send-window.js'
 
 interface Line {
   bytesPerMs: number

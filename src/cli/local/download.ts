@@ -9,7 +9,7 @@ import type { ChunkDigest, Downloader } from '../api/downloaders.js'
 import { isCut } from '../api/lasting-node.js'
 import { count } from '../output/format.js'
 import { type FileAttributes, NEW_FILE_MODE, saveFile, statOf } from './local-writer.js'
-import { Parts, removeParts } from './parts.js'
+import { DownloadParts, removeParts } from './parts.js'
 
 export interface WriteFileInit {
   cid: string
@@ -33,7 +33,7 @@ export async function writeFile(
   { cid, sizeBytes, path, force, attributes }: WriteFileInit,
 ): Promise<void> {
   const hasAttributes = attributes !== undefined
-  const { path: temporary, earlier } = await new Parts().begin(path, cid)
+  const { path: temporary, earlier } = await new DownloadParts().begin(path, cid)
   const init = { cid, sizeBytes, hasAttributes, earlier, onBytes: showBytes(context, sizeBytes) }
   try {
     await saveFile(path, { force, attributes, temporary }, (path) =>

@@ -18,7 +18,7 @@ interface Leftover {
 }
 
 /** For one command. It lists each folder only once. */
-export class Parts {
+export class DownloadParts {
   readonly #folders = new Map<string, Promise<Leftover[]>>()
 
   /**

@@ -23,7 +23,7 @@ import {
   temporaryBeside,
 } from './local-writer.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
-import { Parts, removeParts } from './parts.js'
+import { DownloadParts, removeParts } from './parts.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
 import type { FetchedSymlink } from './symlinks.js'
 
@@ -138,7 +138,7 @@ export async function writeFolder(
   { folder, path, force, ...init }: WriteFolderInit,
 ): Promise<WrittenFolder> {
   const merge = force && statOf(path) !== undefined
-  const parts = new Parts()
+  const parts = new DownloadParts()
   const { path: temporary, earlier } = await parts.begin(path, folder.source)
   const root = merge ? path : temporary
   const writer = new FolderWriter(context, client, { ...init, root, merge, parts, earlier })
@@ -193,7 +193,7 @@ export function reportSaved(
 interface FolderWriterInit extends Pick<WriteFolderInit, 'sizeBytes' | 'maxEntries' | 'hasWaited'> {
   root: string
   merge: boolean
-  parts: Parts
+  parts: DownloadParts
   /** The roots that earlier commands have left. */
   earlier: readonly string[]
 }
@@ -202,7 +202,7 @@ class FolderWriter {
   readonly written: WrittenFolder = { sizeBytes: 0, leftOut: [] }
   /** Whether it has begun a file whose bytes a later command could use. Small ones cost less to fetch than to verify. */
   hasLargeFiles = false
-  readonly #parts: Parts
+  readonly #parts: DownloadParts
   readonly #earlier: readonly string[]
   readonly #context: CommandContext
   readonly #client: Downloader

@@ -3,7 +3,7 @@ import { Duplex } from 'node:stream'
 import type { Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError } from '../../base/index.js'
-import { sendWindowOf } from '../host/send-window.js'
+import { sendWindowOf } from './send-window.js'
 
 /** More than one packet of noise, so that a reader that keeps up never pauses the stream. */
 const BUFFER_BYTES = 256 * 1024

@@ -3,7 +3,7 @@ import { yamux } from '@chainsafe/libp2p-yamux'
 import type { MessageStream, Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { DpsError } from '../../base/index.js'
-import { addSendWindow } from './send-window.js'
+import { addSendWindow } from '../frames/send-window.js'
 import { FrameChecker } from './yamux-frames.js'
 
 export interface YamuxLimits {
