@@ -8,6 +8,18 @@ import type { Level } from 'level'
  */
 const CHAINED_BYTES_MAX = 64 * 1024
 
+/**
+ * `abstract-level` copies the options for each operation, and adds these properties. If the copy lacks them, V8 makes
+ * new hidden classes for each operation: 1 KB of garbage that only a full collection frees.
+ */
+const OPERATION_SHAPE = {
+  type: undefined,
+  key: undefined,
+  value: undefined,
+  keyEncoding: undefined,
+  valueEncoding: undefined,
+}
+
 /** Writes all operations or none. */
 export function writeBatch<T extends string | Uint8Array>(
   db: Level<T, T>,
@@ -16,7 +28,8 @@ export function writeBatch<T extends string | Uint8Array>(
 ): Promise<void> {
   let valueBytes = 0
   for (const each of operations) if (each.type === 'put') valueBytes += each.value.length
-  if (valueBytes > CHAINED_BYTES_MAX) return db.batch(operations, options)
+  if (valueBytes > CHAINED_BYTES_MAX)
+    return db.batch(operations, { ...OPERATION_SHAPE, ...options })
   const batch = db.batch()
   for (const each of operations) {
     const { keyEncoding } = each
