@@ -211,7 +211,7 @@ export interface RecordStore {
   get(key: string): Promise<string | undefined>
   /** All records, in pages. */
   records(): AsyncIterable<[key: string, value: string][]>
-  /** Writes all records or none, durably. An undefined value deletes its key. */
+  /** Writes all records or none, durably. An undefined value deletes its key. It reads `records` before it returns. */
   write(records: Iterable<[key: string, value: string | undefined]>): Promise<void>
   clear(): Promise<void>
 }
