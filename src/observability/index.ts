@@ -11,6 +11,7 @@
  * scope.warn({ peer, request_id }, 'sent bytes that do not match their CID')
  */
 
+export { compactHeap } from './compact-heap.js'
 export type { WorkerComponents } from './log.js'
 export * from './log.js'
 export { processMemoryRelease } from './memory-release.js'

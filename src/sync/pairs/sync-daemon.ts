@@ -1,6 +1,7 @@
 /** Syncs all pairs of a data directory for as long as it runs, and follows what commands do to them. */
 import { PacedWorker, type Part, systemTime } from '../../base/index.js'
 import {
+  compactHeap,
   createLog,
   type Log,
   type LogInit,
@@ -35,7 +36,8 @@ export class SyncDaemon implements Part {
   constructor(components: SyncDaemonComponents) {
     const { files, log } = components
     this.#components = components
-    this.#memory = processMemoryRelease(log)
+    // The items of a large folder lie between the garbage of its first sync.
+    this.#memory = processMemoryRelease(log, compactHeap)
     this.#pairsWatcher = pairsWatcher(
       files,
       () => this.#update(),
