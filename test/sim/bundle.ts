@@ -121,6 +121,12 @@ const TINY_SYNC: Patch[] = [
     find: 'MASS_FILES_MIN = 20',
     replace: 'MASS_FILES_MIN = 5',
   },
+  {
+    file: 'sync/plan/planner.ts',
+    find: 'CLASS_FILES_MAX = 10_000',
+    replace: 'CLASS_FILES_MAX = 3',
+  },
+  { file: 'sync/plan/planner.ts', find: 'NEWEST_ITEMS = 100', replace: 'NEWEST_ITEMS = 1' },
 ]
 
 /** Modules of Node.js and of tests whose functions would make runs differ, or don't work in a run. */

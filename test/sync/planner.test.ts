@@ -1,7 +1,7 @@
 /** The planner of two-way sync, without a disk or a cluster. See `Editor.edit` for the notation. */
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { type PlanRules, planSync, SIDES } from '../../src/sync/plan/index.js'
+import { type PlanRules, planSync, SIDES, type SyncPlan } from '../../src/sync/plan/index.js'
 import { type Editor, Pair, RULES } from './trees.js'
 
 const COPY = '(conflict, laptop, 2026-12-26)'
@@ -337,5 +337,34 @@ describe('planner, on random trees', () => {
       expect(summary()).toEqual(summary())
       expect(tree.unsaved.size).toBe(0)
     })
+  })
+})
+
+describe('of 10,200 new files', () => {
+  const MANY = Array.from({ length: 10_200 }, (_, at) => `new-${at}=1`).join(' ')
+  const namesIn = ({ actions }: SyncPlan) =>
+    actions.map(({ item }) => (item.local ?? item.remote)!.name)
+
+  test('a plan has 10,000, the newest and the running ones, and counts all', () => {
+    const { tree } = pairWith('', MANY, '')
+    const plan = planSync(tree, { ...RULES, isRunning: ({ local }) => local!.name === 'new-10050' })
+    expect(plan.actions.length).toBe(10_101)
+    expect(namesIn(plan)).toEqual(expect.arrayContaining(['new-10050', 'new-10199']))
+    expect(plan.pending).toEqual({ items: 10_200, sizeBytes: 10_200 })
+  })
+
+  test('none holds up an edit or new patterns', () => {
+    const others = MANY.replaceAll('new', 'other')
+    const { tree } = pairWith('edited=1', 'edited=2', `${MANY} .dpsignore=1 ${others}`)
+    expect(namesIn(planSync(tree, RULES))).toEqual(expect.arrayContaining(['edited', '.dpsignore']))
+  })
+
+  test('a removal waits until one plan has all that are left', () => {
+    const pair = pairWith('gone=1', `-gone ${MANY}`, '')
+    const plan = planSync(pair.tree, RULES)
+    expect(namesIn(plan)).not.toContain('gone')
+    expect(plan.losses.remote.length).toBe(1)
+    pair.sync()
+    expect(pair.remote.list()).toEqual(words(MANY).sort())
   })
 })

@@ -516,6 +516,7 @@ export class SyncEngine {
         failed.isHeld(item) ||
         (item.local !== undefined && item.folder?.unreadable !== undefined) ||
         (!options.isDryRun && this.#isBeingWritten(pass, item)),
+      isRunning: (item) => pass.transfers.has(item),
       isSurelyGone: (item, side) =>
         (options.isDryRun === true ||
           missing[side].isSure(item) ||

@@ -1,8 +1,9 @@
 /** Says which paths of a pair are synced. */
 import ignore, { type Ignore } from 'ignore'
-import { isInterimName, withoutInterimNames } from '../plan/index.js'
+import { IGNORE_FILE, isInterimName, withoutInterimNames } from '../plan/index.js'
 
-export const IGNORE_FILE = '.dpsignore'
+export { IGNORE_FILE }
+
 /** In the local folder of a pair. It has the marker, unfinished downloads and the local trash. */
 export const STATE_FOLDER = '.dps-sync'
 

@@ -1,7 +1,8 @@
 /** Finds out what has changed in the local folder, and which of the items there have moved. */
 import { type AbortOptions, yieldEvery } from '../../base/index.js'
 import { isText } from '../../content/index.js'
-import { changed, type SyncEntry, type SyncItem, type SyncTree } from '../plan/index.js'
+import { changed, newEntry, type SyncEntry, type SyncItem, type SyncTree } from '../plan/index.js'
+import { drain } from './drain.js'
 import { isLitter, type PathFilter, STATE_FOLDER } from './filter.js'
 import {
   changedMeanwhile,
@@ -28,24 +29,39 @@ export interface LocalScanComponents {
 
 interface Found {
   name: string
-  path: string
   stat: DiskStat
   /** As in `SyncEntry`. */
   content: string | undefined
 }
 
 interface Listing {
+  /** Without the unchanged files, which are most. */
   found: Found[]
+  unchanged: SyncItem[]
   skipped: Map<string, string> | undefined
   unreadable: string | undefined
 }
 
 /** An entry that isn't the item that had its place at the last scan. */
-interface Arrival extends Found {
+class Arrival implements Found {
+  readonly name: string
+  readonly stat: DiskStat
+  content: string | undefined
   /** Its folder, which is known or has arrived too. */
-  above: { item: SyncItem | undefined }
+  readonly above: { item: SyncItem | undefined; path: string }
   listing: Listing | undefined
   item: SyncItem | undefined
+
+  constructor({ name, stat, content }: Found, above: Arrival['above']) {
+    this.name = name
+    this.stat = stat
+    this.content = content
+    this.above = above
+  }
+
+  get path(): string {
+    return pathIn(this.above.path, this.name)
+  }
 }
 
 export function stampOf({ inode, diskMtimeMs, ctimeMs, local }: SyncItem): Stamp {
@@ -130,7 +146,7 @@ export class LocalScan {
   }
 
   async #visit(folder: SyncItem, path: string, isDeep: boolean): Promise<void> {
-    const { tree, filter, traits } = this.#components
+    const { tree, filter } = this.#components
     if (this.#listed.has(folder)) return
     this.#listed.add(folder)
     const listing = await this.#list(path, folder.inode, folder)
@@ -141,24 +157,19 @@ export class LocalScan {
     tree.setGaps(folder, listing)
     if (listing.unreadable !== undefined) return
     const missing = new Set(folder.folder!.local.values())
-    const above = { item: folder }
+    for (const item of listing.unchanged) missing.delete(item)
+    const above = { item: folder, path }
     const subfolders: [SyncItem, string][] = []
-    for (const found of listing.found) {
-      const item = tree.child(folder, 'local', found.name)
-      const { name = '', kind } = item?.local ?? {}
-      // HFS+ lists each name in its own Unicode form.
-      const hasName =
-        name === found.name || (traits.foldsUnicode && name.normalize() === found.name.normalize())
-      if (!item || !hasName || kind !== found.stat.kind || item.inode !== found.stat.inode) {
+    for (const found of drain(listing.found)) {
+      const item = this.#itemAt(folder, found)
+      if (item === undefined) {
         await this.#arrive(found, above, folder)
         continue
       }
       missing.delete(item)
-      if (item.folder) subfolders.push([item, found.path])
-      else if (!isSameStamp(found.stat, stampOf(item)) || this.#hasOtherMode(item, found.stat)) {
-        if (!this.#components.transfers.defersChange(item))
-          this.#observe(item, item.local, found, item.local!)
-      }
+      if (item.folder) subfolders.push([item, pathIn(path, found.name)])
+      else if (!this.#isUnchanged(item, found) && !this.#components.transfers.defersChange(item))
+        this.#observe(item, item.local, found, item.local!)
     }
     for (const item of missing)
       for (const each of tree.subtree(item, 'local')) this.#departed.add(each)
@@ -166,6 +177,22 @@ export class LocalScan {
       if (isDeep || item.folder!.unreadable) await this.#visit(item, below, true)
       if (!filter.isSelected(below)) tree.unselected.add(item)
     }
+  }
+
+  /** The item that had this place at the last scan, if the entry is still that item. */
+  #itemAt(folder: SyncItem, found: Found): SyncItem | undefined {
+    const { tree, traits } = this.#components
+    const item = tree.child(folder, 'local', found.name)
+    if (item === undefined) return undefined
+    const { name, kind } = item.local!
+    // HFS+ lists each name in its own Unicode form.
+    const hasName =
+      name === found.name || (traits.foldsUnicode && name.normalize() === found.name.normalize())
+    return hasName && kind === found.stat.kind && item.inode === found.stat.inode ? item : undefined
+  }
+
+  #isUnchanged(item: SyncItem, { stat }: Found): boolean {
+    return !item.folder && isSameStamp(stat, stampOf(item)) && !this.#hasOtherMode(item, stat)
   }
 
   /** A `chmod` within one tick of the clock doesn't change the stamp. */
@@ -177,26 +204,17 @@ export class LocalScan {
 
   /** @param known the nearest folder above it that is in its place */
   async #arrive(found: Found, above: Arrival['above'], known: SyncItem): Promise<void> {
-    const { name, path, stat, content } = found
-    const arrival: Arrival = {
-      name,
-      path,
-      stat,
-      content,
-      above,
-      listing: undefined,
-      item: undefined,
-    }
-    if (stat.kind === 'folder') {
-      arrival.listing = await this.#list(path, stat.inode)
+    const arrival = new Arrival(found, above)
+    if (found.stat.kind === 'folder') {
+      arrival.listing = await this.#list(arrival.path, found.stat.inode)
       if (arrival.listing === undefined) {
         this.again.set(known, true)
         return
       }
     }
     this.#arrivals.push(arrival)
-    for (const child of arrival.listing?.found.splice(0) ?? [])
-      await this.#arrive(child, arrival, known)
+    if (arrival.listing === undefined) return
+    for (const child of drain(arrival.listing.found)) await this.#arrive(child, arrival, known)
   }
 
   /** Undefined if the folder is no longer at this path. @param known its item, unless it has just arrived */
@@ -204,7 +222,7 @@ export class LocalScan {
     const { local, tree } = this.#components
     await this.#turn()
     this.#options.signal?.throwIfAborted()
-    const listing: Listing = { found: [], skipped: undefined, unreadable: undefined }
+    const listing: Listing = { found: [], unchanged: [], skipped: undefined, unreadable: undefined }
     try {
       local.expectFolder(path, inode)
       local.disk.watch(path)
@@ -213,7 +231,9 @@ export class LocalScan {
         const key = tree.localKey(name)
         if (typeof found !== 'string' && !keys.has(key)) {
           keys.add(key)
-          listing.found.push(found)
+          const item = known && this.#itemAt(known, found)
+          if (item && this.#isUnchanged(item, found)) listing.unchanged.push(item)
+          else listing.found.push(found)
           continue
         }
         listing.skipped ??= new Map()
@@ -229,7 +249,7 @@ export class LocalScan {
     } catch (error) {
       return isOutdated(error)
         ? undefined
-        : { found: [], skipped: undefined, unreadable: reasonOf(error) }
+        : { found: [], unchanged: [], skipped: undefined, unreadable: reasonOf(error) }
     }
   }
 
@@ -241,7 +261,7 @@ export class LocalScan {
     for (const [key, item] of known?.folder?.local ?? [])
       if (!keys.has(key)) names.push(item.local!.name)
     const absent: string[] = []
-    const inspect = (name: string) => this.#tryInspect(path === '' ? name : `${path}/${name}`, name)
+    const inspect = (name: string) => this.#tryInspect(pathIn(path, name), name)
     for (const name of names) {
       if (path === '' && name === STATE_FOLDER) continue
       const found = inspect(name)
@@ -279,9 +299,9 @@ export class LocalScan {
     }
     // Otherwise its files would look removed whenever it is not mounted.
     if (this.#mountPoints.has(path)) return 'it is a mount point, which needs a pair of its own'
-    if (stat.kind === 'file') return { name, path, stat, content: undefined }
+    if (stat.kind === 'file') return { name, stat, content: undefined }
     const content = stat.kind === 'folder' ? '' : local.disk.readLink(path)
-    return isText(content) ? { name, path, stat, content } : 'its target is not UTF-8'
+    return isText(content) ? { name, stat, content } : 'its target is not UTF-8'
   }
 
   /** Finds the item of each arrival. A missed move costs time, never data. */
@@ -387,7 +407,7 @@ export class LocalScan {
     this.#matched.add(item)
   }
 
-  /** Moves, adds and drops the items in the tree. */
+  /** Moves, adds and drops the items in the tree. It uses up the arrivals. */
   apply(): void {
     const { tree, filter } = this.#components
     const before = new Map([...this.#matched].map((item) => [item, lastOf(item)]))
@@ -408,7 +428,7 @@ export class LocalScan {
     }
     this.#doubtLookalikes(gone)
     for (const item of gone) tree.set(item, 'local', undefined)
-    for (const each of this.#arrivals) {
+    for (const each of drain(this.#arrivals)) {
       each.item ??= tree.newItem(false)
       this.#observe(each.item, before.get(each.item), each, {
         parent: each.above.item!,
@@ -454,7 +474,7 @@ export class LocalScan {
           (!found.content || !before.content || found.content === before.content)))
     const assumedMode = before?.kind === kind ? before.mode : kind === 'file' ? 0o644 : 0o755
     setStamp(item, stat)
-    tree.set(item, 'local', {
+    const entry = newEntry({
       parent,
       name,
       kind,
@@ -464,7 +484,12 @@ export class LocalScan {
       mode: traits.hasModes ? stat.mode : assumedMode,
       mtimeMs: kind !== 'file' ? 0 : keepsTime ? before.mtimeMs : Math.floor(stat.mtimeMs),
     })
+    tree.set(item, 'local', entry)
   }
+}
+
+function pathIn(folder: string, name: string): string {
+  return folder === '' ? name : `${folder}/${name}`
 }
 
 /** The last that is known of an item that has left its local place. */

@@ -1,6 +1,7 @@
 /** Finds out what has changed in the remote folder. It lists only folders that have another version than before. */
 import { type AbortOptions, forEachConcurrently } from '../../base/index.js'
-import type { SyncEntry, SyncItem, SyncTree } from '../plan/index.js'
+import { newEntry, type SyncEntry, type SyncItem, type SyncTree } from '../plan/index.js'
+import { drain } from './drain.js'
 import type { PathFilter } from './filter.js'
 import { isOutdated } from './local-folder.js'
 import type { RemoteEntry, RemoteVersion, SyncRemote } from './ports.js'
@@ -112,7 +113,7 @@ export class RemoteScan {
       let isWhole = since === 0
       if (!isWhole) {
         const added = entries.filter(({ id }) => tree.withId(id)?.remote?.parent.folder !== known)
-        isWhole = known!.remote.size + added.length !== folder.entries
+        isWhole = known!.remoteCount + added.length !== folder.entries
         if (isWhole) entries = await remote.list(folder, 0, this.#options)
       }
       this.#listings.push({ folder, entries, isWhole })
@@ -124,20 +125,20 @@ export class RemoteScan {
     }
   }
 
-  /** Moves, adds and drops the items in the tree. */
+  /** Moves, adds and drops the items in the tree. It uses up the listings. */
   apply(root: RemoteEntry): void {
     const { tree } = this.#components
     tree.setVersion(tree.root, root.id, root.version)
     const known = this.#unlink()
     const placed = new Set<SyncItem>()
-    for (const { folder, entries } of this.#listings) {
+    for (const { folder, entries } of drain(this.#listings)) {
       const parent = known.get(folder.id)?.item ?? tree.withId(folder.id)
       if (parent === undefined || !tree.isInside(parent, tree.root, 'remote')) {
         this.isComplete = false
         continue
       }
       let hasAll = true
-      for (const entry of entries) {
+      for (const entry of drain(entries)) {
         const {
           item = tree.withId(entry.id) ?? tree.newItem(entry.kind === 'folder'),
           before = item.remote,
@@ -160,7 +161,7 @@ export class RemoteScan {
     const items = new Set<SyncItem>()
     for (const { folder, entries, isWhole } of this.#listings) {
       const parent = tree.withId(folder.id)
-      const missing = new Set(parent && isWhole ? parent.folder!.remote.values() : [])
+      const missing = new Set(parent && isWhole ? tree.children(parent, 'remote') : [])
       for (const { id, name } of entries) {
         const [item, holder] = [tree.withId(id), parent && tree.child(parent, 'remote', name)]
         if (item && item === holder) missing.delete(item)
@@ -177,7 +178,7 @@ export class RemoteScan {
 function entryOf(entry: RemoteEntry, parent: SyncItem, before: SyncEntry | undefined): SyncEntry {
   const { name, kind, cid, sizeBytes, mode, mtimeMs } = entry
   const isFile = kind === 'file'
-  return {
+  return newEntry({
     parent,
     name,
     kind,
@@ -187,5 +188,5 @@ function entryOf(entry: RemoteEntry, parent: SyncItem, before: SyncEntry | undef
     sizeBytes: isFile ? sizeBytes : 0,
     mode,
     mtimeMs: isFile ? mtimeMs : 0,
-  }
+  })
 }

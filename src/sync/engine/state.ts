@@ -3,6 +3,7 @@ import { AssertionError, FORMAT, otherFormat } from '../../base/index.js'
 import {
   type EarlierState,
   isKnown,
+  newEntry,
   SIDES,
   type SyncEntry,
   SyncItem,
@@ -58,7 +59,7 @@ type ItemRecord = [
   base: EntryRecord,
   local: EntryRecord,
   remote: EntryRecord,
-  earlier: EarlierState[] | null,
+  earlier: readonly EarlierState[] | null,
   formerVersion: number | null,
 ]
 const KINDS = ['file', 'symlink', 'folder'] as const
@@ -188,7 +189,7 @@ async function readItems(tree: SyncTree, store: RecordStore): Promise<void> {
   }
   const entryOf = (record: EntryRecord, before?: SyncEntry): SyncEntry | undefined => {
     if (typeof record === 'number') return record === 0 ? undefined : before
-    return {
+    return newEntry({
       parent: folderAt(record[0]),
       name: record[1],
       kind: KINDS[record[2]]!,
@@ -197,7 +198,7 @@ async function readItems(tree: SyncTree, store: RecordStore): Promise<void> {
       sizeBytes: record[4],
       mode: record[5],
       mtimeMs: record[6],
-    }
+    })
   }
   for await (const page of store.records()) {
     for (const [key, text] of page) {
@@ -208,7 +209,7 @@ async function readItems(tree: SyncTree, store: RecordStore): Promise<void> {
       item.diskMtimeMs = record[3]
       item.ctimeMs = record[4]
       item.earlier = record[9] ?? undefined
-      item.formerVersion = record[10] ?? undefined
+      if (record[10] !== null) item.formerVersion = record[10]
       if (item.folder) item.folder.listedVersion = record[5]
       const base = entryOf(record[6])
       const local = entryOf(record[7], base)

@@ -29,14 +29,45 @@ export interface SyncEntry extends ItemPlace {
   readonly mtimeMs: number
 }
 
+/** Most entries have no `cid`, and no room for one. See {@link SyncItem} for the numbers. */
+class Entry implements SyncEntry {
+  readonly parent: SyncItem
+  readonly name: string
+  readonly kind: SyncEntry['kind']
+  readonly content: string | undefined
+  declare readonly cid: string | undefined
+  readonly sizeBytes: number
+  readonly mode: number
+  readonly mtimeMs: number
+
+  constructor(values: SyncEntry) {
+    this.parent = values.parent
+    this.name = values.name
+    this.kind = values.kind
+    this.content = values.content
+    this.sizeBytes = values.sizeBytes
+    this.mode = values.mode
+    this.mtimeMs = values.mtimeMs
+    if (values.cid !== undefined) this.cid = values.cid
+  }
+}
+
+/** An entry with these values that takes less memory than an object literal. */
+export function newEntry(values: SyncEntry): SyncEntry {
+  return new Entry(values)
+}
+
 /** The beginning of a file's `content`, and its time. */
 export type EarlierState = readonly [hash: string, mtimeMs: number]
 
 export class FolderContents {
   /** By name, as the local file system compares names. */
   readonly local = new Map<string, SyncItem>()
-  readonly remote = new Map<string, SyncItem>()
-  /** The version of the remote folder for which `remote` is complete. 0: it was never listed. */
+  /** The remote children that are not in `local` with the same name. Use `SyncTree.child` and `children` for all. */
+  readonly remoteOnly = new Map<string, SyncItem>()
+  /** The number of all remote children. */
+  remoteCount = 0
+  /** The version of the remote folder for which its children are complete. 0: it was never listed. */
   listedVersion = 0
   /** Names on the disk that are no items, each with the reason. The reason is empty if the name is ignored. */
   skipped: ReadonlyMap<string, string> | undefined
@@ -44,7 +75,13 @@ export class FolderContents {
   unreadable: string | undefined
 }
 
-/** A file, symlink or folder. It stays the same item through moves and new contents on both sides. */
+/**
+ * A file, symlink or folder. It stays the same item through moves and new contents on both sides.
+ *
+ * Each field costs 8 bytes for each file, but a `declare`d one only where it is set. The numbers get their first values
+ * in the constructor: V8 would give a field that begins as a number 16 more bytes in all items, once one item has a
+ * value beyond 31 bits there.
+ */
 export class SyncItem {
   /** Identifies the item in the database of the pair. */
   readonly key: number
@@ -56,26 +93,39 @@ export class SyncItem {
   local: SyncEntry | undefined
   remote: SyncEntry | undefined
   /** The id and version in the cluster. -1 if it has no id. */
-  id = -1
-  version = 0
+  id: number
+  version: number
+  /** Only for `ItemsById`. */
+  nextInChain: SyncItem | undefined
   /** From the last `stat`. For a folder, `diskMtimeMs` is the time of its creation. */
-  inode = 0
-  diskMtimeMs = 0
-  ctimeMs = 0
-  /** Former bases of a file, the oldest first. */
-  earlier: EarlierState[] | undefined
+  inode: number
+  diskMtimeMs: number
+  ctimeMs: number
+  /** As JSON, which takes a sixth of the memory of the arrays. */
+  declare private earlierJson: string | undefined
   /** During a merge in which the local file may be the newer one: the version of its last base, or 0 if that is unknown. */
-  formerVersion: number | undefined
+  declare formerVersion: number | undefined
 
   constructor(key: number, isFolder: boolean) {
     this.key = key
     this.folder = isFolder ? new FolderContents() : undefined
+    this.id = -1
+    this.version = this.inode = this.diskMtimeMs = this.ctimeMs = 0
+  }
+
+  /** Former bases of a file, the oldest first. */
+  get earlier(): readonly EarlierState[] | undefined {
+    return this.earlierJson === undefined ? undefined : JSON.parse(this.earlierJson)
+  }
+
+  set earlier(states: readonly EarlierState[] | undefined) {
+    if (states || this.earlierJson) this.earlierJson = states && JSON.stringify(states)
   }
 }
 
-/** A copy with other values. Object spread would give it another shape, which takes more memory and time. */
+/** A copy with other values. */
 export function changed(entry: SyncEntry, to: Partial<SyncEntry>): SyncEntry {
-  return {
+  return newEntry({
     parent: to.parent ?? entry.parent,
     name: to.name ?? entry.name,
     kind: to.kind ?? entry.kind,
@@ -84,7 +134,7 @@ export function changed(entry: SyncEntry, to: Partial<SyncEntry>): SyncEntry {
     sizeBytes: to.sizeBytes ?? entry.sizeBytes,
     mode: to.mode ?? entry.mode,
     mtimeMs: to.mtimeMs ?? entry.mtimeMs,
-  }
+  })
 }
 
 export function placedAt(entry: SyncEntry, { parent, name }: ItemPlace): SyncEntry {

@@ -5,12 +5,13 @@ export {
   changed,
   type EarlierState,
   isSameContent,
+  newEntry,
   SIDES,
   type Side,
   type SyncEntry,
   SyncItem,
   withExecutable,
 } from './entry.js'
-export { interimPrefix, isInterimName, withoutInterimNames } from './names.js'
+export { IGNORE_FILE, interimPrefix, isInterimName, withoutInterimNames } from './names.js'
 export { type PlanRules, planSync, type SyncPlan } from './planner.js'
 export { isKnown, SyncTree } from './tree.js'

@@ -1,5 +1,7 @@
 /** The names that sync gives to items. */
 
+export const IGNORE_FILE = '.dpsignore'
+
 const NAME_BYTES_MAX = 255
 const INTERIM = '.dps-moving-'
 const INTERIM_HEADS = /(?<=^|\/)\.dps-moving-[^./]+\.(?!\.{0,2}(?:\/|$))/g

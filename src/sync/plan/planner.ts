@@ -25,8 +25,23 @@ import {
   type SyncEntry,
   type SyncItem,
 } from './entry.js'
-import { conflictName, interimName, isConflictName, isInterimName, originalName } from './names.js'
+import {
+  conflictName,
+  IGNORE_FILE,
+  interimName,
+  isConflictName,
+  isInterimName,
+  originalName,
+} from './names.js'
 import type { SyncTree } from './tree.js'
+
+/**
+ * A plan changes the contents or attributes of this many files in each class. The others wait for a later plan. A class
+ * has one type of action, one side and similar sizes, so that a small change never waits for many large ones.
+ */
+const CLASS_FILES_MAX = 10_000
+/** So many of the newest items are never left to a later plan: somebody may have just saved them. */
+const NEWEST_ITEMS = 100
 
 export interface PlanRules {
   /** The sides that may be changed. */
@@ -49,6 +64,8 @@ export interface PlanRules {
   nameProblem(name: string): string | undefined
   /** Whether the item must be left alone for now, because it is being written or has just failed. */
   isHeld(item: SyncItem): boolean
+  /** Whether the action of an earlier plan is still running. It is then never left to a later plan. */
+  isRunning?(item: SyncItem): boolean
   /** False while an item that is missing on this side may still turn up at another place. */
   isSurelyGone(item: SyncItem, side: Side): boolean
 }
@@ -58,6 +75,7 @@ export interface SyncPlan {
   corrections: Correction[]
   /** Local files that must be read before anything can be decided about them. */
   unread: SyncItem[]
+  /** Not all that are possible, if very many files have changed. `losses` and `pending` count all. */
   actions: SyncAction[]
   /** The files that are to be removed or replaced on each side, also those that must wait. */
   losses: Record<Side, SyncItem[]>
@@ -104,11 +122,18 @@ class Planner {
   }
   readonly #fates = new Map<SyncItem, Fate>()
   readonly #excluded = { local: new Map<SyncItem, boolean>(), remote: new Map<SyncItem, boolean>() }
-  /** The names that the actions of this plan take. */
-  readonly #claimed = new Set<string>()
+  /** The names that the actions of this plan take, by folder. */
+  readonly #claimed: Record<Side, Map<SyncItem, Set<string>>> = {
+    local: new Map(),
+    remote: new Map(),
+  }
   readonly #blockages: Blockage[] = []
   /** Items that have an action in this plan. */
   readonly #busy = new Set<SyncItem>()
+  /** The number of files with an action, by class. See {@link CLASS_FILES_MAX}. */
+  readonly #classes = new Map<string, number>()
+  /** True if an action is left to a later plan. */
+  #hasDeferred = false
   /** True if something will be decided later without any action. */
   #isWaiting = false
   /** True if an item waits for a scan, a read or another attempt. */
@@ -137,6 +162,11 @@ class Planner {
     const split = plan.corrections.find(({ type }) => type === 'split')
     if (split) plan.corrections = [split]
     this.#unblock()
+    // A removed file may live on in a content that has not travelled yet.
+    if (this.#hasDeferred)
+      plan.actions = plan.actions.filter(
+        (each) => !isRemoval(each) || this.#isIgnoreFile(each.item),
+      )
     // Everything that still waits then waits for an obstacle.
     if (
       plan.obstacles.length > 0 &&
@@ -182,6 +212,7 @@ class Planner {
   #create(item: SyncItem, side: Side): void {
     if (!this.#rules.writable[side]) return
     if (side === 'remote' && this.#isExcluded(item, 'local')) return
+    if (this.#defers({ type: 'create', item, side })) return
     if (this.#claim(item, side, item[otherSide(side)]!)) this.#act({ type: 'create', item, side })
   }
 
@@ -404,7 +435,7 @@ class Planner {
     const { base, local, remote, folder } = item
     if (local === undefined) {
       if (base) this.#correct('forget', item)
-      else if (folder?.remote.size) this.#correct('unlist', item)
+      else if (folder?.remoteCount) this.#correct('unlist', item)
       return
     }
     if (base && this.#move(item, 'remote')) return
@@ -497,8 +528,10 @@ class Planner {
   }
 
   #take(side: Side, { parent, name }: ItemPlace): boolean {
-    const key = `${side} ${parent.key} ${side === 'local' ? this.#tree.localKey(name) : name}`
-    return !this.#claimed.has(key) && Boolean(this.#claimed.add(key))
+    const key = side === 'local' ? this.#tree.localKey(name) : name
+    const names = this.#claimed[side].get(parent) ?? new Set()
+    this.#claimed[side].set(parent, names)
+    return !names.has(key) && Boolean(names.add(key))
   }
 
   /** Frees the names that items wait for, where waiting alone wouldn't. */
@@ -508,7 +541,8 @@ class Planner {
     const blocked = new Set(this.#blockages.map(({ item }) => item))
     for (const { item, side, name, holder } of this.#blockages) {
       const held = holder[side]!
-      if (this.#busy.has(holder) || this.#rules.isHeld(holder) || isUnread(holder)) this.#wait(item)
+      const mayBeBusy = this.#hasDeferred || this.#busy.has(holder)
+      if (mayBeBusy || this.#rules.isHeld(holder) || isUnread(holder)) this.#wait(item)
       else if (this.#isLeaving(holder, side)) {
         this.#wait(item)
         if (!holder.base || !(isStuck || blocked.has(holder))) continue
@@ -541,17 +575,58 @@ class Planner {
   }
 
   #act(action: SyncAction): void {
+    if (this.#defers(action)) return
+    if (hasClass(action)) {
+      const key = classOf(action)
+      this.#classes.set(key, (this.#classes.get(key) ?? 0) + 1)
+    }
     this.#plan.actions.push(action)
     this.#busy.add(action.item)
+    this.#count(action)
+  }
+
+  #count(action: SyncAction): void {
     this.#plan.pending.items++
     if (!isTransfer(action)) return
     this.#plan.pending.sizeBytes += action.item[otherSide(action.side)]!.sizeBytes
+  }
+
+  /** Leaves the action to a later plan if its class is full. @returns whether it has */
+  #defers(action: SyncAction): boolean {
+    const { item } = action
+    if (!hasClass(action) || (this.#classes.get(classOf(action)) ?? 0) < CLASS_FILES_MAX)
+      return false
+    if (item.key >= this.#tree.nextKey - NEWEST_ITEMS || this.#isIgnoreFile(item)) return false
+    if (this.#rules.isRunning?.(item)) return false
+    this.#hasDeferred = true
+    this.#count(action)
+    return true
+  }
+
+  /** The caller must see each change of the patterns, because it comes before all uploads. */
+  #isIgnoreFile(item: SyncItem): boolean {
+    const { root } = this.#tree
+    return SIDES.some((side) => this.#tree.child(root, side, IGNORE_FILE) === item)
   }
 
   #wait({ base, local, remote }: SyncItem): void {
     this.#plan.pending.items++
     if (!base) this.#plan.pending.sizeBytes += (local ?? remote)!.sizeBytes
   }
+}
+
+/** Whether the action changes only the content or the attributes of one file. No other action needs it in its plan. */
+function hasClass(action: SyncAction): boolean {
+  return !action.item.folder && (isTransfer(action) || action.type === 'attributes')
+}
+
+/** See {@link CLASS_FILES_MAX}. Sizes are similar if they have the same number of digits. */
+function classOf({ type, item, side }: SyncAction): string {
+  return `${type} ${side} ${Math.floor(Math.log10(item[otherSide(side)]!.sizeBytes))}`
+}
+
+function isRemoval({ type }: SyncAction): boolean {
+  return type === 'remove' || type === 'evict'
 }
 
 /** A new local file needs no hash before its upload. */

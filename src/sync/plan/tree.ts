@@ -1,6 +1,14 @@
 import { assert } from '../../base/index.js'
 import { rememberState } from './earlier.js'
-import { type FolderContents, isSameEntry, type Side, type SyncEntry, SyncItem } from './entry.js'
+import {
+  type FolderContents,
+  isSameEntry,
+  isSamePlace,
+  type Side,
+  type SyncEntry,
+  SyncItem,
+} from './entry.js'
+import { ItemsById } from './items-by-id.js'
 import { isConflictName } from './names.js'
 
 /**
@@ -31,7 +39,7 @@ export class SyncTree {
   nextKey = 1
   /** Equal for names that the local file system doesn't tell apart. */
   readonly localKey: (name: string) => string
-  readonly #byId = new Map<number, SyncItem>()
+  #byId = new ItemsById()
 
   constructor(localKey: (name: string) => string = (name) => name) {
     this.localKey = localKey
@@ -50,20 +58,26 @@ export class SyncTree {
     return this.#byId.get(id)
   }
 
-  child(folder: SyncItem, side: Side, name: string): SyncItem | undefined {
-    return folder.folder?.[side].get(this.#key(side, name))
+  child({ folder }: SyncItem, side: Side, name: string): SyncItem | undefined {
+    const local = folder?.local.get(this.localKey(name))
+    if (side === 'local') return local
+    return local?.remote?.name === name && isAtOnePlace(local)
+      ? local
+      : folder?.remoteOnly.get(name)
   }
 
   /** A copy, so the tree may change meanwhile. */
-  children(folder: SyncItem, side: Side): SyncItem[] {
-    return folder.folder === undefined ? [] : [...folder.folder[side].values()]
+  children({ folder }: SyncItem, side: Side): SyncItem[] {
+    if (folder === undefined) return []
+    const local = [...folder.local.values()]
+    return side === 'local' ? local : [...local.filter(isAtOnePlace), ...folder.remoteOnly.values()]
   }
 
   /** The item and everything below it, parents first. */
   subtree(item: SyncItem, side: Side): SyncItem[] {
     const items = [item]
-    for (const { folder } of items)
-      for (const each of folder?.[side].values() ?? []) items.push(each)
+    for (const above of items)
+      if (above.folder) for (const each of this.children(above, side)) items.push(each)
     return items
   }
 
@@ -91,9 +105,9 @@ export class SyncTree {
     const wasKnown = isKnown(item)
     const before = item[side]
     const isMoved = before?.parent !== entry?.parent || before?.name !== entry?.name
-    if (before && isMoved) before.parent.folder![side].delete(this.#key(side, before.name))
-    if (entry && isMoved) this.#link(item, side, entry)
-    item[side] = entry
+    if (!isMoved) item[side] = entry
+    else if (side === 'local') this.#place(item, entry, item.remote)
+    else this.#place(item, item.local, entry)
     this.#update(item, wasKnown)
   }
 
@@ -101,26 +115,37 @@ export class SyncTree {
     const wasKnown = isKnown(item)
     if (item.folder === undefined) this.files += Number(!!entry) - Number(!!item.base)
     if (item.base && item.base.content !== entry?.content) rememberState(item, item.base)
-    if (entry) item.formerVersion = undefined
+    if (entry && item.formerVersion !== undefined) item.formerVersion = undefined
     item.base = entry
     this.#update(item, wasKnown)
   }
 
   /** Adds an item from the database. Its folders may come later. */
-  restore(item: SyncItem, ...[base, local, remote]: (SyncEntry | undefined)[]): void {
-    if (local) this.#link(item, 'local', local)
-    if (remote) this.#link(item, 'remote', remote)
+  restore(item: SyncItem, base?: SyncEntry, local?: SyncEntry, remote?: SyncEntry): void {
+    this.#place(item, local, remote)
     if (base && !item.folder) this.files++
     item.base = base
-    item.local = local
-    item.remote = remote
     this.#update(item, false)
   }
 
-  #link(item: SyncItem, side: Side, { parent, name }: SyncEntry): void {
-    const [siblings, key] = [parent.folder![side], this.#key(side, name)]
-    assert(!siblings.has(key), 'the name is free')
-    siblings.set(key, item)
+  /** Gives the item both entries, and moves it between the contents of their folders. */
+  #place(item: SyncItem, local: SyncEntry | undefined, remote: SyncEntry | undefined): void {
+    if (local !== item.local) {
+      if (item.local) item.local.parent.folder!.local.delete(this.localKey(item.local.name))
+      assert(!local || !this.child(local.parent, 'local', local.name), 'the name is free')
+    }
+    if (item.remote) {
+      item.remote.parent.folder!.remoteOnly.delete(item.remote.name)
+      item.remote.parent.folder!.remoteCount--
+      item.remote = undefined
+    }
+    assert(!remote || !this.child(remote.parent, 'remote', remote.name), 'the name is free')
+    if (local) local.parent.folder!.local.set(this.localKey(local.name), item)
+    item.local = local
+    item.remote = remote
+    if (remote === undefined) return
+    remote.parent.folder!.remoteCount++
+    if (!isAtOnePlace(item)) remote.parent.folder!.remoteOnly.set(remote.name, item)
   }
 
   /** Notes that the item and everything below it are gone from one side. */
@@ -135,20 +160,21 @@ export class SyncTree {
   forgetRemote(): void {
     for (const child of this.children(this.root, 'remote')) this.drop(child, 'remote')
     for (const item of this.subtree(this.root, 'local')) {
+      this.#byId.delete(item)
       item.id = -1
       item.version = 0
       this.unsaved.add(item)
     }
-    this.#byId.clear()
+    this.#byId = new ItemsById()
     this.setListed(this.root, 0)
   }
 
   /** Call it after `set` has given the item its remote entry. */
   setVersion(item: SyncItem, id: number, version: number): void {
     if (this.#byId.get(id) === item && item.version === version) return
-    if (this.#byId.get(item.id) === item && item.id !== id) this.#byId.delete(item.id)
-    this.#byId.set(id, item)
+    this.#byId.delete(item)
     item.id = id
+    if (id >= 0) this.#byId.add(item)
     item.version = version
     this.setLost(item, false)
     this.#noteListing(item)
@@ -189,21 +215,19 @@ export class SyncTree {
     )
   }
 
-  #key(side: Side, name: string): string {
-    return side === 'local' ? this.localKey(name) : name
-  }
-
   #update(item: SyncItem, wasKnown: boolean): void {
     const { base, local, remote } = item
     const isSettled =
       base && local && remote && isSameEntry(base, remote) && isSameEntry(local, remote)
     if (isSettled) item.base = item.local = remote
+    // V8 keeps each time in an object of its own, which equal times can share.
+    if (item.ctimeMs === item.diskMtimeMs) item.ctimeMs = item.diskMtimeMs
     const known = isKnown(item)
     this.size += Number(known) - Number(wasKnown)
     toggle(this.unsettled, item, known && (!isSettled || this.lost.has(item)))
     if (local === undefined) this.unselected.delete(item)
     toggle(this.conflicts, item, isConflictName((local ?? remote)?.name ?? ''))
-    if (!known && this.#byId.get(item.id) === item) this.#byId.delete(item.id)
+    if (!known) this.#byId.delete(item)
     this.#noteListing(item)
   }
 }
@@ -211,6 +235,11 @@ export class SyncTree {
 /** Whether the item is in any of the three trees. */
 export function isKnown({ base, local, remote }: SyncItem): boolean {
   return base !== undefined || local !== undefined || remote !== undefined
+}
+
+/** Whether the item has the same folder and name on both sides. */
+function isAtOnePlace({ local, remote }: SyncItem): boolean {
+  return local !== undefined && remote !== undefined && isSamePlace(local, remote)
 }
 
 function toggle(items: Set<SyncItem>, item: SyncItem, isMember: boolean): void {
