@@ -52,11 +52,11 @@ interface BucketEntry {
 /** The entry of a bucket. A bucket with S3's own keys hides a folder with the same name. */
 export function bucketIn(view: View, name: string): BucketEntry | undefined {
   const own = s3BucketName(name)
-  const folder = name
   const found = entryIn(view, ROOT_DIRECTORY, own)
   if (found !== undefined) return { names: [own], info: found, hasKeys: true }
-  const info = entryIn(view, ROOT_DIRECTORY, folder)
-  return info?.kind === 'directory' ? { names: [folder], info, hasKeys: false } : undefined
+  // The root also has the entries of other buckets, and unfinished uploads.
+  const info = BUCKET_NAME.test(name) ? entryIn(view, ROOT_DIRECTORY, name) : undefined
+  return info?.kind === 'directory' ? { names: [name], info, hasKeys: false } : undefined
 }
 
 /** The names of an object's place. @throws NOT_FOUND if there is no such bucket */

@@ -57,6 +57,17 @@ test('small objects that arrive together have their own outcomes', async () => {
   expect([await get('empty'), (await get('large')).length]).toEqual(['', 70_000])
 })
 
+test('an entry of the root whose name no bucket may have is no bucket', async () => {
+  await bucketWith('private', ['a'])
+  // The path of this key is the beginning of the name under which the root has each bucket.
+  const limited = await clientFor({ path: '/s3:' })
+  const path = `/${encodeURIComponent('s3://private')}/a`
+  for (const method of ['GET', 'HEAD', 'DELETE']) {
+    expect([method, (await limited.send(method, path)).status]).toEqual([method, 404])
+  }
+  expect((await s3.send('GET', '/private/a')).text).toBe('a')
+})
+
 describe('a bucket', () => {
   const KEYS = [
     'a',
