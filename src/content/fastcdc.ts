@@ -92,16 +92,22 @@ export class FastCdc implements Cutter {
     const maskShifted = mask << 1
     let hash = this.#hash | 0
     let at = this.#at | 0
-    for (const lastPair = (end - 1) | 0; at < lastPair; at = (at + 2) | 0) {
-      hash = ((hash << 2) + GEAR_SHIFTED[buffer[at]!]!) | 0
+    // Once a process has detached any buffer, V8 checks for that at each read. So one read takes four bytes.
+    const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
+    for (const lastWord = (end - 3) | 0; at < lastWord; at = (at + 4) | 0) {
+      const word = view.getInt32(at, true)
+      hash = ((hash << 2) + GEAR_SHIFTED[word & 0xff]!) | 0
       if ((hash & maskShifted) === 0) return at
-      hash = (hash + GEAR[buffer[(at + 1) | 0]!]!) | 0
+      hash = (hash + GEAR[(word >>> 8) & 0xff]!) | 0
       if ((hash & mask) === 0) return at + 1
+      hash = ((hash << 2) + GEAR_SHIFTED[(word >>> 16) & 0xff]!) | 0
+      if ((hash & maskShifted) === 0) return at + 2
+      hash = (hash + GEAR[word >>> 24]!) | 0
+      if ((hash & mask) === 0) return at + 3
     }
-    if (at < end) {
+    for (; at < end; at++) {
       hash = ((hash << 1) + GEAR[buffer[at]!]!) | 0
       if ((hash & mask) === 0) return at
-      at++
     }
     this.#hash = hash
     this.#at = at
