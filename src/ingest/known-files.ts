@@ -26,6 +26,8 @@ const WRITTEN_BACK_MS = 60_000
 /** Each row takes about 130 bytes. */
 const ROWS_MAX = 2_000_000
 const ROWS_TOGETHER = 1_000
+/** After a crash, the files of at most this many bytes are read again. */
+const BYTES_TOGETHER = 64 * 1024 * 1024
 const CHUNKS_TOGETHER = 512
 
 /**
@@ -59,6 +61,7 @@ export class KnownFiles {
   readonly #rowsMax: number
   readonly #boot: number
   #waiting = new Map<string, Buffer>()
+  #waitingBytes = 0
   #rows: number | undefined
   readonly #writing = new SerialQueue()
 
@@ -125,7 +128,9 @@ export class KnownFiles {
     row.set(digestOf(cid), MANIFEST_AT)
     row.set(sha256, CONTENT_AT)
     this.#waiting.set(keyOf(path, chunking), row)
-    if (this.#waiting.size >= ROWS_TOGETHER) void this.flush()
+    this.#waitingBytes += Number(stats.size)
+    if (this.#waiting.size >= ROWS_TOGETHER || this.#waitingBytes >= BYTES_TOGETHER)
+      void this.flush()
   }
 
   /** Writes the added rows. Never rejects, because a failing cache must not fail a publish. */
@@ -136,6 +141,7 @@ export class KnownFiles {
   async #write(): Promise<void> {
     const waiting = [...this.#waiting]
     this.#waiting.clear()
+    this.#waitingBytes = 0
     if (waiting.length === 0) return
     this.#rows ??= Number((await this.#table.get(ROWS)) ?? 0)
     // Emptying the table costs one reading of all files. Finding the rows of deleted files would
