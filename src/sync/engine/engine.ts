@@ -530,6 +530,7 @@ export class SyncEngine {
     const leftMs = this.#local.untilQuietMs(stampOf(item))
     if (leftMs === 0) pass.busy.delete(item)
     else if (pass.busy.add(item)) pass.untilQuietMs = Math.min(leftMs, pass.untilQuietMs ?? leftMs)
+    else return !pass.busy.releases(item)
     return leftMs > 0
   }
 

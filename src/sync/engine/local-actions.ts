@@ -29,7 +29,7 @@ import {
   STILL_OPEN,
   type Stamp,
 } from './local-folder.js'
-import { type StaleFolders, setStamp, stampOf } from './local-scan.js'
+import { type StaleFolders, setSnapshot, setStamp, stampOf } from './local-scan.js'
 import type { DiskFile, Pieces, RemoteVersion, SyncRemote, SyncTrash } from './ports.js'
 import type { PairFacts } from './state.js'
 
@@ -96,9 +96,11 @@ export class LocalActions {
 
   async hash(item: SyncItem): Promise<void> {
     const { tree, local } = this.#components
-    const content = await local.hash(tree.pathOf(item, 'local'), stampOf(item), this.#options)
+    const stamp = stampOf(item)
+    const snapshot = await local.snapshot(tree.pathOf(item, 'local'), stamp, this.#options)
     await this.#components.inTurn?.()
-    tree.set(item, 'local', changed(item.local!, { content }))
+    setSnapshot(tree, item, snapshot)
+    if (local.hasGrown(tree.pathOf(item, 'local'), stamp)) local.snapshots.add(item.local!)
   }
 
   /** If the remote file has the same bytes, it gets the hash of the local one. */

@@ -52,6 +52,12 @@ export function isSameStamp(a: Stamp, b: Stamp): boolean {
   )
 }
 
+/** A state that a file has had: its stamp, and the SHA-256 of its bytes in base64. */
+export interface Snapshot {
+  stamp: Stamp
+  content: string
+}
+
 export function localKeyOf({ foldsCase, foldsUnicode }: DiskTraits): (name: string) => string {
   return (name) => {
     const normal = foldsUnicode ? name.normalize('NFC') : name
@@ -99,6 +105,8 @@ export function reasonOf(error: unknown): string {
 
 export class LocalFolder {
   readonly disk: SyncDisk
+  /** The entries of growing files that were hashed, and that the next scan leaves as they are, so that their upload can begin. */
+  readonly snapshots = new WeakSet<object>()
   readonly #clock: WallClock
   #incoming = 0
 
@@ -267,6 +275,60 @@ export class LocalFolder {
     })
   }
 
+  /** Whether the path has the file with this stamp, but a longer one. */
+  hasGrown(path: string, { inode, sizeBytes }: Stamp): boolean {
+    const stat = this.disk.stat(path)
+    return stat?.kind === 'file' && stat.inode === inode && stat.sizeBytes > sizeBytes
+  }
+
+  /**
+   * Hashes a file that may be growing. It reads until it has all bytes, and then reads them again. If they are the same,
+   * the file had exactly these bytes in between.
+   *
+   * @throws ABORTED if the file changes in another way
+   */
+  async snapshot(path: string, scanned: Stamp, options: AbortOptions): Promise<Snapshot> {
+    try {
+      return { stamp: scanned, content: await this.hash(path, scanned, options) }
+    } catch (error) {
+      if (!isOutdated(error) || !this.hasGrown(path, scanned)) throw error
+    }
+    const file = this.disk.open(path)
+    try {
+      const hash = createHash('sha256')
+      let stamp: Stamp = file.stat()
+      for (let offset = 0; offset !== stamp.sizeBytes; stamp = file.stat()) {
+        options.signal?.throwIfAborted()
+        const piece = await file.read(offset, Math.min(PIECE_BYTES, stamp.sizeBytes - offset))
+        if (piece.length === 0) throw changedMeanwhile()
+        hash.update(piece)
+        offset += piece.length
+      }
+      if (stamp.inode !== scanned.inode) throw changedMeanwhile()
+      // Another write within the same tick of the clock would keep the stamp. So the next scan must not trust it.
+      if (this.untilQuietMs(stamp) > 0) stamp = { ...stamp, ctimeMs: stamp.ctimeMs - 1 }
+      const snapshot = { stamp, content: hash.digest('base64') }
+      for await (const _ of piecesOfSnapshot(file, snapshot)) options.signal?.throwIfAborted()
+      return snapshot
+    } finally {
+      file.close()
+    }
+  }
+
+  /** Calls `use` with the bytes of a snapshot. They end with ABORTED unless the file still begins with them. */
+  async readingSnapshot<T>(
+    path: string,
+    snapshot: Snapshot,
+    use: (pieces: AsyncIterable<Uint8Array>) => Promise<T>,
+  ): Promise<T> {
+    const file = this.disk.open(path)
+    try {
+      return await use(piecesOfSnapshot(file, snapshot))
+    } finally {
+      file.close()
+    }
+  }
+
   /**
    * Writes a new file or symlink under a short name, and calls `use` with its path. Deletes it if it is still there
    * afterwards.
@@ -343,6 +405,18 @@ export async function* piecesOf(
   for (let offset = 0; offset < sizeBytes; offset += PIECE_BYTES) {
     yield await file.read(offset, Math.min(PIECE_BYTES, sizeBytes - offset))
   }
+}
+
+async function* piecesOfSnapshot(
+  file: DiskFile,
+  { stamp, content }: Snapshot,
+): AsyncGenerator<Uint8Array> {
+  const hash = createHash('sha256')
+  for await (const piece of piecesOf(file, stamp.sizeBytes)) {
+    hash.update(piece)
+    yield piece
+  }
+  if (hash.digest('base64') !== content) throw changedMeanwhile()
 }
 
 /**

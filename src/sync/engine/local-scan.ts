@@ -11,6 +11,7 @@ import {
   isSameStamp,
   type LocalFolder,
   reasonOf,
+  type Snapshot,
   type Stamp,
 } from './local-folder.js'
 import type { DiskStat } from './ports.js'
@@ -72,6 +73,16 @@ export function setStamp(item: SyncItem, stat: DiskStat): void {
   item.inode = stat.inode
   item.diskMtimeMs = item.folder ? stat.birthtimeMs : stat.mtimeMs
   item.ctimeMs = item.folder ? 0 : stat.ctimeMs
+}
+
+/** Gives a local file the state of a snapshot. */
+export function setSnapshot(tree: SyncTree, item: SyncItem, { stamp, content }: Snapshot): void {
+  const { sizeBytes, mtimeMs, ctimeMs } = stamp
+  const hasGrown = sizeBytes !== item.local!.sizeBytes
+  item.diskMtimeMs = mtimeMs
+  item.ctimeMs = ctimeMs
+  const grown = hasGrown && { sizeBytes, mtimeMs: Math.floor(mtimeMs) }
+  tree.set(item, 'local', changed(item.local!, { content, ...grown }))
 }
 
 /** One scan. `look` changes no places in the tree, so that the caller can check the folder before `apply` does. */
@@ -168,8 +179,11 @@ export class LocalScan {
       }
       missing.delete(item)
       if (item.folder) subfolders.push([item, pathIn(path, found.name)])
-      else if (!this.#isUnchanged(item, found) && !this.#components.transfers.defersChange(item))
-        this.#observe(item, item.local, found, item.local!)
+      else if (!this.#isUnchanged(item, found) && !this.#components.transfers.defersChange(item)) {
+        if (this.#components.local.snapshots.delete(item.local!))
+          this.again.set(folder, this.again.get(folder) ?? false)
+        else this.#observe(item, item.local, found, item.local!)
+      }
     }
     for (const item of missing)
       for (const each of tree.subtree(item, 'local')) this.#departed.add(each)

@@ -9,17 +9,29 @@ import {
   wantedEntry,
 } from '../plan/index.js'
 import { expectContent, remoteVersionOf } from './local-actions.js'
-import { type LocalFolder, piecesOf } from './local-folder.js'
-import { stampOf } from './local-scan.js'
+import {
+  changedMeanwhile,
+  isOutdated,
+  type LocalFolder,
+  piecesOf,
+  type Snapshot,
+  type Stamp,
+} from './local-folder.js'
+import { setSnapshot, stampOf } from './local-scan.js'
 import type {
   ChangeOptions,
   ChangeOutcome,
   ClusterPosition,
+  DiskFile,
+  Pieces,
   RemoteChange,
   RemoteOutcomes,
   SyncRemote,
 } from './ports.js'
 import type { PairFacts } from './state.js'
+
+/** A small file may have grown by this much since its batch was put together. The largest batch then still fits into a call. */
+const GROWN_BYTES_MAX = 4 * 1024
 
 export interface RemoteActionsComponents {
   tree: SyncTree
@@ -55,9 +67,10 @@ export class RemoteActions {
       // Another move of this plan may have put the target there.
       if ('to' in action && tree.isInside(action.to.parent, action.item, 'remote')) continue
       try {
-        const change = this.#changeOf(action)
-        if (change.kind === 'file') change.data = await this.#read(action)
-        changes.push(change)
+        const isFile = this.#changeOf(action).kind === 'file'
+        // Reading may give the file a later time.
+        const data = isFile && { data: await this.#read(action) }
+        changes.push({ ...this.#changeOf(action), ...data })
         sent.push(action)
       } catch (error) {
         onEnd(action, error)
@@ -78,48 +91,87 @@ export class RemoteActions {
 
   /** Creates or updates a large file. */
   async upload(action: SyncAction): Promise<void> {
-    const { tree, local, remote, onBytes } = this.#components
+    const { tree, remote, onBytes } = this.#components
     const { item } = action
-    const hash = createHash('sha256')
-    const isRepair = action.type === 'repair'
     const replaced =
-      item.remote?.kind === 'file' && !isRepair ? remoteVersionOf(tree, item) : undefined
-    const applied = await local.reading(tree.pathOf(item, 'local'), stampOf(item), (file) => {
-      async function* pieces() {
-        for await (const piece of piecesOf(file)) {
-          hash.update(piece)
-          onBytes(piece.byteLength)
-          yield piece
-        }
-        if (isRepair) expectContent(tree, item, hash.copy().digest('base64'))
+      item.remote?.kind === 'file' && action.type !== 'repair'
+        ? remoteVersionOf(tree, item)
+        : undefined
+    let countedBytes = 0
+    async function* counted(pieces: Pieces) {
+      let offset = 0
+      for await (const piece of pieces) {
+        offset += piece.byteLength
+        onBytes(Math.max(0, offset - countedBytes))
+        countedBytes = Math.max(offset, countedBytes)
+        yield piece
       }
-      return remote.upload(
-        this.#changeOf(action),
-        { pieces: pieces(), sizeBytes: item.local!.sizeBytes, replaced },
+    }
+    const change = this.#changeOf(action)
+    const { result, snapshot } = await this.#reading(action, (pieces, { sizeBytes, mtimeMs }) =>
+      remote.upload(
+        { ...change, ...(sizeBytes !== item.local!.sizeBytes && { mtimeMs: Math.floor(mtimeMs) }) },
+        { pieces: counted(pieces), sizeBytes, replaced },
         this.#changeOptions(),
-      )
-    })
-    const [outcome] = this.#outcomesOf(applied)
-    if (outcome instanceof DpsError) throw outcome
-    // A file that shares chunks with its former version has no hash in the cluster at first.
-    tree.set(
-      item,
-      'local',
-      changed(item.local!, { content: hash.digest('base64'), cid: outcome!.cid }),
+      ),
     )
+    const [outcome] = this.#outcomesOf(result)
+    if (outcome instanceof DpsError) throw outcome
+    setSnapshot(tree, item, snapshot)
+    // A file that shares chunks with its former version has no hash in the cluster at first.
+    tree.set(item, 'local', changed(item.local!, { cid: outcome!.cid }))
     this.#record(action, outcome!)
   }
 
-  async #read({ type, item }: SyncAction): Promise<Uint8Array> {
+  /**
+   * Calls `use` with the bytes that a file has had at one moment. If the file grows meanwhile, they end with an error,
+   * and `use` is called once more.
+   *
+   * @returns `snapshot`: that state of the file, if `use` has read all bytes
+   */
+  async #reading<T>(
+    { type, item }: SyncAction,
+    use: (pieces: Pieces, stamp: Stamp) => Promise<T>,
+  ): Promise<{ result: T; snapshot: Snapshot }> {
     const { tree, local } = this.#components
-    const stamp = stampOf(item)
-    const bytes = await local.reading(tree.pathOf(item, 'local'), stamp, (file) =>
-      file.read(0, stamp.sizeBytes),
-    )
-    const content = createHash('sha256').update(bytes).digest('base64')
-    if (type === 'repair') expectContent(tree, item, content)
-    if (content !== item.local!.content) tree.set(item, 'local', changed(item.local!, { content }))
-    return bytes
+    const [path, stamp] = [tree.pathOf(item, 'local'), stampOf(item)]
+    const known = type === 'repair' ? undefined : item.local!.content
+    local.snapshots.delete(item.local!)
+    let content: string | undefined
+    async function* hashed(file: DiskFile) {
+      const hash = known === undefined ? createHash('sha256') : undefined
+      for await (const piece of piecesOf(file, stamp.sizeBytes)) {
+        hash?.update(piece)
+        yield piece
+      }
+      content = known ?? hash!.digest('base64')
+      if (type === 'repair') expectContent(tree, item, content)
+    }
+    try {
+      const result = await local.reading(path, stamp, (file) => use(hashed(file), stamp))
+      return { result, snapshot: { stamp, content: content! } }
+    } catch (error) {
+      const isCutShort = content === undefined && isOutdated(error) && type !== 'repair'
+      if (!isCutShort || !local.hasGrown(path, stamp)) throw error
+    }
+    const snapshot = known
+      ? { stamp, content: known }
+      : await local.snapshot(path, stamp, this.#options)
+    const result = await local.readingSnapshot(path, snapshot, (all) => use(all, snapshot.stamp))
+    return { result, snapshot }
+  }
+
+  async #read(action: SyncAction): Promise<Uint8Array> {
+    const { item } = action
+    const bytesMax = item.local!.sizeBytes + GROWN_BYTES_MAX
+    const { result, snapshot } = await this.#reading(action, async (pieces, { sizeBytes }) => {
+      if (sizeBytes > bytesMax) throw changedMeanwhile()
+      const all: Uint8Array[] = []
+      for await (const piece of pieces) all.push(piece)
+      return all.length === 1 ? all[0]! : Buffer.concat(all)
+    })
+    if (item.local!.content === undefined) setSnapshot(this.#components.tree, item, snapshot)
+    return result
   }
 
   #changeOf(action: SyncAction): RemoteChange {

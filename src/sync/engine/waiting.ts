@@ -13,6 +13,8 @@ const OPEN_RETRY_MAX_MS = 20_000
 
 /** A file that never comes to rest is a problem after this time, so that a pass doesn't wait for it. */
 const BUSY_MS = 10_000
+/** A file that grows without a pause is synced after `BUSY_MS`, and then this often. */
+const GROWING_MS = MINUTE_MS
 
 interface Failure {
   reason: string
@@ -132,6 +134,10 @@ export class BusyItems {
   readonly #clock: MonotonicClock
   /** Since when no plan has found each of them quiet. */
   readonly #since = new Map<SyncItem, number>()
+  /** The size of each one when it became busy. */
+  readonly #sizes = new WeakMap<SyncItem, number>()
+  /** The last state in which each one was synced although it was growing. */
+  readonly #released = new WeakMap<SyncItem, { entry: SyncEntry | undefined; atMs: number }>()
 
   constructor(clock: MonotonicClock) {
     this.#clock = clock
@@ -140,8 +146,24 @@ export class BusyItems {
   /** @returns whether it is worth waiting for */
   add(item: SyncItem): boolean {
     const nowMs = this.#clock.monotonicMs()
-    if (!this.#since.has(item)) this.#since.set(item, nowMs)
+    if (!this.#since.has(item)) {
+      this.#since.set(item, this.#wasReleasedLately(item) ? nowMs - BUSY_MS : nowMs)
+      this.#sizes.set(item, item.local!.sizeBytes)
+    }
     return nowMs - this.#since.get(item)! < BUSY_MS
+  }
+
+  /** Whether a file that is not worth waiting for has grown, and is synced now as it is. */
+  releases(item: SyncItem): boolean {
+    if (this.#released.get(item)?.entry === item.local) return true
+    if (this.#wasReleasedLately(item) || item.local!.sizeBytes <= this.#sizes.get(item)!)
+      return false
+    this.#released.set(item, { entry: item.local, atMs: this.#clock.monotonicMs() })
+    return true
+  }
+
+  #wasReleasedLately(item: SyncItem): boolean {
+    return this.#clock.monotonicMs() - (this.#released.get(item)?.atMs ?? -Infinity) < GROWING_MS
   }
 
   delete(item: SyncItem): void {
