@@ -126,8 +126,16 @@ export interface PutUploadOptions extends AbortOptions {
   progressHz?: number
 }
 
+/** Lets an upload keep its progress, and end if the node is silent for a minute. It needs `sizeBytes`. */
+export interface DraftOptions {
+  /** Any text that the next attempt for the same path has too. `sync.listDraft` tells which chunks have arrived. */
+  draft?: string | undefined
+  /** The `token` of that list, if the parts name its chunks. */
+  kept?: string | undefined
+}
+
 /** Like `ApplyChangesRequest`, for one file. */
-export interface UploadChangeRequest {
+export interface UploadChangeRequest extends DraftOptions {
   /** A random text of up to 128 characters. Changes with the same text are one change for `undo`. */
   pass?: string | undefined
   /** A log position from an earlier answer. The call fails with ABORTED unless it is in the cluster's past. */
@@ -408,6 +416,22 @@ export class ApiClient {
   }
 
   /**
+   * Like {@link put}, for a file that can be read again. If the upload is interrupted, the node keeps its chunks.
+   *
+   * @param parts new bytes, which must not change afterwards, and chunks of the draft
+   * @throws FAILED_PRECONDITION if a chunk of the draft can't be read: then send only bytes
+   */
+  putParts(
+    parts: AsyncIterable<UploadPart>,
+    path: string,
+    options: PutUploadOptions & DraftOptions & { draft: string; sizeBytes: number },
+  ): AsyncGenerator<PutEvent, void, void> {
+    const { signal, ...parameters } = options
+    const request = { path: `${pathUrl(path)}?${queryOf(parameters)}`, method: 'PUT', signal }
+    return this.#upload<PutEvent>(request, encodeParts(parts), 'PutEvent', true)
+  }
+
+  /**
    * Like `sync.applyChanges`, for one file of any size. If `parts` throws, nothing is changed, and the call rejects with
    * that error.
    *
@@ -416,7 +440,7 @@ export class ApiClient {
    * now: then send only bytes
    */
   async uploadChange(
-    { pass, seen, sizeBytes, change }: UploadChangeRequest,
+    { pass, seen, sizeBytes, change, draft, kept }: UploadChangeRequest,
     parts: AsyncIterable<UploadPart>,
     { signal }: { signal?: AbortSignal | undefined } = {},
   ): Promise<ApplyChangesResponse> {
@@ -433,6 +457,8 @@ export class ApiClient {
       mode,
       mtimeNs,
       sizeBytes,
+      draft,
+      kept,
     })
     const request = { path: `${pathUrl(change.path, '/v1/sync')}?${query}`, method: 'PUT', signal }
     let failure: { error: unknown } | undefined
@@ -444,7 +470,12 @@ export class ApiClient {
         throw error
       }
     }
-    const answers = this.#upload<ApplyChangesResponse>(request, body(), 'ApplyChangesResponse')
+    const answers = this.#upload<ApplyChangesResponse>(
+      request,
+      body(),
+      'ApplyChangesResponse',
+      draft !== undefined,
+    )
     let answer: ApplyChangesResponse | undefined
     try {
       for await (const each of answers) answer = each
@@ -459,14 +490,17 @@ export class ApiClient {
     request: RequestOptions,
     source: AsyncIterable<Uint8Array>,
     event: string,
+    hasDraft = false,
   ): AsyncGenerator<T, void, void> {
     const { signal } = request
     const message = await this.#request(request)
-    const upload = new UploadRequest(message, source)
+    const upload = new UploadRequest(message, source, hasDraft)
     try {
       const response = await upload.response()
       if (response.statusCode !== 200) throw await failureOf(response)
       for await (const line of linesOf(response)) {
+        upload.heard()
+        if (line === '') continue
         const value: unknown = JSON.parse(line)
         if (isFailure(value)) throw errorFromJson(value.error)
         yield fromJson(event, value) as T
@@ -587,6 +621,9 @@ async function failureOf(response: IncomingMessage): Promise<DpsError> {
     // The answer did not come from a node. It is reported below.
   }
   const what = `HTTP ${response.statusCode}: ${text.slice(0, 200)}`
+  // A proxy answers like this while the node behind it restarts.
+  if ([502, 503, 504].includes(response.statusCode!))
+    return new DpsError('UNAVAILABLE', `the node is away: ${what}`, { reason: 'NODE_UNREACHABLE' })
   return new DpsError('INTERNAL', `the node answered with ${what}`)
 }
 

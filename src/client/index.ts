@@ -14,4 +14,5 @@ export {
   type DownloadOptions,
   type UploadOptions,
 } from './client.js'
+export { keptChunks } from './kept-chunks.js'
 export { trustedBy, trustedWithKey } from './trust.js'

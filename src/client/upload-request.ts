@@ -1,5 +1,7 @@
 /** One running upload: sends the body while the answer is being received. */
 import type { ClientRequest, IncomingMessage } from 'node:http'
+import { DpsError } from '../base/index.js'
+import { HEARTBEAT_PART, UPLOAD_HEARTBEAT_MS, UPLOAD_SILENCE_MS } from '../contract/index.js'
 import { connectionClosed } from './answer-stream.js'
 
 // One write is in flight while the next piece is read from the source.
@@ -14,8 +16,14 @@ export class UploadRequest {
   /** True when no more of the source is needed. */
   #over = false
   #sourceError: unknown
+  readonly #watch: NodeJS.Timeout | undefined
+  #waitsForSource = false
+  /** Counted and not timed, so a computer that was busy or asleep first reads what has arrived. */
+  #silentBeats = 0
 
-  constructor(message: ClientRequest, source: AsyncIterable<Uint8Array>) {
+  /** @param hasDraft true: the source has encoded parts, both sides send heartbeats, and silence ends the request */
+  constructor(message: ClientRequest, source: AsyncIterable<Uint8Array>, hasDraft = false) {
+    if (hasDraft) this.#watch = setInterval(() => this.#beat(), UPLOAD_HEARTBEAT_MS).unref()
     this.#message = message
     this.#response = new Promise((resolve, reject) => {
       message.once('response', resolve)
@@ -32,7 +40,7 @@ export class UploadRequest {
     void this.#pump()
   }
 
-  /** The error that the source threw, if any. It explains all later errors. */
+  /** The error that the source threw, or that of the node's silence. It explains all later errors. */
   get sourceError(): unknown {
     return this.#sourceError
   }
@@ -41,8 +49,22 @@ export class UploadRequest {
     return this.#response
   }
 
+  /** Call it when something has arrived from the node. */
+  heard(): void {
+    this.#silentBeats = 0
+  }
+
+  #beat(): void {
+    if (++this.#silentBeats * UPLOAD_HEARTBEAT_MS > UPLOAD_SILENCE_MS) {
+      const message = `the node has not answered for ${UPLOAD_SILENCE_MS / 1000} seconds`
+      this.#sourceError ??= new DpsError('UNAVAILABLE', message, { reason: 'NODE_UNREACHABLE' })
+      this.#message.destroy()
+    } else if (this.#waitsForSource && !this.#over) this.#message.write(HEARTBEAT_PART)
+  }
+
   /** Stops reading the source, and breaks off the request unless it was sent completely. */
   async close(): Promise<void> {
+    clearInterval(this.#watch)
     this.#finish()
     if (!this.#message.writableFinished) this.#message.destroy()
     // Not awaited, because a source that waits for input (a terminal) may never answer.
@@ -57,7 +79,9 @@ export class UploadRequest {
   async #pump(): Promise<void> {
     try {
       for (;;) {
+        this.#waitsForSource = true
         const { done, value } = await this.#iterator.next()
+        this.#waitsForSource = false
         if (this.#over) return
         if (done) break
         await this.#write(value)
@@ -76,6 +100,8 @@ export class UploadRequest {
     const { byteLength } = piece
     this.#unsentBytes += byteLength
     this.#message.write(piece, () => {
+      // A proxy may take the whole body before it passes on anything.
+      this.heard()
       this.#unsentBytes -= byteLength
       if (this.#unsentBytes < UNSENT_BYTES_MAX) this.#wake?.()
     })

@@ -1,31 +1,36 @@
 /** Creates the cutter for a chunking. */
 import {
+  borderAfter,
   type Chunking,
   type Cutter,
   checkChunking,
   chunkBytesMax,
-  chunkSizeAt,
   type FixedChunking,
 } from './chunking.js'
 import { FastCdc } from './fastcdc.js'
 
-/** Returns a new cutter for one content. @throws INVALID_ARGUMENT if the parameters are not allowed in a manifest */
-export function cutterFor(chunking: Chunking): Cutter {
-  return chunking.kind === 'fixed' ? new FixedCutter(chunking) : new FastCdc(chunking)
+/**
+ * Returns a new cutter for one content, or for its rest from `offset`.
+ *
+ * @throws INVALID_ARGUMENT if the parameters are not allowed in a manifest
+ */
+export function cutterFor(chunking: Chunking, offset = 0): Cutter {
+  return chunking.kind === 'fixed' ? new FixedCutter(chunking, offset) : new FastCdc(chunking)
 }
 
 class FixedCutter implements Cutter {
   readonly maxBytes: number
   readonly #chunking: FixedChunking
-  #offset = 0
+  #offset: number
 
-  constructor(chunking: FixedChunking) {
+  constructor(chunking: FixedChunking, offset: number) {
+    this.#offset = offset
     this.#chunking = checkChunking(chunking)
     this.maxBytes = chunkBytesMax(chunking)
   }
 
   cut(buffer: Uint8Array, final: boolean): number {
-    const size = chunkSizeAt(this.#chunking, this.#offset)
+    const size = borderAfter(this.#chunking, this.#offset) - this.#offset
     if (buffer.length < size && !final) return 0
     const length = Math.min(size, buffer.length)
     this.#offset += length

@@ -13,7 +13,7 @@
  * const { cid } = await builder.finish(sha256(bytes))
  * for await (const chunk of fileChunks(cid, load, { offset: 0, length: 10 })) …
  */
-export { DirectoryTreeBuilder, FileTreeBuilder } from './builders.js'
+export { DirectoryTreeBuilder, type EmitManifest, FileTreeBuilder } from './builders.js'
 export * from './chunking.js'
 export {
   type ChunkKind,

@@ -16,7 +16,14 @@ export {
 export * from './codec.js'
 export * from './device-codec.js'
 export { REPORT_BYTES_MAX } from './device-codec.js'
-export { decodeParts, encodeParts, type UploadPart } from './file-parts.js'
+export {
+  decodeParts,
+  encodeParts,
+  HEARTBEAT_PART,
+  UPLOAD_HEARTBEAT_MS,
+  UPLOAD_SILENCE_MS,
+  type UploadPart,
+} from './file-parts.js'
 export {
   ACCEPT_ERROR_HEADER,
   BODY_BYTES_HEADER,

@@ -89,6 +89,7 @@ export type NamespaceFiles = Pick<
   | 'putPath'
   | 'putFile'
   | 'putStream'
+  | 'putParts'
   | 'putContent'
   | 'mkdir'
   | 'symlink'
@@ -105,6 +106,7 @@ export type NamespaceFiles = Pick<
   | 'pathOfFile'
 > & {
   past: VersionFiles
+  uploads: Pick<Namespace['uploads'], 'listDraft'>
   stars: Pick<Namespace['stars'], 'list' | 'set'>
   chunked: Pick<
     Namespace['chunked'],

@@ -12,7 +12,6 @@ import {
   AUTO_CHUNKING,
   type Chunking,
   type Cutter,
-  chunkBytesMax,
   cutterFor,
   type Digest,
   digestKey,
@@ -20,6 +19,7 @@ import {
   type HashPool,
   MAX_CHUNK_BYTES,
   type SlabPool,
+  type StreamHash,
 } from '../content/index.js'
 import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
 import { ConcurrencyLimit } from './concurrency-limit.js'
@@ -69,6 +69,15 @@ export interface Ingested {
   sha256: Digest
 }
 
+export interface PartOptions {
+  cutter: Cutter
+  sink: ChunkSink
+  /** Gets all bytes. */
+  whole: StreamHash | undefined
+  /** Reads on only when the sink has taken all chunks, so that a crash loses at most one slab. */
+  isSerial: boolean
+}
+
 /** Cuts files into chunks, and stores these with their manifests. Its methods throw the errors of `ChunkStore.put`. */
 export class Ingest {
   readonly #components: IngestComponents
@@ -115,7 +124,7 @@ export class Ingest {
     const { signal } = controller
     const storing = { ...options, signal }
     const result = { newBytes: 0 }
-    const cutter = new RunCutter(reader, this.#init.chunking)
+    const cutter = new RunCutter(reader, cutterFor(this.#init.chunking))
     const whole = hashes.stream()
     // Chunks may be hashed in any order, but the manifest must list them in the order of the
     // file.
@@ -207,6 +216,39 @@ export class Ingest {
     return result
   }
 
+  /**
+   * Cuts a part of a file, and passes its chunks to the sink. Stores nothing, and makes no manifest. Rejects like
+   * {@link stream}.
+   */
+  async part(reader: ByteReader, { cutter, sink, whole, isSerial }: PartOptions): Promise<void> {
+    const runs = new RunCutter(reader, cutter)
+    const controller = new AbortController()
+    const { signal } = controller
+    const backlog = new ConcurrencyLimit()
+    let hashed: Promise<NewChunk[]> = Promise.resolve([])
+    let stored: Promise<unknown> = hashed
+    try {
+      for (let isLast = false; !isLast; ) {
+        await (isSerial ? stored : backlog.acquire())
+        await runs.gather({ signal })
+        const { buffer, release } = await this.#components.slabs.acquire({ signal })
+        const run = await runs.next(buffer, { signal }).catch((error) => {
+          release()
+          throw error
+        })
+        isLast = run.last || run.bytes === 0
+        const read = Promise.resolve(whole?.update(buffer.subarray(0, run.bytes)))
+        hashed = inTurn(hashed, this.#hash(buffer, run))
+        const added = hashed.then((chunks) => sink.add(chunks))
+        stored = inTurn(stored, inTurn(read, added).finally(release))
+        stored.catch((error) => controller.abort(error))
+        backlog.add(stored)
+      }
+    } finally {
+      await stored
+    }
+  }
+
   async #hash(buffer: Uint8Array, run: Run): Promise<NewChunk[]> {
     const views: Uint8Array[] = []
     let at = 0
@@ -291,10 +333,10 @@ class RunCutter {
   #carried: Uint8Array = new Uint8Array(0)
   readonly #chunkMax: number
 
-  constructor(reader: ByteReader, chunking: Chunking) {
+  constructor(reader: ByteReader, cutter: Cutter) {
     this.#reader = reader
-    this.#cutter = cutterFor(chunking)
-    this.#chunkMax = chunkBytesMax(chunking)
+    this.#cutter = cutter
+    this.#chunkMax = cutter.maxBytes
   }
 
   /** Waits for enough bytes for at least one chunk. */

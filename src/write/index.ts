@@ -5,6 +5,7 @@
  * No node needs room for the whole file.
  * Non-goals: what a path means (drive), copies that are lost later (healing).
  */
+export { loadedRuns, withOwnBytes } from './blocks.js'
 export { type Committed, putOne, type WrittenFile } from './commits.js'
 export { SMALL_BYTES } from './extent-writer.js'
 export { FileWriter } from './file-writer.js'

@@ -174,6 +174,11 @@ export class Writes {
     return blockLoader(this.#components, root, { signal })
   }
 
+  /** Whether nodes that are online, and have lost nothing, have a content. */
+  isIntact(view: View, cid: CID): boolean {
+    return this.#components.holderChoice.isIntact(view, cid.bytes)
+  }
+
   /** Opens a write transaction. The caller must close the write. @throws UNAVAILABLE without a leader */
   async begin(init: WriteInit): Promise<Write> {
     const purpose = init.wanted.isRewrite ? REWRITE_PURPOSE : PUT_PURPOSE

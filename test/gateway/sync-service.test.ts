@@ -328,7 +328,7 @@ describe('uploadChange', () => {
     }
   })
 
-  test.each<[string, UploadPart[]]>([
+  test.each<[string, (Uint8Array | { offset: number; length: number })[]]>([
     ['nothing', []],
     ['a few bytes of the old file', [{ offset: 7, length: 3 }]],
     ['the beginning of the old file', [{ offset: 0, length: 5 * MIB }]],

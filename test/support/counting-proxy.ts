@@ -14,6 +14,7 @@ export class CountingProxy {
   traffic: Traffic = { sent: 0, received: 0 }
   /** Called for each piece from the node. If it returns true, the connection ends after that piece. */
   cuts: (traffic: Traffic) => boolean = () => false
+  #cutsSent = () => false
 
   static async to(url: string): Promise<CountingProxy> {
     const proxy = new CountingProxy()
@@ -24,6 +25,12 @@ export class CountingProxy {
         .on('error', () => far.destroy())
         .on('close', () => far.destroy())
       near.pipe(far).pipe(near)
+      near.on('data', () => {
+        if (far.writableEnded || !proxy.#cutsSent()) return
+        near.unpipe(far).pause()
+        far.unpipe(near).resume().end()
+        far.once('close', () => near.destroy())
+      })
       far.on('error', () => near.destroy())
       far.on('data', ({ length }) => {
         if (near.writableEnded) return
@@ -37,6 +44,18 @@ export class CountingProxy {
     cleanUp(() => void server.close())
     proxy.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
     return proxy
+  }
+
+  /** Like {@link cutEvery}, for the bytes to the node. */
+  cutSentEvery(stepBytes: number, times: number, onCut = () => {}): void {
+    let [left, atBytes] = [times, this.traffic.sent + stepBytes]
+    this.#cutsSent = () => {
+      if (left === 0 || this.traffic.sent < atBytes) return false
+      left--
+      atBytes = this.traffic.sent + stepBytes
+      onCut()
+      return true
+    }
   }
 
   /** Cuts a connection after each `stepBytes` from the node, so many times. */

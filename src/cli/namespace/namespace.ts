@@ -3,8 +3,10 @@
 import { lstat } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
+import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { CliCommand, CommandContext, Operand } from '../api/context.js'
+import { LastingNode } from '../api/lasting-node.js'
 import { clusterPath, parseTarget } from '../api/target.js'
 import { sourceOf } from '../local/sources.js'
 import { expectedOf } from '../options.js'
@@ -51,8 +53,12 @@ export const put: CliCommand = async (context, [source, target], options) => {
     progressHz,
     ...wire,
   }
+  const putPath = ({ namespace }: ApiClient) => namespace.putPath(request, { signal })
+  // A remote node has not answered yet. An attempt that was cut may have changed the version.
+  const isRepeated = !offline && !context.isRemote && expected.version === undefined
+  const node = new LastingNode(context, client)
   try {
-    await report.follow(client.namespace.putPath(request, { signal }))
+    await report.follow(isRepeated ? node.stream(putPath) : putPath(client))
   } catch (error) {
     const { code, reason, message } = toDpsError(error)
     if (report.begun || reason !== 'NEEDS_UPLOAD') throw error
@@ -60,7 +66,8 @@ export const put: CliCommand = async (context, [source, target], options) => {
     if (offline) throw new DpsError(code, message)
     // The node may run in a container or as another user. This process can read the path.
     const { uploadTree } = await import('./put.js')
-    await uploadTree(context, client, report, { local: at, name: basename(at), path, ...wire })
+    const init = { local: at, name: basename(at), path, forceRead, ...wire }
+    await uploadTree(context, client, report, init)
   }
   if (ttlMs === 0 || report.isNew) return report.finish()
   noteOldFolder(context, report.path, ttlMs)

@@ -1,21 +1,28 @@
 /** `put` for files that the node can't read itself. Their bytes are sent over the API. */
 
-import { type BigIntStats, createReadStream } from 'node:fs'
+import type { BigIntStats } from 'node:fs'
 import { lstat } from 'node:fs/promises'
-import { toDpsError, withPath } from '../../base/index.js'
-import type { ApiClient } from '../../client/index.js'
-import { localPath, readableName } from '../../content/index.js'
-import type { Chunker } from '../../contract/index.js'
+import { hostname } from 'node:os'
+import { DpsError, toDpsError, withPath } from '../../base/index.js'
+import { type ApiClient, keptChunks } from '../../client/index.js'
+import { readableName, sha256 } from '../../content/index.js'
+import type { Chunker, PutEvent } from '../../contract/index.js'
 import {
   attributesOf,
+  chunkingOf,
   FolderWalker,
   type FoundEntry,
   folderEntries,
   type Notice,
 } from '../../ingest/index.js'
 import type { CommandContext } from '../api/context.js'
+import { LastingNode } from '../api/lasting-node.js'
 import { entryAt } from '../api/paths.js'
+import { readSteadily, withoutKept } from './file-parts.js'
 import type { PutReport } from './report.js'
+
+/** A smaller file is simply sent again. */
+const RESUMED_BYTES_MIN = 512 * 1024
 
 export interface UploadTreeInit {
   local: string
@@ -25,6 +32,8 @@ export interface UploadTreeInit {
   policy: string
   chunkSizeBytes: number
   chunker: Chunker
+  /** Sends all bytes, also those that the node has kept. */
+  forceRead: boolean
   /** Milliseconds after which the new file or folder expires. */
   ttlMs?: number
   /** The version that the target must have. */
@@ -69,13 +78,13 @@ function noticeOf(local: string, error: unknown): Notice {
 class UploadTree {
   readonly #walker: FolderWalker
   readonly #context: CommandContext
-  readonly #client: ApiClient
+  readonly #node: LastingNode
   readonly #report: PutReport
   readonly #init: UploadTreeInit
 
   constructor(context: CommandContext, client: ApiClient, report: PutReport, init: UploadTreeInit) {
     this.#context = context
-    this.#client = client
+    this.#node = new LastingNode(context, client)
     this.#report = report
     this.#init = init
     this.#walker = new FolderWalker({
@@ -91,7 +100,9 @@ class UploadTree {
   async isDirectory(path: string): Promise<boolean> {
     const { signal } = this.#context
     try {
-      const { kind } = await entryAt(this.#client, path, { stale: false, signal })
+      const { kind } = await this.#node.call((client) =>
+        entryAt(client, path, { stale: false, signal }),
+      )
       return kind === 'directory'
     } catch (error) {
       if (toDpsError(error).code === 'NOT_FOUND') return false
@@ -101,19 +112,50 @@ class UploadTree {
 
   async file(local: string, path: string, stats: BigIntStats, top: TopOptions = {}): Promise<void> {
     const { signal, progressHz } = this.#context
-    const { policy, chunkSizeBytes, chunker } = this.#init
-    const bytes = createReadStream(localPath(local), { highWaterMark: 1024 * 1024 })
+    const { policy, chunkSizeBytes, chunker, forceRead } = this.#init
     const options = {
       policy,
       chunkSizeBytes,
       chunker,
-      progressHz,
+      // They also show that an outage has ended.
+      progressHz: progressHz || 1,
       signal,
       ...attributesOf(stats),
       ...(top.ttlMs !== undefined && { ttlMs: top.ttlMs }),
       ...(top.version !== undefined && { version: top.version }),
+      sizeBytes: Number(stats.size),
+      draft: Buffer.from(sha256(Buffer.from(`${hostname()} ${local}`))).toString('hex'),
     }
-    await this.#report.follow(this.#client.put(bytes, path, options))
+    const { draft: name, sizeBytes, mtimeNs } = options
+    const chunking = chunkingOf({ chunkSizeBytes, ...(chunker && { chunker }) })
+    let usesKept = sizeBytes >= RESUMED_BYTES_MIN
+    let isRepeated = false
+    async function* attempt(client: ApiClient): AsyncGenerator<PutEvent> {
+      const mayBePut = isRepeated && top.version !== undefined
+      const isListed = usesKept && (isRepeated || !forceRead)
+      isRepeated = true
+      const { token: kept, indexes } = isListed
+        ? await keptChunks(client, { path, name, sizeBytes, mtimeNs }, { signal })
+        : { token: '', indexes: new Map<string, number>() }
+      const parts = withoutKept(readSteadily(local), indexes, chunking)
+      // Held back until the end, so that a file is reported only once.
+      const results: PutEvent[] = []
+      try {
+        for await (const each of client.putParts(parts, path, { ...options, kept })) {
+          if (each.event.case === 'progress') yield each
+          else results.push(each)
+        }
+      } catch (error) {
+        const { code, message } = toDpsError(error)
+        if (mayBePut && (code === 'ABORTED' || code === 'ALREADY_EXISTS'))
+          throw new DpsError(code, message, { hint: 'the attempt before the cut may have put it' })
+        if (code !== 'FAILED_PRECONDITION' || kept === '') throw error
+        usesKept = false
+        return yield* attempt(client)
+      }
+      yield* results
+    }
+    await this.#report.follow(this.#node.stream(attempt))
   }
 
   async folder(
@@ -123,14 +165,22 @@ class UploadTree {
     top: TopOptions = {},
   ): Promise<void> {
     const { signal } = this.#context
-    const { namespace } = this.#client
+    const node = this.#node
     const entries = await folderEntries(local, { signal })
     // This call changes no attribute, but fails if the folder has another version.
-    if (top.version) await namespace.setAttributes({ path, version: top.version }, { signal })
+    if (top.version)
+      await node.call(({ namespace }) =>
+        namespace.setAttributes({ path, version: top.version! }, { signal }),
+      )
     const isNew = top.version === 0 || !(await this.isDirectory(path))
     const { mode, ...others } = attributesOf(stats)
     if (isNew) {
-      const { version } = await namespace.mkdir({ path, mode, ttlMs: top.ttlMs ?? 0 }, { signal })
+      let attempts = 0
+      const { version } = await node.call(({ namespace }) => {
+        // The attempt before may have made it.
+        const parents = attempts++ > 0 && top.version !== 0
+        return namespace.mkdir({ path, mode, ttlMs: top.ttlMs ?? 0, parents }, { signal })
+      })
       this.#report.made('directory', { path, version })
     }
     await this.#walker.walk<FoundEntry, void>(entries, {
@@ -138,10 +188,14 @@ class UploadTree {
       folder: (child) => this.folder(child.path, `${path}/${child.name}`, child.stats),
       symlink: async (child, target) => {
         const link = { path: `${path}/${child.name}`, target, ...attributesOf(child.stats) }
-        this.#report.made('symlink', await namespace.symlink(link, { signal }))
+        this.#report.made(
+          'symlink',
+          await node.call(({ namespace }) => namespace.symlink(link, { signal })),
+        )
       },
     })
     // Set at the end, because each new entry changes the time of its folder.
-    if (isNew) await namespace.setAttributes({ path, ...others }, { signal })
+    if (isNew)
+      await node.call(({ namespace }) => namespace.setAttributes({ path, ...others }, { signal }))
   }
 }

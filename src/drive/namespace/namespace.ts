@@ -10,6 +10,7 @@ import {
   type WallClock,
 } from '../../base/index.js'
 import { cidOfBytes, type HashPool, SlabPool, type WholeFile } from '../../content/index.js'
+import type { UploadPart } from '../../contract/index.js'
 import { type KnownFiles, type PublishSource, SLAB_BYTES } from '../../ingest/index.js'
 import {
   type Attributes,
@@ -59,12 +60,13 @@ import { putOne, type Writes } from '../../write/index.js'
 import { ChunkedUploads } from './chunked-uploads.js'
 import type { ContentHasher } from './content-hasher.js'
 import { type CopiedPath, type CopyOptions, copyPath } from './copier.js'
+import { Drafts } from './drafts.js'
 import { type JoinedFile, type JoinedItem, joinFiles } from './joined-files.js'
 import { isLargeFolder } from './large-folder.js'
 import { type NamedContent, nameContent } from './named-content.js'
 import { PastVersions } from './past-versions.js'
 import { copiesOf, pathInfo, putAuthorOf, statInScope } from './paths.js'
-import { type PutComponents, putPath, putStream } from './put.js'
+import { type PutComponents, putParts, putPath, putStream } from './put.js'
 import { type PutFileResult, putFile } from './put-file.js'
 import { type PlanObject, putObject } from './put-object.js'
 import { type GarbageBudget, RunningPuts } from './quotas.js'
@@ -83,6 +85,7 @@ import type {
   PutOptions,
   ReadPathOptions,
 } from './types.js'
+import { type UploadDraft, Uploads } from './uploads.js'
 
 /** Number of slabs (4 MiB each) for puts. They limit the memory, however many puts run. */
 const SLABS = 8
@@ -93,7 +96,7 @@ export interface NamespaceComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
   clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
-  writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes' | 'loader'>
+  writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes' | 'loader' | 'isIntact'>
   files: Pick<FilesService, 'open' | 'complete'>
   store: Pick<ChunkStore, 'put' | 'get'>
   known: KnownFiles
@@ -127,6 +130,8 @@ export class Namespace {
   readonly stars: Stars
   /** Serves clients that keep a local folder equal to one of the cluster. */
   readonly sync: Sync
+  /** Receives the long uploads of sync and `put`, and keeps their progress. */
+  readonly uploads: Uploads
   /** Receives files in chunks that their sender names. */
   readonly chunked: ChunkedUploads
   /** Receives files from the byte at which they were interrupted. */
@@ -138,8 +143,10 @@ export class Namespace {
     this.#components = components
     const [slabs, running] = [this.#slabs, this.#running]
     const shared = { ...components, slabs, running, puts: new RunningPuts() }
-    this.sync = new Sync(shared)
-    this.#putComponents = shared
+    const drafts = new Drafts({ ...shared, namespace: this })
+    this.uploads = new Uploads({ ...shared, drafts })
+    this.sync = new Sync({ ...shared, uploads: this.uploads })
+    this.#putComponents = { ...shared, drafts, uploads: this.uploads }
     this.past = new PastVersions(components)
     this.stars = new Stars(components.metadata)
     const { metadata, files } = components
@@ -213,6 +220,16 @@ export class Namespace {
     call: CallOptions = {},
   ): AsyncIterable<PutEvent> {
     return putStream(this.#putComponents, source, path, options, call)
+  }
+
+  /** Like `putStream`, for an upload that keeps its progress. See {@link putParts}. */
+  putParts(
+    parts: AsyncIterable<UploadPart>,
+    path: string,
+    options: PutOptions & UploadDraft,
+    call: CallOptions = {},
+  ): AsyncIterable<PutEvent> {
+    return putParts(this.#putComponents, parts, path, options, call)
   }
 
   /**

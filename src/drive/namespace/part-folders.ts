@@ -61,6 +61,30 @@ export interface UploadedChunk extends WholeFile {
   name: string
 }
 
+/** Runs the requests of each upload on this node one at a time. */
+export class LatestRequests {
+  readonly #requests = new Map<string, { interrupt: AbortController; ended: Promise<unknown> }>()
+
+  /** Interrupts the request before: its client has lost that connection, perhaps without this node having noticed it. */
+  async run<T>(id: string, work: (interrupt: AbortSignal) => Promise<T>): Promise<T> {
+    const before = this.#requests.get(id)
+    before?.interrupt.abort(continuedElsewhere())
+    const interrupt = new AbortController()
+    const working = Promise.resolve(before?.ended).then(() => work(interrupt.signal))
+    const request = { interrupt, ended: working.catch(() => {}) }
+    this.#requests.set(id, request)
+    try {
+      return await working
+    } finally {
+      if (this.#requests.get(id) === request) this.#requests.delete(id)
+    }
+  }
+}
+
+export function continuedElsewhere(): DpsError {
+  return new DpsError('ABORTED', 'the upload continues on another connection')
+}
+
 /** @throws RESOURCE_EXHAUSTED if a quota has no room for `reservedBytes` */
 export async function createPartFolder(
   components: PartFolderComponents,
@@ -158,7 +182,7 @@ export function uploadGone(): DpsError {
 }
 
 /** Without the check of paths, an error may have the figures of a quota above the caller's folders. */
-function withoutFigures(error: unknown, { caller }: CallOptions): unknown {
+export function withoutFigures(error: unknown, { caller }: CallOptions): unknown {
   const { code, reason } = toDpsError(error)
   if (reason !== 'QUOTA_EXCEEDED' || !caller?.skipsPathCheck) return error
   const hint = 'wait until other uploads have ended, or ask an admin for more room'

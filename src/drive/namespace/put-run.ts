@@ -22,6 +22,7 @@ import {
 import {
   type Caller,
   type EntryChange,
+  EXTENT_BYTES,
   joinPath,
   type Place,
   type PutItem,
@@ -29,7 +30,8 @@ import {
   type StateReader,
 } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
-import type { WantedCopies, Write, Writes, WrittenFile } from '../../write/index.js'
+import type { FileWriter, WantedCopies, Write, Writes, WrittenFile } from '../../write/index.js'
+import type { Drafts } from './drafts.js'
 import type { Destination } from './paths.js'
 import { attributesOfPut, fileItem, ingestOf } from './put-file.js'
 import type { PutAdded, PutEvent, PutOptions, PutSummary } from './types.js'
@@ -37,11 +39,15 @@ import type { PutAdded, PutEvent, PutOptions, PutSummary } from './types.js'
 /** Largest number of committed entries whose events wait for the consumer. */
 const REPORTS_AHEAD_MAX = 8192
 
+/** A larger file keeps the copies that other nodes have got, if its put is interrupted. */
+const DRAFT_BYTES_MIN = 4 * EXTENT_BYTES
+
 export interface PutRunComponents {
   writes: Pick<Writes, 'begin' | 'nodes'>
   metadata: StateReader
   store: Pick<ChunkStore, 'put'>
   known: KnownFiles
+  drafts: Pick<Drafts, 'using'>
   hashes: HashPool
   slabs: SlabPool
 }
@@ -107,8 +113,11 @@ export class PutRun {
     )
   }
 
-  async onlyFile(local: LocalFile, at: Destination): Promise<void> {
-    const file = await this.#store(local)
+  onlyFile(local: LocalFile, at: Destination): Promise<void> {
+    return this.#put(local, at, (file) => this.#commitOnly(file, local, at))
+  }
+
+  async #commitOnly(file: Stored, local: LocalFile, at: Destination): Promise<void> {
     const item = fileItem(file, at.place, attributesOf(local.stats), this.#init.options)
     this.#isFinished = true
     const committed = await this.#write.commit(item, file)
@@ -168,12 +177,13 @@ export class PutRun {
     const placeOf = (name: string) => ({ directoryId, names: [...names, name] })
     return this.#walker.walk<LocalEntry, void>(children, {
       folder: (child) => this.#subfolder(child, placeOf(child.name), joinPath(folder, child.name)),
-      file: async (child) => {
-        const { name, stats } = child
-        const file = await this.#store(child)
+      file: (child) => {
+        const at = { place: placeOf(child.name), path: joinPath(folder, child.name) }
         const { policy, attributes } = options
-        const item = fileItem(file, placeOf(name), attributesOf(stats), { policy, attributes })
-        await this.#add(item, fileReport(file, joinPath(folder, name)), file)
+        return this.#put(child, at, (file) => {
+          const item = fileItem(file, at.place, attributesOf(child.stats), { policy, attributes })
+          return this.#add(item, fileReport(file, at.path), file)
+        })
       },
       symlink: ({ name, stats }, target) => {
         const attributes = attributesOfPut(attributesOf(stats), options)
@@ -246,9 +256,33 @@ export class PutRun {
     this.#write.close()
   }
 
-  async #store(file: LocalFile): Promise<Stored> {
+  /** @param add adds the entry to the write */
+  async #put(
+    local: LocalFile,
+    { place, path }: Destination,
+    add: (file: Stored) => Promise<void>,
+  ): Promise<void> {
+    const { writes, drafts } = this.#components
     const { signal } = this.#init
-    const sink = this.#write.beginFile()
+    const write = this.#write
+    const sizeBytes = Number(local.stats.size)
+    // The file is read again in any case, and this node's store writes no chunk twice.
+    if (sizeBytes <= DRAFT_BYTES_MIN || writes.nodes().length === 1 || write.wanted.isWhole)
+      return await add(await this.#store(local, write.beginFile(), signal))
+    const view = await this.#metadata.read({ signal })
+    const draft = { path, name: local.path }
+    const init = { view, place, write, sizeBytes, draft, isLocal: true, signal }
+    await drafts.using(init, async (sink, signal) => {
+      await add(await this.#store(local, sink, signal))
+      await write.drain()
+    })
+  }
+
+  async #store(
+    file: LocalFile,
+    sink: Pick<FileWriter, 'add' | 'finish'>,
+    signal: AbortSignal,
+  ): Promise<Stored> {
     const { ingested, changed, isKnown } = await this.#files.store(file, { signal, sink })
     const { cid, sizeBytes } = ingested
     const written = await (isKnown

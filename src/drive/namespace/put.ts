@@ -5,25 +5,29 @@ import {
   childController,
   DpsError,
   type EventQueue,
+  nowNs,
   streamEvents,
   toDpsError,
 } from '../../base/index.js'
+import type { UploadPart } from '../../contract/index.js'
 import {
   checkSource,
   chunkingOf,
   ProgressReporter,
   type PublishSource,
 } from '../../ingest/index.js'
-import { policyOfNew } from '../../metadata/index.js'
+import { checkVersion, policyOfNew, unsetAttributes } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
 import { copiesOfPut, repeatIfGone } from '../../write/index.js'
 import { destinationOf, folderDestinationOf } from './paths.js'
-import { type PutFileComponents, putFile } from './put-file.js'
+import { fileItem, type PutFileComponents, type PutFileResult, putFile } from './put-file.js'
 import { addedFile, copiesSummary, PutRun, type PutRunComponents } from './put-run.js'
 import { checkRoom, roomAt } from './quotas.js'
 import type { PutEvent, PutFileOptions, PutOptions } from './types.js'
+import type { UploadDraft, Uploads } from './uploads.js'
 
-export type PutComponents = PutFileComponents & PutRunComponents
+export type PutComponents = PutFileComponents &
+  PutRunComponents & { uploads: Pick<Uploads, 'receive'> }
 
 /**
  * Puts a file or folder from this node's own file system. Yields the progress, each added entry, and a summary.
@@ -86,17 +90,51 @@ export function putStream(
   options: PutFileOptions,
   call: CallOptions,
 ): AsyncGenerator<PutEvent> {
+  return reported(components, call, (onRead, signal) =>
+    putFile(components, source, path, { ...options, onRead }, { ...call, signal }),
+  )
+}
+
+/**
+ * Like {@link putStream}, for a sender that can read its file again. The file gets the same CID, however often its
+ * upload was interrupted.
+ *
+ * @throws like {@link Uploads.receive}
+ */
+export function putParts(
+  components: PutComponents,
+  parts: AsyncIterable<UploadPart>,
+  path: string,
+  { sizeBytes, draft, ...options }: PutOptions & UploadDraft,
+  call: CallOptions,
+): AsyncGenerator<PutEvent> {
+  const { metadata, uploads, clock } = components
+  return reported(components, call, async (onRead, signal) => {
+    const chunking = chunkingOf(options)
+    const view = await metadata.read({ signal })
+    const { place, path: at } = destinationOf(view, path, options.name ?? '')
+    if (options.version !== undefined) checkVersion(view, place, options.version)
+    const policy = policyOfNew(view, place, options.policy)
+    const file = { path, place, policy, sizeBytes, draft, chunking, isOrdinary: true, onRead }
+    const init = { ...file, view, caller: call.caller, signal }
+    return await uploads.receive(parts, init, async (write, { file, ...stored }) => {
+      const own = unsetAttributes('file', nowNs(clock))
+      const made = await write.commit(fileItem({ ...file, ...stored }, place, own, options), file)
+      const { change, wanted } = write
+      return { ...file, ...stored, ...made, path: made.path ?? at, change, wanted }
+    })
+  })
+}
+
+function reported(
+  components: PutComponents,
+  call: CallOptions,
+  put: (onRead: (sizeBytes: number) => void, signal: AbortSignal) => Promise<PutFileResult>,
+): AsyncGenerator<PutEvent> {
   const work = async (push: EventQueue<PutEvent>['push'], signal: AbortSignal) => {
     const progress = new ProgressReporter(push)
     try {
-      const onRead = (sizeBytes: number) => progress.read(sizeBytes)
-      const file = await putFile(
-        components,
-        source,
-        path,
-        { ...options, onRead },
-        { ...call, signal },
-      )
+      const file = await put((sizeBytes) => progress.read(sizeBytes), signal)
       const { change, sizeBytes, newBytes } = file
       progress.files++
       await push(addedFile(file))

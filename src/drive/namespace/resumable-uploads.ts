@@ -35,10 +35,12 @@ import type { CallOptions } from '../../read/index.js'
 import { decodeUpload, encodeUpload, type ResumableUpload } from './codec.js'
 import { InterruptibleBody } from './interruptible-body.js'
 import {
+  continuedElsewhere,
   createPartFolder,
   findPartFolder,
   folderOf,
   hashedId,
+  LatestRequests,
   listParts,
   type PartFolderComponents,
   policyOfParts,
@@ -98,8 +100,7 @@ interface Upload {
 export class ResumableUploads {
   readonly #components: PartFolderComponents
   readonly #clock: WallClock
-  /** The last request of each upload that runs on this node. */
-  readonly #requests = new Map<string, { interrupt: AbortController; ended: Promise<unknown> }>()
+  readonly #requests = new LatestRequests()
 
   /** @param clock the cluster's time */
   constructor(components: PartFolderComponents, clock: WallClock = systemClock) {
@@ -141,7 +142,7 @@ export class ResumableUploads {
 
   /** Returns how far an upload is. If all bytes are there and the file could not be put before, it tries that again. */
   state(id: string, call: CallOptions = {}): Promise<UploadState> {
-    return this.#alone(id, () => this.#finishIfWhole(id, call))
+    return this.#requests.run(id, () => this.#finishIfWhole(id, call))
   }
 
   /**
@@ -158,7 +159,7 @@ export class ResumableUploads {
     source: AsyncIterable<Uint8Array>,
     { checksum, ...call }: CallOptions & { checksum?: UploadChecksum | undefined } = {},
   ): Promise<UploadState> {
-    return this.#alone(id, async (interrupt) => {
+    return this.#requests.run(id, async (interrupt) => {
       let upload = await this.#find(id, call)
       const { sizeBytes, storedBytes, put } = upload.state
       if (offset !== storedBytes) {
@@ -187,25 +188,10 @@ export class ResumableUploads {
 
   /** Forgets an upload. If it has ended, its file stays. */
   remove(id: string, call: CallOptions = {}): Promise<void> {
-    return this.#alone(id, async () => {
+    return this.#requests.run(id, async () => {
       const { unfinished } = await this.#find(id, call)
       await removePart(this.#components, hashedId(id) + (unfinished ? '' : ENDED), unscoped(call))
     })
-  }
-
-  /** Interrupts the request before: its client has lost that connection, perhaps without this node having noticed it. */
-  async #alone<T>(id: string, work: (interrupt: AbortSignal) => Promise<T>): Promise<T> {
-    const before = this.#requests.get(id)
-    before?.interrupt.abort(continuedElsewhere())
-    const interrupt = new AbortController()
-    const working = Promise.resolve(before?.ended).then(() => work(interrupt.signal))
-    const request = { interrupt, ended: working.catch(() => {}) }
-    this.#requests.set(id, request)
-    try {
-      return await working
-    } finally {
-      if (this.#requests.get(id) === request) this.#requests.delete(id)
-    }
   }
 
   /** @returns the size of the part in bytes */
@@ -322,8 +308,4 @@ async function* checked(body: InterruptibleBody, { algorithm, digest }: UploadCh
   if (body.failure !== undefined) throw body.failure.error
   if (hash.digest().equals(digest)) return
   throw new DpsError('DATA_LOSS', 'the bytes have another checksum than Upload-Checksum')
-}
-
-function continuedElsewhere(): DpsError {
-  return new DpsError('ABORTED', 'the upload continues on another connection')
 }

@@ -11,7 +11,14 @@ import {
   toDpsError,
   type WallClock,
 } from '../../base/index.js'
-import { AUTO_CHUNKING, chunkSizeAt, type FileChunk, fileChunks } from '../../content/index.js'
+import {
+  AUTO_CHUNKING,
+  chunkSizeAt,
+  type FileChunk,
+  fastCdcChunking,
+  fileChunks,
+  type HashPool,
+} from '../../content/index.js'
 import type { UploadPart } from '../../contract/index.js'
 import { smallTree } from '../../ingest/index.js'
 import {
@@ -21,7 +28,6 @@ import {
   type EntryInfo,
   epochPosition,
   hasPassed,
-  holdersOf,
   isForgotten,
   type MetadataClient,
   namesOfPath,
@@ -35,11 +41,10 @@ import {
 } from '../../metadata/index.js'
 import { type CallOptions, getIfIntact } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
+import type { ChunkStore } from '../../store/index.js'
 import { copiesOfPut, SharedChange, type Write, type Writes } from '../../write/index.js'
-import { type ContentHasher, knownHash } from './content-hasher.js'
 import { pathInfo } from './paths.js'
-import { checkRoom, type GarbageBudget, type RunningPuts, roomAt } from './quotas.js'
-import { type StoredParts, type SyncContentComponents, storeParts } from './sync-content.js'
+import { checkRoom, type GarbageBudget, roomAt } from './quotas.js'
 import { entryAt, exactFile, placeIn, planEdit, planPut } from './sync-plan.js'
 import type {
   AppliedChanges,
@@ -50,6 +55,7 @@ import type {
   SyncOutcome,
   SyncPass,
 } from './types.js'
+import type { StoredParts, UploadDraft, Uploads } from './uploads.js'
 
 /** The most changes or files of one call, and the most bytes of their contents together. */
 const ITEMS_MAX = 1000
@@ -66,15 +72,16 @@ const READ_TIMEOUT_MS = 5000
 const CHUNKS_PAGE = 4096
 const HASHED_BYTES = 4 * 1024 * 1024
 
-export interface SyncComponents extends SyncContentComponents {
+export interface SyncComponents {
+  store: Pick<ChunkStore, 'get'>
+  hashes: HashPool
+  uploads: Pick<Uploads, 'receive' | 'store'>
   /** The cluster's time, for the times of new files. @default this machine's */
   clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
   writes: Pick<Writes, 'begin' | 'loader'>
   files: Pick<FilesService, 'open'>
-  hasher: Pick<ContentHasher, 'add'>
   garbageBudget: GarbageBudget
-  puts: RunningPuts
   running: RunningOperations
   /** Peer id of this node, which makes the changes. */
   peerId: string
@@ -168,7 +175,7 @@ export class Sync {
   }
 
   /**
-   * Like {@link apply}, for one file of any size. Nothing is put if `parts` throws.
+   * Like {@link apply}, for one file of any size. Nothing is put if `parts` throws, but a draft keeps what has arrived.
    *
    * @param parts ranges are those of the version that is replaced. The change fails with FAILED_PRECONDITION if that
    * version can't be read now, because the new one would lack these bytes too
@@ -177,10 +184,10 @@ export class Sync {
   upload(
     change: Omit<SyncChange, 'kind'>,
     parts: AsyncIterable<UploadPart>,
-    { sizeBytes = 0, ...options }: SyncPass & CallOptions & { sizeBytes?: number | undefined },
+    { sizeBytes = 0, draft, ...options }: SyncPass & CallOptions & Partial<UploadDraft>,
   ): Promise<AppliedChanges> {
     return this.#inPass(options, (call) => ({
-      outcomes: [this.#upload(change, parts, sizeBytes, call)],
+      outcomes: [this.#upload(change, parts, { sizeBytes, draft }, call)],
     }))
   }
 
@@ -341,8 +348,9 @@ export class Sync {
     for (const bytes of files) {
       const sizeBytes = bytes.length
       if (sizeBytes > ONE_CHUNK_BYTES)
-        stored.push(await storeParts(this.#components, [bytes], { write, signal }))
-      else stored.push({ file: written[next]!, sizeBytes, sha256: trees[next++]!.digest })
+        stored.push(await this.#components.uploads.store(bytes, write, signal))
+      else
+        stored.push({ file: written[next]!, sizeBytes, chunks: 1, sha256: trees[next++]!.digest })
     }
     return stored
   }
@@ -350,55 +358,20 @@ export class Sync {
   async #upload(
     change: Omit<SyncChange, 'kind'>,
     parts: AsyncIterable<UploadPart>,
-    announcedBytes: number,
+    draft: UploadDraft,
     call: SyncCall,
   ): Promise<SyncOutcome> {
-    const { garbageBudget, puts, hasher, peerId } = this.#components
-    const { view, signal } = call
+    const { view } = call
     const { replaced, ...item } = planPut(view, { ...change, kind: 'file' }, this.#clock)
     const base = replaced?.fileId && exactFile(view, { ...change, id: replaced.id })
-    const room = roomAt(view, item.place, call)
-    checkRoom(room, announcedBytes)
-    garbageBudget.takeWrite(room)
-    const write = await this.#begin(policyOf(view, item, replaced), call)
-    const count = puts.counter()
-    let isOver = false
-    async function* checked(): AsyncGenerator<UploadPart> {
-      let [sizeBytes, newBytes] = [0, 0]
-      let isBaseKept = false
-      for await (const part of parts) {
-        if (isOver) return
-        sizeBytes += part.length
-        checkRoom(room, sizeBytes)
-        if (part instanceof Uint8Array) {
-          newBytes += part.length
-          count(room, newBytes)
-          garbageBudget.take(room, part.length)
-        } else if (base !== undefined && !isBaseKept) {
-          isBaseKept = await write.isKept(base.cid)
-          if (!isBaseKept) throw unreadableBase(change.path)
-        }
-        yield part
-      }
-    }
-    try {
-      const stored = await storeParts(this.#components, checked(), { write, base, signal })
-      const { cid } = stored.file
-      // A node without a copy would have to fetch the whole file for its hash.
-      const isHere = base === undefined || holdersOf(view, base.cid.bytes).includes(peerId)
-      const isHashed = stored.sha256 === undefined && (isHere || stored.sizeBytes === 0)
-      const hash = isHashed ? await knownHash(hasher, cid, write.loader(cid)) : {}
-      const [outcome] = await Promise.allSettled([
-        commit(write, item, { ...stored, ...hash }),
-        write.finish(),
-      ])
+    const policy = policyOf(view, item, replaced)
+    const file = { path: change.path, place: item.place, policy, base, chunking: fastCdcChunking() }
+    const init = { ...call, ...file, ...draft }
+    return await this.#components.uploads.receive(parts, init, async (write, stored) => {
+      const [outcome] = await Promise.allSettled([commit(write, item, stored), write.finish()])
       if (outcome.status === 'rejected') throw outcome.reason
       return outcome.value
-    } finally {
-      isOver = true
-      count(room, 0)
-      write.close()
-    }
+    })
   }
 
   #begin(policy: string, { view, change, caller, signal }: SyncCall): Promise<Write> {
@@ -479,7 +452,11 @@ async function commit(
   item: NewEntry['item'],
   what: StoredParts | PutItem['content'],
 ): Promise<SyncOutcome> {
-  const { file, ...known } = 'file' in what ? what : { file: undefined, sizeBytes: 0 }
+  const {
+    file,
+    chunks: _,
+    ...known
+  } = 'file' in what ? what : { file: undefined, sizeBytes: 0, chunks: 0 }
   const content =
     'file' in what
       ? { kind: 'file' as const, fileId: what.file.cid.bytes, policy: SAME_POLICY, ...known }
@@ -503,9 +480,4 @@ function checkSize(sizesBytes: readonly number[]): void {
 function otherPast(): DpsError {
   const message = 'this is another cluster, or it was set back to an earlier state'
   return new DpsError('ABORTED', message, { hint: 'nothing was changed; compare the folder anew' })
-}
-
-function unreadableBase(path: string): DpsError {
-  const message = `the version of ${plainPath(path)} that is replaced can't be read now`
-  return new DpsError('FAILED_PRECONDITION', message, { hint: 'send the whole file' })
 }

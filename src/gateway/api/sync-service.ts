@@ -20,8 +20,10 @@ import { itsPath, noPaths, type ServiceMethods } from './methods.js'
 import { pathEntryToWire } from './namespace-codec.js'
 import { LISTING_SIZE, MIB } from './sizes.js'
 
+const DIGESTS_PAGE = 4096
+
 export interface SyncServiceComponents {
-  namespace: Pick<NamespaceFiles, 'sync'>
+  namespace: Pick<NamespaceFiles, 'sync' | 'uploads'>
   setBacks: Pick<SetBackControl, 'noteLostPosition'>
   copies: Pick<CopiesControl, 'lost' | 'isIntact' | 'whyUnreadable'>
   audit?: AuditLog
@@ -100,6 +102,19 @@ export function syncService({
         }
       },
     },
+    listDraft: {
+      verb: 'write',
+      paths: itsPath,
+      size: LISTING_SIZE,
+      async *run({ path, name, sizeBytes, mtimeNs }, call) {
+        const upload = { sizeBytes, draft: { name, mtimeNs: ifReader(call, mtimeNs) } }
+        const { token, chunks } = await namespace.uploads.listDraft(path, upload, call.options)
+        for (let at = 0; at < chunks.length; at += DIGESTS_PAGE) {
+          const page = chunks.slice(at, at + DIGESTS_PAGE)
+          yield { token, digests: Buffer.concat(page.map(({ digest }) => digest)) }
+        }
+      },
+    },
     hashFile: {
       verb: 'read',
       paths: itsPath,
@@ -121,6 +136,11 @@ export function syncService({
       },
     },
   }
+}
+
+/** The time by which an upload finds the file at its path. That reveals the file's digests, so the caller must be a reader. */
+export function ifReader({ principal }: ApiCall, mtimeNs: bigint | undefined): bigint | undefined {
+  return principal.verbs.has('read') ? mtimeNs : undefined
 }
 
 /**

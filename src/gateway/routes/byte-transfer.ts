@@ -1,12 +1,16 @@
 /** Functions for all routes that transfer the bytes of files. */
-import { DpsError } from '../../base/index.js'
+import { Deadline, DpsError, noAnswer } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import {
   ACCEPT_ERROR_HEADER,
   BODY_BYTES_HEADER,
+  decodeParts,
   ERROR_TRAILER,
   errorToJson,
   errorToTrailer,
+  UPLOAD_HEARTBEAT_MS,
+  UPLOAD_SILENCE_MS,
+  type UploadPart,
   VERSION_HEADER,
 } from '../../contract/index.js'
 import type { OpenContent } from '../../read/index.js'
@@ -14,7 +18,14 @@ import type { ApiCall } from '../api/api-call.js'
 import type { CallRecorder } from '../api/call-recorder.js'
 import { throttleProgress } from '../api/progress.js'
 import { ResponseWriter, requestBody, roomFor } from '../http/body.js'
-import { endEarly, type HttpCall, type HttpResponse, matchesEtag, SANDBOXED } from '../http/http.js'
+import {
+  endEarly,
+  type HttpCall,
+  type HttpResponse,
+  isClosed,
+  matchesEtag,
+  SANDBOXED,
+} from '../http/http.js'
 import { storedType } from '../http/media-types.js'
 import {
   type BodyPart,
@@ -168,20 +179,57 @@ export class ByteTransfer {
   ): Promise<void> {
     const { request, response } = http
     const writer = new ResponseWriter(response, memory)
-    const lineOf = (value: unknown) => Buffer.from(`${JSON.stringify(value)}\n`)
-    response.setHeader('content-type', 'application/x-ndjson')
-    response.setHeader('cache-control', 'no-store')
-    http.endWithError = (error) => {
-      // Not with the writer, because the node doesn't wait until the client has read it.
-      ;(response as NodeJS.WritableStream).write(lineOf({ error: errorToJson(error) }))
-      endEarly(request, response)
-    }
+    answerInLines(http, 'application/x-ndjson')
     await this.withBody(http, async (source) => {
       const events = throttleProgress(work(source), progressHz)
       for await (const event of events) await writer.write(lineOf(toJson(event)), options)
     })
     endEarly(request, response)
   }
+}
+
+function lineOf(value: unknown): Buffer {
+  return Buffer.from(`${JSON.stringify(value)}\n`)
+}
+
+/** Prepares an answer of JSON lines. After the first one, an error is a line too. */
+export function answerInLines(http: HttpCall, type: string): void {
+  const { request, response } = http
+  response.setHeader('content-type', type)
+  response.setHeader('cache-control', 'no-store')
+  http.endWithError = (error) => {
+    // Not with a `ResponseWriter`, because the node doesn't wait until the client has read it.
+    ;(response as NodeJS.WritableStream).write(lineOf({ error: errorToJson(error) }))
+    endEarly(request, response)
+  }
+}
+
+/** Reads the parameters `draft` and `kept`. With a draft, the answer gets an empty line now and then, to show that the node is there. */
+export function beginDraft({ query, response }: HttpCall) {
+  const name = query.get('draft')
+  if (name === null) return undefined
+  const beat = () => {
+    if (response.writableEnded || isClosed(response)) clearInterval(timer)
+    else (response as NodeJS.WritableStream).write('\n')
+  }
+  const timer = setInterval(beat, UPLOAD_HEARTBEAT_MS).unref()
+  response.once('close', () => clearInterval(timer))
+  return { name, token: query.get('kept') ?? '' }
+}
+
+/** The parts of a body. With a draft, they throw DEADLINE_EXCEEDED if the client is silent for too long. */
+export function partsOf(
+  { query }: HttpCall,
+  body: AsyncIterable<Uint8Array>,
+): AsyncIterable<UploadPart> {
+  if (!query.has('draft')) return decodeParts(body)
+  const source = body[Symbol.asyncIterator]()
+  const silent = () => noAnswer('the upload', UPLOAD_SILENCE_MS)
+  const next = () => {
+    const deadline = new Deadline(UPLOAD_SILENCE_MS, silent)
+    return deadline.race(source.next()).finally(() => deadline.clear())
+  }
+  return decodeParts({ [Symbol.asyncIterator]: () => ({ next }) })
 }
 
 /** Refuses unknown parameters, because a misspelt one would be ignored silently. */

@@ -20,9 +20,18 @@ import type { PutEvent, PutOptions } from '../../drive/index.js'
 import { mayUse } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import { chunkerFromWire, eventToWire } from '../api/codec.js'
+import { ifReader } from '../api/sync-service.js'
 import { type HttpCall, matchesEtag, sendError } from '../http/http.js'
 import type { NamespaceFiles } from '../services.js'
-import { allowOnly, type ByteTransfer, flag, parseCount, segments } from './byte-transfer.js'
+import {
+  allowOnly,
+  type ByteTransfer,
+  beginDraft,
+  flag,
+  parseCount,
+  partsOf,
+  segments,
+} from './byte-transfer.js'
 import { sendFolderZip } from './folder-zip.js'
 import type { Route } from './routes.js'
 
@@ -135,11 +144,22 @@ async function put(
   const version = await expectedVersion(namespace, http, call)
   if (version !== undefined) options.version = version
   const target = clusterPath(path)
+  const sizeBytes = parseCount(query.get('sizeBytes'), 'sizeBytes') ?? 0
+  const named = beginDraft(http)
+  const draft = named && { ...named, mtimeNs: ifReader(call, options.attributes?.mtimeNs) }
   await transfer.receive(
     http,
     call,
     progressHz,
-    (source) => namespace.putStream(source, target, options, call.options),
+    (source) =>
+      draft === undefined
+        ? namespace.putStream(source, target, options, call.options)
+        : namespace.putParts(
+            partsOf(http, source),
+            target,
+            { ...options, sizeBytes, draft },
+            call.options,
+          ),
     (event) =>
       answerToJson(PutEventSchema, eventToWire(call.scope ? withoutDeduplication(event) : event)),
   )
@@ -202,6 +222,9 @@ const PUT_PARAMETERS = [
   'name',
   'version',
   'progressHz',
+  'sizeBytes',
+  'draft',
+  'kept',
 ]
 
 function putOptions(query: URLSearchParams): PutOptions {

@@ -1,13 +1,20 @@
 /**
- * `PUT /v1/sync/<path>?pass=&clusterId=&index=&epoch=&parentId=&id=&version=&mode=&mtimeNs=&sizeBytes=` is `SyncService.ApplyChanges` for
- * one file of any size. Its bytes travel as plain HTTP, as those of a put do.
+ * `PUT /v1/sync/<path>?pass=&clusterId=&index=&epoch=&parentId=&id=&version=&mode=&mtimeNs=&sizeBytes=&draft=&kept=` is
+ * `SyncService.ApplyChanges` for one file of any size. Its bytes travel as plain HTTP, as those of a put do.
  */
 import { DpsError } from '../../base/index.js'
-import { ApplyChangesResponseSchema, answerToJson, decodeParts } from '../../contract/index.js'
+import { ApplyChangesResponseSchema, answerToJson } from '../../contract/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { appliedToWire } from '../api/sync-service.js'
 import { endEarly, type HttpCall } from '../http/http.js'
-import { allowOnly, parseCount, segments } from './byte-transfer.js'
+import {
+  allowOnly,
+  answerInLines,
+  beginDraft,
+  parseCount,
+  partsOf,
+  segments,
+} from './byte-transfer.js'
 import { type PathRoutesComponents, parseMtime } from './path-routes.js'
 import type { Route } from './routes.js'
 
@@ -23,6 +30,8 @@ const PARAMETERS = [
   'mode',
   'mtimeNs',
   'sizeBytes',
+  'draft',
+  'kept',
 ]
 const MODE_MAX = 0xffff_ffff
 
@@ -64,16 +73,16 @@ async function upload(
     ...call.options,
     pass: query.get('pass') ?? '',
     seen,
-    sizeBytes: count('sizeBytes'),
+    sizeBytes: count('sizeBytes') ?? 0,
+    draft: beginDraft(http),
   }
+  answerInLines(http, 'application/json')
   const applied = await transfer.withBody(http, (body) =>
-    namespace.sync.upload(change, decodeParts(body), options),
+    namespace.sync.upload(change, partsOf(http, body), options),
   )
   const json = answerToJson(ApplyChangesResponseSchema, await appliedToWire(applied, call))
   // The call may have been answered with an error meanwhile.
   call.options.signal.throwIfAborted()
-  response.setHeader('content-type', 'application/json')
-  response.setHeader('cache-control', 'no-store')
   ;(response as NodeJS.WritableStream).write(`${JSON.stringify(json)}\n`)
   endEarly(request, response)
 }

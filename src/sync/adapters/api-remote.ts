@@ -7,7 +7,7 @@ import {
   isErrorCode,
   toDpsError,
 } from '../../base/index.js'
-import type { ApiClient } from '../../client/index.js'
+import { type ApiClient, keptChunks } from '../../client/index.js'
 import { DIGEST_BYTES } from '../../content/index.js'
 import type {
   ApplyChangesResponse,
@@ -47,13 +47,18 @@ export class ApiRemote implements SyncRemote {
   readonly batchBytes: number
   readonly #client: SyncClient
   readonly #folder: string
+  readonly #pairId: string
   readonly #sent: BandwidthLimit
   readonly #received: BandwidthLimit
   /** Ids of files whose version in the cluster could not be read, so that their next upload must be whole. */
   readonly #unreadable = new Set<number>()
 
-  /** @param limitBytesPerSecond for the contents of files, in each direction. 0: none */
-  constructor(client: SyncClient, folder: string, limitBytesPerSecond = 0) {
+  /**
+   * @param limitBytesPerSecond for the contents of files, in each direction. 0: none
+   * @param pairId names the drafts of its uploads
+   */
+  constructor(client: SyncClient, folder: string, limitBytesPerSecond = 0, pairId = '') {
+    this.#pairId = pairId
     this.#client = client
     this.#folder = folder
     this.batchBytes = Math.min(BATCH_BYTES, limitBytesPerSecond || BATCH_BYTES)
@@ -109,9 +114,20 @@ export class ApiRemote implements SyncRemote {
   ): Promise<RemoteOutcomes> {
     const { pass, seen } = options
     const isWhole = replaced === undefined || this.#unreadable.delete(replaced.id)
-    const known = isWhole ? [] : await this.#replacedChunks(replaced, options)
-    const request = { pass, seen, sizeBytes, change: this.#changeOf(change) }
-    const parts = this.#partsOf(pieces, known, options)
+    const draft = this.#pairId
+    const [known, kept] = await Promise.all([
+      isWhole ? [] : this.#replacedChunks(replaced, options),
+      keptChunks(this.#client, { path: this.#at(change.path), name: draft }, callOf(options)),
+    ])
+    const request = {
+      pass,
+      seen,
+      sizeBytes,
+      draft,
+      kept: kept.token,
+      change: this.#changeOf(change),
+    }
+    const parts = this.#partsOf(pieces, known, kept.indexes, options)
     const answer = outcomesOf(await this.#client.uploadChange(request, parts, callOf(options)))
     const [outcome] = answer.outcomes
     if (known.length > 0 && outcome instanceof DpsError && outcome.code === 'FAILED_PRECONDITION') {
@@ -137,15 +153,21 @@ export class ApiRemote implements SyncRemote {
   async *#partsOf(
     pieces: Pieces,
     known: readonly ListedChunk[],
+    kept: ReadonlyMap<string, number>,
     options: AbortOptions,
   ): AsyncGenerator<UploadPart> {
-    if (known.length === 0) {
+    if (known.length === 0 && kept.size === 0) {
       for await (const piece of pieces) yield* this.#sent.slices(piece, options)
       return
     }
-    for await (const { bytes, chunk } of findChunks(pieces, known)) {
+    for await (const { bytes, chunk, digest } of findChunks(pieces, known)) {
+      const index = chunk || kept.size === 0 ? undefined : kept.get(digest ?? digestOfBytes(bytes))
       if (chunk) yield { offset: chunk.offset, length: chunk.sizeBytes }
-      else yield* this.#sent.slices(bytes, options)
+      else if (index !== undefined) yield { kept: index }
+      else {
+        yield { chunkBytes: bytes.length }
+        yield* this.#sent.slices(bytes, options)
+      }
     }
   }
 

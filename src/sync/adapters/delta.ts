@@ -14,6 +14,8 @@ export interface ListedChunk {
 export interface DeltaPart {
   bytes: Uint8Array
   chunk: ListedChunk | undefined
+  /** Of bytes that are no known chunk, if it was computed. */
+  digest?: string
 }
 
 const CHUNKING = fastCdcChunking()
@@ -79,7 +81,8 @@ class ChunkFinder {
       digestOfBytes(rest.subarray(distance, distance + expected!.sizeBytes)) === expected!.digest
     if (distance === 0 && isThere()) return this.#found(rest, this.#expected)
     const length = this.#cutter.cut(rest, true)
-    const at = this.#byDigest.get(digestOfBytes(rest.subarray(0, length)))
+    const digest = digestOfBytes(rest.subarray(0, length))
+    const at = this.#byDigest.get(digest)
     if (at !== undefined) return this.#found(rest, at)
     // The new bytes end where the next known chunk begins, if that one is unchanged.
     const following = distance === 0 ? this.#known[this.#expected + 1] : expected
@@ -89,7 +92,7 @@ class ChunkFinder {
       digestOfBytes(rest.subarray(gap, gap + following!.sizeBytes)) === following!.digest
     const bytes = rest.subarray(0, isUnchanged ? gap : length)
     this.#offset += bytes.length
-    return { bytes, chunk: undefined }
+    return { bytes, chunk: undefined, ...(!isUnchanged && { digest }) }
   }
 
   #found(rest: Uint8Array, at: number): DeltaPart {

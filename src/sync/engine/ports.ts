@@ -170,7 +170,7 @@ export interface SyncRemote {
   /** @param changedSince leaves out entries with this or a lower version */
   list(folder: RemoteVersion, changedSince: number, options: AbortOptions): Promise<RemoteEntry[]>
   apply(changes: readonly RemoteChange[], options: ChangeOptions): Promise<RemoteOutcomes>
-  /** Stores a large file, or nothing if `pieces` throws. Sends only chunks that `replaced` lacks. */
+  /** Stores a large file, or nothing if `pieces` throws. Sends only chunks that `replaced` and earlier attempts lack. */
   upload(
     change: RemoteChange,
     source: { pieces: Pieces; sizeBytes: number; replaced: RemoteVersion | undefined },

@@ -57,7 +57,7 @@ export class PairSync {
     this.pair = pair
     this.#components = components
     this.#clock = clock
-    const remote = new ApiRemote(client, pair.remote, pair.limitBytesPerSecond)
+    const remote = new ApiRemote(client, pair.remote, pair.limitBytesPerSecond, pair.id)
     const init = { ...pair, pairId: pair.id, device }
     const trash = new LocalTrash(pair.local, remote)
     this.#engine = new SyncEngine({ disk, remote, trash, clock, newId: randomUUID }, init)

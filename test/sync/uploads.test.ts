@@ -1,0 +1,219 @@
+/** Uploads by sync and `put` keep their progress, with a real node in this process. */
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { readSteadily } from '../../src/cli/namespace/file-parts.js'
+import { ApiClient, keptChunks } from '../../src/client/index.js'
+import { UPLOAD_HEARTBEAT_MS, UPLOAD_SILENCE_MS } from '../../src/contract/index.js'
+import { Uploads } from '../../src/drive/namespace/uploads.js'
+import { FolderDisk } from '../../src/sync/adapters/index.js'
+import { cli } from '../cli/support.js'
+import { CountingProxy } from '../support/counting-proxy.js'
+import { MIB, randomBytes } from '../support/data.js'
+import { collect } from '../support/files.js'
+import { type LocalPeer, startPeer } from '../support/nodes.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
+import { contentOf } from '../support/trees.js'
+import { Drive } from './computer.js'
+
+const film = randomBytes(40 * MIB, 1)
+/** A cut loses the chunk that was arriving, and what the node had not taken from its socket's buffer. */
+const LOST_BYTES_MAX = 2.5 * MIB
+let peer: LocalPeer
+
+beforeAll(async () => {
+  peer = await startPeer('uploads')
+})
+
+async function tokenFor(path: string): Promise<{ token: string }> {
+  const made = await cli(['token', 'create', '--path', path, '--json', '--data-dir', peer.dataDir])
+  return JSON.parse(made.stdout)
+}
+
+describe('sync', () => {
+  test('continues a file after cuts and restarts, also if it has changed with the same size and time', async () => {
+    const drive = new Drive(peer)
+    const a = await drive.computer('a')
+    const line = await CountingProxy.to(peer.node.api.url)
+    await a.connect({ node: { api: { ...peer.node.api, url: line.url } } } as LocalPeer)
+    a.write({ film })
+    fs.utimesSync(a.at('film'), 1000, 1000)
+    line.cutSentEvery(10 * MIB, 3)
+    for (let cut = 0; cut < 3; cut++) {
+      await expect(a.sync()).rejects.toMatchObject({ reason: 'NODE_UNREACHABLE' })
+      a.restart()
+    }
+    const changed = Buffer.from(film).fill(1, MIB, MIB + 10)
+    a.write({ film: changed })
+    fs.utimesSync(a.at('film'), 1000, 1000)
+    await drive.expectEverywhere([a], { film: contentOf(changed) })
+    expect(line.traffic.sent).toBeLessThan(film.length + 3 * LOST_BYTES_MAX + MIB)
+  })
+
+  /** A computer on which `change` runs before each read of a file. */
+  async function changing(change: (path: string, reads: number) => void) {
+    const drive = new Drive(peer)
+    const state = { reads: 0, isOn: true }
+    class Disk extends FolderDisk {
+      override open(path: string) {
+        const file = super.open(path)
+        if (path !== 'log') return file
+        const read = (offset: number, length: number) => {
+          // Like a program that writes now and then, and not between any two system calls.
+          if (state.isOn && length > 100) change(a.at(path), state.reads++)
+          return file.read(offset, length)
+        }
+        return { ...file, read }
+      }
+    }
+    const a = await drive.computer('a', { disk: (root) => new Disk(root) })
+    const stored = async () =>
+      Buffer.concat(await collect((await peer.client.downloadPath(`${drive.path}/log`)).body))
+    return { drive, a, state, stored }
+  }
+
+  test.each([0.1, 6])(
+    'a file of %d MiB that grows all the time arrives as it was, and then only its end is sent',
+    async (mib) => {
+      const { drive, a, state, stored } = await changing((path) => fs.appendFileSync(path, 'line'))
+      a.write({ log: film.subarray(0, Math.floor(mib * MIB)) })
+      let before = 0
+      for (const sentBytesMax of [1.5 * mib * MIB + 50_000, 0.15 * MIB]) {
+        expect(await a.sync()).toMatchObject({ problems: [] })
+        const bytes = await stored()
+        expect(bytes.length).toBeGreaterThan(before)
+        expect(bytes.equals(fs.readFileSync(a.at('log')).subarray(0, bytes.length))).toBe(true)
+        expect(a.traffic.sent).toBeLessThan(sentBytesMax)
+        before = bytes.length
+      }
+      state.isOn = false
+      await drive.expectEverywhere([a], { log: contentOf(fs.readFileSync(a.at('log'))) })
+    },
+  )
+
+  test('a file that is never quiet arrives after ten seconds if it grows, and sync then settles', async () => {
+    const { a, stored } = await changing(() => {})
+    a.write({ log: 'first' })
+    const reports = []
+    for (let pass = 0; pass < 6; pass++) {
+      a.nowMs += 3_000
+      fs.appendFileSync(a.at('log'), '.')
+      fs.utimesSync(a.at('log'), new Date(a.nowMs), new Date(a.nowMs))
+      reports.push(await a.pass())
+    }
+    expect(reports.map(({ changes }) => changes)).toEqual([0, 0, 0, 0, 1, 0])
+    expect(reports.at(-1)).toMatchObject({ isSettling: false })
+    expect(`${await stored()}`).toBe('first.....')
+  })
+
+  test.each([2, 5, 9, 14, 19])(
+    'a growing file that is rewritten at read %i never arrives torn',
+    async (at) => {
+      const [old, other] = [film.subarray(0, 4 * MIB), film.subarray(4 * MIB, 9 * MIB)]
+      const { drive, a } = await changing((path, reads) => {
+        if (reads === at) fs.writeFileSync(path, other)
+        else if (reads === 1) fs.appendFileSync(path, 'line')
+      })
+      a.write({ log: old })
+      await a.sync()
+      await a.sync()
+      const versions = [await drive.stat('log'), ...(await drive.pastVersions('log'))]
+      for (const { cid } of versions) {
+        const bytes = Buffer.concat(await collect((await peer.client.download(cid)).body))
+        const whole = [Buffer.concat([old, Buffer.from('line')]), other]
+        expect(whole.map(contentOf)).toContain(contentOf(bytes))
+      }
+    },
+  )
+})
+
+describe('put', () => {
+  async function remote(folder: string) {
+    await peer.client.namespace.mkdir({ path: folder, parents: true })
+    const [line, cwd] = [await CountingProxy.to(peer.node.api.url), tempDir()]
+    const { token } = await tokenFor(folder)
+    fs.writeFileSync(join(cwd, 'film'), film)
+    const env = { DPS_NODE: line.url, DPS_TOKEN: token }
+    /** @param stopBytes after so many, the user presses Ctrl-C */
+    const put = (stopBytes?: number) =>
+      cli(['put', '-q', 'film', folder], {
+        cwd,
+        env,
+        onStart: (signal) => stopBytes && line.cutSentEvery(stopBytes, 1, () => signal('SIGINT')),
+      })
+    return { line, cwd, put }
+  }
+
+  test('tries again after each cut and says so. Run again, it sends nothing', async () => {
+    const { line, cwd, put } = await remote('/cut')
+    line.cutSentEvery(10 * MIB, 3)
+    const { code, stdout, stderr } = await put()
+    expect(stderr).toContain('trying again for 10 minutes')
+    expect(code).toBe(0)
+    expect(line.traffic.sent).toBeLessThan(film.length + 3 * LOST_BYTES_MAX)
+    const plain = await cli(['put', '-q', 'film', '/plain', '--data-dir', peer.dataDir], { cwd })
+    expect(stdout).toBe(plain.stdout)
+    line.traffic.sent = 0
+    expect(await put()).toMatchObject({ code: 0, stdout })
+    expect(line.traffic.sent).toBeLessThan(50_000)
+  })
+
+  test('continues after Ctrl-C, but not for another caller', async () => {
+    const [first, second] = [await remote('/shared'), await remote('/shared')]
+    const listing = vi.spyOn(Uploads.prototype, 'listDraft')
+    await first.put(20 * MIB)
+    const draft = { path: '/shared/film', name: listing.mock.calls[0]![1].draft!.name }
+    const other = new ApiClient({ url: second.line.url, token: (await tokenFor('/shared')).token })
+    cleanUp(() => other.close())
+    for (const client of [other, peer.client])
+      expect(await keptChunks(client, draft, {})).toEqual({ token: '', indexes: new Map() })
+    expect(await first.put()).toMatchObject({ code: 0 })
+    expect(first.line.traffic.sent).toBeLessThan(film.length + LOST_BYTES_MAX)
+  })
+
+  test('reads a file that grows, and refuses one that is rewritten', async () => {
+    const path = join(tempDir(), 'file')
+    const read = async (change: () => void) => {
+      fs.writeFileSync(path, film.subarray(0, 2 * MIB))
+      const pieces: Uint8Array[] = []
+      for await (const piece of readSteadily(path)) if (pieces.push(piece) === 1) change()
+      return contentOf(Buffer.concat(pieces))
+    }
+    const grown = await read(() => fs.appendFileSync(path, 'more'))
+    expect(grown).toBe(contentOf(fs.readFileSync(path)))
+    await expect(read(() => fs.writeFileSync(path, film.subarray(1, 3 * MIB)))).rejects.toThrow(
+      'changed while it was read',
+    )
+  })
+})
+
+test('an upload lasts for as long as both sides are there, and ends a minute after the node was heard', async () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const line = await CountingProxy.to(peer.node.api.url)
+  const client = new ApiClient({ ...peer.node.api, url: line.url })
+  cleanUp(() => client.close())
+  async function* waiting() {
+    yield Buffer.from('first')
+    await new Promise(() => {})
+  }
+  const receiving = vi.spyOn(Uploads.prototype, 'receive')
+  let failure: unknown
+  const putting = collect(client.putParts(waiting(), '/slow', { draft: '', sizeBytes: 9 })).catch(
+    (error) => (failure = error),
+  )
+  await eventually('both sides have begun', () => receiving.mock.calls.length > 0)
+  const beats = UPLOAD_SILENCE_MS / UPLOAD_HEARTBEAT_MS + 1
+  for (let beat = 0; beat < 2 * beats; beat++) {
+    const { sent, received } = line.traffic
+    vi.advanceTimersByTime(UPLOAD_HEARTBEAT_MS)
+    await eventually(
+      'both beats',
+      () => line.traffic.sent > sent && line.traffic.received > received,
+    )
+  }
+  expect(failure).toBeUndefined()
+  // Nothing can arrive within one turn of the event loop.
+  vi.advanceTimersByTime(beats * UPLOAD_HEARTBEAT_MS)
+  expect(await putting).toMatchObject({ reason: 'NODE_UNREACHABLE' })
+})
