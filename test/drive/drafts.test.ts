@@ -10,7 +10,7 @@ import type { UploadPart } from '../../src/contract/index.js'
 import { Quotas } from '../../src/drive/index.js'
 import { collect } from '../support/files.js'
 import { bytesAt, collected, NamespaceWorld, type Process, putBytes } from '../support/namespace.js'
-import { tempDir } from '../support/temp.js'
+import { eventually, tempDir } from '../support/temp.js'
 
 const MIB = 1024 * 1024
 const lost = new DpsError('CANCELLED', 'the connection is lost')
@@ -84,7 +84,7 @@ test('a node that ends without saving keeps the full parts, also through a colle
   const bytes = randomBytes(24 * MIB)
   await send(it, bytes, { cutBytes: 3 * MIB })
   const onCut = async () => {
-    await expect.poll(() => draftBytes(it)).toBeGreaterThanOrEqual(13 * MIB)
+    await eventually('parts are saved', async () => (await draftBytes(it)) >= 13 * MIB)
     void it.namespace.stop()
   }
   await send(it, bytes, { cutBytes: 15 * MIB, onCut })

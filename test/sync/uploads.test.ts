@@ -161,14 +161,16 @@ describe('put', () => {
   test('continues after Ctrl-C, but not for another caller', async () => {
     const [first, second] = [await remote('/shared'), await remote('/shared')]
     const listing = vi.spyOn(Uploads.prototype, 'listDraft')
-    await first.put(20 * MIB)
+    await first.put(30 * MIB)
     const draft = { path: '/shared/film', name: listing.mock.calls[0]![1].draft!.name }
     const other = new ApiClient({ url: second.line.url, token: (await tokenFor('/shared')).token })
     cleanUp(() => other.close())
     for (const client of [other, peer.client])
       expect(await keptChunks(client, draft, {})).toEqual({ token: '', indexes: new Map() })
+    first.line.traffic.sent = 0
     expect(await first.put()).toMatchObject({ code: 0 })
-    expect(first.line.traffic.sent).toBeLessThan(film.length + LOST_BYTES_MAX)
+    // The buffers of the sockets are lost too.
+    expect(first.line.traffic.sent).toBeLessThan(30 * MIB)
   })
 
   test('reads a file that grows, and refuses one that is rewritten', async () => {
