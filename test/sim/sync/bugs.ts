@@ -120,7 +120,7 @@ export const SYNC_BUGS: readonly Mutation[] = [
   },
   {
     name: 'an upload that records an edit which it has not sent',
-    patches: patch(LOCAL_SCAN, '!this.#components.transfers.defersChange(item)', 'true'),
+    patches: patch(LOCAL_SCAN, 'this.#components.transfers.defersChange(item)', 'false'),
   },
   {
     name: 'a dry run that saves its state',
