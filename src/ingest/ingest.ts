@@ -41,8 +41,6 @@ export interface IngestInit {
   lease?: Lease
   /** Called with the number of bytes that were read since the last call. */
   onRead(bytes: number): void
-  /** Called with each run of chunks that are stored, in the order of the file. */
-  onStored?(digests: readonly Digest[], sizesBytes: readonly number[]): void
 }
 
 /** Receives every chunk and manifest of a file in their order, also if the store doesn't. */
@@ -171,7 +169,6 @@ export class Ingest {
         inOrder = inTurn(inOrder, work)
           .then(async (digests) => {
             for (const [i, digest] of digests.entries()) await builder.add(digest, run.sizes[i]!)
-            this.#init.onStored?.(digests, run.sizes)
           })
           .finally(async () => {
             await hashed.catch(() => {})
@@ -212,7 +209,6 @@ export class Ingest {
     const sha256 = await hashing
     const result = { ...(await builder.finish(sha256)), newBytes: 0, sha256 }
     await this.#put(blocks, result, options)
-    this.#init.onStored?.(digests, run.sizes)
     return result
   }
 
