@@ -45,9 +45,10 @@ const LIBRARY = 'src/index.ts'
 const LOADED_BY_COMMANDS = ['gateway', 'mount', 'node', 'recovery', 'sharing', 'store', 'vault']
 /** Modules that commands import dynamically, and that have a bundle of their own. */
 const OWN_BUNDLES = ['device', 'sync']
-/** Files with large libraries, which a node imports dynamically from their own folder. Most nodes never do. */
+/** Files with large libraries, which are imported dynamically from their own folder. Most nodes and commands never do. */
 const RARELY_USED = {
   age: 'src/vault/format/age.ts',
+  'qr-code': 'src/cli/cluster/qr-code.ts',
   's3-store': 'src/vault/stores/s3-store.ts',
   webauthn: 'src/gateway/access/webauthn.ts',
   x509: 'src/gateway/tls/x509.ts',
@@ -258,6 +259,7 @@ async function buildCommands(build) {
     ...COMMON_JS,
     external: [...EXTERNAL, '../bin/load.cjs'],
     plugins: [
+      { name: 'rarely-used', setup: keepRarelyUsedApart },
       { name: 'own-modules', setup: resolveOwnModules },
       { name: 'node-modules', setup: resolveNodeModules },
     ],

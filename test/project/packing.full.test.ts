@@ -80,6 +80,7 @@ test('packing: the package contains the program, the schema and the licences, bu
     'bin/dps-node.cjs',
     'dist/cli.cjs',
     'dist/webauthn.cjs',
+    'dist/qr-code.cjs',
     'dist/index.js',
     'dist/run-worker.js',
     'dist/web/index.html',

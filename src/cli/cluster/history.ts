@@ -84,7 +84,8 @@ export const historyShow: CliCommand = async (context, [name], { qr }) => {
   row('Signed', `by ${signers.length} of ${count(voters, 'voter')}`)
   for (const signer of signers) context.line(`  ${signer}`)
   if (qr !== true) return
-  const { qrCode, blockText } = await import('./known-blocks.js')
+  const { blockText } = await import('./known-blocks.js')
+  const { qrCode } = await import('./qr-code.js')
   row('Text', blockText(block))
   context.line(qrCode(blockText(block)))
 }

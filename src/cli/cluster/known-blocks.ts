@@ -1,5 +1,4 @@
 /** Compares the history with a block that was kept outside of the cluster: `history verify --against`. */
-import { encodeQR } from 'qr'
 import { toDpsError } from '../../base/index.js'
 import {
   blockHash,
@@ -19,10 +18,6 @@ interface KnownBlock {
 /** Short enough to be typed, and in capital letters, which make a smaller QR code. */
 export function blockText({ height, hash }: KnownBlock): string {
   return `${height}-${hash.toUpperCase()}`
-}
-
-export function qrCode(text: string): string {
-  return encodeQR(text, 'ascii').trimEnd()
 }
 
 /**
