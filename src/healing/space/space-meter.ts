@@ -218,7 +218,10 @@ export class SpaceMeter implements Part {
     // On a full disk, the counts and the groups can't be brought up to date. The newest contents are then missing in them.
     const cids = await references.settle(options).then(
       (): CID[] => [],
-      () => references.uncounted(),
+      () => {
+        options.signal?.throwIfAborted()
+        return references.uncounted()
+      },
     )
     const isSorted = await search.sort().catch(() => false)
     const isUncounted = await cache.chunksOf(cids, options)
