@@ -7,6 +7,7 @@ import { ApiClient, keptChunks } from '../../src/client/index.js'
 import { UPLOAD_HEARTBEAT_MS, UPLOAD_SILENCE_MS } from '../../src/contract/index.js'
 import { Uploads } from '../../src/drive/namespace/uploads.js'
 import { FolderDisk } from '../../src/sync/adapters/index.js'
+import type { DiskStat } from '../../src/sync/engine/index.js'
 import { cli } from '../cli/support.js'
 import { CountingProxy } from '../support/counting-proxy.js'
 import { MIB, randomBytes } from '../support/data.js'
@@ -104,6 +105,36 @@ describe('sync', () => {
     expect(reports.map(({ changes }) => changes)).toEqual([0, 0, 0, 0, 1, 0])
     expect(reports.at(-1)).toMatchObject({ isSettling: false })
     expect(`${await stored()}`).toBe('first.....')
+  })
+
+  test('on a disk with coarse times, a write just after a growing file was read is not missed', async () => {
+    const coarse = (stat: DiskStat) => ({ ...stat, ctimeMs: stat.mtimeMs })
+    class Disk extends FolderDisk {
+      override stat(path: string) {
+        const stat = super.stat(path)
+        return stat && coarse(stat)
+      }
+      override open(path: string) {
+        const file = super.open(path)
+        return { ...file, stat: () => coarse(file.stat()) }
+      }
+    }
+    const drive = new Drive(peer)
+    const a = await drive.computer('a', { disk: (root) => new Disk(root) })
+    const record = (sound: string) => {
+      a.write({ sound })
+      const seconds = Math.floor(a.nowMs / 1000)
+      fs.utimesSync(a.at('sound'), seconds, seconds)
+    }
+    for (let length = 1; length <= 5; length++) {
+      a.nowMs += 3_000
+      record('?'.padEnd(length, '~'))
+      await a.pass()
+    }
+    expect(await drive.tree()).toEqual({ sound: '?~~~~' })
+    // A recorder ends with the header.
+    record('5~~~~')
+    await drive.expectEverywhere([a], { sound: '5~~~~' })
   })
 
   test.each([2, 5, 9, 14, 19])(

@@ -6,6 +6,7 @@ import {
   correct,
   interimPrefix,
   isSameContent,
+  mayBeEarlierState,
   type PlanRules,
   planSync,
   recordAction,
@@ -19,7 +20,7 @@ import {
 import { BatchSize } from './batch-size.js'
 import { type FolderSelection, IGNORE_FILE, isLitter, patternOfPath } from './filter.js'
 import { type Exposure, IgnoreRules } from './ignore-rules.js'
-import { LocalActions, mayBeEqual, remoteVersionOf } from './local-actions.js'
+import { type DiskClaim, LocalActions, mayBeEqual, remoteVersionOf } from './local-actions.js'
 import {
   changedMeanwhile,
   isOutdated,
@@ -129,7 +130,7 @@ interface Pass extends Memory {
   look: Look | undefined
   transfers: Transfers
   /** See `LocalActionsComponents`. */
-  downloads: Map<Promise<void>, number>
+  downloads: Map<Promise<void>, DiskClaim>
   /** Files that were found lost in the cluster. Each is repaired only once in a pass. */
   lost: Set<SyncItem>
   /** The {@link contentsOf} of files that have only grown at the source of a one-way pair. */
@@ -567,6 +568,18 @@ export class SyncEngine {
     }
   }
 
+  /** The actions of a plan. Removals and replacements wait while files are hashed that may lead to a question. */
+  #unquestionable({ state: { tree, facts } }: Pass, plan: SyncPlan): SyncAction[] {
+    const unread = plan.unread.filter(isLongRead)
+    if (unread.length === 0) return plan.actions
+    const counts = { recent: facts.recentLosses, files: tree.files }
+    const mayAsk =
+      unread.some((item) => mayBeEarlierState(item, item.local!)) ||
+      (this.#init.asks &&
+        SIDES.some((side) => isMassChange(side, [...plan.losses[side], ...unread], counts)))
+    return mayAsk ? plan.actions.filter((action) => !isLoss(action)) : plan.actions
+  }
+
   async #act(pass: Pass, plan: SyncPlan): Promise<void> {
     const { state, progress, transfers } = pass
     const { tree } = state
@@ -575,7 +588,7 @@ export class SyncEngine {
     pass.options.onProgress?.(progress)
     // New patterns come first, so that nothing is uploaded that they ignore.
     const first = patternChanges(tree, plan)
-    const planned = first.length > 0 ? first : plan.actions
+    const planned = first.length > 0 ? first : this.#unquestionable(pass, plan)
     if (first.length > 0 && (await transfers.endUnplanned({ ...plan, actions: first }))) return
     const actions = await this.#round(pass).verified(planned)
     // With its base, an evicted file would look removed after a crash, if its folder is selected again.
@@ -707,8 +720,8 @@ export class SyncEngine {
   #lossesByAction({ state }: Pass, plan: SyncPlan | undefined): Map<SyncAction, SyncItem[]> {
     const losses = new Map<SyncAction, SyncItem[]>()
     for (const action of plan?.actions ?? []) {
-      const { type, item, side } = action
-      if (type !== 'remove' && type !== 'update') continue
+      const { item, side } = action
+      if (!isLoss(action)) continue
       const items = side === 'remote' ? state.tree.subtree(item, side) : [item]
       losses.set(
         action,
@@ -870,6 +883,10 @@ export class SyncEngine {
 
 function isLongRead({ local }: SyncItem): boolean {
   return local!.sizeBytes > QUICKLY_READ_BYTES
+}
+
+function isLoss({ type }: SyncAction): boolean {
+  return type === 'remove' || type === 'update'
 }
 
 function leastOf(times: readonly (number | undefined)[]): number | undefined {

@@ -38,6 +38,13 @@ const RESERVE_BYTES = 16 * 1024 * 1024
 /** The list of open files is used for this long, because making it takes longer than replacing a small file. */
 const OPEN_FILES_MS = 250
 
+/** What a download needs on the disk. */
+export interface DiskClaim {
+  missingBytes(): number
+  /** False while room is being made. It may not fit at all, and must not keep small files away then. */
+  isGranted: boolean
+}
+
 export interface LocalActionsComponents {
   tree: SyncTree
   local: LocalFolder
@@ -50,8 +57,8 @@ export interface LocalActionsComponents {
   stale: StaleFolders
   /** Gets the folders from which names were taken. */
   touched: Set<SyncItem>
-  /** The large downloads that are running, with the bytes that each needs on the disk. */
-  downloads: Map<Promise<void>, number>
+  /** The large downloads that are running. */
+  downloads: Map<Promise<void>, DiskClaim>
   /** See `TransferScope`. Undefined unless the actions are for a large file. */
   inTurn: (() => Promise<void>) | undefined
   onBytes(bytes: number): void
@@ -76,8 +83,13 @@ export function mayBeEqual({ local, remote }: SyncItem): boolean {
  *
  * @throws ABORTED if they differ
  */
-export function expectContent(tree: SyncTree, item: SyncItem, content: string): void {
+export async function expectContent(
+  { tree, inTurn }: Pick<LocalActionsComponents, 'tree' | 'inTurn'>,
+  item: SyncItem,
+  content: string,
+): Promise<void> {
   if (content === item.local!.content) return
+  await inTurn?.()
   tree.set(item, 'local', changed(item.local!, { content }))
   tree.setBase(item, undefined)
   throw changedMeanwhile()
@@ -138,13 +150,10 @@ export class LocalActions {
   }
 
   async #verifyLocal(item: SyncItem): Promise<void> {
-    const { tree, local } = this.#components
+    const { local } = this.#components
     if (item.local!.kind !== 'file') return
-    expectContent(
-      tree,
-      item,
-      await local.hash(this.#closedPath(item), stampOf(item), this.#options),
-    )
+    const content = await local.hash(this.#closedPath(item), stampOf(item), this.#options)
+    await expectContent(this.#components, item, content)
   }
 
   /** @param bytes the content of a small file that is created or updated. Without it, the file is downloaded */
@@ -177,11 +186,12 @@ export class LocalActions {
       await ignoreRules.beforeMove(this.#unchangedPath(item), this.#checkedPath(action.to))
   }
 
-  /** Lets the local trash give way to a download. @throws RESOURCE_EXHAUSTED if that is not enough */
+  /** Lets the local trash give way to so many bytes and the running downloads. @throws RESOURCE_EXHAUSTED if that is not enough */
   async makeRoom(sizeBytes: number): Promise<void> {
-    const { local, trash } = this.#components
-    await trash.makeRoom(sizeBytes + RESERVE_BYTES, this.#options)
-    if (local.disk.freeBytes() >= sizeBytes + RESERVE_BYTES) return
+    const { local, trash, downloads } = this.#components
+    const granted = () => [...downloads.values()].filter(({ isGranted }) => isGranted)
+    await trash.makeRoom(sizeBytes + reservedBytes(granted()), this.#options)
+    if (local.disk.freeBytes() >= sizeBytes + reservedBytes(granted())) return
     const message = `the disk of this machine has no room for it: sync leaves ${humanBytes(RESERVE_BYTES)} free`
     throw new DpsError('RESOURCE_EXHAUSTED', message, {
       hint: "make room. Nothing leaves .dps-sync/trash while the drive can't read a file; see: dps-node repair ls",
@@ -286,28 +296,31 @@ export class LocalActions {
 
   /** Waits for other downloads unless all fit together, so that no two count on the same free space. */
   async #downloadInTurn(action: SyncAction): Promise<void> {
-    const { local, downloads } = this.#components
+    const { local, downloads, onBytes } = this.#components
     const { item } = action
     const path = local.partPath(item.id, this.#attributesOf(action).mode)
-    const sizeBytes = Math.max(0, item.remote!.sizeBytes - (local.disk.stat(path)?.sizeBytes ?? 0))
-    const allFit = () =>
-      local.disk.freeBytes() >=
-      [...downloads.values()].reduce((sum, each) => sum + each, sizeBytes + RESERVE_BYTES)
+    const [{ sizeBytes }, partBytes] = [item.remote!, local.disk.stat(path)?.sizeBytes ?? 0]
+    const arrival = new Arrival(onBytes)
+    const missingBytes = () => Math.max(0, sizeBytes - Math.max(partBytes, arrival.sizeBytes))
+    const claim = { missingBytes, isGranted: false }
+    const allFit = () => local.disk.freeBytes() >= reservedBytes([claim, ...downloads.values()])
     while (downloads.size > 0 && !allFit())
       await raceSignal(Promise.allSettled(downloads.keys()), this.#options.signal)
-    const download = this.makeRoom(sizeBytes)
-      .then(() => this.#download(action, path))
+    const download = this.makeRoom(missingBytes())
+      .then(() => {
+        claim.isGranted = true
+        return this.#download(action, path, arrival)
+      })
       .finally(() => downloads.delete(download))
-    downloads.set(download, sizeBytes)
+    downloads.set(download, claim)
     await download
   }
 
   /** Goes on with the part at `path`, which stays after a failure unless its bytes are wrong or fill the disk. */
-  async #download(action: SyncAction, path: string): Promise<void> {
-    const { local, traits, inTurn, onBytes } = this.#components
+  async #download(action: SyncAction, path: string, arrival: Arrival): Promise<void> {
+    const { local, traits, inTurn } = this.#components
     const { disk } = local
     if (!action.item.local) local.expect(this.#checkedPath(wantedEntry(action)), undefined)
-    const arrival = new Arrival(onBytes)
     try {
       await this.#completePart(action, path, arrival)
     } catch (error) {
@@ -450,6 +463,11 @@ class Arrival {
   digest(): string {
     return this.#hash.digest('base64')
   }
+}
+
+/** The free space that a further file must leave. */
+function reservedBytes(claims: readonly DiskClaim[]): number {
+  return claims.reduce((sum, { missingBytes }) => sum + missingBytes(), RESERVE_BYTES)
 }
 
 /** The local permissions, with the executable bit of `wanted`. */

@@ -224,6 +224,14 @@ export class LocalFolder {
     return Math.max(...ages.map((ageMs) => (Math.abs(ageMs) < quietMs ? quietMs - ageMs : 0)))
   }
 
+  /**
+   * The stamp to note for a file that is read now. Another write within the same tick of the clock would keep a recent
+   * stamp. So that is replaced by one which the file doesn't have, and the next scan looks at the file again.
+   */
+  doubtedIfRecent(stamp: Stamp, times?: number[]): Stamp {
+    return this.untilQuietMs(stamp, times) > 0 ? { ...stamp, ctimeMs: stamp.ctimeMs - 1 } : stamp
+  }
+
   /** @throws ABORTED unless the path has this stamp; undefined: unless nothing is there */
   expect(path: string, stamp: Stamp | undefined): void {
     const stat = this.disk.stat(path)
@@ -305,9 +313,7 @@ export class LocalFolder {
         offset += piece.length
       }
       if (stamp.inode !== scanned.inode) throw changedMeanwhile()
-      // Another write within the same tick of the clock would keep the stamp. So the next scan must not trust it.
-      if (this.untilQuietMs(stamp) > 0) stamp = { ...stamp, ctimeMs: stamp.ctimeMs - 1 }
-      const snapshot = { stamp, content: hash.digest('base64') }
+      const snapshot = { stamp: this.doubtedIfRecent(stamp), content: hash.digest('base64') }
       for await (const _ of piecesOfSnapshot(file, snapshot)) options.signal?.throwIfAborted()
       return snapshot
     } finally {

@@ -5,6 +5,7 @@ import {
   changed,
   recordAction,
   type SyncAction,
+  type SyncItem,
   type SyncTree,
   wantedEntry,
 } from '../plan/index.js'
@@ -38,6 +39,8 @@ export interface RemoteActionsComponents {
   facts: PairFacts
   local: LocalFolder
   remote: Pick<SyncRemote, 'apply' | 'upload'>
+  /** See `TransferScope`. Undefined unless the actions are for a large file. */
+  inTurn: (() => Promise<void>) | undefined
   onBytes(bytes: number): void
 }
 
@@ -117,6 +120,8 @@ export class RemoteActions {
     )
     const [outcome] = this.#outcomesOf(result)
     if (outcome instanceof DpsError) throw outcome
+    // No later scan would correct the tree. So this counts as an upload whose answer was lost.
+    if (action.type === 'create' && hasLeftAlready(tree, item, outcome!)) throw changedMeanwhile()
     setSnapshot(tree, item, snapshot)
     // A file that shares chunks with its former version has no hash in the cluster at first.
     tree.set(item, 'local', changed(item.local!, { cid: outcome!.cid }))
@@ -133,8 +138,10 @@ export class RemoteActions {
     { type, item }: SyncAction,
     use: (pieces: Pieces, stamp: Stamp) => Promise<T>,
   ): Promise<{ result: T; snapshot: Snapshot }> {
-    const { tree, local } = this.#components
+    const components = this.#components
+    const { tree, local } = components
     const [path, stamp] = [tree.pathOf(item, 'local'), stampOf(item)]
+    const noted = local.doubtedIfRecent(stamp, [stamp.mtimeMs])
     const known = type === 'repair' ? undefined : item.local!.content
     local.snapshots.delete(item.local!)
     let content: string | undefined
@@ -145,11 +152,11 @@ export class RemoteActions {
         yield piece
       }
       content = known ?? hash!.digest('base64')
-      if (type === 'repair') expectContent(tree, item, content)
+      if (type === 'repair') await expectContent(components, item, content)
     }
     try {
       const result = await local.reading(path, stamp, (file) => use(hashed(file), stamp))
-      return { result, snapshot: { stamp, content: content! } }
+      return { result, snapshot: { stamp: noted, content: content! } }
     } catch (error) {
       const isCutShort = content === undefined && isOutdated(error) && type !== 'repair'
       if (!isCutShort || !local.hasGrown(path, stamp)) throw error
@@ -170,7 +177,7 @@ export class RemoteActions {
       for await (const piece of pieces) all.push(piece)
       return all.length === 1 ? all[0]! : Buffer.concat(all)
     })
-    if (item.local!.content === undefined) setSnapshot(this.#components.tree, item, snapshot)
+    setSnapshot(this.#components.tree, item, snapshot)
     return result
   }
 
@@ -213,6 +220,15 @@ export class RemoteActions {
     tree.setVersion(item, id, version)
     if (action.type === 'create' && item.folder) tree.setListed(item, version)
   }
+}
+
+/** Whether a scan has come after the upload of a new file, and has found it elsewhere, or missed it in its folder. */
+function hasLeftAlready(
+  tree: SyncTree,
+  { local }: SyncItem,
+  { id, version }: { id: number; version: number },
+): boolean {
+  return tree.withId(id) !== undefined || local!.parent.folder!.listedVersion >= version
 }
 
 function later(a: ClusterPosition, b: ClusterPosition): ClusterPosition {

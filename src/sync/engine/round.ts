@@ -132,10 +132,7 @@ export class Round {
     const removals = withoutPossibleMoves(tree, all, large)
     const works: LargeWork[] = [
       ...unread.map((item) => ({ item, action: undefined, sizeBytes: item.local!.sizeBytes })),
-      ...large
-        // The question about a mass change must count the unread files before large ones are replaced.
-        .filter(({ type }) => type !== 'update' || unread.length === 0)
-        .map((action) => ({ item: action.item, action, sizeBytes: sizeOf(action) })),
+      ...large.map((action) => ({ item: action.item, action, sizeBytes: sizeOf(action) })),
     ].filter(({ item }) => !transfers.has(item))
     await this.#change(places)
     const rest = places.length + small.length + removals.length > 0

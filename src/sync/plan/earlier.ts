@@ -23,9 +23,17 @@ export function rememberState(item: SyncItem, { kind, content, mtimeMs }: SyncEn
  * writes an earlier text again, as `git checkout` does, makes a real change.
  */
 export function isEarlierState({ earlier = [] }: SyncItem, entry: SyncEntry): boolean {
-  return earlier.some(([hash, mtimeMs]) => {
-    const isRounded =
-      entry.mtimeMs % 1000 === 0 && entry.mtimeMs < mtimeMs && mtimeMs - entry.mtimeMs < ROUNDING_MS
-    return entry.content?.startsWith(hash) && (entry.mtimeMs === mtimeMs || isRounded)
-  })
+  return earlier.some(
+    ([hash, mtimeMs]) => entry.content?.startsWith(hash) && hasTime(entry, mtimeMs),
+  )
+}
+
+/** Whether {@link isEarlierState} may be true once the file has been read. */
+export function mayBeEarlierState({ earlier = [] }: SyncItem, entry: SyncEntry): boolean {
+  return earlier.some(([, mtimeMs]) => hasTime(entry, mtimeMs))
+}
+
+function hasTime({ mtimeMs }: SyncEntry, earlierMs: number): boolean {
+  const isRounded = mtimeMs % 1000 === 0 && mtimeMs < earlierMs && earlierMs - mtimeMs < ROUNDING_MS
+  return mtimeMs === earlierMs || isRounded
 }

@@ -1,6 +1,6 @@
 /** The three trees of a pair, and the planner that compares them. Pure. */
 export { correct, isTransfer, recordAction, type SyncAction, wantedEntry } from './actions.js'
-export { isEarlierState } from './earlier.js'
+export { isEarlierState, mayBeEarlierState } from './earlier.js'
 export {
   changed,
   type EarlierState,
