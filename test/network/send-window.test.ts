@@ -1,6 +1,8 @@
 /** The window on a line that is only calculated: it has a rate, a round trip, and a buffer without an end. */
-import { expect, test } from 'vitest'
-import { SendWindow } from '../../src/network/frames/send-window.js'
+import type { StreamMuxer } from '@libp2p/interface'
+import { expect, test, vi } from 'vitest'
+import { addSendWindow, SendWindow, sendWindowOf } from '../../src/network/frames/send-window.js'
+import { StreamSocket } from '../../src/network/index.js'
 
 interface Line {
   bytesPerMs: number
@@ -48,4 +50,27 @@ test.each<Line>([
   const { share, queueMs } = sendOn(line)
   expect(share).toBeGreaterThan(0.8)
   expect(queueMs).toBeLessThan(300)
+})
+
+test('send window: keeps nothing of a socket that was destroyed while it waited', async () => {
+  const [send, ignore] = [vi.fn(), () => {}]
+  const fake = {
+    status: 'open',
+    writeBufferLength: 0,
+    send,
+    addEventListener: ignore,
+    abort: ignore,
+  }
+  const members = { sendPing: ignore, handlePingResponse: ignore, onRemoteStream: ignore }
+  const muxer = { ...members, createStream: async () => fake } as unknown as StreamMuxer
+  addSendWindow(muxer)
+  const stream = await muxer.createStream()
+  const socket = new StreamSocket(stream)
+  socket.write(Buffer.alloc(1024 * 1024))
+  await new Promise(setImmediate)
+  expect(send).toHaveBeenCalled()
+  socket.destroy()
+  send.mockClear()
+  for (let answers = 0; answers < 10; answers++) sendWindowOf(stream)!.onAnswer()
+  expect(send).not.toHaveBeenCalled()
 })

@@ -36,7 +36,7 @@ export class SendWindow {
   readonly #clock: MonotonicClock
   /** The answers come in the same order. */
   readonly #pings: Ping[] = []
-  readonly #waiting: Sender[] = []
+  readonly #waiting = new Set<Sender>()
   #bytes = FIRST_WINDOW_BYTES
   #sentBytes = 0
   #pingedBytes = 0
@@ -63,9 +63,14 @@ export class SendWindow {
     else {
       // This ping measures the line before any data is in its queue.
       if (this.#baseMs === Infinity && this.#pings.length === 0) this.#ping()
-      this.#waiting.push(send)
+      this.#waiting.add(send)
     }
     this.#sendWaiting()
+  }
+
+  /** Forgets a sender that waits. A peer that answers no ping would otherwise keep it for ever. */
+  withdraw(send: Sender): void {
+    this.#waiting.delete(send)
   }
 
   /** Call it for each answer to a ping. */
@@ -98,10 +103,13 @@ export class SendWindow {
   }
 
   #sendWaiting(): void {
-    while (this.#waiting.length > 0 && this.#flyingBytes < this.#bytes)
-      this.#send(this.#waiting.shift()!)
+    for (const send of this.#waiting) {
+      if (this.#flyingBytes >= this.#bytes) break
+      this.#waiting.delete(send)
+      this.#send(send)
+    }
     // Without an answer to come, nothing would open the window again.
-    if (this.#waiting.length > 0 && this.#pings.length === 0) this.#ping()
+    if (this.#waiting.size > 0 && this.#pings.length === 0) this.#ping()
   }
 
   #send(send: Sender, minBytes = SLICE_BYTES_MIN): void {

@@ -22,7 +22,8 @@ export class StreamSocket extends Duplex {
   #onSent: ((error?: Error) => void) | undefined
   /** The rest of that write, which the stream has not got yet. */
   #unsent = new Uint8ArrayList()
-  #waitsForWindow = false
+  /** Set while that write waits for the window. */
+  #withdraw: (() => void) | undefined
 
   /** @param stream if the promise rejects, the socket is destroyed with its error */
   constructor(stream: Stream | Promise<Stream>) {
@@ -81,14 +82,14 @@ export class StreamSocket extends Duplex {
 
   /** Sends the next slice of the current write, or ends it, once the stream has passed on all earlier bytes. */
   #goOn(stream: Stream): void {
-    if (this.#waitsForWindow || stream.writeBufferLength > 0) return
+    if (this.#withdraw || stream.writeBufferLength > 0) return
     if (this.#unsent.length === 0) {
       this.#endWrite()
       return
     }
-    this.#waitsForWindow = true
     const send = (maxBytes: number) => this.#send(stream, maxBytes)
     const window = sendWindowOf(stream)
+    this.#withdraw = () => window?.withdraw(send)
     if (window) window.request(this.#unsent.length, send)
     else send(Infinity)
   }
@@ -98,7 +99,7 @@ export class StreamSocket extends Duplex {
     const length = Math.min(maxBytes, this.#unsent.length)
     const slice = this.#unsent.sublist(0, length)
     this.#unsent.consume(length)
-    this.#waitsForWindow = false
+    this.#withdraw = undefined
     try {
       stream.send(slice)
     } catch (cause) {
@@ -128,6 +129,7 @@ export class StreamSocket extends Duplex {
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     this.#unsent = new Uint8ArrayList()
+    this.#withdraw?.()
     try {
       // The reset follows the bytes that were sent. Does nothing if both sides have closed.
       this.#stream?.abort(closedError())
