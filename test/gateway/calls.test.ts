@@ -558,6 +558,11 @@ describe('a connection of calls', () => {
     await caller.answered(3)
   })
 
+  test('whose frame stays on its way is hung up on in the end', async () => {
+    const api = await startApi(ECHO, { keepAliveTimeoutMs: 2, requestTimeoutMs: 3_600_000 })
+    await new RawCaller(api, HELLO, callFrame(1).subarray(0, 20)).closed
+  })
+
   test('whose client does not read its answers is not read from', async () => {
     let ran = 0
     const api = await startApi({

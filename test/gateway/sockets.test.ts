@@ -3,7 +3,7 @@ import { Agent, get } from 'node:http'
 import { connect as connectHttp2 } from 'node:http2'
 import { connect, createServer, type Socket } from 'node:net'
 import fc from 'fast-check'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { delay } from '../../src/base/index.js'
 import { newToken } from '../../src/gateway/access/principals.js'
 import { requestBody } from '../../src/gateway/http/body.js'
@@ -226,6 +226,25 @@ describe('sockets: slow clients are bounded', () => {
     socket.resume()
     await new Promise((resolve) => socket.once('close', resolve))
     clearInterval(drip)
+  })
+
+  test('a drip into a large message does not keep a connection for ever', async () => {
+    const api = await startApi(READY, init)
+    const socket = connect(api.server.port, '127.0.0.1').on('error', () => {})
+    socket.write(
+      `POST /dps.api.v1.SyncService/ApplyChanges HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer ${TOKEN}\r\ncontent-type: application/json\r\ncontent-length: 60000\r\n\r\n{`,
+    )
+    let nowMs = performance.now()
+    const now = vi.spyOn(performance, 'now').mockImplementation(() => nowMs)
+    const drip = setInterval(() => {
+      nowMs += 1_000
+      socket.write(' ')
+    }, 10)
+    onTestFinished(() => {
+      clearInterval(drip)
+      now.mockRestore()
+    })
+    await new Promise((resolve) => socket.resume().once('close', resolve))
   })
 
   test('a drip into the preface does not keep a connection', async () => {

@@ -17,7 +17,7 @@ import {
 import { authorise, NOBODY, OWNER, type Principal, partyOf } from '../access/principal.js'
 import { unmapped } from '../http/addresses.js'
 import { clientGone } from '../http/body.js'
-import { CALL_BYTES, CallMemory, type MemoryBudget } from '../limits/budget.js'
+import { CALL_BYTES, CallMemory, type MemoryBudget, SLOW_MESSAGE_FACTOR } from '../limits/budget.js'
 import { ApiCall } from './api-call.js'
 import type { CallRecorder } from './call-recorder.js'
 import type { CallRunner } from './call-runner.js'
@@ -85,6 +85,8 @@ export class CallConnection {
   #token = ''
   #acceptsStale = false
   #wasIdle = false
+  /** How often since the last call a message was found on its way. */
+  #slowChecks = 0
   #saidGoodbye = false
   #isClosing = false
 
@@ -222,6 +224,7 @@ export class CallConnection {
       throw new DpsError('INVALID_ARGUMENT', `api: the call id ${id} is in use`)
     }
     this.#wasIdle = false
+    this.#slowChecks = 0
     const { methods, runner } = this.#components
     const method = methods.get(name)
     const call = new ApiCall({
@@ -324,7 +327,8 @@ export class CallConnection {
   #checkIdle(): void {
     if (this.#running.size > 0) return
     // On a slow line, a call or an answer may be on its way for minutes.
-    if (this.#reader.isWithin || this.#socket.writableLength > 0) this.#wasIdle = false
+    const isOnItsWay = this.#reader.isWithin || this.#socket.writableLength > 0
+    if (isOnItsWay && ++this.#slowChecks <= SLOW_MESSAGE_FACTOR) this.#wasIdle = false
     else this.#noteIdle()
   }
 

@@ -25,6 +25,8 @@ export function xmlBytes(bodyBytes: number): number {
 
 /** While calls wait for memory, a client that holds some and moves nothing for one or two of these is disconnected. */
 export const STALL_MS = 15_000
+/** The message of a call may be on its way for this many times the silence that is allowed: an hour, or 4 MiB at 10 kbit/s. */
+export const SLOW_MESSAGE_FACTOR = 60
 /** An answer of this size costs no more than its connection. */
 const SMALL_ANSWER_BYTES = 16 * KIB
 

@@ -16,13 +16,13 @@ import { type ApiMethod, BINARY_OPTIONS } from '../api/methods.js'
 import { checkItems, checkJsonItems, tooLarge } from '../api/sizes.js'
 import { ResponseWriter, wholeBody } from '../http/body.js'
 import { abortResponse, type HttpCall } from '../http/http.js'
-import { CALL_BYTES } from '../limits/budget.js'
+import { CALL_BYTES, SLOW_MESSAGE_FACTOR } from '../limits/budget.js'
 import type { Route } from './routes.js'
 
 type NodeHandler = ReturnType<typeof connectNodeAdapter>
 
 export interface ConnectInit {
-  /** Longest time that a client may take to send its request message. */
+  /** Longest time for a small request message, and longest silence within a large one. */
   requestTimeoutMs: number
   /** Lowers the size of each method. */
   requestBytesMax: number
@@ -217,6 +217,7 @@ async function serve(
   // A small request has no reason to take long, and strangers may send some.
   if (hasOneRequest(method) && method.size.requestBytesMax > CALL_BYTES) {
     request.on('data', () => {
+      if (performance.now() - call.startedMs > SLOW_MESSAGE_FACTOR * init.requestTimeoutMs) return
       timer?.refresh()
       call.renewDeadline()
     })
