@@ -1,10 +1,10 @@
 import { type AbortOptions, delay } from './abort.js'
-import { MINUTE_MS } from './clock.js'
+import { MINUTE_MS, type MonotonicClock, systemClock, withoutPauses } from './clock.js'
 
 const WAIT_MIN_MS = 100
 const WAIT_MAX_MS = 5_000
-/** An attempt that has lasted this long has worked, so its failure begins another outage. */
-const WORKING_MS = MINUTE_MS
+/** Of one attempt, at most this much counts, because it may have worked, or the machine may have slept. */
+const ATTEMPT_MS_MAX = MINUTE_MS
 
 export interface RetriesInit extends AbortOptions {
   /** How long one outage may last. */
@@ -16,8 +16,8 @@ export interface RetriesInit extends AbortOptions {
 /** Lets a long job wait through outages, with exponential backoff. Calls that run at the same time share one. */
 export class Retries {
   readonly #init: RetriesInit
-  /** By `performance.now`. Undefined while all is well. */
-  #outage: { sinceMs: number; failedAtMs: number } | undefined
+  /** Tells how long the outage has lasted. Undefined while all is well. */
+  #outage: MonotonicClock | undefined
 
   constructor(init: RetriesInit) {
     this.#init = init
@@ -27,13 +27,11 @@ export class Retries {
   async after(error: unknown): Promise<void> {
     const { forMs, onOutage, ...options } = this.#init
     options.signal?.throwIfAborted()
-    const nowMs = performance.now()
-    if (this.#outage === undefined || nowMs - this.#outage.failedAtMs > WORKING_MS) {
-      this.#outage = { sinceMs: nowMs, failedAtMs: nowMs }
+    if (this.#outage === undefined) {
+      this.#outage = withoutPauses(systemClock, ATTEMPT_MS_MAX)
       onOutage(error)
     }
-    this.#outage.failedAtMs = nowMs
-    const lastedMs = nowMs - this.#outage.sinceMs
+    const lastedMs = this.#outage.monotonicMs()
     if (lastedMs >= forMs) throw error
     await delay(Math.min(WAIT_MAX_MS, WAIT_MIN_MS + lastedMs / 2), options)
   }

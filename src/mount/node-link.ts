@@ -20,6 +20,9 @@ export interface NodeLinkInit {
   maxWaitMs?: number
 }
 
+/** An attempt may also take long because a connection or a proxy waits for a node that is gone. */
+const LONG_ATTEMPTS_MAX = 3
+
 export interface CallAttempt {
   signal: AbortSignal
   timeoutMs: number
@@ -51,6 +54,7 @@ export class NodeLink {
   ): Promise<T> {
     const { maxWaitMs = NODE_TIMEOUT_MS } = this.#init
     let deadline = performance.now() + maxWaitMs
+    let longAttempts = 0
     const controller = childController(this.#stopped.signal)
     const { signal } = controller
     try {
@@ -67,7 +71,10 @@ export class NodeLink {
             if (!isNodeAway(error) || signal.aborted) throw error
             isRepeated = true
             // The node was there for all that time, as on a slow line. The wait for it begins only now.
-            if (performance.now() - startMs > NODE_TIMEOUT_MS)
+            if (
+              performance.now() - startMs > NODE_TIMEOUT_MS &&
+              ++longAttempts <= LONG_ATTEMPTS_MAX
+            )
               deadline = performance.now() + maxWaitMs
           }
           this.#forget(client)

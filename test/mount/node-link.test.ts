@@ -1,6 +1,6 @@
 import { createServer } from 'node:net'
-import { expect, onTestFinished, test } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { DpsError, MINUTE_MS } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { NodeLink } from '../../src/mount/node-link.js'
 
@@ -32,4 +32,17 @@ test('node link: repeats a call when the node closes or refuses the connection',
   expect(await afterFailure((client) => client.downloadPath('/a'), url)).toBe(true)
   await new Promise((resolve) => server.close(resolve))
   expect(await afterFailure((client) => client.node.id({}), url)).toBe(true)
+})
+
+test('node link: gives up if each attempt waits long for a node that is gone', async () => {
+  let attempts = 0
+  const now = vi.spyOn(performance, 'now').mockImplementation(() => attempts * MINUTE_MS)
+  onTestFinished(() => now.mockRestore())
+  const link = new NodeLink({
+    connect: async () => new ApiClient({ url: 'http://localhost', token: '' }),
+  })
+  const call = link.call(async () => {
+    if (++attempts < 8) throw new DpsError('UNAVAILABLE', 'away', { reason: 'NODE_UNREACHABLE' })
+  })
+  await expect(call).rejects.toMatchObject({ reason: 'NODE_NOT_RUNNING' })
 })

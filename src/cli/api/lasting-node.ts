@@ -50,6 +50,11 @@ export class LastingNode {
     }
   }
 
+  /** For a long {@link call} that has got further than before. Its next cut begins another outage. */
+  noteProgress(): void {
+    this.#retries.noteProgress()
+  }
+
   async #recover(error: unknown, isRepeated: boolean): Promise<void> {
     const { code } = toDpsError(error)
     // A node that has just started lacks its quorum and its peers. The one on this machine also has a new token.

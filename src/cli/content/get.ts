@@ -72,12 +72,15 @@ export const get: CliCommand = async (context, [given], options) => {
     cid: source.ref,
     timeoutMs: settings.get.timeoutMs,
     maxEntries: settings.get.maxEntries,
-    progressHz: context.json ? JSON_PROGRESS_HZ : context.progressHz,
+    // They also show that an outage has ended.
+    progressHz: context.json ? JSON_PROGRESS_HZ : context.progressHz || 1,
   }
-  const onProgress = context.json
-    ? (doneBytes: number, totalBytes: number) =>
-        context.value({ event: 'progress', doneBytes, totalBytes })
-    : undefined
+  let mostBytes = 0
+  const onProgress = (doneBytes: number, totalBytes: number) => {
+    if (doneBytes > mostBytes) node.noteProgress()
+    mostBytes = Math.max(mostBytes, doneBytes)
+    if (context.json) context.value({ event: 'progress', doneBytes, totalBytes })
+  }
   const fetch = () =>
     node.call(({ content }) =>
       followFetch(context, content.fetch(request, { signal }), 'fetching', onProgress),
