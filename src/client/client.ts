@@ -154,6 +154,19 @@ export interface UploadChangeRequest extends DraftOptions {
   }
 }
 
+/** What the system says while this machine or that of the node is off the network. */
+const NO_WAY: ReadonlySet<string> = new Set([
+  'ENETDOWN',
+  'ENETUNREACH',
+  'EHOSTDOWN',
+  'EHOSTUNREACH',
+  'EADDRNOTAVAIL',
+  'ECONNABORTED',
+  'ETIMEDOUT',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+])
+
 /** A node allows 128 connections for all devices of a person. */
 const CARRIED_SOCKETS = { keepAlive: true, maxSockets: 32, maxFreeSockets: 8 }
 
@@ -164,7 +177,7 @@ const CARRIED_SOCKETS = { keepAlive: true, maxSockets: 32, maxFreeSockets: 8 }
  * and, optionally, `{ signal, timeoutMs }`. It returns a promise, or an async iterable if it streams.
  *
  * Every call rejects with the reason of its signal, or with a `DpsError`. That is the node's own error, or:
- * - UNAVAILABLE with the reason NODE_UNREACHABLE if the node refuses or closes the connection
+ * - UNAVAILABLE with the reason NODE_UNREACHABLE if the node can't be reached, or refuses or closes the connection
  * - UNAUTHENTICATED if the node refuses the token, or its certificate is not trusted
  * - DEADLINE_EXCEEDED if the node works, or is silent, for longer than the `timeoutMs` of a service's method
  */
@@ -578,6 +591,12 @@ export class ApiClient {
     }
     if (errno === 'ECONNRESET' || errno === 'EPIPE' || errno === 'ERR_STREAM_PREMATURE_CLOSE') {
       return connectionClosed('', thrown)
+    }
+    if (errno !== undefined && NO_WAY.has(errno)) {
+      return new DpsError('UNAVAILABLE', `${this.url} can't be reached (${errno})`, {
+        reason: 'NODE_UNREACHABLE',
+        cause: thrown,
+      })
     }
     if (errno !== undefined && /CERT|SIGNATURE|ERR_TLS/.test(errno)) {
       return new DpsError('UNAUTHENTICATED', `the certificate of ${this.url} is not trusted`, {

@@ -1,8 +1,10 @@
 /** `get` keeps its progress, with a real node in this process. */
 import * as fs from 'node:fs'
+import { Agent } from 'node:http'
+import { Socket } from 'node:net'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
-import { beforeAll, describe, expect, test, vi } from 'vitest'
+import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DownloadParts } from '../../src/cli/local/parts.js'
 import { ApiClient } from '../../src/client/index.js'
 import { CountingProxy } from '../support/counting-proxy.js'
@@ -114,6 +116,7 @@ test('it finds the node of this machine again after a restart', async () => {
   const first = await startPeer('restarting')
   await put('/clip', clips.a, first)
   const { download } = ApiClient.prototype
+  onTestFinished(() => void vi.restoreAllMocks())
   vi.spyOn(ApiClient.prototype, 'download').mockImplementationOnce(async function (
     this: ApiClient,
     ...args
@@ -126,4 +129,54 @@ test('it finds the node of this machine again after a restart', async () => {
   const { code, stderr } = await cli(['get', '/clip', '--data-dir', first.dataDir], { cwd })
   expect({ code, stderr }).toEqual({ code: 0, stderr: expect.stringContaining('trying again') })
   expect(localTree(cwd)).toEqual({ clip: CLIPS.a })
+})
+
+test('it waits while this machine has no network', async () => {
+  const { line, cwd, get } = await remote()
+  const connect = vi.spyOn(Agent.prototype, 'createConnection')
+  onTestFinished(() => connect.mockRestore())
+  const error = Object.assign(new Error('connect ENETUNREACH'), { code: 'ENETUNREACH' })
+  const fail = () => {
+    const socket = new Socket()
+    socket.write = () => true
+    setImmediate(() => socket.destroy(error))
+    return socket
+  }
+  line.cutEvery(MIB, 1, () => connect.mockImplementationOnce(fail))
+  expect((await get(['/in/clips/b'])).code).toBe(0)
+  expect(localTree(cwd)).toEqual({ b: CLIPS.b })
+})
+
+test('it fails if a proxy answers a range with the whole file', async () => {
+  const { line, get } = await remote()
+  const { download } = ApiClient.prototype
+  const spy = vi.spyOn(ApiClient.prototype, 'download').mockImplementation(function (
+    this: ApiClient,
+    cid,
+  ) {
+    return download.call(this, cid)
+  })
+  onTestFinished(() => spy.mockRestore())
+  line.cutEvery(MIB, 1)
+  const { code, stderr } = await get(['/in/clips/a', '-o', '-'])
+  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining('ignores ranges') })
+})
+
+test('a symlink in the part of a folder is not followed', async () => {
+  const { cwd, get } = await remote()
+  const elsewhere = tempDir()
+  fs.writeFileSync(join(elsewhere, 'a'), 'mine')
+  const { path } = await new DownloadParts().begin(join(cwd, 'in'), '/in')
+  fs.mkdirSync(path)
+  fs.symlinkSync(elsewhere, join(path, 'clips'), 'junction')
+  expect((await get(['/in'])).code).toBe(0)
+  expect([fs.readdirSync(cwd), localTree(elsewhere)]).toEqual([['in'], { a: 'mine' }])
+})
+
+test('a part that is taken over loses its name, so that its command can’t save it', async () => {
+  const target = join(tempDir(), 'in')
+  const { path } = await new DownloadParts().begin(target, '/in')
+  fs.mkdirSync(path)
+  const { earlier } = await new DownloadParts().begin(target, '/in')
+  expect([path, ...earlier].map((each) => fs.existsSync(each))).toEqual([false, true])
 })

@@ -1,4 +1,5 @@
 /** The sources from which commands get the bytes of files. Those of a node go on after a cut, at the byte where it was. */
+import { DpsError } from '../../base/index.js'
 import type { ApiClient, Download, DownloadOptions } from '../../client/index.js'
 import { DIGEST_BYTES, digestOf, parseCid } from '../../content/index.js'
 import type { CommandContext } from './context.js'
@@ -78,7 +79,15 @@ function resuming(
 ): Pick<Download, 'body'> {
   let offset = options?.offset ?? 0
   const body = node.stream(async function* (client) {
-    for await (const piece of (await open(client, { ...options, offset })).body) {
+    const { body, sizeBytes, lengthBytes } = await open(client, { ...options, offset })
+    const isRangeIgnored = offset > 0 && lengthBytes === sizeBytes
+    for await (const piece of body) {
+      // Thrown in the loop, which then closes the body.
+      if (isRangeIgnored)
+        throw new DpsError(
+          'FAILED_PRECONDITION',
+          `a proxy at ${client.url} ignores ranges, so the download can't go on`,
+        )
       offset += piece.length
       yield piece
     }

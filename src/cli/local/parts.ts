@@ -1,6 +1,7 @@
 /** The unfinished files and folders of `get`. They stay after a cut or a crash, and the next `get` takes over their bytes. */
 import { createHash, randomBytes } from 'node:crypto'
-import { lstat, readdir, rm } from 'node:fs/promises'
+import type { Stats } from 'node:fs'
+import { lstat, readdir, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { DAY_MS } from '../../base/index.js'
 import { localPath } from '../../content/index.js'
@@ -31,15 +32,50 @@ export class DownloadParts {
     const folder = dirname(target)
     if (!this.#folders.has(folder)) this.#folders.set(folder, leftoversIn(folder))
     const [targetTag, sourceTag] = [tagOf(target.slice(folder.length), 12), tagOf(source, 8)]
+    const newPath = () =>
+      temporaryBeside(
+        target,
+        `${targetTag}-${sourceTag}-${process.pid}-${randomBytes(2).toString('hex')}`,
+      )
     const earlier: string[] = []
     for (const each of await this.#folders.get(folder)!) {
       if (each.targetTag !== targetTag) continue
-      if (each.sourceTag === sourceTag) earlier.push(each.path)
-      else await removeParts([each.path])
+      if (each.sourceTag !== sourceTag) {
+        await removeParts([each.path])
+        continue
+      }
+      // Its command may still run, in another container or on another machine. It must fail, and not save a folder from
+      // which this one has taken files.
+      const taken = newPath()
+      await rename(localPath(each.path), localPath(taken)).then(
+        () => earlier.push(taken),
+        () => {},
+      )
     }
-    const tag = `${targetTag}-${sourceTag}-${process.pid}-${randomBytes(2).toString('hex')}`
-    return { path: temporaryBeside(target, tag), earlier }
+    return { path: newPath(), earlier }
   }
+}
+
+/** The paths that these names have in the parts of a folder, without those that lead through a symlink or another user's entry. */
+export async function pathsInParts(
+  roots: readonly string[],
+  names: readonly string[],
+): Promise<string[]> {
+  const paths: string[] = []
+  for (const root of roots) {
+    let depth = 0
+    while (depth < names.length && (await ownStats(join(root, ...names.slice(0, depth + 1)))))
+      depth++
+    if (depth === names.length) paths.push(join(root, ...names))
+  }
+  return paths
+}
+
+/** Undefined for a symlink, and for an entry of another user, who could go on writing to it. */
+async function ownStats(path: string): Promise<Stats | undefined> {
+  const stats = await lstat(localPath(path)).catch(() => undefined)
+  const isOwn = stats && !stats.isSymbolicLink() && stats.uid === (process.getuid?.() ?? stats.uid)
+  return isOwn ? stats : undefined
 }
 
 /** Never rejects: what stays is deleted by a later command. */
@@ -55,10 +91,8 @@ async function leftoversIn(folder: string): Promise<Leftover[]> {
     // In a container, each command may have the same process id.
     if (pid === undefined || (Number(pid) !== process.pid && isAlive(Number(pid)))) continue
     const path = join(folder, name)
-    const stats = await lstat(localPath(path)).catch(() => undefined)
-    // Another user could go on writing to it.
-    if (!stats || stats.isSymbolicLink() || stats.uid !== (process.getuid?.() ?? stats.uid))
-      continue
+    const stats = await ownStats(path)
+    if (stats === undefined) continue
     if (Date.now() - stats.ctimeMs > KEPT_MS) await removeParts([path])
     else leftovers.push({ path, targetTag, sourceTag })
   }

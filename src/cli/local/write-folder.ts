@@ -4,7 +4,7 @@
  */
 
 import { rename, rm, rmdir } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { dirname } from 'node:path'
 import { DpsError, Limit, syncFolder, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { fileNameProblem, localPath, nameOfBytes, readableName } from '../../content/index.js'
@@ -23,7 +23,7 @@ import {
   temporaryBeside,
 } from './local-writer.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
-import { DownloadParts, removeParts } from './parts.js'
+import { DownloadParts, pathsInParts, removeParts } from './parts.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
 import type { FetchedSymlink } from './symlinks.js'
 
@@ -323,7 +323,9 @@ class FolderWriter {
     // Files of a new folder need no temporary names, because the folder has one until it is complete.
     const part = this.#merge && isKept ? await this.#parts.begin(path, cid) : undefined
     const place = part?.path ?? (this.#merge ? temporaryBeside(path) : path)
-    const earlier = [...(part?.earlier ?? []), ...this.#earlier.map((root) => join(root, ...names))]
+    const earlier = isKept
+      ? [...(part?.earlier ?? []), ...(await pathsInParts(this.#earlier, names))]
+      : []
     try {
       const hasAttributes = attributes !== undefined
       const local = isKept && {
