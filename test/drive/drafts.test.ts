@@ -162,6 +162,23 @@ test('a list of a draft that has changed since, and a chunk beyond its end, are 
   await expect(naming(token, 0)).rejects.toMatchObject({ reason: 'CONTENT_GONE' })
 })
 
+test('a new user with the name of a removed one does not get its drafts', async () => {
+  const world = await NamespaceWorld.create()
+  const { namespace } = await world.start()
+  const user = { kind: 'user', id: 'mira', needs: 'write', skipsPathCheck: false } as const
+  const upload = { sizeBytes: 8 * MIB, draft: { name: 'n' } }
+  async function* parts() {
+    yield randomBytes(3 * MIB)
+    throw lost
+  }
+  const putting = namespace.putParts(parts(), '/a', upload, { caller: { ...user, version: 1 } })
+  await expect(collect(putting)).rejects.toBe(lost)
+  const chunksOf = async (version: number) =>
+    (await namespace.uploads.listDraft('/a', upload, { caller: { ...user, version } })).chunks
+  expect(await chunksOf(1)).not.toEqual([])
+  expect(await chunksOf(2)).toEqual([])
+})
+
 test('a local put that is run again sends only the rest to the holders', async () => {
   const world = await NamespaceWorld.create()
   world.addHolders(1)

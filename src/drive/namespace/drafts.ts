@@ -231,7 +231,7 @@ interface Saving {
 
 /**
  * Receives the chunks of one attempt. They become parts as far as there is room for that. The others go to the write of
- * the file, so a draft never makes a quota refuse a file.
+ * the file, so the drafts that are there already never make a quota refuse a file.
  */
 export class DraftWriter implements ChunkSink {
   readonly #components: DraftsComponents
@@ -517,6 +517,12 @@ export class DraftWriter implements ChunkSink {
   }
 }
 
+/** The version tells a user from a removed one with the same name. */
 function idOf({ path, name }: DraftName, caller: Caller | undefined): string {
-  return hashedId('draft', `${caller?.kind} ${caller?.id}`, plainPath(path), name)
+  return hashedId(
+    'draft',
+    `${caller?.kind} ${caller?.version} ${caller?.id}`,
+    plainPath(path),
+    name,
+  )
 }
