@@ -1,12 +1,19 @@
 /** Uploads by sync and `put` keep their progress, with a real node in this process. */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
+import type { CallOptions } from '@connectrpc/connect'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
 import { readSteadily } from '../../src/cli/namespace/file-parts.js'
 import { ApiClient, keptChunks } from '../../src/client/index.js'
-import { UPLOAD_HEARTBEAT_MS, UPLOAD_SILENCE_MS } from '../../src/contract/index.js'
+import { sha256 } from '../../src/content/index.js'
+import {
+  UPLOAD_HEARTBEAT_MS,
+  UPLOAD_SILENCE_MS,
+  type UploadPart,
+} from '../../src/contract/index.js'
 import { Uploads } from '../../src/drive/namespace/uploads.js'
-import { FolderDisk } from '../../src/sync/adapters/index.js'
+import { ApiRemote, FolderDisk } from '../../src/sync/adapters/index.js'
 import type { DiskStat } from '../../src/sync/engine/index.js'
 import { cli } from '../cli/support.js'
 import { CountingProxy } from '../support/counting-proxy.js'
@@ -135,6 +142,70 @@ describe('sync', () => {
     // A recorder ends with the header.
     record('5~~~~')
     await drive.expectEverywhere([a], { sound: '5~~~~' })
+  })
+
+  test.each(['new', 'synced'])(
+    'a %s file that was sent before it was quiet is read again, because an edit may have kept its times',
+    async (was) => {
+      const drive = new Drive(peer)
+      let tickMs = 1000
+      const coarse = <T extends object | undefined>(stat: T) =>
+        stat && { ...stat, mtimeMs: tickMs, ctimeMs: tickMs }
+      class Disk extends FolderDisk {
+        override stat(path: string) {
+          return path === 'log' ? coarse(super.stat(path)) : super.stat(path)
+        }
+        override open(path: string) {
+          const file = super.open(path)
+          return path === 'log' ? { ...file, stat: () => coarse(file.stat()) } : file
+        }
+      }
+      const a = await drive.computer('a', { disk: (root) => new Disk(root) })
+      a.write({ log: 'first' })
+      if (was === 'synced') await a.sync()
+      let changes = 0
+      for (let pass = 0; pass < 5; pass++) {
+        a.nowMs += 3_000
+        tickMs = a.nowMs
+        fs.appendFileSync(a.at('log'), '.')
+        changes += (await a.pass()).changes
+      }
+      expect(changes).toBe(1)
+      fs.writeFileSync(a.at('log'), 'FIRST', { flag: 'r+' })
+      a.nowMs += 3_000
+      await drive.expectEverywhere([a], { log: 'FIRST.....' })
+    },
+  )
+
+  test('waits for the chunks of the replaced version for as long as they arrive', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+    onTestFinished(() => void vi.useRealTimers())
+    const bytes = film.subarray(0, 1000)
+    const sentAfter = async (pauseMs: number) => {
+      async function* listChunks(_: unknown, { signal, timeoutMs = Infinity }: CallOptions) {
+        for (let page = 1; page <= 3; page++) {
+          vi.advanceTimersByTime(pauseMs)
+          signal?.throwIfAborted()
+          if (page * pauseMs > timeoutMs) throw new DpsError('DEADLINE_EXCEEDED', 'too late')
+          yield { cid: '', digests: sha256(bytes), sizes: [bytes.length] }
+        }
+      }
+      let sent: UploadPart[] = []
+      const uploadChange = async (_: unknown, parts: AsyncIterable<UploadPart>) => {
+        sent = await collect(parts)
+        return { outcomes: [], position: {} }
+      }
+      const client = { sync: { listChunks, listDraft: () => [] }, uploadChange }
+      const file = { path: 'film', id: 1, version: 1 }
+      await new ApiRemote(client as never, '/').upload(
+        { ...file, kind: 'file', parentId: 0 },
+        { pieces: [bytes], sizeBytes: bytes.length, replaced: file },
+        {} as never,
+      )
+      return sent
+    }
+    expect(await sentAfter(20_000)).toEqual([{ offset: 0, length: bytes.length }])
+    expect(await sentAfter(40_000)).toEqual([bytes])
   })
 
   test.each([2, 5, 9, 14, 19])(

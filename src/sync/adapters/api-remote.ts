@@ -2,9 +2,11 @@
 import {
   type AbortOptions,
   BandwidthLimit,
+  childController,
   DpsError,
   errorReasonOf,
   isErrorCode,
+  noAnswer,
   toDpsError,
 } from '../../base/index.js'
 import { type ApiClient, keptChunks } from '../../client/index.js'
@@ -35,8 +37,8 @@ import { digestOfBytes, findChunks, type ListedChunk } from './delta.js'
 
 /** A call may have 4 MiB, with its paths. */
 const BATCH_BYTES = 2 * 1024 * 1024
-/** If the chunks of the replaced version are not listed by then, the whole file is sent. */
-const REPLACED_TIMEOUT_MS = 30_000
+/** If the list of the replaced version's chunks stalls for this long, the whole file is sent. */
+const REPLACED_SILENCE_MS = 30_000
 const NS_PER_MS = 1_000_000n
 /** The cluster's times have 64 bits, from the year 1677 to 2262. */
 const TIME_MS_MAX = 9_223_372_036_854
@@ -140,13 +142,20 @@ export class ApiRemote implements SyncRemote {
 
   /** None if they can't be listed. This device may then have the last good copy. */
   async #replacedChunks(file: RemoteVersion, options: AbortOptions): Promise<ListedChunk[]> {
+    const controller = childController(options.signal)
+    const giveUp = () => controller.abort(noAnswer('the list of chunks', REPLACED_SILENCE_MS))
+    const silence = setTimeout(giveUp, REPLACED_SILENCE_MS)
     try {
-      return (await this.#chunksOf(file, options, REPLACED_TIMEOUT_MS)).chunks
+      const { signal } = controller
+      return (await this.#chunksOf(file, { signal }, () => silence.refresh())).chunks
     } catch (thrown) {
       const { code, reason } = toDpsError(thrown)
       const isOfFile = ['NOT_FOUND', 'UNAVAILABLE', 'DEADLINE_EXCEEDED', 'DATA_LOSS'].includes(code)
       if (isOfFile && reason === undefined) return []
       throw thrown
+    } finally {
+      clearTimeout(silence)
+      controller.dispose()
     }
   }
 
@@ -262,12 +271,12 @@ export class ApiRemote implements SyncRemote {
   async #chunksOf(
     file: RemoteVersion,
     options: AbortOptions,
-    timeoutMs?: number,
+    onPage?: () => void,
   ): Promise<{ cid: string; chunks: ListedChunk[] }> {
-    const call = { ...callOf(options), ...(timeoutMs !== undefined && { timeoutMs }) }
     const chunks: ListedChunk[] = []
     let cid = ''
-    for await (const page of this.#client.sync.listChunks(this.#fileOf(file), call)) {
+    for await (const page of this.#client.sync.listChunks(this.#fileOf(file), callOf(options))) {
+      onPage?.()
       cid ||= page.cid
       const digests = Buffer.from(page.digests)
       for (const [at, sizeBytes] of page.sizes.entries()) {

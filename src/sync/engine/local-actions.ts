@@ -112,7 +112,8 @@ export class LocalActions {
     const snapshot = await local.snapshot(tree.pathOf(item, 'local'), stamp, this.#options)
     await this.#components.inTurn?.()
     setSnapshot(tree, item, snapshot)
-    if (local.hasGrown(tree.pathOf(item, 'local'), stamp)) local.snapshots.add(item.local!)
+    if (local.isGrowing(tree.pathOf(item, 'local'), snapshot.stamp))
+      local.snapshots.add(item.local!)
   }
 
   /** If the remote file has the same bytes, it gets the hash of the local one. */

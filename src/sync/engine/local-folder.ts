@@ -52,6 +52,10 @@ export function isSameStamp(a: Stamp, b: Stamp): boolean {
   )
 }
 
+function doubted(stamp: Stamp): Stamp {
+  return { ...stamp, ctimeMs: stamp.ctimeMs - 1 }
+}
+
 /** A state that a file has had: its stamp, and the SHA-256 of its bytes in base64. */
 export interface Snapshot {
   stamp: Stamp
@@ -224,14 +228,6 @@ export class LocalFolder {
     return Math.max(...ages.map((ageMs) => (Math.abs(ageMs) < quietMs ? quietMs - ageMs : 0)))
   }
 
-  /**
-   * The stamp to note for a file that is read now. Another write within the same tick of the clock would keep a recent
-   * stamp. So that is replaced by one which the file doesn't have, and the next scan looks at the file again.
-   */
-  doubtedIfRecent(stamp: Stamp, times?: number[]): Stamp {
-    return this.untilQuietMs(stamp, times) > 0 ? { ...stamp, ctimeMs: stamp.ctimeMs - 1 } : stamp
-  }
-
   /** @throws ABORTED unless the path has this stamp; undefined: unless nothing is there */
   expect(path: string, stamp: Stamp | undefined): void {
     const stat = this.disk.stat(path)
@@ -283,10 +279,19 @@ export class LocalFolder {
     })
   }
 
-  /** Whether the path has the file with this stamp, but a longer one. */
-  hasGrown(path: string, { inode, sizeBytes }: Stamp): boolean {
+  /**
+   * The stamp under which the bytes that are read from now on may be remembered. If the file is not quiet, another write
+   * may keep its times. Then it is a stamp that the file doesn't have, so that a later scan reads it again.
+   */
+  stampToKeep(stamp: Stamp): Stamp {
+    return this.untilQuietMs(stamp) > 0 ? doubted(stamp) : stamp
+  }
+
+  /** Whether the path has the file with this stamp, but a longer one, or one that {@link stampToKeep} has doubted. */
+  isGrowing(path: string, stamp: Stamp): boolean {
     const stat = this.disk.stat(path)
-    return stat?.kind === 'file' && stat.inode === inode && stat.sizeBytes > sizeBytes
+    if (stat?.kind !== 'file' || stat.inode !== stamp.inode) return false
+    return stat.sizeBytes > stamp.sizeBytes || isSameStamp(doubted(stat), stamp)
   }
 
   /**
@@ -297,9 +302,9 @@ export class LocalFolder {
    */
   async snapshot(path: string, scanned: Stamp, options: AbortOptions): Promise<Snapshot> {
     try {
-      return { stamp: scanned, content: await this.hash(path, scanned, options) }
+      return { stamp: this.stampToKeep(scanned), content: await this.hash(path, scanned, options) }
     } catch (error) {
-      if (!isOutdated(error) || !this.hasGrown(path, scanned)) throw error
+      if (!isOutdated(error) || !this.isGrowing(path, scanned)) throw error
     }
     const file = this.disk.open(path)
     try {
@@ -313,7 +318,7 @@ export class LocalFolder {
         offset += piece.length
       }
       if (stamp.inode !== scanned.inode) throw changedMeanwhile()
-      const snapshot = { stamp: this.doubtedIfRecent(stamp), content: hash.digest('base64') }
+      const snapshot = { stamp: this.stampToKeep(stamp), content: hash.digest('base64') }
       for await (const _ of piecesOfSnapshot(file, snapshot)) options.signal?.throwIfAborted()
       return snapshot
     } finally {

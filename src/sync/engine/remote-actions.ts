@@ -141,7 +141,6 @@ export class RemoteActions {
     const components = this.#components
     const { tree, local } = components
     const [path, stamp] = [tree.pathOf(item, 'local'), stampOf(item)]
-    const noted = local.doubtedIfRecent(stamp, [stamp.mtimeMs])
     const known = type === 'repair' ? undefined : item.local!.content
     local.snapshots.delete(item.local!)
     let content: string | undefined
@@ -155,11 +154,12 @@ export class RemoteActions {
       if (type === 'repair') await expectContent(components, item, content)
     }
     try {
+      const kept = item.local!.content === undefined ? local.stampToKeep(stamp) : stamp
       const result = await local.reading(path, stamp, (file) => use(hashed(file), stamp))
-      return { result, snapshot: { stamp: noted, content: content! } }
+      return { result, snapshot: { stamp: kept, content: content! } }
     } catch (error) {
       const isCutShort = content === undefined && isOutdated(error) && type !== 'repair'
-      if (!isCutShort || !local.hasGrown(path, stamp)) throw error
+      if (!isCutShort || !local.isGrowing(path, stamp)) throw error
     }
     const snapshot = known
       ? { stamp, content: known }
