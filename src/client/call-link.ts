@@ -59,7 +59,7 @@ const ID_MAX = 0xffff_ffff
 const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 30_000 }
 
 export class CallLink {
-  /** When the last bytes came from the node, by `performance.now`. 0: never. */
+  /** When the last bytes came from the node, by {@link uptimeMs}. 0: never. */
   heardAtMs = 0
   readonly #socket: Duplex & Partial<Pick<Socket, 'ref' | 'unref'>>
   readonly #writer: CallFrameWriter
@@ -157,7 +157,7 @@ export class CallLink {
   #read(reader: CallFrameReader, buffer: Buffer, count: number): void {
     const isHttp =
       this.heardAtMs === 0 && buffer.toString('latin1', 0, Math.min(count, 5)) === 'HTTP/'
-    this.heardAtMs = performance.now()
+    this.heardAtMs = uptimeMs()
     if (isHttp) {
       this.#socket.destroy()
       for (const call of this.#takeAll()) call.onHttpOnly()
@@ -201,4 +201,9 @@ function unknownProtocol(): DpsError {
     'UNAVAILABLE',
     'the program at this address is not a dps-node of this version',
   )
+}
+
+/** A monotonic clock. `performance` would make each command load a module of Node.js. */
+export function uptimeMs(): number {
+  return 1000 * process.uptime()
 }

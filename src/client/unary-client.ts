@@ -14,7 +14,7 @@ import {
   type Method,
   REQUEST_ID_HEADER,
 } from '../contract/index.js'
-import { CallLink, type PendingCall } from './call-link.js'
+import { CallLink, type PendingCall, uptimeMs } from './call-link.js'
 import { decode, encode } from './codec.js'
 
 export interface UnaryClientInit {
@@ -99,7 +99,7 @@ export class UnaryClient {
       // The node keeps the deadline of its work, and its answer says more. Here only silence counts, because the call and
       // its answer may take long on a slow line.
       const onDeadline = () => {
-        const silentMs = call.link?.heardAtMs ? performance.now() - call.link.heardAtMs : Infinity
+        const silentMs = call.link?.heardAtMs ? uptimeMs() - call.link.heardAtMs : Infinity
         const leftMs = timeoutMs! + GRACE_MS - silentMs
         if (leftMs > 0) timer = setTimeout(onDeadline, leftMs)
         else stopWaiting(new DpsError('DEADLINE_EXCEEDED', `not done within ${timeoutMs} ms`))
