@@ -35,7 +35,6 @@ export const NEW_FILE_MODE = 0o600
 const PERMISSIONS = 0o777
 /** A file system writes files together if they wait together. Each one keeps a descriptor open. */
 const SYNCS_AT_ONCE = 64
-const fsyncFile = promisify(fsync)
 
 /** Paths are lists of names below `root`. Call {@link finish} or {@link abandon} at the end. */
 export class LocalWriter {
@@ -199,7 +198,7 @@ export function inTheWay(): DpsError {
 
 /** Some file systems can't sync. They answer EINVAL or ENOTSUP. */
 async function syncFile(file: number): Promise<void> {
-  await fsyncFile(file).catch((error) => {
+  await promisify(fsync)(file).catch((error) => {
     if (error.code !== 'EINVAL' && !isUnsupported(error)) throw error
   })
 }
