@@ -20,6 +20,7 @@ import {
   NamespaceService,
 } from '../../src/contract/codec.js'
 import { encodeDetails } from '../../src/drive/buckets/codec.js'
+import { objectOf } from '../../src/drive/buckets/entries.js'
 import type { Handle } from '../../src/drive/index.js'
 import { newToken } from '../../src/gateway/access/principals.js'
 import type { AccessToken, User } from '../../src/metadata/index.js'
@@ -379,8 +380,9 @@ test('a page in a bucket can’t run scripts, which could use the session of a b
     cid: SOME_CID,
   }
   const open = async () => ({
-    ...(await fileOf(Buffer.from('<script>')).open!(SOME_CID)),
-    info: { ...info, ctimeNs: 0n, version: 1, sizeBytes: 8 },
+    object: objectOf('x', { ...info, ctimeNs: 0n, version: 1, sizeBytes: 8 } as never),
+    content: await fileOf(Buffer.from('<script>')).open!(SOME_CID),
+    isVersioned: false,
   })
   const find = async (id: string) => ({
     id,

@@ -195,7 +195,8 @@ test('kill -9 during put: each file is complete or missing, and no chunks are le
     })
     await sleep(random() * 200)
     if (byNode) await node.kill('SIGKILL')
-    else command.kill('SIGKILL')
+    // Also after the end of its node, for which it would wait.
+    command.kill('SIGKILL')
     await ended
     if (!told.includes('"summary"')) cut++
 
