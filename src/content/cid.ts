@@ -189,13 +189,17 @@ export function digestHex(digest: Digest): string {
  * {@link digestHex}.
  */
 export function digestKey(digest: Digest): string {
-  if (digest.length !== KEY_BYTES.length) return bufferOver(digest).toString('latin1')
-  KEY_BYTES.set(digest)
-  return KEY_BYTES.toString('latin1')
+  if (digest.length !== DIGEST_BYTES) return bufferOver(digest).toString('latin1')
+  keyBytes ??= Buffer.alloc(DIGEST_BYTES)
+  keyBytes.set(digest)
+  return keyBytes.toString('latin1')
 }
 
-/** A copy is much cheaper than a view, for which V8 first moves a small array out of its heap. */
-const KEY_BYTES = Buffer.alloc(32)
+/**
+ * A copy is much cheaper than a view, for which V8 first moves a small array out of its heap. It is made at its first
+ * use, because the web app loads this file too, and has no `Buffer`.
+ */
+let keyBytes: Buffer | undefined
 
 /** The reverse of {@link digestKey}. */
 export function digestOfKey(key: string): Digest {
