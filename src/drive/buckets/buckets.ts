@@ -352,10 +352,9 @@ export class Buckets {
 
 /** @throws NOT_FOUND if there is no such bucket, INVALID_ARGUMENT if it is a folder and the key can't be a path */
 function placeOfNew(view: View, bucket: string, key: string) {
-  const found = bucketIn(view, bucket)
-  if (found === undefined) throw new DpsError('NOT_FOUND', `there is no bucket ${bucket}`)
+  const found = existingBucket(view, bucket)
   if (!found.hasKeys) checkFileKey(key)
-  return { names: namesIn(view, bucket, key), isFile: !found.hasKeys, info: found.info }
+  return { names: namesBelow(found, key), isFile: !found.hasKeys, info: found.info }
 }
 
 async function checkEmpty(source: AsyncIterable<Uint8Array>): Promise<void> {
