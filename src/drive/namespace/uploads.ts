@@ -295,6 +295,7 @@ class Upload {
       const isWhole = told !== undefined && (final || told <= buffer.length)
       const size =
         told === undefined ? own.cut(buffer, final) : isWhole ? Math.min(told, buffer.length) : 0
+      if (size > 0) this.#cuts.delete(offset)
       offset += size
       return size
     }
