@@ -97,7 +97,7 @@ export function putStream(
 
 /**
  * Like {@link putStream}, for a sender that can read its file again. The file gets the same CID, however often its
- * upload was interrupted.
+ * upload was interrupted, unless its draft had no room for all chunks.
  *
  * @throws like {@link Uploads.receive}
  */
