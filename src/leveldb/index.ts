@@ -10,9 +10,9 @@
  */
 export * from './database.js'
 export { linkedCopy } from './linked-copy.js'
-export { BOTH_COPIES, MIRROR, type MirroredLevel, mirroredLevel } from './mirrored.js'
+export { BOTH_COPIES, MIRROR, mirroredLevel } from './mirrored.js'
 export { OpenTables, type TableFile } from './open-tables.js'
-export { reopeningLevel } from './reopening.js'
+export { type ReopeningLevel, reopeningLevel } from './reopening.js'
 export { damagedLevelFiles, listTables, ManifestError } from './scan.js'
 export { fileBytes, levelBytes } from './size.js'
 export {

@@ -19,13 +19,11 @@ import {
 
 /** The copy of the sublevel `name` is the sublevel `[MIRROR, name]`. It sorts last, so it is mostly in other blocks. */
 export const MIRROR = '~mirror'
-/** Also the key of a row that says that the copies are complete. */
 const PREFIX = `!${MIRROR}!`
 const PREFIX_BYTES = Buffer.from(PREFIX)
 /** A table that has both a row and its copy spans these keys. One damaged block or filter of it can hide both. */
 export const BOTH_COPIES = { gte: PREFIX_BYTES, lt: Buffer.from(`${PREFIX}\0`) }
 const WRITTEN_TOGETHER = 10_000
-const BYTES = { keyEncoding: 'view', valueEncoding: 'view' } as const
 
 type Operation = AbstractBatchOperation<Files, Format, Format>
 
@@ -37,25 +35,18 @@ export interface MirrorInit {
   makeRoom?: MakeRoom | undefined
 }
 
-/** Lookups compare, iterators don't. */
-export type MirroredLevel<K, V> = ReopeningLevel<K, V> & {
-  /** Call it after opening, before anything else. Makes the copies if there are none. If it fails, nothing is compared. */
-  startMirror(): Promise<void>
-}
-
-/** Creates a database that is not open yet, like `reopeningLevel`. */
+/** Creates a database that is not open yet, like `reopeningLevel`. Its lookups compare, its iterators don't. */
 export function mirroredLevel<K, V>(
   path: string,
   options: ReopeningInit,
   init: MirrorInit,
-): MirroredLevel<K, V> {
-  return new Mirrored(path, options, init) as unknown as MirroredLevel<K, V>
+): ReopeningLevel<K, V> {
+  return new Mirrored(path, options, init) as unknown as ReopeningLevel<K, V>
 }
 
 class Mirrored extends Reopening<Format, Format> {
   readonly #init: MirrorInit
   readonly #mirrored: { name: string; text: string; bytes: Buffer }[]
-  #hasAllCopies = false
 
   constructor(path: string, options: ReopeningInit, init: MirrorInit) {
     super(path, options, init.makeRoom)
@@ -63,24 +54,6 @@ class Mirrored extends Reopening<Format, Format> {
     this.#mirrored = init.sublevels.map((name) => {
       return { name, text: `!${name}!`, bytes: Buffer.from(`!${name}!`) }
     })
-  }
-
-  async startMirror(): Promise<void> {
-    if (!(await this.has(PREFIX))) {
-      for (const { name, bytes } of this.#mirrored) {
-        const rows = this.iterator<Format, Format>({
-          gte: bytes,
-          lt: Buffer.from(`!${name}"`),
-          ...BYTES,
-        })
-        for await (const page of batches(rows, WRITTEN_TOGETHER)) {
-          const puts = page.map(([key, value]) => copyOf({ type: 'put', key, value, ...BYTES }))
-          await super._batch(puts, { sync: true })
-        }
-      }
-      await this.put(PREFIX, new Uint8Array(0), { valueEncoding: 'view' })
-    }
-    this.#hasAllCopies = true
   }
 
   /** The name of the key's sublevel, if that is mirrored. */
@@ -99,7 +72,7 @@ class Mirrored extends Reopening<Format, Format> {
 
   override async _getMany(keys: Format[], options: Encodings): Promise<(Format | undefined)[]> {
     const twice = [...keys.keys()].filter((i) => this.#sublevelOf(keys[i]!) !== undefined)
-    if (twice.length === 0 || !this.#hasAllCopies) return super._getMany(keys, options)
+    if (twice.length === 0) return super._getMany(keys, options)
     // One call reads one state.
     const values = await super._getMany([...keys, ...twice.map((i) => copyKey(keys[i]!))], options)
     const copies = values.splice(keys.length)

@@ -258,13 +258,3 @@ test('the compressed tables of a large meta/ count as whole', async () => {
   const table = readFileSync(join(path, (await liveTables(path))[0]!.name))
   expect(table.at(-48 - 5), 'the type of the index block').toBe(1)
 })
-
-test('a meta/ without copies gets them at its start', async () => {
-  const { path, start, a, expectKept } = await world()
-  await withLevel(path, (db) => db.clear({ gte: Buffer.from('!~mirror!') }))
-  await (await start()).meta.close()
-  const { references, gc } = await start()
-  await references.unpin(a.cid)
-  expect(await gc()).toMatchObject({ chunks: 1 + a.blocks.length })
-  await expectKept()
-})

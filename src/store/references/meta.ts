@@ -9,9 +9,9 @@ import type { AbstractBatchOperation } from 'abstract-level'
 import { DpsError, memoryFor, systemTime } from '../../base/index.js'
 import {
   MIRROR,
-  type MirroredLevel,
   mirroredLevel,
   openLevel,
+  type ReopeningLevel,
   TableScrubber,
 } from '../../leveldb/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
@@ -28,7 +28,7 @@ export const REPAIRED = '.repaired'
 const SCRUB_STEP_BYTES = 4 * 2 ** 20
 
 /** The `meta/` database of a node, with UTF-8 keys. See docs/formats.md#meta. */
-export type MetaDb = MirroredLevel<string, Uint8Array> & {
+export type MetaDb = ReopeningLevel<string, Uint8Array> & {
   /** The damage that was found, also before this start. No chunk may be freed until it is repaired. */
   damage(): DpsError | undefined
   /** Reads the tables now: all, or those with some keys. @throws DATA_LOSS, UNAVAILABLE */
@@ -105,14 +105,12 @@ export async function openMeta(
       await mark.saved
       return open()
     })
-  const db: MetaDb = Object.assign(scrubbed as MirroredLevel<string, Uint8Array>, {
+  const db: MetaDb = Object.assign(scrubbed as ReopeningLevel<string, Uint8Array>, {
     damage: () => mark.damage,
     scrub: (options) => mark.after(scrubber.checkAll(options)),
   } satisfies Partial<MetaDb>)
   const close = () => Promise.allSettled([scrubber.stop(), mark.saved]).then(() => {})
   db.attachResource({ close, [Symbol.asyncDispose]: close })
-  // A full disk must not prevent the start.
-  await db.startMirror().catch(onError)
   scrubber.start()
   return db
 }
