@@ -2,8 +2,8 @@
 import { createHash, randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
+import { expect, onTestFinished, test } from 'vitest'
+import { DpsError, memoryBudget, setMemoryBudget } from '../../src/base/index.js'
 import { withoutKept } from '../../src/cli/namespace/file-parts.js'
 import { AUTO_CHUNKING, fileChunks } from '../../src/content/index.js'
 import type { UploadPart } from '../../src/contract/index.js'
@@ -219,4 +219,34 @@ test('lines that are appended to a file share its last chunk', async () => {
   const { cid } = await it.namespace.stat('/log')
   const chunks = await collect(fileChunks(cid!, it.writes.loader(cid!)))
   expect(chunks.slice(4).map(({ sizeBytes }) => sizeBytes)).toEqual([25])
+})
+
+test('uploads that name many chunks with few bytes share a budget, and leave room for other people', async () => {
+  const budgetBytes = memoryBudget()
+  setMemoryBudget(1)
+  onTestFinished(() => setMemoryBudget(budgetBytes))
+  const it = await (await NamespaceWorld.create()).start()
+  await putBytes(it, '/a', randomBytes(4 * MIB))
+  const { id, version } = await it.namespace.stat('/a')
+  const upload = async (name: string, parts: AsyncIterable<UploadPart>, sizeBytes = 0) => {
+    const options = { pass: '', sizeBytes, party: { name } }
+    const change = { path: '/a', parentId: 0, id, version }
+    return (await it.namespace.sync.upload(change, parts, options)).outcomes[0]
+  }
+  let ranges = 0
+  async function* repeated(times: number, atEnd?: () => Promise<void>) {
+    for (ranges = 0; ranges < times; ranges++) yield { offset: 0, length: 4 * MIB }
+    await atEnd?.()
+    throw lost
+  }
+  const refused = { code: 'RESOURCE_EXHAUSTED' }
+  expect(await upload('mira', repeated(1), 2 ** 40)).toMatchObject(refused)
+  expect(await upload('mira', repeated(8000))).toMatchObject(refused)
+  const most = ranges
+  expect(most).toBeGreaterThan(6000)
+  const meanwhile = async () => {
+    expect(await upload('mira', repeated(1), 2 ** 32)).toMatchObject(refused)
+    expect(await upload('noah', repeated(1), 2 ** 32)).toBe(lost)
+  }
+  expect(await upload('mira', repeated(1, meanwhile), most * 3.8 * MIB)).toBe(lost)
 })

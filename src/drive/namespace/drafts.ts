@@ -45,6 +45,7 @@ import {
   type WrittenFile,
   withOwnBytes,
 } from '../../write/index.js'
+import type { CountChunks } from './chunk-lists.js'
 import {
   createPartFolder,
   findPartFolder,
@@ -100,6 +101,8 @@ export interface DraftInit {
   draft: (DraftName & { token?: string | undefined }) | undefined
   /** True if the sender is this node. Its parts are full extents. */
   isLocal?: boolean
+  /** Chunks of the draft that it refuses are not used. */
+  count?: CountChunks
   signal: AbortSignal
 }
 
@@ -137,7 +140,10 @@ export class Drafts {
    * @returns `token`: identifies this list. Empty if there are no chunks
    * @throws UNAVAILABLE without a quorum
    */
-  list(draft: DraftName, call: CallOptions): Promise<Pick<Found, 'chunks' | 'token'>> {
+  list(
+    draft: DraftName,
+    call: CallOptions & Pick<DraftInit, 'count'>,
+  ): Promise<Pick<Found, 'chunks' | 'token'>> {
     const id = idOf(draft, call.caller)
     return this.#requests.run(id, () => this.#find(id, draft.file, call))
   }
@@ -158,7 +164,7 @@ export class Drafts {
     const id = idOf(name, write.caller)
     return this.#requests.run(id, async (interrupt) => {
       const signal = AbortSignal.any([given, interrupt])
-      const found = await this.#find(id, name.file, { signal })
+      const found = await this.#find(id, name.file, { ...init, signal })
       const { token = found.token } = name
       if (token !== '' && token !== found.token) {
         const message = 'the saved part of this upload has changed meanwhile'
@@ -184,11 +190,16 @@ export class Drafts {
     })
   }
 
-  async #find(id: string, file: CID | undefined, { signal }: CallOptions): Promise<Found> {
+  async #find(
+    id: string,
+    file: CID | undefined,
+    { signal, count }: Pick<DraftInit, 'count'> & CallOptions,
+  ): Promise<Found> {
     const { metadata, writes } = this.#components
     const view = await metadata.read({ signal })
     const folder = findPartFolder(view, id)
     const parts = folder ? await listParts(view, folder.folder.id, { signal }) : []
+    count?.(parts.length)
     const sources: string[] = []
     const chunks: KeptChunk[] = []
     for (const source of [...(file ? [file] : []), ...parts.map(({ cid }) => cid)]) {
@@ -196,8 +207,10 @@ export class Drafts {
       const before = chunks.length
       try {
         const all = fileChunks(source, writes.loader(source, signal), { signal })
-        for await (const { digest, sizeBytes, offset } of all)
+        for await (const { digest, sizeBytes, offset } of all) {
+          count?.(chunks.length + 1)
           chunks.push({ digest, sizeBytes, offset, source })
+        }
       } catch {
         signal?.throwIfAborted()
         // Each further part might take as long to fail. Their bytes are sent again.

@@ -105,7 +105,7 @@ export function putParts(
   components: PutComponents,
   parts: AsyncIterable<UploadPart>,
   path: string,
-  { sizeBytes, draft, ...options }: PutOptions & UploadDraft,
+  { sizeBytes, draft, party, ...options }: PutOptions & UploadDraft,
   call: CallOptions,
 ): AsyncGenerator<PutEvent> {
   const { metadata, uploads, clock } = components
@@ -116,7 +116,7 @@ export function putParts(
     if (options.version !== undefined) checkVersion(view, place, options.version)
     const policy = policyOfNew(view, place, options.policy)
     const file = { path, place, policy, sizeBytes, draft, chunking, isOrdinary: true, onRead }
-    const init = { ...file, view, caller: call.caller, signal }
+    const init = { ...file, party, view, caller: call.caller, signal }
     return await uploads.receive(parts, init, async (write, { file, ...stored }) => {
       const own = unsetAttributes('file', nowNs(clock))
       const made = await write.commit(fileItem({ ...file, ...stored }, place, own, options), file)

@@ -184,10 +184,10 @@ export class Sync {
   upload(
     change: Omit<SyncChange, 'kind'>,
     parts: AsyncIterable<UploadPart>,
-    { sizeBytes = 0, draft, ...options }: SyncPass & CallOptions & Partial<UploadDraft>,
+    { sizeBytes = 0, draft, party, ...options }: SyncPass & CallOptions & Partial<UploadDraft>,
   ): Promise<AppliedChanges> {
     return this.#inPass(options, (call) => ({
-      outcomes: [this.#upload(change, parts, { sizeBytes, draft }, call)],
+      outcomes: [this.#upload(change, parts, { sizeBytes, draft, party }, call)],
     }))
   }
 

@@ -1,10 +1,11 @@
 /** Stores a file that consists of new bytes, ranges of the version that it replaces, and chunks of its draft. */
 import type { CID } from 'multiformats/cid'
-import { DpsError, raceSignal, toDpsError } from '../../base/index.js'
+import { DpsError, type Party, raceSignal, toDpsError } from '../../base/index.js'
 import {
   type Chunking,
   ComposedTreeBuilder,
   type Cutter,
+  chunkCount,
   chunkSizeAt,
   cidOf,
   cidOfBytes,
@@ -38,6 +39,7 @@ import {
   type Writes,
   type WrittenFile,
 } from '../../write/index.js'
+import { ChunkLists, type CountChunks } from './chunk-lists.js'
 import { type ContentHasher, knownHash } from './content-hasher.js'
 import type { DraftInit, DraftName, Drafts, DraftWriter } from './drafts.js'
 import { ingestOf } from './put-file.js'
@@ -71,6 +73,8 @@ export interface UploadDraft {
         mtimeNs?: bigint | undefined
       }
     | undefined
+  /** Whose share of the memory the upload uses. Undefined: it has no limit. */
+  party?: Party | undefined
 }
 
 export interface UploadInit
@@ -96,6 +100,8 @@ export interface StoredParts {
   sha256?: Digest
 }
 
+type Commit<T> = (write: Write, stored: StoredParts) => Promise<T>
+
 interface Chunk {
   digest: Digest
   sizeBytes: number
@@ -103,6 +109,7 @@ interface Chunk {
 
 export class Uploads {
   readonly #components: UploadsComponents
+  readonly #lists = new ChunkLists()
 
   constructor(components: UploadsComponents) {
     this.#components = components
@@ -111,7 +118,8 @@ export class Uploads {
   /** See {@link Drafts.list}. */
   async listDraft(path: string, upload: UploadDraft, call: CallOptions) {
     const { metadata, drafts } = this.#components
-    return await drafts.list(draftOf(await metadata.read(call), path, upload)!, call)
+    const draft = draftOf(await metadata.read(call), path, upload)!
+    return await this.#lists.run(upload.party, (count) => drafts.list(draft, { ...call, count }))
   }
 
   /**
@@ -121,15 +129,25 @@ export class Uploads {
    * @throws INVALID_ARGUMENT for a range or chunk that doesn't exist; FAILED_PRECONDITION if one can't be read, so that
    * the sender must send its bytes; RESOURCE_EXHAUSTED; the errors of `parts`, {@link Drafts.using} and the write
    */
-  async receive<T>(
+  receive<T>(parts: AsyncIterable<UploadPart>, init: UploadInit, commit: Commit<T>): Promise<T> {
+    return this.#lists.run(init.party, (count) => this.#receive(parts, { ...init, count }, commit))
+  }
+
+  async #receive<T>(
     parts: AsyncIterable<UploadPart>,
-    init: UploadInit,
-    commit: (write: Write, stored: StoredParts) => Promise<T>,
+    init: UploadInit & { count: CountChunks },
+    commit: Commit<T>,
   ): Promise<T> {
     const { writes, drafts, garbageBudget, puts, hasher, peerId } = this.#components
-    const { view, path, place, base, caller, change, signal } = init
+    const { view, path, place, base, chunking, caller, change, signal } = init
     const room = roomAt(view, place, { caller })
     checkRoom(room, init.sizeBytes)
+    // So a file that is too large is refused before it is sent.
+    init.count(
+      chunking.kind === 'fixed'
+        ? chunkCount(chunking, init.sizeBytes)
+        : init.sizeBytes / chunking.avgBytes,
+    )
     garbageBudget.takeWrite(room)
     const wanted = copiesOfPut(view, init.policy)
     const write = await writes.begin({ wanted, change, caller, signal })
@@ -191,6 +209,7 @@ function draftOf(
 interface AttemptInit extends Pick<UploadInit, 'path' | 'chunking' | 'base' | 'isOrdinary'> {
   write: Write
   draft: DraftWriter
+  count: CountChunks
   signal: AbortSignal
   /** Called for the next bytes of the file, before they are stored. It may refuse them. */
   onBytes(bytes: number, isNew: boolean): void
@@ -247,6 +266,7 @@ class Upload {
   }
 
   #push({ digest, sizeBytes }: Chunk): void {
+    this.#init.count(this.#chunks.length + 1)
     this.#chunks.push({ digest, sizeBytes })
     this.#sizeBytes += sizeBytes
   }
@@ -295,7 +315,6 @@ class Upload {
       const isWhole = told !== undefined && (final || told <= buffer.length)
       const size =
         told === undefined ? own.cut(buffer, final) : isWhole ? Math.min(told, buffer.length) : 0
-      if (size > 0) this.#cuts.delete(offset)
       offset += size
       return size
     }
@@ -333,6 +352,11 @@ class Upload {
         const { chunkBytes } = part
         if (chunking.kind !== 'fastcdc' || offset < cutEnd) continue
         if (chunkBytes < chunking.minBytes || chunkBytes > chunking.maxBytes) continue
+        // Also those that were not followed.
+        for (const at of this.#cuts.keys()) {
+          if (at >= this.#sizeBytes) break
+          this.#cuts.delete(at)
+        }
         this.#cuts.set(offset, chunkBytes)
         cutEnd = offset + chunkBytes
       } else {
@@ -348,15 +372,13 @@ class Upload {
 
   /** Where a range begins or ends inside a chunk, these bytes count as new. */
   async *#rangeOf(range: { offset: number; length: number }) {
-    const { base, write, path } = this.#init
+    const { base } = this.#init
     const end = range.offset + range.length
     if (base === undefined || end > base.sizeBytes) {
       const bytes = `bytes ${range.offset} to ${end}`
       throw new DpsError('INVALID_ARGUMENT', `the file that is replaced has no ${bytes}`)
     }
-    if (this.#map === undefined && !(await write.isKept(base.cid)))
-      throw unreadable(`the version of ${plainPath(path)} that is replaced`)
-    this.#map ??= new FileMap(base.cid, write.loader(base.cid))
+    this.#map ??= await this.#mapOf(base.cid)
     for (let at = range.offset; at < end; ) {
       const leaf = (await this.#map.leafAt(at))!
       const chunk: BaseChunk = leaf.child(leaf.indexAt(at))
@@ -365,6 +387,23 @@ class Upload {
       else yield (await this.#bytesOf(chunk)).subarray(at - offset, end - offset)
       at = offset + sizeBytes
     }
+  }
+
+  async #mapOf(base: CID): Promise<FileMap> {
+    const { write, path, count } = this.#init
+    const what = `the version of ${plainPath(path)} that is replaced`
+    if (!(await write.isKept(base))) throw unreadable(what)
+    const map = new FileMap(base, write.loader(base))
+    const root = await map.root()
+    let chunks = 0
+    for (let at = 0; at < root.children; at++) chunks += root.chunksBelow(at)
+    try {
+      // The commit compares the file with all of them.
+      count(chunks)
+    } catch (cause) {
+      throw unreadable(what, cause)
+    }
+    return map
   }
 
   async #bytesOf({ digest, offset }: BaseChunk): Promise<Uint8Array> {

@@ -1,6 +1,6 @@
 /** One call of a client, whatever its protocol. */
 
-import { Deadline, DpsError } from '../../base/index.js'
+import { Deadline, DpsError, type Party } from '../../base/index.js'
 import type { Actor, CallerOptions, Scope } from '../../metadata/index.js'
 import {
   callersSpanOf,
@@ -173,6 +173,11 @@ export class ApiCall implements Action {
   /** The folders within which this call must read. Undefined if the caller may see everything. */
   get scope(): Scope | undefined {
     return seesEverything(this.principal) ? undefined : this.principal.paths
+  }
+
+  /** Whose share of the memory a long upload uses. Undefined for the owner of the node. */
+  get limitedParty(): Party | undefined {
+    return this.options.caller && this.memory.party
   }
 
   get isPublic(): boolean {

@@ -1,7 +1,7 @@
 /** The methods of the API for clients that keep a local folder and a folder of the cluster equal. */
 
 import { DpsError, toDpsError } from '../../base/index.js'
-import { formatCid } from '../../content/index.js'
+import { DIGEST_BYTES, formatCid } from '../../content/index.js'
 import type {
   ApplyChangesResponse,
   Init,
@@ -107,12 +107,16 @@ export function syncService({
       paths: itsPath,
       size: LISTING_SIZE,
       async *run({ path, name, sizeBytes, mtimeNs }, call) {
-        const upload = { sizeBytes, draft: { name, mtimeNs: ifReader(call, mtimeNs) } }
-        const { token, chunks } = await namespace.uploads.listDraft(path, upload, call.options)
-        for (let at = 0; at < chunks.length; at += DIGESTS_PAGE) {
-          const page = chunks.slice(at, at + DIGESTS_PAGE)
-          yield { token, digests: Buffer.concat(page.map(({ digest }) => digest)) }
-        }
+        const draft = { name, mtimeNs: ifReader(call, mtimeNs) }
+        // Only the digests stay in memory while the client reads.
+        const { token, digests } = await namespace.uploads
+          .listDraft(path, { sizeBytes, draft, party: call.limitedParty }, call.options)
+          .then(({ token, chunks }) => {
+            return { token, digests: Buffer.concat(chunks.map(({ digest }) => digest)) }
+          })
+        call.memory.setReserved(digests.length)
+        for (let at = 0; at < digests.length; at += DIGESTS_PAGE * DIGEST_BYTES)
+          yield { token, digests: digests.subarray(at, at + DIGESTS_PAGE * DIGEST_BYTES) }
       },
     },
     hashFile: {

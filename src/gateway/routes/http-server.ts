@@ -104,7 +104,8 @@ export class HttpServer {
       }
       if (route.paths !== undefined) call.usePaths(route.paths(http))
       const { memory, options } = call
-      const requestBytes = route.requestBytes?.(bodyBytes) ?? Math.min(bodyBytes, UPLOAD_BYTES)
+      const requestBytes =
+        route.requestBytes?.(bodyBytes, http) ?? Math.min(bodyBytes, UPLOAD_BYTES)
       const forRequest = memory.reserveRequest(requestBytes, options)
       if (forRequest !== undefined) await forRequest
       const forAnswer = memory.reserveAnswer(route.answerBytes ?? 0, options)

@@ -22,6 +22,7 @@ import type { ApiCall } from '../api/api-call.js'
 import { chunkerFromWire, eventToWire } from '../api/codec.js'
 import { ifReader } from '../api/sync-service.js'
 import { type HttpCall, matchesEtag, sendError } from '../http/http.js'
+import { UPLOAD_BYTES } from '../limits/budget.js'
 import type { NamespaceFiles } from '../services.js'
 import {
   allowOnly,
@@ -62,6 +63,9 @@ export function pathRoutes(components: PathRoutesComponents): Route[] {
       name: 'Http/put',
       verb: 'write',
       paths,
+      // A short body may name large chunks.
+      requestBytes: (bodyBytes, { query }) =>
+        query.has('draft') ? UPLOAD_BYTES : Math.min(bodyBytes, UPLOAD_BYTES),
       handler: (http, call) => put(components, http, call),
       sendError: sendPutError,
     },
@@ -157,7 +161,7 @@ async function put(
         : namespace.putParts(
             partsOf(http, source),
             target,
-            { ...options, sizeBytes, draft },
+            { ...options, sizeBytes, draft, party: call.limitedParty },
             call.options,
           ),
     (event) =>

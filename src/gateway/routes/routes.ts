@@ -20,7 +20,7 @@ export interface Route {
    * Returns the memory for a body of at most this size, and for the work on it. The request waits until there is room.
    * @default that for an upload
    */
-  readonly requestBytes?: ((bodyBytes: number) => number) | undefined
+  readonly requestBytes?: ((bodyBytes: number, http: HttpCall) => number) | undefined
   /** Memory for the answer. Not needed for small ones, nor for those that `ByteTransfer` sends. @default 0 */
   readonly answerBytes?: number | undefined
   /** See {@link ApiCallInit}. */

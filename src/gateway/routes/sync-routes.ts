@@ -7,6 +7,7 @@ import { ApplyChangesResponseSchema, answerToJson } from '../../contract/index.j
 import type { ApiCall } from '../api/api-call.js'
 import { appliedToWire } from '../api/sync-service.js'
 import { endEarly, type HttpCall } from '../http/http.js'
+import { UPLOAD_BYTES } from '../limits/budget.js'
 import {
   allowOnly,
   answerInLines,
@@ -42,6 +43,8 @@ export function syncRoute(components: PathRoutesComponents): Route {
     name: 'Http/syncUpload',
     verb: 'write',
     paths: (http) => [pathOf(http)],
+    // A short body may name large chunks.
+    requestBytes: () => UPLOAD_BYTES,
     handler: (http, call) => upload(components, http, call),
   }
 }
@@ -75,6 +78,7 @@ async function upload(
     seen,
     sizeBytes: count('sizeBytes') ?? 0,
     draft: beginDraft(http),
+    party: call.limitedParty,
   }
   answerInLines(http, 'application/json')
   const applied = await transfer.withBody(http, (body) =>
