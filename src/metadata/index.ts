@@ -197,6 +197,7 @@ export {
   currentPathOf,
   DEFAULT_POLICY,
   type DirectoryId,
+  DRAFT_SUFFIX,
   type EntryChange,
   type EntryInfo,
   type Expected,

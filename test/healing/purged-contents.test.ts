@@ -3,6 +3,7 @@ import { renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { expect, test, vi } from 'vitest'
+import { keptChunks } from '../../src/client/index.js'
 import { PurgedContents } from '../../src/healing/index.js'
 import { ChunkIndex } from '../../src/store/chunks/chunk-index.js'
 import { LevelChunkStore } from '../../src/store/index.js'
@@ -45,6 +46,29 @@ test('a purge whose bytes are left is named by the health, and goes on after a r
   spy.mockRestore()
   await startPeer('purge', {}, it.dataDir)
   await eventually('the bytes are gone', it.isErased)
+})
+
+test('a purge erases what an interrupted upload has saved, also under an earlier name', async () => {
+  const { client, dataDir } = await withSecret()
+  const chunk = randomChunk(256 * 1024)
+  const draft = { path: '/secret', name: '' }
+  async function* parts() {
+    yield Buffer.concat([chunk.bytes, randomChunk(3_000_000).bytes])
+    await eventually('the draft exists', () =>
+      client.namespace.statPath({ path: '/.s3-uploads' }).then(Boolean, () => false),
+    )
+    throw new Error('the line is cut')
+  }
+  const putting = all(client.putParts(parts(), draft.path, { draft: '', sizeBytes: 9_000_000 }))
+  await expect(putting).rejects.toThrow('the line is cut')
+  expect((await keptChunks(client, draft, {})).indexes.size).toBeGreaterThan(0)
+  const isOnDisk = async () =>
+    hasBytes(join(dataDir, 'disk'), { ...chunk, bytes: chunk.bytes.subarray(0, 100) })
+  expect(await isOnDisk()).toBe(true)
+  await client.namespace.move({ from: '/secret', to: '/renamed' })
+  await client.history.purge({ path: '/renamed' })
+  expect((await keptChunks(client, draft, {})).indexes.size).toBe(0)
+  await eventually('the bytes are gone', async () => !(await isOnDisk().catch(() => true)))
 })
 
 test('a purge waits for a disk that is away', async () => {

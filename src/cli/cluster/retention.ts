@@ -185,7 +185,9 @@ export const purge: CliCommand = async (context, [given], options) => {
     `purged ${what}${isShared ? ', but not the bytes that other files have' : ' for good'}`,
   )
   const bytes = isShared ? 'the bytes that no other file has' : 'the bytes'
-  context.note(`the nodes delete ${bytes} now; pinned, published and downloaded copies stay`)
+  context.note(
+    `the nodes delete ${bytes} now; pinned, published and downloaded copies stay, and unfinished uploads by S3, tus and Nextcloud`,
+  )
   const { vaults } = await client.vaults.listVaults({}, { signal: context.signal })
   for (const { summary, isReadOnly, lockMs, lockedUntilMs } of vaults) {
     const untilMs = Math.max(lockedUntilMs, lockMs > 0 ? Date.now() + lockMs : 0)

@@ -26,6 +26,7 @@ import {
 import { type ChunkSink, inTurn } from '../../ingest/index.js'
 import {
   type Caller,
+  DRAFT_SUFFIX,
   EXTENT_BYTES,
   type Place,
   placeOf,
@@ -431,7 +432,8 @@ export class DraftWriter implements ChunkSink {
       }
       await (await write.add(item, written)).outcome.catch((cause) => {
         if (toDpsError(cause).code !== 'NOT_FOUND') throw withoutFigures(cause, write)
-        throw new DpsError('ABORTED', 'this upload was cancelled', { cause })
+        const hint = 'a purge does that too; send the file again'
+        throw new DpsError('ABORTED', 'this upload was cancelled', { cause, hint })
       })
       this.#saved.push({ cid, sizeBytes })
       this.#newBytes += written.newBytes
@@ -532,10 +534,6 @@ export class DraftWriter implements ChunkSink {
 
 /** The version tells a user from a removed one with the same name. */
 function idOf({ path, name }: DraftName, caller: Caller | undefined): string {
-  return hashedId(
-    'draft',
-    `${caller?.kind} ${caller?.version} ${caller?.id}`,
-    plainPath(path),
-    name,
-  )
+  const sender = `${caller?.kind} ${caller?.version} ${caller?.id}`
+  return hashedId(sender, plainPath(path), name) + DRAFT_SUFFIX
 }

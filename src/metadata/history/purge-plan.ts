@@ -7,6 +7,7 @@ import { textOfKey, type View } from '../machine/index.js'
 import {
   changeNotes,
   clusterPinOf,
+  DRAFT_SUFFIX,
   type EntryName,
   FileTrail,
   identityOf,
@@ -17,6 +18,7 @@ import {
   type NumberedVersion,
   namesOfPath,
   pathOfNames,
+  UPLOADS_FOLDER,
 } from '../namespace/index.js'
 import { isRetained, lockedBlocks, retainedBlocks, retentionOf } from '../seals/index.js'
 import { type ContentUse, type KeptFile, KeptFiles, spanOfFile } from './kept-files.js'
@@ -141,9 +143,15 @@ async function othersOf(
   const filled = files.filter(({ sizeBytes }) => sizeBytes > 0)
   const contents = new Map(filled.map(({ fileId }) => [textOfKey(fileId), fileId]))
   const others = await kept.where(
-    (file) => contents.has(textOfKey(file.fileId)) && !listed.has(keyOfFile(file)),
+    (file) =>
+      contents.has(textOfKey(file.fileId)) && !listed.has(keyOfFile(file)) && !isOfDraft(file),
   )
   return [...others, ...pinsOf(view, [...contents.values()])]
+}
+
+/** Every purge removes these. */
+function isOfDraft({ kind, names: [top, folder] }: KeptFile): boolean {
+  return kind === 'file' && top === UPLOADS_FOLDER && folder?.endsWith(DRAFT_SUFFIX) === true
 }
 
 function pinsOf(view: View, fileIds: readonly FileId[]): ContentUse[] {

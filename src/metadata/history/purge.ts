@@ -1,10 +1,21 @@
 /** Destroys files for good: exactly those that `purge-plan.ts` has listed. */
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import type { StateClient } from '../client/index.js'
 import { contentOf, isNamed, isSameFile } from '../contents/index.js'
 import { textOfKey, type View } from '../machine/index.js'
-import { PAST_VERSIONS_MAX, PURGE_ITEMS_MAX, pastVersionOf, readEntry } from '../namespace/index.js'
+import {
+  DRAFT_SUFFIX,
+  listEntries,
+  namesOf,
+  PAST_VERSIONS_MAX,
+  PRUNE_NAMES_MAX,
+  PURGE_ITEMS_MAX,
+  pastVersionOf,
+  ROOT_DIRECTORY,
+  readEntry,
+  UPLOADS_FOLDER,
+} from '../namespace/index.js'
 import type { ContentUse, KeptFile } from './kept-files.js'
 import { type PurgePlan, type PurgeTarget, planPurge } from './purge-plan.js'
 
@@ -43,13 +54,46 @@ export async function purgeFiles(
       hint: 'nothing was destroyed; run the command again',
     })
   }
-  if (!dryRun) await destroy(metadata, plan, by, options)
+  if (!dryRun) {
+    await dropDrafts(metadata, view, options)
+    await destroy(metadata, plan, by, options)
+  }
   const { files, pins, dropped, others, id } = plan
   return {
     items: [...files, ...pins],
     dropped: dropped.map(({ path }) => path),
     others,
     planId: id,
+  }
+}
+
+/**
+ * Removes the drafts of all uploads, because nothing tells which of them have bytes of a file. Their parts are released
+ * at once, so that the collection of the purge erases them.
+ */
+async function dropDrafts(metadata: Executor, view: View, options: AbortOptions): Promise<void> {
+  const uploads = readEntry(view, ROOT_DIRECTORY, UPLOADS_FOLDER)
+  if (uploads?.kind !== 'directory') return
+  const asNode = options.signal ? { signal: options.signal } : {}
+  for await (const page of listEntries(view, uploads.directoryId, options)) {
+    for (const { name, directoryId } of page) {
+      if (directoryId === undefined || !name.endsWith(DRAFT_SUFFIX)) continue
+      const place = { directoryId: uploads.directoryId, names: [name] }
+      await metadata.execute({ type: 'remove', place, recursive: true }, options).catch((error) => {
+        // It has ended meanwhile.
+        if (toDpsError(error).code !== 'NOT_FOUND') throw error
+      })
+      for (let isLeft = true; isLeft; ) {
+        const names = await namesOf(
+          await metadata.read(options),
+          directoryId,
+          PRUNE_NAMES_MAX,
+          options,
+        )
+        const { left } = await metadata.execute({ type: 'prune', directoryId, names }, asNode)
+        isLeft = left > 0 && names.length > 0
+      }
+    }
   }
 }
 

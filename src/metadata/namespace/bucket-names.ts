@@ -41,6 +41,9 @@ export function nameOfS3Bucket(name: string): string | undefined {
 /** The folder of unfinished multipart uploads, below the root. */
 export const UPLOADS_FOLDER = '.s3-uploads'
 
+/** A folder in it with this ending is a draft of sync or `put`. Its sender can do without it. */
+export const DRAFT_SUFFIX = '.draft'
+
 /** Whether only S3 clients should see this path in a listing of the folder above it. */
 export function isForS3Only(path: string): boolean {
   return /^\/?s3:\/\//.test(path) || isUploadPath(path)
