@@ -1,5 +1,7 @@
-import type { AbortOptions } from '../base/index.js'
+import { type AbortOptions, childController } from '../base/index.js'
+import { UPLOAD_SILENCE_MS } from '../contract/index.js'
 import type { ApiClient } from './client.js'
+import { silentNode } from './upload-request.js'
 
 const DIGEST_BYTES = 32
 
@@ -7,6 +9,7 @@ const DIGEST_BYTES = 32
  * Asks which chunks earlier attempts of an upload have left.
  *
  * @returns `token`: for the option `kept`. `indexes`: for the parts, by the SHA-256 of each chunk in base64
+ * @throws UNAVAILABLE (NODE_UNREACHABLE) if the node is silent for a minute
  */
 export async function keptChunks(
   client: Pick<ApiClient, 'sync'>,
@@ -15,11 +18,19 @@ export async function keptChunks(
 ): Promise<{ token: string; indexes: Map<string, number> }> {
   const kept = { token: '', indexes: new Map<string, number>() }
   let index = 0
-  for await (const page of client.sync.listDraft(draft, options)) {
-    kept.token = page.token
-    const digests = Buffer.from(page.digests)
-    for (let at = 0; at < digests.length; at += DIGEST_BYTES)
-      kept.indexes.set(digests.toString('base64', at, at + DIGEST_BYTES), index++)
+  const controller = childController(options.signal)
+  const silence = setTimeout(() => controller.abort(silentNode()), UPLOAD_SILENCE_MS)
+  try {
+    for await (const page of client.sync.listDraft(draft, { signal: controller.signal })) {
+      silence.refresh()
+      kept.token = page.token
+      const digests = Buffer.from(page.digests)
+      for (let at = 0; at < digests.length; at += DIGEST_BYTES)
+        kept.indexes.set(digests.toString('base64', at, at + DIGEST_BYTES), index++)
+    }
+    return kept
+  } finally {
+    clearTimeout(silence)
+    controller.dispose()
   }
-  return kept
 }

@@ -56,8 +56,7 @@ export class UploadRequest {
 
   #beat(): void {
     if (++this.#silentBeats * UPLOAD_HEARTBEAT_MS > UPLOAD_SILENCE_MS) {
-      const message = `the node has not answered for ${UPLOAD_SILENCE_MS / 1000} seconds`
-      this.#sourceError ??= new DpsError('UNAVAILABLE', message, { reason: 'NODE_UNREACHABLE' })
+      this.#sourceError ??= silentNode()
       this.#message.destroy()
     } else if (this.#waitsForSource && !this.#over) this.#message.write(HEARTBEAT_PART)
   }
@@ -113,4 +112,9 @@ export class UploadRequest {
       }
     })
   }
+}
+
+export function silentNode(): DpsError {
+  const message = `the node has not answered for ${UPLOAD_SILENCE_MS / 1000} seconds`
+  return new DpsError('UNAVAILABLE', message, { reason: 'NODE_UNREACHABLE' })
 }

@@ -179,6 +179,11 @@ export class Writes {
     return this.#components.holderChoice.isIntact(view, cid.bytes)
   }
 
+  /** The number of nodes that must fail before a content can't be read. Their losses don't count. */
+  copiesOnline(view: View, cid: CID): number {
+    return this.#components.holderChoice.onlineCounter()(view, cid.bytes)
+  }
+
   /** Opens a write transaction. The caller must close the write. @throws UNAVAILABLE without a leader */
   async begin(init: WriteInit): Promise<Write> {
     const purpose = init.wanted.isRewrite ? REWRITE_PURPOSE : PUT_PURPOSE

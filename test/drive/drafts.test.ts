@@ -250,3 +250,17 @@ test('uploads that name many chunks with few bytes share a budget, and leave roo
   }
   expect(await upload('mira', repeated(1, meanwhile), most * 3.8 * MIB)).toBe(lost)
 })
+
+test('a node with known losses resumes an upload, but not with a part that it has lost', async () => {
+  const world = await NamespaceWorld.create()
+  world.self.hasLosses = true
+  const it = await world.start()
+  const bytes = randomBytes(8 * MIB)
+  await send(it, bytes, { cutBytes: 3 * MIB })
+  expect(await send(it, bytes)).toBe(5 * MIB)
+
+  randomBytes(8 * MIB).copy(bytes)
+  await send(it, bytes, { cutBytes: 3 * MIB })
+  world.store.damage((await listed(it)).chunks[1]!.digest)
+  expect(await listed(it)).toMatchObject({ chunks: [] })
+})

@@ -1,6 +1,8 @@
 /** Uploads by sync and `put` keep their progress, with a real node in this process. */
+import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { CallOptions } from '@connectrpc/connect'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
@@ -275,6 +277,18 @@ describe('put', () => {
     expect(first.line.traffic.sent).toBeLessThan(30 * MIB)
   })
 
+  test('tries again if its draft has changed since it was listed, but not for ever', async () => {
+    const { cwd, put } = await remote('/gone')
+    fs.writeFileSync(join(cwd, 'film'), 'short')
+    const gone = new DpsError('UNAVAILABLE', 'it has changed', { reason: 'CONTENT_GONE' })
+    const receiving = vi.spyOn(Uploads.prototype, 'receive').mockRejectedValueOnce(gone)
+    onTestFinished(() => receiving.mockRestore())
+    expect(await put()).toMatchObject({ code: 0 })
+    receiving.mockClear().mockRejectedValue(gone)
+    expect((await put()).stderr).toContain('it has changed')
+    expect(receiving).toHaveBeenCalledTimes(3)
+  })
+
   test('reads a file that grows, and refuses one that is rewritten', async () => {
     const path = join(tempDir(), 'file')
     const read = async (change: () => void) => {
@@ -320,4 +334,39 @@ test('an upload lasts for as long as both sides are there, and ends a minute aft
   // Nothing can arrive within one turn of the event loop.
   vi.advanceTimersByTime(beats * UPLOAD_HEARTBEAT_MS)
   expect(await putting).toMatchObject({ reason: 'NODE_UNREACHABLE' })
+})
+
+test('the list of a draft may take long, and ends a minute after the node was heard', async () => {
+  const line = await CountingProxy.to(peer.node.api.url)
+  const client = new ApiClient({ ...peer.node.api, url: line.url })
+  cleanUp(() => client.close())
+  const slow = new AbortController()
+  const listing = vi.spyOn(Uploads.prototype, 'listDraft').mockClear()
+  listing.mockReturnValue(once(slow.signal, 'abort').then(() => ({ token: '', chunks: [] })))
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => {
+    vi.useRealTimers()
+    listing.mockRestore()
+    slow.abort()
+  })
+  let [pages, failure]: [number, unknown] = [0, undefined]
+  async function* listDraft(...call: Parameters<typeof client.sync.listDraft>) {
+    for await (const page of client.sync.listDraft(...call)) {
+      yield page
+      pages++
+    }
+  }
+  const asking = keptChunks(
+    { sync: { listDraft } } as never,
+    { path: '/slow', name: '' },
+    {},
+  ).catch((error) => (failure = error))
+  while (listing.mock.calls.length === 0) await nextTurn()
+  for (let beat = 1; beat <= UPLOAD_SILENCE_MS / UPLOAD_HEARTBEAT_MS + 1; beat++) {
+    vi.advanceTimersByTime(UPLOAD_HEARTBEAT_MS)
+    while (pages < beat && failure === undefined) await nextTurn()
+  }
+  expect(failure).toBeUndefined()
+  vi.advanceTimersByTime(UPLOAD_SILENCE_MS)
+  expect(await asking).toMatchObject({ reason: 'NODE_UNREACHABLE' })
 })

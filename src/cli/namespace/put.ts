@@ -23,6 +23,8 @@ import type { PutReport } from './report.js'
 
 /** A smaller file is simply sent again. */
 const RESUMED_BYTES_MIN = 512 * 1024
+/** The draft, or a file with the same bytes, may be removed during an attempt. */
+const GONE_ATTEMPTS = 3
 
 export interface UploadTreeInit {
   local: string
@@ -130,6 +132,7 @@ class UploadTree {
     const chunking = chunkingOf({ chunkSizeBytes, ...(chunker && { chunker }) })
     let usesKept = sizeBytes >= RESUMED_BYTES_MIN
     let isRepeated = false
+    let gone = 0
     async function* attempt(client: ApiClient): AsyncGenerator<PutEvent> {
       const mayBePut = isRepeated && top.version !== undefined
       const isListed = usesKept && (isRepeated || !forceRead)
@@ -146,7 +149,8 @@ class UploadTree {
           else results.push(each)
         }
       } catch (error) {
-        const { code, message } = toDpsError(error)
+        const { code, message, reason } = toDpsError(error)
+        if (reason === 'CONTENT_GONE' && ++gone < GONE_ATTEMPTS) return yield* attempt(client)
         if (mayBePut && (code === 'ABORTED' || code === 'ALREADY_EXISTS'))
           throw new DpsError(code, message, { hint: 'the attempt before the cut may have put it' })
         if (code !== 'FAILED_PRECONDITION' || kept === '') throw error

@@ -17,6 +17,7 @@ import {
 } from '../../base/index.js'
 import {
   buildSegment,
+  cidOf,
   cidOfBytes,
   type Digest,
   digestKey,
@@ -74,7 +75,7 @@ const TINY_BYTES = MIB
 const TTL_MS = 7 * DAY_MS
 
 export interface DraftsComponents extends PartFolderComponents {
-  writes: Pick<Writes, 'begin' | 'loader' | 'isIntact'>
+  writes: Pick<Writes, 'begin' | 'loader' | 'isIntact' | 'copiesOnline'>
   store: Pick<ChunkStore, 'put'>
   running: RunningOperations
   /** The cluster's time. @default this machine's */
@@ -204,12 +205,17 @@ export class Drafts {
     const sources: string[] = []
     const chunks: KeptChunk[] = []
     for (const source of [...(file ? [file] : []), ...parts.map(({ cid }) => cid)]) {
-      if (!writes.isIntact(view, source)) continue
+      const isIntact = writes.isIntact(view, source)
+      // A file that may be damaged is sent again, which repairs it.
+      if (!isIntact && (source === file || writes.copiesOnline(view, source) === 0)) continue
+      const load = writes.loader(source, signal)
       const before = chunks.length
       try {
-        const all = fileChunks(source, writes.loader(source, signal), { signal })
+        const all = fileChunks(source, load, { signal })
         for await (const { digest, sizeBytes, offset } of all) {
           count?.(chunks.length + 1)
+          // Its holders have lost something, so only reading tells whether they have this chunk.
+          if (!isIntact) await load(cidOf('chunk', digest), { offset })
           chunks.push({ digest, sizeBytes, offset, source })
         }
       } catch {

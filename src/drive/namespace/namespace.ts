@@ -96,7 +96,7 @@ export interface NamespaceComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
   clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
-  writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes' | 'loader' | 'isIntact'>
+  writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes' | 'loader' | 'isIntact' | 'copiesOnline'>
   files: Pick<FilesService, 'open' | 'complete'>
   store: Pick<ChunkStore, 'put' | 'get'>
   known: KnownFiles

@@ -1,13 +1,14 @@
 /** The methods of the API for clients that keep a local folder and a folder of the cluster equal. */
 
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, toDpsError, withDeadline } from '../../base/index.js'
 import { DIGEST_BYTES, formatCid } from '../../content/index.js'
-import type {
-  ApplyChangesResponse,
-  Init,
-  SyncFailure,
-  SyncService,
-  SyncChange as WireChange,
+import {
+  type ApplyChangesResponse,
+  type Init,
+  type SyncFailure,
+  type SyncService,
+  UPLOAD_HEARTBEAT_MS,
+  type SyncChange as WireChange,
 } from '../../contract/index.js'
 import type { AppliedChanges, SyncChange } from '../../drive/index.js'
 import { mayUse } from '../access/principal.js'
@@ -109,11 +110,13 @@ export function syncService({
       async *run({ path, name, sizeBytes, mtimeNs }, call) {
         const draft = { name, mtimeNs: ifReader(call, mtimeNs) }
         // Only the digests stay in memory while the client reads.
-        const { token, digests } = await namespace.uploads
+        const listing = namespace.uploads
           .listDraft(path, { sizeBytes, draft, party: call.limitedParty }, call.options)
           .then(({ token, chunks }) => {
             return { token, digests: Buffer.concat(chunks.map(({ digest }) => digest)) }
           })
+        while (!(await settlesWithin(listing, UPLOAD_HEARTBEAT_MS))) yield {}
+        const { token, digests } = await listing
         call.memory.setReserved(digests.length)
         for (let at = 0; at < digests.length; at += DIGESTS_PAGE * DIGEST_BYTES)
           yield { token, digests: digests.subarray(at, at + DIGESTS_PAGE * DIGEST_BYTES) }
@@ -210,4 +213,8 @@ function failuresToWire(call: ApiCall) {
     const { code, message, reason = '', hint = '' } = toDpsError(await explained.get(error))
     return { code, message, reason, hint }
   }
+}
+
+function settlesWithin(work: Promise<unknown>, ms: number): Promise<boolean> {
+  return withDeadline(ms, 'the work', () => Promise.allSettled([work])).then(Boolean, () => false)
 }
