@@ -432,12 +432,15 @@ export class ApiClient {
    * Like {@link put}, for a file that can be read again. If the upload is interrupted, the node keeps its chunks.
    *
    * @param parts new bytes, which must not change afterwards, and chunks of the draft
+   * @param options with the fields of a position if the put is repeated. See `since` in `PutPathRequest`
    * @throws FAILED_PRECONDITION if a chunk of the draft can't be read: then send only bytes
    */
   putParts(
     parts: AsyncIterable<UploadPart>,
     path: string,
-    options: PutUploadOptions & DraftOptions & { draft: string; sizeBytes: number },
+    options: PutUploadOptions &
+      DraftOptions &
+      Partial<api.LogPosition> & { draft: string; sizeBytes: number },
   ): AsyncGenerator<PutEvent, void, void> {
     const { signal, ...parameters } = options
     const request = { path: `${pathUrl(path)}?${queryOf(parameters)}`, method: 'PUT', signal }

@@ -6,7 +6,7 @@ import { fakeNode, jsonLines } from './support.js'
 async function drive() {
   const { namespace, files } = await (await NamespaceWorld.create()).start()
   const { cli } = await fakeNode({
-    namespace: { ...bound(namespace), past: namespace.past },
+    namespace: { ...bound(namespace), past: namespace.past, sync: namespace.sync },
     files: bound(files),
   })
   await cli(['mkdir', '-p', '/docs/old'])

@@ -24,7 +24,7 @@ async function node() {
   const { namespace, files } = await (await NamespaceWorld.create()).start()
   await namespace.past.setWindow(0)
   const { cli } = await fakeNode({
-    namespace: bound(namespace),
+    namespace: { ...bound(namespace), sync: namespace.sync },
     files: bound(files),
     node: { status: async () => ({ past: await namespace.past.space() }) as NodeStatus },
   })
@@ -47,7 +47,7 @@ async function blindNode() {
   const setExpiry = async () => {
     throw new Error('an entry must get its expiry when it is made, not later')
   }
-  const far = { ...bound(namespace), putPath: blind, setExpiry }
+  const far = { ...bound(namespace), sync: namespace.sync, putPath: blind, setExpiry }
   const { cli } = await fakeNode({ namespace: far, files: bound(files) })
   return { cli, namespace }
 }
@@ -142,7 +142,9 @@ describe('put', () => {
         yield event.type === 'summary' ? { ...event, copiesWanted: 3 } : event
       }
     }
-    const { cli } = await fakeNode({ namespace: { ...bound(namespace), putPath: ofThree } })
+    const { cli } = await fakeNode({
+      namespace: { ...bound(namespace), sync: namespace.sync, putPath: ofThree },
+    })
     const { code, stderr } = await cli(['put', '-r', await tree()])
     const told = 'note: 1 copy exists so far; 3 are wanted\n'
     expect({ code, stderr }).toEqual({ code: 0, stderr: told })

@@ -9,7 +9,7 @@ async function node() {
   const world = await NamespaceWorld.create()
   const { namespace, files } = await world.start()
   const { cli } = await fakeNode({
-    namespace: { ...bound(namespace), past: namespace.past },
+    namespace: { ...bound(namespace), past: namespace.past, sync: namespace.sync },
     files: bound(files),
   })
   const put = (path: string, text: string) =>

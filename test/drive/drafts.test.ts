@@ -264,3 +264,18 @@ test('a node with known losses resumes an upload, but not with a part that it ha
   world.store.damage((await listed(it)).chunks[1]!.digest)
   expect(await listed(it)).toMatchObject({ chunks: [] })
 })
+
+test('a repeated put is refused after a set-back, and if the file changes while it is sent', async () => {
+  const it = await (await NamespaceWorld.create()).start()
+  const { position } = await it.namespace.sync.checkFolder('/')
+  const put = (since: typeof position) => {
+    const parts = (async function* () {
+      await putBytes(it, '/a', Buffer.from('newer'))
+      yield Buffer.from('mine')
+    })()
+    return collect(it.namespace.putParts(parts, '/a', { sizeBytes: 4, draft: { name: '' }, since }))
+  }
+  await expect(put({ ...position, index: position.index + 100 })).rejects.toThrow('set back')
+  await expect(put(position)).rejects.toMatchObject({ code: 'ALREADY_EXISTS' })
+  expect(`${await bytesAt(it, '/a')}`).toBe('newer')
+})

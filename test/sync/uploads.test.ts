@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { CallOptions } from '@connectrpc/connect'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -14,9 +15,11 @@ import {
   UPLOAD_SILENCE_MS,
   type UploadPart,
 } from '../../src/contract/index.js'
+import { Namespace } from '../../src/drive/index.js'
 import { Uploads } from '../../src/drive/namespace/uploads.js'
 import { ApiRemote, FolderDisk } from '../../src/sync/adapters/index.js'
 import type { DiskStat } from '../../src/sync/engine/index.js'
+import { Write } from '../../src/write/write.js'
 import { cli } from '../cli/support.js'
 import { CountingProxy } from '../support/counting-proxy.js'
 import { MIB, randomBytes } from '../support/data.js'
@@ -275,6 +278,78 @@ describe('put', () => {
     expect(await first.put()).toMatchObject({ code: 0 })
     // The buffers of the sockets are lost too.
     expect(first.line.traffic.sent).toBeLessThan(30 * MIB)
+  })
+
+  describe.each(['local', 'remote'])('by a %s command, whose answer is lost', (where) => {
+    /** Puts a folder, and cuts the line when the node reports the entry `at`. */
+    async function putCut(name: string, at: string, meanwhile: (top: string) => Promise<unknown>) {
+      const [top, cwd] = [`/${where}-${name}`, tempDir()]
+      await peer.client.namespace.mkdir({ path: `${top}/sub`, parents: true })
+      for (const old of ['old', 'sub/z']) await write(`${top}/${old}`, 'old')
+      fs.mkdirSync(join(cwd, 'sub'))
+      for (const file of ['a', 'b', 'old', 'sub/z']) fs.writeFileSync(join(cwd, file), 'mine')
+      fs.symlinkSync('mine', join(cwd, 'link'))
+      const method = where === 'local' ? 'putPath' : at === 'link' ? 'symlink' : 'putParts'
+      const real = Namespace.prototype[method] as (...call: unknown[]) => never
+      const spy = vi.spyOn(Namespace.prototype, method)
+      const reads = vi.spyOn(Write.prototype, 'beginFile')
+      onTestFinished(() => void [spy, reads].map((each) => each.mockRestore()))
+      async function cut(): Promise<never> {
+        spy.mockRestore()
+        await meanwhile(top)
+        reads.mockClear()
+        throw new DpsError('UNAVAILABLE', 'the line is cut', { reason: 'NODE_UNREACHABLE' })
+      }
+      async function* events(all: AsyncIterable<{ path?: string }>) {
+        let isCut = false
+        for await (const event of all) {
+          isCut ||= event.path === `${top}/${at}`
+          if (!isCut) yield event
+        }
+        if (isCut) await cut()
+      }
+      spy.mockImplementation(function (this: Namespace, ...call: unknown[]) {
+        const result = real.apply(this, call)
+        return method === 'symlink' ? (result as Promise<unknown>).then(cut) : events(result)
+      } as never)
+      const env = { DPS_NODE: peer.node.api.url, DPS_TOKEN: (await tokenFor(top)).token }
+      const words = ['put', '-r', cwd, top]
+      const ran = await (where === 'local'
+        ? cli([...words, '--data-dir', peer.dataDir])
+        : cli(words, { env }))
+      expect(ran.stderr).toContain('trying again')
+      const text = async (name: string) =>
+        `${Buffer.concat(await collect((await peer.client.downloadPath(`${top}/${name}`)).body))}`
+      return { ...ran, top, text, reads: reads.mock.calls.length }
+    }
+    const write = (path: string, text: string) =>
+      collect(peer.client.put(Readable.from([Buffer.from(text)]), path))
+
+    test('finishes, and stores no file twice', async () => {
+      const { code, stdout, top, text, reads } = await putCut('alone', 'sub/z', async () => {})
+      expect({ code, reads }).toEqual({ code: 0, reads: 0 })
+      expect(stdout).toContain(`${top}/sub/z`)
+      expect(await text('old')).toBe('mine')
+    })
+
+    test('leaves newer files, also in a folder that was moved there', async () => {
+      await peer.client.namespace.mkdir({ path: `/${where}-other` })
+      await write(`/${where}-other/z`, 'moved')
+      const { code, stderr, text } = await putCut('newer', 'a', async (top) => {
+        await write(`${top}/a`, 'ours')
+        await peer.client.namespace.move({ from: `${top}/sub`, to: `${top}/aside` })
+        await peer.client.namespace.move({ from: `/${where}-other`, to: `${top}/sub` })
+      })
+      expect(stderr).toContain('/a has changed since this put began')
+      expect(code).not.toBe(0)
+      const texts = await Promise.all(['a', 'b', 'old', 'sub/z'].map(text))
+      expect(texts).toEqual(['ours', 'mine', 'mine', 'moved'])
+    })
+
+    test('leaves a file that has replaced its symlink', async () => {
+      const { text } = await putCut('link', 'link', (top) => write(`${top}/link`, 'ours'))
+      expect(await text('link')).toBe('ours')
+    })
   })
 
   test('tries again if its draft has changed since it was listed, but not for ever', async () => {

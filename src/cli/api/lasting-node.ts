@@ -1,6 +1,7 @@
 /** The node of a long command. Its calls outlast a cut line, a sleep and a restart of the node. */
 import { MINUTE_MS, Retries, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
+import type { LogPosition } from '../../contract/index.js'
 import type { CommandContext } from './context.js'
 
 const RETRY_MINUTES = 10
@@ -10,6 +11,9 @@ export class LastingNode {
   readonly #context: CommandContext
   readonly #retries: Retries
   #client: ApiClient
+  #position: LogPosition | undefined
+  /** From the first cut on, the position of {@link notePosition}. A write that names it replaces nothing that is newer. */
+  since: LogPosition | undefined
 
   constructor(context: CommandContext, client: ApiClient) {
     this.#context = context
@@ -20,6 +24,14 @@ export class LastingNode {
     }
     const { signal } = context
     this.#retries = new Retries({ forMs: RETRY_MINUTES * MINUTE_MS, onOutage, signal })
+  }
+
+  /** Call it before the first write. @param path one that the caller may read */
+  async notePosition(path: string): Promise<void> {
+    const { signal } = this.#context
+    this.#position = (
+      await this.call(({ sync }) => sync.checkFolder({ path }, { signal }))
+    ).position
   }
 
   async call<T>(work: (client: ApiClient) => Promise<T>): Promise<T> {
@@ -61,6 +73,7 @@ export class LastingNode {
     const isStarting =
       code === 'UNAVAILABLE' || (code === 'UNAUTHENTICATED' && !this.#context.isRemote)
     if (!isCut(error) && !(isRepeated && isStarting)) throw error
+    this.since = this.#position
     await this.#retries.after(error)
     this.#client = await this.#context.reconnect()
   }

@@ -53,10 +53,12 @@ export const put: CliCommand = async (context, [source, target], options) => {
     progressHz,
     ...wire,
   }
-  const putPath = ({ namespace }: ApiClient) => namespace.putPath(request, { signal })
+  const node = new LastingNode(context, client)
+  const putPath = ({ namespace }: ApiClient) =>
+    namespace.putPath({ ...request, since: node.since }, { signal })
   // A remote node has not answered yet. An attempt that was cut may have changed the version.
   const isRepeated = !offline && !context.isRemote && expected.version === undefined
-  const node = new LastingNode(context, client)
+  if (isRepeated) await node.notePosition(path)
   try {
     await report.follow(isRepeated ? node.stream(putPath) : putPath(client))
   } catch (error) {

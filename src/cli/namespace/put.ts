@@ -3,7 +3,7 @@
 import type { BigIntStats } from 'node:fs'
 import { lstat } from 'node:fs/promises'
 import { hostname } from 'node:os'
-import { DpsError, toDpsError, withPath } from '../../base/index.js'
+import { toDpsError, withPath } from '../../base/index.js'
 import { type ApiClient, keptChunks } from '../../client/index.js'
 import { readableName, sha256 } from '../../content/index.js'
 import type { Chunker, PutEvent } from '../../contract/index.js'
@@ -51,12 +51,19 @@ export async function uploadTree(
   report: PutReport,
   init: UploadTreeInit,
 ): Promise<void> {
-  const { local, name, path } = init
-  const tree = new UploadTree(context, client, report, init)
+  const { local, name, path, version } = init
+  const node = new LastingNode(context, client)
+  const tree = new UploadTree(context, node, report, init)
   const stats = await lstat(local, { bigint: true })
   const isInside = stats.isDirectory() ? path.endsWith('/') : await tree.isDirectory(path)
   const at = isInside ? `${path.replace(/\/+$/, '')}/${name}` : path
   report.begin(at)
+  // This call changes no attribute, but fails if the folder has another version.
+  if (version && stats.isDirectory())
+    await node.call(({ namespace }) =>
+      namespace.setAttributes({ path: at, version }, { signal: context.signal }),
+    )
+  await node.notePosition(at)
   if (stats.isDirectory()) await tree.folder(local, at, stats, init)
   else await tree.file(local, at, stats, init)
 }
@@ -84,9 +91,9 @@ class UploadTree {
   readonly #report: PutReport
   readonly #init: UploadTreeInit
 
-  constructor(context: CommandContext, client: ApiClient, report: PutReport, init: UploadTreeInit) {
+  constructor(context: CommandContext, node: LastingNode, report: PutReport, init: UploadTreeInit) {
     this.#context = context
-    this.#node = new LastingNode(context, client)
+    this.#node = node
     this.#report = report
     this.#init = init
     this.#walker = new FolderWalker({
@@ -133,8 +140,8 @@ class UploadTree {
     let usesKept = sizeBytes >= RESUMED_BYTES_MIN
     let isRepeated = false
     let gone = 0
+    const node = this.#node
     async function* attempt(client: ApiClient): AsyncGenerator<PutEvent> {
-      const mayBePut = isRepeated && top.version !== undefined
       const isListed = usesKept && (isRepeated || !forceRead)
       isRepeated = true
       const { token: kept, indexes } = isListed
@@ -144,22 +151,24 @@ class UploadTree {
       // Held back until the end, so that a file is reported only once.
       const results: PutEvent[] = []
       try {
-        for await (const each of client.putParts(parts, path, { ...options, kept })) {
+        for await (const each of client.putParts(parts, path, {
+          ...options,
+          ...node.since,
+          kept,
+        })) {
           if (each.event.case === 'progress') yield each
           else results.push(each)
         }
       } catch (error) {
-        const { code, message, reason } = toDpsError(error)
+        const { code, reason } = toDpsError(error)
         if (reason === 'CONTENT_GONE' && ++gone < GONE_ATTEMPTS) return yield* attempt(client)
-        if (mayBePut && (code === 'ABORTED' || code === 'ALREADY_EXISTS'))
-          throw new DpsError(code, message, { hint: 'the attempt before the cut may have put it' })
         if (code !== 'FAILED_PRECONDITION' || kept === '') throw error
         usesKept = false
         return yield* attempt(client)
       }
       yield* results
     }
-    await this.#report.follow(this.#node.stream(attempt))
+    await this.#report.follow(node.stream(attempt))
   }
 
   async folder(
@@ -171,11 +180,6 @@ class UploadTree {
     const { signal } = this.#context
     const node = this.#node
     const entries = await folderEntries(local, { signal })
-    // This call changes no attribute, but fails if the folder has another version.
-    if (top.version)
-      await node.call(({ namespace }) =>
-        namespace.setAttributes({ path, version: top.version! }, { signal }),
-      )
     const isNew = top.version === 0 || !(await this.isDirectory(path))
     const { mode, ...others } = attributesOf(stats)
     if (isNew) {
@@ -194,7 +198,9 @@ class UploadTree {
         const link = { path: `${path}/${child.name}`, target, ...attributesOf(child.stats) }
         this.#report.made(
           'symlink',
-          await node.call(({ namespace }) => namespace.symlink(link, { signal })),
+          await node.call(({ namespace }) =>
+            namespace.symlink({ ...link, since: node.since }, { signal }),
+          ),
         )
       },
     })

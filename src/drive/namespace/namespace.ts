@@ -70,6 +70,7 @@ import { type PutComponents, putParts, putPath, putStream } from './put.js'
 import { type PutFileResult, putFile } from './put-file.js'
 import { type PlanObject, putObject } from './put-object.js'
 import { type GarbageBudget, RunningPuts } from './quotas.js'
+import { beginningOf, planAttempt } from './repeated-put.js'
 import { ResumableUploads } from './resumable-uploads.js'
 import { Stars } from './stars.js'
 import { Sync } from './sync.js'
@@ -84,6 +85,7 @@ import type {
   PutFileOptions,
   PutOptions,
   ReadPathOptions,
+  RepeatedPut,
 } from './types.js'
 import { type UploadDraft, Uploads } from './uploads.js'
 
@@ -164,7 +166,7 @@ export class Namespace {
   putPath(
     source: PublishSource,
     path: string,
-    options: PutOptions & { recursive?: boolean } = {},
+    options: PutOptions & RepeatedPut & { recursive?: boolean } = {},
     call: CallOptions = {},
   ): AsyncIterable<PutEvent> {
     return putPath(this.#putComponents, source, path, options, call)
@@ -226,7 +228,7 @@ export class Namespace {
   putParts(
     parts: AsyncIterable<UploadPart>,
     path: string,
-    options: PutOptions & UploadDraft,
+    options: PutOptions & RepeatedPut & UploadDraft,
     call: CallOptions = {},
   ): AsyncIterable<PutEvent> {
     return putParts(this.#putComponents, parts, path, options, call)
@@ -291,14 +293,23 @@ export class Namespace {
   async symlink(
     target: string,
     path: string,
-    options: { attributes?: Partial<Attributes> } & ExpectedVersion = {},
+    options: { attributes?: Partial<Attributes> } & ExpectedVersion & RepeatedPut = {},
     call: CallOptions = {},
   ): Promise<{ path: string; version: number; replaced: boolean; unchanged?: boolean }> {
     const mtimeNs = nowNs(this.#components.clock)
     const attributes = { ...unsetAttributes('symlink', mtimeNs), ...options.attributes }
-    const { version: expected } = options
+    const at = { place: placeOf(path), path: plainPath(path) }
+    let expected = options.version
+    if (options.since !== undefined) {
+      const { metadata } = this.#components
+      const view = await metadata.read(call)
+      const since = beginningOf(metadata, view, options)
+      const { done, version } = planAttempt(view, at, { target }, { since, version: expected })
+      if (done) return { path: at.path, version: done.version, replaced: true, unchanged: true }
+      expected = version
+    }
     const content = { kind: 'symlink' as const, target }
-    const item = { place: placeOf(path), content, attributes }
+    const item = { place: at.place, content, attributes }
     const { version, replaced, unchanged } = await putOne(
       this.#components,
       expected === undefined ? item : { ...item, expected },

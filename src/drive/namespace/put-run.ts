@@ -3,6 +3,7 @@
 import { type EventQueue, toDpsError } from '../../base/index.js'
 import {
   type Chunking,
+  cidOfBytes,
   formatCid,
   type HashPool,
   type SlabPool,
@@ -22,19 +23,22 @@ import {
 import {
   type Caller,
   type EntryChange,
+  type EntryInfo,
   EXTENT_BYTES,
   joinPath,
   type Place,
   type PutItem,
   pathAt,
   type StateReader,
+  type View,
 } from '../../metadata/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { FileWriter, WantedCopies, Write, Writes, WrittenFile } from '../../write/index.js'
 import type { Drafts } from './drafts.js'
 import type { Destination } from './paths.js'
 import { attributesOfPut, fileItem, ingestOf } from './put-file.js'
-import type { PutAdded, PutEvent, PutOptions, PutSummary } from './types.js'
+import { type OwnEntry, planAttempt } from './repeated-put.js'
+import type { ExpectedVersion, PutAdded, PutEvent, PutOptions, PutSummary } from './types.js'
 
 /** Largest number of committed entries whose events wait for the consumer. */
 const REPORTS_AHEAD_MAX = 8192
@@ -43,7 +47,7 @@ const REPORTS_AHEAD_MAX = 8192
 const DRAFT_BYTES_MIN = 4 * EXTENT_BYTES
 
 export interface PutRunComponents {
-  writes: Pick<Writes, 'begin' | 'nodes'>
+  writes: Pick<Writes, 'begin' | 'nodes' | 'copiesOnline'>
   metadata: StateReader
   store: Pick<ChunkStore, 'put'>
   known: KnownFiles
@@ -54,6 +58,9 @@ export interface PutRunComponents {
 
 export interface PutRunInit {
   options: PutOptions
+  view: View
+  /** Set for a further attempt: the log index before the first one. */
+  since: number | undefined
   chunking: Chunking
   /** The copies of each file, according to its policy. */
   wanted: WantedCopies
@@ -114,11 +121,17 @@ export class PutRun {
   }
 
   onlyFile(local: LocalFile, at: Destination): Promise<void> {
-    return this.#put(local, at, (file) => this.#commitOnly(file, local, at))
+    const { view, since, options } = this.#init
+    this.#path = at.path
+    const { done, ...expected } = planAttempt(view, at, ownFile(local), { ...options, since })
+    if (done !== undefined) return this.#skipped(done, at.path)
+    return this.#put(local, at, (file) => {
+      const item = fileItem(file, at.place, attributesOf(local.stats), { ...options, ...expected })
+      return this.#commitOnly(item, file, at)
+    })
   }
 
-  async #commitOnly(file: Stored, local: LocalFile, at: Destination): Promise<void> {
-    const item = fileItem(file, at.place, attributesOf(local.stats), this.#init.options)
+  async #commitOnly(item: PutItem, file: Stored, at: Destination): Promise<void> {
     this.#isFinished = true
     const committed = await this.#write.commit(item, file)
     this.#path = committed.path ?? at.path
@@ -180,19 +193,51 @@ export class PutRun {
       file: (child) => {
         const at = { place: placeOf(child.name), path: joinPath(folder, child.name) }
         const { policy, attributes } = options
-        return this.#put(child, at, (file) => {
-          const item = fileItem(file, at.place, attributesOf(child.stats), { policy, attributes })
-          return this.#add(item, fileReport(file, at.path), file)
-        })
+        return this.#unlessNewer(at, ownFile(child), (expected) =>
+          this.#put(child, at, (file) => {
+            const how = { policy, attributes, ...expected }
+            const item = fileItem(file, at.place, attributesOf(child.stats), how)
+            return this.#add(item, fileReport(file, at.path), file)
+          }),
+        )
       },
       symlink: ({ name, stats }, target) => {
         const attributes = attributesOfPut(attributesOf(stats), options)
-        return this.#add(
-          { place: placeOf(name), content: { kind: 'symlink', target }, attributes },
-          { ...EMPTY_REPORT, path: joinPath(folder, name), kind: 'symlink' },
+        const [place, path] = [placeOf(name), joinPath(folder, name)]
+        return this.#unlessNewer({ place, path }, { target }, ({ version: expected }) =>
+          this.#add(
+            { place, content: { kind: 'symlink', target }, attributes, expected },
+            { ...EMPTY_REPORT, path, kind: 'symlink' },
+          ),
         )
       },
     })
+  }
+
+  /** Calls `put` for an entry of a folder, unless an earlier attempt or somebody else has put one there since. */
+  async #unlessNewer(
+    at: Destination,
+    own: OwnEntry,
+    put: (expected: ExpectedVersion) => Promise<void>,
+  ): Promise<void> {
+    const { view, since } = this.#init
+    let plan: ReturnType<typeof planAttempt>
+    try {
+      plan = planAttempt(view, at, own, { since })
+    } catch (error) {
+      return this.#refused(at.path, error)
+    }
+    await (plan.done ? this.#skipped(plan.done, at.path) : put(plan))
+  }
+
+  /** Reports an entry that an earlier attempt has put. */
+  #skipped({ kind, fileId, sizeBytes, version }: EntryInfo, path: string): Promise<void> {
+    const entry = { ...EMPTY_REPORT, path, kind, version, replaced: true, unchanged: true }
+    if (fileId === undefined) return this.#added(entry)
+    const cid = cidOfBytes(fileId)
+    this.progress.skipped(sizeBytes)
+    this.#countCopies(this.#components.writes.copiesOnline(this.#init.view, cid))
+    return this.#added({ ...entry, cid: formatCid(cid), sizeBytes })
   }
 
   /** Reports the entry once it is committed, without making the caller wait. */
@@ -351,6 +396,10 @@ export function copiesSummary(
 
 function fileReport({ cid, sizeBytes, chunks, newBytes }: FileFacts, path: string): EntryReport {
   return { path, kind: 'file', cid: formatCid(cid), sizeBytes, chunks, newBytes }
+}
+
+function ownFile({ stats }: LocalFile): OwnEntry {
+  return { sizeBytes: Number(stats.size), mtimeNs: attributesOf(stats).mtimeNs }
 }
 
 function folderReport(path: string): EntryReport {

@@ -9,6 +9,7 @@ import {
   streamEvents,
   toDpsError,
 } from '../../base/index.js'
+import { cidOfBytes } from '../../content/index.js'
 import type { UploadPart } from '../../contract/index.js'
 import {
   checkSource,
@@ -16,18 +17,24 @@ import {
   ProgressReporter,
   type PublishSource,
 } from '../../ingest/index.js'
-import { checkVersion, policyOfNew, unsetAttributes } from '../../metadata/index.js'
+import {
+  checkVersion,
+  type MetadataClient,
+  policyOfNew,
+  unsetAttributes,
+} from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
 import { copiesOfPut, repeatIfGone } from '../../write/index.js'
 import { destinationOf, folderDestinationOf } from './paths.js'
 import { fileItem, type PutFileComponents, type PutFileResult, putFile } from './put-file.js'
 import { addedFile, copiesSummary, PutRun, type PutRunComponents } from './put-run.js'
 import { checkRoom, roomAt } from './quotas.js'
-import type { PutEvent, PutFileOptions, PutOptions } from './types.js'
+import { beginningOf, planAttempt } from './repeated-put.js'
+import type { PutEvent, PutFileOptions, PutOptions, RepeatedPut } from './types.js'
 import type { UploadDraft, Uploads } from './uploads.js'
 
 export type PutComponents = PutFileComponents &
-  PutRunComponents & { uploads: Pick<Uploads, 'receive'> }
+  PutRunComponents & { uploads: Pick<Uploads, 'receive'>; metadata: Pick<MetadataClient, 'status'> }
 
 /**
  * Puts a file or folder from this node's own file system. Yields the progress, each added entry, and a summary.
@@ -38,14 +45,17 @@ export function putPath(
   components: PutComponents,
   source: PublishSource,
   path: string,
-  options: PutOptions & { recursive?: boolean },
+  options: PutOptions & RepeatedPut & { recursive?: boolean },
   { signal, caller }: CallOptions,
 ): AsyncGenerator<PutEvent> {
+  let firstIndex: number | undefined
   const attempt = async (push: EventQueue<PutEvent>['push'], parent: AbortSignal) => {
     const chunking = chunkingOf(options)
     const file = await checkSource(source, options.recursive ?? false, 'put').catch(needsUpload)
     const name = options.name ?? basename(resolvePath(file.path))
     const view = await components.metadata.read({ signal: parent })
+    const since = beginningOf(components.metadata, view, options) ?? firstIndex
+    firstIndex ??= view.appliedIndex
     const at = (file.stats.isDirectory() ? folderDestinationOf : destinationOf)(view, path, name)
     if (file.stats.isFile()) checkRoom(roomAt(view, at.place), Number(file.stats.size))
     const wanted = copiesOfPut(view, policyOfNew(view, at.place, options.policy))
@@ -54,7 +64,7 @@ export function putPath(
     let run: PutRun | undefined
     try {
       const init = { options, chunking, push, caller, wanted, signal: controller.signal, stop }
-      run = new PutRun(components, init, await components.writes.begin(init))
+      run = new PutRun(components, { ...init, view, since }, await components.writes.begin(init))
       if (options.total) run.progress.expect([file])
       await (file.stats.isDirectory() ? run.folder(file, at) : run.onlyFile(file, at))
       await run.end()
@@ -105,21 +115,41 @@ export function putParts(
   components: PutComponents,
   parts: AsyncIterable<UploadPart>,
   path: string,
-  { sizeBytes, draft, party, ...options }: PutOptions & UploadDraft,
+  { sizeBytes, draft, party, ...options }: PutOptions & RepeatedPut & UploadDraft,
   call: CallOptions,
 ): AsyncGenerator<PutEvent> {
-  const { metadata, uploads, clock } = components
+  const { metadata, writes, uploads, clock } = components
   return reported(components, call, async (onRead, signal) => {
     const chunking = chunkingOf(options)
     const view = await metadata.read({ signal })
     const { place, path: at } = destinationOf(view, path, options.name ?? '')
-    if (options.version !== undefined) checkVersion(view, place, options.version)
     const policy = policyOfNew(view, place, options.policy)
+    // Without the right to read, there is no `mtimeNs`, and so the caller learns no CID.
+    const { done, ...expected } = planAttempt(
+      view,
+      { place, path: at },
+      { sizeBytes, mtimeNs: draft?.mtimeNs },
+      { since: beginningOf(metadata, view, options), version: options.version },
+    )
+    if (done !== undefined) {
+      const cid = cidOfBytes(done.fileId!)
+      const kept = {
+        cid,
+        sizeBytes,
+        chunks: 0,
+        newBytes: 0,
+        copies: writes.copiesOnline(view, cid),
+      }
+      const entry = { path: at, version: done.version, replaced: true, unchanged: true }
+      return { ...kept, ...entry, change: 0, wanted: copiesOfPut(view, policy) }
+    }
+    if (expected.version !== undefined) checkVersion(view, place, expected.version)
     const file = { path, place, policy, sizeBytes, draft, chunking, isOrdinary: true, onRead }
     const init = { ...file, party, view, caller: call.caller, signal }
     return await uploads.receive(parts, init, async (write, { file, ...stored }) => {
       const own = unsetAttributes('file', nowNs(clock))
-      const made = await write.commit(fileItem({ ...file, ...stored }, place, own, options), file)
+      const item = fileItem({ ...file, ...stored }, place, own, { ...options, ...expected })
+      const made = await write.commit(item, file)
       const { change, wanted } = write
       return { ...file, ...stored, ...made, path: made.path ?? at, change, wanted }
     })

@@ -21,9 +21,13 @@ import {
 import type { FileVersion, SyncChange } from './types.js'
 
 /** Undefined if nothing is there, also because a file is in the way. @throws INVALID_ARGUMENT */
-export function entryAt(view: View, names: readonly string[]): EntryInfo | undefined {
+export function entryAt(
+  view: View,
+  names: readonly string[],
+  directoryId = ROOT_DIRECTORY,
+): EntryInfo | undefined {
   try {
-    return statEntry(view, { directoryId: ROOT_DIRECTORY, names })
+    return statEntry(view, { directoryId, names })
   } catch (error) {
     if (['NOT_FOUND', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)) return undefined
     throw error

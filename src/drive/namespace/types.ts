@@ -99,6 +99,11 @@ export interface ExpectedVersion {
   version?: number
 }
 
+export interface RepeatedPut {
+  /** Set for a further attempt: where the cluster was before the first one. Entries that have changed since are not replaced. */
+  since?: LogPosition | undefined
+}
+
 export interface PutOptions
   extends Pick<PublishOptions, 'chunkSizeBytes' | 'chunker' | 'forceRead' | 'total'>,
     ExpectedVersion {

@@ -37,7 +37,7 @@ export function namespaceService({
       audit: 'stepwise',
       async *run(request, call) {
         const { path, dev = '', ino = '' } = request.source ?? { path: '' }
-        const options = putOptionsFromWire(request)
+        const options = { ...putOptionsFromWire(request), since: request.since }
         const source = { path, dev, ino }
         const events = namespace.putPath(source, request.path, options, call.options)
         yield* map(throttleProgress(events, request.progressHz), eventToWire)
@@ -58,8 +58,9 @@ export function namespaceService({
     symlink: {
       verb: 'write',
       paths: itsPath,
-      run({ path, target, version, ...given }, call) {
-        const options = { attributes: attributesFromWire(given), ...versionFromWire(version) }
+      run({ path, target, version, since, ...given }, call) {
+        const attributes = attributesFromWire(given)
+        const options = { attributes, since, ...versionFromWire(version) }
         return namespace.symlink(target, path, options, call.options)
       },
     },

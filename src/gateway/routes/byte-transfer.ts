@@ -217,6 +217,13 @@ export function beginDraft({ query, response }: HttpCall) {
   return { name, token: query.get('kept') ?? '' }
 }
 
+/** Reads a position from the parameters `clusterId`, `index` and `epoch`. */
+export function positionOf({ query }: HttpCall) {
+  const clusterId = query.get('clusterId')
+  const index = parseCount(query.get('index'), 'index') ?? 0
+  return clusterId === null ? undefined : { clusterId, index, epoch: query.get('epoch') ?? '' }
+}
+
 /** The parts of a body. With a draft, they throw DEADLINE_EXCEEDED if the client is silent for too long. */
 export function partsOf(
   { query }: HttpCall,

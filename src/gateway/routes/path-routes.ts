@@ -31,6 +31,7 @@ import {
   flag,
   parseCount,
   partsOf,
+  positionOf,
   segments,
 } from './byte-transfer.js'
 import { sendFolderZip } from './folder-zip.js'
@@ -142,7 +143,7 @@ async function put(
       hint: 'to continue an upload, use /v1/uploads',
     })
   }
-  allowOnly(query, PUT_PARAMETERS)
+  allowOnly(query, query.has('draft') ? REPEATED_PARAMETERS : PUT_PARAMETERS)
   const progressHz = parseCount(query.get('progressHz'), 'progressHz') ?? 0
   const options = putOptions(query)
   const version = await expectedVersion(namespace, http, call)
@@ -161,7 +162,7 @@ async function put(
         : namespace.putParts(
             partsOf(http, source),
             target,
-            { ...options, sizeBytes, draft, party: call.limitedParty },
+            { ...options, sizeBytes, draft, since: positionOf(http), party: call.limitedParty },
             call.options,
           ),
     (event) =>
@@ -230,6 +231,8 @@ const PUT_PARAMETERS = [
   'draft',
   'kept',
 ]
+/** Only for a put with a draft. */
+const REPEATED_PARAMETERS = [...PUT_PARAMETERS, 'clusterId', 'index', 'epoch']
 
 function putOptions(query: URLSearchParams): PutOptions {
   const [policy, chunker, name] = ['policy', 'chunker', 'name'].map((key) => query.get(key))

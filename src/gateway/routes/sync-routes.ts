@@ -14,6 +14,7 @@ import {
   beginDraft,
   parseCount,
   partsOf,
+  positionOf,
   segments,
 } from './byte-transfer.js'
 import { type PathRoutesComponents, parseMtime } from './path-routes.js'
@@ -69,13 +70,10 @@ async function upload(
     mode,
     ...parseMtime(query.get('mtimeNs')),
   }
-  const clusterId = query.get('clusterId')
-  const position = { index: count('index') ?? 0, epoch: query.get('epoch') ?? '' }
-  const seen = clusterId === null ? undefined : { clusterId, ...position }
   const options = {
     ...call.options,
     pass: query.get('pass') ?? '',
-    seen,
+    seen: positionOf(http),
     sizeBytes: count('sizeBytes') ?? 0,
     draft: beginDraft(http),
     party: call.limitedParty,
