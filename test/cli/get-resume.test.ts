@@ -162,6 +162,30 @@ test('it fails if a proxy answers a range with the whole file', async () => {
   expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining('ignores ranges') })
 })
 
+test.each([
+  ['overwritten', 1, (part: string) => fs.writeFileSync(part, 'other', { flag: 'r+' })],
+  ['only touched', 0, () => {}],
+])('a part that is %s while it arrives gives the exit code %i', async (_, expected, change) => {
+  const { line, cwd, get } = await remote()
+  const { download } = ApiClient.prototype
+  const spy = vi.spyOn(ApiClient.prototype, 'download').mockImplementation(function (
+    this: ApiClient,
+    cid,
+    options,
+  ) {
+    if (options?.offset) {
+      const part = join(cwd, fs.readdirSync(cwd)[0]!)
+      change(part)
+      fs.utimesSync(part, 1, 1)
+    }
+    return download.call(this, cid, options)
+  })
+  onTestFinished(() => spy.mockRestore())
+  line.cutEvery(3.5 * MIB, 1)
+  expect((await get(['/in/clips/b'])).code).toBe(expected)
+  expect(localTree(cwd)).toEqual(expected === 0 ? { b: CLIPS.b } : {})
+})
+
 test('a symlink in the part of a folder is not followed', async () => {
   const { cwd, get } = await remote()
   const elsewhere = tempDir()

@@ -79,6 +79,29 @@ describe('a download that is cut', () => {
     expect(a.traffic.received).toBeLessThan(3.1 * MIB)
   })
 
+  test.each(['overwritten', 'replaced'])(
+    'is not installed after its part was %s in mid-transfer',
+    async (how) => {
+      const { a, part } = await halfDownloaded()
+      const { download } = ApiRemote.prototype
+      vi.spyOn(ApiRemote.prototype, 'download').mockImplementationOnce(async function (
+        this: ApiRemote,
+        ...args
+      ) {
+        const rest = await download.apply(this, args)
+        return (async function* () {
+          if (how === 'replaced') fs.rmSync(part)
+          const other = Buffer.alloc(how === 'replaced' ? 4 * MIB : 9)
+          fs.writeFileSync(part, other, { flag: how === 'replaced' ? 'w' : 'r+' })
+          fs.utimesSync(part, 1, 1)
+          yield* rest
+        })()
+      })
+      expect(await a.sync()).toMatchObject({ problems: [] })
+      expect(a.tree()).toEqual({ film: contentOf(film.subarray(0, 4 * MIB)) })
+    },
+  )
+
   test('never mixes its part with a later version', async () => {
     const { drive, a } = await halfDownloaded()
     const later = film.subarray(5 * MIB, 6 * MIB)

@@ -2,7 +2,7 @@
 
 import { constants, writeFileSync } from 'node:fs'
 import { chmod, copyFile, type FileHandle, lstat, open, rename } from 'node:fs/promises'
-import { DpsError, toDpsError, writeSparse } from '../../base/index.js'
+import { DpsError, toDpsError, WriteWatch, writeSparse } from '../../base/index.js'
 import { compareDigests, localPath, sha256 } from '../../content/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { ChunkDigest, Downloader } from '../api/downloaders.js'
@@ -98,7 +98,7 @@ function wrongSize(cid: string, seen: number, sizeBytes: number): DpsError {
 // HTTP delivers pieces of 64 KiB. A system call for each would cost more than copying them.
 const WRITE_BYTES = 1024 * 1024
 
-/** Writes the bytes of a file to a new path. @throws DATA_LOSS if their number is wrong */
+/** Writes the bytes of a file to a new path. @throws DATA_LOSS if their number is wrong, or another program has changed them */
 export async function download(
   context: CommandContext,
   client: Downloader,
@@ -119,9 +119,10 @@ export async function download(
         seen = await matchingBytes(handle, client.chunks(cid), onBytes)
       await handle.truncate(seen)
     }
+    const watch = new WriteWatch(handle.fd)
     if (seen < sizeBytes) {
       const options = { offset: seen, timeoutMs: timeoutMs ?? settings.get.timeoutMs, signal }
-      const writer = new BatchWriter(handle, seen)
+      const writer = new BatchWriter(handle, seen, watch)
       try {
         const { body } = await client.download(cid, options)
         for await (const piece of body) {
@@ -135,7 +136,28 @@ export async function download(
       }
     }
     if (seen !== sizeBytes) throw wrongSize(cid, seen, sizeBytes)
-    await handle.truncate(sizeBytes)
+    await watch.own(() => handle.truncate(sizeBytes))
+    if (watch.isDisturbed(localPath(path))) await verify(client, init)
+  } finally {
+    await handle.close()
+  }
+}
+
+/** Reads a written file back. A source that lists no chunks leaves only the size to compare. @throws DATA_LOSS */
+async function verify(client: Downloader, { cid, sizeBytes, path }: DownloadInit): Promise<void> {
+  const handle = await open(localPath(path), 'r')
+  try {
+    let listedBytes = 0
+    const listed = async function* () {
+      for await (const chunk of client.chunks?.(cid) ?? []) {
+        listedBytes += chunk.sizeBytes
+        yield chunk
+      }
+    }
+    const rightBytes = await matchingBytes(handle, listed(), () => {})
+    if (rightBytes === listedBytes && (await handle.stat()).size === sizeBytes) return
+    const message = `another program has changed the unfinished download ${path}`
+    throw new DpsError('DATA_LOSS', message, { hint: 'run it again' })
   } finally {
     await handle.close()
   }
@@ -190,13 +212,15 @@ async function matchingBytes(
 /** Collects pieces and writes them together. The next pieces are read while the previous ones are written. */
 class BatchWriter {
   readonly #handle: FileHandle
+  readonly #watch: WriteWatch
   #batch: Uint8Array[] = []
   #batchBytes = 0
   #offset: number
   #writing: Promise<void> = Promise.resolve()
 
-  constructor(handle: FileHandle, offset: number) {
+  constructor(handle: FileHandle, offset: number, watch: WriteWatch) {
     this.#handle = handle
+    this.#watch = watch
     this.#offset = offset
   }
 
@@ -213,7 +237,7 @@ class BatchWriter {
 
   async #writeBatch(): Promise<void> {
     await this.#writing
-    this.#writing = writeSparse(this.#handle, this.#batch, this.#offset)
+    this.#writing = this.#watch.own(() => writeSparse(this.#handle, this.#batch, this.#offset))
     this.#offset += this.#batchBytes
     this.#batch = []
     this.#batchBytes = 0

@@ -2,7 +2,7 @@
 import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { promisify } from 'node:util'
-import { DpsError } from '../../base/index.js'
+import { DpsError, WriteWatch } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
 import {
   type DiskFile,
@@ -93,7 +93,10 @@ export class FolderDisk implements SyncDisk {
     const fd = fs.openSync(this.#at(path), flags, mode)
     try {
       if (keptBytes !== undefined) await ftruncate(fd, keptBytes)
-      await writePieces(fd, pieces, keptBytes ?? 0)
+      const watch = new WriteWatch(fd)
+      await writePieces(fd, pieces, { offset: keptBytes ?? 0, watch })
+      if (watch.isDisturbed(this.#at(path)))
+        throw new DpsError('ABORTED', 'another program has changed its unfinished download')
       fs.futimesSync(fd, new Date(), timeOf(mtimeMs))
       await fsync(fd)
     } finally {
@@ -218,14 +221,18 @@ async function readAt(fd: number, offset: number, length: number): Promise<Uint8
 }
 
 /** The next pieces arrive while the earlier ones are written. No write is running when it ends. */
-async function writePieces(fd: number, pieces: Pieces, offset: number): Promise<void> {
+async function writePieces(
+  fd: number,
+  pieces: Pieces,
+  { offset, watch }: { offset: number; watch: WriteWatch },
+): Promise<void> {
   let gathered: Uint8Array[] = []
   let [from, to] = [offset, offset]
   let sinceMs = performance.now()
   let writing: Promise<void> | undefined
   const flush = async () => {
     await writing
-    writing = writeAll(fd, gathered, { offset: from, sizeBytes: to - from })
+    writing = watch.own(() => writeAll(fd, gathered, { offset: from, sizeBytes: to - from }))
     // The next flush throws the error.
     writing.catch(() => {})
     gathered = []

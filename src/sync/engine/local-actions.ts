@@ -330,8 +330,11 @@ export class LocalActions {
       if (isLocal && disk.stat(path)) disk.unlink(path)
       throw error
     }
+    const written = disk.stat(path)
+    if (written?.sizeBytes !== arrival.sizeBytes) throw changedMeanwhile()
     await inTurn?.()
     this.#options.signal?.throwIfAborted()
+    local.expect(path, written)
     try {
       this.#checkArrival(action, arrival)
     } catch (error) {

@@ -54,7 +54,11 @@ export interface SyncDisk {
   names(path: string): string[]
   readLink(path: string): string
   open(path: string): DiskFile
-  /** Creates a file. Its bytes and attributes are durable afterwards, its name isn't. If `pieces` throws, the earlier ones stay. */
+  /**
+   * Creates a file. Its bytes and attributes are durable afterwards, its name isn't. If `pieces` throws, the earlier ones stay.
+   *
+   * @throws ABORTED if another program seems to have changed the file meanwhile
+   */
   write(path: string, pieces: Pieces, options: WriteOptions): Promise<void>
   setAttributes(path: string, attributes: { mode?: number; mtimeMs?: number }): void
   mkdir(path: string, mode: number): void

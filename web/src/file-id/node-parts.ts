@@ -25,3 +25,7 @@ export const totalmem = () => 0
 
 /** Only imported, for syncing folders. */
 export const promises = {}
+
+/** Only imported, for watching a file that is written. */
+export const fstatSync = undefined
+export const lstatSync = undefined
