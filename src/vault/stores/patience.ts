@@ -1,24 +1,19 @@
 /**
- * Lets the requests of a long job outlast an outage of the store. It repeats single requests, so the job keeps all its
- * progress. Without a job, a failed request fails at once.
+ * Lets the requests of a long job outlast an outage of the store. It decides which requests get {@link Retries}. The job
+ * itself is not repeated, so it keeps all its progress. Without a job, a failed request fails at once.
  */
 import {
   type AbortOptions,
   childController,
   type DpsError,
-  delay,
   MINUTE_MS,
+  Retries,
   systemClock,
   toDpsError,
-  withoutPauses,
 } from '../../base/index.js'
 
 /** A job fails when one request has failed for this long. */
 const PATIENCE_MS = 5 * MINUTE_MS
-const PAUSE_MS_MIN = 500
-const PAUSE_MS_MAX = 8_000
-/** Of one attempt, at most this much counts, because the machine may have slept. */
-const ATTEMPT_MS_MAX = MINUTE_MS
 /** A person's read gets this long for its own attempt, before the failures of a job end it. */
 const OWN_ATTEMPT_MS = 2_000
 
@@ -77,10 +72,14 @@ export class Patience {
   ): Promise<T> {
     const job = this.#job
     if (job === undefined) return attempt()
-    const clock = withoutPauses(systemClock, ATTEMPT_MS_MAX)
     let isWaiting = false
+    const onOutage = (error: unknown) => {
+      isWaiting = true
+      if (job.waiting++ === 0) job.onWait(noticeOf(toDpsError(error)))
+    }
+    const retries = new Retries({ forMs: PATIENCE_MS, onOutage, signal })
     try {
-      for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+      for (;;) {
         const { pauses } = job
         if (isWrite && job.checkedPauses < pauses) {
           await job.checkMayWrite?.()
@@ -94,14 +93,11 @@ export class Patience {
           const outage = outageOf(error)
           const mayWait = job.hasRead ? outage : outage === 'busy' && !job.isScheduled
           if (!mayWait || job !== this.#job) throw thrown
-          if (clock.monotonicMs() >= PATIENCE_MS) {
-            this.end()
-            throw thrown
-          }
-          if (!isWaiting && job.waiting++ === 0) job.onWait(noticeOf(error))
-          isWaiting = true
           if (!isWrite) for (const giveUp of this.#readers) giveUp(error)
-          await delay(pauseMs, { signal })
+          await retries.after(thrown).catch((last) => {
+            if (!signal?.aborted) this.end()
+            throw last
+          })
           if (job !== this.#job) throw thrown
           job.pauses++
         }
