@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 import { expect, test, vi } from 'vitest'
 import * as abort from '../../src/base/abort.js'
 import { DpsError, MINUTE_MS, systemClock } from '../../src/base/index.js'
-import { Repository } from '../../src/vault/repository/repository.js'
+import { FolderStore } from '../../src/vault/stores/folder-store.js'
 import { openStore } from '../../src/vault/stores/open-store.js'
 import { KIB, MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
@@ -250,22 +250,20 @@ test('a job whose read has waited checks its right before the next write, and on
   expect(checkMayWrite).toHaveBeenCalledTimes(2)
 })
 
-test('packs use the line one after the other, so a cut costs only one', async () => {
+test('a pack is sent only when the store has acknowledged the one before, so a cut costs only one', async () => {
   const home = await Home.with({})
   await home.put({ large: LARGE })
-  const { put } = Repository.prototype
+  const { put } = FolderStore.prototype
   let [sending, most] = [0, 0]
-  const spy = vi.spyOn(Repository.prototype, 'put')
+  const spy = vi.spyOn(FolderStore.prototype, 'put')
   cleanUp(() => spy.mockRestore())
-  spy.mockImplementation(async function (this: Repository, object, options) {
+  spy.mockImplementation(async function (this: FolderStore, object, options) {
     most = Math.max(most, ++sending)
+    const version = await put.call(this, object, options)
     // Time for the pack with the names to get ready.
     await abort.delay(100)
-    const onSent = () => {
-      sending--
-      options.onSent?.()
-    }
-    return put.call(this, object, { ...options, onSent })
+    sending--
+    return version
   })
   await home.ok('vault run')
   expect(most).toBe(1)

@@ -4,7 +4,7 @@
  * alone proves nothing, and neither does an acknowledged write.
  */
 import { hash } from 'node:crypto'
-import { type AbortOptions, DpsError, readAhead, toDpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, Limit, readAhead, toDpsError } from '../../base/index.js'
 import {
   hashInName,
   isObjectName,
@@ -61,6 +61,8 @@ export class VaultObjects {
   readonly #components: VaultObjectsComponents
   readonly #versions = new Map<string, readonly StoredVersion[]>()
   readonly #expected = new Set<string>()
+  /** A cut costs every object that the store has not acknowledged, also if all of its bytes were sent. */
+  readonly #uploads = new Limit(1)
 
   constructor(components: VaultObjectsComponents) {
     this.#components = components
@@ -241,7 +243,7 @@ export class VaultObjects {
 
   async #putChecked(object: NewObject, options: ObjectPutOptions): Promise<StoredVersion> {
     const { name, pieces, sizeBytes } = object
-    const version = await this.store.put(object, options)
+    const version = await this.#uploads.run(() => this.store.put(object, options))
     const end = pieces.at(-1)!
     const sent = await this.store
       .read(version, sizeBytes - end.length, sizeBytes, options)

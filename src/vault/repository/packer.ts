@@ -52,8 +52,6 @@ export class Packer {
   readonly #putOptions: () => ObjectPutOptions
   readonly #open = { data: new OpenPack(), tree: new OpenPack() }
   readonly #uploads: Promise<void>[] = []
-  /** Resolves when the last upload that was begun has sent its bytes, or has failed. */
-  #lineIsFree = Promise.resolve()
 
   constructor(repository: Repository, key: HistoryKey, putOptions: () => ObjectPutOptions) {
     this.#repository = repository
@@ -107,15 +105,8 @@ export class Packer {
     return sealBlob(folder, this.#key, Buffer.from(JSON.stringify(fields)))
   }
 
-  /** Objects use the line one after the other, because a cut costs all that have not arrived completely. */
   async put(object: NewObject): Promise<void> {
-    const earlier = this.#lineIsFree
-    let onSent!: () => void
-    this.#lineIsFree = new Promise((resolve) => {
-      onSent = resolve
-    })
-    await earlier
-    await this.#repository.put(object, { ...this.#putOptions(), onSent }).finally(onSent)
+    await this.#repository.put(object, this.#putOptions())
     this.uploadedBytes += object.sizeBytes
   }
 

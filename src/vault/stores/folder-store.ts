@@ -124,12 +124,11 @@ export class FolderStore implements ObjectStore {
 
   put(
     { name, pieces, sizeBytes }: NewObject,
-    { limit = new BandwidthLimit(0), onSent, signal }: ObjectPutOptions,
+    { limit = new BandwidthLimit(0), signal }: ObjectPutOptions,
   ): Promise<StoredVersion> {
     const unfinished = join(this.#root, UNFINISHED)
     async function* paced() {
       for (const piece of pieces) yield* limit.slices(piece, { signal })
-      onSent?.()
     }
     return this.#send({ signal, isWrite: true }, async () => {
       await this.#checkMounted()

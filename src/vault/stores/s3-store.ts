@@ -285,7 +285,7 @@ export class S3Store implements ObjectStore {
 
   async put(
     { name, pieces, sizeBytes, sha256 }: NewObject,
-    { limit = new BandwidthLimit(0), lockUntilMs, onSent, signal }: ObjectPutOptions,
+    { limit = new BandwidthLimit(0), lockUntilMs, signal }: ObjectPutOptions,
   ): Promise<StoredVersion> {
     const input = {
       ...this.#named({ name }),
@@ -304,7 +304,6 @@ export class S3Store implements ObjectStore {
             yield slice
           }
         }
-        onSent?.()
       }
       // The stream fails only with an abort, which ends the request too.
       const Body = Readable.from(paced(), { objectMode: false }).on('error', () => {})

@@ -56,8 +56,6 @@ export interface ObjectPutOptions extends AbortOptions {
   limit?: BandwidthLimit
   /** Locks the object in COMPLIANCE mode. */
   lockUntilMs?: number | undefined
-  /** Called when the last bytes are on their way. After a failure, they may be sent again. */
-  onSent?(): void
 }
 
 /**
