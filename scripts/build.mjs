@@ -25,7 +25,7 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs'
-import { dirname, join, relative, resolve } from 'node:path'
+import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildWeb, WEB_STAMP } from './build-web.mjs'
 import { billOfMaterials, bundledPackages, licenceTexts } from './bundled.mjs'
@@ -45,12 +45,13 @@ const LIBRARY = 'src/index.ts'
 const LOADED_BY_COMMANDS = ['gateway', 'mount', 'node', 'recovery', 'sharing', 'store', 'vault']
 /** Modules that commands import dynamically, and that have a bundle of their own. */
 const OWN_BUNDLES = ['device', 'sync']
-/** Files with large libraries, which are imported dynamically from their own folder. Most nodes and commands never do. */
+/** Files that are large, or have large libraries. They are imported dynamically. Most nodes and commands never do. */
 const RARELY_USED = {
   age: 'src/vault/format/age.ts',
   'qr-code': 'src/cli/cluster/qr-code.ts',
   's3-store': 'src/vault/stores/s3-store.ts',
   webauthn: 'src/gateway/access/webauthn.ts',
+  'write-saved': 'src/cli/local/write-saved.ts',
   x509: 'src/gateway/tls/x509.ts',
 }
 
@@ -182,13 +183,13 @@ function keepLevelBinding({ onLoad }) {
 
 /** A node keeps the text of its bundle in memory, also the parts that never run. */
 function keepRarelyUsedApart({ onResolve, onLoad }) {
-  const filter = new RegExp(`^\\./(${Object.keys(RARELY_USED).join('|')})\\.js$`)
+  const filter = new RegExp(`^\\.[\\w./]*/(${Object.keys(RARELY_USED).join('|')})\\.js$`)
   onResolve({ filter }, ({ path, kind }) =>
     kind === 'dynamic-import' ? { path, namespace: 'apart' } : undefined,
   )
   onResolve({ filter: /^/, namespace: 'apart' }, ({ path }) => ({ path, external: true }))
   onLoad({ filter: /^/, namespace: 'apart' }, ({ path }) => ({
-    contents: `module.exports = require('${path.replace(/js$/, 'cjs')}')`,
+    contents: `module.exports = require('./${basename(path, '.js')}.cjs')`,
   }))
 }
 

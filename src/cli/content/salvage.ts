@@ -6,7 +6,6 @@ import { DpsError } from '../../base/index.js'
 import type { CliCommand } from '../api/context.js'
 import { pathBelow, requireParentFolder } from '../local/get-place.js'
 import { withScratchFolder } from '../local/scratch-folder.js'
-import { SavedFilesWriter } from '../local/write-saved.js'
 
 export const salvage: CliCommand = async (context, [given], options) => {
   const directories = (given as string[]).map((path) => resolve(context.io.cwd, path))
@@ -14,6 +13,7 @@ export const salvage: CliCommand = async (context, [given], options) => {
   await requireParentFolder(out)
   await refuseToWriteInto(directories, out)
   const { Salvage } = await import('../../recovery/index.js')
+  const { SavedFilesWriter } = await import('../local/write-saved.js')
   return withScratchFolder(async (scratch) => {
     context.progress.waiting('reading the disks')
     const source = await Salvage.open({ directories, scratch })
