@@ -5,6 +5,7 @@ import {
   chmodSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   rmSync,
   statSync,
   utimesSync,
@@ -135,6 +136,35 @@ test('an interrupted restore gives only complete files their names, and goes on 
   expect(code).toBe(0)
   expect(tree).toEqual({ 'files/a': 'early', 'files/large': sha256(large), 'files/z': 'late' })
   expect(traffic.readBytes).toBeLessThan(8 * MIB)
+})
+
+test('a repeated restore reads only the tables of new packs, and what it keeps for that has no names', async () => {
+  const home = await Home.with({ 'secret-name': randomBytes(2 * MIB, 1) })
+  const [temporary, to] = [tempDir(), tempDir()]
+  for (const name of ['TMPDIR', 'TEMP']) vi.stubEnv(name, temporary)
+  cleanUp(() => void vi.unstubAllEnvs())
+  const left = () => readdirSync(temporary).filter((name) => name.includes('dps-scratch-'))
+  const traffic = new Traffic()
+  traffic.beforeRead = (bytes) => {
+    if (bytes > MIB) throw new DpsError('UNAVAILABLE', 'the line is down')
+  }
+  expect((await home.restore('', to)).stderr).toContain('the line is down')
+  expect(left()).toHaveLength(1)
+  const kept = join(temporary, left()[0]!)
+  for (const name of readdirSync(kept))
+    expect(readFileSync(join(kept, name)).includes('secret-name'), name).toBe(false)
+
+  traffic.beforeRead = () => {}
+  const before = home.objects('packs').length
+  await home.put({ late: 'new' })
+  await home.ok('vault run')
+  await home.ok(`vault snapshots ${home.place.location}`)
+  const tables = vi.spyOn(PackReader.prototype, 'table')
+  cleanUp(() => tables.mockRestore())
+  const tree = await driveTree(home.peer.client, '')
+  expect(await home.restore('', to)).toMatchObject({ code: 0, tree })
+  expect(tables).toHaveBeenCalledTimes(home.objects('packs').length - before)
+  expect(left()).toEqual([])
 })
 
 test('a restore that is ended at any moment has downloaded less than 18 MiB that it has not written', async () => {

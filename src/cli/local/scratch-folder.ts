@@ -1,10 +1,11 @@
 /** Temporary folders of `salvage` and `vault restore`. They have unencrypted names of files, and may have gigabytes. */
 import { createHash } from 'node:crypto'
-import { lstat, mkdtemp, readdir, readlink, rm } from 'node:fs/promises'
+import { lstat, mkdir, mkdtemp, readdir, readlink, rm } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { isAlive } from '../api/node-process.js'
+import { DownloadParts, removeParts } from './parts.js'
 
 const NAME = /^(dps-scratch-\w{8}-)(\d+)-\w{6}$/
 
@@ -34,6 +35,24 @@ export async function withScratchFolder<T>(use: (folder: string) => Promise<T>):
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
+}
+
+/**
+ * Lends a private folder that stays if `use` throws or the process is killed. Like the part of a download, the next
+ * command for the same source takes it over, and one for another source removes it.
+ */
+export async function withKeptFolder<T>(
+  source: string,
+  use: (folder: string) => Promise<T>,
+): Promise<T> {
+  const target = join(tmpdir(), `${await scratchPrefix()}kept`)
+  const { path, earlier } = await new DownloadParts().begin(target, source)
+  const [folder = path, ...others] = earlier
+  await removeParts(others)
+  if (folder === path) await mkdir(path, { mode: 0o700 })
+  const result = await use(folder)
+  await removeParts([folder])
+  return result
 }
 
 async function removeIfOwn(folder: string): Promise<void> {

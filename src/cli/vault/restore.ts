@@ -10,13 +10,13 @@ import { clusterPath } from '../api/target.js'
 import { unfinished } from '../api/unfinished.js'
 import { collectGarbageAtOnce } from '../local/garbage.js'
 import { requireParentFolder } from '../local/get-place.js'
-import { withScratchFolder } from '../local/scratch-folder.js'
-import { SavedFilesWriter } from '../local/write-saved.js'
+import { withKeptFolder, withScratchFolder } from '../local/scratch-folder.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, localTime, shown } from '../output/format.js'
 import { accessOf, wordsOf } from './access.js'
 import { runTask, waitNotices } from './tasks.js'
 
+/** @param options.to if it is set, an attempt that fails leaves the index of the packs to the next one */
 async function withVault(
   context: CommandContext,
   place: unknown,
@@ -26,10 +26,10 @@ async function withVault(
   const { login, ...address } = await accessOf(context, place, options)
   const words = await wordsOf(context)
   const { UnlockedVault } = await import('../../vault/index.js')
-  return withScratchFolder(async (indexPath) => {
+  const run = async (indexPath: string, keptPath?: string) => {
     context.progress.waiting('reading the vault')
     const vault = await UnlockedVault.open(
-      { address, login, words, indexPath, onWait: waitNotices(context) },
+      { address, login, words, indexPath, keptPath, onWait: waitNotices(context) },
       { signal: context.signal },
     )
     const warnings = vault.warnings()
@@ -41,7 +41,12 @@ async function withVault(
     }
     const exitCode = await use(vault).finally(() => vault.close())
     return warnings.length > 0 ? EXIT_PARTLY : exitCode
-  })
+  }
+  return withScratchFolder((scratch) =>
+    options.to === undefined
+      ? run(scratch)
+      : withKeptFolder(`${address.endpoint} ${address.location}`, (kept) => run(scratch, kept)),
+  )
 }
 
 function choiceOf({ at, snapshot }: Options): SnapshotChoice {
@@ -97,6 +102,7 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
       context.noteAsIs(`warning: ${reason}; going on without threads`),
     )
     const files = await snapshotFiles(vault, snapshot, { signal: context.signal, threads })
+    const { SavedFilesWriter } = await import('../local/write-saved.js')
     const writer = new SavedFilesWriter(context, files, out)
     const present = covered.filter((path) => !absent.includes(path))
     await writer.write(present, { allowsAnyLink: true }).finally(() => threads.close())

@@ -71,6 +71,8 @@ const NO_COUNTERS: Counters = { nextNumber: 0, packs: 0, storedBytes: 0 }
 export class BlobIndex {
   readonly scratch: Scratch
   readonly #db: CheckedDb
+  /** Has the rows `p` and `s`. It may be `#db`. */
+  readonly #temporary: CheckedDb
   /** The values in JSON that were used last, by their keys. */
   readonly #records = new LRUCache<string, { value: unknown }>({
     maxSize: CACHED_RECORDS,
@@ -78,26 +80,30 @@ export class BlobIndex {
   })
   readonly #changes = new SerialQueue()
 
-  private constructor(db: CheckedDb, scratchBytes: number | undefined) {
+  private constructor(db: CheckedDb, temporary: CheckedDb, scratchBytes: number | undefined) {
     this.#db = db
-    this.scratch = new Scratch(db, scratchBytes)
+    this.#temporary = temporary
+    this.scratch = new Scratch(temporary, scratchBytes)
   }
 
   /**
    * Replaces a damaged index by an empty one.
    *
    * @param scratchBytes the memory of {@link scratch}
+   * @param temporaryPath another folder for the pages and {@link scratch}. Then `path` gets no names of files
    * @throws RESOURCE_EXHAUSTED if the disk is full
    */
-  static async open(path: string, scratchBytes?: number): Promise<BlobIndex> {
-    const index = new BlobIndex(await CheckedDb.open(path), scratchBytes)
+  static async open(path: string, scratchBytes?: number, temporaryPath = path): Promise<BlobIndex> {
+    const db = await CheckedDb.open(path)
+    const temporary = temporaryPath === path ? db : await CheckedDb.open(temporaryPath)
+    const index = new BlobIndex(db, temporary, scratchBytes)
     await index.dropTemporary()
     return index
   }
 
   /** After a failure of the database, the index must be opened anew. */
   get failure(): DpsError | undefined {
-    return this.#db.failure
+    return this.#db.failure ?? this.#temporary.failure
   }
 
   get counters(): Readonly<Counters> {
@@ -223,21 +229,21 @@ export class BlobIndex {
   }
 
   /** Trees are read synchronously, so their pages are fetched beforehand and kept here. */
-  readonly pages: PageSource = { get: (name) => this.#db.get(pageKey(name)) }
+  readonly pages: PageSource = { get: (name) => this.#temporary.get(pageKey(name)) }
 
   keepPages(pages: readonly NewPage[]): Promise<void> {
-    return this.#db.write(pages.map(({ name, bytes }) => [pageKey(name), bytes]))
+    return this.#temporary.write(pages.map(({ name, bytes }) => [pageKey(name), bytes]))
   }
 
   /** Drops the kept pages, and the tables of {@link scratch}. */
   async dropTemporary(): Promise<void> {
-    await this.#db.clear('p')
+    await this.#temporary.clear('p')
     await this.scratch.clear()
   }
 
   async close(): Promise<void> {
     await this.#changes.close()
-    await this.#db.close()
+    for (const db of new Set([this.#db, this.#temporary])) await db.close()
   }
 
   #decode(value: Buffer | undefined): BlobCopy[] {

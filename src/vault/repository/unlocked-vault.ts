@@ -24,6 +24,8 @@ export interface UnlockInit {
   words: string
   /** A folder for the index. The caller removes it after {@link UnlockedVault.close}. */
   indexPath: string
+  /** A folder for the part of the index that has no names of files. What an earlier attempt has left there is not read again. */
+  keptPath?: string | undefined
   /** With it, reads wait for minutes for a store that is busy or has gone away. */
   onWait?: LongJob['onWait'] | undefined
 }
@@ -74,13 +76,13 @@ export class UnlockedVault {
    * the store
    */
   static async open(
-    { address, login, words, indexPath, onWait }: UnlockInit,
+    { address, login, words, indexPath, keptPath = indexPath, onWait }: UnlockInit,
     options: AbortOptions,
   ): Promise<UnlockedVault> {
     const recipient = await recipientOf(words)
     const store = await openStore(address, login)
     if (onWait !== undefined) store.patience.begin({ onWait })
-    const index = await BlobIndex.open(indexPath, PLAN_BYTES)
+    const index = await BlobIndex.open(keptPath, PLAN_BYTES, indexPath)
     const vault = new UnlockedVault(recipient, { store, index, location: address.location })
     try {
       await vault.#readKeys(address, words, options)
