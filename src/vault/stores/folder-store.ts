@@ -5,6 +5,7 @@ import { basename, dirname, join } from 'node:path'
 import {
   type AbortOptions,
   BandwidthLimit,
+  childController,
   DpsError,
   forEachConcurrently,
   raceSignal,
@@ -13,6 +14,7 @@ import {
 } from '../../base/index.js'
 import { writeFileDurably } from '../../store/index.js'
 import { Patience } from './patience.js'
+import { type Moved, watchSilence } from './silence.js'
 import {
   isRefusal,
   type NewObject,
@@ -28,13 +30,22 @@ import {
 const UNFINISHED = '.dps-unfinished'
 /** Calls of a disk that hangs keep their threads, and the node needs the others. */
 const STATS_AT_ONCE = 2
+/** A longer read would look silent on a slow network share. */
+const READ_BYTES = 2 ** 20
 /** The errors of a disk or a network share that is away. */
 const AWAY = /^E(NOENT|IO|NODEV|NXIO|NOTCONN|STALE|TIMEDOUT|HOST\w+|NET\w+|CONN\w+)$/
+
+/** `answering` aborts if the folder hangs meanwhile. */
+type Work<T> = (moved: Moved, answering: AbortSignal) => Promise<T>
 
 export class FolderStore implements ObjectStore {
   readonly patience = new Patience()
   readonly #root: string
   #cleared: Promise<void> | undefined
+  /** The calls that are silent for too long. */
+  readonly #hanging = new Set<object>()
+  /** Aborted while a call hangs. */
+  #answering = childController()
 
   constructor(root: string) {
     this.#root = root
@@ -49,8 +60,9 @@ export class FolderStore implements ObjectStore {
   }
 
   list(folder: string, { signal }: AbortOptions): Promise<StoredVersion[]> {
-    const visit = async (prefix: string, found: StoredVersion[]): Promise<void> => {
+    const visit = async (prefix: string, found: StoredVersion[], moved: Moved): Promise<void> => {
       signal?.throwIfAborted()
+      moved()
       const entries = await readdir(join(this.#root, prefix), { withFileTypes: true }).catch(
         unlessMissing,
       )
@@ -58,14 +70,15 @@ export class FolderStore implements ObjectStore {
       await forEachConcurrently(STATS_AT_ONCE, files, async ({ name }) => {
         const version = await this.#versionOf(prefix + name)
         if (version) found.push(version)
+        moved()
       })
       for (const entry of entries ?? [])
-        if (entry.isDirectory()) await visit(`${prefix}${entry.name}/`, found)
+        if (entry.isDirectory()) await visit(`${prefix}${entry.name}/`, found, moved)
     }
-    return this.#send({ signal }, async () => {
+    return this.#send({ signal }, async (moved) => {
       const found: StoredVersion[] = []
       await this.#checkStillMounted()
-      await visit(folder, found)
+      await visit(folder, found, moved)
       await stat(this.#root)
       await this.#checkStillMounted()
       return found
@@ -94,14 +107,16 @@ export class FolderStore implements ObjectStore {
         hint: 'check its permissions, the cable and the disk. If only this file stays unreadable, move it out of the vault: the next backup replaces what the cluster still has',
       })
     }
-    const read = async () => {
+    const read = async (moved: Moved) => {
       const file = await open(path).catch(unlessMissing).catch(refused)
       if (file === undefined) throw new DpsError('DATA_LOSS', `${name} is missing`)
       try {
         const bytes = Buffer.allocUnsafe(end - start)
         // A read also ends early before a sector that fails.
         for (let at = start; at < end; ) {
-          const { bytesRead } = await file.read(bytes, at - start, end - at, at).catch(refused)
+          const length = Math.min(READ_BYTES, end - at)
+          const { bytesRead } = await file.read(bytes, at - start, length, at).catch(refused)
+          moved()
           if (bytesRead === 0)
             throw new DpsError('DATA_LOSS', `${name} is damaged: it is too short`)
           at += bytesRead
@@ -112,12 +127,12 @@ export class FolderStore implements ObjectStore {
         await file.close()
       }
     }
-    return this.#send({ signal }, () =>
-      read().catch(async (error) => {
+    return this.#send({ signal }, (moved) =>
+      read(moved).catch(async (error) => {
         if (!this.patience.hasReached) throw error
         await this.#checkStillMounted()
         // The disk may have come back just now.
-        return read()
+        return read(moved)
       }),
     )
   }
@@ -127,10 +142,17 @@ export class FolderStore implements ObjectStore {
     { limit = new BandwidthLimit(0), signal }: ObjectPutOptions,
   ): Promise<StoredVersion> {
     const unfinished = join(this.#root, UNFINISHED)
-    async function* paced() {
-      for (const piece of pieces) yield* limit.slices(piece, { signal })
-    }
-    return this.#send({ signal, isWrite: true }, async () => {
+    return this.#send({ signal, isWrite: true }, async (moved, answering) => {
+      async function* paced() {
+        for (const piece of pieces) {
+          for await (const slice of limit.slices(piece, { signal })) {
+            // After a hang, the job may have ended, or have lost its right to write.
+            answering.throwIfAborted()
+            moved(slice.length)
+            yield slice
+          }
+        }
+      }
       await this.#checkMounted()
       this.#cleared ??= rm(unfinished, { recursive: true, force: true }).catch(() => {})
       await this.#cleared
@@ -174,14 +196,46 @@ export class FolderStore implements ObjectStore {
     await this.#checkMounted().catch(() => stat(join(this.#root, 'packs')))
   }
 
-  #send<T>(options: AbortOptions & { isWrite?: boolean }, work: () => Promise<T>): Promise<T> {
-    return this.patience.run(() => this.#explained(options.signal, work), { ...options, outageOf })
+  /**
+   * A call to a dead network share can't be cancelled, and keeps its thread. So after a silence, the next attempt waits
+   * for the same call, and no other call begins until it moves.
+   */
+  #send<T>(options: AbortOptions & { isWrite?: boolean }, work: Work<T>): Promise<T> {
+    let call: Promise<T> | undefined
+    const attempt = async () => {
+      const { signal: answering } = this.#answering
+      answering.throwIfAborted()
+      call ??= this.#call(work, answering)
+      try {
+        return await raceSignal(raceSignal(call, answering), options.signal)
+      } catch (error) {
+        if (error !== answering.reason) call = undefined
+        throw error
+      }
+    }
+    return this.patience.run(attempt, { ...options, outageOf })
   }
 
-  async #explained<T>(signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T> {
+  async #call<T>(work: Work<T>, answering: AbortSignal): Promise<T> {
+    const silence = watchSilence(() => {
+      this.#hanging.add(silence)
+      this.#answering.abort(
+        new DpsError('UNAVAILABLE', `${this.#root} does not answer`, {
+          cause: { code: 'ETIMEDOUT' },
+          hint: 'check its cable, its power or its server',
+        }),
+      )
+    })
+    const moved: Moved = (sentBytes) => {
+      silence.moved(sentBytes)
+      if (this.#hanging.delete(silence) && this.#hanging.size === 0)
+        this.#answering = childController()
+    }
     try {
-      // A call to a dead network share never returns, and the node must still stop.
-      return await raceSignal(work(), signal)
+      return await work(moved, answering).finally(() => {
+        moved()
+        silence.stop()
+      })
     } catch (cause) {
       const { syscall, code: errno } = cause as NodeJS.ErrnoException
       if (syscall === undefined) throw cause

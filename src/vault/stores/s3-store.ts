@@ -27,6 +27,7 @@ import {
   yieldEvery,
 } from '../../base/index.js'
 import { Patience } from './patience.js'
+import { type Moved, SILENCE_MS, watchSilence } from './silence.js'
 import {
   isRefusal,
   type NewObject,
@@ -47,11 +48,6 @@ export interface S3StoreInit extends VaultAddress {
   prefix: string
 }
 
-/** A request is given up when no byte has moved for this long. */
-const SILENCE_MS = 30_000
-/** The buffers of a line hide the progress of an upload. It gets the time to empty this much of them at 256 kbit/s. */
-const BUFFERED_BYTES_MAX = 8 * 2 ** 20
-const SLOW_BYTES_PER_MS = 32
 /** Quick retries, for every request. Those of a long job then go on: see {@link Patience}. */
 const RETRIES_MS = [100, 500, 2_000]
 const DEFAULT_REGION = 'us-east-1'
@@ -62,11 +58,8 @@ const FULL = /Quota|StorageFull|InsufficientStorage|InsufficientCapacity|QUOTA_E
 /** Garage answers AccessDenied, as for a wrong login. Only its message differs. */
 const FULL_MESSAGE = /quota is reached/
 
-/** Sends one request. It calls `moved` whenever bytes have passed, with the number of those that it has sent. */
-type Attempt<T> = (
-  options: { abortSignal: AbortSignal },
-  moved: (sentBytes?: number) => void,
-) => Promise<T>
+/** Sends one request. */
+type Attempt<T> = (options: { abortSignal: AbortSignal }, moved: Moved) => Promise<T>
 
 type SendOptions = AbortOptions & { isWrite?: boolean }
 
@@ -412,17 +405,7 @@ export class S3Store implements ObjectStore {
   async #sendNow<T>(attempt: Attempt<T>, signal: AbortSignal | undefined): Promise<T> {
     for (let failures = 0; ; failures++) {
       const request = childController(signal)
-      let bufferedBytes = 0
-      let drain: NodeJS.Timeout | undefined
-      const giveUp = () => request.abort(this.#away('it does not answer'))
-      const timer = setTimeout(() => {
-        drain = setTimeout(giveUp, bufferedBytes / SLOW_BYTES_PER_MS)
-      }, SILENCE_MS)
-      const moved = (sentBytes = 0) => {
-        bufferedBytes = Math.min(BUFFERED_BYTES_MAX, bufferedBytes + sentBytes)
-        clearTimeout(drain)
-        timer.refresh()
-      }
+      const { moved, stop } = watchSilence(() => request.abort(this.#away('it does not answer')))
       try {
         return await raceSignal(attempt({ abortSignal: request.signal }, moved), request.signal)
       } catch (thrown) {
@@ -434,8 +417,7 @@ export class S3Store implements ObjectStore {
         const mayPass = this.#learnFrom(answer) || error.code === 'UNAVAILABLE'
         if (!mayPass || failures === RETRIES_MS.length) throw error
       } finally {
-        clearTimeout(timer)
-        clearTimeout(drain)
+        stop()
         request.dispose()
       }
       await delay(RETRIES_MS[failures]!, { signal })
