@@ -1,11 +1,14 @@
 /** Stores that are busy, silent, slow or away for a while, and lines that are cut. Long jobs go on where they were. */
 import { once } from 'node:events'
-import { mkdirSync, renameSync, rmdirSync } from 'node:fs'
+import { mkdirSync, readdirSync, renameSync, rmdirSync } from 'node:fs'
+import * as fs from 'node:fs/promises'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import * as abort from '../../src/base/abort.js'
 import { DpsError, MINUTE_MS, systemClock } from '../../src/base/index.js'
+import { UnlockedVault } from '../../src/vault/index.js'
 import { FolderStore } from '../../src/vault/stores/folder-store.js'
 import { openStore } from '../../src/vault/stores/open-store.js'
 import { KIB, MIB, randomBytes, sha256 } from '../support/data.js'
@@ -14,6 +17,8 @@ import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { Home } from './home.js'
 import { Provider, type StoreRequest, s3Error } from './provider.js'
 import { Traffic } from './traffic.js'
+
+vi.mock('node:fs/promises', async (original) => ({ ...(await original<object>()) }))
 
 const LARGE = randomBytes(2 * MIB, 1)
 const BUSY = s3Error(503, 'SlowDown', 'slow down')
@@ -198,6 +203,101 @@ test('a restore waits for a disk that is away for a moment, and takes nothing fo
     tree: { 'files/large': sha256(LARGE) },
   })
 })
+
+/** Lets the next `stat` hang. `silence` lets the deadlines pass, and `answer` ends the call. */
+function hangingFolder() {
+  const root = tempDir()
+  mkdirSync(join(root, 'keys'))
+  const { setTimeout: realTimeout } = globalThis
+  const deadlines: (() => void)[] = []
+  const timers = vi.spyOn(globalThis, 'setTimeout').mockImplementation((run, ms, ...rest) => {
+    if (ms === 30_000) deadlines.push(run)
+    return realTimeout(run, ms, ...rest)
+  })
+  const { stat } = fs
+  let answer!: () => void
+  const stats = vi.spyOn(fs, 'stat').mockImplementationOnce(async (path) => {
+    await new Promise<void>((resolve) => {
+      answer = resolve
+    })
+    return stat(path)
+  })
+  for (const spy of [timers, stats]) cleanUp(() => spy.mockRestore())
+  const silence = () => deadlines.splice(0).map((pass) => pass())
+  return { root, store: new FolderStore(root), stats, silence, answer: () => answer() }
+}
+
+test('a call to a folder that hangs fails, and no other call takes a thread until it answers', async () => {
+  const { store, stats, silence, answer } = hangingFolder()
+  const finding = store.find('a', {})
+  silence()
+  const hangs = { code: 'UNAVAILABLE', message: expect.stringContaining('does not answer') }
+  await expect(finding).rejects.toMatchObject(hangs)
+  await expect(store.list('', {})).rejects.toMatchObject(hangs)
+  expect(stats).toHaveBeenCalledTimes(1)
+  answer()
+  await eventually('it answers', () => store.list('', {}).then(Boolean, () => false))
+})
+
+test.each([true, false])(
+  'a job waits for a folder that hangs, says so, and then writes only if it may: %s',
+  async (mayWrite) => {
+    shortenPauses(10)
+    const { root, store, silence, answer } = hangingFolder()
+    const notices: string[] = []
+    const checkMayWrite = async () => {
+      if (!mayWrite) throw new DpsError('ABORTED', 'the turn is over')
+    }
+    store.patience.begin({ onWait: (notice) => notices.push(notice), checkMayWrite })
+    store.patience.noteRead()
+    const object = { name: 'keys/a', pieces: [LARGE], sizeBytes: LARGE.length, sha256: '' }
+    const putting = store.put(object, {}).then(Boolean, () => false)
+    silence()
+    await eventually('it waits', () => notices.length > 0)
+    answer()
+    expect(await putting).toBe(mayWrite)
+    expect(notices).toEqual([expect.stringContaining('does not answer; trying again'), ''])
+    // It waits for the end of the call that has hung.
+    await store.list('', {})
+    expect(readdirSync(join(root, 'keys'))).toEqual(mayWrite ? ['a'] : [])
+  },
+)
+
+test.each(['empty', 'unreachable'])(
+  'a store that is %s for some requests has lost nothing, wherever the outage begins and ends',
+  async (how) => {
+    const home = await Home.with({ a: 'one' })
+    await home.peer.node.stop()
+    const address = { location: home.place.location, endpoint: '', region: '', ca: '' }
+    const init = { address, login: undefined, words: home.words, indexPath: tempDir() }
+    const vault = await UnlockedVault.open(init, {})
+    cleanUp(() => vault.close())
+    const { repository } = vault
+    await repository.refresh({})
+    const { store } = repository
+    const mountPoint = new FolderStore(tempDir())
+    let [requests, from, to] = [0, 0, 0]
+    for (const method of ['list', 'find', 'read'] as const) {
+      const real = store[method]
+      vi.spyOn(store, method as 'find').mockImplementation(async (...call) => {
+        const isAway = requests++ >= from && requests <= to
+        if (isAway && how === 'unreachable') throw new DpsError('UNAVAILABLE', 'slow down')
+        return Reflect.apply(real, isAway ? mountPoint : store, call)
+      })
+    }
+    const root = Buffer.from(vault.choose({}).block.root, 'hex')
+    for (const work of [() => repository.read(root), () => repository.refresh({})]) {
+      for (from = 0; from < 3; from++) {
+        for (to = from + 1; to < 10; to++) {
+          requests = 0
+          repository.reader.forget()
+          await work().catch(({ code }) => expect(code).toBe('UNAVAILABLE'))
+          expect(repository.losses, `requests ${from} to ${to}`).toBe(0)
+        }
+      }
+    }
+  },
+)
 
 test("a person's read of a cold file fails while a task goes on waiting", async () => {
   const provider = await Provider.start()

@@ -1,7 +1,8 @@
 /**
- * Knows which objects a vault has, and is the one place that concludes that an object is gone. That needs two answers
- * of the store: asked for the object by its name, it lacks it, and it sends another object of this vault. A listing
- * alone proves nothing, and neither does an acknowledged write.
+ * Knows which objects a vault has, and is the one place that concludes that an object is gone. That needs three
+ * answers of the store, in this order: it lacks the object, it sends another object of this vault, and asked for the first
+ * one by its name, it still lacks it. One outage can't give all three. A listing alone proves nothing, and neither does an
+ * acknowledged write.
  */
 import { hash } from 'node:crypto'
 import { type AbortOptions, DpsError, Limit, readAhead, toDpsError } from '../../base/index.js'
@@ -164,8 +165,7 @@ export class VaultObjects {
 
   /** @throws READ_REFUSED if the store has one of these objects, or doesn't tell */
   async #askFor(unlisted: readonly string[], options: AbortOptions): Promise<void> {
-    // Saves a request for each object if another disk is mounted.
-    if (unlisted.length > REQUESTS_AT_ONCE) await this.checkInPlace(options)
+    await this.checkInPlace(options)
     const gone = new Set(unlisted)
     const find = (name: string) => this.store.find(name, options)
     for await (const version of readAhead(unlisted, find, REQUESTS_AT_ONCE)) {
@@ -226,14 +226,15 @@ export class VaultObjects {
 
   /** Like `ObjectStore.read`, but DATA_LOSS is certain. */
   protected readonly readRange: ObjectStore['read'] = async (version, start, end, options) => {
-    try {
-      return await this.store.read(version, start, end, options)
-    } catch (error) {
-      if (isRefusal(error)) this.refused = version.name
-      unlessDamaged(error)
-      await this.checkInPlace(options)
-      throw error
-    }
+    const read = () =>
+      this.store.read(version, start, end, options).catch((error) => {
+        if (isRefusal(error)) this.refused = version.name
+        throw error
+      })
+    const bytes = await read().catch(unlessDamaged)
+    if (bytes !== undefined) return bytes
+    await this.checkInPlace(options)
+    return read()
   }
 
   /** Resolves when the store has sent the end of the new object back. @throws UNAVAILABLE if it has dropped it */
