@@ -71,6 +71,8 @@ export interface DownloadOptions extends AbortOptions {
 
 /** A download that has begun. Iterate over `body`, or stop early, to free its connection. */
 export interface Download {
+  /** The content that is sent. Undefined if the answer doesn't tell it. */
+  cid: string | undefined
   /** Size of the whole file. */
   sizeBytes: number
   /** Size of `body`. */
@@ -371,11 +373,17 @@ export class ApiClient {
     const declaredBytes = response.headers[BODY_BYTES_HEADER] ?? response.headers['content-length']
     const bodyBytes = Number(declaredBytes)
     const sizeBytes = total === undefined ? bodyBytes : Number(total)
+    const sent = /"(.+)"/.exec(response.headers.etag ?? '')?.[1]
     if (length === 0 || statusCode === 416) {
       response.resume()
-      return { sizeBytes, lengthBytes: 0, body: noBytes() }
+      return { cid: sent, sizeBytes, lengthBytes: 0, body: noBytes() }
     }
-    return { sizeBytes, lengthBytes: bodyBytes, body: this.#body(response, bodyBytes, signal) }
+    return {
+      cid: sent,
+      sizeBytes,
+      lengthBytes: bodyBytes,
+      body: this.#body(response, bodyBytes, signal),
+    }
   }
 
   #body(response: IncomingMessage, bodyBytes: number, signal?: AbortSignal): StreamPieces {

@@ -1,4 +1,4 @@
-/** `get` keeps its progress, with a real node in this process. */
+/** `get` and `cat` keep their progress, with a real node in this process. */
 import * as fs from 'node:fs'
 import { Agent } from 'node:http'
 import { Socket } from 'node:net'
@@ -53,7 +53,8 @@ async function remote(token = tokens.owner) {
       env,
       onStart: (signal) => stopBytes && line.cutEvery(stopBytes, 1, () => signal('SIGINT')),
     })
-  return { line, cwd, get }
+  const cat = (...args: string[]) => cli(['cat', ...args], { env })
+  return { line, cwd, get, cat }
 }
 
 describe.each(['owner', 'a limited user'] as const)('for %s', (who) => {
@@ -110,6 +111,34 @@ test('the part of an earlier version is deleted, and so is an old one of another
   const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 8 * 24 * 3600_000)
   await new DownloadParts().begin(join(cwd, 'other'), 'other').finally(() => now.mockRestore())
   expect(fs.readdirSync(cwd)).toEqual(['changing', 'note'])
+})
+
+test.each(['path', 'CID'])('cat of a range by its %s goes on after cuts', async (by) => {
+  const { line, cat } = await remote(by === 'path' ? tokens['a limited user'] : tokens.owner)
+  const { entry } = await peer.client.namespace.statPath({ path: '/in/film' })
+  line.cutEvery(MIB, 3)
+  const range = ['--offset', '7', '--length', `${6 * MIB}`]
+  const { code, bytes, stderr } = await cat(by === 'path' ? '/in/film' : entry!.cid, ...range)
+  expect([code, stderr.match(/trying again/g)?.length]).toEqual([0, 3])
+  expect(bytes.equals(film.subarray(7, 7 + 6 * MIB))).toBe(true)
+  expect(line.traffic.received).toBeLessThan(1.2 * bytes.length)
+})
+
+test('cat never joins two versions of a file', async () => {
+  const { line, cat } = await remote()
+  await put('/replaced', clips.b)
+  const { downloadPath } = ApiClient.prototype
+  const spy = vi.spyOn(ApiClient.prototype, 'downloadPath')
+  onTestFinished(() => spy.mockRestore())
+  line.cutEvery(MIB, 1, () =>
+    spy.mockImplementationOnce(async function (this: ApiClient, ...args) {
+      await put('/replaced', film.subarray(0, clips.b.length))
+      return await downloadPath.apply(this, args)
+    }),
+  )
+  const { code, bytes, stderr } = await cat('/replaced')
+  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining('another content') })
+  expect(bytes.equals(clips.b.subarray(0, bytes.length))).toBe(true)
 })
 
 test('it finds the node of this machine again after a restart', async () => {

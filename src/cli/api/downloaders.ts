@@ -14,6 +14,8 @@ export interface ChunkDigest {
 
 type Range = Omit<DownloadOptions, 'path' | 'length'>
 
+export type Opener = (client: ApiClient, range: Range) => Promise<Download>
+
 /** A node, or programs of IPFS. */
 export interface Downloader {
   download(cid: string, options?: Range): Promise<Pick<Download, 'body'>>
@@ -72,14 +74,24 @@ export function byPath(
   }
 }
 
-function resuming(
+/**
+ * The bytes of a range, over any number of connections.
+ *
+ * @param open must always send the same content
+ * @param first the answer to the first request, if the caller has sent it
+ */
+export function resuming(
   node: LastingNode,
-  options: Range | undefined,
-  open: (client: ApiClient, range: Range) => Promise<Download>,
+  options: Omit<DownloadOptions, 'path'> | undefined,
+  open: Opener,
+  first?: Download,
 ): Pick<Download, 'body'> {
-  let offset = options?.offset ?? 0
+  let { offset = 0 } = options ?? {}
+  const end = offset + (options?.length ?? Number.POSITIVE_INFINITY)
   const body = node.stream(async function* (client) {
-    const { body, sizeBytes, lengthBytes } = await open(client, { ...options, offset })
+    const range = { ...options, offset, ...(Number.isFinite(end) && { length: end - offset }) }
+    const { body, sizeBytes, lengthBytes } = first ?? (await open(client, range))
+    first = undefined
     const isRangeIgnored = offset > 0 && lengthBytes === sizeBytes
     for await (const piece of body) {
       // Thrown in the loop, which then closes the body.

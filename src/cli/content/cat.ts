@@ -1,6 +1,8 @@
 /** The command `cat`. In a file of its own, because it needs none of the code that writes files. */
 
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
+import { type Opener, resuming } from '../api/downloaders.js'
+import { LastingNode } from '../api/lasting-node.js'
 import { readStateOf } from '../api/paths.js'
 import { isClusterPath, parseTarget, type Target } from '../api/target.js'
 import { toStdout } from '../local/stdout.js'
@@ -17,14 +19,21 @@ export const cat: CliCommand = async (context, [given], options) => {
   const offset = (options.offset as number | undefined) ?? 0
   const length = options.length as number | undefined
   const range = { ...downloadOptions(context), offset, ...(length === undefined ? {} : { length }) }
+  // The first request fails at once if the node doesn't answer.
+  const node = new LastingNode(context, client)
   if (typeof target === 'string') {
     const state = await readStateOf(context, client, options)
-    await toStdout(context, client.downloadPath(target, { ...range, ...state }))
-    return
+    const first = await client.downloadPath(target, { ...range, ...state })
+    // No file has the empty CID, so two versions are never joined.
+    const same = { ...state, cid: first.cid ?? '' }
+    const rest: Opener = (client, range) => client.downloadPath(target, { ...range, ...same })
+    return toStdout(context, resuming(node, range, rest, first))
   }
   if (length === 0) return
   context.progress.waiting(lookingFor(target.cid))
-  await toStdout(context, client.download(target.cid, { ...range, path: target.names }))
+  const open: Opener = (client, range) =>
+    client.download(target.cid, { ...range, path: target.names })
+  await toStdout(context, resuming(node, range, open, await open(client, range)))
 }
 
 /** Parses a CID at once, so that a wrong one fails before a node is started. Paths stay as they are. */

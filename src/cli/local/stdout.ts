@@ -5,7 +5,7 @@ import type { CommandContext } from '../api/context.js'
 
 export async function toStdout(
   context: CommandContext,
-  download: Promise<Pick<Download, 'body'>>,
+  download: Pick<Download, 'body'> | Promise<Pick<Download, 'body'>>,
 ): Promise<void> {
   const { body } = await download
   context.progress.clear()
