@@ -372,9 +372,12 @@ export class Write {
       return { cid, newBytes: 0, end: async () => undefined }
     }
     const isWhole = this.wanted.isWhole || sizeBytes <= SMALL_BYTES
+    const [first = cid, ...others] = sharing.sources ?? []
+    // Whole copies share no segments, so all their blocks are asked for at the holders of the first source.
+    if (file === undefined ? isWhole : this.wanted.isWhole) await this.#fetchAll(others)
     const written =
       file === undefined && isWhole
-        ? await this.#addWhole(cid, sharing.sources ?? [])
+        ? await this.#addWhole(cid, first)
         : await (file ?? this.beginFile()).complete(cid, sizeBytes, sharing)
     return { ...written, isUnleased: true }
   }
@@ -391,14 +394,19 @@ export class Write {
     return this.#components.holderChoice.isIntact(view, cid.bytes)
   }
 
-  /** Makes whole copies, preferably on the holders of the sources, and sends only the blocks that these lack. */
-  async #addWhole(cid: CID, sources: readonly CID[]): Promise<WrittenFile> {
-    const { files } = this.#components
-    const signal = this.#signal
-    const [first = cid, ...others] = sources
+  /** Stores those of the contents on this disk that the cluster has, each from its own holders. */
+  async #fetchAll(cids: readonly CID[]): Promise<void> {
+    if (cids.length === 0) return
+    const options = { lease: this.lease, signal: this.#signal, from: { membersOnly: true } }
     const view = await this.#view()
-    for (const source of others.filter(({ bytes }) => contentOf(view, bytes) !== undefined))
-      await files.complete(source, { lease: this.lease, signal, from: { membersOnly: true } })
+    for (const cid of cids.filter(({ bytes }) => contentOf(view, bytes) !== undefined))
+      await this.#components.files.complete(cid, options)
+  }
+
+  /** Makes whole copies, preferably on the holders of the first source, and sends only the blocks that these lack. */
+  async #addWhole(cid: CID, first: CID): Promise<WrittenFile> {
+    const signal = this.#signal
+    const view = await this.#view()
     const copies = this.#copies.beginOwn(holdersOf(view, first.bytes))
     const load = this.loader(first)
     async function* blocks() {

@@ -2,12 +2,13 @@
 import { createHash, randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError, memoryBudget, setMemoryBudget } from '../../src/base/index.js'
 import { withoutKept } from '../../src/cli/namespace/file-parts.js'
 import { AUTO_CHUNKING, fileChunks } from '../../src/content/index.js'
 import type { UploadPart } from '../../src/contract/index.js'
 import { Quotas } from '../../src/drive/index.js'
+import { Fetcher } from '../../src/read/fetch.js'
 import { collect } from '../support/files.js'
 import { bytesAt, collected, NamespaceWorld, type Process, putBytes } from '../support/namespace.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -125,6 +126,26 @@ test('a draft counts for a quota, never makes it refuse a file, and can be cance
   expect(await quotas.list()).toMatchObject([{ uploadBytes: 0, usedBytes: 9 * MIB }])
   expect(await listed(it, '/q/left')).toMatchObject({ chunks: [] })
   await collected(it)
+  expect(hashOf(await bytesAt(it, '/q/a'))).toBe(hashOf(bytes))
+})
+
+test('a public file gets each part from its own holders, also if its draft had no room for the rest', async () => {
+  const world = await NamespaceWorld.create()
+  const it = await world.start()
+  await it.namespace.mkdir('/q')
+  await new Quotas(world.metadata as never).set('/q', 8 * MIB)
+  await send(it, randomBytes(5 * MIB), { path: '/q/left', cutBytes: 3 * MIB })
+  const bytes = randomBytes(7 * MIB)
+  const attempt = { path: '/q/a', policy: 'public' }
+  for (let cut = 0; cut < 2; cut++) await send(it, bytes, { ...attempt, cutBytes: 2.4 * MIB })
+  const parts = new Set((await listed(it, '/q/a')).chunks.map(({ source }) => `${source}`))
+  const complete = vi.spyOn(Fetcher.prototype, 'complete')
+  onTestFinished(() => complete.mockRestore())
+  await send(it, bytes, attempt)
+  expect(parts.size).toBeGreaterThan(1)
+  expect(complete.mock.calls.map(([cid]) => `${cid}`)).toEqual(
+    expect.arrayContaining([...parts].slice(1)),
+  )
   expect(hashOf(await bytesAt(it, '/q/a'))).toBe(hashOf(bytes))
 })
 
