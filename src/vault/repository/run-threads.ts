@@ -18,7 +18,9 @@ interface Thread {
 /** A thread starts when the others are busy. The owner must call {@link close}. */
 export class RunThreads {
   readonly #path: string
-  readonly #threadsMax = Math.min(THREADS_MAX, availableParallelism() - 1)
+  /** One for each core, because the main thread is idle while compressed frames are opened. */
+  readonly #threadsMax =
+    availableParallelism() > 1 ? Math.min(THREADS_MAX, availableParallelism()) : 0
   readonly #threads: Thread[] = []
   readonly #onFailure: (reason: string) => void
   #isEnded = false
