@@ -53,7 +53,10 @@ const REPEATED_AT_ONCE = 8
 const ASKED_BLOCKS = 512
 
 export interface CopiesComponents {
-  holderChoice: Pick<HolderChoice, 'next' | 'spread' | 'spare' | 'avoid' | 'isGood' | 'nameOf'>
+  holderChoice: Pick<
+    HolderChoice,
+    'next' | 'spread' | 'spare' | 'avoid' | 'avoidSlow' | 'isGood' | 'nameOf'
+  >
   network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith' | 'openSession'>
   store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'>
   /** Limits the memory for chunks that all writes together are sending to holders. */
@@ -276,7 +279,9 @@ export class Copies {
   #leaveSlow(link: HolderLink, delayMs: number): void {
     this.components.log.info({ peer: link.peerId, delay_ms: delayMs }, 'a holder is too slow')
     link.dropReplica()
-    this.components.holderChoice.avoid(link.peerId)
+    // One that takes so long is not merely busy.
+    if (delayMs > NEEDED_STRAGGLER_TIMEOUT_MS) this.components.holderChoice.avoid(link.peerId)
+    else this.components.holderChoice.avoidSlow(link.peerId)
   }
 
   /** While other nodes are avoided, only as many holders are used as are needed. One of them may then fall silent. */

@@ -19,8 +19,12 @@ const GROUP_FILES = 1024
  * Interval at which the list of online nodes is renewed. Doing it for each small file would be too expensive.
  */
 const CHECK_MS = 100
-/** After a node has failed or was too slow, other nodes are preferred for this long. */
+/** After a node has failed, other nodes are preferred for this long. */
 const AVOIDED_MS = 60_000
+/** The same for a node that was too slow once. It may only have been busy, and must fetch all that it misses. */
+const SLOW_AVOIDED_MS = 1000
+/** Each further time within a minute, it is avoided so much longer. */
+const SLOW_FACTOR = 4
 /** Nodes with a higher rank are chosen only if there are no others. */
 const RANK = { good: 0, nearlyFull: 1, avoided: 2, offline: 3 } as const
 
@@ -87,6 +91,8 @@ export class HolderChoice {
   readonly #peerId: string
   /** The time until which each node is avoided, by peer id. */
   readonly #avoided = new Map<string, number>()
+  /** The last time that each node was avoided for being slow. */
+  readonly #slow = new Map<string, { forMs: number; untilMs: number }>()
   #group: Group | undefined
   /** For each node, the bytes that were assigned to it since it last reported another free space. */
   readonly #assigned = new Map<string, { freeBytes: number; bytes: number }>()
@@ -107,10 +113,22 @@ export class HolderChoice {
     return this.#nodes().find((node) => node.peerId === peerId)?.name || peerId
   }
 
-  /** For a minute, other nodes are preferred to this one, which has failed or was too slow. */
-  avoid(peerId: string): void {
-    this.#avoided.set(peerId, this.#clock.monotonicMs() + AVOIDED_MS)
+  /** For a minute, other nodes are preferred to this one, which has failed. */
+  avoid(peerId: string, forMs = AVOIDED_MS): void {
+    this.#avoided.set(peerId, this.#clock.monotonicMs() + forMs)
     this.#group = undefined
+  }
+
+  /** Like {@link avoid}, for a node that was too slow: for a second, and for up to a minute if that repeats. */
+  avoidSlow(peerId: string): void {
+    const nowMs = this.#clock.monotonicMs()
+    // All writes that ran meanwhile report the same pause.
+    if ((this.#avoided.get(peerId) ?? nowMs) > nowMs) return
+    const last = this.#slow.get(peerId)
+    const isAgain = last !== undefined && nowMs < last.untilMs + AVOIDED_MS
+    const forMs = isAgain ? Math.min(AVOIDED_MS, SLOW_FACTOR * last.forMs) : SLOW_AVOIDED_MS
+    this.#slow.set(peerId, { forMs, untilMs: nowMs + forMs })
+    this.avoid(peerId, forMs)
   }
 
   /** Whether this node may get new files, answers, and has room. */

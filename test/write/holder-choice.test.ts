@@ -51,6 +51,19 @@ test('holder choice: offline and slow nodes are chosen only if there are no othe
   expect(choiceOf([node('self')]).next()).toEqual([])
 })
 
+test('holder choice: a node that was slow once is avoided for a second, and longer each further time', () => {
+  const { choice, next, time } = choiceOf([node('self'), node('a'), node('b'), node('c')])
+  const avoidedSeconds = () => {
+    const fromMs = time.nowMs
+    for (let write = 0; write < 16; write++) choice.avoidSlow('a')
+    for (next(); !choice.isGood('a'); next()) time.nowMs += 500
+    return (time.nowMs - fromMs) / 1000
+  }
+  expect(Array.from({ length: 5 }, avoidedSeconds)).toEqual([1, 4, 16, 60, 60])
+  time.nowMs += 60_000
+  expect(avoidedSeconds()).toBe(1)
+})
+
 test('holder choice: nodes that failed are tried again only if two copies need it', () => {
   const { choice } = choiceOf([node('self'), node('a'), node('b')])
   choice.avoid('a')
