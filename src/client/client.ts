@@ -10,6 +10,7 @@ import {
   type AbortOptions,
   childController,
   DpsError,
+  freeParsed,
   StreamPieces,
   toDpsError,
 } from '../base/index.js'
@@ -554,7 +555,9 @@ export class ApiClient {
     this.#agent ??=
       connect === undefined
         ? new Agent({ keepAlive: true, maxSockets: 128 })
-        : Object.assign(new Agent(CARRIED_SOCKETS), { createConnection: () => connect() })
+        : Object.assign(new Agent(CARRIED_SOCKETS), {
+            createConnection: () => freeParsed(connect()),
+          })
     const { hostname, port } = new URL(this.url)
     return request({
       ...this.#tls,

@@ -7,7 +7,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, childController, copyBytes } from '../base/index.js'
+import { type AbortOptions, childController, copyBytes, copyOf } from '../base/index.js'
 import {
   AUTO_CHUNKING,
   type Chunking,
@@ -355,7 +355,7 @@ class RunCutter {
       sizes.push(size)
       at += size
     }
-    this.#carried = into.slice(at, filled)
+    this.#carried = copyOf(into.subarray(at, filled))
     return { sizes, bytes: at, last: isEnd && at === filled }
   }
 }

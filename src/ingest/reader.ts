@@ -3,7 +3,7 @@
  * same way.
  */
 import type { FileHandle } from 'node:fs/promises'
-import { type AbortOptions, copyBytes, raceSignal } from '../base/index.js'
+import { type AbortOptions, copyBytes, doneWith, raceSignal } from '../base/index.js'
 
 export interface ByteReader {
   /** True when a call has found the end of the source. */
@@ -110,6 +110,7 @@ export class StreamReader implements ByteReader {
         this.#pieces[used] = piece.subarray(taken.length)
         break
       }
+      doneWith(piece)
       used++
     }
     this.#pieces.splice(0, used)

@@ -1,6 +1,5 @@
 /** Connects to nodes, for a program that is no node. Listens nowhere, has a new identity, and joins no DHT. */
 import './host/polyfill.js'
-import { noise } from '@chainsafe/libp2p-noise'
 import type { Connection, Libp2p, Stream, Transport, Upgrader } from '@libp2p/interface'
 import { tcp } from '@libp2p/tcp'
 import type { AbstractMultiaddrConnection } from '@libp2p/utils'
@@ -8,6 +7,7 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { childController, DpsError, delay } from '../base/index.js'
 import { parseMultiaddr, withPeer } from './host/address.js'
+import { nodeNoise } from './host/noise.js'
 import { withMembers } from './host/proxy.js'
 import { hangUp } from './host/reserved.js'
 import { nodeYamux } from './host/yamux.js'
@@ -59,7 +59,7 @@ export class Dialer {
     const libp2p = await createLibp2p<DialerServices>({
       addresses: { listen: [] },
       transports: [tcp()],
-      connectionEncrypters: [noise()],
+      connectionEncrypters: [nodeNoise()],
       streamMuxers: [nodeYamux()],
       connectionMonitor: { enabled: false },
       services: {

@@ -6,6 +6,7 @@
 import { Socket } from 'node:net'
 import { type AbortOptions, DpsError, StreamPieces } from '../../base/index.js'
 import { MAX_CHUNK_BYTES } from '../../content/index.js'
+import { StreamSocket } from '../../network/index.js'
 import type { CallMemory } from '../limits/budget.js'
 import { type HttpRequest, type HttpResponse, isClosed } from './http.js'
 
@@ -59,7 +60,9 @@ export class ResponseWriter {
   constructor(response: HttpResponse, memory: CallMemory) {
     this.#memory = memory
     this.#response = response
-    this.#ownsSocket = !('stream' in response) && response.socket instanceof Socket
+    const socket: unknown = 'stream' in response ? undefined : response.socket
+    this.#ownsSocket =
+      socket instanceof Socket || (socket instanceof StreamSocket && socket.keepsNoWrites)
     this.#closed = isClosed(response)
     response.once('close', () => {
       this.#closed = true

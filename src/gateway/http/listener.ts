@@ -15,7 +15,7 @@ import {
   type TlsOptions,
   type Server as TlsServer,
 } from 'node:tls'
-import { DpsError } from '../../base/index.js'
+import { DpsError, freeParsed } from '../../base/index.js'
 import { CALLS_PREFACE, SHARED_KEY_CIPHERS } from '../../contract/index.js'
 import { isFromHere, Networks, unmapped } from './addresses.js'
 import type { HttpRequest, HttpResponse } from './http.js'
@@ -130,6 +130,7 @@ export class ApiListener {
         if (preface === undefined) {
           toHttp1.call(this.#http1, socket)
           keepPaused(socket)
+          if (this.#carried.has(socket)) freeParsed(socket)
           return
         }
         // The HTTP/1.1 server allows half-open sockets. The other two need the opposite to notice

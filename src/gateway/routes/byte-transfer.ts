@@ -1,5 +1,5 @@
 /** Functions for all routes that transfer the bytes of files. */
-import { Deadline, DpsError, noAnswer } from '../../base/index.js'
+import { Deadline, DpsError, handOver, noAnswer } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import {
   ACCEPT_ERROR_HEADER,
@@ -224,17 +224,23 @@ export function positionOf({ query }: HttpCall) {
   return clusterId === null ? undefined : { clusterId, index, epoch: query.get('epoch') ?? '' }
 }
 
-/** The parts of a body. With a draft, they throw DEADLINE_EXCEEDED if the client is silent for too long. */
+/** The parts of a body. Their bytes are handed over. With a draft, they throw DEADLINE_EXCEEDED if the client is silent for too long. */
 export function partsOf(
   { query }: HttpCall,
   body: AsyncIterable<Uint8Array>,
 ): AsyncIterable<UploadPart> {
-  if (!query.has('draft')) return decodeParts(body)
   const source = body[Symbol.asyncIterator]()
   const silent = () => noAnswer('the upload', UPLOAD_SILENCE_MS)
-  const next = () => {
-    const deadline = new Deadline(UPLOAD_SILENCE_MS, silent)
-    return deadline.race(source.next()).finally(() => deadline.clear())
+  const hasDraft = query.has('draft')
+  const next = async () => {
+    const deadline = hasDraft ? new Deadline(UPLOAD_SILENCE_MS, silent) : undefined
+    try {
+      const result = await (deadline?.race(source.next()) ?? source.next())
+      if (!result.done) handOver(result.value)
+      return result
+    } finally {
+      deadline?.clear()
+    }
   }
   return decodeParts({ [Symbol.asyncIterator]: () => ({ next }) })
 }

@@ -37,6 +37,11 @@ export class StreamSocket extends Duplex {
     this.on('error', () => {})
   }
 
+  /** Whether a buffer may be freed when its write has ended. True for yamux, but QUIC reads the buffer later. */
+  get keepsNoWrites(): boolean {
+    return this.#stream !== undefined && sendWindowOf(this.#stream) !== undefined
+  }
+
   #attach(stream: Stream): void {
     if (this.destroyed || stream.status !== 'open') {
       stream.abort(closedError())

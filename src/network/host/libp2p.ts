@@ -4,7 +4,6 @@ import os from 'node:os'
 import { PacedWorker, systemTime } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import './polyfill.js'
-import { noise } from '@chainsafe/libp2p-noise'
 import { identify, identifyPush } from '@libp2p/identify'
 import type {
   ComponentLogger,
@@ -26,6 +25,7 @@ import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { withPeer } from './address.js'
 import { swarmDht } from './dht.js'
+import { nodeNoise } from './noise.js'
 import { limitPeerStore } from './peer-store.js'
 import { withMembers } from './proxy.js'
 import type { Transports } from './quic.js'
@@ -109,7 +109,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
     nodeInfo: { userAgent: settings.agent },
     addresses: { listen: [...settings.listen], announce: [...settings.announce], announceFilter },
     transports: [tcp({ backlog: 511 }), ...(settings.quic ? [settings.quic] : [])],
-    connectionEncrypters: [noise()],
+    connectionEncrypters: [nodeNoise()],
     streamMuxers: [nodeYamux()],
     connectionManager: {
       // `Admission` enforces the limits, and chooses which connection makes room for a new one.

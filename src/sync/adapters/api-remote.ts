@@ -5,6 +5,7 @@ import {
   childController,
   DpsError,
   errorReasonOf,
+  handOver,
   isErrorCode,
   noAnswer,
   toDpsError,
@@ -237,7 +238,10 @@ export class ApiRemote implements SyncRemote {
       .catch((thrown) => {
         throw toDpsError(thrown).code === 'FAILED_PRECONDITION' ? changedMeanwhile() : thrown
       })
-    for await (const piece of body) yield* this.#received.slices(piece, options)
+    for await (const piece of body) {
+      handOver(piece)
+      yield* this.#received.slices(piece, options)
+    }
   }
 
   async isEqual(file: RemoteVersion, local: DiskFile, options: AbortOptions): Promise<boolean> {

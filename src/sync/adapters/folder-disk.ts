@@ -2,7 +2,7 @@
 import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { promisify } from 'node:util'
-import { DpsError, WriteWatch } from '../../base/index.js'
+import { DpsError, doneWith, WriteWatch } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
 import {
   type DiskFile,
@@ -232,7 +232,9 @@ async function writePieces(
   let writing: Promise<void> | undefined
   const flush = async () => {
     await writing
-    writing = watch.own(() => writeAll(fd, gathered, { offset: from, sizeBytes: to - from }))
+    const all = gathered
+    const range = { offset: from, sizeBytes: to - from }
+    writing = watch.own(() => writeAll(fd, all, range)).then(() => all.forEach(doneWith))
     // The next flush throws the error.
     writing.catch(() => {})
     gathered = []
