@@ -18,6 +18,26 @@ export function cutterFor(chunking: Chunking, offset = 0): Cutter {
   return chunking.kind === 'fixed' ? new FixedCutter(chunking, offset) : new FastCdc(chunking)
 }
 
+/** Yields the chunks of the content that arrives in these pieces. They may be views on the pieces. */
+export async function* cutPieces(
+  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  chunking: Chunking,
+): AsyncGenerator<Uint8Array> {
+  const cutter = cutterFor(chunking)
+  let rest: Uint8Array = new Uint8Array(0)
+  function* chunks(final: boolean): Generator<Uint8Array> {
+    for (let size = cutter.cut(rest, final); size > 0; size = cutter.cut(rest, final)) {
+      yield rest.subarray(0, size)
+      rest = rest.subarray(size)
+    }
+  }
+  for await (const piece of pieces) {
+    rest = rest.length === 0 ? piece : Buffer.concat([rest, piece])
+    yield* chunks(false)
+  }
+  yield* chunks(true)
+}
+
 class FixedCutter implements Cutter {
   readonly maxBytes: number
   readonly #chunking: FixedChunking

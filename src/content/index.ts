@@ -40,7 +40,7 @@ export { decodeManifest } from './codec.js'
 export { type ComposeStore, composeFile, type FilePart } from './compose.js'
 export { ComposedTreeBuilder } from './composed-tree.js'
 export { concatenate, type WholeFile } from './concatenate.js'
-export { cutterFor } from './cutter.js'
+export { cutPieces, cutterFor } from './cutter.js'
 export { encodeParity, rebuildShards } from './erasure/coder.js'
 export { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './erasure/matrix.js'
 export {

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
 import { DpsError } from '../../base/index.js'
-import { type Chunking, cutterFor, localPath, readableName } from '../../content/index.js'
+import { type Chunking, cutPieces, localPath, readableName } from '../../content/index.js'
 import type { UploadPart } from '../../contract/index.js'
 
 const PIECE_BYTES = 1024 * 1024
@@ -59,19 +59,8 @@ export async function* withoutKept(
   chunking: Chunking,
 ): AsyncGenerator<UploadPart> {
   if (kept.size === 0) return yield* pieces
-  const cutter = cutterFor(chunking)
-  let rest: Uint8Array = new Uint8Array(0)
-  function* chunks(final: boolean): Generator<UploadPart> {
-    for (let size = cutter.cut(rest, final); size > 0; size = cutter.cut(rest, final)) {
-      const bytes = rest.subarray(0, size)
-      rest = rest.subarray(size)
-      const index = kept.get(createHash('sha256').update(bytes).digest('base64'))
-      yield* index === undefined ? [{ chunkBytes: size }, bytes] : [{ kept: index }]
-    }
+  for await (const bytes of cutPieces(pieces, chunking)) {
+    const index = kept.get(createHash('sha256').update(bytes).digest('base64'))
+    yield* index === undefined ? [{ chunkBytes: bytes.length }, bytes] : [{ kept: index }]
   }
-  for await (const piece of pieces) {
-    rest = rest.length === 0 ? piece : Buffer.concat([rest, piece])
-    yield* chunks(false)
-  }
-  yield* chunks(true)
 }

@@ -11,7 +11,7 @@ import {
   toDpsError,
 } from '../../base/index.js'
 import { type ApiClient, keptChunks } from '../../client/index.js'
-import { DIGEST_BYTES } from '../../content/index.js'
+import { cutPieces, DIGEST_BYTES, fastCdcChunking } from '../../content/index.js'
 import type {
   ApplyChangesResponse,
   LogPosition,
@@ -167,18 +167,22 @@ export class ApiRemote implements SyncRemote {
     options: AbortOptions,
   ): AsyncGenerator<UploadPart> {
     if (known.length === 0 && kept.size === 0) {
-      for await (const piece of pieces) yield* this.#sent.slices(piece, options)
+      for await (const bytes of cutPieces(pieces, fastCdcChunking()))
+        yield* this.#newChunk(bytes, options)
       return
     }
     for await (const { bytes, chunk, digest } of findChunks(pieces, known)) {
       const index = chunk || kept.size === 0 ? undefined : kept.get(digest ?? digestOfBytes(bytes))
       if (chunk) yield { offset: chunk.offset, length: chunk.sizeBytes }
       else if (index !== undefined) yield { kept: index }
-      else {
-        yield { chunkBytes: bytes.length }
-        yield* this.#sent.slices(bytes, options)
-      }
+      else yield* this.#newChunk(bytes, options)
     }
+  }
+
+  /** The device cuts, because a node serves many of them. */
+  async *#newChunk(bytes: Uint8Array, options: AbortOptions): AsyncGenerator<UploadPart> {
+    yield { chunkBytes: bytes.length }
+    yield* this.#sent.slices(bytes, options)
   }
 
   async read(versions: readonly RemoteVersion[], options: AbortOptions) {
