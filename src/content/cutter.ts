@@ -9,6 +9,8 @@ import {
 } from './chunking.js'
 import { FastCdc } from './fastcdc.js'
 
+const STEP_BYTES = 256 * 1024
+
 /**
  * Returns a new cutter for one content, or for its rest from `offset`.
  *
@@ -32,7 +34,15 @@ export async function* cutPieces(
     }
   }
   for await (const piece of pieces) {
-    rest = rest.length === 0 ? piece : Buffer.concat([rest, piece])
+    // Only the chunk that has begun in an earlier piece is copied.
+    let at = 0
+    while (rest.length > at && at < piece.length) {
+      const more = piece.subarray(at, at + Math.max(STEP_BYTES, at))
+      rest = Buffer.concat([rest, more])
+      at += more.length
+      yield* chunks(false)
+    }
+    if (rest.length <= at) rest = piece.subarray(at - rest.length)
     yield* chunks(false)
   }
   yield* chunks(true)

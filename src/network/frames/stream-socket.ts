@@ -2,7 +2,7 @@
 import { Duplex } from 'node:stream'
 import type { Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
-import { DpsError } from '../../base/index.js'
+import { DpsError, doneWith, handOver } from '../../base/index.js'
 import { sendWindowOf } from './send-window.js'
 
 /** More than one packet of noise, so that a reader that keeps up never pauses the stream. */
@@ -51,7 +51,7 @@ export class StreamSocket extends Duplex {
     this.#stream = stream
     stream.addEventListener('message', ({ data }) => {
       this.trafficBytes += data.byteLength
-      for (const piece of data instanceof Uint8Array ? [data] : data) this.#deliver(stream, piece)
+      this.#deliver(stream, data instanceof Uint8Array ? data : joined([...data]))
     })
     stream.addEventListener('end', () => this.push(null))
     if (stream.readableEnded) this.push(null)
@@ -161,6 +161,16 @@ export class StreamSocket extends Duplex {
   readonly setNoDelay = () => this
   readonly ref = () => this
   readonly unref = () => this
+}
+
+/** A frame has up to 32 pieces. One copy costs less than passing each of them through all readers. */
+function joined(pieces: Uint8Array[]): Uint8Array {
+  if (pieces.length === 1) return pieces[0]!
+  const bytes = Buffer.concat(pieces)
+  // The bytes before a piece would be those of other streams.
+  for (const piece of pieces) if (piece.byteOffset === 0) doneWith(piece)
+  handOver(bytes)
+  return bytes
 }
 
 function ignore(): void {}
