@@ -1,6 +1,13 @@
 /** Buffers that are freed without the garbage collector. */
 import { expect, onTestFinished, test } from 'vitest'
-import { freeMemory, MEMORY_BYTES_MIN, memoryFor, setMemoryBudget } from '../../src/base/index.js'
+import {
+  doneWith,
+  freeMemory,
+  handOver,
+  MEMORY_BYTES_MIN,
+  memoryFor,
+  setMemoryBudget,
+} from '../../src/base/index.js'
 
 const MIB = 1024 * 1024
 
@@ -28,4 +35,18 @@ test('memory budget: shares grow with it, and beyond 1.5 GiB only those of the A
   expect(sharesAt(1024 * MIB)).toEqual([100, 20])
   expect(sharesAt(1536 * MIB)).toEqual([160, 32])
   expect(sharesAt(4096 * MIB)).toEqual([457, 32])
+})
+
+test('doneWith: the last piece frees a buffer that was handed over, and no other', () => {
+  const [handed, kept, shared] = [0, 1, 2].map(() => new Uint8Array(65_536)) as [
+    Uint8Array,
+    Uint8Array,
+    Uint8Array,
+  ]
+  handOver(handed)
+  handOver(shared.subarray(1))
+  doneWith(handed.subarray(0, 65_535))
+  expect(handed.length).toBe(65_536)
+  for (const bytes of [handed, kept, shared]) doneWith(bytes.subarray(65_535))
+  expect([handed.length, kept.length, shared.length]).toEqual([0, 65_536, 65_536])
 })

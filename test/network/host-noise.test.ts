@@ -1,11 +1,16 @@
 import '../../src/network/host/polyfill.js'
+import { randomBytes } from 'node:crypto'
 import { Socket } from 'node:net'
 import { noise } from '@chainsafe/libp2p-noise'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { MessageStream } from '@libp2p/interface'
 import { defaultLogger } from '@libp2p/logger'
+import { tcp } from '@libp2p/tcp'
 import { multiaddrConnectionPair } from '@libp2p/utils'
+import { createLibp2p } from 'libp2p'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { nodeNoise } from '../../src/network/host/noise.js'
+import { nodeYamux } from '../../src/network/host/yamux.js'
 import { eventually } from '../support/temp.js'
 import { bareNode } from './calls-support.js'
 
@@ -59,4 +64,38 @@ test('noise: packets of any size arrive unchanged', async () => {
   }
   await eventually('all arrived', () => received === sent)
   expect(sum).toBe(expected)
+})
+
+test('noise: the ciphertext is freed at both ends, and small packets in between stay intact', async () => {
+  const create = async () => {
+    const node = await createLibp2p({
+      addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] },
+      transports: [tcp()],
+      connectionEncrypters: [nodeNoise()],
+      streamMuxers: [nodeYamux()],
+    })
+    onTestFinished(() => node.stop())
+    return node
+  }
+  const [near, far] = await Promise.all([create(), create()])
+  const received: Uint8Array[] = []
+  await far.handle('/sink', (stream) => {
+    stream.addEventListener('message', ({ data }) => {
+      received.push(...(data instanceof Uint8Array ? [data] : data))
+    })
+  })
+  const stream = await near.dialProtocol(far.getMultiaddrs(), '/sink')
+  const writes = vi.spyOn(Socket.prototype, '_writev')
+  const reads = vi.spyOn(Socket.prototype, 'push')
+  onTestFinished(() => void vi.restoreAllMocks())
+  const sent = Array.from({ length: 16 }, (_, at) => randomBytes(at % 2 === 0 ? 100_000 : 100))
+  for (const bytes of sent) stream.send(bytes)
+  const all = Buffer.concat(sent)
+  await eventually('all arrived', () => Buffer.concat(received).equals(all))
+  const written = writes.mock.calls.flatMap(([chunks]) => chunks.map(({ chunk }) => chunk))
+  for (const buffers of [written, reads.mock.calls.map(([bytes]) => bytes)]) {
+    expect(buffers.length).toBeGreaterThan(5)
+    const keptBytes = () => buffers.reduce((sum, bytes) => sum + bytes.length, 0)
+    await eventually('most is freed', () => keptBytes() < all.length / 3)
+  }
 })
