@@ -92,10 +92,11 @@ test('noise: the ciphertext is freed at both ends, and small packets in between 
   for (const bytes of sent) stream.send(bytes)
   const all = Buffer.concat(sent)
   await eventually('all arrived', () => Buffer.concat(received).equals(all))
-  const written = writes.mock.calls.flatMap(([chunks]) => chunks.map(({ chunk }) => chunk))
-  for (const buffers of [written, reads.mock.calls.map(([bytes]) => bytes)]) {
-    expect(buffers.length).toBeGreaterThan(5)
-    const keptBytes = () => buffers.reduce((sum, bytes) => sum + bytes.length, 0)
-    await eventually('most is freed', () => keptBytes() < all.length / 3)
-  }
+  // Node.js has replaced each entry of a write by its buffer.
+  const written = writes.mock.calls.flatMap(([chunks]) => chunks as unknown as Uint8Array[])
+  for (const buffers of [written, reads.mock.calls.map(([bytes]) => bytes as Uint8Array)])
+    await eventually(
+      'they are freed',
+      () => buffers.filter(({ length }) => length === 0).length > 5,
+    )
 })

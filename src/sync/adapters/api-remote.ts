@@ -11,7 +11,7 @@ import {
   toDpsError,
 } from '../../base/index.js'
 import { type ApiClient, keptChunks } from '../../client/index.js'
-import { cutPieces, DIGEST_BYTES, fastCdcChunking } from '../../content/index.js'
+import { cutPieces, DIGEST_BYTES, fastCdcChunking, MIN_CHUNK_BYTES } from '../../content/index.js'
 import type {
   ApplyChangesResponse,
   LogPosition,
@@ -181,7 +181,8 @@ export class ApiRemote implements SyncRemote {
 
   /** The device cuts, because a node serves many of them. */
   async *#newChunk(bytes: Uint8Array, options: AbortOptions): AsyncGenerator<UploadPart> {
-    yield { chunkBytes: bytes.length }
+    // The node ignores a shorter cut.
+    if (bytes.length >= MIN_CHUNK_BYTES) yield { chunkBytes: bytes.length }
     yield* this.#sent.slices(bytes, options)
   }
 
