@@ -249,20 +249,23 @@ test('uploads that name many chunks with few bytes share a budget, and leave roo
   const it = await (await NamespaceWorld.create()).start()
   await putBytes(it, '/a', randomBytes(4 * MIB))
   const { id, version } = await it.namespace.stat('/a')
+  let drafts = 0
   const upload = async (name: string, parts: AsyncIterable<UploadPart>, sizeBytes = 0) => {
-    const options = { pass: '', sizeBytes, party: { name } }
+    const options = { pass: '', sizeBytes, party: { name }, draft: { name: `${drafts++}` } }
     const change = { path: '/a', parentId: 0, id, version }
     return (await it.namespace.sync.upload(change, parts, options)).outcomes[0]
   }
   let ranges = 0
   async function* repeated(times: number, atEnd?: () => Promise<void>) {
+    if (times > 1) yield randomBytes(2 * MIB)
     for (ranges = 0; ranges < times; ranges++) yield { offset: 0, length: 4 * MIB }
     await atEnd?.()
     throw lost
   }
   const refused = { code: 'RESOURCE_EXHAUSTED' }
   expect(await upload('mira', repeated(1), 2 ** 40)).toMatchObject(refused)
-  expect(await upload('mira', repeated(8000))).toMatchObject(refused)
+  expect(await upload('mira', repeated(8000), 2 * MIB)).toMatchObject(refused)
+  expect(await draftBytes(it), 'what has arrived is kept').toBeGreaterThan(MIB)
   const most = ranges
   expect(most).toBeGreaterThan(6000)
   const meanwhile = async () => {

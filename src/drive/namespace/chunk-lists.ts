@@ -6,7 +6,7 @@ const BYTES_PER_CHUNK = 512
 /** Chunks are counted in such steps. The first one is part of the memory that every upload has. */
 const STEP = 1024
 
-/** Says that the lists of a call have at least so many chunks. @throws RESOURCE_EXHAUSTED */
+/** Says that the lists of a call have at least so many chunks. @throws TooManyChunks */
 export type CountChunks = (chunks: number) => void
 
 export class ChunkLists {
@@ -23,7 +23,7 @@ export class ChunkLists {
       return await work((chunks) => {
         if (chunks <= counted) return
         const more = Math.ceil((chunks - counted) / STEP) * STEP
-        if (!limit.fits(party, more)) throw tooManyChunks()
+        if (!limit.fits(party, more)) throw new TooManyChunks()
         limit.add(party, more)
         counted += more
       })
@@ -34,12 +34,11 @@ export class ChunkLists {
   }
 }
 
-function tooManyChunks(): DpsError {
-  return new DpsError(
-    'RESOURCE_EXHAUSTED',
-    'the node has too little memory for such a large file',
-    {
+/** Unlike a full disk, this may pass when other uploads end. */
+export class TooManyChunks extends DpsError {
+  constructor() {
+    super('RESOURCE_EXHAUSTED', 'the node has too little memory for such a large file', {
       hint: 'try again when other uploads have ended, or ask an admin to raise the setting node.memory',
-    },
-  )
+    })
+  }
 }

@@ -5,6 +5,7 @@
  * cuts the file again for each attempt, and names those chunks of the draft whose digests it finds. So a file can't
  * become a mix of two versions, and a draft may be dropped at any time. See docs/decisions/0135-drafts.md.
  */
+import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
 import {
   DAY_MS,
@@ -47,7 +48,7 @@ import {
   type WrittenFile,
   withOwnBytes,
 } from '../../write/index.js'
-import type { CountChunks } from './chunk-lists.js'
+import { type CountChunks, TooManyChunks } from './chunk-lists.js'
 import {
   createPartFolder,
   findPartFolder,
@@ -166,6 +167,8 @@ export class Drafts {
     const id = idOf(name, write.caller)
     return this.#requests.run(id, async (interrupt) => {
       const signal = AbortSignal.any([given, interrupt])
+      // Many chunks wait for their hashes at once.
+      setMaxListeners(0, signal)
       const found = await this.#find(id, name.file, { ...init, signal })
       const { token = found.token } = name
       if (token !== '' && token !== found.token) {
@@ -184,9 +187,8 @@ export class Drafts {
         return result
       } catch (error) {
         const { code, reason } = toDpsError(error)
-        await (code === 'RESOURCE_EXHAUSTED' && reason !== 'QUOTA_EXCEEDED'
-          ? draft.drop()
-          : draft.save())
+        const mayPass = reason === 'QUOTA_EXCEEDED' || error instanceof TooManyChunks
+        await (code === 'RESOURCE_EXHAUSTED' && !mayPass ? draft.drop() : draft.save())
         throw error
       }
     })
