@@ -233,7 +233,7 @@ test('a call to a folder that hangs fails, and no other call takes a thread unti
   silence()
   const hangs = { code: 'UNAVAILABLE', message: expect.stringContaining('does not answer') }
   await expect(finding).rejects.toMatchObject(hangs)
-  await expect(store.list('', {})).rejects.toMatchObject(hangs)
+  await expect(store.find('b', {})).rejects.toMatchObject(hangs)
   expect(stats).toHaveBeenCalledTimes(1)
   answer()
   await eventually('it answers', () => store.list('', {}).then(Boolean, () => false))
@@ -257,8 +257,9 @@ test.each([true, false])(
     answer()
     expect(await putting).toBe(mayWrite)
     expect(notices).toEqual([expect.stringContaining('does not answer; trying again'), ''])
-    // It waits for the end of the call that has hung.
+    // It waits until the call that has hung writes, or has ended.
     await store.list('', {})
+    await eventually('it has ended', () => readdirSync(join(root, '.dps-unfinished')).length === 0)
     expect(readdirSync(join(root, 'keys'))).toEqual(mayWrite ? ['a'] : [])
   },
 )

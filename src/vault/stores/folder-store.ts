@@ -1,5 +1,6 @@
 /** A vault in a folder, usually on a removable disk. It has the same files as a bucket, so any tool can copy one to the other. */
 
+import { setMaxListeners } from 'node:events'
 import { mkdir, open, readdir, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import {
@@ -201,6 +202,8 @@ export class FolderStore implements ObjectStore {
    * for the same call, and no other call begins until it moves.
    */
   #send<T>(options: AbortOptions & { isWrite?: boolean }, work: Work<T>): Promise<T> {
+    // Many requests share a signal, and each removes its listener.
+    if (options.signal) setMaxListeners(0, options.signal)
     let call: Promise<T> | undefined
     const attempt = async () => {
       const { signal: answering } = this.#answering
