@@ -47,8 +47,15 @@ export const SYNC_BUGS: readonly Mutation[] = [
     patches: patch('sync/engine/local-folder.ts', 'a.ctimeMs === b.ctimeMs', 'true'),
   },
   {
-    name: 'a file that is read while it is written',
-    patches: patch(ENGINE, 'return leftMs > 0', 'return false'),
+    name: 'a file that is read while it is written, and is then trusted',
+    patches: [
+      ...patch(ENGINE, 'return leftMs > 0', 'return false'),
+      ...patch(
+        'sync/engine/local-folder.ts',
+        '> 0 ? doubted(stamp) : stamp',
+        '> 0 ? stamp : stamp',
+      ),
+    ],
   },
   {
     name: 'swapped names that wait for each other',
