@@ -104,6 +104,25 @@ describe('sync', () => {
     },
   )
 
+  test.each([0.1, 6])(
+    'a file of %d MiB that grows and is then rewritten with its first size arrives with its last time',
+    async (mib) => {
+      const [first, last] = [0, 1].map((at) => film.subarray(at, at + Math.floor(mib * MIB)))
+      const lastTime = new Date('2020-01-01')
+      const { drive, a } = await changing((path, reads) => {
+        if (reads === 0) fs.appendFileSync(path, 'line')
+        if (reads !== 1) return
+        fs.writeFileSync(path, last!)
+        fs.utimesSync(path, lastTime, lastTime)
+      })
+      a.write({ log: first! })
+      await a.sync()
+      const b = await drive.computer('b')
+      await drive.expectEverywhere([a, b], { log: contentOf(last!) })
+      expect(fs.statSync(b.at('log')).mtime).toEqual(lastTime)
+    },
+  )
+
   test('a file that is never quiet arrives after ten seconds if it grows, and sync then settles', async () => {
     const { a, stored } = await changing(() => {})
     a.write({ log: 'first' })

@@ -75,14 +75,18 @@ export function setStamp(item: SyncItem, stat: DiskStat): void {
   item.ctimeMs = item.folder ? 0 : stat.ctimeMs
 }
 
+/** The size and time of a snapshot, if that is of a later moment than the scan of its file. The size may be the same. */
+export function laterThanScan(item: SyncItem, { sizeBytes, mtimeMs }: Stamp) {
+  const isLater = sizeBytes !== item.local!.sizeBytes || mtimeMs !== item.diskMtimeMs
+  return isLater ? { sizeBytes, mtimeMs: Math.floor(mtimeMs) } : undefined
+}
+
 /** Gives a local file the state of a snapshot. */
 export function setSnapshot(tree: SyncTree, item: SyncItem, { stamp, content }: Snapshot): void {
-  const { sizeBytes, mtimeMs, ctimeMs } = stamp
-  const hasGrown = sizeBytes !== item.local!.sizeBytes
-  item.diskMtimeMs = mtimeMs
-  item.ctimeMs = ctimeMs
-  const grown = hasGrown && { sizeBytes, mtimeMs: Math.floor(mtimeMs) }
-  tree.set(item, 'local', changed(item.local!, { content, ...grown }))
+  const later = laterThanScan(item, stamp)
+  item.diskMtimeMs = stamp.mtimeMs
+  item.ctimeMs = stamp.ctimeMs
+  tree.set(item, 'local', changed(item.local!, { content, ...later }))
 }
 
 /** One scan. `look` changes no places in the tree, so that the caller can check the folder before `apply` does. */

@@ -18,7 +18,7 @@ import {
   type Snapshot,
   type Stamp,
 } from './local-folder.js'
-import { setSnapshot, stampOf } from './local-scan.js'
+import { laterThanScan, setSnapshot, stampOf } from './local-scan.js'
 import type {
   ChangeOptions,
   ChangeOutcome,
@@ -111,13 +111,14 @@ export class RemoteActions {
       }
     }
     const change = this.#changeOf(action)
-    const { result, snapshot } = await this.#reading(action, (pieces, { sizeBytes, mtimeMs }) =>
-      remote.upload(
-        { ...change, ...(sizeBytes !== item.local!.sizeBytes && { mtimeMs: Math.floor(mtimeMs) }) },
-        { pieces: counted(pieces), sizeBytes, replaced },
+    const { result, snapshot } = await this.#reading(action, (pieces, stamp) => {
+      const later = laterThanScan(item, stamp)
+      return remote.upload(
+        later ? { ...change, mtimeMs: later.mtimeMs } : change,
+        { pieces: counted(pieces), sizeBytes: stamp.sizeBytes, replaced },
         this.#changeOptions(),
-      ),
-    )
+      )
+    })
     const [outcome] = this.#outcomesOf(result)
     if (outcome instanceof DpsError) throw outcome
     // No later scan would correct the tree. So this counts as an upload whose answer was lost.

@@ -50,7 +50,7 @@ export function checkArrived(world: CheckedWorld, device: Device, isOnlyWriter: 
   const { name, disk, settings, patterns } = device
   const { pending, problems } = device.report!
   const fail = (what: string) => {
-    const trees = `${treeOf(disk.entries())}\nand the cluster has\n${treeOf(world.cluster.entries())}`
+    const trees = `${treeOf(disk.entries(), true)}\nand the cluster has\n${treeOf(world.cluster.entries(), true)}`
     world.fail('arrived', `${name} ${what}: ${JSON.stringify(device.report)}. It has\n${trees}`)
   }
   if (pending > 0 || problems.some(({ reason }) => !OBSTACLE.test(reason))) fail('is not done')
