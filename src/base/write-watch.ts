@@ -22,10 +22,15 @@ export class WriteWatch {
     this.#last = fstatSync(this.#fd)
   }
 
+  /** Whether somebody else has changed the file. */
+  isChanged(): boolean {
+    this.#compare()
+    return this.#isDisturbed
+  }
+
   /** Whether somebody else has changed the file, or has given its path to another one. @throws ENOENT if it was removed */
   isDisturbed(path: string | Buffer): boolean {
-    this.#compare()
-    return this.#isDisturbed || lstatSync(path).ino !== this.#last.ino
+    return this.isChanged() || lstatSync(path).ino !== this.#last.ino
   }
 
   #compare(): void {

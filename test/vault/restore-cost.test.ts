@@ -219,6 +219,14 @@ test.each([
       utimesSync(path, 1, 1)
     },
   ],
+  [
+    'overwritten',
+    3,
+    (path: string) => {
+      writeFileSync(path, 'wrong', { flag: 'r+' })
+      utimesSync(path, 1, 1)
+    },
+  ],
   ['touched', 0, (path: string) => utimesSync(path, 1, 1)],
 ])(
   'a file gets its name only with the right bytes if its unfinished file is %s meanwhile',

@@ -17,6 +17,7 @@ import {
   DpsError,
   syncFolder,
   toDpsError,
+  WriteWatch,
   writeSparse,
   yieldEvery,
 } from '../../base/index.js'
@@ -411,13 +412,23 @@ export class SavedFilesWriter {
   }
 }
 
+interface OpenFile {
+  number: number
+  path: string
+  file: number
+  /** Whether it was changed while it was closed. */
+  isDoubted: boolean
+  /** Begins after the first write, which follows the opening at once. */
+  watch?: WriteWatch
+}
+
 /** Writes synchronously, which takes a fraction of the time for small files. Only the last file stays open. */
 class PieceWriter {
   /** Of the file that was closed last. */
   lastStamp = DOUBTED
   /** By the numbers of the files that were closed before their end. */
   readonly #stamps: ScratchTable<string>
-  #open: { number: number; path: string; file: number; isDoubted: boolean } | undefined
+  #open: OpenFile | undefined
 
   constructor(stamps: ScratchTable<string>) {
     this.#stamps = stamps
@@ -433,21 +444,14 @@ class PieceWriter {
     if (left !== undefined && left !== piece.number)
       await this.#stamps.set(`${left}`, this.#leave())
     this.#open ??= this.#enter(piece)
-    const { file } = this.#open
+    const open = this.#open
     if (piece.bytes === undefined) {
       this.#leave(piece.file.entry.sizeBytes)
       return
     }
-    const { bytes, offset } = piece
-    if (offset >= piece.file.writtenBytes) {
-      const writev = async (pieces: Uint8Array[], at: number) => ({
-        bytesWritten: writevSync(file, pieces, at),
-      })
-      return writeSparse({ writev } as Pick<FileHandle, 'writev'>, [bytes], offset)
-    }
-    // Wrong bytes of an earlier attempt must be overwritten, also with zeros. A write may stop early.
-    for (let done = 0; done < bytes.length; )
-      done += writevSync(file, [bytes.subarray(done)], offset + done)
+    const write = () => writePiece(open.file, piece)
+    await (open.watch?.own(write) ?? write())
+    open.watch ??= new WriteWatch(open.file)
   }
 
   #enter({ number, file: planned }: FilePiece<PlannedFile>) {
@@ -460,7 +464,8 @@ class PieceWriter {
 
   /** @returns its stamp, which is taken after the close, because that may set the time */
   #leave(sizeBytes?: number): string {
-    const { path, file, isDoubted } = this.#open!
+    const { path, file, watch } = this.#open!
+    const isDoubted = this.#open!.isDoubted || watch?.isChanged()
     const { ino, size } = fstatSync(file)
     if (sizeBytes !== undefined && size !== sizeBytes) ftruncateSync(file, sizeBytes)
     this.close()
@@ -474,6 +479,21 @@ class PieceWriter {
     this.#open = undefined
     if (open !== undefined) closeSync(open.file)
   }
+}
+
+async function writePiece(
+  file: number,
+  { bytes, offset, file: { writtenBytes } }: FilePiece<PlannedFile> & { bytes: Uint8Array },
+): Promise<void> {
+  if (offset >= writtenBytes) {
+    const writev = async (pieces: Uint8Array[], at: number) => ({
+      bytesWritten: writevSync(file, pieces, at),
+    })
+    return writeSparse({ writev } as Pick<FileHandle, 'writev'>, [bytes], offset)
+  }
+  // Wrong bytes of an earlier attempt must be overwritten, also with zeros. A write may stop early.
+  for (let done = 0; done < bytes.length; )
+    done += writevSync(file, [bytes.subarray(done)], offset + done)
 }
 
 /** A plan has many rows in the memory, and takes them for small. Extended attributes may be large. */
