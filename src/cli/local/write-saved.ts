@@ -158,8 +158,15 @@ export class SavedFilesWriter {
     await syncFolder(dirname(this.#out))
   }
 
-  /** Files before folders: in this order a vault has packed their manifests. */
-  async #children({ entry: { directoryId, name }, path, names }: Item): Promise<void> {
+  /**
+   * Files before folders: in this order a vault has packed their manifests.
+   *
+   * @param isNew true if this attempt has made the folder
+   */
+  async #children(
+    { entry: { directoryId, name }, path, names }: Item,
+    isNew = false,
+  ): Promise<void> {
     const isBucket = nameOfS3Bucket(name) !== undefined
     const folders: Item[] = []
     for await (const entry of this.#source.entries(directoryId!, {
@@ -173,7 +180,7 @@ export class SavedFilesWriter {
         // A bucket may have the keys `a` and `a/b`.
         item.orphan = { otherNames: [...names, flatName(entry.name)] }
       }
-      if (entry.kind !== 'directory') await this.#guarded(item, () => this.#entry(item))
+      if (entry.kind !== 'directory') await this.#guarded(item, () => this.#entry(item, isNew))
       else if (!isUploadPath(own)) folders.push(item)
       if (this.#plan.isFull) await this.#writePlanned()
     }
@@ -197,7 +204,8 @@ export class SavedFilesWriter {
     }
   }
 
-  async #entry(item: Item): Promise<void> {
+  /** @param isInNewFolder then no earlier attempt has left anything. What others put there is noticed when the file is written */
+  async #entry(item: Item, isInNewFolder = false): Promise<void> {
     const { entry, names, orphan } = item
     if (orphan !== undefined) {
       const parents = names.slice(1).map((_, at) => this.#local.pathOf(names.slice(0, at + 1)))
@@ -210,15 +218,15 @@ export class SavedFilesWriter {
     const problem = fileNameProblem(names.at(-1)!)
     if (problem !== undefined) return this.#leaveOut(item, problem)
     const path = this.#local.pathOf(names)
-    const stats = entry.kind === 'file' ? statOf(path) : undefined
+    const stats = entry.kind === 'file' && !isInNewFolder ? statOf(path) : undefined
     const unfinished = entry.kind === 'file' && !stats ? unfinishedPath(path) : undefined
     if (!(await this.#claim(path, unfinished))) return this.#postponed.push(item)
     if (entry.kind === 'symlink') await this.#links.push(item)
-    else if (unfinished !== undefined) await this.#planFile(item, unfinished)
+    else if (unfinished !== undefined)
+      await this.#planFile(item, unfinished, isInNewFolder ? undefined : statOf(unfinished))
     else if (stats !== undefined) await this.#compare(item, stats)
     else {
-      await this.#local.makeFolder(names, { isPrivate: true })
-      await this.#children(item)
+      await this.#children(item, await this.#local.makeFolder(names, { isPrivate: true }))
       await this.#endFolder(names, restoredPart(entry.attributes))
     }
   }
@@ -263,9 +271,9 @@ export class SavedFilesWriter {
     return true
   }
 
-  async #planFile(item: Item, unfinished: string): Promise<void> {
+  /** @param stats of the unfinished file, if it exists */
+  async #planFile(item: Item, unfinished: string, stats: Stats | undefined): Promise<void> {
     const { fileId, sizeBytes, attributes } = item.entry
-    const stats = statOf(unfinished)
     // An attempt may have ended after it had set the final mode.
     if (stats?.isFile()) await chmod(localPath(unfinished), NEW_FILE_MODE).catch(() => {})
     const written = stats && (await open(localPath(unfinished), UNFINISHED_FLAGS))
