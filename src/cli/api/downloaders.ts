@@ -1,10 +1,10 @@
 /** The sources from which commands get the bytes of files. Those of a node go on after a cut, at the byte where it was. */
-import { DpsError } from '../../base/index.js'
-import type { ApiClient, Download, DownloadOptions } from '../../client/index.js'
+import type { ApiClient, Download } from '../../client/index.js'
 import { DIGEST_BYTES, digestOf, parseCid } from '../../content/index.js'
 import type { CommandContext } from './context.js'
 import type { LastingNode } from './lasting-node.js'
 import { entryAt, type ReadMoment } from './paths.js'
+import { type ResumedRange, resuming } from './resuming.js'
 
 export interface ChunkDigest {
   /** The SHA-256. */
@@ -12,13 +12,9 @@ export interface ChunkDigest {
   sizeBytes: number
 }
 
-type Range = Omit<DownloadOptions, 'path' | 'length'>
-
-export type Opener = (client: ApiClient, range: Range) => Promise<Download>
-
 /** A node, or programs of IPFS. */
 export interface Downloader {
-  download(cid: string, options?: Range): Promise<Pick<Download, 'body'>>
+  download(cid: string, options?: ResumedRange): Promise<Pick<Download, 'body'>>
   /** The chunks of a file in their order. Without them, the bytes of an earlier command can't be verified, and aren't used. */
   chunks?(cid: string): AsyncIterable<ChunkDigest>
   readSmallFiles?(cids: string[]): Promise<Uint8Array[]>
@@ -72,39 +68,6 @@ export function byPath(
         }
       }),
   }
-}
-
-/**
- * The bytes of a range, over any number of connections.
- *
- * @param open must always send the same content
- * @param first the answer to the first request, if the caller has sent it
- */
-export function resuming(
-  node: LastingNode,
-  options: Omit<DownloadOptions, 'path'> | undefined,
-  open: Opener,
-  first?: Download,
-): Pick<Download, 'body'> {
-  let { offset = 0 } = options ?? {}
-  const end = offset + (options?.length ?? Number.POSITIVE_INFINITY)
-  const body = node.stream(async function* (client) {
-    const range = { ...options, offset, ...(Number.isFinite(end) && { length: end - offset }) }
-    const { body, sizeBytes, lengthBytes } = first ?? (await open(client, range))
-    first = undefined
-    const isRangeIgnored = offset > 0 && lengthBytes === sizeBytes
-    for await (const piece of body) {
-      // Thrown in the loop, which then closes the body.
-      if (isRangeIgnored)
-        throw new DpsError(
-          'FAILED_PRECONDITION',
-          `a proxy at ${client.url} ignores ranges, so the download can't go on`,
-        )
-      offset += piece.length
-      yield piece
-    }
-  })
-  return { body }
 }
 
 /** For a list that is the same each time. */

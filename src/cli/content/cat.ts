@@ -1,9 +1,9 @@
 /** The command `cat`. In a file of its own, because it needs none of the code that writes files. */
 
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
-import { type Opener, resuming } from '../api/downloaders.js'
 import { LastingNode } from '../api/lasting-node.js'
 import { readStateOf } from '../api/paths.js'
+import { type Opener, resuming } from '../api/resuming.js'
 import { isClusterPath, parseTarget, type Target } from '../api/target.js'
 import { toStdout } from '../local/stdout.js'
 import { lookingFor } from './content.js'
