@@ -163,7 +163,7 @@ describe('a large file', () => {
       }
       vi.spyOn(a.client, 'uploadChange').mockImplementation(async (request, source) => {
         const parts = await collect(source)
-        if (parts.every((part) => part instanceof Uint8Array))
+        if (parts.every((part) => part instanceof Uint8Array || 'chunkBytes' in part))
           return await peer.client.uploadChange(request, Readable.from(parts))
         const failure = { code: 'FAILED_PRECONDITION', message: 'unreadable', reason: '' }
         return { position: request.seen, outcomes: [{ failure }] } as ApplyChangesResponse

@@ -1,8 +1,9 @@
 /** Stores that are busy, silent, slow or away for a while, and lines that are cut. Long jobs go on where they were. */
 import { once } from 'node:events'
 import { mkdirSync, readdirSync, renameSync, rmdirSync } from 'node:fs'
-import * as fs from 'node:fs/promises'
+import fs from 'node:fs/promises'
 import { createServer, type RequestListener } from 'node:http'
+import { syncBuiltinESMExports } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
@@ -17,8 +18,6 @@ import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { Home } from './home.js'
 import { Provider, type StoreRequest, s3Error } from './provider.js'
 import { Traffic } from './traffic.js'
-
-vi.mock('node:fs/promises', async (original) => ({ ...(await original<object>()) }))
 
 const LARGE = randomBytes(2 * MIB, 1)
 const BUSY = s3Error(503, 'SlowDown', 'slow down')
@@ -222,7 +221,11 @@ function hangingFolder() {
     })
     return stat(path)
   })
-  for (const spy of [timers, stats]) cleanUp(() => spy.mockRestore())
+  syncBuiltinESMExports()
+  cleanUp(() => {
+    for (const spy of [timers, stats]) spy.mockRestore()
+    syncBuiltinESMExports()
+  })
   const silence = () => deadlines.splice(0).map((pass) => pass())
   return { root, store: new FolderStore(root), stats, silence, answer: () => answer() }
 }
