@@ -13,6 +13,7 @@ export {
   checkTakesColdFiles,
   emptyVaultState,
   listVaults,
+  overflowVaultOf,
   retiredObjects,
   VAULTS_KEY,
   vaultNamed,

@@ -30,6 +30,11 @@ export function listVaults(state: Getter): readonly VaultRecord[] {
   return bytes === undefined ? [] : VAULTS.decode(bytes)
 }
 
+/** The vault to which contents move when the disks fill. Undefined if there is none. */
+export function overflowVaultOf(state: Getter): VaultRecord | undefined {
+  return listVaults(state).find(({ settings }) => settings.isOverflow)
+}
+
 /** @throws NOT_FOUND if there is no such vault */
 export function vaultNamed(state: Getter, name: string): VaultRecord {
   const found = listVaults(state).find((each) => each.name === name)
