@@ -25,6 +25,10 @@ function withSettings(command: Command): Command {
       'Object Lock: nobody can delete the copy for this long, not even you; 0: no lock',
       (text) => (text === '0' ? 0 : durationArgument('--lock')(text)),
     )
+    .option(
+      '--overflow',
+      'when the disks fill, move the files that were used least recently there. It then has their only copy',
+    )
 }
 
 function withChoice(command: Command): Command {
@@ -94,6 +98,7 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
         'set offsite --limit 2MB',
       ),
     )
+      .option('--no-overflow', 'move no more files there, and bring back those that have moved')
       .option('--location <location>', 'the place to which you have moved or copied it')
       .option('--login', 'use another access key'),
     async () => (await setup()).vaultSet,

@@ -19,7 +19,21 @@ const SCREEN = { enter: '\x1b[?1049h\x1b[H', leave: '\x1b[2J\x1b[?1049l' }
 
 function settingsOf(options: Options) {
   const { path = [], limit, lock } = options as { path?: string[]; limit?: number; lock?: number }
-  return { paths: path.map((each) => clusterPath(each)), limitBytesPerSecond: limit, lockMs: lock }
+  return {
+    paths: path.map((each) => clusterPath(each)),
+    limitBytesPerSecond: limit,
+    lockMs: lock,
+    isOverflow: options.overflow as boolean | undefined,
+  }
+}
+
+function noteOverflow(context: CommandContext): void {
+  context.note(
+    'when the disks fill, the files that were used least recently move to this vault. It then has their only copy, and is no backup of them: for that, add a second vault',
+  )
+  context.note(
+    'providers charge for downloads. Each byte that moves is read back once, and again whenever you read its file',
+  )
 }
 
 export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
@@ -39,6 +53,7 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
   if (isPerson) {
     // Nobody should write down words for a store that then refuses.
     await client.vaults.addVault({ ...request, dryRun: true }, call)
+    if (options.isOverflow) noteOverflow(context)
     await confirmWords(context, words.split(' ')).catch(giveUp)
   }
   await client.vaults.addVault(request, call)
@@ -46,6 +61,7 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
   else if (isPerson) context.line(`added the vault ${name}`)
   else context.line(words)
   if (!isPerson) context.note(`write these 24 words down: they are never shown again. ${KEEP_THEM}`)
+  if (options.isOverflow && !isPerson) noteOverflow(context)
   if (options.login?.sessionToken)
     context.note('warning: this login is temporary (AWS_SESSION_TOKEN); copies stop when it ends')
   context.note(`the first copy begins now; wait for it with: dps-node vault run ${name}`)
@@ -103,6 +119,11 @@ export const vaultSet: CliCommand = async (context, [name], flags) => {
   )
   if (context.json) context.value({ event: 'changed', name })
   else context.line(`changed the vault ${shown(String(name))}`)
+  if (options.isOverflow) noteOverflow(context)
+  if (options.isOverflow === false)
+    context.note(
+      'the files that have moved there come back as far as the disks have room, which downloads them; see: dps-node vault status',
+    )
 }
 
 export const vaultRemove: CliCommand = async (context, [name]) => {
@@ -129,7 +150,5 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
   })
   if (context.json) context.value({ event: 'takenOver', name })
   else context.line(`this cluster now copies to the vault ${shown(String(name))}`)
-  context.note(
-    'its folders, limit and lock come from a snapshot; check them: dps-node vault status',
-  )
+  context.note('its settings come from a snapshot; check them: dps-node vault status')
 }

@@ -141,6 +141,7 @@ export function summaryJson({
   coldBytes,
   lostColdFiles,
   unavailableColdFiles,
+  isOverflow,
 }: VaultSummary) {
   return {
     name,
@@ -152,6 +153,7 @@ export function summaryJson({
     coldBytes,
     lostColdFiles,
     unavailableColdFiles,
+    overflow: isOverflow,
   }
 }
 

@@ -85,6 +85,7 @@ function changesOf(options: VaultOptions | undefined): VaultChanges {
     paths = [],
     limitBytesPerSecond,
     lockMs,
+    isOverflow,
   } = options ?? {}
   const { accessKeyId = '', secretAccessKey = '', sessionToken } = login ?? {}
   return {
@@ -96,5 +97,6 @@ function changesOf(options: VaultOptions | undefined): VaultChanges {
     paths: paths.length > 0 ? paths : undefined,
     limitBytesPerSecond,
     lockMs,
+    isOverflow,
   }
 }

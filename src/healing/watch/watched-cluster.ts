@@ -33,6 +33,8 @@ export interface WatchedVault {
   coldBytes: number
   lostColdFiles: number
   unavailableColdFiles: number
+  /** Whether contents move to it when the disks fill. */
+  isOverflow: boolean
 }
 
 export interface Alert {

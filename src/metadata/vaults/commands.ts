@@ -13,6 +13,7 @@ import {
 } from '../contents/index.js'
 import { type Draft, defineCommand, type Getter, withValues } from '../machine/index.js'
 import {
+  checkOverflow,
   emptyVaultState,
   listVaults,
   RETIRED,
@@ -52,14 +53,15 @@ const putVault = defineCommand({
   type: 'putVault',
   tag: 220,
   request: wire.PutVault,
-  audit: ({ name, formerId, settings: { location, endpoint, paths } }) => ({
+  audit: ({ name, formerId, settings: { location, endpoint, paths, isOverflow } }) => ({
     action: formerId === '' ? 'addVault' : 'setVault',
-    subject: withValues(name, [location, endpoint, ...paths]),
+    subject: withValues(name, [location, endpoint, ...paths, ...(isOverflow ? ['overflow'] : [])]),
   }),
   apply: ({ view, index: turn }, { id, name, formerId, settings, state, writer }) => {
     const former = formerId === '' ? undefined : vaultNamed(view, name)
     if (former === undefined) checkNewVault(view, name)
     else if (former.id !== formerId) throw changedMeanwhile()
+    checkOverflow(view, { name, settings })
     if (former?.id === id) {
       // Objects at another place, and those that were written without a lock, must be locked first.
       const { location, endpoint, lockMs } = former.settings
@@ -93,8 +95,11 @@ const removeVault = defineCommand({
     const { files } = coldTotalsOf(view, name)
     if (files > 0) {
       const message = `the vault '${name}' has the only copies of cold files (${files})`
+      const first = vault.settings.isOverflow
+        ? `run: dps-node vault set ${name} --no-overflow`
+        : 'set their policies without --cold-after'
       throw new DpsError('FAILED_PRECONDITION', message, {
-        hint: 'set their policies without --cold-after, and wait until they are back; see: dps-node vault status',
+        hint: `${first}, and wait until they are back; see: dps-node vault status`,
       })
     }
     forgetRetired(view, vault)

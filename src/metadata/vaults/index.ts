@@ -10,6 +10,7 @@ export type {
 export { type ColdHealth, coldHealthOf, coldStateOf, isVaultSound } from './cold-health.js'
 export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
 export {
+  checkOverflow,
   checkTakesColdFiles,
   emptyVaultState,
   listVaults,

@@ -57,6 +57,21 @@ export function retiredObjects(
   )
 }
 
+/** @throws FAILED_PRECONDITION if the settings make the vault the overflow, and it can't be that */
+export function checkOverflow(state: Getter, vault: Pick<VaultRecord, 'name' | 'settings'>): void {
+  if (!vault.settings.isOverflow) return
+  const { name = vault.name } = overflowVaultOf(state) ?? {}
+  if (name !== vault.name) {
+    throw new DpsError('FAILED_PRECONDITION', `the vault '${name}' is the overflow already`, {
+      hint: `a drive has only one. To end that: dps-node vault set ${name} --no-overflow`,
+    })
+  }
+  if (vault.settings.paths.includes('/')) return
+  throw new DpsError('FAILED_PRECONDITION', 'the overflow must be a vault for all folders', {
+    hint: 'choose all with: --path /',
+  })
+}
+
 /** @throws FAILED_PRECONDITION if the vault is only for some folders. A restore would not find the cold files of others */
 export function checkTakesColdFiles({
   name,

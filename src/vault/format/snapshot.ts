@@ -38,6 +38,7 @@ const FIELDS = z.object({
   }),
   lockMs: whole,
   limitBytesPerSecond: whole,
+  isOverflow: z.optional(z.boolean()),
 })
 
 export type SnapshotFields = z.infer<typeof FIELDS>

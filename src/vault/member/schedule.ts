@@ -1,7 +1,7 @@
 /** Decides when the tasks of a vault are due. Pure. */
-import { DAY_MS, isWrongDate } from '../../base/index.js'
+import { DAY_MS, DpsError, isWrongDate } from '../../base/index.js'
 import type { VaultRecord } from '../../metadata/index.js'
-import { hasPaths } from '../tasks/backup.js'
+import { hasSettings } from '../tasks/backup.js'
 import { renewalOf } from '../tasks/locks.js'
 import type { VaultTask } from '../tasks/report.js'
 
@@ -28,6 +28,13 @@ export function isWriting(task: VaultTask): boolean {
   return task !== 'recall' && task !== 'check'
 }
 
+/** The error for writing to a vault from which the cluster was rebuilt. */
+export function onlyReads(name: string): DpsError {
+  return new DpsError('FAILED_PRECONDITION', `this cluster only reads the vault '${name}'`, {
+    hint: `if the former cluster is gone for good, run: dps-node vault take-over ${name}`,
+  })
+}
+
 /** The cluster's time at which a task is due. Infinity if it isn't. */
 export function dueAtMs(task: VaultTask, vault: VaultRecord, facts: ScheduleFacts): number {
   const { settings, state } = vault
@@ -40,7 +47,7 @@ export function dueAtMs(task: VaultTask, vault: VaultRecord, facts: ScheduleFact
   switch (task) {
     case 'backup': {
       const isCurrent =
-        newest?.height === facts.height && newest.missing === 0 && hasPaths(newest, settings.paths)
+        newest?.height === facts.height && newest.missing === 0 && hasSettings(newest, settings)
       return when(!isCurrent || facts.isDoubted || damage?.isTreated === false)
     }
     case 'recall':

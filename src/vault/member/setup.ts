@@ -17,11 +17,13 @@ import {
   blockAt,
   type Cluster,
   checkNewVault,
+  checkOverflow,
   checkTakesColdFiles,
   coldTotalsOf,
   emptyVaultState,
   listVaults,
   type MemberKeys,
+  overflowVaultOf,
   placeOf,
   plainPath,
   type RebuildOutcome,
@@ -58,6 +60,7 @@ import { lockEnd } from '../tasks/locks.js'
 import { purgesOf } from '../tasks/prune.js'
 import { newKey } from '../tasks/turn.js'
 import type { Repositories } from './repositories.js'
+import { onlyReads } from './schedule.js'
 
 export interface VaultSetupComponents {
   metadata: StateClient
@@ -72,7 +75,7 @@ export interface VaultSetupComponents {
 
 /** Settings that are not given stay as they are, or get their defaults. */
 export type VaultChanges = Partial<
-  VaultAddress & Pick<VaultSettings, 'paths' | 'limitBytesPerSecond' | 'lockMs'>
+  VaultAddress & Pick<VaultSettings, 'paths' | 'limitBytesPerSecond' | 'lockMs' | 'isOverflow'>
 > & {
   login?: VaultLogin
 }
@@ -116,7 +119,8 @@ export class VaultSetup {
    *
    * @param recipient the public key of its words
    * @param options.dryRun only creates the bucket or folder, and tries to write and read there
-   * @throws ALREADY_EXISTS if the name is taken or the place has a vault, INVALID_ARGUMENT, and the errors of the store
+   * @throws ALREADY_EXISTS if the name is taken or the place has a vault, INVALID_ARGUMENT, FAILED_PRECONDITION if it
+   * can't be the overflow, and the errors of the store
    */
   async add(
     name: string,
@@ -128,6 +132,7 @@ export class VaultSetup {
     const view = await metadata.read(options)
     checkNewVault(view, name)
     const access = await this.#changed({ ...DEFAULTS, recipient }, changes, view)
+    checkOverflow(view, { name, settings: access.settings })
     const { location, lockMs } = access.settings
     await withStore(access, async (store) => {
       await store.create({ ...options, isLocked: lockMs > 0 })
@@ -167,7 +172,8 @@ export class VaultSetup {
    * Changes the settings of a vault. With a `location`, this node becomes the writer.
    *
    * @throws NOT_FOUND if there is no such vault, or it is not at the new location; INVALID_ARGUMENT for wrong settings;
-   * FAILED_PRECONDITION if the vault has cold files and the new location is incomplete; the errors of the store
+   * FAILED_PRECONDITION if the vault has cold files and the new location is incomplete, or if it can't be the overflow;
+   * the errors of the store
    */
   async set(name: string, changes: VaultChanges, options: AbortOptions = {}): Promise<void> {
     const { metadata, repositories, peerId } = this.#components
@@ -177,7 +183,8 @@ export class VaultSetup {
     const { settings } = access
     const hasColdFiles = coldTotalsOf(view, name).files > 0
     if (hasColdFiles || (await coldPolicyOf(view, name))) checkTakesColdFiles({ name, settings })
-    const { paths: _, limitBytesPerSecond: __, lockMs, ...ofAccess } = changes
+    const { paths: _, limitBytesPerSecond: __, isOverflow, lockMs, ...ofAccess } = changes
+    if (isOverflow && settings.isReadOnly) throw onlyReads(name)
     if (lockMs || Object.values(ofAccess).some((value) => value !== undefined))
       await checkAccess(vault, access, { ...options, hasColdFiles })
     const login =
@@ -254,11 +261,14 @@ export class VaultSetup {
         )
       }
       const before = former?.settings ?? { ...DEFAULTS, ...settingsIn(newest) }
+      const isOverflow =
+        before.isOverflow === true && (overflowVaultOf(view)?.name ?? name) === name
       const access = await this.#changed(
-        { ...before, recipient: vault.recipient, isReadOnly: false },
+        { ...before, recipient: vault.recipient, isReadOnly: false, isOverflow },
         changes,
         view,
       )
+      checkOverflow(view, { name, settings: access.settings })
       const found = await this.#stateOf(vault)
       const key = await newKey(memberKeys, view, access.settings)
       await vault.repository.put(keyObject(key), options)
@@ -295,7 +305,7 @@ export class VaultSetup {
       const snapshot = vault.choose(choice)
       const pages = await vault.pagesOf(snapshot, options)
       const notes = await vault.repository.chainOf(snapshot, options)
-      const { name, sequence, paths, missing, block } = snapshot
+      const { name, sequence, paths, missing, block, isOverflow = false } = snapshot
       const newest = {
         name,
         sequence,
@@ -303,6 +313,7 @@ export class VaultSetup {
         missing: missing.length,
         height: block.height,
         timeMs: block.timeMs,
+        isOverflow,
       }
       const state = {
         ...(await this.#stateOf(vault)),
@@ -410,8 +421,8 @@ async function coldPolicyOf(view: View, name: string): Promise<string | undefine
 }
 
 function settingsIn(snapshot: VaultSnapshot | undefined): Partial<VaultSettings> {
-  const { paths, lockMs, limitBytesPerSecond } = snapshot ?? DEFAULTS
-  return { paths, lockMs, limitBytesPerSecond }
+  const { paths, lockMs, limitBytesPerSecond, isOverflow = false } = snapshot ?? DEFAULTS
+  return { paths, lockMs, limitBytesPerSecond, isOverflow }
 }
 
 async function withStore(

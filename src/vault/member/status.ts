@@ -32,7 +32,7 @@ const PURPOSES: Record<VaultTask, string> = {
 
 /** The summary of a vault for `status` and dashboards. Its times are 0 for "never". */
 export function watchedVault(view: Getter, vault: VaultRecord): WatchedVault {
-  const { name, state } = vault
+  const { name, settings, state } = vault
   const { lost, unavailable } = coldHealthOf(view, [vault])
   const { files, sizeBytes } = coldTotalsOf(view, name)
   return {
@@ -45,6 +45,7 @@ export function watchedVault(view: Getter, vault: VaultRecord): WatchedVault {
     coldBytes: sizeBytes,
     lostColdFiles: lost,
     unavailableColdFiles: unavailable,
+    isOverflow: settings.isOverflow === true,
   }
 }
 

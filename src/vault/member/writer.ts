@@ -38,7 +38,7 @@ import {
 import { cool, findTieringWork, lostContents, mayHaveLost, recall } from '../tasks/tiering.js'
 import { type TurnComponents, VaultTurn } from '../tasks/turn.js'
 import type { Repositories } from './repositories.js'
-import { dueAtMs, isWriting } from './schedule.js'
+import { dueAtMs, isWriting, onlyReads } from './schedule.js'
 
 export interface VaultWriterComponents extends TurnComponents {
   repositories: Pick<Repositories, 'of'>
@@ -309,11 +309,7 @@ export class VaultWriter {
       settings,
     } = vaultNamed(await metadata.read(options), this.#name)
     if (writer !== peerId || this.#isStopped) throw notWriter(name)
-    if (settings.isReadOnly && isWriting(task)) {
-      throw new DpsError('FAILED_PRECONDITION', `this cluster only reads the vault '${name}'`, {
-        hint: `if the former cluster is gone for good, run: dps-node vault take-over ${name}`,
-      })
-    }
+    if (settings.isReadOnly && isWriting(task)) throw onlyReads(name)
     const { turn } = await metadata.execute(
       { type: 'claimVault', id, turn: ended, writer },
       options,

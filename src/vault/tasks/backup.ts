@@ -24,6 +24,7 @@ import {
   noteAt,
   type SignedBlock,
   type SnapshotMark,
+  type VaultSettings,
   type View,
 } from '../../metadata/index.js'
 import { PART_BYTES } from '../format/envelope.js'
@@ -55,7 +56,7 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
   await turn.look({ isBrief: !isAsked })
   await renewLocks(turn)
   const { settings, state } = turn.vault
-  if (isAsked || !hasPaths(state.newest, settings.paths)) await member.history.seal(options)
+  if (isAsked || !hasSettings(state.newest, settings)) await member.history.seal(options)
   const { store: states, done } = await member.history.openStates(options)
   try {
     const isVerified =
@@ -78,8 +79,12 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
   }
 }
 
-export function hasPaths(mark: SnapshotMark | undefined, paths: readonly string[]): boolean {
-  return mark?.paths.join('\0') === paths.join('\0')
+/** Whether a snapshot has the settings without which a rebuild would bring back other files. */
+export function hasSettings(mark: SnapshotMark | undefined, settings: VaultSettings): boolean {
+  return (
+    mark?.paths.join('\0') === settings.paths.join('\0') &&
+    !mark.isOverflow === !settings.isOverflow
+  )
 }
 
 interface Found {
@@ -139,7 +144,7 @@ async function copyState(
   const { repository } = turn
   const lossesOfBase = repository.losses
   const { name: vault, settings, state } = turn.vault
-  const { paths, lockMs, limitBytesPerSecond } = settings
+  const { paths, lockMs, limitBytesPerSecond, isOverflow } = settings
   const view = await turn.view()
   const block = await newestState(turn, view, states)
   const pages: PageSource = { get: (name) => repository.index.pages.get(name) ?? states.get(name) }
@@ -164,14 +169,14 @@ async function copyState(
   await packer.flush()
   await confirmReliedOn(turn, packer, losses)
   const isUnchanged =
-    base?.height === block.height && hasPaths(base, paths) && base.missing === missing.length
+    base?.height === block.height && hasSettings(base, settings) && base.missing === missing.length
   if (isUnchanged) return writeCatalog(turn)
   const rules = await readChecked(view, keepingRulesOf)
   if (state.newest === undefined) await checkRestorable(turn, { block, paths: [...paths] })
   // A writer that was replaced must not add a snapshot: its packs may have been pruned.
   await turn.view()
   await turn.checkOwner()
-  const shared = { sequence: sequence + 1, paths: [...paths] }
+  const shared = { sequence: sequence + 1, paths: [...paths], ...(isOverflow && { isOverflow }) }
   const snapshot = await packer.seal('snapshots', {
     ...shared,
     vault,
