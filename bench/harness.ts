@@ -1,11 +1,12 @@
 /** Shared by all benches: real nodes, files of random bytes, medians, and reports in one format. */
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { randomFillSync } from 'node:crypto'
 import { once } from 'node:events'
 import fs from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
 import { ApiClient } from '../src/client/client.js'
 
 export const MIB = 1024 * 1024
@@ -79,6 +80,31 @@ export async function rate(bytes: number, work: () => Promise<unknown>): Promise
   const startedAt = performance.now()
   await work()
   return bytes / 1e6 / ((performance.now() - startedAt) / 1000)
+}
+
+/** Runs a command to its end, and returns its output. */
+export async function execute(
+  command: string,
+  args: string[],
+  env = {},
+  input = '',
+): Promise<string> {
+  const running = promisify(execFile)(command, args, {
+    env: { ...process.env, ...env },
+    maxBuffer: 64 * MIB,
+  })
+  track(running.child)
+    .stdin!.on('error', () => {})
+    .end(input)
+  return (await running).stdout
+}
+
+/** Flushes earlier writes first, so that the work doesn't wait for them. */
+export async function seconds(work: () => Promise<unknown>): Promise<number> {
+  await execute('sync', [])
+  const startedMs = performance.now()
+  await work()
+  return (performance.now() - startedMs) / 1000
 }
 
 /** A file of bytes that neither compress nor repeat. */

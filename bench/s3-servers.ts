@@ -157,6 +157,11 @@ export const garage: Rival = {
   },
 }
 
+/** The environment variables for a login. */
+export function loginOf({ id, secret }: S3Access): Record<string, string> {
+  return { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret }
+}
+
 export function versionOf(command: string, flag: string, pattern: RegExp): string | undefined {
   return pattern.exec(spawnSync(command, [flag], { encoding: 'utf8' }).stdout ?? '')?.[0]
 }

@@ -5,28 +5,27 @@
  * `BENCH_ROUNDS` sets the rounds (3), `BENCH_VAULT=mixed,incremental` selects the measures, and `BENCH_SCALE=0.1` takes a
  * tenth of the files. conda-forge has the programs: `micromamba create -p DIR -c conda-forge minio-server restic`.
  */
-import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
-import { promisify } from 'node:util'
 import type { S3Access } from '../test/support/s3-client.js'
 import { Figures, OWN, reportComparison, type Targets } from './comparison.js'
 import { BASELINE_COMMIT, buildEarlier } from './earlier-build.js'
 import {
   BIN,
+  execute,
   MIB,
   note,
   peakRssAnon,
   ROOT,
   rssAnon,
+  seconds,
   startNode,
   sum,
   tempPath,
-  track,
 } from './harness.js'
 import { LightClient } from './s3-client.js'
-import { minio, singleMinio, using, versionOf } from './s3-servers.js'
+import { loginOf, minio, singleMinio, using, versionOf } from './s3-servers.js'
 
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3)
 const SCALE = Number(process.env.BENCH_SCALE ?? 1)
@@ -193,30 +192,6 @@ async function resticProgram(access: S3Access, folder: string): Promise<BackupPr
     },
     destroy: async () => {},
   }
-}
-
-function loginOf({ id, secret }: S3Access): Record<string, string> {
-  return { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret }
-}
-
-/** Runs a command to its end, and returns its output. */
-async function execute(command: string, args: string[], env = {}, input = ''): Promise<string> {
-  const running = promisify(execFile)(command, args, {
-    env: { ...process.env, ...env },
-    maxBuffer: 64 * MIB,
-  })
-  track(running.child)
-    .stdin!.on('error', () => {})
-    .end(input)
-  return (await running).stdout
-}
-
-/** Flushes earlier writes first, so that the work doesn't wait for them. */
-async function seconds(work: () => Promise<unknown>): Promise<number> {
-  await execute('sync', [])
-  const startedMs = performance.now()
-  await work()
-  return (performance.now() - startedMs) / 1000
 }
 
 /** Seconds of the restore alone. The files stay: ext4 creates files slowly after many were deleted. */
