@@ -112,6 +112,13 @@ export class ExtentSession implements ContentSession {
     return this.#session.fetch(ref, into, options)
   }
 
+  async segmentWith(ref: BlockRef, options: AbortOptions): Promise<FileId | undefined> {
+    const view = await this.#components.metadata.read({ stale: true })
+    const layout = this.#layoutIn(view)
+    const at = layout && (await this.#expected(layout, ref, view, options))
+    return at === undefined ? undefined : layout!.stored[at]?.fileId
+  }
+
   peers(): string[] {
     return this.#session.peers()
   }

@@ -29,6 +29,8 @@ export interface ContentSession {
    * @throws NOT_FOUND if no peer has it, UNAVAILABLE if those that have it can't be reached
    */
   fetch(ref: BlockRef, into?: Uint8Array, options?: AbortOptions): Promise<Uint8Array>
+  /** The file_id of the segment that should have a block. Undefined if that is not known. May fetch the file's index. */
+  segmentWith?(ref: BlockRef, options: AbortOptions): Promise<Uint8Array | undefined>
   /** Ids of the peers that sent data. */
   peers(): string[]
   close(): void

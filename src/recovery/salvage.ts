@@ -6,7 +6,7 @@ import type { CID } from 'multiformats/cid'
 import { DpsError, toDpsError } from '../base/index.js'
 import { digestOf, formatCid } from '../content/index.js'
 import {
-  coldVaultOf,
+  coldParts,
   type FileId,
   holdersOf,
   readNode,
@@ -70,7 +70,7 @@ export class Salvage {
       scratch,
       open: (cid) => this.#open(cid),
       explain: (fileId) => {
-        const vault = coldVaultOf(view, fileId)
+        const vault = coldParts(view, fileId)[0]?.vault
         return {
           nodes: this.#otherHolders(fileId),
           ...(vault && { reason: `it is in the vault ${vault}` }),

@@ -8,6 +8,7 @@ import { DpsError } from '../base/index.js'
 import {
   type Caller,
   type CommandOf,
+  coldVaultOf,
   contentOf,
   type EntryChange,
   type ExecuteOptions,
@@ -269,6 +270,8 @@ export class Commits {
     for (const { file, ended } of batch) {
       if (file === undefined) continue
       const { bytes } = file.cid
+      // The file refers to a cold content, and nothing was written.
+      if (ended === undefined && coldVaultOf(view, bytes) !== undefined) continue
       const online = copiesOnline(view, bytes)
       if (contentOf(view, bytes) === undefined || (online === 0 && !ended?.isOwn)) {
         checkCopies(ended?.copies ?? 0, wanted, ended?.problem)

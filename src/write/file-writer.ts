@@ -3,6 +3,7 @@
  *
  * A file that fits into one extent is kept as it is. Otherwise each full extent becomes a segment at once, so no node
  * needs room for the whole file. A file that is made of others shares their segments, and only its new chunks are sent.
+ * It also shares cold contents, whose chunks stay in their vault.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -28,6 +29,7 @@ import {
   coldVaultOf,
   contentOf,
   EXTENT_BYTES,
+  isSameFile,
   type NewSegment,
   SEGMENTS_MAX,
   type Segment,
@@ -40,7 +42,7 @@ import { loadedRuns, type UnloadedBlock } from './blocks.js'
 import type { WrittenFile } from './commits.js'
 import type { ExtentCopies } from './copies.js'
 import { type EndedExtent, type ExtentWriter, endedOf } from './extent-writer.js'
-import { checkCopies, type WantedCopies } from './wanted-copies.js'
+import { checkCopies, mayStayCold, type WantedCopies } from './wanted-copies.js'
 
 /** After this many extents of a file, the next ones are twice as large. So a file can have over 80 TiB. */
 const EXTENTS_PER_SIZE = 1024
@@ -48,7 +50,8 @@ const EXTENTS_PER_SIZE = 1024
 const SHARED_MAX = SEGMENTS_MAX - 1000
 /**
  * Each change in place adds a segment. When a file needs less than `TINY_BYTES` of more than `TINY_MAX` segments, the
- * next change takes their chunks along. Otherwise each commit would take longer than the one before.
+ * next change takes their chunks along. Otherwise each commit would take longer than the one before. Cold ones are not
+ * fetched for that: their file follows them into the vault, and then has no segments.
  */
 const TINY_BYTES = EXTENT_BYTES / 32
 const TINY_MAX = 16
@@ -159,10 +162,12 @@ export class FileWriter implements ChunkSink {
     const load = this.#manifestLoader(view, roots[0] ?? cid)
     const sources = wanted.isWhole ? [] : await this.#sourcesOf(view, roots)
     const difference = await FileDifference.of(cid, load, sources)
-    // A cold source has no extent that could be shared.
+    const isCold = ({ fileId }: SizedContent) => coldVaultOf(view, fileId) !== undefined
     const without = (segment: SizedContent) =>
-      coldVaultOf(view, segment.fileId) !== undefined || options.without?.(segment) === true
-    const { isKept, used } = await keptAmong(difference, sources, without)
+      options.without?.(segment) === true ||
+      (isCold(segment) &&
+        (isSameFile(segment.fileId, cid.bytes) || !mayStayCold(view, segment.fileId, wanted)))
+    const { isKept, used } = await keptAmong(difference, sources, { without, isCold })
     this.#extentBytesMin = Math.max(EXTENT_BYTES, sizeBytes / (4 * EXTENTS_PER_SIZE))
 
     const added = this.#added
@@ -264,7 +269,8 @@ export class FileWriter implements ChunkSink {
     const shared: SizedContent[] = []
     for (const [segment, rangeBytes] of totals) {
       if ('fileId' in segment) {
-        checkCopies(online(plan.view, segment.fileId).copies, wanted)
+        if (coldVaultOf(plan.view, segment.fileId) === undefined)
+          checkCopies(online(plan.view, segment.fileId).copies, wanted)
         shared.push(segment)
       }
       usedBytes.push(
@@ -383,7 +389,7 @@ interface Plan {
 async function keptAmong(
   difference: FileDifference<SharedSegment>,
   sources: readonly Source[],
-  without: (segment: SizedContent) => boolean,
+  { without, isCold }: Record<'without' | 'isCold', (segment: SizedContent) => boolean>,
 ): Promise<Pick<Plan, 'used'> & { isKept(segment: SharedSegment): boolean }> {
   const totals = new Map<SharedSegment, number>()
   for await (const span of sources.length === 0 ? [] : difference.spans()) {
@@ -395,7 +401,8 @@ async function keptAmong(
     Math.floor(segment.usedBytes * Math.min(1, (totals.get(segment) ?? 0) / segment.rangeBytes))
   const leastUsed = [...totals.keys()].sort((a, b) => used(a) - used(b))
   // Many small sources are the parts of an upload, not changes in place.
-  const tiny = sources.length <= 2 ? leastUsed.filter((each) => used(each) < TINY_BYTES) : []
+  const isTiny = (segment: SharedSegment) => used(segment) < TINY_BYTES && !isCold(segment)
+  const tiny = sources.length <= 2 ? leastUsed.filter(isTiny) : []
   const dropped = new Set(
     leastUsed.length > SHARED_MAX
       ? leastUsed.slice(0, -SHARED_MAX / 2)

@@ -4,6 +4,7 @@ import { cidOfBytes, type ErasureCode } from '../content/index.js'
 import {
   type ContentRecord,
   codeWanted,
+  coldVaultOf,
   contentOf,
   copiesWanted,
   type ExtentGroup,
@@ -142,11 +143,14 @@ export function compactionOf(
 ): { without: Segment[]; isUrgent: boolean } | undefined {
   const content = contentOf(view, fileId)
   if (content === undefined) return undefined
-  if (mustBeWhole(view, fileId, content)) return { without: [...segments], isUrgent: true }
+  // It waits for the vault's writer, which brings these segments back or moves the rest of the file out.
+  const isPartlyCold = segments.some((each) => coldVaultOf(view, each.fileId) !== undefined)
+  if (!isPartlyCold && mustBeWhole(view, fileId, content))
+    return { without: [...segments], isUrgent: true }
   const partly = segments.filter(({ usedPercent }) => usedPercent < 100)
   const purged = partly.filter((segment) => purgeOf(view, segment.fileId) !== undefined)
   if (purged.length > 0) return { without: purged, isUrgent: true }
-  if (isOnlyPast(content.policies.map(({ policy }) => policy))) return undefined
+  if (isPartlyCold || isOnlyPast(content.policies.map(({ policy }) => policy))) return undefined
   const wasted = partly.filter((segment) => {
     if (segment.usedPercent >= USED_PERCENT_MIN) return false
     // A segment has one reference for each policy of each of its files.

@@ -2,7 +2,17 @@
 
 import { DpsError, plural } from '../base/index.js'
 import type { ErasureCode } from '../content/index.js'
-import { codeWanted, copiesWanted, policiesOf, policyOf, type View } from '../metadata/index.js'
+import {
+  codeWanted,
+  coldRuleOf,
+  contentOf,
+  copiesWanted,
+  type FileId,
+  policiesOf,
+  policyOf,
+  type View,
+  vaultNamed,
+} from '../metadata/index.js'
 
 /** The default of {@link WantedCopies.copiesMin}. */
 const COPIES_MIN = 2
@@ -41,6 +51,17 @@ export function copiesOfPut(view: View, policy: string): WantedCopies {
     ...(minCopies !== undefined && { strictPolicy: policy }),
     ...(zones !== undefined && { zones }),
   }
+}
+
+/**
+ * Whether a write may refer to a cold content in place of its bytes: its policy allows that vault, the vault is not
+ * known to lack a part, and no other cluster may be pruning it.
+ */
+export function mayStayCold(view: View, fileId: FileId, { policy }: WantedCopies): boolean {
+  const { vault, fault, sizeBytes = 0 } = contentOf(view, fileId) ?? {}
+  if (vault === undefined || fault !== undefined) return false
+  const rule = coldRuleOf(view, { sizeBytes, policies: [{ policy, references: 1 }] })
+  return rule?.vault === vault && !vaultNamed(view, vault).settings.isReadOnly
 }
 
 /**

@@ -27,6 +27,8 @@ import {
   type Caller,
   type CommandOf,
   callerKey,
+  coldParts,
+  coldVaultOf,
   contentOf,
   type EntryChange,
   holdersOf,
@@ -34,7 +36,6 @@ import {
   type MetadataClient,
   type NewSegment,
   type PutItem,
-  policiesOf,
   type ResultOf,
   type View,
 } from '../metadata/index.js'
@@ -58,7 +59,7 @@ import {
   type TransactionUse,
   WriteTransactions,
 } from './transaction.js'
-import type { WantedCopies } from './wanted-copies.js'
+import { mayStayCold, type WantedCopies } from './wanted-copies.js'
 
 /** The most small files of different calls in one write. */
 const SHARED_FILES_MAX = 256
@@ -143,6 +144,13 @@ function likeTheFirst(waiting: readonly SmallFile[]): SmallFile[] {
   return [...batch.values()]
 }
 
+function isIntact({ holderChoice }: WriteComponents, view: View, { bytes }: CID): boolean {
+  return (
+    (coldVaultOf(view, bytes) !== undefined || holderChoice.isIntact(view, bytes)) &&
+    coldParts(view, bytes).every(({ vault, fault }) => !fault && isVaultSound(view, vault))
+  )
+}
+
 /** Begins the writes of one node. They share their memory, and what is known about slow holders. */
 export class Writes {
   readonly #components: WriteComponents
@@ -174,9 +182,9 @@ export class Writes {
     return blockLoader(this.#components, root, { signal })
   }
 
-  /** Whether nodes that are online, and have lost nothing, have a content. */
+  /** Whether each part of a content is on nodes that are online and have lost nothing, or in a sound vault. */
   isIntact(view: View, cid: CID): boolean {
-    return this.#components.holderChoice.isIntact(view, cid.bytes)
+    return isIntact(this.#components, view, cid)
   }
 
   /** The number of nodes that must fail before a content can't be read. Their losses don't count. */
@@ -385,13 +393,11 @@ export class Write {
   /** Whether the cluster has the content, and no reason is known why it couldn't be read. */
   async isKept(cid: CID): Promise<boolean> {
     const view = await this.#view()
-    const content = contentOf(view, cid.bytes)
-    if (content === undefined) return false
-    if (content.vault !== undefined) {
-      const { cold } = policiesOf(view)(this.wanted.policy)
-      return cold?.vault === content.vault && !content.fault && isVaultSound(view, content.vault)
-    }
-    return this.#components.holderChoice.isIntact(view, cid.bytes)
+    return (
+      contentOf(view, cid.bytes) !== undefined &&
+      isIntact(this.#components, view, cid) &&
+      coldParts(view, cid.bytes).every(({ fileId }) => mayStayCold(view, fileId, this.wanted))
+    )
   }
 
   /** Stores those of the contents on this disk that the cluster has, each from its own holders. */

@@ -4,7 +4,7 @@ import type { CID } from 'multiformats/cid'
 import { DpsError, shellWord } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
-  coldVaultOf,
+  coldParts,
   type EntryInfo,
   holdersOf,
   isInScope,
@@ -143,7 +143,7 @@ export function copiesOf(view: View, cid: CID | undefined): FileHolders {
   const pendingHolders = pendingHoldersOf(view, cid.bytes)
   // Of a large file, a node may have only some of the extents.
   const holders = holdersOf(view, cid.bytes).filter((peerId) => !pendingHolders.includes(peerId))
-  const vault = coldVaultOf(view, cid.bytes)
+  const vault = coldParts(view, cid.bytes)[0]?.vault
   return { holders, pendingHolders, ...(vault !== undefined && { vault }) }
 }
 

@@ -48,7 +48,7 @@ export interface EndangeredFile {
   away: string[]
   /** Their names, in the same order. */
   awayNames: string[]
-  /** The vault of a cold file. Such a file is lost if no vault has it, and unavailable while its own doesn't deliver it. */
+  /** The vault of a cold file, or of its cold segments. Such a file is lost if no vault has it, and unavailable while its own doesn't deliver it. */
   vault?: string
 }
 
@@ -192,11 +192,12 @@ function judgeOf({ view, members, lost, rebuild }: EndangeredInput, policyOf: Po
   const counted = countedMembers(members)
   const answers = (peerId: string) => members.get(peerId)?.answers === true
   const stateOf = (fileId: FileId, policy: string): EndangeredFile['state'] | undefined => {
-    if (coldVaultOf(view, fileId) !== undefined) return coldStateOf(view, fileId, vaults)
+    if (coldVaultOf(view, fileId) !== undefined) return undefined
     if (storedAs(view, fileId).some((part) => reported.has(keyOf(part)))) return 'lost'
     const copies = copiesCount(view, fileId, (peerId) => answers(peerId) && counted.has(peerId))
     if (copies > 1) return undefined
-    const hasNoHolder = (part: FileId) => holdersOf(view, part).length === 0
+    const hasNoHolder = (part: FileId) =>
+      coldVaultOf(view, part) === undefined && holdersOf(view, part).length === 0
     if (rebuild !== undefined && storedAs(view, fileId).some(hasNoHolder)) return 'unavailable'
     if (copiesCount(view, fileId, (peerId) => members.has(peerId)) === 0) return 'lost'
     if (copiesCount(view, fileId, answers) === 0) return 'unavailable'
@@ -205,11 +206,12 @@ function judgeOf({ view, members, lost, rebuild }: EndangeredInput, policyOf: Po
       : undefined
   }
   return (fileId: FileId, policy: string) => {
-    const state = stateOf(fileId, policy)
+    const local = stateOf(fileId, policy)
+    const cold = local === 'lost' ? undefined : coldStateOf(view, fileId, vaults)
+    const { state, vault } = cold ?? { state: local, vault: undefined }
     if (state === undefined) return undefined
     const away = holdersOf(view, fileId).filter((peerId) => members.has(peerId) && !answers(peerId))
     const awayNames = away.map((peerId) => readNode(view, peerId)?.name || peerId)
-    const vault = coldVaultOf(view, fileId)
     return { cid: formatCid(cidOfBytes(fileId)), state, away, awayNames, ...(vault && { vault }) }
   }
 }

@@ -263,7 +263,7 @@ export class CopiesService {
    */
   async failuresToleratedBy(cid: CID, options: AbortOptions = {}): Promise<number | undefined> {
     const state = await this.#components.metadata.read({ ...options, stale: true })
-    if (coldStateOf(state, cid.bytes) === 'lost') return -1
+    if (coldStateOf(state, cid.bytes)?.state === 'lost') return -1
     const parts = storedAs(state, cid.bytes)
     const groups = parts.flatMap((fileId) => extentWith(state, fileId) ?? []).map(groupOf)
     if (groups.length === 0) return undefined

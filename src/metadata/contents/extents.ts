@@ -75,6 +75,11 @@ export function isPinPolicy(policy: string): boolean {
   return policy.startsWith(PIN)
 }
 
+/** Whether a pin refers to the content, or to a file of which it is a segment. */
+export function isKeptByPin({ policies }: Pick<ContentRecord, 'policies'>): boolean {
+  return policies.some(({ policy }) => `:${policy}`.includes(`:${PIN}`))
+}
+
 /**
  * The policy under which a file refers to a segment. Like the policy of a past version, it doesn't decide who may read
  * the content.

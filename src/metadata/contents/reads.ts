@@ -76,6 +76,25 @@ export function storedAs(state: Getter, fileId: FileId): FileId[] {
   return segmentsOf(state, fileId)?.map((segment) => segment.fileId) ?? [fileId]
 }
 
+/** Those of {@link storedAs} that are cold: the content itself, or some of its segments. */
+export function coldParts(
+  state: Getter,
+  fileId: FileId,
+): (ContentRecord & { fileId: FileId; vault: string })[] {
+  return storedAs(state, fileId).flatMap((stored) => {
+    const content = contentOf(state, stored)
+    return content?.vault === undefined ? [] : { ...content, fileId: stored, vault: content.vault }
+  })
+}
+
+/** The size of those of {@link storedAs} that are not cold. */
+export function localBytesOf(state: Getter, fileId: FileId): number {
+  return storedAs(state, fileId).reduce((sum, stored) => {
+    const content = contentOf(state, stored)
+    return content?.extent === undefined ? sum : sum + content.sizeBytes
+  }, 0)
+}
+
 /** All files that are stored as segments, each with the result of {@link segmentsOf}. */
 export async function* segmentedFiles(
   view: View,
@@ -128,7 +147,8 @@ export function pendingHoldersOf(state: Getter, fileId: FileId): string[] {
 
 /**
  * Returns the number of nodes that must fail before the content can't be read. For whole copies this is their
- * number, and for erasure coded extents the number of spare slices plus 1.
+ * number, and for erasure coded extents the number of spare slices plus 1. It is 0 for a cold content. Cold segments
+ * don't count, because they depend on no node.
  *
  * @param counts whether the bytes on a node count, for example because it is online
  */
@@ -137,8 +157,9 @@ export function copiesCount(
   fileId: FileId,
   counts: (peerId: string) => boolean = () => true,
 ): number {
-  return storedAs(state, fileId).reduce((fewest, stored) => {
+  return storedAs(state, fileId).reduce((fewest, stored, at) => {
     const record = extentWith(state, stored)
+    if (record === undefined && at > 0 && coldVaultOf(state, stored) !== undefined) return fewest
     const holders = record?.holders.filter((each) => hasBytes(each, stored) && counts(each.peerId))
     return Math.min(fewest, record === undefined ? 0 : copiesOn(record, holders!))
   }, Number.POSITIVE_INFINITY)

@@ -1,7 +1,14 @@
 /** Finds the files of sealed states whose contents the cluster no longer has. */
 
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
-import { contentOf, copiesCount, type FileId, purgeOf, storedAs } from '../contents/index.js'
+import {
+  coldParts,
+  contentOf,
+  copiesCount,
+  type FileId,
+  purgeOf,
+  storedAs,
+} from '../contents/index.js'
 import { type Getter, type KeyText, PREFIX, rangeOf, textOfKey } from '../machine/index.js'
 import {
   ENTRIES,
@@ -108,8 +115,8 @@ function causeOf(
 ): MissingCause | undefined {
   const content = contentOf(now, fileId)
   if (content === undefined) return purgeOf(now, fileId) ? 'purged' : 'deleted'
-  if (content.vault !== undefined)
-    return content.fault && content.fault !== 'unknown' ? 'lost' : undefined
+  if (coldParts(now, fileId).some(({ fault }) => fault && fault !== 'unknown')) return 'lost'
+  if (content.vault !== undefined) return undefined
   if (lost.size > 0 && storedAs(now, fileId).some((part) => lost.has(textOfKey(part))))
     return 'lost'
   return sizeBytes > 0 && copiesCount(now, fileId) === 0 ? 'lost' : undefined

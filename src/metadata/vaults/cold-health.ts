@@ -1,6 +1,6 @@
 /** Whether cold files can be read, as far as the writers of their vaults have found out. Pure. */
 import type { VaultRecord } from '../../wire/state/types.js'
-import { coldTotalsOf, contentOf, type FileId } from '../contents/index.js'
+import { coldParts, coldTotalsOf, type FileId } from '../contents/index.js'
 import type { Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 import { listVaults, vaultNamed } from './records.js'
@@ -18,25 +18,30 @@ export interface ColdHealth {
 export function coldHealthOf(state: Getter, vaults = listVaults(state)): ColdHealth {
   const health = { lost: 0, unavailable: 0, past: 0 }
   for (const vault of vaults) {
-    const { files, faulty, lost, unknown } = coldTotalsOf(state, vault.name)
+    const { files, segments = 0, faulty, lost, unknown } = coldTotalsOf(state, vault.name)
+    // The totals don't tell how many files the segments belong to.
+    const sound = Math.max(files - faulty, Math.min(1, files + segments - faulty))
     health.lost += lost
-    health.unavailable += unknown + (isAway(state, vault) ? files - faulty : 0)
+    health.unavailable += unknown + (isAway(state, vault) ? sound : 0)
     health.past += faulty - lost - unknown
   }
   return health
 }
 
-/** Why a cold content can't be read. Undefined if the content is not cold, or no problem with it is known. */
+/** Why a cold or partly cold content can't be read, and the vault that is the cause. Undefined if no such problem is known. */
 export function coldStateOf(
   state: Getter,
   fileId: FileId,
   vaults = listVaults(state),
-): 'lost' | 'unavailable' | undefined {
-  const { vault: name, fault } = contentOf(state, fileId) ?? {}
-  const vault = vaults.find((each) => each.name === name)
-  if (vault === undefined) return undefined
-  if (fault !== undefined) return fault === 'unknown' ? 'unavailable' : 'lost'
-  return isAway(state, vault) ? 'unavailable' : undefined
+): { state: 'lost' | 'unavailable'; vault: string } | undefined {
+  const parts = vaults.length === 0 ? [] : coldParts(state, fileId)
+  const lost = parts.find(({ fault }) => fault !== undefined && fault !== 'unknown')
+  if (lost !== undefined) return { state: 'lost', vault: lost.vault }
+  const unavailable = parts.find(
+    ({ fault, vault }) =>
+      fault || vaults.some((each) => each.name === vault && isAway(state, each)),
+  )
+  return unavailable && { state: 'unavailable', vault: unavailable.vault }
 }
 
 /** Whether the vault is there, its last tasks have found nothing wrong, and no other cluster may be pruning it. */

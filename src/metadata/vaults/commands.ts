@@ -10,6 +10,7 @@ import {
   contentCommand,
   cool,
   copiesCount,
+  hasColdContents,
 } from '../contents/index.js'
 import { type Draft, defineCommand, type Getter, withValues } from '../machine/index.js'
 import {
@@ -92,9 +93,10 @@ const removeVault = defineCommand({
   audit: ({ name }) => ({ subject: name }),
   apply: ({ view }, { name }) => {
     const vault = vaultNamed(view, name)
-    const { files } = coldTotalsOf(view, name)
-    if (files > 0) {
-      const message = `the vault '${name}' has the only copies of cold files (${files})`
+    if (hasColdContents(view, name)) {
+      const { files } = coldTotalsOf(view, name)
+      const what = files > 0 ? `cold files (${files})` : 'parts of files'
+      const message = `the vault '${name}' has the only copies of ${what}`
       const first = vault.settings.isOverflow
         ? `run: dps-node vault set ${name} --no-overflow`
         : 'set their policies without --cold-after'

@@ -4,8 +4,12 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, copyBytes, DpsError, raceSignal, toDpsError } from '../../base/index.js'
 import { type Digest, digestOf } from '../../content/index.js'
 import {
+  coldParts,
+  coldVaultOf,
   contentOf,
   copiesCount,
+  type FileId,
+  firstStoredAs,
   holdersOf,
   isVaultSound,
   listVaults,
@@ -34,6 +38,29 @@ export interface VaultReadsComponents {
 
 /** After a miss, the packs are listed again if the listing is older, or the writer has worked since. */
 const LISTING_MS = 30_000
+/** A fetch that waits for peers looks so often whether its block has become cold. */
+const COOLED_POLL_MS = 200
+
+/** Cancels the work as soon as `isOver` returns a truthy value. */
+async function until<T>(
+  isOver: () => unknown,
+  work: (options: AbortOptions) => Promise<T>,
+  { signal }: AbortOptions,
+): Promise<T> {
+  signal?.throwIfAborted()
+  const ending = new AbortController()
+  const end = () => ending.abort(signal?.reason ?? new DpsError('CANCELLED', 'it is cold now'))
+  const look = async () => isOver() && end()
+  // The state may have been closed.
+  const timer = setInterval(() => look().catch(() => {}), COOLED_POLL_MS)
+  signal?.addEventListener('abort', end)
+  try {
+    return await work({ signal: ending.signal })
+  } finally {
+    clearInterval(timer)
+    signal?.removeEventListener('abort', end)
+  }
+}
 
 export class VaultReads {
   readonly #components: VaultReadsComponents
@@ -59,8 +86,8 @@ export class VaultReads {
   }
 
   /**
-   * Returns a fetch session for a content that asks the peers, and the vaults if the content is cold or the peers fail.
-   * For a cold content, `fetch` throws DATA_LOSS if all vaults lack a block, and otherwise UNAVAILABLE.
+   * Returns a fetch session for a content that asks the peers, and the vaults if a block is cold or the peers fail.
+   * For a cold block, `fetch` throws DATA_LOSS if all vaults lack a block, and otherwise UNAVAILABLE.
    *
    * @param open opens the session with the peers, when it is first needed
    */
@@ -70,33 +97,50 @@ export class VaultReads {
     let isClosed = false
     /** True once the peers have failed, so that not each block waits for them. */
     let prefersVaults = false
-    const fromPeers: ContentSession['fetch'] = async (...request) => {
+    let hasColdBlocks = false
+    const withPeers = () => {
       if (isClosed) throw new DpsError('CANCELLED', 'the fetch session is closed')
       peers ??= open()
-      return peers.fetch(...request)
+      return peers
     }
     const fetch: ContentSession['fetch'] = async (ref, into, options = {}) => {
+      const fromPeers = async (own = options) => withPeers().fetch(ref, into, own)
       const view = await metadata.read({ stale: true }).catch(() => undefined)
-      if (view?.get(VAULTS_KEY) === undefined) return fromPeers(ref, into, options)
+      if (view?.get(VAULTS_KEY) === undefined) return fromPeers()
       const content = contentOf(view, root.bytes)
       // A file that was removed while it is open is read to its end. Purged ones can't be opened.
-      if (content === undefined && !prefersVaults) return fromPeers(ref, into, options)
+      if (content === undefined && !prefersVaults && !hasColdBlocks) return fromPeers()
+      /** The content that has the block, as far as that is known. */
+      let stored: FileId = root.bytes
+      const coldVault = () => coldVaultOf(view, root.bytes) ?? coldVaultOf(view, stored)
       const fromVaults = async () => {
-        const bytes = await this.#fromAny(view, root, ref, options)
-        prefersVaults = true
+        const cold = coldVault()
+        const bytes = await this.#fromAny(view, cold, ref, options)
+        if (cold !== undefined) hasColdBlocks = true
+        else if (!isUnsure) prefersVaults = true
         if (into !== undefined) copyBytes(into, bytes)
         return into ?? bytes
       }
-      if (content?.vault !== undefined) return fromVaults()
-      if (prefersVaults || !this.#isAtPeers(view, root))
+      // The holders free what has become cold, and the peers' session would wait for them.
+      const whileHeld = <T>(work: (options: AbortOptions) => Promise<T>) =>
+        content?.usedAtMs === undefined ? work(options) : until(coldVault, work, options)
+      /** True if the block may be in a cold segment. */
+      let isUnsure = content === undefined
+      if (content !== undefined && content.extent === undefined && content.vault === undefined) {
+        const locate = async (own: AbortOptions) => withPeers().segmentWith?.(ref, own)
+        const canLocate = this.#copiesNear(view, firstStoredAs(view, root.bytes)) > 0
+        const segment = canLocate ? await whileHeld(locate).catch(() => undefined) : undefined
+        stored = segment ?? stored
+        isUnsure = segment === undefined && coldParts(view, root.bytes).length > 0
+      }
+      if (coldVault() !== undefined) return fromVaults()
+      if (prefersVaults || isUnsure || !this.#isAtPeers(view, stored))
         return fromVaults().catch((first) =>
-          fromPeers(ref, into, options).catch((error) =>
-            Promise.reject(isRefusal(first) ? first : error),
-          ),
+          fromPeers().catch((error) => Promise.reject(isRefusal(first) ? first : error)),
         )
-      return fromPeers(ref, into, options).catch((error) => {
+      return whileHeld(fromPeers).catch((error) => {
         options.signal?.throwIfAborted()
-        return fromVaults().catch(() => Promise.reject(error))
+        return fromVaults().catch((cold) => Promise.reject(coldVault() ? cold : error))
       })
     }
     const close = () => {
@@ -107,20 +151,27 @@ export class VaultReads {
   }
 
   /** Whether connected members should have what this node lacks of a content. */
-  #isAtPeers(view: View, { bytes }: CID): boolean {
-    const { peerId: self, isConnected } = this.#components
-    const copies = copiesCount(view, bytes, (peerId) => peerId === self || isConnected(peerId))
-    return copies > 0 && holdersOf(view, bytes).some(isConnected)
+  #isAtPeers(view: View, fileId: FileId): boolean {
+    const { isConnected } = this.#components
+    return this.#copiesNear(view, fileId) > 0 && holdersOf(view, fileId).some(isConnected)
   }
 
-  /** @throws DATA_LOSS if all vaults have answered and lack it, otherwise UNAVAILABLE */
+  /** The copies on this node, and on those to which it is connected. */
+  #copiesNear(view: View, fileId: FileId): number {
+    const { peerId: self, isConnected } = this.#components
+    return copiesCount(view, fileId, (peerId) => peerId === self || isConnected(peerId))
+  }
+
+  /**
+   * @param cold the vault that should have the block
+   * @throws DATA_LOSS if all vaults have answered and lack it, otherwise UNAVAILABLE
+   */
   async #fromAny(
     view: View,
-    root: CID,
+    cold: string | undefined,
     { cid }: BlockRef,
     options: AbortOptions,
   ): Promise<Uint8Array> {
-    const cold = contentOf(view, root.bytes)?.vault
     // A silent vault would delay each block.
     const rank = ({ name }: VaultRecord) =>
       2 * Number(isVaultSound(view, name)) + Number(name === cold)

@@ -19,8 +19,8 @@ import {
   checkNewVault,
   checkOverflow,
   checkTakesColdFiles,
-  coldTotalsOf,
   emptyVaultState,
+  hasColdContents,
   listVaults,
   type MemberKeys,
   overflowVaultOf,
@@ -181,7 +181,7 @@ export class VaultSetup {
     const vault = vaultNamed(view, name)
     const access = await this.#changed(vault.settings, changes, view)
     const { settings } = access
-    const hasColdFiles = coldTotalsOf(view, name).files > 0
+    const hasColdFiles = hasColdContents(view, name)
     if (hasColdFiles || (await coldPolicyOf(view, name))) checkTakesColdFiles({ name, settings })
     const { paths: _, limitBytesPerSecond: __, isOverflow, lockMs, ...ofAccess } = changes
     if (isOverflow && settings.isReadOnly) throw onlyReads(name)

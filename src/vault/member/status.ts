@@ -7,6 +7,7 @@ import {
   coldHealthOf,
   coldTotalsOf,
   type Getter,
+  hasColdContents,
   lastHeight,
   listVaults,
   readNode,
@@ -70,7 +71,9 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
     })
   }
   const coldFiles = coldTotalsOf(view, name).files
-  const cold = coldFiles > 0 ? ` It has the only copy of ${plural(coldFiles, 'cold file')}.` : ''
+  const hasCold = hasColdContents(view, name)
+  const what = coldFiles > 0 ? plural(coldFiles, 'cold file') : 'parts of files'
+  const cold = hasCold ? ` It has the only copy of ${what}.` : ''
   const copy = complete
     ? `Its newest complete copy is of ${minuteOf(complete.timeMs)}`
     : 'It has no complete copy'
@@ -81,7 +84,7 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
       'failure',
       message,
       failure.hint,
-      coldFiles > 0 && state.failures.some(({ isUnreadable }) => isUnreadable),
+      hasCold && state.failures.some(({ isUnreadable }) => isUnreadable),
     )
   }
   const writer = readNode(view, vault.writer)

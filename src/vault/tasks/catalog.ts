@@ -6,8 +6,8 @@
 import { digestHex, sha256 } from '../../content/index.js'
 import {
   allContents,
-  coldTotalsOf,
   type FileId,
+  hasColdContents,
   retiredObjects,
   type VaultState,
 } from '../../metadata/index.js'
@@ -143,7 +143,7 @@ export async function* coldContents(
   vault = turn.vault.name,
 ): AsyncGenerator<FileId> {
   const view = await turn.view()
-  if (coldTotalsOf(view, vault).files === 0) return
+  if (!hasColdContents(view, vault)) return
   for await (const page of allContents(view, turn.options))
     for (const { fileId, content } of page) if (content.vault === vault) yield fileId
 }

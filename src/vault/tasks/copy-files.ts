@@ -8,16 +8,21 @@ import {
   type Digest,
   digestOf,
   eachOnce,
+  kindOf,
   type LoadManifest,
+  readSegmentIndex,
   treeBlocks,
 } from '../../content/index.js'
 import {
+  coldParts,
   coldVaultOf,
   contentOf,
   copiesCount,
   type FileId,
   holdersOf,
+  isOnlySegment,
   listVaults,
+  segmentsOf,
   type View,
 } from '../../metadata/index.js'
 import { getIfIntact } from '../../read/index.js'
@@ -62,6 +67,8 @@ export async function copyFiles<T extends File>(
   const open = async (file: T) => {
     const cid = cidOfBytes(file.fileId)
     const load = clusterLoader(turn, view, cid)
+    // Its only blob may be cold, and loading that would download it.
+    if (kindOf(cid) === 'chunk' && packer.has('data', digestOf(cid))) return { file, cid, load }
     return { file, cid, load, root: await load(cid).catch((error) => fail(file, error)) }
   }
   async function* wanted(): AsyncGenerator<WantedBlob<T>> {
@@ -91,7 +98,7 @@ export async function copyFiles<T extends File>(
       } catch (error) {
         fail(file, error)
       }
-      if (isNew) turn.report.files++
+      if (isNew && !isOnlySegment(contentOf(view, file.fileId))) turn.report.files++
     }
   }
   const load = async (blob: WantedBlob<T>) => ({
@@ -116,10 +123,18 @@ function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
     copiesCount(view, root.bytes, isThere) > 0 &&
     (holdersOf(view, root.bytes).some((peerId) => member.isConnected(peerId)) ||
       listVaults(view).length > 1)
+  let wasCold = false
+  const isCold = () => (wasCold ||= coldParts(view, root.bytes).length > 0)
   return async (cid, where) => {
     const here = await getIfIntact(member.store, digestOf(cid), options.signal)
     if (here !== undefined) return here
-    if (coldVaultOf(view, root.bytes) !== undefined || hasOtherSource()) {
+    // The manifests of many cold files share a frame, which is then downloaded once.
+    if (kindOf(cid) === 'manifest' && coldVaultOf(view, root.bytes) === turn.vault.name) {
+      const read = repository.read(digestOf(cid), { ...options, keeps: true })
+      const kept = await read.catch(unlessUnreadable)
+      if (kept !== undefined) return kept
+    }
+    if (hasOtherSource() || isCold()) {
       return member.writes.loader(root, options.signal)(cid, where)
     }
     const copied = await repository.read(digestOf(cid), options).catch(unlessDamaged)
@@ -163,7 +178,8 @@ export async function readBack(
 }
 
 /**
- * Like {@link readBack}, for many files, whose blobs it reads in the order of their packs.
+ * Like {@link readBack}, for many files, whose blobs it reads in the order of their packs. It leaves out the chunks
+ * in their cold segments, which were read back when those became cold.
  *
  * @returns the files that lack a blob, or have a damaged one
  */
@@ -172,12 +188,15 @@ export async function readAllBack<T extends File>(
   files: readonly T[],
 ): Promise<Set<T>> {
   const { repository, options } = turn
+  const view = await turn.view()
   const failed = new Set<T>()
   const blobs = repository.index.scratch.table<{ digest: Digest; number: number }>()
   for (const [number, file] of files.entries()) {
+    const isCold = await coldOffsets(turn, view, file.fileId)
     try {
-      for await (const { digest } of blobsInVault(turn, file.fileId))
-        await blobs.push({ digest, number }, repository.placeOf(digest))
+      for await (const { digest, offset } of blobsInVault(turn, file.fileId))
+        if (offset === undefined || !isCold(offset))
+          await blobs.push({ digest, number }, repository.placeOf(digest))
     } catch (error) {
       unlessDamaged(error)
       failed.add(file)
@@ -190,6 +209,24 @@ export async function readAllBack<T extends File>(
   }
   await blobs.drop()
   return failed
+}
+
+/** Tells whether the chunk at an offset of a file is in a segment that is cold in this vault, and has no fault. */
+async function coldOffsets(
+  turn: VaultTurn,
+  view: View,
+  fileId: FileId,
+): Promise<(offset: number) => boolean> {
+  const segments = segmentsOf(view, fileId) ?? []
+  const isCold = segments.map((segment) => {
+    const { vault, fault } = contentOf(view, segment.fileId) ?? {}
+    return vault === turn.vault.name && fault === undefined
+  })
+  if (!isCold.includes(true)) return () => false
+  const root = cidOfBytes(segments[0]!.fileId)
+  // Without its index, all of the file is read.
+  const index = await readSegmentIndex(root, clusterLoader(turn, view, root)).catch(() => undefined)
+  return (offset) => isCold[index?.ranges.at(offset) ?? 0]!
 }
 
 /**
@@ -214,9 +251,16 @@ export async function isListed(
   }
 }
 
-/** The manifests and chunks of a file, each once. @throws DATA_LOSS if a manifest is lost */
+/**
+ * The manifests and chunks of a file, each once. Downloads no chunk, so one that is a file by itself has the size 0.
+ *
+ * @throws DATA_LOSS if a manifest is lost
+ */
 export function blobsInVault({ repository, options }: VaultTurn, fileId: FileId) {
-  const load = (cid: CID) => repository.read(digestOf(cid), { ...options, keeps: true })
+  const load = async (cid: CID) =>
+    kindOf(cid) === 'chunk'
+      ? new Uint8Array(0)
+      : repository.read(digestOf(cid), { ...options, keeps: true })
   return treeBlocks(cidOfBytes(fileId), load, { ...options, skip: eachOnce() })
 }
 

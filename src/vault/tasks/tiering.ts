@@ -28,6 +28,7 @@ import {
   keepingPolicies,
   listNodes,
   listVaults,
+  localBytesOf,
   pathsOf,
   type SizedContent,
   storedAs,
@@ -244,7 +245,11 @@ async function dueContents(turn: VaultTurn, failed: Failures): Promise<ScratchTa
     await date(member, unused(), options)
     for await (const { fileId, content } of unused()) {
       if (isLost(fileId)) failed.add(fileId, 'no member has it')
-      else await due.push({ fileId, sizeBytes: content.sizeBytes }, await placeOfFile(turn, fileId))
+      else {
+        // A file comes after its segments, which make room step by step.
+        const place = `${Number(content.extent === undefined)}${await placeOfFile(turn, fileId)}`
+        await due.push({ fileId, sizeBytes: localBytesOf(view, fileId) }, place)
+      }
     }
   }
   return due

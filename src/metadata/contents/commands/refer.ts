@@ -43,7 +43,8 @@ export interface NewReference {
 /**
  * Adds a reference to a content, and creates the content if there is none.
  *
- * @throws INVALID_ARGUMENT if the content has another size or is a slice, UNAVAILABLE (CONTENT_GONE) if it needs a content that is gone
+ * @throws INVALID_ARGUMENT if the content has another size or is a slice, UNAVAILABLE (CONTENT_GONE) if it needs a content that is gone,
+ * FAILED_PRECONDITION if the written bytes can't replace those that a vault has lost
  */
 export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReference): void {
   const { sizeBytes, policy, written, putter } = reference
@@ -59,6 +60,14 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
   // It is removed with its extent, whatever else refers to it.
   if (namesOf(found).includes(SLICE_POLICY)) {
     throw new DpsError('INVALID_ARGUMENT', 'this CID names an erasure coded slice, not a file')
+  }
+  // A segment can't get segments, so the put would succeed and leave the file lost.
+  if (found.fault && written && 'segments' in written && namesOf(found).some(isSegmentPolicy)) {
+    const message =
+      'a vault has lost this file, and a later version still refers to its bytes there'
+    throw new DpsError('FAILED_PRECONDITION', message, {
+      hint: 'first put that version again, or purge it; list it with: dps-node repair ls',
+    })
   }
   const isNeededAsSegment = isSegmentPolicy(policy) && found.extent === undefined
   if (isNeededAsSegment && written !== undefined) storeAnew(draft, fileId, written, putter)
@@ -89,7 +98,8 @@ function store(
   if (segments.length < 2) throw new DpsError('INVALID_ARGUMENT', 'a file has too few segments')
   for (const segment of segments) {
     const found = draft.content(segment.fileId)
-    if (found?.extent === undefined || isSameFile(segment.fileId, fileId)) throw isGone()
+    const isThere = found?.extent !== undefined || (found?.vault !== undefined && !found.fault)
+    if (!isThere || isSameFile(segment.fileId, fileId)) throw isGone()
     checkSize(found, segment.sizeBytes)
   }
   passOn(draft, segments, [], namesOf(content))
@@ -100,7 +110,7 @@ function store(
 /**
  * Keeps an existing content as it was written anew, and releases the former extent or segments.
  *
- * @returns false if nothing has changed, because the content is a segment and must keep an extent of its own
+ * @returns false if nothing has changed, because the content is a segment, which can't have segments
  * @throws UNAVAILABLE (CONTENT_GONE) if one of the segments is gone
  */
 export function storeAnew(
@@ -120,7 +130,7 @@ export function storeAnew(
   return true
 }
 
-/** Releases the extent or the segments of a content, because a vault has its bytes. It must not be a segment itself. */
+/** Releases the extent or the segments of a content, because a vault has its bytes. */
 export function cool(draft: LedgerDraft, fileId: FileId, vault: string): void {
   const { usedAtMs: _, ...content } = existing(draft, fileId)
   draft.setContent(fileId, { ...content, extent: undefined, vault })
