@@ -182,7 +182,8 @@ const CARRIED_SOCKETS = { keepAlive: true, maxSockets: 32, maxFreeSockets: 8 }
  * Every call rejects with the reason of its signal, or with a `DpsError`. That is the node's own error, or:
  * - UNAVAILABLE with the reason NODE_UNREACHABLE if the node can't be reached, or refuses or closes the connection
  * - UNAUTHENTICATED if the node refuses the token, or its certificate is not trusted
- * - DEADLINE_EXCEEDED if the node works, or is silent, for longer than the `timeoutMs` of a service's method
+ * - DEADLINE_EXCEEDED if the node works, or is silent, for longer than the `timeoutMs` of a service's method.
+ *   A method that stores bytes may work for longer, while it waits for room
  */
 export class ApiClient {
   /** The node's URL, without a slash at the end. */

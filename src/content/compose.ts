@@ -22,7 +22,15 @@ const DIVIDED_BYTES = chunkSizeAt(AUTO_CHUNKING, 0)
 
 /** A range of an existing file, new bytes, or a run of zeros. All numbers are bytes. */
 export type FilePart =
-  | { cid: CID /** @default 0 */; offset?: number /** @default to the end */; length?: number }
+  | {
+      cid: CID
+      /** @default 0 */
+      offset?: number
+      /** @default to the end */
+      length?: number
+      /** Loads the blocks of this file. @default like the store */
+      load?: LoadManifest
+    }
   | { bytes: Uint8Array }
   | { zeros: number }
 
@@ -62,12 +70,13 @@ export async function composeFile(
   { startsAt = 0, signal }: ComposeOptions = {},
 ): Promise<Composed> {
   const only = Array.isArray(parts) && parts.length === 1 ? (parts[0] as FilePart) : undefined
-  if (only !== undefined && 'cid' in only && isWhole(only)) return existing(only.cid, store.load)
+  if (only !== undefined && 'cid' in only && isWhole(only))
+    return existing(only.cid, only.load ?? store.load)
   const composer = new Composer(store, startsAt)
   try {
     for await (const part of parts) {
       signal?.throwIfAborted()
-      composer.beginPart()
+      composer.beginPart('cid' in part ? part.load : undefined)
       if ('bytes' in part) await composer.addBytes(part.bytes)
       else if ('zeros' in part) await composer.addZeros(part.zeros)
       else await composer.addRange(part.cid, part.offset, part.length)
@@ -93,7 +102,9 @@ class Composer {
   readonly #startsAt: number
   readonly #tree: ComposedTreeBuilder
   /** The last chunk, which is not in the tree yet because it may be joined with the next part. */
-  #last: Subtree | undefined
+  #last: (Subtree & { load: LoadManifest }) | undefined
+  /** Loads the blocks of the current part. */
+  #load: LoadManifest
   /** Bytes after the tree that are not in a chunk yet. While there are any, there is no `#last`. */
   #loose: Uint8Array[] = []
   #looseBytes = 0
@@ -106,10 +117,12 @@ class Composer {
   constructor(store: ComposeStore, startsAt: number) {
     this.#store = store
     this.#startsAt = startsAt
-    this.#tree = new ComposedTreeBuilder(store.load, store.emit)
+    this.#load = store.load
+    this.#tree = new ComposedTreeBuilder((cid, where) => this.#load(cid, where), store.emit)
   }
 
-  beginPart(): void {
+  beginPart(load = this.#store.load): void {
+    this.#load = load
     this.#isPartStart = true
   }
 
@@ -121,7 +134,7 @@ class Composer {
       const isJoined = this.#joins(bytes.length) && this.#room > 0
       if (isJoined) this.#last = undefined
       else await this.#flush()
-      if (isJoined) this.#keepLoose(await this.#loadChunk(last))
+      if (isJoined) this.#keepLoose(await this.#loadChunk(last, last.load))
     }
     this.#keepLoose(bytes)
     this.#isPartStart = false
@@ -150,7 +163,7 @@ class Composer {
   }
 
   async addRange(cid: CID, offset = 0, length?: number): Promise<void> {
-    const subtrees = await openFile(cid, this.#store.load)
+    const subtrees = await openFile(cid, this.#load)
     const sizeBytes = subtrees.reduce((sum, each) => sum + each.sizeBytes, 0)
     const end = length === undefined ? sizeBytes : offset + length
     if (!(offset >= 0 && offset <= end && end <= sizeBytes)) {
@@ -181,15 +194,15 @@ class Composer {
       if (isWhole && this.#canShare(subtree)) {
         const flushed = this.#flush()
         if (flushed !== undefined) await flushed
-        if (subtree.level < 0) this.#last = subtree
+        if (subtree.level < 0) this.#last = { ...subtree, load: this.#load }
         else await this.#tree.add(subtree)
         this.#isPartStart = false
       } else if (subtree.level < 0) {
-        const bytes = await this.#loadChunk(subtree)
+        const bytes = await this.#loadChunk(subtree, this.#load)
         this.#isChanged ||= !isWhole
         await this.addBytes(bytes.subarray(Math.max(0, from - begin), to - begin))
       } else {
-        await this.#addSubtrees(await openSubtree(subtree, this.#store.load), begin, from, to)
+        await this.#addSubtrees(await openSubtree(subtree, this.#load), begin, from, to)
       }
     }
   }
@@ -267,10 +280,13 @@ class Composer {
     throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
   }
 
-  async #loadChunk({ digest, sizeBytes, offset }: Subtree): Promise<Uint8Array> {
+  async #loadChunk(
+    { digest, sizeBytes, offset }: Subtree,
+    load: LoadManifest,
+  ): Promise<Uint8Array> {
     const cid = cidOf('chunk', digest)
     if (!this.#loaded?.cid.equals(cid)) {
-      this.#loaded = { cid, bytes: await this.#store.load(cid, { offset }) }
+      this.#loaded = { cid, bytes: await load(cid, { offset }) }
     }
     const { bytes } = this.#loaded
     if (bytes.length === sizeBytes) return bytes

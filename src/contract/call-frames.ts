@@ -21,7 +21,7 @@ export const CALLS_PREFACE = Buffer.from('DPS-CALLS/2\r\n')
  * - goodbye: empty; the server accepts no new calls on this connection
  * - acceptStale: empty; the following calls that only read may be answered without a quorum
  * - stale: a time in ISO 8601; precedes such an answer, in which later changes may be missing
- * - arriving: empty; the server is receiving a frame that takes long
+ * - arriving: empty; the server is receiving a frame that takes long, or a call is waiting for room
  */
 export const KIND = {
   hello: 1,

@@ -27,6 +27,8 @@ export interface Client {
   readonly owner: string
   readonly party: Party
   usedMs: number
+  /** The number of its calls that are being answered, and may wait for room. It isn't silent meanwhile. */
+  waits: number
   readonly handles: Set<Handle>
 }
 
@@ -58,7 +60,8 @@ export class Handles {
         )
       }
       this.#clientsLimit.add(party, 1)
-      client = { key, number: this.#nextClient++, owner, party, usedMs: 0, handles: new Set() }
+      const number = this.#nextClient++
+      client = { key, number, owner, party, usedMs: 0, waits: 0, handles: new Set() }
       this.#clients.set(key, client)
     }
     client.usedMs = performance.now()
@@ -108,6 +111,7 @@ export class Handles {
   /** Forgets the clients that were silent for this long. The caller closes their handles. */
   takeSilent(silentMs: number): Client[] {
     const nowMs = performance.now()
+    for (const client of this.#clients.values()) if (client.waits > 0) client.usedMs = nowMs
     const silent = [...this.#clients.values()].filter(({ usedMs }) => nowMs - usedMs >= silentMs)
     for (const { key, party } of silent) {
       this.#clients.delete(key)

@@ -13,7 +13,7 @@ export interface FileRange {
   readonly cidOffset?: number
   /** Set if this node lacks chunks of `cid`: the content of the cluster whose holders have them. */
   readonly base?: CID
-  /** The snapshot that contains this piece, at the same offset. */
+  /** The first snapshot that contains this piece. The later ones have it too, at the same offset. */
   readonly snapshot?: number
 }
 
@@ -21,11 +21,13 @@ export type StoredContent = Pick<FileRange, 'base'> & { cid: CID }
 
 export type NewRange = Omit<FileRange, 'offset' | 'snapshot'>
 
+/** The id of the last snapshot. It is shared, because a file may get a new layout while a snapshot is being stored. */
+let snapshots = 0
+
 export class FileLayout {
   /** Adjacent, beginning at offset 0. */
   #pieces: FileRange[]
   #memoryBytes = 0
-  #snapshots = 0
 
   constructor(content?: { cid: CID; sizeBytes: number }) {
     const { cid, sizeBytes = 0 } = content ?? {}
@@ -80,30 +82,22 @@ export class FileLayout {
     this.#pieces.push({ offset: before, length: sizeBytes - before })
   }
 
+  /** A snapshot with this id or a higher one has all changes until now. */
+  get nextSnapshot(): number {
+    return snapshots + 1
+  }
+
   /** Returns the current pieces, which {@link settle} can replace later. */
   snapshot(): { id: number; pieces: readonly FileRange[] } {
-    const id = ++this.#snapshots
-    this.#pieces = this.#pieces.map((piece) => ({ ...piece, snapshot: id }))
+    const id = ++snapshots
+    this.#pieces = this.#pieces.map((piece) => ({ snapshot: id, ...piece }))
     return { id, pieces: [...this.#pieces] }
   }
 
   /** Replaces what is left of a snapshot by the content that was composed of it. */
   settle(id: number, content: StoredContent): void {
-    const settled: FileRange[] = []
-    this.#memoryBytes = 0
-    for (const piece of this.#pieces) {
-      if (piece.snapshot !== id) {
-        settled.push(piece)
-        this.#memoryBytes += piece.bytes?.length ?? 0
-        continue
-      }
-      const { offset, length } = piece
-      const last = settled.at(-1)
-      const continues = last?.cid === content.cid && last.snapshot === id
-      if (continues) settled[settled.length - 1] = { ...last, length: last.length + length }
-      else settled.push({ offset, length, ...content, cidOffset: offset, snapshot: id })
-    }
-    this.#pieces = settled
+    this.#pieces = settled(this.#pieces, id, content)
+    this.#memoryBytes = memoryOf(this.#pieces)
   }
 
   /** @param to at most the end of the file, unless new pieces continue it */
@@ -135,6 +129,24 @@ export class FileLayout {
     }
     return low
   }
+}
+
+/** Replaces the pieces that the snapshot `id` contains by ranges of the content that was composed of it. */
+export function settled(
+  pieces: readonly FileRange[],
+  id: number,
+  content: StoredContent,
+): FileRange[] {
+  const result: FileRange[] = []
+  for (const piece of pieces) {
+    const { offset, length, snapshot = Number.POSITIVE_INFINITY } = piece
+    const last = result.at(-1)
+    if (snapshot > id) result.push(piece)
+    else if (last?.cid === content.cid && last.snapshot === id)
+      result[result.length - 1] = { ...last, length: last.length + length }
+    else result.push({ offset, length, ...content, cidOffset: offset, snapshot: id })
+  }
+  return result
 }
 
 export function partOf({ length, bytes, cid, cidOffset = 0 }: NewRange): FilePart {

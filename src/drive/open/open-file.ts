@@ -11,25 +11,39 @@ import {
 } from '../../base/index.js'
 import {
   AUTO_CHUNKING,
+  borderAfter,
   chunkSizeAt,
   composeFile,
+  digestOf,
+  eachOnce,
   type FilePart,
   type HashPool,
   type LoadManifest,
   MAX_CONTENT_BYTES,
   openRoot,
   seekInFile,
+  treeBlocks,
 } from '../../content/index.js'
 import { type Attributes, contentOf, type NamespaceId, type View } from '../../metadata/index.js'
+import type { Log } from '../../observability/index.js'
 import { composeStoreOf } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { ChunkStore, Lease, NewChunk, References } from '../../store/index.js'
-import { PUT_PURPOSE } from '../../write/index.js'
+import { PUT_PURPOSE, SMALL_BYTES, type Writes } from '../../write/index.js'
 import { Contents } from './contents.js'
-import { FileLayout, type FileRange, type NewRange, partOf, type StoredContent } from './layout.js'
-import { fetchAllButBase, type RemoteBaseComponents } from './remote-base.js'
+import {
+  FileLayout,
+  type FileRange,
+  type NewRange,
+  partOf,
+  type StoredContent,
+  settled,
+} from './layout.js'
+import type { EntryPlace } from './named-file.js'
+import { fetchAllButBases, type RemoteBaseComponents } from './remote-base.js'
 import { SharedLease } from './shared-lease.js'
 import { LEASE_TTL_MS, type SmallFiles } from './small-files.js'
+import type { Staging } from './staging.js'
 
 /** Limit of one read, so that its answer fits into memory. */
 const READ_BYTES_MAX = 8 * 1024 * 1024
@@ -37,6 +51,8 @@ const READ_BYTES_MAX = 8 * 1024 * 1024
 const MEMORY_BYTES = 16 * 1024 * 1024
 /** With this many pieces, a file is written to the store, because each change would take longer and longer. */
 const PIECES_MAX = 8192
+/** A file that has less on this disk isn't moved into the cluster, because that would free little. */
+const MOVED_BYTES_MIN = 1024 * 1024
 
 export interface OpenFileComponents extends RemoteBaseComponents {
   /** The cluster's time, for the times of new files. @default this machine's */
@@ -45,7 +61,10 @@ export interface OpenFileComponents extends RemoteBaseComponents {
   store: Pick<ChunkStore, 'put' | 'get' | 'barrier'>
   references: Pick<References, 'openLease' | 'placements' | 'incomplete'>
   hashes: HashPool
+  writes: Pick<Writes, 'loader'>
+  log: Log
   small: Pick<SmallFiles, 'store'>
+  staging: Staging
   /** Shared by all files: the bytes that they have in memory. */
   memory: { usedBytes: number }
 }
@@ -68,6 +87,9 @@ export interface FlushedFile extends StoredContent {
   blocks?: readonly NewChunk[]
 }
 
+/** `bases`: the contents of the cluster that have the blocks which this disk lacks. */
+type ComposedFile = Omit<FlushedFile, 'sizeBytes' | 'base'> & { bases: readonly CID[] }
+
 /** The pieces of a file at one moment. */
 interface Snapshot {
   readonly id: number
@@ -87,10 +109,12 @@ export interface FinishedState {
 
 interface HeldLease {
   lease: SharedLease
-  /** The change for which it was opened. */
-  revision: number
+  /** The first snapshot that needs it. It ends when the cluster has that one, or a later one. */
+  snapshot: number
   /** The new bytes that were stored under it. */
   storedBytes: number
+  /** The size of the chunks that it keeps on this disk, if they count for {@link Staging}. */
+  stagedBytes?: number
 }
 
 export class OpenFile {
@@ -99,10 +123,13 @@ export class OpenFile {
   isClosed = false
   committed: CommittedFile
   attributes: Attributes
+  /** True if the file has a base only because its own bytes were moved into the cluster since the last commit. */
+  isOwnBase = false
   /** The attributes that were set since {@link finish} was called. */
   #changedAttributes: Partial<Attributes> = {}
   #finished: FinishedState | undefined
   readonly #components: OpenFileComponents
+  readonly #placeOf: () => EntryPlace | undefined
   readonly #contents: Contents
   readonly #flushes = new SerialQueue()
   #layout: FileLayout
@@ -114,6 +141,8 @@ export class OpenFile {
   readonly #flushed = new Map<string, number>()
   /** Buffers that only the layout uses. */
   readonly #ownBuffers = new WeakSet<ArrayBufferLike>()
+  /** The ends of the chunks in which writes began or ended since the last flush, and the size of these chunks. */
+  #touched = { borders: new Set<number>(), sizeBytes: 0 }
   /** The part of the shared memory that is counted for this file. */
   #countedBytes = 0
   /** Writes the content to the store, because it takes much memory. */
@@ -124,8 +153,15 @@ export class OpenFile {
   #revision = 0
   #committedRevision = 0
 
-  constructor(components: OpenFileComponents, committed: CommittedFile, attributes: Attributes) {
+  /** @param placeOf returns where the file is now */
+  constructor(
+    components: OpenFileComponents,
+    committed: CommittedFile,
+    attributes: Attributes,
+    placeOf: () => EntryPlace | undefined,
+  ) {
     this.#components = components
+    this.#placeOf = placeOf
     this.#contents = new Contents(components.files)
     this.committed = committed
     this.attributes = attributes
@@ -183,7 +219,7 @@ export class OpenFile {
     return this.#layout.memoryBytes
   }
 
-  /** The bytes that this node keeps for changes that are not committed. Overwritten ones count until the next commit. */
+  /** The bytes that are kept for changes that are not committed. Overwritten ones count until the next commit. */
   get uncommittedBytes(): number {
     return this.#leases.reduce((sum, { storedBytes }) => sum + storedBytes, this.memoryBytes)
   }
@@ -278,6 +314,8 @@ export class OpenFile {
     }
     if (isOwner) for (const { bytes } of pieces) if (bytes) this.#ownBuffers.add(bytes.buffer)
     this.#layout.write(offset, pieces)
+    this.#touch(offset)
+    this.#touch(end)
     this.#changed()
     await this.#makeRoom()
   }
@@ -294,11 +332,11 @@ export class OpenFile {
     if (source.memoryBytes > 0) await source.flush()
     const pieces = source.#share(source.#layout.range(from, length))
     // Chunks that are not committed yet are kept only by leases.
-    const revision = Number.POSITIVE_INFINITY
+    const snapshot = Number.POSITIVE_INFINITY
     const own = new Set(this.#leases.map(({ lease }) => lease))
     const leases = source.#leases.map(({ lease, storedBytes }) => ({
       lease: lease.share(),
-      revision,
+      snapshot,
       storedBytes: own.has(lease) ? 0 : storedBytes,
     }))
     this.#leases.push(...leases)
@@ -309,7 +347,7 @@ export class OpenFile {
       offset,
       pieces.map(({ snapshot: _, ...piece }) => piece),
     )
-    for (const held of leases) held.revision = this.#revision
+    for (const held of leases) held.snapshot = this.#layout.nextSnapshot
     await written
   }
 
@@ -331,31 +369,44 @@ export class OpenFile {
     this.setAttributes({ mtimeNs: nowNs(this.#components.clock) })
   }
 
+  /** A small write takes a whole chunk on the disk. */
+  #touch(offset: number): void {
+    const border = borderAfter(AUTO_CHUNKING, offset)
+    if (this.#touched.borders.has(border)) return
+    this.#touched.borders.add(border)
+    this.#touched.sizeBytes += chunkSizeAt(AUTO_CHUNKING, offset)
+  }
+
+  /** Above 1 if the changes in memory should be written to the store, and above 2 if writers must wait for that. */
+  get #fullness(): number {
+    const { memory, staging } = this.#components
+    // On a small disk, the memory of all files must fit into the staging too.
+    if (memory.usedBytes > Math.min(memoryFor('openFiles'), 2 * staging.limitBytes)) return Infinity
+    return Math.max(
+      this.memoryBytes / MEMORY_BYTES,
+      this.#layout.pieces.length / PIECES_MAX,
+      this.#touched.sizeBytes / Math.max(MEMORY_BYTES, staging.limitBytes / 2),
+    )
+  }
+
   async #makeRoom(): Promise<void> {
-    const isFull =
-      this.memoryBytes > MEMORY_BYTES ||
-      this.#components.memory.usedBytes > memoryFor('openFiles') ||
-      this.#layout.pieces.length > PIECES_MAX
-    if (!isFull) return
+    const fullness = this.#fullness
+    if (fullness <= 1) return
     this.#makingRoom ??= this.flush().finally(() => {
       this.#makingRoom = undefined
     })
-    const isTooFull =
-      this.memoryBytes > 2 * MEMORY_BYTES ||
-      this.#components.memory.usedBytes > memoryFor('openFiles') ||
-      this.#layout.pieces.length > 2 * PIECES_MAX
     // Otherwise the next writes are accepted meanwhile.
-    if (isTooFull) await this.#makingRoom
+    if (fullness > 2) await this.#makingRoom
     else this.#makingRoom.catch(() => {})
   }
 
   /**
    * Writes a state to the store, by default the current one. Its chunks are kept while the file is open, but they are
-   * durable only after a barrier.
+   * durable only after a barrier. If the staging is full, the current state moves on into the cluster.
    */
   async flush(state?: Snapshot): Promise<FlushedFile> {
     try {
-      const flushed = await this.#flushes.run(() => this.#flush(state ?? this.#snapshot()))
+      const flushed = await this.#flushes.run(() => this.#flush(state))
       this.#failure = undefined
       return flushed
     } catch (error) {
@@ -364,15 +415,28 @@ export class OpenFile {
     }
   }
 
-  async #flush(state: Snapshot): Promise<FlushedFile> {
+  async #flush(finished: Snapshot | undefined): Promise<FlushedFile> {
+    const state = finished ?? this.#snapshot()
     const { id, sizeBytes, pieces } = state
-    const stored = await this.#store(state)
-    const { cid, base } = stored
+    this.#touched = { borders: new Set(), sizeBytes: 0 }
+    const { bases, ...stored } = await this.#store(state)
+    const { cid } = stored
+    // A content can be read with only one base. A finished state needs no room, because its commit follows.
+    const moved =
+      bases.length > 1
+        ? await this.#move(cid, state, bases)
+        : finished === undefined
+          ? await this.#moveIfFull(cid, state, bases)
+          : undefined
+    const [base] = moved ? [cid] : bases
     const content = { cid, ...(base && { base }) }
     if (base === undefined) this.#stored.add(String(cid))
+    else this.#stored.delete(String(cid))
     this.#flushed.set(String(cid), sizeBytes)
     // Until the commit, the leases keep the chunks, and then the cluster does. Only an open file needs more.
-    if (this.handles > 0) await this.#contents.keep(content)
+    if (this.handles > 0 && !moved) await this.#contents.keep(content)
+    const later = this.#finished?.content
+    if (later !== undefined && later.id > id) later.pieces = settled(later.pieces, id, content)
     state.pieces =
       sizeBytes === 0 ? [] : [{ offset: 0, length: sizeBytes, ...content, cidOffset: 0 }]
     this.#layout.settle(id, content)
@@ -383,43 +447,113 @@ export class OpenFile {
     this.#countMemory()
     const used = [...this.#layout.pieces, ...(this.#finished?.content?.pieces ?? [])]
     this.#contents.retain(used.flatMap((piece) => piece.cid ?? []))
-    return { ...stored, sizeBytes }
+    if (moved) await this.#replaceLeases(moved, id)
+    return { ...stored, ...content, sizeBytes }
   }
 
-  async #store({ pieces, sizeBytes, revision }: Snapshot): Promise<Omit<FlushedFile, 'sizeBytes'>> {
-    const { files, small } = this.#components
+  /** If the cluster can't take the state now, it stays on this disk. Writes then go on while that has room. */
+  async #moveIfFull(
+    cid: CID,
+    state: Snapshot,
+    bases: readonly CID[],
+  ): Promise<SharedLease | undefined> {
+    const { staging, log } = this.#components
+    const stagedBytes = this.#leases.reduce((sum, { stagedBytes = 0 }) => sum + stagedBytes, 0)
+    if (state.sizeBytes <= SMALL_BYTES || stagedBytes < MOVED_BYTES_MIN) return undefined
+    try {
+      if (!(await staging.isFull())) return undefined
+      const moved = await this.#move(cid, state, bases)
+      this.isOwnBase ||= bases.length === 0
+      return moved
+    } catch (err) {
+      log.warn({ err }, 'could not move the changes of an open file into the cluster yet')
+      return undefined
+    }
+  }
+
+  #move(cid: CID, { sizeBytes }: Snapshot, bases: readonly CID[]): Promise<SharedLease> {
+    const sources = this.sourcesWith(bases)
+    return this.#components.staging.move({ cid, sizeBytes, sources, place: this.#placeOf() })
+  }
+
+  /** The contents of the cluster that have the blocks of a state which this disk lacks. */
+  sourcesWith(bases: readonly CID[]): CID[] {
+    const { cid } = this.committed
+    return cid === undefined || bases.some((base) => base.equals(cid))
+      ? [...bases]
+      : [...bases, cid]
+  }
+
+  /** The cluster has this snapshot now. A finished state that waits for its commit may need older chunks. */
+  #replaceLeases(lease: SharedLease, snapshot: number): Promise<void> {
+    const needed = this.#finished?.content?.id ?? 0
+    const isReplaced = (held: HeldLease) => needed < held.snapshot && held.snapshot <= snapshot
+    const replaced = this.#leases.filter(isReplaced)
+    const storedBytes = replaced.reduce((sum, held) => sum + held.storedBytes, 0)
+    const released = this.#release(isReplaced)
+    this.#leases.push({ lease, snapshot, storedBytes })
+    return released
+  }
+
+  async #store({ pieces, sizeBytes, id: snapshot }: Snapshot): Promise<ComposedFile> {
+    const { files, small, staging } = this.#components
     const isNew = pieces.every((piece) => piece.cid === undefined)
     if (isNew && sizeBytes <= chunkSizeAt(AUTO_CHUNKING, 0)) {
       const { cid, blocks, sha256, lease } = await small.store(joined(pieces, sizeBytes))
-      this.#leases.push({ lease, revision, storedBytes: sizeBytes })
-      return { cid, blocks, sha256 }
+      this.#leases.push({ lease, snapshot, storedBytes: sizeBytes })
+      return { cid, blocks, sha256, bases: [] }
     }
-    const lease = await this.#openLease(
-      revision,
-      pieces.reduce((sum, { bytes }) => sum + (bytes?.byteLength ?? 0), 0),
-    )
+    const init = { ttlMs: LEASE_TTL_MS, purpose: PUT_PURPOSE, isVolatile: true }
+    const lease = await this.#components.references.openLease(init)
+    const storedBytes = pieces.reduce((sum, { bytes }) => sum + (bytes?.byteLength ?? 0), 0)
+    const held = { lease: new SharedLease(lease), snapshot, storedBytes, stagedBytes: 0 }
+    this.#leases.push(held)
+    const { parts, bases } = await this.#partsOf(pieces, lease)
+    const compose = async (load?: LoadManifest) => {
+      const store = composeStoreOf(this.#components, { lease, load })
+      const addChunk = (bytes: Uint8Array) => {
+        held.stagedBytes += bytes.length
+        staging.usedBytes += bytes.length
+        return store.addChunk(bytes)
+      }
+      const { cid } = await composeFile(parts, { ...store, addChunk })
+      const root = await openRoot(cid, store.load)
+      return { cid, sha256: root.kind === 'file' ? root.sha256 : undefined }
+    }
+    const root = bases[0] ?? this.committed.cid
+    const composed = await (root === undefined ? compose() : files.withLoader(root, compose))
+    return { ...composed, bases }
+  }
+
+  /** Afterwards, each manifest of the parts is on this disk or in the first base. */
+  async #partsOf(
+    pieces: readonly FileRange[],
+    lease: Lease,
+  ): Promise<{ parts: FilePart[]; bases: CID[] }> {
+    const { writes, store } = this.#components
     const view = pieces.some(({ base }) => base !== undefined) ? await this.#view() : undefined
     const kept = pieces.map((piece) => {
       return view && piece.base ? { ...piece, base: this.#keptBase(view, piece.base) } : piece
     })
-    const base = await fetchAllButBase(this.#components, kept, { stored: this.#stored, lease })
-    const parts = pieces.map((piece) => this.#partOf(piece))
-    const compose = async (load?: LoadManifest) => {
-      const store = composeStoreOf(this.#components, { lease, load })
-      const { cid } = await composeFile(parts, store)
-      const root = await openRoot(cid, store.load)
-      return { cid, sha256: root.kind === 'file' ? root.sha256 : undefined }
+    const remote = await fetchAllButBases(this.#components, kept, { stored: this.#stored, lease })
+    const bases = [...new Map([...remote.values()].map(({ base }) => [`${base}`, base])).values()]
+    const loaders = new Map<string, LoadManifest>()
+    for (const [key, { cid, base }] of remote) {
+      if (base.equals(bases[0])) continue
+      const load = writes.loader(base)
+      const keep: LoadManifest = async (manifest, where) => {
+        const bytes = await load(manifest, where)
+        await store.put([{ digest: digestOf(manifest), kind: 'manifest', bytes }], { lease })
+        return bytes
+      }
+      for await (const _ of treeBlocks(cid, keep, { skip: eachOnce() }));
+      loaders.set(key, load)
     }
-    const root = base ?? this.committed.cid
-    const composed = await (root === undefined ? compose() : files.withLoader(root, compose))
-    return { ...composed, ...(base && { base }) }
-  }
-
-  async #openLease(revision: number, storedBytes: number): Promise<Lease> {
-    const init = { ttlMs: LEASE_TTL_MS, purpose: PUT_PURPOSE, isVolatile: true }
-    const lease = await this.#components.references.openLease(init)
-    this.#leases.push({ lease: new SharedLease(lease), revision, storedBytes })
-    return lease
+    const parts = pieces.map((piece) => {
+      const load = loaders.size > 0 ? loaders.get(String(piece.cid)) : undefined
+      return { ...this.#partOf(piece), ...(load && { load }) }
+    })
+    return { parts, bases }
   }
 
   /** A whole content is shared as it is, without new manifests. */
@@ -434,12 +568,20 @@ export class OpenFile {
     this.committed = committed
     if (this.#finished === state) this.#finished = undefined
     if (state.content === undefined) return
-    const { revision } = state.content
+    const { id, revision } = state.content
     this.#committedRevision = revision
     // From now on, the references of the cluster keep the chunks, perhaps on other nodes.
     this.#stored.delete(String(committed.cid))
-    const unneeded = this.#leases.filter((held) => held.revision <= revision)
-    this.#leases = this.#leases.filter((held) => held.revision > revision)
+    this.isOwnBase = false
+    await this.#release(({ snapshot }) => snapshot <= id)
+  }
+
+  async #release(isUnneeded: (held: HeldLease) => boolean): Promise<void> {
+    const unneeded = this.#leases.filter(isUnneeded)
+    this.#leases = this.#leases.filter((held) => !isUnneeded(held))
+    for (const { stagedBytes = 0 } of unneeded) this.#components.staging.usedBytes -= stagedBytes
+    // The leases may have kept the contents that were fetched.
+    for (const key of this.#stored) if (!this.#flushed.has(key)) this.#stored.delete(key)
     await Promise.all(unneeded.map(({ lease }) => lease.release()))
   }
 
@@ -462,7 +604,7 @@ export class OpenFile {
     this.#components.memory.usedBytes -= this.#countedBytes
     this.#countedBytes = 0
     this.#contents.retain([])
-    await Promise.all(this.#leases.map(({ lease }) => lease.release()))
+    await this.#release(() => true)
   }
 }
 

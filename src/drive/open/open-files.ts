@@ -60,6 +60,7 @@ import {
 } from './node-locks.js'
 import { type CommittedFile, OpenFile, type OpenFileComponents } from './open-file.js'
 import { SmallFiles } from './small-files.js'
+import { Staging, type StagingComponents } from './staging.js'
 import { WriteBack, type WriteBackComponents, type WriteBackOptions } from './write-back.js'
 
 /** The handles of a client that is silent for this long are closed. */
@@ -85,12 +86,14 @@ const OPEN_FILES_BUDGET = {
 }
 
 export interface OpenFilesComponents
-  extends Omit<OpenFileComponents, 'small' | 'memory'>,
+  extends Omit<OpenFileComponents, 'small' | 'memory' | 'staging'>,
     WriteBackComponents {
+  writes: OpenFileComponents['writes'] & WriteBackComponents['writes']
+  store: OpenFileComponents['store'] & StagingComponents['store']
   metadata: WriteBackComponents['metadata'] & NodeLocksComponents['metadata']
   clock: NodeLocksComponents['clock']
   peerId: string
-  namespace: Pick<Namespace, 'move' | 'remove'>
+  namespace: Pick<Namespace, 'move' | 'remove' | 'mkdir' | 'putFile' | 'join'>
   feed: Pick<ChangeFeed, 'read'>
   garbageBudget: GarbageBudget
   log: Log
@@ -147,14 +150,19 @@ export class OpenFiles implements Part {
 
   constructor(components: OpenFilesComponents) {
     const small = new SmallFiles(components)
-    this.#components = { ...components, small, memory: { usedBytes: 0 } }
+    const staging = new Staging(components, this.#stopping)
+    this.#components = { ...components, small, staging, memory: { usedBytes: 0 } }
     this.#locks = new NodeLocks(components, () => this.#fence())
     this.#mappings = new MappingClaims(this.#locks)
     this.#writeBack = new WriteBack(this.#components, this.#locks, this.#files)
-    this.#worker = new PacedWorker({ ...systemTime, log: components.log }, () => this.#tidy(), {
-      name: 'open-files',
-      retryMinMs: RETRY_MS,
-    })
+    this.#worker = new PacedWorker(
+      { ...systemTime, log: components.log },
+      (signal) => this.#tidy(signal),
+      {
+        name: 'open-files',
+        retryMinMs: RETRY_MS,
+      },
+    )
   }
 
   async start(): Promise<void> {
@@ -166,11 +174,13 @@ export class OpenFiles implements Part {
   /** Commits the files that were closed, if the cluster answers. */
   async stop(): Promise<void> {
     await this.#worker.stop()
-    this.#stopping.abort()
-    await this.#following
     const ended = this.#handles.takeSilent(0).map((client) => this.#abandon(client))
     const all = Promise.allSettled([...ended, ...this.#releases])
     await raceSignal(all, AbortSignal.timeout(STOP_MS)).catch(() => {})
+    this.#stopping.abort(
+      new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
+    )
+    await this.#following
     await this.#writeBack.stop()
     await this.#locks.stop()
   }
@@ -668,8 +678,9 @@ export class OpenFiles implements Part {
       this.#components,
       entry === undefined ? { version: 0, sizeBytes: 0 } : committedOf(entry),
       entry?.attributes ?? resolveAttributes('file', wanted, folder()),
+      () => named.place,
     )
-    const named = {
+    const named: NamedFile & { place: EntryPlace } = {
       id: this.#nextId++,
       file,
       place,
@@ -706,10 +717,11 @@ export class OpenFiles implements Part {
       file.replace(committedOf(entry), entry.attributes)
   }
 
-  async #tidy(): Promise<number> {
+  async #tidy(signal: AbortSignal): Promise<number> {
     for (const client of this.#handles.takeSilent(LEASE_MS)) await this.#abandon(client)
     for (const named of this.#unsaved) await this.#release(named).catch(() => {})
     await this.#closeRevoked()
+    await this.#components.staging.removeStrays({ signal }).catch(() => {})
     return RETRY_MS
   }
 

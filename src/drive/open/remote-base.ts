@@ -1,9 +1,9 @@
 /**
  * Decides which stored parts of an open file this node must fetch before it composes a new content of them. The bytes of
- * one large content may stay on its holders: this is the base.
+ * a large content stay on its holders, or in its vault: it is a base.
  */
 import type { CID } from 'multiformats/cid'
-import { contentOf, type StateReader, type View } from '../../metadata/index.js'
+import { contentOf, overflowVaultOf, type StateReader, type View } from '../../metadata/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { Lease, References } from '../../store/index.js'
 import { SMALL_BYTES } from '../../write/index.js'
@@ -17,32 +17,36 @@ export interface RemoteBaseComponents {
 }
 
 /**
- * Fetches the contents of the pieces, except for those whose missing chunks the holders of one base have.
+ * Fetches the contents of the pieces, except for those whose missing chunks a base has.
  *
  * @param stored the contents of which all chunks are on this disk. Those that are fetched are added
- * @returns the base, or undefined if all chunks are here now
+ * @returns the base of each content that has one, by the content's CID. Empty if all chunks are here now
  */
-export async function fetchAllButBase(
+export async function fetchAllButBases(
   components: RemoteBaseComponents,
   pieces: readonly FileRange[],
   { stored, lease }: { stored: Set<string>; lease: Lease },
-): Promise<CID | undefined> {
+): Promise<Map<string, Required<StoredContent>>> {
   const { metadata, references } = components
-  let chosen: CID | undefined
+  const remote = new Map<string, Required<StoredContent>>()
   for (const content of contentsOf(pieces)) {
     const { cid } = content
     if (stored.has(String(cid))) continue
     const [placement] = await references.placements([cid])
     const [isIncomplete] = await references.incomplete.includes([cid])
-    if (placement === undefined && !isIncomplete) {
-      const base = baseOf(await metadata.read({ stale: true }), content)
-      chosen ??= base
-      if (base?.equals(chosen)) continue
+    const view = await metadata.read({ stale: true })
+    // A staged content is released soon, and one that overflows may leave this disk at any time.
+    const staysHere =
+      placement !== undefined && !content.base?.equals(cid) && overflowVaultOf(view) === undefined
+    const base = staysHere ? undefined : baseOf(view, content)
+    if (base !== undefined) {
+      remote.set(String(cid), { cid, base })
+      continue
     }
-    if (placement === undefined || isIncomplete) await fetchWhole(components, content, lease)
+    if (!staysHere || isIncomplete) await fetchWhole(components, content, lease)
     stored.add(String(cid))
   }
-  return chosen
+  return remote
 }
 
 function fetchWhole(

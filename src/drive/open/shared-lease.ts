@@ -2,11 +2,11 @@
 import type { Lease } from '../../store/index.js'
 
 export class SharedLease {
-  readonly lease: Lease
+  readonly #lease: Pick<Lease, 'release'>
   #users = 1
 
-  constructor(lease: Lease) {
-    this.lease = lease
+  constructor(lease: Pick<Lease, 'release'>) {
+    this.#lease = lease
   }
 
   /** Adds a user, which must also call {@link release}. */
@@ -17,6 +17,6 @@ export class SharedLease {
 
   async release(): Promise<void> {
     this.#users--
-    if (this.#users === 0) await this.lease.release()
+    if (this.#users === 0) await this.#lease.release()
   }
 }

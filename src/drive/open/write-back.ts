@@ -173,14 +173,12 @@ export class WriteBack {
     await file.committedAs({ version, id, cid, sizeBytes }, finished)
   }
 
-  async #send(write: Write, { committed }: OpenFile, flushed: FlushedFile): Promise<WrittenFile> {
+  async #send(write: Write, file: OpenFile, flushed: FlushedFile): Promise<WrittenFile> {
     const { cid, sizeBytes, base, blocks, sha256 } = flushed
     if (blocks !== undefined) return (await write.addSmall([{ cid, blocks }]))[0]!
     // The hash of a file that was changed at its holders would have to fetch all of it.
-    if (!sha256 && base === undefined) await this.#components.hasher.add(cid)
-    const before = committed.cid?.equals(base) ? undefined : committed.cid
-    const sources = [base, before].filter((source) => source !== undefined)
-    return write.addStored(cid, sizeBytes, { sources })
+    if (!sha256 && (base === undefined || file.isOwnBase)) await this.#components.hasher.add(cid)
+    return write.addStored(cid, sizeBytes, { sources: file.sourcesWith(base ? [base] : []) })
   }
 
   #sharedFor(

@@ -32,6 +32,8 @@ const RUNNING_BYTES_MAX = 32 * 1024 * 1024
 const HELLO_BYTES_MAX = 64 * 1024
 // While a frame arrives, the client hears this often that it does. Its own deadlines count silence.
 const ARRIVING_EVERY_MS = 2_000
+// The same while a call without a deadline runs.
+const WAITING_EVERY_MS = 10_000
 
 export interface CallConnectionComponents {
   /** Unary methods by their full name, for example `dps.api.v1.NodeService/Status`. */
@@ -70,6 +72,8 @@ export class CallConnection {
   readonly #idleTimer: NodeJS.Timeout
   /** Limits the silence within the current frame, or the time for the token of a new client. */
   #frameTimer: NodeJS.Timeout | undefined
+  /** Runs from a call that may wait for room until no call is running. */
+  #heartbeat: NodeJS.Timeout | undefined
   /** When the current frame began, or the client was last told about it. */
   #toldAtMs = 0
   #principal = NOBODY
@@ -191,7 +195,20 @@ export class CallConnection {
   }
 
   #limitFrameTime(timeoutMs: number): void {
-    this.#frameTimer ??= setTimeout(() => this.#socket.destroy(), timeoutMs)
+    this.#frameTimer ??= setTimeout(() => {
+      // The client isn't silent if this node doesn't read.
+      if (this.#runningBytes > RUNNING_BYTES_MAX) this.#frameTimer?.refresh()
+      else this.#socket.destroy()
+    }, timeoutMs)
+  }
+
+  #beat(): void {
+    if (this.#running.size > 0) {
+      this.#writer.write(KIND.arriving, 0)
+      return
+    }
+    clearInterval(this.#heartbeat)
+    this.#heartbeat = undefined
   }
 
   #onFrame(kind: number, id: number, body: Buffer): void {
@@ -227,6 +244,8 @@ export class CallConnection {
     this.#slowChecks = 0
     const { methods, runner } = this.#components
     const method = methods.get(name)
+    const mayWait = method?.waitsForRoom === true
+    if (mayWait) this.#heartbeat ??= setInterval(() => this.#beat(), WAITING_EVERY_MS).unref()
     const call = new ApiCall({
       name: method?.name ?? 'unknown',
       verb: method?.verb ?? 'read',
@@ -241,7 +260,7 @@ export class CallConnection {
       reportStale: this.#acceptsStale ? (sinceMs) => this.#writeStale(id, sinceMs) : undefined,
       requestId,
       traceparent,
-      timeoutMs: timeoutMs > 0 ? timeoutMs : this.#init.unaryTimeoutMs,
+      timeoutMs: mayWait ? undefined : timeoutMs || this.#init.unaryTimeoutMs,
     })
     const work = () => {
       if (method === undefined) {
@@ -347,6 +366,7 @@ export class CallConnection {
     this.#releaseFrame()
     this.#memory?.endAnswer()
     clearInterval(this.#idleTimer)
+    clearInterval(this.#heartbeat)
     clearTimeout(this.#frameTimer)
     for (const id of [...this.#running.keys()]) this.#cancel(id)
   }

@@ -61,7 +61,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       await editing.close(handle, { discard: true })
       throw error
     }
-    await editing.close(handle)
+    await waitFor(handle, editing.close(handle))
     return stateOf(handle, call)
   }
   const save = async (
@@ -131,6 +131,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     writeFile: {
       verb: 'write',
       paths: noPaths,
+      waitsForRoom: true,
       size: WRITTEN_SIZE,
       audit: 'continued',
       async run({ handle: id, ranges }, call) {
@@ -154,25 +155,27 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     zeroRange: {
       verb: 'write',
       paths: noPaths,
+      waitsForRoom: true,
       audit: 'continued',
       async run({ handle: id, keepSize, offset, length: wanted }, call) {
         const handle = writes(id, call)
         const { file } = handle.named
         const length = keepSize ? Math.min(wanted, file.sizeBytes - offset) : wanted
         await editing.checkRoom(handle, offset + length)
-        if (length > 0) await file.write(offset, [{ length }])
+        if (length > 0) await waitFor(handle, file.write(offset, [{ length }]))
         return stateOf(handle, call)
       },
     },
     copyRange: {
       verb: 'write',
       paths: noPaths,
+      waitsForRoom: true,
       audit: 'continued',
       async run({ fromHandle, fromOffset, handle: id, offset, length }, call) {
         const handle = writes(id, call)
         const source = reads(fromHandle, call).named.file
         await editing.checkRoom(handle, offset + length)
-        await handle.named.file.copyFrom(source, fromOffset, offset, length)
+        await waitFor(handle, handle.named.file.copyFrom(source, fromOffset, offset, length))
         return stateOf(handle, call)
       },
     },
@@ -194,17 +197,19 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     syncFile: {
       verb: 'write',
       paths: noPaths,
+      waitsForRoom: true,
       audit: 'continued',
       async run({ handle: id, ...given }, call) {
         const handle = reads(id, call)
         setAttributes(id, given, call)
-        await editing.sync(handle)
+        await waitFor(handle, editing.sync(handle))
         return stateOf(handle, call)
       },
     },
     closeFile: {
       verb: 'read',
       paths: noPaths,
+      waitsForRoom: true,
       size: WRITTEN_SIZE,
       async run({ handle: id, discard, ...changes }, call) {
         const handle = own(id, call)
@@ -216,6 +221,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     saveFiles: {
       verb: 'write',
       paths: ({ saved }) => saved.map((file) => file.path),
+      waitsForRoom: true,
       size: { requestBytesMax: CALL_BYTES_MAX, workBytes: 8 * MIB },
       audit: 'stepwise',
       async run({ client, saved }, call) {
@@ -254,6 +260,7 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     unlockFile: {
       verb: 'read',
       paths: noPaths,
+      waitsForRoom: true,
       async run(request, call) {
         const handle = own(request.handle, call)
         await editing.unlock(handle, kindOf(request), wantedLock(request, call))
@@ -284,12 +291,14 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
     renamePath: {
       verb: 'write',
       paths: ({ from, to }) => [from, to],
+      waitsForRoom: true,
       run: ({ from, to, noReplace, versionFrom, versionTo }, call) =>
         editing.rename(from, to, { noReplace, versionFrom, versionTo }, call.options),
     },
     unlinkPath: {
       verb: 'write',
       paths: itsPath,
+      waitsForRoom: true,
       async run({ path, version }, call) {
         await editing.unlink(path, { ...versionFromWire(version), ...call.options })
         return {}
@@ -335,11 +344,20 @@ async function write(
   const first = appends ? file.sizeBytes : (ranges[0]?.offset ?? 0)
   for (const { offset, data } of ranges) {
     const at = appends ? file.sizeBytes : offset
-    await file.write(at, [{ length: data.length, bytes: compact(data) }], {
-      isOwner: ranges.length === 1,
-    })
+    const pieces = [{ length: data.length, bytes: compact(data) }]
+    await waitFor(handle, file.write(at, pieces, { isOwner: ranges.length === 1 }))
   }
   return first
+}
+
+/** The client keeps its handles meanwhile. It may be unable to renew them, because the node reads no further calls. */
+async function waitFor({ client }: Handle, work: Promise<void>): Promise<void> {
+  client.waits++
+  try {
+    await work
+  } finally {
+    client.waits--
+  }
 }
 
 /** Copies bytes that would keep a much larger message in memory. */

@@ -39,6 +39,8 @@ interface MethodRecord<M extends DescMethod> {
   /** @default {@link DEFAULT_SIZE} */
   readonly size?: Partial<MethodSize<Plain<M['input']>>>
   readonly audit?: AuditKind
+  /** True if the method may wait for as long as the cluster makes room for its bytes. The node then sets it no deadline. */
+  readonly waitsForRoom?: true
   /** Does the work. It passes `call.options` on, and throws a `DpsError` when it fails. */
   readonly run: RunOf<M>
 }
@@ -74,6 +76,7 @@ export class ApiMethod {
   readonly verb: Verb
   readonly size: MethodSize
   readonly audit: AuditKind | undefined
+  readonly waitsForRoom: boolean
   /** False for gRPC's own services, whose handlers use the messages as they are. */
   readonly #isMapped: boolean
   readonly #record: AnyRecord
@@ -84,6 +87,7 @@ export class ApiMethod {
     this.size = { ...DEFAULT_SIZE, ...record.size }
     this.verb = record.verb
     this.audit = record.audit
+    this.waitsForRoom = record.waitsForRoom ?? false
     this.#isMapped = desc.parent.typeName.startsWith('dps.')
     this.#record = record
   }

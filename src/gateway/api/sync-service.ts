@@ -62,6 +62,7 @@ export function syncService({
       // It checks the paths of each change or file, so that one that is refused fails alone.
       verb: 'write',
       paths: noPaths,
+      waitsForRoom: true,
       // 4 MiB of data, and the paths of 1,000 changes.
       size: { requestBytesMax: 6 * MIB, workBytes: UPLOAD_BYTES },
       async run({ pass, seen, changes }, call) {

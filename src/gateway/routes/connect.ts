@@ -60,7 +60,7 @@ export function connectRoutes(methods: readonly ApiMethod[], init: ConnectInit):
       isSafe,
       audit,
       paths: () => firstPaths,
-      hasDeadline: isUnary,
+      hasDeadline: isUnary && !method.waitsForRoom,
       readsBodyAtOnce: isSmall && size.workBytes === 0 && hasOneRequest(method),
       requestBytes: (bodyBytes: number) =>
         isSmall || method.isUpload
