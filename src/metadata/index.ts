@@ -64,6 +64,7 @@ export {
   hasBytes,
   hasColdContents,
   hasRepeatedNode,
+  hasTimeOfUse,
   holdersOf,
   isCodeWanted,
   isNamed,

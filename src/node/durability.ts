@@ -259,6 +259,7 @@ export function durabilityPlane(
     reading: data.vaultReading,
     writes: paths.writes,
     copies,
+    overview,
   })
   const monitor: Monitor = new Monitor({
     watch: () => watch,

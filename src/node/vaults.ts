@@ -1,8 +1,9 @@
 /** The parts of a node for vaults. Reading comes first, because the data plane uses it. Writing uses the data plane. */
 import type { Part } from '../base/index.js'
-import type { CopiesService } from '../healing/index.js'
+import type { CopiesService, ExtentOverview } from '../healing/index.js'
 import { listVaults } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
+import { pressureOf } from '../placement/index.js'
 import {
   ReadTimes,
   Repositories,
@@ -54,15 +55,23 @@ interface VaultWritingInit extends VaultReadingInit {
   reading: ReturnType<typeof vaultReadingParts>
   writes: Writes
   copies: Pick<CopiesService, 'health'>
+  overview: Pick<ExtentOverview, 'index'>
 }
 
 export function vaultWritingParts(environment: Environment, init: VaultWritingInit) {
   const { settings, peerId, clock, metrics } = environment
-  const { storage, host, metadataParts, reading, writes, copies } = init
+  const { storage, host, metadataParts, reading, writes, copies, overview } = init
   const { metadata, memberKeys, history, cluster, members, reportedLost, state } = metadataParts
   const { repositories, client, reads, isConnected, log } = reading
   const shared = { metadata, memberKeys, repositories, clock, peerId }
   const setup = new VaultSetup({ ...shared, cluster, dataDir: settings.dataDir })
+  const pressure = () => {
+    const nodes = writes.nodes().flatMap(({ peerId, isOnline, isCounted }) => {
+      const report = isOnline && isCounted ? metadataParts.reports.of(peerId) : undefined
+      return report === undefined || report.diskTroubleMs !== undefined ? [] : [report]
+    })
+    return pressureOf(nodes, overview.index?.groups() ?? [])
+  }
   const vaults = new Vaults({
     ...shared,
     history,
@@ -73,6 +82,7 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
     isConnected,
     log,
     reportedLost,
+    pressure,
     hasUnreadable: () => {
       const { failuresTolerated = 0, isPastUnreadable = false } = copies.health() ?? {}
       return failuresTolerated < 0 || isPastUnreadable
@@ -97,5 +107,5 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
     }
     parts.push(writerServer({ streams: host, log, isMember }, methods))
   }
-  return { vaults, setup, watched, parts }
+  return { vaults, setup, watched, pressure, parts }
 }

@@ -4,6 +4,7 @@ import { DAY_MS, HOUR_MS } from '../../src/base/index.js'
 import {
   type Command,
   coldTotalsOf,
+  contentOf,
   emptyVaultState,
   holdersOf,
   retiredObjects,
@@ -103,8 +104,10 @@ test('the writer reads only the contents that are due, and a policy that changes
   state.timeMs = NOW_MS
   setPolicy({ vault: 'v', afterMs: 10 * DAY_MS })
   for (const text of ['old', 'older']) putText(state, `/${text}`, text)
+  const writtenMs = contentOf(state, fileId('old'))!.usedAtMs!
+  expect(writtenMs).toBeGreaterThan(NOW_MS)
   const first = await work()
-  expect(first).toMatchObject({ cool: 0, nextMs: state.timeMs + 12 * DAY_MS })
+  expect(first).toMatchObject({ cool: 0, nextMs: writtenMs + 12 * DAY_MS })
   state.timeMs += 13 * DAY_MS
   for (let at = 0; at < 100; at++) putText(state, `/${at}`, `new ${at}`)
   await work()

@@ -36,6 +36,7 @@ export const policySet: CliCommand = async (context, [name], options) => {
     minCopies,
     zones,
     announce = false,
+    keepLocal = false,
     coldAfter,
     vault,
   } = options as SetOptions
@@ -53,6 +54,7 @@ export const policySet: CliCommand = async (context, [name], options) => {
   const policy = {
     name: String(name),
     announce,
+    keepLocal,
     needed,
     shards: replicas ?? needed + parity,
     ...(minCopies !== undefined && { minCopies }),
@@ -74,6 +76,7 @@ interface SetOptions {
   minCopies?: number
   zones?: number
   announce?: boolean
+  keepLocal?: boolean
   coldAfter?: number
   vault?: string
 }
@@ -125,6 +128,7 @@ function jsonOf(policy: Policy) {
     minCopies,
     zones,
     ...(policy.cold && { cold: { vault: policy.cold.vault, afterMs: policy.cold.afterMs } }),
+    ...(policy.keepLocal && { keepLocal: true }),
     builtIn: isBuiltIn,
     files: isBuiltIn ? null : files,
     mayFail: shards - needed,
@@ -144,6 +148,7 @@ function rowOf(policy: Policy): string[] {
     ...(zones === undefined ? [] : [`in ${count(zones, 'zone')}`]),
     ...(announce ? ['announced'] : []),
     ...(minCopies === undefined ? [] : [`put waits for ${minCopies}`]),
+    ...(policy.keepLocal ? ['kept local'] : []),
     ...(policy.cold
       ? [`cold in ${policy.cold.vault} after ${humanTime(policy.cold.afterMs)}`]
       : []),

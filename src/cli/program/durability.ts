@@ -57,6 +57,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
         durationArgument('--cold-after'),
       )
       .option('--vault <name>', 'the vault for cold files')
+      .option('--keep-local', 'never move the files to the overflow vault')
       .option('--announce', 'announce the files to the swarm: everybody may read them'),
     async () => (await policies()).policySet,
   )

@@ -30,7 +30,16 @@ export {
   EXTENTS,
   SEGMENTS,
 } from './codec.js'
-export { coldRuleOf, coldTotalsOf, hasColdContents } from './cold.js'
+export {
+  coldRuleOf,
+  coldTotalsOf,
+  hasColdContents,
+  hasTimeOfUse,
+  listVaults,
+  overflowVaultOf,
+  VAULTS,
+  VAULTS_KEY,
+} from './cold.js'
 export { contentCommand } from './commands/define.js'
 export { LedgerDraft } from './commands/draft.js'
 export { checkWritten } from './commands/holders.js'

@@ -36,12 +36,14 @@ export function coldVaultOf(state: Getter, fileId: FileId): string | undefined {
   return contentOf(state, fileId)?.vault
 }
 
-/** All contents, in pages. */
+/** All contents, in pages and in byte order. @param options.after continues an earlier listing */
 export async function* allContents(
   view: View,
-  options: AbortOptions = {},
+  { after, ...options }: AbortOptions & { after?: FileId | undefined } = {},
 ): AsyncGenerator<{ fileId: FileId; content: ContentRecord }[]> {
-  for await (const rows of view.range(rangeOf(PREFIX.contents), options)) {
+  const all = rangeOf(PREFIX.contents)
+  const gte = after ? keyAfter(bytesOfKey(contentKey(after))) : all.gte
+  for await (const rows of view.range({ ...all, gte }, options)) {
     yield rows.map(([key, value]) => ({
       fileId: Uint8Array.from(key.subarray(PREFIX.contents.length)),
       content: CONTENTS.decode(value),

@@ -1,9 +1,9 @@
 /** Whether cold files can be read, as far as the writers of their vaults have found out. Pure. */
 import type { VaultRecord } from '../../wire/state/types.js'
-import { coldParts, coldTotalsOf, type FileId } from '../contents/index.js'
+import { coldParts, coldTotalsOf, type FileId, listVaults } from '../contents/index.js'
 import type { Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
-import { listVaults, vaultNamed } from './records.js'
+import { vaultNamed } from './records.js'
 
 /** Numbers of cold contents. */
 export interface ColdHealth {

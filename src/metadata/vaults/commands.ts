@@ -1,8 +1,8 @@
 /** The commands that change vaults, and move contents into the cold tier. Pure. */
 
-import { DpsError } from '../../base/index.js'
+import { DAY_MS, DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
-import type { VaultRecord } from '../../wire/state/types.js'
+import type { ContentRecord, VaultRecord } from '../../wire/state/types.js'
 import {
   COMMAND_EXTENTS_MAX,
   coldRuleOf,
@@ -11,18 +11,12 @@ import {
   cool,
   copiesCount,
   hasColdContents,
-} from '../contents/index.js'
-import { type Draft, defineCommand, type Getter, withValues } from '../machine/index.js'
-import {
-  checkOverflow,
-  emptyVaultState,
   listVaults,
-  RETIRED,
-  retiredKey,
   VAULTS,
   VAULTS_KEY,
-  vaultNamed,
-} from './records.js'
+} from '../contents/index.js'
+import { type Draft, defineCommand, type Getter, withValues } from '../machine/index.js'
+import { checkOverflow, emptyVaultState, RETIRED, retiredKey, vaultNamed } from './records.js'
 
 /** All vaults share one record. */
 const VAULTS_MAX = 8
@@ -69,10 +63,13 @@ const putVault = defineCommand({
       const keepsLocks =
         location === settings.location && endpoint === settings.endpoint && lockMs > 0
       const lockedUntilMs = keepsLocks ? former.state.lockedUntilMs : 0
+      // The index of tiers lacks what was written while there was no overflow.
+      const isNewOverflow = settings.isOverflow && !former.settings.isOverflow
+      const datedPolicies = isNewOverflow ? [] : former.state.datedPolicies
       save(view, name, {
         ...former,
         settings,
-        state: { ...former.state, lockedUntilMs },
+        state: { ...former.state, lockedUntilMs, datedPolicies },
         writer,
         turn,
       })
@@ -141,8 +138,8 @@ const noteVault = defineCommand({
 })
 
 /**
- * Releases the holders of contents that the writer has read back from the vault. It skips those that were used or got
- * another policy meanwhile. `looked` is the number of contents that it has handled: the others need a further command.
+ * Releases the holders of contents that the writer has read back from the vault. It skips those that got another policy
+ * meanwhile, and those that were used unless the disks fill. `looked` is the number of contents that it has handled: the others need a further command.
  */
 const coolContents = contentCommand({
   type: 'coolContents',
@@ -151,16 +148,17 @@ const coolContents = contentCommand({
   result: wire.CoolContentsResult,
   audit: null,
   apply: (draft, command, { timeMs, confirmedMs = timeMs }) => {
-    const { name } = vaultInTurn(draft.view, command)
+    const { name, settings } = vaultInTurn(draft.view, command)
+    const isForRoom = command.isForRoom && settings.isOverflow
     let looked = 0
     for (const fileId of command.fileIds) {
       if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
       looked++
       const content = draft.content(fileId)
-      const rule = content && coldRuleOf(draft.view, content)
+      const rule = content && coldRuleOf(draft.view, content, name)
       if (content === undefined || content.vault !== undefined || rule?.vault !== name) continue
       const isUnused = (content.usedAtMs || confirmedMs) + rule.afterMs <= confirmedMs
-      if (isUnused || copiesCount(draft.view, fileId) === 0) cool(draft, fileId, name)
+      if (isForRoom || isUnused || copiesCount(draft.view, fileId) === 0) cool(draft, fileId, name)
     }
     return { looked }
   },
@@ -176,11 +174,19 @@ const noteUse = contentCommand({
     for (const fileId of fileIds) {
       const content = draft.content(fileId)
       if (content === undefined || content.vault !== undefined) continue
-      draft.setContent(fileId, { ...content, usedAtMs: timeMs })
+      const hasDeadline = Number.isFinite(coldRuleOf(draft.view, content)?.afterMs)
+      const isKnown = hasDeadline || content.usedAtMs !== undefined
+      const usedAtMs = isKnown ? timeMs : assumedUseMs(content, timeMs)
+      draft.setContent(fileId, { ...content, usedAtMs })
     }
     return {}
   },
 })
+
+/** Nobody has noted the use of contents that are older than the overflow. They count as used yesterday, in the order of their extents. */
+function assumedUseMs({ extent = DAY_MS }: ContentRecord, nowMs: number): number {
+  return Math.max(1, nowMs - (nowMs % DAY_MS) - DAY_MS + Math.min(extent, DAY_MS))
+}
 
 /** Sets or ends the fault of contents. It skips those that are no longer cold in this vault. */
 const noteColdFault = contentCommand({

@@ -7,15 +7,13 @@ export type {
   VaultSettings,
   VaultState,
 } from '../../wire/state/types.js'
+export { listVaults, overflowVaultOf, VAULTS_KEY } from '../contents/index.js'
 export { type ColdHealth, coldHealthOf, coldStateOf, isVaultSound } from './cold-health.js'
 export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
 export {
   checkOverflow,
   checkTakesColdFiles,
   emptyVaultState,
-  listVaults,
-  overflowVaultOf,
   retiredObjects,
-  VAULTS_KEY,
   vaultNamed,
 } from './records.js'

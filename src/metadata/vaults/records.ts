@@ -3,6 +3,7 @@
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { VaultRecord, VaultState } from '../../wire/state/types.js'
+import { listVaults, overflowVaultOf } from '../contents/index.js'
 import {
   decodeState,
   type Getter,
@@ -12,27 +13,14 @@ import {
   recordCodec,
 } from '../machine/index.js'
 
-export const VAULTS = recordCodec('the vaults', wire.VaultRecords)
 export const RETIRED = recordCodec('retired objects', wire.RetiredObjects)
 
 export function emptyVaultState(): VaultState {
   return decodeState(wire.VaultState, new Uint8Array(0))
 }
 
-export const VAULTS_KEY = keyOf(PREFIX.meta, 'vaults')
-
 export function retiredKey(vaultId: string, number: number): KeyText {
   return keyOf(PREFIX.retiredObjects, vaultId, number)
-}
-
-export function listVaults(state: Getter): readonly VaultRecord[] {
-  const bytes = state.get(VAULTS_KEY)?.bytes
-  return bytes === undefined ? [] : VAULTS.decode(bytes)
-}
-
-/** The vault to which contents move when the disks fill. Undefined if there is none. */
-export function overflowVaultOf(state: Getter): VaultRecord | undefined {
-  return listVaults(state).find(({ settings }) => settings.isOverflow)
 }
 
 /** @throws NOT_FOUND if there is no such vault */

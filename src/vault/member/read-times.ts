@@ -15,13 +15,17 @@ import {
   type FileId,
   type Getter,
   type Metadata,
+  overflowVaultOf,
+  storedAs,
+  tierGroups,
   VAULTS_KEY,
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
+import { keyOf } from '../tasks/overflow.js'
 import { CONTENTS_AT_ONCE, NOTED_SHARE } from '../tasks/tiering.js'
 
 export interface ReadTimesComponents {
-  metadata: Pick<Metadata, 'execute'>
+  metadata: Pick<Metadata, 'execute' | 'read'>
   /** This node's replica, if it is open. */
   state(): Getter | undefined
   /** The cluster's time. */
@@ -32,12 +36,19 @@ export interface ReadTimesComponents {
 /** The reads of this time share a command. */
 const GATHER_MS = 250
 /** Without a quorum, further reads are forgotten. Their files then become cold too early, which only costs time. */
-const WAITING_MAX = 10_000
+const WAITING_MAX = 20_000
+/** The least time between two notes for one content. */
+const NOTED_MS_MIN = 1_000
+/** While files are read, the oldest time of use is looked up at this interval. */
+const OLDEST_EVERY_MS = 10_000
 
 export class ReadTimes extends WorkerPart implements Part {
   readonly serviceId = 'read-times'
   readonly #components: ReadTimesComponents
   readonly #waiting = new Map<string, FileId>()
+  /** The time of use of the content that would move to the overflow next, and when that was looked up. */
+  #oldest = { usedAtMs: 0, atMs: 0 }
+  #mustLookUp = false
   protected readonly worker: PacedWorker
 
   constructor(components: ReadTimesComponents) {
@@ -58,17 +69,37 @@ export class ReadTimes extends WorkerPart implements Part {
     const state = this.#components.state()
     const content = state?.get(VAULTS_KEY) && contentOf(state, cid.bytes)
     if (!state || content?.usedAtMs === undefined || this.#waiting.size >= WAITING_MAX) return
+    const nowMs = this.#components.clock.now()
     const rule = coldRuleOf(state, content)
-    if (
-      this.#components.clock.now() - content.usedAtMs <
-      (rule ? NOTED_SHARE * rule.afterMs : DAY_MS)
-    )
-      return
-    this.#waiting.set(cid.toString(), cid.bytes)
+    let everyMs = rule ? NOTED_SHARE * rule.afterMs : DAY_MS
+    if (rule && overflowVaultOf(state)) {
+      const { usedAtMs, atMs } = this.#oldest
+      this.#mustLookUp ||= Math.abs(nowMs - atMs) > OLDEST_EVERY_MS
+      // Contents stay about as long as the oldest one has.
+      const staysMs = this.#mustLookUp ? 0 : nowMs - usedAtMs
+      everyMs = Math.min(everyMs, DAY_MS, Math.max(NOTED_MS_MIN, NOTED_SHARE * staysMs))
+    }
+    if (nowMs - content.usedAtMs < everyMs || this.#waiting.has(keyOf(cid.bytes))) return
+    // The segments of a file move one by one.
+    for (const fileId of [...storedAs(state, cid.bytes), cid.bytes])
+      if (contentOf(state, fileId)?.usedAtMs !== undefined) this.#waiting.set(keyOf(fileId), fileId)
     this.worker.wakeWithin(GATHER_MS)
   }
 
+  async #lookUpOldest(signal: AbortSignal): Promise<void> {
+    const { metadata, clock } = this.#components
+    const view = await metadata.read({ stale: true, signal })
+    const oldest = { usedAtMs: clock.now(), atMs: clock.now() }
+    // The sample of a group is its oldest content.
+    for await (const { sample } of tierGroups(view, { signal }))
+      if (coldRuleOf(view, sample))
+        oldest.usedAtMs = Math.min(oldest.usedAtMs, sample.usedAtMs ?? oldest.atMs)
+    this.#oldest = oldest
+    this.#mustLookUp = false
+  }
+
   async #step(signal: AbortSignal): Promise<number | undefined> {
+    if (this.#mustLookUp) await this.#lookUpOldest(signal)
     const next = [...this.#waiting].slice(0, CONTENTS_AT_ONCE)
     if (next.length === 0) return undefined
     await this.#components.metadata.execute(

@@ -25,6 +25,7 @@ import type { Log } from '../../observability/index.js'
 import { isRefusal } from '../stores/store.js'
 import { backup } from '../tasks/backup.js'
 import { check } from '../tasks/check.js'
+import { cool } from '../tasks/cool.js'
 import { renewalOf, renewLocks } from '../tasks/locks.js'
 import { prune, purgesOf } from '../tasks/prune.js'
 import {
@@ -35,7 +36,7 @@ import {
   type VaultTask,
   type VaultTaskRequest,
 } from '../tasks/report.js'
-import { cool, findTieringWork, lostContents, mayHaveLost, recall } from '../tasks/tiering.js'
+import { findTieringWork, lostContents, mayHaveLost, recall } from '../tasks/tiering.js'
 import { type TurnComponents, VaultTurn } from '../tasks/turn.js'
 import type { Repositories } from './repositories.js'
 import { dueAtMs, isWriting, onlyReads } from './schedule.js'
@@ -46,6 +47,8 @@ export interface VaultWriterComponents extends TurnComponents {
 }
 
 const LOOK_MS = 1_000
+/** While files are written. A small disk fills in a second. */
+const PRESSURE_MS = 200
 const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 15 * MINUTE_MS
 /** For a task that has left files undone. Each attempt reads much, and most such files stay lost. */
@@ -85,7 +88,9 @@ export class VaultWriter {
         turn?: VaultTurn
       }
     | undefined
-  #scan = { appliedIndex: -1, nextMs: 0, restUntilMs: 0, cool: 0, recall: 0 }
+  /** `isStuck`: the disks were filling, and nothing could move. */
+  #scan = { appliedIndex: -1, nextMs: 0, restUntilMs: 0, cool: 0, recall: 0, isStuck: false }
+  #isOverflow = false
   /** The last search for lost contents. `repeats` counts the searches that have had the same cause and result. */
   #lost = { cause: '', appliedIndex: -1, count: 0, repeats: 0, restUntilMs: 0 }
   #purges = { height: -1, hash: '' }
@@ -127,6 +132,7 @@ export class VaultWriter {
 
   noteChange(): void {
     this.#worker.noteChange()
+    if (this.#isOverflow) this.#worker.wakeWithin(PRESSURE_MS)
   }
 
   /** Ends a task whose turn is over. With new settings, tasks that have failed are tried again at once. */
@@ -186,20 +192,24 @@ export class VaultWriter {
     return LOOK_MS
   }
 
-  /** Only after changes, and when a content is due. */
+  /** Only after changes, when a content is due, and while the disks fill. */
   async #scanTiers(
     { appliedIndex }: View,
     vault: VaultRecord,
     options: AbortOptions,
   ): Promise<void> {
-    const { clock } = this.#components
+    const { clock, pressure } = this.#components
     const last = this.#scan
     const startMs = clock.monotonicMs()
-    if (startMs < last.restUntilMs) return
-    if (appliedIndex === last.appliedIndex && clock.now() < last.nextMs) return
+    this.#isOverflow = vault.settings.isOverflow === true
+    const isPressed = this.#isOverflow && [...pressure().values()].some(({ isHigh }) => isHigh)
+    const isUrgent = isPressed && last.cool === 0 && !last.isStuck
+    if (startMs < last.restUntilMs && !isUrgent) return
+    if (appliedIndex === last.appliedIndex && clock.now() < last.nextMs && !isPressed) return
     const work = await findTieringWork(this.#components, vault, options)
     const restMs = Math.min(RETRY_MS_MAX, work.scanMs / SCAN_SHARE)
-    this.#scan = { ...work, appliedIndex, restUntilMs: startMs + restMs }
+    const isStuck = isPressed && work.cool === 0
+    this.#scan = { ...work, appliedIndex, restUntilMs: startMs + restMs, isStuck }
   }
 
   /** Only while files can't be read, and more and more rarely while that finds nothing new. */

@@ -244,7 +244,8 @@ export class VaultObjects {
 
   async #putChecked(object: NewObject, options: ObjectPutOptions): Promise<StoredVersion> {
     const { name, pieces, sizeBytes } = object
-    const version = await this.#uploads.run(() => this.store.put(object, options))
+    const put = () => this.store.put(object, options)
+    const version = await (options.isUrgent ? put() : this.#uploads.run(put))
     const end = pieces.at(-1)!
     const sent = await this.store
       .read(version, sizeBytes - end.length, sizeBytes, options)

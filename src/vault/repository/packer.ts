@@ -59,6 +59,12 @@ export class Packer {
     this.#putOptions = putOptions
   }
 
+  /** Another packer with the same key, whose uploads overlap. So the line is also busy while the store acknowledges one. */
+  urgentTwin(): Packer {
+    const putOptions = () => ({ ...this.#putOptions(), isUrgent: true })
+    return new Packer(this.#repository, this.#key, putOptions)
+  }
+
   /** Whether the vault has the blob, or will have it after {@link flush}. */
   has(kind: PackKind, digest: Digest): boolean {
     if (this.#open[kind].pending.has(digestKey(digest))) return true
@@ -77,14 +83,19 @@ export class Packer {
     pack.looseBytes += bytes.length + BLOB_ROW_BYTES
   }
 
+  /** Begins to upload the blobs that were added so far. `arrived` resolves when they are durable. More may be added meanwhile. */
+  async send(): Promise<{ arrived: Promise<unknown> }> {
+    for (const kind of PACK_KINDS) {
+      await this.#endFrame(kind, 0)
+      await this.#endPack(kind)
+    }
+    return { arrived: observed(Promise.all(this.#uploads)) }
+  }
+
   /** Resolves when all blobs are durable in the vault. After a failure, those that have not arrived are forgotten. */
   async flush(): Promise<void> {
     try {
-      for (const kind of PACK_KINDS) {
-        await this.#endFrame(kind, 0)
-        await this.#endPack(kind)
-      }
-      await Promise.all(this.#uploads)
+      await (await this.send()).arrived
     } finally {
       await this.settled()
       this.#uploads.length = 0

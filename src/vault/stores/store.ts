@@ -53,6 +53,8 @@ export interface NewObject {
 }
 
 export interface ObjectPutOptions extends AbortOptions {
+  /** Whether the upload begins although others are running. */
+  isUrgent?: boolean
   limit?: BandwidthLimit
   /** Locks the object in COMPLIANCE mode. */
   lockUntilMs?: number | undefined

@@ -29,6 +29,7 @@ import { getIfIntact } from '../../read/index.js'
 import type { PackKind } from '../format/pack.js'
 import type { BlobCopy } from '../repository/blob-index.js'
 import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
+import type { Packer } from '../repository/packer.js'
 import { renewLocks } from './locks.js'
 import type { VaultTurn } from './turn.js'
 
@@ -56,9 +57,10 @@ interface WantedBlob<T> {
 export async function copyFiles<T extends File>(
   turn: VaultTurn,
   files: AsyncIterable<T> | Iterable<T>,
+  sidePacker?: Packer,
 ): Promise<Map<T, string>> {
   const view = await turn.view()
-  const packer = await turn.packer()
+  const packer = sidePacker ?? (await turn.packer())
   const failed = new Map<T, string>()
   const fail = (file: T, error: unknown): undefined => {
     turn.options.signal.throwIfAborted()

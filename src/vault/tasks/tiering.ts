@@ -1,4 +1,4 @@
-/** Moves contents between the disks of the cluster and a vault: out when they are cold, in when they are lost or wanted again. */
+/** Finds the contents that must move between the disks and a vault, and fetches those that are lost or wanted again. */
 
 import type { CID } from 'multiformats/cid'
 import {
@@ -6,7 +6,6 @@ import {
   batches,
   confirmedNow,
   DAY_MS,
-  DpsError,
   forEachConcurrently,
   isWrongDate,
   runs,
@@ -18,17 +17,16 @@ import {
   allContents,
   type ContentRecord,
   coldRuleOf,
-  coldTotalsOf,
   copiesCount,
   extentWith,
   type FileId,
+  hasTimeOfUse,
   isNamed,
   isSlice,
   isVaultSound,
   keepingPolicies,
   listNodes,
   listVaults,
-  localBytesOf,
   pathsOf,
   type SizedContent,
   storedAs,
@@ -42,20 +40,19 @@ import { TURN_LOOKUPS } from '../repository/checked-db.js'
 import type { ScratchTable } from '../repository/scratch.js'
 import { isRefusal } from '../stores/store.js'
 import { writeCatalog } from './catalog.js'
-import { copyFiles, isListed, placeOfFile, readAllBack } from './copy-files.js'
+import { isListed, placeOfFile } from './copy-files.js'
 import { renewLocks } from './locks.js'
+import { keyOf, OverflowSteps } from './overflow.js'
 import { recallLoader } from './recall-loader.js'
 import { addProblem, LISTED_MAX, type TaskOptions } from './report.js'
 import type { TurnComponents, VaultTurn } from './turn.js'
 
 /** Contents in one command. */
 export const CONTENTS_AT_ONCE = 256
-/** After this many bytes, contents become cold although more are due, so that a full cluster gets room soon. */
-const COOLED_BYTES = 256 * 2 ** 20
-/** Each such step writes a catalog, so the steps double up to this size. */
-const COOLED_BYTES_MAX = 8 * 2 ** 30
-/** Limits the memory for a step with tiny files. */
-const COOLED_FILES_MAX = 20_000
+/** The most records that one task reads to complete the index of tiers. */
+const DATED_AT_ONCE = 100_000
+/** Stands for the overflow in `VaultState.datedPolicies`. */
+const ANY_POLICY = '*'
 /** Small files share a write, and so the syncs of the disks. */
 const RECALLED_BYTES = 4 * 2 ** 20
 const RECALLED_AT_ONCE = 64
@@ -79,7 +76,7 @@ export interface TieringWork {
   scanMs: number
 }
 
-/** Reads only the contents that are due. For those that have just got a cold policy, the time without reads begins now. */
+/** Reads only the contents that are due. For those without a date, the time without reads begins now. */
 export async function findTieringWork(
   member: TurnComponents,
   vault: VaultRecord,
@@ -102,7 +99,11 @@ export async function findTieringWork(
     for await (const { content } of contents({ fromMs: Math.max(1, untilMs), limit: 1 }))
       work.nextMs = Math.min(work.nextMs, content.usedAtMs! + waitMs)
   }
-  if (hasNewPolicies(vault, await coldPolicies(view, vault, options))) work.cool ||= 1
+  if (vault.settings.isOverflow && !vault.settings.isReadOnly) {
+    const steps = new OverflowSteps(vault.name, member.pressure)
+    work.cool += (await steps.next(view, { ...options, isSmallest: true }))?.files.length ?? 0
+  }
+  if (hasUndated(vault, await coldPolicies(view, vault, options))) work.cool ||= 1
   return { ...work, scanMs: clock.monotonicMs() - startMs }
 }
 
@@ -121,7 +122,10 @@ export async function* lostContents(
   }
 }
 
-async function lostTest(member: TurnComponents, view: View): Promise<(fileId: FileId) => boolean> {
+export async function lostTest(
+  member: TurnComponents,
+  view: View,
+): Promise<(fileId: FileId) => boolean> {
   const members = new Set(
     (await listNodes(view)).filter(({ state }) => state !== 'removed').map(({ peerId }) => peerId),
   )
@@ -149,18 +153,18 @@ async function* unwantedCold(
 }
 
 /** The groups of contents that will become cold in this vault, `afterMs` after their `usedAtMs`. */
-async function* waitingGroups(view: View, vault: VaultRecord, options: AbortOptions) {
+export async function* waitingGroups(view: View, vault: VaultRecord, options: AbortOptions) {
   if (vault.settings.isReadOnly) return
   for await (const { sample, contents } of tierGroups(view, options)) {
     const rule = sample.vault === undefined ? coldRuleOf(view, sample) : undefined
     // A later read may not have been noted.
-    if (rule?.vault === vault.name)
+    if (rule?.vault === vault.name && Number.isFinite(rule.afterMs))
       yield { contents, afterMs: rule.afterMs + NOTED_SHARE * rule.afterMs }
   }
 }
 
 /** Begins the time without reads for those of the contents that have no date, or a wrong one. */
-async function date(
+export async function date(
   { metadata, clock }: TurnComponents,
   contents: AsyncIterable<Omit<TieredContent, 'sizeBytes'>>,
   options: AbortOptions,
@@ -175,110 +179,55 @@ async function date(
 
 async function coldPolicies(view: View, vault: VaultRecord, options: AbortOptions) {
   const policies = [...(await storedPolicies(view, options))]
-  return policies.filter(([, { cold }]) => cold?.vault === vault.name).map(([name]) => name)
+  const names = policies.filter(([, { cold }]) => cold?.vault === vault.name).map(([name]) => name)
+  return vault.settings.isOverflow ? [ANY_POLICY, ...names] : names
 }
 
-function hasNewPolicies({ settings, state }: VaultRecord, policies: readonly string[]): boolean {
-  return !settings.isReadOnly && policies.join() !== state.datedPolicies.join()
+function hasUndated({ settings, state }: VaultRecord, policies: readonly string[]): boolean {
+  const isDone = policies.join() === state.datedPolicies.join() && state.datedUntil === undefined
+  return !settings.isReadOnly && !isDone
 }
 
-/** The index of tiers lacks the contents that had a policy before it got its cold rule. This reads the records of all. */
-async function dateUnlisted(turn: VaultTurn): Promise<void> {
+/**
+ * The index of tiers lacks the contents that were there before their policy got its cold rule, or before the overflow.
+ * This reads the next records, and notes how far it has come.
+ */
+export async function dateUnlisted(turn: VaultTurn): Promise<void> {
   const { member, vault, options } = turn
+  const { name, settings, state } = vault
   const view = await turn.view()
   const policies = await coldPolicies(view, vault, options)
-  async function* waiting() {
-    for await (const page of allContents(view, options))
-      yield* page.filter(
-        ({ content }) =>
-          content.vault === undefined && coldRuleOf(view, content)?.vault === vault.name,
-      )
+  if (!hasUndated(vault, policies)) return
+  const isNew = policies.some((policy) => !state.datedPolicies.includes(policy))
+  const isWaiting = (content: ContentRecord) =>
+    settings.isOverflow ? hasTimeOfUse(view, content) : coldRuleOf(view, content)?.vault === name
+  let datedUntil: FileId | undefined
+  async function* waiting(after: FileId | undefined) {
+    let read = 0
+    for await (const page of allContents(view, { ...options, after })) {
+      yield* page.filter(({ content }) => content.vault === undefined && isWaiting(content))
+      read += page.length
+      if (read < DATED_AT_ONCE) continue
+      datedUntil = page.at(-1)!.fileId
+      return
+    }
   }
-  if (policies.some((name) => !vault.state.datedPolicies.includes(name)))
-    await date(member, waiting(), options)
+  if (isNew || state.datedUntil !== undefined)
+    await date(member, waiting(isNew ? undefined : state.datedUntil), options)
   // The rest of the state stays, because this turn has not looked at the vault yet.
-  if (hasNewPolicies(vault, policies)) await turn.note({ ...vault.state, datedPolicies: policies })
+  await turn.note({ ...state, datedPolicies: policies, datedUntil })
 }
 
-/** The holders are released only after every byte was read back from the vault, and the catalog names the content. */
-export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void> {
-  const { repository, vault } = turn
-  await dateUnlisted(turn)
-  await turn.look({ isBrief: true })
-  await turn.checkNothingRefused()
-  const failed = new Failures(turn)
-  const all = await dueContents(turn, failed)
-  if (all.size === 0) return failed.report(request)
-  if (coldTotalsOf(await turn.view(), vault.name).lost > 0) {
-    throw new DpsError('FAILED_PRECONDITION', 'it takes no more of them while it lacks some', {
-      hint: 'if it is an older copy, connect the right disk. List the files: dps-node repair ls',
-    })
-  }
-  await renewLocks(turn)
-  for await (const due of growingSteps(all.values())) {
-    const unread = await copyFiles(turn, due)
-    await (await turn.packer()).flush()
-    repository.reader.forget()
-    const unreturned = await readAllBack(turn, due)
-    const verified: FileId[] = []
-    for (const file of due) {
-      const { fileId } = file
-      if (!unreturned.has(file) && (await isListed(turn, fileId, { isReliably: true })))
-        verified.push(fileId)
-      else failed.add(fileId, unread.get(file) ?? 'the vault has not returned its bytes')
-    }
-    if (verified.length > 0) await writeCatalog(turn, { held: verified })
-    await release(turn, verified)
-  }
-  await turn.note({})
-  await failed.report(request)
-}
-
-/** The contents that must become cold, sorted as they were packed. */
-async function dueContents(turn: VaultTurn, failed: Failures): Promise<ScratchTable<SizedContent>> {
-  const { member, repository, vault, options } = turn
-  const view = await turn.view()
-  const isLost = await lostTest(member, view)
-  const due = repository.index.scratch.table<SizedContent>()
-  for await (const { contents, afterMs } of waitingGroups(view, vault, options)) {
-    const unused = () => contents({ fromMs: 1, untilMs: confirmedNow(member.clock) - afterMs + 1 })
-    await date(member, unused(), options)
-    for await (const { fileId, content } of unused()) {
-      if (isLost(fileId)) failed.add(fileId, 'no member has it')
-      else {
-        // A file comes after its segments, which make room step by step.
-        const place = `${Number(content.extent === undefined)}${await placeOfFile(turn, fileId)}`
-        await due.push({ fileId, sizeBytes: localBytesOf(view, fileId) }, place)
-      }
-    }
-  }
-  return due
-}
-
-async function* growingSteps(files: AsyncIterable<SizedContent>): AsyncGenerator<SizedContent[]> {
-  let step: SizedContent[] = []
-  let bytes = 0
-  let bytesMax = COOLED_BYTES
-  for await (const file of files) {
-    bytes += file.sizeBytes
-    if (step.push(file) < COOLED_FILES_MAX && bytes < bytesMax) continue
-    yield step
-    step = []
-    bytes = 0
-    bytesMax = Math.min(2 * bytesMax, COOLED_BYTES_MAX)
-  }
-  if (step.length > 0) yield step
-}
-
-async function release(
+/** Makes contents cold. @param options.isForRoom also those that were used a moment ago */
+export async function release(
   { member, vault, options }: VaultTurn,
   all: readonly FileId[],
+  { isForRoom = false } = {},
 ): Promise<void> {
-  const { id, turn } = vault
+  const command = { type: 'coolContents' as const, id: vault.id, turn: vault.turn, isForRoom }
   for (let at = 0; at < all.length; ) {
     const fileIds = all.slice(at, at + CONTENTS_AT_ONCE)
-    at += (await member.metadata.execute({ type: 'coolContents', id, turn, fileIds }, options))
-      .looked
+    at += (await member.metadata.execute({ ...command, fileIds }, options)).looked
   }
 }
 
@@ -311,7 +260,7 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
       failed.add(fileId, problem)
     } else if (
       content.vault === undefined &&
-      coldRuleOf(view, content)?.vault === vault.name &&
+      coldRuleOf(view, content, vault.name)?.vault === vault.name &&
       isUnplaced(fileId)
     )
       await cold.push(fileId)
@@ -389,7 +338,7 @@ async function problemOf({ repository, options }: VaultTurn, error: unknown): Pr
 }
 
 /** Counts the contents that a task has left undone, and finds paths for the first ones. */
-class Failures {
+export class Failures {
   readonly #turn: VaultTurn
   readonly #first: { cid: CID; reason: string }[] = []
   #others = 0
@@ -415,8 +364,4 @@ class Failures {
       addProblem(report, paths?.get(formatCid(cid))?.[0] ?? formatCid(cid), reason)
     report.problemCount += this.#others
   }
-}
-
-function keyOf(fileId: FileId): string {
-  return Buffer.from(fileId).toString('latin1')
 }

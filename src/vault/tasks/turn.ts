@@ -3,7 +3,7 @@
  * can still upload, but it can't report a snapshot, retire an object, or make a file cold.
  */
 
-import { BandwidthLimit, type Clock, DpsError, wireBytes } from '../../base/index.js'
+import { BandwidthLimit, type Clock, DpsError, SerialQueue, wireBytes } from '../../base/index.js'
 import {
   type FileId,
   type Getter,
@@ -20,6 +20,7 @@ import {
   type View,
   vaultInTurn,
 } from '../../metadata/index.js'
+import type { NodePressure } from '../../placement/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { Writes } from '../../write/index.js'
 import { keyObject, wrapKey } from '../format/keys.js'
@@ -42,6 +43,8 @@ export interface TurnComponents {
   hasUnreadable(): boolean
   /** The contents that their last holders have reported as lost. */
   reportedLost(): readonly FileId[]
+  /** The nodes that have too many bytes, by peer id. Empty while that is not known. */
+  pressure(): ReadonlyMap<string, NodePressure>
   /** The cluster's time. */
   clock: Clock
   peerId: string
@@ -62,6 +65,8 @@ export class VaultTurn {
   #vault: VaultRecord
   readonly #limit: BandwidthLimit
   #packer: Packer | undefined
+  #sidePacker: Packer | undefined
+  readonly #notes = new SerialQueue()
 
   /** @param vault with the turn that this node has claimed */
   constructor(
@@ -159,10 +164,14 @@ export class VaultTurn {
   }
 
   /** Records changes in the replicated state. After a failure, the task must end. */
-  async note(
+  note(
     changes: Partial<VaultState>,
     { retired = [] as string[], isDeleted = false } = {},
   ): Promise<void> {
+    return this.#notes.run(() => this.#note(changes, retired, isDeleted))
+  }
+
+  async #note(changes: Partial<VaultState>, retired: string[], isDeleted: boolean): Promise<void> {
     const { id, turn } = this.#vault
     const damagedPacks = [...this.repository.damaged].slice(0, DAMAGED_PACKS_MAX)
     const state = {
@@ -204,6 +213,12 @@ export class VaultTurn {
     return this.#packer
   }
 
+  /** A second packer, for files whose uploads go on while {@link packer} writes a catalog. */
+  async sidePacker(): Promise<Packer> {
+    this.#sidePacker ??= (await this.packer()).urgentTwin()
+    return this.#sidePacker
+  }
+
   #putOptions(): ObjectPutOptions {
     const { settings, state } = this.#vault
     const untilMs = Math.max(state.lockedUntilMs, this.repository.store.now() + settings.lockMs)
@@ -217,11 +232,13 @@ export class VaultTurn {
   /** Waits for uploads that still run, and completes the report. */
   async end(): Promise<void> {
     await this.#packer?.settled()
+    await this.#sidePacker?.settled()
     const { newest, storedBytes } = this.#vault.state
     this.report.snapshotId = newest ? snapshotIdOf(newest.name) : ''
     this.report.isComplete = newest?.missing === 0
     this.report.storedBytes = storedBytes
-    this.report.uploadedBytes = this.#packer?.uploadedBytes ?? 0
+    this.report.uploadedBytes =
+      (this.#packer?.uploadedBytes ?? 0) + (this.#sidePacker?.uploadedBytes ?? 0)
     await this.repository.dropTemporary()
   }
 }

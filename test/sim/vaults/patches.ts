@@ -36,7 +36,7 @@ export const VAULT_PATCHES: readonly Patch[] = [
   constant('tasks/prune', 'REWRITTEN_AT_ONCE', 6),
   constant('tasks/prune', 'SMALL_PACKS_MAX', 12),
   constant('tasks/catalog', 'SAMPLED_PACKS', 8),
-  constant('tasks/tiering', 'COOLED_BYTES', 8_000),
+  constant('tasks/cool', 'COOLED_BYTES', 8_000),
   // Days pass in seconds.
   constant('member/schedule', 'PRUNE_EVERY_MS', 25_000),
   constant('tasks/prune-gain', 'SURVEY_EVERY_MS', 60_000),

@@ -80,8 +80,10 @@ export async function listPolicies(options: Options): Promise<Policy[]> {
   return (await call('DurabilityService/ListPolicies', {}, options)).policies
 }
 
-export async function setPolicy(name: string, needed: number, shards: number): Promise<void> {
-  await call('DurabilityService/SetPolicy', { name, needed, shards })
+export async function setPolicy(
+  policy: Pick<Policy, 'name' | 'needed' | 'shards' | 'keepLocal'>,
+): Promise<void> {
+  await call('DurabilityService/SetPolicy', policy)
 }
 
 export async function removePolicy(name: string): Promise<void> {

@@ -83,6 +83,7 @@ function Row({ policy, hasOwn, onChange }: RowProps) {
       <td>
         {schemeOf(policy)}
         {announce && ', open to everybody'}
+        {policy.keepLocal && ', kept local'}
       </td>
       <td className="hide-phone">{plural(shards - needed, 'node')}</td>
       <td className={isPossible ? 'num' : 'num faint'}>
@@ -124,10 +125,11 @@ const SCHEMES = [
 function NewPolicy({ onChange }: { onChange(): void }) {
   const [name, setName] = useState('')
   const [scheme, setScheme] = useState(2)
+  const [keepLocal, setKeepLocal] = useState(false)
   const save = (event: React.FormEvent) => {
     event.preventDefault()
     const [needed, shards] = SCHEMES[scheme]!
-    setPolicy(name, needed, shards).then(() => {
+    setPolicy({ name, needed, shards, keepLocal }).then(() => {
       setName('')
       onChange()
     }, report)
@@ -152,6 +154,16 @@ function NewPolicy({ onChange }: { onChange(): void }) {
                 {schemeOf({ needed, shards })}
               </option>
             ))}
+          </select>
+        </label>
+        <label>
+          <span className="caption">When the disks fill</span>
+          <select
+            value={Number(keepLocal)}
+            onChange={({ target }) => setKeepLocal(target.value === '1')}
+          >
+            <option value={0}>May move to the overflow vault</option>
+            <option value={1}>Keep local</option>
           </select>
         </label>
         <button type="submit" className="btn line" disabled={name === ''}>

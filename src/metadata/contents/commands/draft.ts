@@ -12,7 +12,7 @@ import type {
 import type { ApplyContext, Draft, KeyText, RecordDraft } from '../../machine/index.js'
 import { noteChange } from '../changes.js'
 import { CONTENTS, EXTENTS, POLICIES, POLICY_USES, SEGMENTS } from '../codec.js'
-import { COLD_TOTALS, coldRuleOf, coldTotalsKey, countCold } from '../cold.js'
+import { COLD_TOTALS, coldTotalsKey, countCold, hasTimeOfUse } from '../cold.js'
 import {
   areSamePolicies,
   isPinPolicy,
@@ -83,10 +83,11 @@ export class LedgerDraft {
     this.records.set(slot, countCold(slot.now, content, by))
   }
 
-  /** Keeps the index of tiers. A content that has just got a cold rule gets the time 0, until a writer dates it. */
+  /** Keeps the index of tiers. A content that has just got a cold rule counts as used now. */
   #tiered(fileId: FileId, before: ContentRecord | undefined, record: ContentRecord | undefined) {
     const isUnlisted = record && record.vault === undefined && record.usedAtMs === undefined
-    const after = isUnlisted && coldRuleOf(this.view, record) ? { ...record, usedAtMs: 0 } : record
+    const after =
+      isUnlisted && hasTimeOfUse(this.view, record) ? { ...record, usedAtMs: this.#timeMs } : record
     const [former, key] = [tierKey(fileId, before), tierKey(fileId, after)]
     if (former !== key && former !== undefined) this.records.flag(former, false)
     if (former !== key && key !== undefined) this.records.flag(key, true)

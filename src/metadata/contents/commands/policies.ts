@@ -20,8 +20,12 @@ export const setPolicy = contentCommand({
   type: 'setPolicy',
   tag: 97,
   request: wire.SetPolicy,
-  audit: ({ name, policy: { needed, shards, announce } }) => ({
-    subject: withValues(name, [`${needed} of ${shards}`, announce && 'announced']),
+  audit: ({ name, policy: { needed, shards, announce, keepLocal } }) => ({
+    subject: withValues(name, [
+      `${needed} of ${shards}`,
+      announce && 'announced',
+      keepLocal && 'kept local',
+    ]),
   }),
   apply: (draft, { name, policy }) => {
     checkName(name)
@@ -68,9 +72,20 @@ function checkName(name: string): void {
 
 /**
  * @throws INVALID_ARGUMENT unless the policy has 1 to 9 copies or an erasure code from 2+1 to 16+4, and `minCopies` and
- * `zones` fit that. Also if cold files would be announced, or become cold in less than a second
+ * `zones` fit that. Also if cold files would be announced or kept local, or become cold in less than a second
  */
-export function checkPolicy({ needed, shards, minCopies, zones, announce, cold }: Policy): void {
+export function checkPolicy({
+  needed,
+  shards,
+  minCopies,
+  zones,
+  announce,
+  cold,
+  keepLocal,
+}: Policy): void {
+  if (cold !== undefined && keepLocal) {
+    throw new DpsError('INVALID_ARGUMENT', "files that are kept local can't become cold")
+  }
   if (cold !== undefined && announce) {
     throw new DpsError('INVALID_ARGUMENT', "announced files can't be cold: peers need a holder")
   }

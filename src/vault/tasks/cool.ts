@@ -1,0 +1,182 @@
+/**
+ * Moves contents into the cold tier, in steps. A step is uploaded, read back, named in the catalog, and only then
+ * released. These stages of successive steps overlap, so both directions of the line are busy.
+ */
+import { confirmedNow, DpsError, delay, SerialQueue } from '../../base/index.js'
+import {
+  coldTotalsOf,
+  contentOf,
+  type FileId,
+  localBytesOf,
+  type SizedContent,
+  segmentsOf,
+} from '../../metadata/index.js'
+import type { ScratchTable } from '../repository/scratch.js'
+import { writeCatalog } from './catalog.js'
+import { copyFiles, isListed, placeOfFile, readAllBack } from './copy-files.js'
+import { renewLocks } from './locks.js'
+import { COOLED_FILES_MAX, type CoolingStep, OverflowSteps } from './overflow.js'
+import type { TaskOptions } from './report.js'
+import { date, dateUnlisted, Failures, lostTest, release, waitingGroups } from './tiering.js'
+import type { VaultTurn } from './turn.js'
+
+/** After this many bytes, contents become cold although more are due, so that a full cluster gets room soon. */
+const COOLED_BYTES = 256 * 2 ** 20
+/** One for each stage. */
+const STEPS_AT_ONCE = 3
+/** Limits what a task keeps in the memory and on the disk. The next task goes on. */
+const OVERFLOW_STEPS_MAX = 64
+/** While steps are on their way, writers may bring enough for another one. */
+const LOOK_MS = 100
+
+/** The holders are released only after every byte was read back from the vault, and the catalog names the content. */
+export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void> {
+  const { member, vault, options } = turn
+  await dateUnlisted(turn)
+  await turn.look({ isBrief: true })
+  await turn.checkNothingRefused()
+  const failed = new Failures(turn)
+  const due = stepsOf((await dueContents(turn, failed)).values())
+  const overflow = new OverflowSteps(vault.name, member.pressure)
+  let overflowSteps = vault.settings.isOverflow ? OVERFLOW_STEPS_MAX : 0
+  const nextStep = async (): Promise<CoolingStep | undefined> => {
+    const step = overflowSteps > 0 ? await overflow.next(await turn.view(), options) : undefined
+    if (step !== undefined) overflowSteps--
+    return step ?? (await due.next()).value
+  }
+  let step = await nextStep()
+  if (step === undefined) return failed.report(request)
+  if (coldTotalsOf(await turn.view(), vault.name).lost > 0) {
+    throw new DpsError('FAILED_PRECONDITION', 'it takes no more of them while it lacks some', {
+      hint: 'if it is an older copy, connect the right disk. List the files: dps-node repair ls',
+    })
+  }
+  await renewLocks(turn)
+  const stages = new CoolingStages(turn, overflow, failed)
+  try {
+    while (step !== undefined || !stages.isEmpty) {
+      if (step !== undefined) await stages.add(step)
+      else await stages.progress(LOOK_MS)
+      step = await nextStep()
+    }
+  } finally {
+    await stages.settled()
+    await due.return(undefined)
+  }
+  await turn.note({})
+  await failed.report(request)
+}
+
+class CoolingStages {
+  readonly #turn: VaultTurn
+  readonly #steps: OverflowSteps
+  readonly #failed: Failures
+  readonly #readBacks = new SerialQueue()
+  /** The ends of the steps, the oldest first. After one has failed, all later ones fail. */
+  readonly #running: Promise<void>[] = []
+
+  constructor(turn: VaultTurn, steps: OverflowSteps, failed: Failures) {
+    this.#turn = turn
+    this.#steps = steps
+    this.#failed = failed
+  }
+
+  get isEmpty(): boolean {
+    return this.#running.length === 0
+  }
+
+  /** Resolves when the next step can be added. @throws the error of any step */
+  async add(step: CoolingStep): Promise<void> {
+    const turn = this.#turn
+    const view = await turn.view()
+    const files = step.files.filter(({ fileId }) => isWarm(contentOf(view, fileId)))
+    this.#steps.begin(step)
+    const packer = await turn.sidePacker()
+    const unread = await copyFiles(turn, files, packer)
+    const { arrived } = await packer.send()
+    const former = this.#running.at(-1)
+    // Segments that are cold need not be read back again with their file.
+    const followsSegments = !step.relief && files.some(({ fileId }) => segmentsOf(view, fileId))
+    const verifying = this.#readBacks.run(async () => {
+      await Promise.all([arrived, followsSegments && former])
+      return this.#verify(files, unread)
+    })
+    const ending = Promise.all([verifying, former]).then(async ([verified]) => {
+      if (verified.length > 0) await writeCatalog(turn, { held: verified })
+      await release(turn, verified, { isForRoom: step.relief !== undefined })
+      this.#steps.end(step, verified)
+      this.#running.shift()
+    })
+    // Its error is thrown when it is the oldest step.
+    ending.catch(() => {})
+    this.#running.push(ending)
+    while (this.#running.length > STEPS_AT_ONCE) await this.#running[0]
+  }
+
+  /** Waits until a step has ended, but no longer than this. @throws its error */
+  async progress(forMs: number): Promise<void> {
+    await Promise.race([this.#running[0], delay(forMs, this.#turn.options)])
+  }
+
+  /** Resolves when nothing runs any more, also after a failure. */
+  async settled(): Promise<void> {
+    await Promise.allSettled([...this.#running, this.#readBacks.settled()])
+  }
+
+  /** @returns the contents whose bytes the store has sent back */
+  async #verify(
+    files: readonly SizedContent[],
+    unread: ReadonlyMap<SizedContent, string>,
+  ): Promise<FileId[]> {
+    const turn = this.#turn
+    turn.repository.reader.forget()
+    const unreturned = await readAllBack(turn, files)
+    const view = await turn.view()
+    const verified: FileId[] = []
+    for (const file of files) {
+      const { fileId } = file
+      if (!unreturned.has(file) && (await isListed(turn, fileId, { isReliably: true })))
+        verified.push(fileId)
+      else if (isWarm(contentOf(view, fileId)))
+        this.#failed.add(fileId, unread.get(file) ?? 'the vault has not returned its bytes')
+    }
+    return verified
+  }
+}
+
+function isWarm(content: { vault?: string | undefined } | undefined): boolean {
+  return content !== undefined && content.vault === undefined
+}
+
+/** The contents whose time has come, sorted as they were packed. A file with segments follows them. */
+async function dueContents(turn: VaultTurn, failed: Failures): Promise<ScratchTable<SizedContent>> {
+  const { member, repository, vault, options } = turn
+  const view = await turn.view()
+  const isLost = await lostTest(member, view)
+  const due = repository.index.scratch.table<SizedContent>()
+  for await (const { contents, afterMs } of waitingGroups(view, vault, options)) {
+    const unused = () => contents({ fromMs: 1, untilMs: confirmedNow(member.clock) - afterMs + 1 })
+    await date(member, unused(), options)
+    for await (const { fileId, content } of unused()) {
+      if (isLost(fileId)) failed.add(fileId, 'no member has it')
+      else {
+        const place = `${Number(content.extent === undefined)}${await placeOfFile(turn, fileId)}`
+        await due.push({ fileId, sizeBytes: localBytesOf(view, fileId) }, place)
+      }
+    }
+  }
+  return due
+}
+
+async function* stepsOf(all: AsyncIterable<SizedContent>): AsyncGenerator<CoolingStep> {
+  let files: SizedContent[] = []
+  let bytes = 0
+  for await (const file of all) {
+    bytes += file.sizeBytes
+    if (files.push(file) < COOLED_FILES_MAX && bytes < COOLED_BYTES) continue
+    yield { files }
+    files = []
+    bytes = 0
+  }
+  if (files.length > 0) yield { files }
+}

@@ -1,0 +1,76 @@
+/** What moves to an overflow vault when the disks fill, and what that costs. */
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { MetadataClient } from '../../src/metadata/index.js'
+import { MIB, randomBytes, sha256 } from '../support/data.js'
+import { startPeer } from '../support/nodes.js'
+import { eventually } from '../support/temp.js'
+import { driveTree } from '../support/trees.js'
+import { Home } from './home.js'
+
+/** Contents begin to move above 8 MiB, until 4 MiB are left. */
+const SMALL = { 'store.capacity': 16 * MIB }
+const bytesOf = (number: number) => randomBytes(MIB - 1000, number + 1)
+
+async function smallHome(): Promise<Home> {
+  const home = new Home(await startPeer('home', SMALL))
+  await home.add('--overflow')
+  return home
+}
+
+async function putEach(home: Home, numbers: number[], folder = '/files'): Promise<void> {
+  for (const number of numbers) await home.put({ [number]: bytesOf(number) }, folder)
+}
+
+async function coldOnes(home: Home, numbers: number[], folder = '/files'): Promise<number[]> {
+  const cold = []
+  for (const number of numbers)
+    if ((await home.json(`stat ${folder}/${number}`)).vault === 'v') cold.push(number)
+  return cold
+}
+
+test('when the disk fills, the trash moves first, then what was used least recently, and never what is kept local', async () => {
+  const home = await smallHome()
+  await home.ok('policy set here --replicas 1 --keep-local')
+  expect(await home.ok('policy ls')).toContain('kept local')
+  await home.ok('mkdir /kept')
+  await home.ok('policy apply /kept here')
+  await putEach(home, [0], '/kept')
+  await putEach(home, [1, 2, 3, 4, 5, 6, 7])
+  await home.ok('rm /files/7')
+  const commands = vi.spyOn(MetadataClient.prototype, 'execute')
+  onTestFinished(() => commands.mockRestore())
+  await eventually('the read is noted', async () => {
+    await home.run('cat /files/1')
+    return commands.mock.calls.some(([{ type }]) => type === 'noteUse')
+  })
+  await home.coldFiles(0)
+  await putEach(home, [8])
+  await home.coldFiles(5)
+  expect(await coldOnes(home, [1, 2, 3, 4, 5, 6, 8])).toEqual([2, 3, 4, 5])
+  expect(await coldOnes(home, [0], '/kept')).toEqual([])
+
+  await home.ok('gc')
+  await home.ok('policy apply /files/2 here')
+  await home.coldFiles(4)
+  expect(await driveTree(home.peer.client, '/files')).toMatchObject({
+    2: sha256(bytesOf(2)),
+    3: sha256(bytesOf(3)),
+  })
+})
+
+test('files that are older than the overflow move in the order in which they came', async () => {
+  const home = new Home(await startPeer('home', SMALL))
+  // Each policy has an extent of its own.
+  for (const [folder, numbers] of [
+    ['a', [0, 1, 2, 3, 4]],
+    ['b', [5, 6, 7, 8]],
+  ] as const) {
+    await home.ok(`policy set ${folder} --replicas 1`)
+    await home.ok(`mkdir /${folder}`)
+    await home.ok(`policy apply /${folder} ${folder}`)
+    await putEach(home, [...numbers], `/${folder}`)
+  }
+  await home.add('--overflow')
+  await home.coldFiles(5)
+  expect(await coldOnes(home, [5, 6, 7, 8], '/b')).toEqual([])
+})
