@@ -45,6 +45,10 @@ const ERROR_REASONS = {
   OTHER_FORMAT: 'any node',
   /** A disk has no room for a write. Other limits, for example quotas, have the same code. */
   DISK_FULL: 'any node',
+  /** A disk has no room yet, and its node is making some. Nodes tell each other so, and repeat the call. */
+  MAKING_ROOM: 'any node',
+  /** A disk has no room, because files can't move to the overflow vault now. The write can be repeated later. */
+  OVERFLOW_AWAY: 'any node',
   /** The quota of a folder has no room for a change. */
   QUOTA_EXCEEDED: 'any node',
   /** A write counted on stored bytes that were removed or rewritten meanwhile. It has changed nothing, and can be repeated. */
@@ -62,6 +66,8 @@ const ERROR_REASONS = {
  * - NEEDS_UPLOAD: the node can't read this local path. Send the bytes instead
  * - OTHER_FORMAT: data or a peer has another format version. Nothing was changed
  * - DISK_FULL, QUOTA_EXCEEDED: a disk, or the quota of a folder, has no room
+ * - MAKING_ROOM: a disk has no room yet. Only nodes get this reason
+ * - OVERFLOW_AWAY: a disk is full, and files can't move to the overflow vault now. Repeat the write later
  * - CONTENT_GONE: stored bytes that a write needed were removed meanwhile. Repeat the write
  * - READ_REFUSED: the store of a vault withholds an object or a part of a listing
  */

@@ -48,7 +48,23 @@ const SHARES = {
   historyWrites: [2, 12],
 } as const
 
+/** Up to this size, a disk gets the smallest write buffers, ballast and reserve. From the next one on, it gets the largest. */
+const SMALL_DISK_BYTES = 1024 * MIB
+const AMPLE_DISK_BYTES = 16 * 1024 * MIB
+
 let budgetBytes = AMPLE_BYTES
+let dataDiskBytes = AMPLE_DISK_BYTES
+
+/** How much a disk of this size can spare: from 0 for a small one to 1 for a large one. */
+export function diskScale(diskBytes: number): number {
+  const part = (diskBytes - SMALL_DISK_BYTES) / (AMPLE_DISK_BYTES - SMALL_DISK_BYTES)
+  return Math.max(0, Math.min(1, part))
+}
+
+/** Sets the size of the disk that has the data directory. It limits the write buffers that are created from now on. */
+export function setDataDiskSize(bytes: number): void {
+  dataDiskBytes = bytes
+}
 
 /**
  * Sets the budget for the caches and buffers that are created from now on.
@@ -65,10 +81,15 @@ export function memoryBudget(): number {
   return budgetBytes
 }
 
-/** The bytes that one cache or buffer may use. Always whole MiB. */
-export function memoryFor(share: keyof typeof SHARES): number {
+/**
+ * The bytes that one cache or buffer may use. Always whole MiB.
+ *
+ * @param diskBytes limits a write buffer, which is also a log file on that disk. @default that of the data directory
+ */
+export function memoryFor(share: keyof typeof SHARES, diskBytes = dataDiskBytes): number {
   const [least, ample] = SHARES[share]
-  const part = (budgetBytes - MEMORY_BYTES_MIN) / (AMPLE_BYTES - MEMORY_BYTES_MIN)
+  const ofMemory = (budgetBytes - MEMORY_BYTES_MIN) / (AMPLE_BYTES - MEMORY_BYTES_MIN)
+  const part = share.endsWith('Writes') ? Math.min(ofMemory, diskScale(diskBytes)) : ofMemory
   const mib = least + (ample - least) * (share in API_SHARES ? part : Math.min(1, part))
   return Math.floor(mib) * MIB
 }

@@ -101,7 +101,9 @@ export function size(limits: {
     bytes !== undefined && Number.isSafeInteger(bytes) && bytes >= limits.minBytes && bytes <= max
       ? bytes
       : undefined
-  const fromText = (text: string) => (text === limits.word ? 0 : check(parseSize(text)))
+  // The word stands for 0, or for -1 where 0 is a size.
+  const ofWord = limits.minBytes === 0 ? -1 : 0
+  const fromText = (text: string) => (text === limits.word ? ofWord : check(parseSize(text)))
   const upTo = limits.maxBytes === undefined ? '' : ` to ${formatSize(limits.maxBytes)}`
   const from = limits.minBytes === 0 ? '' : ` from ${formatSize(limits.minBytes)}${upTo}`
   const examples = ['256KiB', '512MiB', '10GB'].filter(fromText).slice(0, 2)
@@ -111,7 +113,7 @@ export function size(limits: {
     fromToml: (value) => (typeof value === 'number' ? check(value) : ifText(value, fromText)),
     toToml: (value) =>
       tomlString(
-        value === 0 && limits.word !== undefined ? limits.word : formatSize(Number(value)),
+        value === ofWord && limits.word !== undefined ? limits.word : formatSize(Number(value)),
       ),
   }
 }

@@ -324,9 +324,9 @@ const TABLE: Table = {
     },
     reserveBytes: {
       key: 'store.reserve',
-      doc: 'Free space to leave on the disk.',
-      fallback: 1024 ** 3,
-      shape: size({ minBytes: 0 }),
+      doc: 'Free space to leave on each disk; auto: from 32 MiB on a disk of up to 1 GiB, to 1 GiB on one of 16 GiB or more.',
+      fallback: -1,
+      shape: size({ word: 'auto', minBytes: 0 }),
     },
     cacheMaxBytes: {
       key: 'store.cache_max',

@@ -44,6 +44,8 @@ export type ExchangeOptions = Pick<
 
 // The other peer fetches a whole file or folder before it answers.
 const REPLICATE_TIMEOUT_MS = 60 * 60 * 1000
+/** A peer that was full will probably be so again. For this long, its messages may wait there at the first attempt. */
+const LATELY_FULL_MS = 10_000
 const SMALL_REPLY_BYTES = 64 * 1024
 
 /**
@@ -55,6 +57,8 @@ export class ChunkClient implements Part {
   readonly #calls: CallClient
   /** Chunks on their way to the disks of peers, by peer. */
   readonly #storing = new Map<string, StoreQueue>()
+  /** The peers that have said that they make room: when they last did, and how many messages may be waiting there. */
+  readonly #full = new Map<string, { atMs: number; messages: number }>()
   readonly #userDelays: ChunkClientComponents['userDelays']
 
   constructor({ streams, log, metrics, userDelays }: ChunkClientComponents) {
@@ -162,7 +166,8 @@ export class ChunkClient implements Part {
    * for each one whether it was new.
    *
    * Calls that run at the same time share messages, and wait while too many bytes are under way, so
-   * a slow peer slows its callers. Repeating a call is harmless. If it fails, some of the chunks may
+   * a slow peer slows its callers. So does one that makes room on its disk.
+   * Repeating a call is harmless. If it fails, some of the chunks may
    * be stored.
    *
    * The bytes may be reused once this settles. After an abort that is only true for shared memory.
@@ -216,21 +221,52 @@ export class ChunkClient implements Part {
     lease: string,
     chunks: readonly NewChunk[],
     unsynced: Unsynced | undefined,
+    mayWait: () => boolean,
   ): Promise<boolean[]> {
     const heads = chunks.map(({ digest, kind, bytes }) => {
       return { digest, kind, sizeBytes: bytes.byteLength }
     })
     const payload = encodeStoreRequest(lease, heads, unsynced !== undefined)
     // After an abort, the rest of a half-sent frame is still sent, so its bytes must not change.
-    const body = new Uint8ArrayList(
-      ...chunks.map(({ bytes }) =>
-        bytes.buffer instanceof SharedArrayBuffer ? copyOf(bytes) : bytes,
-      ),
+    const pieces = chunks.map(({ bytes }) =>
+      bytes.buffer instanceof SharedArrayBuffer ? copyOf(bytes) : bytes,
     )
-    const reply = await this.#calls.call(peer, METHOD.store, { payload, body }, repeatable({}))
-    const { stored, runId } = decodeStoreReply(reply.payload, chunks.length)
-    if (runId !== '') unsynced?.runIds.add(runId)
-    return stored
+    while (true) {
+      const full = this.#latelyFull(peer)
+      const method = full === undefined ? METHOD.store : METHOD.storeWhenRoom
+      if (full !== undefined) full.messages++
+      try {
+        const body = new Uint8ArrayList(...pieces)
+        const reply = await this.#calls.call(peer, method, { payload, body }, repeatable({}))
+        const { stored, runId } = decodeStoreReply(reply.payload, chunks.length)
+        if (runId !== '') unsynced?.runIds.add(runId)
+        return stored
+      } catch (error) {
+        if (toDpsError(error).reason !== 'MAKING_ROOM' || (full && !mayWait())) throw error
+        const known = this.#full.get(peer) ?? { messages: 0 }
+        this.#full.set(peer, Object.assign(known, { atMs: performance.now() }))
+      } finally {
+        if (full !== undefined) full.messages--
+      }
+    }
+  }
+
+  #latelyFull(peer: string): { messages: number } | undefined {
+    const full = this.#full.get(peer)
+    if (full === undefined || performance.now() - full.atMs < LATELY_FULL_MS) return full
+    if (full.messages === 0) this.#full.delete(peer)
+    return undefined
+  }
+
+  /** Whether chunks may be waiting for room on the peer's disk. Then it is neither slow nor silent. */
+  isMakingRoom(peer: string): boolean {
+    return (this.#full.get(peer)?.messages ?? 0) > 0
+  }
+
+  /** Ends a lease before its transaction. Call it when all of its chunks are committed. */
+  async release(peer: string, lease: string, options: AbortOptions = {}): Promise<void> {
+    const payload = new TextEncoder().encode(lease)
+    await this.#calls.call(peer, METHOD.release, { payload }, repeatable(options))
   }
 
   /**

@@ -19,6 +19,8 @@ export interface PeerLeasesComponents {
    * committed are kept without their leases.
    */
   ended(transactions: readonly string[], options: AbortOptions): Promise<readonly string[]>
+  /** Resolves when all contents that were committed before the call are kept without their leases. */
+  caughtUp?(options: AbortOptions): Promise<void>
   /** Members may fill the disk with one transaction: they commit a large file in parts. @default no peer is one */
   isMember?(peer: string): boolean
   /** The clock that `references` uses. */
@@ -119,6 +121,18 @@ export class PeerLeases {
       if (transactions.size === 0) this.#peers.delete(peer)
     }
     await Promise.all(leases.map(async (lease) => (await lease).release()))
+  }
+
+  /** Ends a lease of a member, which has committed all that it covers. Also one of an earlier process. */
+  async release(peer: string, name: string, options: AbortOptions = {}): Promise<void> {
+    const { references, caughtUp, isMember } = this.#components
+    if (caughtUp === undefined || isMember?.(peer) === false) return
+    await caughtUp(options)
+    const running = this.#peers.get(peer)?.get(name)
+    this.#peers.get(peer)?.delete(name)
+    const left = references.suspendedLeases().filter(isOfPeer)
+    for (const lease of left) if (lease.subject === name) await lease.release()
+    await (await running?.lease)?.release()
   }
 
   #open(transaction: string, ttlMs: number): Promise<Lease> {

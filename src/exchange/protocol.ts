@@ -7,6 +7,8 @@ export const METHOD = {
   has: 'has',
   retrieve: 'retrieve',
   store: 'store',
+  storeWhenRoom: 'store-when-room',
+  release: 'release',
   sync: 'sync',
   replicate: 'replicate',
 } as const

@@ -32,7 +32,7 @@ import { CHUNK_BODY_BYTES_MAX, EXCHANGE_PROTOCOL, METHOD } from './protocol.js'
 export interface ChunkServerComponents {
   streams: StreamOpener
   store: Pick<ChunkStore, 'has' | 'get' | 'put' | 'barrier'>
-  leases: Pick<PeerLeases, 'leaseOf'>
+  leases: Pick<PeerLeases, 'leaseOf' | 'release'>
   hashes: Pick<HashPool, 'digest'>
   /** Whether this peer may store chunks here and ask for replication. */
   allowed(peer: string): boolean
@@ -66,6 +66,8 @@ export interface ChunkServerInit {
 const RETRIEVE_BYTES_GUESS = 256 * 1024
 /** Number of `store` requests whose bytes are hashed and written at the same time. */
 const SLABS = 8
+/** Well below the deadline of a call, so that the sender keeps hearing from this node. */
+const ROOM_WAIT_MS = 10_000
 const SYNC_DELAY_MS_MAX = 50
 /** Up to this size, somebody waits for each message of a transaction. */
 const SMALL_TRANSACTION_BYTES = 5 * 2 ** 20
@@ -78,6 +80,9 @@ const SMALL_TRANSACTION_BYTES = 5 * 2 ** 20
  * - `store` answers when all chunks of the request are on disk. Until their transaction has ended, a
  *   lease protects them. It fails with DATA_LOSS if any bytes don't match their digest, and then
  *   stores nothing. It is idempotent. If the sender will call `sync`, it answers without waiting for the disk.
+ *   On a full disk, it fails at once with the reason MAKING_ROOM.
+ * - `store-when-room` is like `store`, but waits up to ten seconds for room.
+ * - `release` ends a lease before its transaction, as soon as all that was committed is kept without it. It is idempotent.
  * - `sync` answers when all chunks that have arrived are on disk.
  * - `replicate` answers when the copy is durable. It is idempotent. If it is cancelled, garbage
  *   collection frees the chunks that have arrived.
@@ -108,7 +113,9 @@ export class ChunkServer implements Part {
         handlers: {
           [METHOD.has]: (call) => this.#has(call),
           [METHOD.retrieve]: (call) => this.#retrieve(call),
-          [METHOD.store]: (call) => this.#store(call),
+          [METHOD.store]: (call) => this.#store(call, 0),
+          [METHOD.storeWhenRoom]: (call) => this.#store(call, ROOM_WAIT_MS),
+          [METHOD.release]: (call) => this.#release(call),
           [METHOD.sync]: (call) => this.#sync(call),
           [METHOD.replicate]: (call) => this.#replicate(call),
         },
@@ -143,7 +150,9 @@ export class ChunkServer implements Part {
   }
 
   #admit(peer: string, method: string, bodyBytes: number): void {
-    const changes = method === METHOD.store || method === METHOD.sync || method === METHOD.replicate
+    const stores = method === METHOD.store || method === METHOD.storeWhenRoom
+    const changes =
+      stores || [METHOD.release, METHOD.sync, METHOD.replicate].some((m) => m === method)
     if (changes && !this.#components.allowed(peer)) {
       throw new DpsError(
         'PERMISSION_DENIED',
@@ -153,7 +162,7 @@ export class ChunkServer implements Part {
         },
       )
     }
-    if (bodyBytes > 0 && method !== METHOD.store) {
+    if (bodyBytes > 0 && !stores) {
       throw new DpsError('INVALID_ARGUMENT', `${method} requests have no body`)
     }
   }
@@ -203,7 +212,7 @@ export class ChunkServer implements Part {
     }
   }
 
-  async #store(call: Call): Promise<Reply> {
+  async #store(call: Call, waitMs: number): Promise<Reply> {
     const { store, hashes, leases } = this.#components
     const { signal, body, peer } = call
     const startedMs = performance.now()
@@ -235,7 +244,7 @@ export class ChunkServer implements Part {
       if (chunks.some(({ digest }, i) => compareDigests(actual[i]!, digest) !== 0)) {
         throw new DpsError('DATA_LOSS', 'store: the bytes do not match their digest')
       }
-      put = await store.put(chunks, { signal, lease, isLast })
+      put = await store.put(chunks, { signal, lease, isLast, waitMs })
     } finally {
       slab.release()
     }
@@ -246,9 +255,15 @@ export class ChunkServer implements Part {
     }
     this.#countBytes('in', sizeBytes)
     // A user of the other node waits for this.
-    this.#components.userDelays?.observe(METHOD.store, performance.now() - startedMs)
+    if (waitMs === 0)
+      this.#components.userDelays?.observe(METHOD.store, performance.now() - startedMs)
     const stored = put.map(({ stored }) => stored)
     return { payload: encodeStoreReply(stored, request.syncLater ? this.#runId : '') }
+  }
+
+  async #release({ peer, payload, signal }: Call): Promise<Reply> {
+    await this.#components.leases.release(peer, new TextDecoder().decode(payload), { signal })
+    return { payload: new Uint8Array(0) }
   }
 
   async #sync({ signal }: Call): Promise<Reply> {

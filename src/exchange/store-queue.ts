@@ -28,6 +28,8 @@ export interface Unsynced {
 export interface StoreOptions extends AbortOptions {
   /** Lets the peer answer before its disk has the chunks. The caller must then pass this to `ChunkClient.sync`. */
   unsynced?: Unsynced | undefined
+  /** See `ChunkPutOptions.isBackground`. It must be the same for all chunks of a lease. */
+  isBackground?: boolean | undefined
 }
 
 interface Waiting {
@@ -36,6 +38,7 @@ interface Waiting {
   chunk: NewChunk
   sizeBytes: number
   signal: AbortSignal | undefined
+  isBackground: boolean | undefined
 }
 
 /** Sends one message. Tells for each chunk whether it was new. */
@@ -43,6 +46,8 @@ export type SendChunks = (
   lease: string,
   chunks: readonly NewChunk[],
   unsynced: Unsynced | undefined,
+  /** False once nobody wants to wait for room on the peer's disk. */
+  mayWait: () => boolean,
 ) => Promise<boolean[]>
 
 export class StoreQueue {
@@ -67,9 +72,11 @@ export class StoreQueue {
   }
 
   /** Resolves when the chunk is on the peer's disk: true if it was new there. It isn't sent after `signal` has aborted. */
-  add(lease: string, chunk: NewChunk, { signal, unsynced }: StoreOptions): Promise<boolean> {
+  add(lease: string, chunk: NewChunk, options: StoreOptions): Promise<boolean> {
+    const { signal, unsynced, isBackground } = options
+    const sizeBytes = chunk.bytes.byteLength
     this.#chunks++
-    return this.#batcher.add({ lease, unsynced, chunk, signal, sizeBytes: chunk.bytes.byteLength })
+    return this.#batcher.add({ lease, unsynced, chunk, signal, isBackground, sizeBytes })
   }
 
   /** The first chunk, and the next ones that can share its message. */
@@ -95,6 +102,7 @@ export class StoreQueue {
         lease,
         batch.map(({ chunk }) => chunk),
         unsynced,
+        () => batch.some((each) => !each.isBackground && !each.signal?.aborted),
       )
       return batch.map((_, at) => stored[at] === true)
     } finally {

@@ -81,6 +81,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     references,
     store,
     ended: paths.endedTransactions,
+    caughtUp: paths.caughtUp,
     isMember: (peer) => init.metadataParts.members.isMember(peer),
   })
   const parts: Part[] = [

@@ -36,7 +36,7 @@ import {
   UncleanStart,
   Verifier,
 } from '../healing/index.js'
-import { isNearlyFull, recordsWithoutLeader } from '../metadata/index.js'
+import { isNearlyFull, overflowVaultOf, recordsWithoutLeader } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { peerOf } from '../raft/index.js'
 import { missingOf } from '../read/index.js'
@@ -62,6 +62,9 @@ export interface DurabilityPlaneInit {
 
 /** After each thousand entries of the chunk index, which take about two milliseconds. */
 const RECOUNT_REST_MS = 10
+
+/** With more free space, garbage can wait for the regular collection. */
+const SHORT_BYTES = 16 * 1024 ** 3
 
 export type DurabilityPlane = ReturnType<typeof durabilityPlane>
 
@@ -165,6 +168,12 @@ export function durabilityPlane(
       isNearlyFull: () => {
         const own = reports.of(peerId)
         return own !== undefined && isNearlyFull(own)
+      },
+      isShort: () => {
+        const own = reports.of(peerId)
+        const isShort = own !== undefined && own.freeBytes < Math.min(own.usedBytes, SHORT_BYTES)
+        const state = isShort ? metadataParts.state() : undefined
+        return state !== undefined && overflowVaultOf(state) !== undefined
       },
       isPurging: (options) => purged.isPending(options),
       onFreed: async (cids) => discovery?.forgetFreed(cids),

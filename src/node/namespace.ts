@@ -32,6 +32,7 @@ import {
   type Cluster,
   type ClusterMembers,
   folderPolicyWorker,
+  type Getter,
   type History,
   holdersOf,
   isPrivate,
@@ -39,6 +40,7 @@ import {
   type Metadata,
   type NodeReports,
   namespaceJanitor,
+  overflowVaultOf,
   pathsOf,
   type Restoring,
   UNKNOWN_SPACE,
@@ -100,6 +102,8 @@ export interface NamespaceParts {
    * committed is placed here by then.
    */
   endedTransactions(leases: readonly string[], options: AbortOptions): Promise<string[]>
+  /** Resolves when all that was committed before the call is placed here. */
+  caughtUp(options: AbortOptions): Promise<void>
   /** Notes that these contents lack chunks on this node, so that it fetches them. */
   noteIncomplete(cids: readonly CID[], options: AbortOptions): Promise<void>
   repairSlice: HolderFetch['repairSlice']
@@ -282,6 +286,10 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       await placementSync.caughtUp(options)
       return ended
     },
+    caughtUp: async (options) => {
+      await metadata.read(options)
+      await placementSync.caughtUp(options)
+    },
     pathsOf: async (cids, options) =>
       pathsOf(await metadata.read({ ...options, stale: true }), cids, options),
   }
@@ -324,19 +332,41 @@ export function nodesOf(
   {
     members,
     reports,
-  }: { members: Pick<ClusterMembers, 'records' | 'others'>; reports: Pick<NodeReports, 'of'> },
+    state,
+  }: {
+    members: Pick<ClusterMembers, 'records' | 'others'>
+    reports: Pick<NodeReports, 'of'>
+    state?(): Getter | undefined
+  },
   host: Pick<Host, 'isConnected'> | undefined,
   self: string,
 ): ClusterNode[] {
   const records = new Map(members.records.map((record) => [record.peerId, record]))
+  const known = state?.()
+  const overflows = known !== undefined && overflowVaultOf(known) !== undefined
   return [self, ...members.others()].flatMap((peerId) => {
     const record = records.get(peerId)
     const zone = record?.zone ?? ''
-    const { freeBytes, capacityBytes } = reports.of(peerId) ?? UNKNOWN_SPACE
+    const report = reports.of(peerId)
+    const { freeBytes, capacityBytes } = report ?? UNKNOWN_SPACE
+    // A full node makes room, so it stays a candidate.
+    const streaming = overflows && {
+      freeBytes: Math.max(1, freeBytes),
+      roomBytes: report === undefined ? Infinity : report.usedBytes + freeBytes,
+    }
     const isCounted = (record?.kind ?? 'full-time') === 'full-time'
     const hasLosses = (reports.of(peerId)?.lost?.length ?? 0) > 0
     const name = record?.name ?? ''
-    const place = { peerId, name, zone, freeBytes, capacityBytes, isCounted, hasLosses }
+    const place = {
+      peerId,
+      name,
+      zone,
+      freeBytes,
+      capacityBytes,
+      isCounted,
+      hasLosses,
+      ...streaming,
+    }
     if (peerId === self) return [{ ...place, isOnline: true }]
     // A leaving or drained node is left out, because its files move to other nodes.
     if (record?.leaving || record?.draining || !isCounted) return []

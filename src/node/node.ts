@@ -9,6 +9,7 @@ import {
   DpsError,
   Lifecycle,
   type Part,
+  setDataDiskSize,
   setMemoryBudget,
   systemClock,
   systemTime,
@@ -32,7 +33,14 @@ import {
   UserDelays,
   workerMetrics,
 } from '../observability/index.js'
-import { DataDir, makeRoom, openMeta, repairMeta, type SavedRows } from '../store/index.js'
+import {
+  DataDir,
+  diskBytesOf,
+  makeRoom,
+  openMeta,
+  repairMeta,
+  type SavedRows,
+} from '../store/index.js'
 import { dataPlane } from './data.js'
 import { durabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
@@ -153,6 +161,7 @@ async function startParts(
 ): Promise<Running> {
   setMemoryBudget(settings.node.memoryBytes)
   const dir = await DataDir.open(settings.dataDir, { create: !settings.offline })
+  setDataDiskSize(await diskBytesOf(dir.paths.root))
   const undo: (() => Promise<unknown>)[] = [() => dir.close()]
   // Continues after an error: a part that does not stop must not keep the databases open and the
   // lock taken.

@@ -93,6 +93,7 @@ export interface NodeSettings {
   store: {
     /** 0: limited only by the disk. */
     capacityBytes: number
+    /** -1: by the size of the disk. */
     reserveBytes: number
     /** 0: a tenth of the disk. */
     cacheMaxBytes: number

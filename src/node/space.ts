@@ -1,16 +1,17 @@
 /** The parts of a node that explain what takes its space, and what to do when none is left. */
 import { lstat, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DiskFullError, humanBytes } from '../base/index.js'
+import { DiskFullError, humanBytes, systemTime } from '../base/index.js'
 import { PEER_TRANSACTION_PURPOSE } from '../exchange/index.js'
 import {
   type Collector,
   explainSpace,
   type FolderBytes,
   type LastCopies,
+  Room,
   SpaceMeter,
 } from '../healing/index.js'
-import { PAGES_DIRECTORY, type SpaceUse, type View } from '../metadata/index.js'
+import { overflowVaultOf, PAGES_DIRECTORY, type SpaceUse, type View } from '../metadata/index.js'
 import { type DataDirPaths, isAlmostFull, type Lease, TIGHT_BYTES } from '../store/index.js'
 import { isEnded } from '../write/index.js'
 import type { DataPlane } from './data.js'
@@ -31,7 +32,7 @@ export interface SpacePartsInit {
 export type SpaceParts = ReturnType<typeof spaceParts>
 
 export function spaceParts(environment: Environment, init: SpacePartsInit) {
-  const { dir, peerId } = environment
+  const { dir, peerId, log, settings } = environment
   const { storage, metadataParts, data, collector, lastCopies, changes } = init
   const { disks, store, references } = storage
   const { metadata, clock, reports } = metadataParts
@@ -57,6 +58,27 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     },
     { peerId },
   )
+  let reportedMs = Number.NEGATIVE_INFINITY
+  const room = new Room({
+    ...systemTime,
+    log,
+    changes,
+    collect: () => collector.makeRoom(),
+    canStore: () => store.takesNew,
+    overflow: async () => {
+      if (settings.offline || settings.gc.intervalMs === 0) return undefined
+      const vault = overflowVaultOf(await metadata.read({ stale: true }))
+      if (vault === undefined || vault.settings.isReadOnly) return undefined
+      // The vault's writer learns from the report that this disk is full.
+      if (clock.monotonicMs() - reportedMs >= REPORT_MS) {
+        reportedMs = clock.monotonicMs()
+        reports.refresh().catch(() => {})
+      }
+      const failure = vault.state.failures.find((each) => each.task === 'cool' || each.isUnreadable)
+      return { name: vault.name, failure: failure?.message }
+    },
+  })
+  store.room = room
 
   const advice = async (use: SpaceUse | undefined, otherwise: string) => {
     if (use === undefined) return { holds: '', hint: otherwise }
@@ -81,7 +103,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
   }
   return {
     meter,
-    parts: [meter],
+    parts: [meter, room],
     /** Call it when a write was refused. Adds to its error what takes the space, and how to free it. */
     explain: async (error: DiskFullError, { isLimited }: { isLimited: boolean }) => {
       collector.collectSoon()
@@ -111,6 +133,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
   }
 }
 
+/** While writes wait for room, this node reports its space this often. */
+const REPORT_MS = 1000
 const EXPLAINED_MS = 15_000
 
 const MORE_SPACE = 'give the node more space'

@@ -15,7 +15,7 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
     {
       paths: dir.paths,
       capacityBytes: settings.store.capacityBytes,
-      reserveBytes: settings.store.reserveBytes,
+      reserveBytes: settings.store.reserveBytes < 0 ? undefined : settings.store.reserveBytes,
       repair: settings.repair,
     },
   )

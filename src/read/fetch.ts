@@ -27,7 +27,7 @@ export const FETCH_TIMEOUT_MS = 30_000
 
 export interface FetcherComponents extends FetchRunComponents {
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
-  references: Pick<References, 'openLease' | 'suspendedLeases' | 'pin'>
+  references: Pick<References, 'openLease' | 'leaseWithId' | 'suspendedLeases' | 'pin'>
   running: RunningOperations
   network: FilesNetwork
   /** Called for a content of which blocks are about to be stored as cache. */
@@ -101,7 +101,7 @@ export class Fetcher {
           if (earlier) await push(longerPinNotice(formatCid(cid), earlier))
           // Announced, because the original publisher may disappear.
           if (options.pin !== undefined) network.announceLater([cid])
-          else if (cache?.isFull) await push(NOT_CACHED)
+          else if (cache?.isFull || !references.leaseWithId(lease.id)) await push(NOT_CACHED)
           // Otherwise a reader could publish a private file, by fetching each of its chunks.
           else if (options.caller === undefined) await network.announceCopy(cid).catch(unlessFull)
           await push({

@@ -87,6 +87,10 @@ export interface FilesNetwork {
   ): Promise<unknown>
   /** Resolves when the chunks of another member are on its disk. See `ChunkClient.sync`. */
   sync(peerId: string, unsynced: Unsynced, options?: AbortOptions): Promise<void>
+  /** See `ChunkClient.isMakingRoom`. */
+  isMakingRoom?(peerId: string): boolean
+  /** See `ChunkClient.release`. */
+  release?(peerId: string, lease: string, options?: AbortOptions): Promise<void>
   /** Says why the cluster can't read a content now. Undefined if it can. */
   whyUnreadable?(root: CID): Promise<Unreadable | undefined>
   /** Calls the listener when a member has connected. Returns a function that removes it. */

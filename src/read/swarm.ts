@@ -308,6 +308,14 @@ export class SwarmNetwork implements FilesNetwork {
     return this.#components.client.sync(peerId, unsynced, options)
   }
 
+  isMakingRoom(peerId: string): boolean {
+    return this.#components.client.isMakingRoom(peerId)
+  }
+
+  release(peerId: string, lease: string, options: AbortOptions = {}): Promise<void> {
+    return this.#components.client.release(peerId, lease, options)
+  }
+
   onMember(listener: () => void): () => void {
     const { host, isMember } = this.#components
     return host.onConnect((peerId) => {

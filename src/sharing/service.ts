@@ -76,6 +76,7 @@ export interface FilesComponents {
     | 'isPublicRoot'
     | 'openLease'
     | 'suspendedLeases'
+    | 'leaseWithId'
     | 'read'
   >
   known: KnownFiles

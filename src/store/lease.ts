@@ -1,8 +1,9 @@
 /**
  * A lease protects chunks from garbage collection while an operation works with them.
  *
- * It covers every chunk stored after the lease was opened (compared by sequence), and every
- * digest that was passed to `protect` (chunks that a put or a fetch found already stored).
+ * It covers every digest that was passed to `protect`, which `put` and `has` of the store do. Only the digests of
+ * older chunks are saved. So after a restart, it covers all chunks that were stored while it was open (compared by
+ * sequence). It does that too once it has many new chunks.
  */
 import type { Digest } from '../content/index.js'
 
@@ -19,11 +20,13 @@ export interface Lease {
   readonly expiresAt: number
   /** True when the operation ended early and left the lease behind so that it can be resumed. */
   readonly isSuspended: boolean
-  /** Chunks with this sequence or a larger one are covered. */
+  /** True if the operation can do without it. */
+  readonly isOptional: boolean
+  /** The sequence of the store when the lease was opened. */
   readonly startSequence: number
   /** Takes effect at once, in memory, so that a running collection respects it. */
   protect(digests: readonly Digest[]): void
-  /** Removes digests that the start sequence covers anyway, to save memory. */
+  /** Call it for digests that were not stored before. They stay protected, but the start sequence can stand for them. */
   unprotect(digests: readonly Digest[]): void
   /** Whether the lease protects a chunk. @param sequence its `ChunkInfo.sequence` */
   covers(digest: Digest, sequence: number): boolean
@@ -32,6 +35,8 @@ export interface Lease {
    * expires.
    */
   flush(): Promise<void>
+  /** Opens a lease that can be released earlier than this one. It ends with this one, and with the process. */
+  part(): Lease
   release(): Promise<void>
   /**
    * Ends the work but keeps the lease until it expires: chunks stored from now on are not

@@ -56,6 +56,8 @@ export interface CommitsInit {
   /** See `WriteInit.isBatch`. */
   isBatch?: boolean | undefined
   lease: Lease
+  /** Called for each file that the cluster keeps now. */
+  onKept(written: WrittenContent): void
   wanted: WantedCopies
   caller: Caller | undefined
   change?: SharedChange | undefined
@@ -204,12 +206,13 @@ export class Commits {
     )
     const known = this.#init.isBatch ? undefined : view
     const copiesOnline = known && this.#components.holderChoice.onlineCounter()
-    for (const [i, { item, file, done, failed }] of batch.entries()) {
+    for (const [i, { item, file, ended, done, failed }] of batch.entries()) {
       const change = items[i]
       if (change === undefined)
         failed(new DpsError('INTERNAL', 'the cluster returned no result for a put'))
       else if ('code' in change) failed(refusal(change))
       else {
+        if (ended !== undefined && !this.#isClosed) this.#init.onKept(ended.written)
         const copies = file && known && copiesOnline?.(known, file.cid.bytes)
         done({ path: known && pathAt(known, item.place), copies, ...change })
       }

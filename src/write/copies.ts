@@ -5,6 +5,8 @@
  * extents, and these are committed with this holder as pending. The holder then fetches or calculates the rest by itself.
  * So only holders that are needed for `copiesMin` can slow a write, and a small one only for seconds. If an extent has fewer whole copies than that at its
  * end, other nodes get it before the commit.
+ *
+ * A holder that makes room on its disk is not slow: the write waits for it.
  */
 import type { CID } from 'multiformats/cid'
 import { batches, DpsError, freeMemory, Limit, raceSignal } from '../base/index.js'
@@ -21,9 +23,10 @@ import { ConcurrencyLimit } from '../ingest/index.js'
 import { copiesOn, type PlacedHolder } from '../metadata/index.js'
 import type { Log } from '../observability/index.js'
 import type { FilesNetwork } from '../read/index.js'
-import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
+import type { ChunkStore, NewChunk, RoomQueue } from '../store/index.js'
 import { blockLoader, loadedRuns, type UnloadedBlock, withOwnBytes } from './blocks.js'
 import type { ByteWindow } from './byte-window.js'
+import type { ExtentLease, ExtentLeases } from './extent-leases.js'
 import type { ChosenHolder, HolderChoice } from './holder-choice.js'
 import { HolderLink } from './holder-link.js'
 import type { WantedCopies } from './wanted-copies.js'
@@ -57,8 +60,8 @@ export interface CopiesComponents {
     HolderChoice,
     'next' | 'spread' | 'spare' | 'avoid' | 'avoidSlow' | 'isGood' | 'nameOf'
   >
-  network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith' | 'openSession'>
-  store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'>
+  network: Pick<FilesNetwork, 'store' | 'sync' | 'isMakingRoom' | 'membersWith' | 'openSession'>
+  store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'> & { room?: RoomQueue | undefined }
   /** Limits the memory for chunks that all writes together are sending to holders. */
   window: ByteWindow
   /** Peer id of this node. */
@@ -67,10 +70,7 @@ export interface CopiesComponents {
 }
 
 export interface CopiesInit {
-  /** The name of the write's lease on other holders. */
-  name: string
-  /** The write's lease on this node. */
-  lease: Lease
+  leases: ExtentLeases
   wanted: WantedCopies
   /** See `WriteInit.isBatch`. */
   isBatch?: boolean | undefined
@@ -158,7 +158,7 @@ export class Copies {
     if (this.#isClosed) throw new DpsError('CANCELLED', 'the write was closed')
     const links = holders.map((holder) => this.#linkTo(holder))
     if (links.length > 0) this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref()
-    const extent = new ExtentCopies(this, links, init)
+    const extent = new ExtentCopies(this, links, this.init.leases.take(), init)
     if (!init.isOwn) this.#elsewhere.add(extent)
     return extent
   }
@@ -168,7 +168,11 @@ export class Copies {
     if (isUsed && known?.isBehind === false) return known
     const { holderChoice, log, peerId: self } = this.components
     const network = peerId === self ? this.#ownDisk() : this.components.network
-    const link = new HolderLink({ holderChoice, network, log }, { lease: this.init.name }, peerId)
+    const link = new HolderLink(
+      { holderChoice, network, log },
+      { isBackground: this.init.wanted.isRewrite },
+      peerId,
+    )
     if (isUsed) this.#links.set(peerId, link)
     else link.dropReplica()
     return link
@@ -177,10 +181,10 @@ export class Copies {
   /** This node as the holder of a slice. Its disk may fail or be slow like any other. */
   #ownDisk(): Pick<FilesNetwork, 'store' | 'sync'> {
     const { store } = this.components
-    const { lease } = this.init
+    const { leases } = this.init
     return {
-      store: (_peerId, _name, chunks, { signal } = {}) =>
-        raceSignal(store.put(chunks, { lease }), signal),
+      store: (_peerId, name, chunks, { signal, isBackground } = {}) =>
+        raceSignal(store.put(chunks, { lease: leases.named(name), isBackground, signal }), signal),
       sync: (_peerId, _unsynced, { signal } = {}) => raceSignal(store.barrier(), signal),
     }
   }
@@ -196,13 +200,14 @@ export class Copies {
     cids: readonly CID[],
     holders: readonly string[],
     tried: readonly string[],
+    lease: ExtentLease,
   ): Promise<SpareCopy | undefined> {
     return this.#repeated.run(async () => {
       const { signal } = this.init
       const peerId = this.components.holderChoice.spare(this.#unfit([...holders, ...tried]))
       if (peerId === undefined) return undefined
       const link = this.#linkTo({ peerId, isUsed: true })
-      const copy = new ExtentCopies(this, [link], { isOwn: false })
+      const copy = new ExtentCopies(this, [link], lease, { isOwn: false })
       const loader = (cid: CID) => blockLoader(this.components, cid, { signal, holders })
       async function* blocks() {
         for (const [cid, load] of cids.map((each) => [each, loader(each)] as const)) {
@@ -268,12 +273,19 @@ export class Copies {
         : STRAGGLER_TIMEOUT_MS
     const timeoutMs = leastMs + STRAGGLER_SHARE * (nowMs - this.#startedMs)
     for (const link of this.#delaying()) {
-      if (this.#isNeededElsewhere(link)) continue
+      if (this.#isNeededElsewhere(link) || this.#isMakingRoom(link)) continue
       link.delayMs += TICK_MS
       if (link.delayMs > timeoutMs) this.#leaveSlow(link, link.delayMs)
     }
-    for (const link of this.#links.values()) if (link.waitingBytes > 0) link.silentMs += TICK_MS
+    for (const link of this.#links.values()) {
+      if (link.waitingBytes > 0 && !this.#isMakingRoom(link)) link.silentMs += TICK_MS
+    }
     for (const extent of this.#watched) this.#replaceSilent(extent)
+  }
+
+  #isMakingRoom({ peerId }: HolderLink): boolean {
+    const { network, store, peerId: self } = this.components
+    return (peerId === self ? store.room?.isWaiting : network.isMakingRoom?.(peerId)) === true
   }
 
   #leaveSlow(link: HolderLink, delayMs: number): void {
@@ -334,6 +346,7 @@ export class ExtentCopies {
   /** The bytes that this node didn't have before, if it gets a whole copy. */
   newBytes = 0
   readonly #write: Copies
+  readonly #lease: ExtentLease
   /** Under an erasure code, one for each slice. */
   #links: readonly HolderLink[]
   readonly #isSelfCounted: boolean
@@ -352,9 +365,15 @@ export class ExtentCopies {
   /** Chunks that are still on their way to nodes that the write waits for. */
   readonly #backlog = new ConcurrencyLimit()
 
-  constructor(write: Copies, links: readonly HolderLink[], init: ExtentCopiesInit) {
+  constructor(
+    write: Copies,
+    links: readonly HolderLink[],
+    lease: ExtentLease,
+    init: ExtentCopiesInit,
+  ) {
     const { isOwn, isSelfCounted = isOwn, code, onBytes } = init
     this.#write = write
+    this.#lease = lease
     this.#links = links
     this.isOwn = isOwn
     this.code = code
@@ -405,7 +424,9 @@ export class ExtentCopies {
   get problem(): string {
     const link = this.#failed
     if (link?.failure === undefined) return 'no other node can take files'
-    return `${this.#write.components.holderChoice.nameOf(link.peerId)}: ${link.failure.message}`
+    // Not every caller may know the vault.
+    const why = link.failure.reason === 'OVERFLOW_AWAY' ? 'its disk is full' : link.failure.message
+    return `${this.#write.components.holderChoice.nameOf(link.peerId)}: ${why}`
   }
 
   get #failed(): HolderLink | undefined {
@@ -429,8 +450,9 @@ export class ExtentCopies {
    */
   async add(blocks: readonly (NewChunk & { having?: readonly string[] })[]): Promise<void> {
     const { components, init } = this.#write
-    const { lease, isBatch: isLast = false, signal } = init
-    const storing = this.isOwn ? components.store.put(blocks, { lease, isLast, signal }) : []
+    const { isBatch: isLast = false, wanted, signal } = init
+    const options = { lease: this.#lease.here, isLast, isBackground: wanted.isRewrite, signal }
+    const storing = this.isOwn ? components.store.put(blocks, options) : []
     const sending = this.#send(blocks, (own) =>
       this.#links.map(({ peerId }) => own.filter((_, i) => !blocks[i]!.having?.includes(peerId))),
     )
@@ -445,7 +467,8 @@ export class ExtentCopies {
   async addUnloaded(blocks: AsyncIterable<UnloadedBlock> | Iterable<UnloadedBlock>): Promise<void> {
     const { components, init } = this.#write
     const { store, network } = components
-    const { lease, signal } = init
+    const { signal } = init
+    const lease = this.#lease.here
     const isLacking = (having: readonly string[]) =>
       this.#live().some(({ peerId }) => !having.includes(peerId))
     async function* needed() {
@@ -479,6 +502,7 @@ export class ExtentCopies {
     const bytes = blocks.reduce((sum, block) => sum + block.bytes.byteLength, 0)
     this.#onBytes?.(bytes)
     this.#addedBytes += bytes
+    this.#write.init.leases.noteBytes(this.#lease, this, bytes, this.#addedBytes)
     const isLarge = this.code !== undefined || this.#addedBytes > SYNCED_BYTES_MAX
     if (blocks.length === 0 || this.#live().length === 0) return
     const release = await this.#write.room(this, bytes)
@@ -492,7 +516,8 @@ export class ExtentCopies {
       const unsynced = isLarge ? (this.#unsynced.get(link) ?? nothingYet()) : undefined
       if (unsynced === undefined) this.#unsynced.delete(link)
       else this.#unsynced.set(link, unsynced)
-      return this.#waitFor(link, link.store(share, bytes, unsynced))
+      this.#lease.peerIds?.add(link.peerId)
+      return this.#waitFor(link, link.store(this.#lease.name, share, bytes, unsynced))
     }
     const answers = this.#live().map(send)
     const sending: Promise<void> = Promise.all(answers)
@@ -513,9 +538,11 @@ export class ExtentCopies {
     if (this.isReadable) return
     const cause = this.#failed?.failure
     const isFull = cause?.code === 'RESOURCE_EXHAUSTED'
+    if (cause?.reason === 'OVERFLOW_AWAY') throw cause
     const message = `too few nodes could store a part of the file (${this.problem})`
     throw new DpsError(isFull ? 'RESOURCE_EXHAUSTED' : 'UNAVAILABLE', message, {
       cause,
+      reason: cause?.reason === 'DISK_FULL' ? 'DISK_FULL' : undefined,
       hint: isFull
         ? 'see what takes the space on that node: dps-node status'
         : 'see: dps-node node ls',
@@ -535,6 +562,7 @@ export class ExtentCopies {
 
   /** Waits until all holders that were not left behind have all blocks on their disks. */
   async sync(): Promise<void> {
+    this.#write.init.leases.noteFull(this)
     const syncs = [...this.#unsynced]
       .filter(([link]) => !this.#lacking.has(link))
       .map(([link, unsynced]) => this.#waitFor(link, link.sync(unsynced)))
@@ -557,13 +585,15 @@ export class ExtentCopies {
     })
     const isNeeded = this.#isSelfCounted || this.#live().length === 0
     const { peerId } = this.#write.components
-    return isNeeded ? [{ peerId, state: 'confirmed' }, ...others] : others
+    const holders: PlacedHolder[] = isNeeded ? [{ peerId, state: 'confirmed' }, ...others] : others
+    this.#write.init.leases.noteEnded(this.#lease, holders, cids.length)
+    return holders
   }
 
   async #replaceFailed(cids: readonly CID[]): Promise<void> {
     const tried: string[] = []
     while (this.#live().length < Math.min(this.linksNeeded, this.#links.length)) {
-      const spare = await this.#write.sendToSpare(cids, this.holders, tried)
+      const spare = await this.#write.sendToSpare(cids, this.holders, tried, this.#lease)
       if (spare === undefined) return
       const { link, isComplete } = spare
       tried.push(link.peerId)

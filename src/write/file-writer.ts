@@ -59,6 +59,8 @@ const TINY_MAX = 16
 /** What a file needs of its write. */
 export interface FileWriterComponents {
   wanted: WantedCopies
+  /** The size at which an extent is full now. At most `EXTENT_BYTES`. */
+  extentBytes(): number
   /** @param isFirst whether it is the first extent of its file */
   beginExtent(isFirst: boolean): ExtentWriter
   /** Begins whole copies, one of them on this node. @param near nodes that have most of the blocks */
@@ -104,7 +106,7 @@ export class FileWriter implements ChunkSink {
   /** The extent of each chunk that was added, by the key of its digest. */
   readonly #added = new Map<string, ExtentWriter>()
   readonly #manifests = new Map<string, Uint8Array>()
-  #extentBytesMin = EXTENT_BYTES
+  #extentBytesMin = 0
   #newBytes = 0
 
   constructor(components: FileWriterComponents) {
@@ -168,7 +170,7 @@ export class FileWriter implements ChunkSink {
       (isCold(segment) &&
         (isSameFile(segment.fileId, cid.bytes) || !mayStayCold(view, segment.fileId, wanted)))
     const { isKept, used } = await keptAmong(difference, sources, { without, isCold })
-    this.#extentBytesMin = Math.max(EXTENT_BYTES, sizeBytes / (4 * EXTENTS_PER_SIZE))
+    this.#extentBytesMin = sizeBytes / (4 * EXTENTS_PER_SIZE)
 
     const added = this.#added
     async function* missing(): AsyncGenerator<UnloadedBlock> {
@@ -210,7 +212,7 @@ export class FileWriter implements ChunkSink {
     if (this.#components.wanted.isWhole) return false
     const { chunks, sizeBytes } = this.#current
     const doublings = Math.floor(this.#sealed.size / EXTENTS_PER_SIZE)
-    const bytesMax = Math.max(this.#extentBytesMin, EXTENT_BYTES * 2 ** doublings)
+    const bytesMax = Math.max(this.#extentBytesMin, this.#components.extentBytes() * 2 ** doublings)
     // One place stays free for the chunk that a segment may need besides the file's.
     return sizeBytes + moreBytes > bytesMax || chunks.length + moreChunks >= STRIPED_CHUNKS_MAX - 1
   }

@@ -44,6 +44,8 @@ export interface ClusterNode {
   /** Bytes that new files may use. Nodes with 0 are never chosen. */
   freeBytes: number
   capacityBytes: number
+  /** Set only if the drive has an overflow vault: the bytes that files may use on this node, including those that they do. */
+  roomBytes?: number
 }
 
 export interface ChosenHolder {
@@ -129,6 +131,12 @@ export class HolderChoice {
     const forMs = isAgain ? Math.min(AVOIDED_MS, SLOW_FACTOR * last.forMs) : SLOW_AVOIDED_MS
     this.#slow.set(peerId, { forMs, untilMs: nowMs + forMs })
     this.avoid(peerId, forMs)
+  }
+
+  /** The smallest room among the nodes that are online. Undefined without an overflow vault. */
+  roomBytes(): number | undefined {
+    const rooms = this.#nodes().flatMap(({ roomBytes, isOnline }) => (isOnline && roomBytes) || [])
+    return rooms.length === 0 ? undefined : Math.min(...rooms)
   }
 
   /** Whether this node may get new files, answers, and has room. */

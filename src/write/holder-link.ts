@@ -1,7 +1,7 @@
 /** Sends the chunks of one put to one holder. */
 
 import { childController, type DpsError, toDpsError } from '../base/index.js'
-import type { Unsynced } from '../exchange/index.js'
+import type { StoreOptions, Unsynced } from '../exchange/index.js'
 import type { Log } from '../observability/index.js'
 import type { FilesNetwork } from '../read/index.js'
 import type { NewChunk } from '../store/index.js'
@@ -24,16 +24,20 @@ export class HolderLink {
   /** Milliseconds for which chunks have waited for it since its last answer. */
   silentMs = 0
   readonly #components: HolderLinkComponents
-  readonly #lease: string
+  readonly #isBackground: boolean | undefined
   readonly #leaving = childController()
   #isBehind = false
   /** The number of calls that the holder has not answered. */
   #calls = 0
   readonly #storing = new Map<Promise<boolean>, Unsynced | undefined>()
 
-  constructor(components: HolderLinkComponents, { lease }: { lease: string }, peerId: string) {
+  constructor(
+    components: HolderLinkComponents,
+    { isBackground }: Pick<StoreOptions, 'isBackground'>,
+    peerId: string,
+  ) {
     this.#components = components
-    this.#lease = lease
+    this.#isBackground = isBackground
     this.peerId = peerId
   }
 
@@ -49,9 +53,15 @@ export class HolderLink {
   }
 
   /** Returns whether the holder has the chunks: on its disk, unless `unsynced` is given. Never rejects. */
-  async store(chunks: readonly NewChunk[], bytes: number, unsynced?: Unsynced): Promise<boolean> {
+  async store(
+    lease: string,
+    chunks: readonly NewChunk[],
+    bytes: number,
+    unsynced?: Unsynced,
+  ): Promise<boolean> {
+    const isBackground = this.#isBackground
     const storing = this.#call((network, signal) =>
-      network.store(this.peerId, this.#lease, chunks, { signal, unsynced }),
+      network.store(this.peerId, lease, chunks, { signal, unsynced, isBackground }),
     )
     this.waitingBytes += bytes
     this.#storing.set(storing, unsynced)

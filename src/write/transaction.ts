@@ -147,7 +147,7 @@ export class WriteTransaction {
   }
 }
 
-/** The name of the leases that other members hold for this transaction's chunks: `<clusterId>/<transactionId>`. */
+/** The name of the leases that other members hold for this transaction's chunks: `<clusterId>/<transactionId>`. Those that may end earlier have `#<number>` behind it. */
 export function leaseNameOf({ clusterId, transactionId }: TransactionName): string {
   return `${clusterId}/${transactionId}`
 }
@@ -158,7 +158,7 @@ export function leaseNameOf({ clusterId, transactionId }: TransactionName): stri
  * @param view a linearizable view: an older one may not have the transaction yet
  */
 export function isEnded(view: View, clusterId: string, lease: string): boolean {
-  const [, cluster, transaction] = /^(.+)\/(\d+)$/.exec(lease) ?? []
+  const [, cluster, transaction] = /^(.+)\/(\d+)(?:#\d+)?$/.exec(lease) ?? []
   if (transaction === undefined) return false
   return cluster !== clusterId || transactionOf(view, Number(transaction)) === undefined
 }

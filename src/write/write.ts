@@ -41,11 +41,12 @@ import {
 } from '../metadata/index.js'
 import type { Log } from '../observability/index.js'
 import type { FilesNetwork } from '../read/index.js'
-import type { ChunkStore, Lease } from '../store/index.js'
+import type { Lease } from '../store/index.js'
 import { blockLoader } from './blocks.js'
 import { ByteWindow } from './byte-window.js'
 import { Commits, type CommitsComponents, type Committed, type WrittenFile } from './commits.js'
-import { Copies, type ExtentCopies } from './copies.js'
+import { Copies, type CopiesComponents, type ExtentCopies } from './copies.js'
+import { ExtentLeases } from './extent-leases.js'
 import { ExtentWriter, endedOf, SMALL_BYTES } from './extent-writer.js'
 import { FileWriter, type SharingOptions } from './file-writer.js'
 import { type ClusterNode, HolderChoice } from './holder-choice.js'
@@ -73,8 +74,8 @@ export interface WritesComponents {
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
   placementSync: CommitsComponents['placementSync'] & TransactionComponents['placementSync']
   references: TransactionComponents['references']
-  store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'>
-  network: Pick<FilesNetwork, 'store' | 'sync' | 'membersWith' | 'openSession'>
+  store: CopiesComponents['store']
+  network: CopiesComponents['network'] & Pick<FilesNetwork, 'release'>
   files: {
     /** Stores everything below `cid` that is missing on this node. */
     complete(
@@ -107,6 +108,8 @@ interface WriteComponents extends WritesComponents {
   transactions: WriteTransactions
   holderChoice: HolderChoice
   window: ByteWindow
+  /** See `ExtentLeasesComponents.growing`. */
+  growing: Set<object>
 }
 
 /**
@@ -168,7 +171,7 @@ export class Writes {
     const holderChoice = new HolderChoice({ nodes: () => components.nodes() }, components)
     const transactions = new WriteTransactions(components)
     const window = new ByteWindow(memoryFor('copies'))
-    this.#components = { ...components, transactions, holderChoice, window }
+    this.#components = { ...components, transactions, holderChoice, window, growing: new Set() }
     this.#shared = new SharedTransactions(transactions, components.metadata)
   }
 
@@ -246,6 +249,7 @@ export class Write {
   readonly #components: WriteComponents
   readonly #signal: AbortSignal
   readonly #transaction: TransactionUse
+  readonly #leases: ExtentLeases
   readonly #copies: Copies
   readonly #commits: Commits
   readonly #loadFirst: WriteInit['loadFirst']
@@ -265,18 +269,16 @@ export class Write {
     this.#signal = signal
     this.#transaction = transaction
     this.#loadFirst = loadFirst
-    this.#copies = new Copies(components, {
-      name: leaseNameOf(name),
-      lease,
-      wanted,
-      isBatch,
-      signal,
-    })
+    const roomBytes = isBatch ? undefined : components.holderChoice.roomBytes()
+    const leases = new ExtentLeases(components, { name: leaseNameOf(name), lease, roomBytes })
+    this.#leases = leases
+    this.#copies = new Copies(components, { leases, wanted, isBatch, signal })
     this.#commits = new Commits(components, {
       transaction: name,
       isShared,
       isBatch,
       lease,
+      onKept: (written) => leases.noteKept(written),
       wanted,
       caller,
       change,
@@ -313,6 +315,7 @@ export class Write {
     const { holderChoice } = this.#components
     return new FileWriter({
       wanted: this.wanted,
+      extentBytes: () => this.#leases.extentBytes,
       beginExtent: (isFirst) => this.#beginExtent(isFirst && !isContinuation),
       beginCopies: (near) => this.#copies.beginOwn(near),
       addSegments: (segments) => this.#addSegments(segments),
@@ -491,6 +494,7 @@ export class Write {
   async #addSegments(segments: readonly NewSegment[]): Promise<void> {
     const { policy, copies } = this.wanted
     await this.execute({ type: 'addSegments', transactionId: this.id, policy, copies, segments })
+    for (const { written } of segments) if (written) this.#leases.noteKept(written)
   }
 
   #view(): Promise<View> {
@@ -500,6 +504,7 @@ export class Write {
   /** Gives up whatever wasn't committed. The holders keep the blocks until they know which ones were committed. */
   close(): void {
     this.#copies.close()
+    this.#leases.close()
     this.#transaction.abandon()
   }
 }

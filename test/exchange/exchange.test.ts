@@ -102,7 +102,10 @@ test('exchange: small chunks of many callers share few messages; large ones wait
     open -= sizeBytes
     return { lease: {} as Lease, transactionBytes: 0 }
   }
-  const peer = await serve(helper!, { allowed: () => true, leases: { leaseOf } })
+  const peer = await serve(helper!, {
+    allowed: () => true,
+    leases: { leaseOf, release: async () => {} },
+  })
   const client = clientOf(owner!)
   const chunkOf = ({ cid, bytes }: TestChunk) => ({
     digest: digestOf(cid),

@@ -101,7 +101,10 @@ export async function serve(
     {
       streams: node.streams,
       store,
-      leases: { leaseOf: async () => ({ lease: testLease, transactionBytes: 0 }) },
+      leases: {
+        leaseOf: async () => ({ lease: testLease, transactionBytes: 0 }),
+        release: async () => {},
+      },
       hashes: hashes(),
       allowed: () => false,
       readable: async (_peer, digests) => digests.map(() => true),

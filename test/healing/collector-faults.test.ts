@@ -135,14 +135,14 @@ test('garbage is freed while meta/ refuses writes, and nothing else', async () =
   await store.put([...kept, ...released, ...chunks(10)])
   await references.place(cidsOf([...kept, ...released]))
   const ended = await references.openLease({ ttlMs: 60_000, purpose: 'put' })
-  await store.put(chunks(4))
+  await store.put(chunks(4), { lease: ended })
   await gc({ dryRun: true })
   await ended.release()
   await references.unplace(cidsOf(released))
   await references.settle()
   await store.put(chunks(1))
-  await references.openLease({ ttlMs: 60_000, purpose: 'put' })
-  await store.put(leased)
+  const lease = await references.openLease({ ttlMs: 60_000, purpose: 'put' })
+  await store.put(leased, { lease })
   const writes = (['_batch', '_put'] as const).map((name) =>
     vi
       .spyOn(meta as unknown as Record<typeof name, () => Promise<void>>, name)

@@ -293,7 +293,7 @@ describe('no garbage stays, and no file goes,', () => {
       await it.gc()
       await it.references.unplace([removed.cid])
       const lease = await it.references.openLease({ ttlMs: 1, purpose: 'put', isVolatile: true })
-      await it.store.put(failed.blocks)
+      await it.store.put(failed.blocks, { lease })
       it.rows.writesLeft = writes
       if (fault === 'full disk') it.rows.failure = new DiskFullError('meta/ is full')
       const work = async () => {

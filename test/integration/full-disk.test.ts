@@ -129,7 +129,7 @@ test.skipIf(!CAN_MOUNT)('full disk: filled by another program, to the last byte'
   const ballast = join(disk, 'dps', 'disk', 'ballast')
   await eventually(
     'the ballast is written',
-    () => (statSync(ballast, { throwIfNoEntry: false })?.size ?? 0) >= 96 * MIB,
+    () => (statSync(ballast, { throwIfNoEntry: false })?.size ?? 0) >= 48 * MIB,
     { everyMs: 200 },
   )
   const others = join(disk, 'others')

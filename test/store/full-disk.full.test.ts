@@ -131,7 +131,7 @@ test.runIf(mountable)(
     await writeFile(ballast, Buffer.alloc(100 * MIB))
     await writeFile(join(path, 'filler'), Buffer.alloc(freeBytes(path)))
     expect(freeBytes(path)).toBe(0)
-    const full = await openStore(path)
+    const full = await openStore(path, { reserveBytes: 256 * MIB })
     cleanUp(() => full.stop())
     // Opening needs 96 MiB of it.
     expect((await stat(ballast)).size).toBeLessThanOrEqual(4 * MIB)

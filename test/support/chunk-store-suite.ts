@@ -39,6 +39,8 @@ function fakeLease(): Lease & { names: Set<string> } {
     },
     covers: (digest) => names.has(digestHex(digest)),
     flush: async () => {},
+    isOptional: false,
+    part: fakeLease,
     release: async () => {},
     suspend: async () => {},
   }

@@ -70,6 +70,8 @@ export class MemoryChunkStore implements ChunkStore {
       this.#chunks.set(key, { kind, bytes: copy, sequence, crc: crc32c(copy) })
       this.#bytes += copy.length
       this.#damaged.delete(key)
+      lease?.protect([digest])
+      lease?.unprotect([digest])
       return { stored: true }
     })
   }

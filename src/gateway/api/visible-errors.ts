@@ -26,6 +26,8 @@ export function visibleError(
     new DpsError(code, message, { reason, ...(hint && { hint }) })
   // That of another node says how many bytes are free.
   if (reason === 'DISK_FULL') return instead('a disk is full', 'ask an admin to free space')
+  if (reason === 'OVERFLOW_AWAY')
+    return instead('a disk is full, and no room can be made now', 'try again later')
   const isFull = reason === 'QUOTA_EXCEEDED'
   if (isFull && isPublic) return instead('the bucket is full')
   if (!principal.verbs.has('guest') || isAnonymous(principal)) return error

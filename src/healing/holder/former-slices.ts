@@ -58,7 +58,7 @@ import type { PlacementSync } from './placement-sync.js'
 export interface FormerSlicesComponents {
   metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   placementSync: Pick<PlacementSync, 'place'>
-  references: Pick<References, 'former' | 'openLease' | 'suspendedLeases' | 'pin'>
+  references: Pick<References, 'former' | 'openLease' | 'leaseWithId' | 'suspendedLeases' | 'pin'>
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
   hashes: HashPool
   network: FilesNetwork

@@ -74,7 +74,13 @@ export interface HolderFetchComponents {
   placementSync: Pick<PlacementSync, 'place' | 'onAdded'>
   references: Pick<
     References,
-    'areComplete' | 'incomplete' | 'placements' | 'openLease' | 'suspendedLeases' | 'pin'
+    | 'areComplete'
+    | 'incomplete'
+    | 'placements'
+    | 'openLease'
+    | 'leaseWithId'
+    | 'suspendedLeases'
+    | 'pin'
   >
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats' | 'damaged'>
   hashes: HashPool
@@ -493,23 +499,25 @@ function sourcesOf(view: View, { bytes }: CID, members: string[]): string[] {
   return sliceSourcesOf(view, bytes).filter((peerId) => members.includes(peerId))
 }
 
-/** The worker stores each piece before it fetches further ones. So a pause after each piece slows all of its work. */
+/**
+ * The worker stores each piece before it fetches further ones. So a pause after each piece slows all of its work. It
+ * doesn't wait for a vault to make room, because its lease would keep what has moved there.
+ */
 function restingStore({
   store,
   userDelays,
 }: HolderFetchComponents): HolderFetchComponents['store'] {
-  if (userDelays === undefined) return store
   return {
     put: async (chunks, options) => {
-      const stored = await store.put(chunks, options)
-      await userDelays.rest(options)
+      const stored = await store.put(chunks, { ...options, isBackground: true })
+      await userDelays?.rest(options)
       return stored
     },
-    barrier: store.barrier.bind(store),
-    has: store.has.bind(store),
-    get: store.get.bind(store),
-    stats: store.stats.bind(store),
-    damaged: store.damaged.bind(store),
+    barrier: (options) => store.barrier(options),
+    has: (digests, options) => store.has(digests, options),
+    get: (digest, options) => store.get(digest, options),
+    stats: (options) => store.stats(options),
+    damaged: (options) => store.damaged(options),
   }
 }
 

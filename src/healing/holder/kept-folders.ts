@@ -51,7 +51,7 @@ export interface KeptFoldersComponents {
   feed: Pick<ChangeFeed, 'read'>
   references: Pick<
     References,
-    'keep' | 'areKept' | 'releaseKept' | 'openLease' | 'suspendedLeases' | 'pin'
+    'keep' | 'areKept' | 'releaseKept' | 'openLease' | 'leaseWithId' | 'suspendedLeases' | 'pin'
   >
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
   hashes: HashPool

@@ -14,6 +14,7 @@ import {
   SerialQueue,
   systemTime,
   type Timers,
+  withDeadline,
 } from '../../base/index.js'
 import { cidOf } from '../../content/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
@@ -67,6 +68,7 @@ export interface CollectorComponents extends GarbageComponents {
       | 'former'
       | 'releaseFormer'
       | 'suspendedLeases'
+      | 'releaseDispensable'
       | 'endShares'
       | 'checkIntact'
     >
@@ -85,6 +87,8 @@ export interface CollectorComponents extends GarbageComponents {
   time?: { clock: MonotonicClock; timers: Pick<Timers, 'after'> }
   /** True if this node has hardly any space left. Then it keeps no cache. */
   isNearlyFull?: () => boolean
+  /** True if files stream through this disk to a vault, and its garbage would soon fill it. */
+  isShort?: () => boolean
   /** True while a purge is not done. Then every collection erases what it frees, because it may be purged bytes. */
   isPurging?: (options: AbortOptions) => Promise<boolean>
   /** Called with chunks that were probably freed. If it fails, the error is logged. */
@@ -127,6 +131,12 @@ const QUIET_MS = 10_000
 /** Runs that come sooner take at most this share of the time. */
 const SHARE = 0.02
 const SHARE_IF_FULL = 0.2
+/** A write that waits for room can't wait for a cluster that doesn't answer. */
+const PRESSED_SETTLE_MS = 3_000
+/** While a write waits, little is copied once this share of the disk is gained. */
+const ENOUGH_SHARE = 1 / 16
+/** The operations that only have more to do if their chunks are freed early. */
+const RESUMABLE = ['get', 'publish']
 const PROGRESS_EVERY_CHUNKS = 4096
 
 type Freed = ChunkTotals & { reclaimedBytes: number }
@@ -186,6 +196,23 @@ export class Collector implements Part {
     this.#wasRefused = this.#intervalMs > 0
   }
 
+  /**
+   * Frees the garbage and the cache now, because a write waits. Does nothing if there are no background runs.
+   *
+   * @returns the bytes that were gained
+   */
+  async makeRoom(): Promise<number> {
+    if (this.#intervalMs === 0) return 0
+    const { settled, references } = this.#components
+    const { signal } = this.#stopping
+    const settle = async (signal: AbortSignal) => settled?.({ signal })
+    await withDeadline(PRESSED_SETTLE_MS, 'metadata', settle, { signal }).catch(() => {})
+    await references.releaseDispensable(RESUMABLE).catch(unlessDiskFull)
+    const freed = await this.#collecting.run(() => this.#trim(signal, { isPressed: true }))
+    this.#log.debug({ ...freed }, 'made room for a write')
+    return Math.max(freed.bytes, freed.reclaimedBytes)
+  }
+
   /** Runs `work` while no collection runs. */
   exclusive<T>(work: () => Promise<T>): Promise<T> {
     return this.#collecting.run(work)
@@ -233,7 +260,9 @@ export class Collector implements Part {
     if (this.isNearlyFull) {
       const isUrgent = hasChanged || !last.wasFull
       waitMs = Math.max(isUrgent ? LOOK_MS : FULL_INTERVAL_MS, tookMs / SHARE_IF_FULL)
-    } else if (hasChanged) waitMs = Math.max(CHANGED_INTERVAL_MS, tookMs / SHARE)
+    } else if (hasChanged && this.#components.isShort?.())
+      waitMs = Math.max(LOOK_MS, tookMs / SHARE_IF_FULL)
+    else if (hasChanged) waitMs = Math.max(CHANGED_INTERVAL_MS, tookMs / SHARE)
     // An idle node wakes its disks for all regular work at once.
     else if (hasPassedMultipleOf(Math.max(DISK_REST_MS, waitMs), this.#clock, endedMs)) return true
     return this.#clock.monotonicMs() - endedMs >= Math.min(waitMs, this.#intervalMs)
@@ -319,22 +348,25 @@ export class Collector implements Part {
     })
   }
 
-  #search(init: Omit<GarbageSearchInit, 'isFull'>): GarbageSearch {
-    return new GarbageSearch(this.#components, { ...init, isFull: this.isNearlyFull })
+  #search(init: Omit<GarbageSearchInit, 'isFull'>, isFull = this.isNearlyFull): GarbageSearch {
+    return new GarbageSearch(this.#components, { ...init, isFull })
   }
 
   /** Frees all garbage, and the oldest chunks of the cache until the rest fits. */
-  async #trim(signal: AbortSignal): Promise<Freed> {
+  async #trim(signal: AbortSignal, { isPressed = false } = {}): Promise<Freed> {
     const { store, references, check } = this.#components
     await check?.({ signal })
     await references.expire({ signal }).catch(unlessDiskFull)
     return this.#sweep(async (sweep) => {
       const { capacityBytes } = await store.stats({ signal })
-      const isFull = this.isNearlyFull
+      const isFull = isPressed || this.isNearlyFull
       const cacheBytes = isFull ? 0 : this.#cacheBytesMax || Math.floor(capacityBytes / CACHE_SHARE)
       // A full disk is worth the space that earlier runs have left between the chunks.
-      const mustReclaim = isFull && !this.#last.wasFull
-      return this.#free(this.#search({ signal }), sweep, { signal, cacheBytes, mustReclaim })
+      const mustReclaim = isPressed || (isFull && !this.#last.wasFull)
+      const isStreaming = this.#components.isShort?.() === true
+      const share = isPressed ? ENOUGH_SHARE : isStreaming ? 0 : Number.POSITIVE_INFINITY
+      const options = { signal, cacheBytes, mustReclaim, enoughBytes: share * (capacityBytes || 1) }
+      return this.#free(this.#search({ signal }, isFull), sweep, options)
     })
   }
 
@@ -342,16 +374,22 @@ export class Collector implements Part {
   async #free(
     search: GarbageSearch,
     sweep: Sweep,
-    options: { signal: AbortSignal; mustReclaim: boolean; cacheBytes?: number; erases?: boolean },
+    options: {
+      signal: AbortSignal
+      mustReclaim: boolean
+      cacheBytes?: number
+      enoughBytes?: number
+      erases?: boolean
+    },
   ): Promise<Freed> {
     const { store, references, onFreed, isPurging } = this.#components
-    const { signal, cacheBytes = 0, erases = false } = options
+    const { signal, cacheBytes = 0, enoughBytes, erases = false } = options
     const freed = { chunks: 0, bytes: 0, reclaimedBytes: 0 }
     let hasSkippedDisk = false
     const onSkippedDisk = () => {
       hasSkippedDisk = true
     }
-    const reclaim = async () => (await store.reclaim({ signal })).reclaimedBytes
+    const reclaim = async () => (await store.reclaim({ signal, enoughBytes })).reclaimedBytes
     let intact: Promise<void> | undefined
     const free = async (nominated: readonly ChunkInfo[]) => {
       if (nominated.length === 0) return

@@ -100,7 +100,7 @@ export class ChunkIndex {
   readonly #path: string
   #opened: LevelDb | undefined
   #totals: Totals = { chunks: 0, bytes: 0 }
-  readonly #bufferBytes = memoryFor('indexWrites')
+  readonly #bufferBytes: number
   /** Written since the last flush. While that fits into the buffer, it is in one log file, and a synced write covers it. */
   #unflushedBytes = 0
   /** Runs changes one at a time, because each one reads, decides and writes. */
@@ -110,7 +110,8 @@ export class ChunkIndex {
   readonly #toErase = new Set<number>()
   #newest: number | undefined
 
-  constructor(path: string) {
+  constructor(path: string, bufferBytes = memoryFor('indexWrites')) {
+    this.#bufferBytes = bufferBytes
     this.#path = path
   }
 

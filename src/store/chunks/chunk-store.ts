@@ -64,6 +64,15 @@ export interface ChunkPutOptions extends AbortOptions {
   isLast?: boolean
   /** True if the chunks are only cache. They are refused earlier than others, so that reads leave room for writes. */
   isCache?: boolean
+  /** True for the node's own work. On a full disk, it waits for garbage collection, but not for files that move to a vault. */
+  isBackground?: boolean | undefined
+  /** Longest wait for room on a full disk. Then the put fails with the reason MAKING_ROOM. @default while room is being made */
+  waitMs?: number
+}
+
+export interface ReclaimOptions extends AbortOptions {
+  /** Once this much is gained, no ranges with many live records are copied. They may soon be garbage too. @default all */
+  enoughBytes?: number | undefined
 }
 
 export interface SkipOptions extends AbortOptions {
@@ -170,7 +179,7 @@ export interface ChunkStore {
   ): Promise<{ chunks: number; bytes: number }>
 
   /** Gives the space of freed chunks back to the disk. Leaves out damaged volumes, and what it has no room to copy. */
-  reclaim(options?: AbortOptions): Promise<{ reclaimedBytes: number }>
+  reclaim(options?: ReclaimOptions): Promise<{ reclaimedBytes: number }>
 
   /** Reads counters, so it costs the same at any size. */
   stats(options?: AbortOptions): Promise<StoreStats>

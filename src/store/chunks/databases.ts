@@ -5,11 +5,11 @@
 import { randomUUID } from 'node:crypto'
 import { mkdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type AbortOptions, DpsError, OWN_STAMP, parseStamp } from '../../base/index.js'
+import { type AbortOptions, DpsError, memoryFor, OWN_STAMP, parseStamp } from '../../base/index.js'
 import { damagedLevelFiles } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
 import { checkDiskFormat } from '../disk/disk-list.js'
-import { BALLAST_BYTES, type DiskSpace } from '../disk/disk-space.js'
+import { BALLAST_BYTES, type DiskSpace, diskBytesOf } from '../disk/disk-space.js'
 import { writeFileDurably } from '../disk/write-file.js'
 import { ChunkIndex, type IndexEntry, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
 import { ChunkLog, type SharedSequence } from './chunk-log.js'
@@ -49,6 +49,7 @@ export class Databases {
   #opened = false
   #closed = false
   #checkpoint = 0
+  #diskBytes = Number.POSITIVE_INFINITY
   #failure: unknown
   /** The text of `disk.json`. */
   #marker: string | undefined
@@ -63,11 +64,17 @@ export class Databases {
     this.#path = init.path
     this.#init = init
     this.#log = this.#newLog()
-    this.#index = new ChunkIndex(this.#indexPath)
+    this.#index = this.#newIndex()
   }
 
   #newLog(): ChunkLog {
-    return new ChunkLog(this.#chunksPath, this.#init.sequence, this.#init.layout)
+    const { sequence, layout } = this.#init
+    const tableBytes = memoryFor('chunkWrites', this.#diskBytes)
+    return new ChunkLog(this.#chunksPath, sequence, { tableBytes, ...layout })
+  }
+
+  #newIndex(): ChunkIndex {
+    return new ChunkIndex(this.#indexPath, memoryFor('indexWrites', this.#diskBytes))
   }
 
   get log(): ChunkLog {
@@ -91,6 +98,8 @@ export class Databases {
     await this.#checkMarker()
     const { scratch } = this.#init
     await this.#removeCopy()
+    this.#diskBytes = await diskBytesOf(this.#path)
+    this.#renew()
     if (scratch !== undefined && (await isReadOnly(this.#path))) return this.#openCopy(scratch)
     // Recovery writes to the disk. When the disk is full, deleting the ballast file makes space
     // for that.
@@ -129,7 +138,7 @@ export class Databases {
 
   #renew(): void {
     this.#log = this.#newLog()
-    this.#index = new ChunkIndex(this.#indexPath)
+    this.#index = this.#newIndex()
   }
 
   /** The folders of the databases that write log files. */
@@ -250,7 +259,7 @@ export class Databases {
       if (!(error instanceof DpsError) || error.code !== 'DATA_LOSS') throw error
       this.#components.log.warn({ err: error }, 'the index is damaged and is being rebuilt')
       await this.#moveIndexAside()
-      this.#index = new ChunkIndex(this.#indexPath)
+      this.#index = this.#newIndex()
       return this.#index.open()
     }
   }

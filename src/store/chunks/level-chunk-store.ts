@@ -21,7 +21,7 @@ import {
 } from '../../base/index.js'
 import { type Digest, digestHex, digestKey, MAX_CHUNK_BYTES, sha256 } from '../../content/index.js'
 import { type Log, type Metrics, silentLog } from '../../observability/index.js'
-import { BALLAST_BYTES, DiskSpace, RESERVE_BYTES } from '../disk/disk-space.js'
+import { BALLAST_BYTES, DiskSpace } from '../disk/disk-space.js'
 import { StallWatch } from '../disk/stall-watch.js'
 import { sharedLookups } from '../lookups.js'
 import { checksums } from './checksums.js'
@@ -37,6 +37,7 @@ import {
   isAlmostFull,
   type NewChunk,
   type PartOfChunk,
+  type ReclaimOptions,
   type RecountOptions,
   type StoredChunk,
   type StoreStats,
@@ -67,11 +68,11 @@ export interface LevelChunkStoreComponents {
 export interface LevelChunkStoreInit {
   /** The disk's directory: `disk.json`, `chunks/`, `index/`, `ballast`. */
   path: string
-  /** Free space on the disk that puts don't use. @default 256 MiB */
-  reserveBytes?: number
+  /** Free space on the disk that puts don't use. @default by the size of the disk */
+  reserveBytes?: number | undefined
   /** Largest total size of the chunks; 0: limited only by the disk. @default 0 */
   capacityBytes?: number
-  /** Size of a file that is deleted when opening needs space; 0: none. @default 96 MiB */
+  /** Largest size of a file that is deleted when opening needs space; 0: none. @default 96 MiB */
   ballastBytes?: number
   /**
    * When a chunk is put again, its record is read to check that it is intact, and stored again if it isn't. Records
@@ -89,7 +90,7 @@ export interface LevelChunkStoreInit {
   sequence?: SharedSequence
   /** A folder on another disk, which the store may replace. With it, a read-only disk is opened for reading. */
   scratch?: string
-  /** Smaller volumes and tables give a small store the counts of a large one. @default 32 GiB; by the memory budget */
+  /** Smaller volumes and tables give a small store the counts of a large one. @default 32 GiB; by the memory budget and the disk */
   layout?: Partial<VolumeSizes> | undefined
 }
 
@@ -145,7 +146,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     this.#stalls = components.stalls ?? new StallWatch({ path: init.path })
     this.#space = new DiskSpace({
       path: init.path,
-      reserveBytes: init.reserveBytes ?? RESERVE_BYTES,
+      reserveBytes: init.reserveBytes,
       capacityBytes: init.capacityBytes ?? 0,
       ballastBytes: init.ballastBytes ?? BALLAST_BYTES,
     })
@@ -289,8 +290,7 @@ export class LevelChunkStore implements ChunkStore, Part {
       return { stored: true }
     })
     if (added.length > 0) {
-      // The start sequence of the lease covers them, so a long publish doesn't hold every digest
-      // in memory.
+      // So a long publish doesn't hold every digest in memory.
       lease?.unprotect(added.map(({ digest }) => digest))
       waits.push(this.#write(records, added, isLast && this.#puts.size === 1))
     }
@@ -320,8 +320,11 @@ export class LevelChunkStore implements ChunkStore, Part {
     chunks: readonly RecentChunk[],
     isLast?: boolean,
   ): Promise<void> {
+    const bytes = records.reduce((sum, { at }) => sum + at.sizeBytes, 0)
+    this.#space.noteQueued(bytes)
     const written = this.#stalls.track(this.#databases.log.append(records, isLast)).then(
       () => {
+        this.#space.noteQueued(-bytes)
         this.#recent.markWritten(chunks)
         const { writtenBytes, writtenChunks } = this.#recent
         if (writtenBytes >= UNINDEXED_BYTES_MAX || writtenChunks >= UNINDEXED_CHUNKS_MAX) {
@@ -329,6 +332,7 @@ export class LevelChunkStore implements ChunkStore, Part {
         }
       },
       (error) => {
+        this.#space.noteQueued(-bytes)
         this.#recent.remove(chunks)
         this.#databases.reportFailure()
         throw error
@@ -555,15 +559,15 @@ export class LevelChunkStore implements ChunkStore, Part {
     })
   }
 
-  reclaim(options: AbortOptions = {}): Promise<{ reclaimedBytes: number }> {
+  reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
     const reclaiming = this.#whileFreeing(options, async () => {
-      const { reclaimedBytes, noRoom } = await this.#space.withoutRefill(async () =>
+      const { reclaimedBytes, noRoom } = await this.#space.withoutRefill(async (makeRoom) =>
         reclaim(
           {
             databases: this.#databases,
             reads: this.#reads,
             freeBytes: () => this.#space.freeBytes(),
-            makeRoom: (bytes) => this.#space.makeRoom(bytes),
+            makeRoom,
             isAlmostFull: isAlmostFull(await this.stats()),
             indexedBelow: () => this.#firstUnindexed(),
             reindex: (region) => this.#reindex(region, options),
@@ -576,7 +580,7 @@ export class LevelChunkStore implements ChunkStore, Part {
           options,
         ),
       )
-      this.#space.noteWrite()
+      this.#space.noteReclaim()
       await this.#space.refillBallast()
       if (noRoom !== undefined && noRoom.message !== this.#reclaimProblem?.message)
         this.#log.warn({ reason: noRoom.message }, 'some garbage stays until the disk has room')

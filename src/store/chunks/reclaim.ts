@@ -10,6 +10,7 @@ import { type AbortOptions, DiskFullError, type DpsError } from '../../base/inde
 import type { Digest } from '../../content/index.js'
 import type { IndexMove } from './chunk-index.js'
 import type { ChunkLog, NewRecord } from './chunk-log.js'
+import type { ReclaimOptions } from './chunk-store.js'
 import type { Databases } from './databases.js'
 import { type Location, recordBytes, recordOfKey, type SequenceRange } from './keys.js'
 import type { Damaged, RecordReader } from './record-reader.js'
@@ -25,6 +26,8 @@ const OPEN_REGION_DEAD_BYTES_MIN = 1024 * 1024
 /** Largest number of adjacent regions that are cleared together, unless nothing in them is live. */
 const REGIONS_AT_ONCE = 16
 const COPY_BYTES_AT_ONCE = 8 * 1024 * 1024
+/** Copying so little is worth it even if enough was gained. */
+const CHEAP_BYTES = REGION_BYTES / 16
 /** With this much free beside the copies, full log files and the tables at both edges of a range fit in any case. */
 const AMPLE_BYTES = 2 * REGION_BYTES
 /** With less, the copies are written as a table after each step of this size. */
@@ -34,7 +37,7 @@ export interface ReclaimComponents {
   databases: Databases
   reads: RecordReader
   freeBytes(): Promise<number>
-  /** Tries to have so many bytes free. */
+  /** Tries to have so many bytes free, and keeps puts from taking them. */
   makeRoom(bytes: number): Promise<unknown>
   /** Whether space is so short that it is worth more copying. */
   isAlmostFull: boolean
@@ -50,15 +53,17 @@ export interface ReclaimComponents {
 /** @returns `noRoom` if it has left ranges, because the disk has no room to rewrite them */
 export async function reclaim(
   components: ReclaimComponents,
-  options: AbortOptions,
+  { enoughBytes = Number.POSITIVE_INFINITY, ...options }: ReclaimOptions,
 ): Promise<{ reclaimedBytes: number; noRoom?: DpsError }> {
   let reclaimedBytes = 0
-  const ranges = await sparseRanges(components)
+  const ranges = await sparseRanges(components, Number.isFinite(enoughBytes))
   // The emptiest first, and of those the longest, because they make room for the copies of the others.
   ranges.sort((a, b) => a.liveBytes - b.liveBytes || b.regions.length - a.regions.length)
   let noRoom: DpsError | undefined
   for (const range of ranges) {
     options.signal?.throwIfAborted()
+    const isErasing = components.databases.index.toErase.length > 0
+    if (reclaimedBytes >= enoughBytes && range.liveBytes > CHEAP_BYTES && !isErasing) break
     const { isTight, neededBytes } = await prepare(components, range)
     if (neededBytes === undefined) {
       reclaimedBytes += await clearRange(components, range, { ...options, isTight })
@@ -85,7 +90,7 @@ async function prepare(
 ): Promise<{ isTight: boolean; neededBytes?: number }> {
   const { log } = databases
   const { liveBytes } = range
-  await makeRoom(liveBytes + SPARE_BYTES + REGION_BYTES)
+  await makeRoom(liveBytes + SPARE_BYTES + 2 * log.volumes.tableBytes)
   if ((await freeBytes()) >= liveBytes + AMPLE_BYTES) return { isTight: false }
   const lacking = async (bytes: number) => {
     const neededBytes = bytes + (liveBytes > 0 ? SPARE_BYTES : Math.min(bytes, SPARE_BYTES))
@@ -119,7 +124,11 @@ interface CopyOptions extends AbortOptions {
   isTight: boolean
 }
 
-async function sparseRanges(components: ReclaimComponents): Promise<SparseRange[]> {
+/** @param isSparing joins only regions that are cheap to clear, so that the others can be left out */
+async function sparseRanges(
+  components: ReclaimComponents,
+  isSparing: boolean,
+): Promise<SparseRange[]> {
   const { databases, indexedBelow, freeBytes, isAlmostFull } = components
   const { log, index } = databases
   const erasable = index.toErase.filter((place) => log.volumes.of(place)?.damage === undefined)
@@ -136,7 +145,7 @@ async function sparseRanges(components: ReclaimComponents): Promise<SparseRange[
   // Otherwise a busy disk would leave out the region that was just closed.
   if (erased.size > 0) await components.settle()
   const end = regionOf(Math.min(indexedBelow(), log.nextSequence))
-  const copiedBytesMax = (await freeBytes()) / 2
+  const copiedBytesMax = isSparing ? CHEAP_BYTES : (await freeBytes()) / 2
   const ranges: SparseRange[] = []
   for (const [region, { liveBytes }] of [...sparse].sort(([a], [b]) => a - b)) {
     if (region >= end) break

@@ -61,6 +61,10 @@ export class Volumes {
     return this.#path
   }
 
+  get tableBytes(): number {
+    return this.#layout.tableBytes
+  }
+
   /** The volume that takes appends. */
   get last(): Volume {
     const last = this.#all.at(-1)

@@ -2,14 +2,16 @@
 import { existsSync } from 'node:fs'
 import { open, rm, stat, statfs, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DiskFullError, DpsError } from '../../base/index.js'
+import { DiskFullError, DpsError, diskScale } from '../../base/index.js'
 import { fileBytes } from '../../leveldb/index.js'
 
 /**
  * Space that LevelDB may need besides the records: the logs of both memtables and their tables,
- * and the same again while a reclaim copies.
+ * the copies of a reclaim, and the growth of the metadata.
  */
-export const RESERVE_BYTES = 256 * 1024 * 1024
+export const RESERVE_BYTES = 1024 * 1024 * 1024
+/** Together with the smallest ballast, this is enough to copy the live records of any region that is worth a reclaim. */
+const SMALL_RESERVE_BYTES = 32 * 1024 * 1024
 /**
  * Opening writes both log files of an interrupted run as tables: 64 MiB, plus those of the index.
  */
@@ -21,8 +23,8 @@ export const BALLAST_BYTES = 96 * 1024 * 1024
 const BALLAST_DELAY_MS = 10_000
 /** With less free space, another program can fill the disk during this delay, so the ballast is written at once. */
 const BALLAST_AT_ONCE_BYTES = 1024 * 1024 * 1024
-/** Disks below this size get half of the ballast. That is still enough to open the cluster's metadata again. */
-const SMALL_DISK_BYTES = 5 * BALLAST_BYTES
+/** With the smallest write buffers, this is enough to open the store and the cluster's metadata again. */
+const SMALL_BALLAST_BYTES = 48 * 1024 * 1024
 /** Disks below this size get none, because it would leave no room for files. */
 const TINY_DISK_BYTES = 0.75 * BALLAST_BYTES
 /** A ballast file that was shrunk grows again within this time after there is room. */
@@ -40,11 +42,31 @@ const USED_EVERY_MS = 2000
 /** Databases that were not written for this long have ended their compactions, so their size is measured only this often. */
 const USED_IDLE_MS = 60_000
 
+/** What a disk of this size keeps back. The write buffers shrink by the same scale; see `memoryFor`. */
+export function keptBack(diskBytes: number): { reserveBytes: number; ballastBytes: number } {
+  const scaled = (small: number, large: number) =>
+    small + Math.floor((diskScale(diskBytes) * (large - small)) / 2 ** 20) * 2 ** 20
+  return {
+    reserveBytes: scaled(SMALL_RESERVE_BYTES, RESERVE_BYTES),
+    ballastBytes: diskBytes < TINY_DISK_BYTES ? 0 : scaled(SMALL_BALLAST_BYTES, BALLAST_BYTES),
+  }
+}
+
+/** The size of the file system that has this path. Infinity if it can't be found out. */
+export function diskBytesOf(path: string): Promise<number> {
+  return statfs(path).then(
+    ({ blocks, bsize }) => blocks * bsize,
+    () => Number.POSITIVE_INFINITY,
+  )
+}
+
 export interface DiskSpaceInit {
   path: string
-  reserveBytes: number
+  /** Undefined: by the size of the disk. */
+  reserveBytes: number | undefined
   /** Largest total size of the chunks; 0: limited only by the disk. */
   capacityBytes: number
+  /** The ballast is at most this large. */
   ballastBytes: number
 }
 
@@ -64,6 +86,11 @@ export class DiskSpace {
   #ballastBytes = 0
   /** The part of the ballast file that is missing. Puts leave this space, so that it can be written again. */
   #owedBytes = 0
+  /** The free space that a running reclaim counts on. */
+  #heldBytes = 0
+  /** Bytes that wait for LevelDB, so that the file system doesn't know them yet. */
+  #queuedBytes = 0
+  #sinceUsedBytes = 0
 
   constructor(init: DiskSpaceInit) {
     this.#init = init
@@ -82,7 +109,7 @@ export class DiskSpace {
     const { capacityBytes } = this.#init
     const headroomOf = (totalBytes: number) =>
       isCache ? Math.min(HEADROOM_BYTES_MAX, HEADROOM_SHARE * totalBytes) : 0
-    this.noteWrite()
+    this.#writtenAtMs = performance.now()
     const used = capacityBytes === 0 ? 0 : storedBytes()
     if (capacityBytes > 0 && used + bytes > capacityBytes - headroomOf(capacityBytes)) {
       throw new DiskFullError(`the store is full: ${used} of ${capacityBytes} bytes are used`, {
@@ -107,34 +134,46 @@ export class DiskSpace {
 
   /** The free space that puts don't use, as of the last call of {@link freeBytes}. */
   get reserveBytes(): number {
-    return this.#init.reserveBytes + this.#owedBytes
+    const { reserveBytes = keptBack(this.#diskBytes).reserveBytes } = this.#init
+    return Math.max(reserveBytes, this.#heldBytes) + this.#owedBytes
+  }
+
+  /** Counts bytes as used while they wait for LevelDB. Call it with the negative number when they are written. */
+  noteQueued(bytes: number): void {
+    this.#queuedBytes += bytes
+    this.#sinceUsedBytes += Math.max(0, -bytes)
   }
 
   async freeBytes(): Promise<number> {
     const { path } = this.#init
+    const queuedBytes = this.#queuedBytes
     const { bavail, blocks, bsize } = await statfs(path).catch((cause) => {
       throw new DpsError('UNAVAILABLE', `the disk of ${path} is missing or fails`, { cause })
     })
-    this.#ballastBytes = this.#init.ballastBytes * ballastShareOf(blocks * bsize)
+    this.#ballastBytes = Math.min(this.#init.ballastBytes, keptBack(blocks * bsize).ballastBytes)
     if (this.#hadBallast)
       this.#owedBytes = Math.max(0, this.#ballastBytes - (await this.#ballastSize()))
     this.#diskBytes = blocks * bsize
     this.#freeBytes = bavail * bsize
     this.#checkedAtMs = performance.now()
-    this.#sinceCheckBytes = 0
+    this.#sinceCheckBytes = Math.max(queuedBytes, this.#queuedBytes)
     return this.#freeBytes
   }
 
-  /** Call it when the files may have changed their size. `checkSpace` does it too. */
-  noteWrite(): void {
+  /** Call it when the files have become smaller. */
+  noteReclaim(): void {
     this.#writtenAtMs = performance.now()
+    this.#checkedAtMs = Number.NEGATIVE_INFINITY
+    this.#used = undefined
   }
 
-  /** The result of `measure`. It may be two seconds old, or a minute if nothing is written. */
+  /** The result of `measure`. It may be two seconds old, or a minute if nothing is written, and lack 1 % of the disk. */
   async usedBytes(measure: () => Promise<number>): Promise<number> {
     const now = performance.now()
     const everyMs = now - this.#writtenAtMs > USED_IDLE_MS ? USED_IDLE_MS : USED_EVERY_MS
-    if (this.#used === undefined || now - this.#used.atMs > everyMs) {
+    const hasGrown = this.#sinceUsedBytes > this.#diskBytes / 100
+    if (this.#used === undefined || now - this.#used.atMs > everyMs || hasGrown) {
+      this.#sinceUsedBytes = 0
       this.#used = { atMs: now, bytes: measure() }
     }
     return this.#used.bytes
@@ -159,9 +198,21 @@ export class DiskSpace {
     if (this.#hadBallast) await this.#writeBallastInTurn()
   }
 
-  /** Runs work that counts on the free space. The ballast doesn't grow meanwhile, so `work` must not wait for that. */
-  withoutRefill<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#writing.then(work)
+  /**
+   * Runs work that counts on the free space. The ballast doesn't grow meanwhile, so `work` must not wait for that.
+   *
+   * @param work gets a function like {@link makeRoom}. Puts leave that much free until its next call
+   */
+  withoutRefill<T>(work: (hold: (bytes: number) => Promise<unknown>) => Promise<T>): Promise<T> {
+    const hold = (bytes: number) => {
+      this.#heldBytes = bytes
+      return this.makeRoom(bytes)
+    }
+    const done = this.#writing
+      .then(() => work(hold))
+      .finally(() => {
+        this.#heldBytes = 0
+      })
     this.#writing = Promise.allSettled([done]).then(() => {})
     return done
   }
@@ -242,11 +293,6 @@ export async function makeRoom(diskPath: string, neededBytes = BALLAST_BYTES): P
   // File systems that copy on write may need space even to shorten a file.
   else await truncate(path, stats.size - lackingBytes).catch(() => rm(path, { force: true }))
   return true
-}
-
-function ballastShareOf(diskBytes: number): number {
-  if (diskBytes < TINY_DISK_BYTES) return 0
-  return diskBytes < SMALL_DISK_BYTES ? 0.5 : 1
 }
 
 function megabytes(bytes: number): string {

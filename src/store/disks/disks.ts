@@ -52,7 +52,8 @@ export interface DisksInit {
   paths: Pick<DataDirPaths, 'root' | 'disk' | 'disks'>
   /** Largest total size of the chunks in the data directory; 0: limited only by the disk. */
   capacityBytes: number
-  reserveBytes: number
+  /** Undefined: by the size of each disk. */
+  reserveBytes: number | undefined
   repair: boolean
   layout?: Partial<VolumeSizes> | undefined
   /** Bytes that go to one disk before another is chosen. @default 64 MiB */

@@ -26,6 +26,7 @@ import type {
   Damage,
   NewChunk,
   PartOfChunk,
+  ReclaimOptions,
   RecountOptions,
   SkipOptions,
   StoredChunk,
@@ -36,6 +37,14 @@ export interface JoinedDisk {
   store: ChunkStore & { problem(): DpsError | undefined }
   /** Whether new chunks may be stored there. */
   takesNew: boolean
+}
+
+/** Lets puts wait while room is being made. */
+export interface RoomQueue {
+  /** True while puts wait. */
+  readonly isWaiting: boolean
+  /** Calls `put`, and again while it throws a `DiskFullError` and there is hope. */
+  admit<T>(put: () => Promise<T>, chunks: readonly NewChunk[], options: ChunkPutOptions): Promise<T>
 }
 
 interface UnsyncedChunk extends NewChunk {
@@ -66,6 +75,8 @@ export class JoinedChunkStore implements ChunkStore {
    * disk works.
    */
   hasSeveral = false
+  /** Without it, a put to a full disk fails at once. */
+  room: RoomQueue | undefined
   #run: { member: Member; leftBytes: number } | undefined
   /** Chunks of removed disks that no barrier had covered. The next barrier stores them again. */
   readonly #orphans = new Map<string, NewChunk>()
@@ -99,7 +110,17 @@ export class JoinedChunkStore implements ChunkStore {
     return second === undefined ? first.store : undefined
   }
 
-  async put(
+  /** Whether a disk works and may get new chunks. It may be full all the same. */
+  get takesNew(): boolean {
+    return this.#members.some(canTake)
+  }
+
+  put(chunks: readonly NewChunk[], options: ChunkPutOptions = {}): Promise<{ stored: boolean }[]> {
+    if (this.room === undefined || options.isCache) return this.#put(chunks, options)
+    return this.room.admit(() => this.#put(chunks, options), chunks, options)
+  }
+
+  async #put(
     chunks: readonly NewChunk[],
     options: ChunkPutOptions = {},
   ): Promise<{ stored: boolean }[]> {
@@ -201,7 +222,7 @@ export class JoinedChunkStore implements ChunkStore {
     options.signal?.throwIfAborted()
     const members = this.#members
     const orphans = [...this.#orphans]
-    if (orphans.length > 0) await this.put(orphans.map(([, chunk]) => chunk))
+    if (orphans.length > 0) await this.#put(orphans.map(([, chunk]) => chunk))
     // Also those disks that were removed meanwhile.
     const all = new Set([...members, ...this.#members])
     await Promise.all([...all].map((member) => this.#sync(member, options)))
@@ -396,7 +417,7 @@ export class JoinedChunkStore implements ChunkStore {
     return freed
   }
 
-  async reclaim(options: AbortOptions = {}): Promise<{ reclaimedBytes: number }> {
+  async reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
     let damage: unknown
     // Damage on one disk must not keep the others from their work.
     const all = await this.#onEach((store) =>

@@ -28,6 +28,11 @@ interface Row {
  * chunks that were stored before.
  */
 const PROTECTED_MAX = 200_000
+/**
+ * A lease with more new chunks than this covers all that are stored while it is open, also those of other operations.
+ * Their space then comes back only when it has ended.
+ */
+const NEW_MAX = 16_384
 
 export class Leases {
   readonly #meta: MetaDb
@@ -69,6 +74,7 @@ export class Leases {
     const startSequence = this.#nextSequence()
     const expiresAt = this.#clock.now() + ttlMs
     const lease = this.#hold(randomUUID(), { purpose, subject, startSequence, expiresAt, ttlMs })
+    lease.isOptional = isOptional === true
     if (isVolatile) return lease
     await this.#save(lease).catch((error) => {
       if (isOptional && error instanceof DiskFullError) return
@@ -82,20 +88,28 @@ export class Leases {
     return this.#held.get(id)
   }
 
-  /** Leases of an earlier process, and of interrupted operations. */
-  suspended(): Lease[] {
-    return [...this.#held.values()].filter(({ isSuspended }) => isSuspended)
+  all(): Lease[] {
+    return [...this.#held.values()]
   }
 
   #hold(id: string, row: Row): HeldLease {
     const lease = new HeldLease(id, row, {
       now: () => this.#clock.now(),
       flush: (lease) => this.#flush(lease),
+      part: (whole) => this.#part(whole),
       release: (lease) => this.#release(lease),
       suspend: (lease) => this.#suspend(lease),
     })
     this.#held.set(id, lease)
     return lease
+  }
+
+  #part(whole: HeldLease): HeldLease {
+    const part = this.#hold(randomUUID(), { ...whole.row, startSequence: this.#nextSequence() })
+    part.whole = whole
+    if (this.#held.has(whole.id)) whole.parts.add(part)
+    else this.#held.delete(part.id)
+    return part
   }
 
   // Not synced: the row matters only after a crash of the process. A power cut that loses it also
@@ -130,6 +144,8 @@ export class Leases {
   async #release(lease: HeldLease): Promise<void> {
     if (!this.#held.delete(lease.id)) return
     if (this.#sweeps > 0) this.#endedDuringSweep.push(lease)
+    lease.whole?.parts.delete(lease)
+    for (const part of lease.parts) await this.#release(part)
     if (lease.hasRow) await this.#rows.del(lease.id)
     if (lease.saved) await this.#digests.clear({ gte: `${lease.id}:`, lt: `${lease.id};` })
   }
@@ -144,6 +160,7 @@ export class Leases {
   async expire(): Promise<void> {
     const now = this.#clock.now()
     for (const lease of [...this.#held.values()]) {
+      if (lease.whole !== undefined) continue
       const { row } = lease
       const usedAt = row.expiresAt - row.ttlMs
       if (isWrongDate(usedAt, now)) {
@@ -191,6 +208,7 @@ export interface LeaseInit {
 interface LeaseOwner {
   now(): number
   flush(lease: HeldLease): Promise<void>
+  part(whole: HeldLease): Lease
   release(lease: HeldLease): Promise<void>
   suspend(lease: HeldLease): Promise<void>
 }
@@ -203,6 +221,12 @@ class HeldLease implements Lease {
   readonly #unsaved = new Map<string, Digest>()
   /** The digests for which `#protected` had no room. */
   #overflow: DigestFilter | undefined
+  /** The chunks that were not stored before. Undefined if there were too many. */
+  #new: Set<string> | undefined = new Set()
+  isOptional = false
+  /** Set for a part of another lease. */
+  whole: HeldLease | undefined
+  readonly parts = new Set<HeldLease>()
   /** False while the lease is only in memory. */
   hasRow = false
   /** True when the database has digests of this lease. */
@@ -227,7 +251,7 @@ class HeldLease implements Lease {
   }
 
   get expiresAt(): number {
-    return this.row.expiresAt
+    return (this.whole ?? this).row.expiresAt
   }
 
   get isSuspended(): boolean {
@@ -245,7 +269,8 @@ class HeldLease implements Lease {
 
   protect(digests: readonly Digest[]): void {
     // Each use extends the lease.
-    this.row.expiresAt = this.#owner.now() + this.row.ttlMs
+    const { row } = this.whole ?? this
+    row.expiresAt = this.#owner.now() + row.ttlMs
     if (this.row.startSequence === 0) return
     for (const digest of digests) {
       const key = digestKey(digest)
@@ -265,13 +290,17 @@ class HeldLease implements Lease {
       const key = digestKey(digest)
       this.#protected.delete(key)
       this.#unsaved.delete(key)
+      this.#new?.add(key)
     }
+    if (this.#new !== undefined && this.#new.size > NEW_MAX) this.#new = undefined
   }
 
   covers(digest: Digest, sequence: number): boolean {
     const { startSequence, endSequence = Number.POSITIVE_INFINITY } = this.row
-    if (sequence >= startSequence && sequence < endSequence) return true
+    const coversAll = this.#new === undefined || this.isSuspended || startSequence === 0
+    if (coversAll && sequence >= startSequence && sequence < endSequence) return true
     const key = digestKey(digest)
+    if (this.#new?.has(key)) return true
     return this.#protected.has(key) || this.#overflow?.mayHave(key) === true
   }
 
@@ -289,6 +318,10 @@ class HeldLease implements Lease {
 
   flush(): Promise<void> {
     return this.#owner.flush(this)
+  }
+
+  part(): Lease {
+    return this.#owner.part(this)
   }
 
   release(): Promise<void> {

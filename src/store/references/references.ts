@@ -589,7 +589,7 @@ export class References implements Part {
     return async (cid) => ((await this.#roots.isOnlyPlaced(cid)) ? release(digestOf(cid)) : 0)
   }
 
-  /** Opens a lease that covers everything stored from now on. It expires `ttlMs` after its last use. */
+  /** Opens a lease, which covers the chunks that are stored or found with it. It expires `ttlMs` after its last use. */
   openLease(init: LeaseInit, options: AbortOptions = {}): Promise<Lease> {
     options.signal?.throwIfAborted()
     return this.#leases.open(init)
@@ -612,7 +612,15 @@ export class References implements Part {
 
   /** Leases of an earlier process, and of interrupted operations that may be resumed. */
   suspendedLeases(): Lease[] {
-    return this.#leases.suspended()
+    return this.#leases.all().filter(({ isSuspended }) => isSuspended)
+  }
+
+  /** Ends the leases with these purposes that only save work: the suspended and the optional ones. */
+  async releaseDispensable(purposes: readonly string[]): Promise<void> {
+    for (const lease of this.#leases.all()) {
+      const isDispensable = lease.isSuspended || lease.isOptional
+      if (isDispensable && purposes.includes(lease.purpose)) await lease.release()
+    }
   }
 
   /** Removes expired leases and pins. @returns the number of removed pins. */

@@ -286,7 +286,12 @@ export class SimNode {
       memberKeys: undefined as never,
       cluster: cluster as never,
     })
-    const peerLeases = new PeerLeases({ references, store, ended: paths.endedTransactions })
+    const peerLeases = new PeerLeases({
+      references,
+      store,
+      ended: paths.endedTransactions,
+      caughtUp: paths.caughtUp,
+    })
     const cache = new CachedContents({ metadata, store, references, table })
     const vaultReading = vaults?.reading ?? { log, reads: { read() {} } }
     const durability = durabilityPlane(
@@ -397,6 +402,9 @@ export class SimNode {
         return bytes.length
       },
       receivedBytes: () => 0,
+      isMakingRoom: () => false,
+      release: (to: string, name: string) =>
+        this.call(life, to, {}, ({ peerLeases }) => peerLeases.release(this.peerId, name)),
       // `store` below always waits for the disk.
       sync: async () => {},
       store: (to: string, name: string, chunks: readonly NewChunk[], options: AbortOptions = {}) =>
