@@ -1,4 +1,5 @@
 /** Counts what this process asks of vaults in folders. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { onTestFinished, vi } from 'vitest'
 import { FolderStore } from '../../src/vault/stores/folder-store.js'
 
@@ -9,6 +10,11 @@ export class Traffic {
   listedPacks = 0
   /** Runs before each read of a pack, and may throw in place of the store. */
   beforeRead: (bytes: number) => void = () => {}
+  /** Each read of a pack waits this long, as it would on a line. */
+  delayMs = 0
+  /** The highest number of reads that have waited at the same time. */
+  mostAtOnce = 0
+  #waiting = 0
 
   constructor() {
     const { read, list } = FolderStore.prototype
@@ -22,6 +28,7 @@ export class Traffic {
         if (name.startsWith('packs/')) {
           traffic.beforeRead(end - start)
           traffic.reads.push({ name, bytes: end - start })
+          if (traffic.delayMs > 0) await traffic.#delay()
         }
         return read.apply(this, call)
       }),
@@ -46,5 +53,12 @@ export class Traffic {
   reset(): void {
     this.reads = []
     this.listedPacks = 0
+    this.mostAtOnce = 0
+  }
+
+  async #delay(): Promise<void> {
+    this.mostAtOnce = Math.max(this.mostAtOnce, ++this.#waiting)
+    await sleep(this.delayMs)
+    this.#waiting--
   }
 }

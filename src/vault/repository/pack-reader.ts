@@ -1,6 +1,7 @@
 /** Reads tables and blobs from the objects of a store, and trusts none of its bytes. */
 
 import { hash } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { LRUCache } from 'lru-cache'
 import {
   type AbortOptions,
@@ -43,7 +44,16 @@ export interface PackReaderComponents {
   keyOf(id: string): Promise<HistoryKey | undefined>
 }
 
-/** A reader that goes on in a pack gets as many parts ahead as it has read there, up to 4 MiB. */
+/**
+ * Blobs from this size on are the chunks of large files. Their readers ask for the next ones themselves, and know where
+ * they will stop. So nothing is read ahead for them here, and their requests are joined instead.
+ */
+const LARGE_BLOB_BYTES = 256 * 1024
+/** A request of 1 MiB takes no further chunks, so that one reader keeps several connections busy. */
+const JOINED_PARTS = 16
+/** The chunks that a reader asks for together arrive within this time. */
+const JOIN_MS = 2
+/** A reader of small blobs that goes on in a pack gets as many parts ahead as it has read there, up to 4 MiB. */
 const AHEAD_PARTS_MAX = 64
 const CACHED_PARTS = 512
 const STREAKS_MAX = 64
@@ -61,11 +71,23 @@ interface PartRange {
   to: number
 }
 
+interface ReadParts {
+  /** The number of the first part. */
+  from: number
+  parts: Parts
+}
+
 /** Methods throw DATA_LOSS if an object is missing or was changed, and otherwise the errors of the store. */
 export class PackReader {
   readonly #components: PackReaderComponents
   readonly #closing = new AbortController()
-  readonly #reads = new Limit(READS_AT_ONCE)
+  /** Separate, so that a manifest or a small file doesn't wait behind what others read ahead. */
+  readonly #small = new Limit(READS_AT_ONCE)
+  readonly #large = new Limit(READS_AT_ONCE)
+  /** The requests for large blobs that were not sent yet. `key` names the version of the pack. */
+  readonly #waiting = new Map<PartRange & { key: string }, Promise<ReadParts>>()
+  /** Those that wait or run. */
+  #largeRequests = 0
   readonly #cached = new SharedLoads<Part>(CACHED_PARTS)
   /** For each pack, the parts that were last read one after the other. */
   readonly #streaks = new LRUCache<string, PartRange>({ max: STREAKS_MAX })
@@ -123,15 +145,15 @@ export class PackReader {
     const { frameOffset, framePlainBytes, offset, sizeBytes } = position
     const bytes =
       framePlainBytes === 0
-        ? await raceSignal(this.#range(pack, frameOffset + offset, sizeBytes), signal)
+        ? await raceSignal(this.#range(pack, frameOffset + offset, sizeBytes, sizeBytes), signal)
         : (await this.frame(pack, position, { signal })).subarray(offset, offset + sizeBytes)
     return verified(pack, bytes, digest)
   }
 
   /** The plain bytes of the frame that has this blob. */
   frame(pack: ObjectEnvelope, position: BlobPosition, { signal }: AbortOptions): Promise<Buffer> {
-    const { frameOffset, frameStoredBytes, framePlainBytes } = position
-    const stored = () => this.#range(pack, frameOffset, frameStoredBytes)
+    const { frameOffset, frameStoredBytes, framePlainBytes, sizeBytes } = position
+    const stored = () => this.#range(pack, frameOffset, frameStoredBytes, sizeBytes)
     const decompress = async () => {
       const plain = decompressFrame(await stored(), framePlainBytes)
       if (plain === undefined) throw damagedObject(pack.name)
@@ -189,10 +211,17 @@ export class PackReader {
     this.forget()
   }
 
-  #range(pack: ObjectEnvelope, start: number, length: number): Promise<Buffer> {
+  /** @param blobBytes the plain size of the blob for which the range is read */
+  #range(pack: ObjectEnvelope, start: number, length: number, blobBytes: number): Promise<Buffer> {
     const { from, to } = partsAround(start, length)
+    const isLarge = blobBytes >= LARGE_BLOB_BYTES
     return this.#fromAnyVersion(pack.name, async (version) => {
-      const parts = this.#load(pack, version, from, this.#aheadTo(pack, version, { from, to }))
+      const end = isLarge ? to : this.#aheadTo(pack, version, { from, to })
+      const parts = this.#load(version, { from, to: end }, (gap) =>
+        isLarge
+          ? this.#joined(pack, version, gap)
+          : this.#small.run(() => this.#read(pack, version, gap)),
+      )
       return cut(pack.name, await Promise.all(parts.slice(0, to - from)), start, length)
     })
   }
@@ -207,26 +236,62 @@ export class PackReader {
     return ahead <= 0 || this.#cached.has(partKey(version, to + (ahead >> 1))) ? to : to + ahead
   }
 
-  /** Sends one request for each gap in the cache. */
-  #load(pack: ObjectEnvelope, version: StoredVersion, from: number, to: number): Promise<Part>[] {
+  /** Calls `read` for each gap in the cache. */
+  #load(
+    version: StoredVersion,
+    { from, to }: PartRange,
+    read: (gap: PartRange) => Promise<ReadParts>,
+  ): Promise<Part>[] {
     const parts: Promise<Part>[] = []
-    let request: (PartRange & { done: Promise<Parts> }) | undefined
-    const begin = (first: number) => {
-      let end = first + 1
-      while (end < to && !this.#cached.has(partKey(version, end))) end++
-      // Several callers share the read, so none of them may abort it.
-      const read = () => this.#parts(pack, version, first, end, { signal: this.#closing.signal })
-      return { from: first, to: end, done: this.#reads.run(read) }
-    }
+    let gap: { to: number; done: Promise<ReadParts> } | undefined
     for (let at = from; at < to; at++) {
       const load = async () => {
-        if (request === undefined || at >= request.to) request = begin(at)
-        const number = at - request.from
-        return (await request.done)[number]
+        if (gap === undefined || at >= gap.to) {
+          let end = at + 1
+          while (end < to && !this.#cached.has(partKey(version, end))) end++
+          gap = { to: end, done: read({ from: at, to: end }) }
+        }
+        const done = await gap.done
+        return done.parts[at - done.from]
       }
       parts.push(this.#cached.get(partKey(version, at), 1, load))
     }
     return parts
+  }
+
+  /** Adds the range to a waiting request that it touches, or else makes a new one. */
+  #joined(pack: ObjectEnvelope, version: StoredVersion, range: PartRange): Promise<ReadParts> {
+    const key = partKey(version, 0)
+    for (const [waiting, done] of this.#waiting) {
+      const touches =
+        waiting.key === key && (waiting.to === range.from || waiting.from === range.to)
+      if (!touches || waiting.to - waiting.from >= JOINED_PARTS) continue
+      waiting.from = Math.min(waiting.from, range.from)
+      waiting.to = Math.max(waiting.to, range.to)
+      return done
+    }
+    const request = { key, ...range }
+    const send = async () => {
+      // The first chunk of a read goes at once, because somebody waits for it.
+      await (this.#largeRequests++ > 0 ? sleep(JOIN_MS) : undefined)
+      return this.#large.run(() => {
+        this.#waiting.delete(request)
+        return this.#read(pack, version, request)
+      })
+    }
+    const done = send().finally(() => this.#largeRequests--)
+    this.#waiting.set(request, done)
+    return done
+  }
+
+  /** Several callers share the read, so none of them may abort it. */
+  async #read(
+    pack: ObjectEnvelope,
+    version: StoredVersion,
+    { from, to }: PartRange,
+  ): Promise<ReadParts> {
+    const { signal } = this.#closing
+    return { from, parts: await this.#parts(pack, version, from, to, { signal }) }
   }
 
   async #parts(
