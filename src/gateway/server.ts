@@ -240,12 +240,12 @@ export class ApiServer implements Part {
       const worker = join(init.webDir, '..', 'thumbnail-worker.js')
       // The first disk is that of the data directory, which also has this table.
       const hasRoom = async () => (await disks.list())[0]?.state !== 'full'
-      this.#captureTimes = new CaptureTimes({ table, worker, hasRoom, isPurged })
+      const diskBytes = async () =>
+        (await disks.list())[0]?.capacityBytes || Number.POSITIVE_INFINITY
+      const pictures = { table, worker, hasRoom, diskBytes, isPurged }
+      this.#captureTimes = new CaptureTimes(pictures)
       this.#thumbnails = new Thumbnails({
-        table,
-        worker,
-        hasRoom,
-        isPurged,
+        ...pictures,
         memoryBytes: this.#budget.pictureBytes,
       })
     }
@@ -272,7 +272,11 @@ export class ApiServer implements Part {
     const logins = new BasicLogins({ access: this.#access, principals, people, limits })
     const { editing, pathLocks: locks, quotas, policies, devices } = components
     const dav = { namespace, editing, locks, transfer, logins, quotas, policies }
-    const thumbnails = thumbnailRoutes({ namespace, thumbnails: this.#thumbnails })
+    const thumbnails = thumbnailRoutes({
+      namespace,
+      thumbnails: this.#thumbnails,
+      captureTimes: this.#captureTimes,
+    })
     const machine = hostname()
     const publicName = new URL(publicUrl ?? 'http://localhost').hostname
     const { isPublicBucket = () => false } = components

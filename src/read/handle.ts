@@ -5,6 +5,7 @@ import {
   childController,
   DpsError,
   freeMemory,
+  MINUTE_MS,
   type RunningOperations,
   raceSignal,
 } from '../base/index.js'
@@ -39,6 +40,8 @@ const PART_BYTES_MIN = 64 * 1024
 const PARTS_FACTOR = 2
 /** Memory for remembering that parts of a chunk were read. */
 const PARTS_ENTRY_BYTES = 128
+/** A file that stays open is reported as used this often, while it is read. */
+const NOTE_EVERY_MS = MINUTE_MS
 /** Shared by all handles, because a stack trace costs as much as a small read. */
 const CLOSED = new DpsError('CANCELLED', 'the file was closed')
 
@@ -49,6 +52,8 @@ export interface HandleComponents {
   memory: HandleMemory
   running: RunningOperations
   openSession(): ContentSession
+  /** Reports that the content is in use. */
+  noteRead?: (() => void) | undefined
 }
 
 /**
@@ -71,6 +76,9 @@ export class ContentHandle {
   /** Opened by the first request: a content that is stored here needs no session. */
   #peers: { session: ContentSession; closing: ReturnType<typeof childController> } | undefined
   #map: FileMap | undefined
+  /** Set while a lazy handle loads its root. */
+  #opening: Promise<void> | undefined
+  #notedAtMs = Number.NEGATIVE_INFINITY
   #isClosed = false
   /** The last reads that followed each other: where they began and ended. */
   #run = { from: 0, to: Number.NEGATIVE_INFINITY, aheadTo: 0 }
@@ -83,12 +91,20 @@ export class ContentHandle {
   ): Promise<ContentHandle> {
     const handle = new ContentHandle(cid, components)
     try {
+      handle.#noteRead()
       await raceSignal(handle.#open(), signal)
       return handle
     } catch (error) {
       handle.close()
       throw error
     }
+  }
+
+  /** A handle for a file whose size is known. It loads nothing before the first read. */
+  static lazy(cid: CID, components: HandleComponents, sizeBytes: number): ContentHandle {
+    const handle = new ContentHandle(cid, components)
+    handle.#sizeBytes = sizeBytes
+    return handle
   }
 
   private constructor(cid: CID, components: HandleComponents) {
@@ -144,6 +160,7 @@ export class ContentHandle {
       throw new DpsError('INVALID_ARGUMENT', `a read of ${length} bytes is too long`)
     }
     const end = this.#endOf(offset, length)
+    this.#noteRead()
     const chunks: FileChunk[] = []
     for (let at = offset; at < end; ) {
       const chunk = this.#knownChunkAt(at) ?? (await this.#chunkAt(at))
@@ -173,9 +190,10 @@ export class ContentHandle {
   ): AsyncGenerator<Uint8Array> {
     const { offset = 0, length = this.#sizeBytes, signal } = options
     const end = this.#endOf(offset, length)
+    this.#noteRead()
     let aheadTo = offset
     for (let at = offset; at < end; ) {
-      const chunk = this.#knownChunkAt(at) ?? (await this.#chunkAt(at))
+      const chunk = this.#knownChunkAt(at) ?? (await raceSignal(this.#chunkAt(at), signal))
       const loading = this.#bytesOf(chunk)
       const { aheadBytes } = this.#components.memory
       // Several chunks are requested together, because each request wakes a thread.
@@ -219,6 +237,13 @@ export class ContentHandle {
     this.#components.running.signal.throwIfAborted()
   }
 
+  #noteRead(): void {
+    const nowMs = performance.now()
+    if (nowMs - this.#notedAtMs < NOTE_EVERY_MS) return
+    this.#notedAtMs = nowMs
+    this.#components.noteRead?.()
+  }
+
   #endOf(offset: number, length: number): number {
     this.#checkOpen()
     if (this.#kind === 'directory') {
@@ -234,11 +259,17 @@ export class ContentHandle {
 
   /** Undefined if a manifest must be loaded first. */
   #knownChunkAt(offset: number): FileChunk | undefined {
-    const leaf = this.#map!.knownLeafAt(offset)
+    const leaf = this.#map?.knownLeafAt(offset)
     return leaf?.child(leaf.indexAt(offset))
   }
 
   async #chunkAt(offset: number): Promise<FileChunk> {
+    if (this.#map === undefined) {
+      this.#opening ??= this.#open().finally(() => {
+        this.#opening = undefined
+      })
+      await this.#opening
+    }
     // The map passes these options on to `#load`.
     const options: BlockOptions = { offset }
     const leaf = (await this.#map!.leafAt(offset, options))!

@@ -74,6 +74,13 @@ export interface FetchOptions extends CallOptions {
   skipsPeers?: boolean
 }
 
+export interface ContentOpenOptions extends FetchOptions {
+  /** Nobody has asked for the bytes themselves, so the read doesn't keep the file from becoming cold. @default false */
+  isBackground?: boolean
+  /** Loads nothing before the first read, which then reports what is missing. For callers that may not read. @default false */
+  isLazy?: boolean
+}
+
 /** A content that this node keeps until the pin is removed or expires. */
 export interface PinInfo {
   cid: CID

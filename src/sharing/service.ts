@@ -33,6 +33,7 @@ import {
   type CallOptions,
   type ChunkPlace,
   ContentHandle,
+  type ContentOpenOptions,
   type ContentSession,
   chunkPlaces,
   describe,
@@ -88,7 +89,7 @@ export interface FilesComponents {
   isOfCluster?(cid: CID): Promise<boolean>
   /** Called for a content of which blocks are about to be stored as cache. */
   noteCached?(cid: CID): void
-  /** Called for a content that is opened or fetched. */
+  /** Called for a content that is read or fetched, unless that happens in the background. */
   noteRead?(cid: CID): void
   /** Peer id of this node, shown among the copies in `stat`. */
   peerId: string
@@ -173,9 +174,12 @@ export class FilesService {
     return this.#fetcher.fetch(cid, { ...options, ...call })
   }
 
-  /** Opens a content, to read it by offset or as a stream. The caller must close it. */
-  open(cid: CID, options: FetchOptions = {}): Promise<ContentHandle> {
-    this.#components.noteRead?.(cid)
+  /**
+   * Opens a content, to read it by offset or as a stream. The caller must close it.
+   *
+   * @param fileBytes the size, if the content is known to be a file. Without it, `isLazy` has no effect
+   */
+  open(cid: CID, options: ContentOpenOptions = {}, fileBytes?: number): Promise<ContentHandle> {
     const components = {
       store: this.#components.store,
       fetcher: this.#fetcher,
@@ -183,7 +187,10 @@ export class FilesService {
       memory: this.#handleMemory,
       running: this.#running,
       openSession: () => this.#session(cid, options),
+      noteRead: options.isBackground ? undefined : () => this.#components.noteRead?.(cid),
     }
+    if (options.isLazy && fileBytes !== undefined)
+      return Promise.resolve(ContentHandle.lazy(cid, components, fileBytes))
     return ContentHandle.open(cid, components, options)
   }
 

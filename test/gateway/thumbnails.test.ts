@@ -141,6 +141,13 @@ test('a purge removes all records of a picture, also one that is finished after 
   expect([...kept.keys()]).toEqual(['other', 'other/preview', 'other/taken'])
 })
 
+test('on a small disk, previews take only their part of a tenth of it', async () => {
+  const { table, kept } = memoryTable()
+  const cache = new PictureCache({ table, hasRoom: async () => true, diskBytes: async () => 1e6 })
+  for (const cid of 'abcde') await cache.put('preview', cid, new Uint8Array(10_000))
+  expect([...kept.keys()]).toEqual(['c/preview', 'd/preview', 'e/preview'])
+})
+
 test('the oldest previews give way by their bytes, also after a restart, and nothing else is read or removed', async () => {
   const { table, kept, queues, listed } = memoryTable()
   const bytesMax = { thumbnail: 1e6, preview: 35_000, taken: 0 }

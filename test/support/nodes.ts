@@ -12,7 +12,12 @@ export interface LocalPeer {
 }
 
 /** `flags` are settings by key, as parsed values: a duration is a number of milliseconds. */
-export async function startPeer(name: string, flags = {}, dataDir = tempDir()): Promise<LocalPeer> {
+export async function startPeer(
+  name: string,
+  flags = {},
+  dataDir = tempDir(),
+  more: { webDir?: string } = {},
+): Promise<LocalPeer> {
   const common = {
     'node.name': name,
     'network.listen': ['/ip4/127.0.0.1/tcp/0'],
@@ -22,7 +27,7 @@ export async function startPeer(name: string, flags = {}, dataDir = tempDir()): 
     ...flags,
   }
   const settings = await loadSettings({ dataDir, flags: common, env: {} })
-  const node = await createNode(settings)
+  const node = await createNode({ ...settings, ...more })
   cleanUp(() => node.stop())
   await node.start()
   const client = new ApiClient(node.api)

@@ -50,8 +50,11 @@ export async function statPath(
   const answer = await client.namespace.statPath({ path, ...state }, { signal })
   const { entry, policy, policyFrom = null, holders, failuresTolerated = null } = answer
   if (entry === undefined) throw unfinished()
+  // The manifests of a cold file would have to be downloaded.
   const content =
-    entry.kind === 'file' && (await ownFolders(context, client)) === undefined
+    entry.kind === 'file' &&
+    answer.vault === undefined &&
+    (await ownFolders(context, client)) === undefined
       ? await client.content
           .stat({ cid: entry.cid, timeoutMs: settings.get.timeoutMs }, { signal })
           .catch((error) => {
@@ -95,6 +98,8 @@ function screen(
     print('CID', entry.cid)
     print('Size', exact(entry.sizeBytes))
     if (content !== undefined) fileRows(context, content)
+    else if (vault !== undefined)
+      print('SHA-256', entry.sha256 || 'not known; the CID verifies the file')
     print('Policy', policyText)
     if (failuresTolerated !== undefined) print('May fail', mayFail(failuresTolerated))
     if (vault !== undefined) print('Cold', `only in the vault ${vault}`)

@@ -18,7 +18,7 @@ import {
   type View,
   versioningOf,
 } from '../../metadata/index.js'
-import type { CallOptions, ContentHandle } from '../../read/index.js'
+import type { CallOptions, ContentHandle, ContentOpenOptions } from '../../read/index.js'
 import type { Namespace } from '../namespace/namespace.js'
 import { encodeDetails, type ObjectDetails } from './codec.js'
 import {
@@ -197,7 +197,7 @@ export class Buckets {
    *
    * @throws NOT_FOUND if the bucket or the key doesn't exist, FAILED_PRECONDITION if the key names no file
    */
-  async open(bucket: string, key: string, options: CallOptions = {}): Promise<OpenObject> {
+  async open(bucket: string, key: string, options: ContentOpenOptions = {}): Promise<OpenObject> {
     const view = await this.#components.metadata.read(options)
     const found = existingBucket(view, bucket)
     if (key.endsWith('/') && !found.hasKeys) throw new DpsError('NOT_FOUND', `${key} is no file`)

@@ -13,7 +13,7 @@ import {
   undoWindows,
   versioningOf,
 } from '../../metadata/index.js'
-import type { CallOptions, ContentHandle } from '../../read/index.js'
+import type { CallOptions, ContentHandle, ContentOpenOptions } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import { type BucketReadOptions, bucketIn, lookUp, namesIn, type StoredObject } from './entries.js'
 import { compareKeys } from './folder-keys.js'
@@ -157,8 +157,11 @@ export class ObjectVersions {
   }
 
   /** Opens the content of a version. The caller must close it. */
-  open({ fileId }: StoredObject, options: CallOptions = {}): Promise<ContentHandle> {
-    return this.#components.files.open(cidOfBytes(fileId), options)
+  open(
+    { fileId, sizeBytes }: StoredObject,
+    options: ContentOpenOptions = {},
+  ): Promise<ContentHandle> {
+    return this.#components.files.open(cidOfBytes(fileId), options, sizeBytes)
   }
 
   /**

@@ -2,7 +2,8 @@
  * Computes the sha256 of composed files in the background, so that a complete get can check them.
  *
  * A file that changes often would be read again and again. So it is read only after it has not
- * changed for a while; contents that were replaced meanwhile are skipped.
+ * changed for a while; contents that were replaced meanwhile are skipped. So are those that are cold, also
+ * in part: a hash is not worth a download, because the CID verifies the file too.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -15,7 +16,7 @@ import {
   type LoadManifest,
   openRoot,
 } from '../../content/index.js'
-import { contentOf, hasPath, type StateClient, type View } from '../../metadata/index.js'
+import { coldParts, contentOf, hasPath, type StateClient, type View } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { MetaDb } from '../../store/index.js'
@@ -26,6 +27,8 @@ const RETRY_MS = 60 * 1000
 const SHARE_OF_TIME = 0.25
 /** A file with more holes gets no hash. An empty disk image would otherwise cost many minutes after each change. */
 const HOLE_BYTES_MAX = 2 ** 30
+/** While a file is read, the hasher looks this often whether it has become cold. */
+const CHECK_EVERY_BYTES = 16 * 2 ** 20
 /** Length of the time in front of each key. */
 const TIME_BYTES = 8
 
@@ -92,10 +95,12 @@ export class ContentHasher extends WorkerPart implements Part {
     if (
       hasPath(view, cid) &&
       hashOf(view, cid) === undefined &&
+      !isCold(view, cid) &&
       !(await this.#isSparse(cid, signal))
     ) {
       const sha256 = await this.#hash(cid, signal)
-      await metadata.execute({ type: 'setContentHash', fileId: cid.bytes, sha256 }, { signal })
+      if (sha256 !== undefined)
+        await metadata.execute({ type: 'setContentHash', fileId: cid.bytes, sha256 }, { signal })
     }
     await this.#queue.del(key)
     this.#after = key
@@ -107,12 +112,20 @@ export class ContentHasher extends WorkerPart implements Part {
     return (await this.#components.files.withLoader(cid, holes)) > HOLE_BYTES_MAX
   }
 
-  async #hash(cid: CID, signal: AbortSignal): Promise<Digest> {
-    const { files, hashes } = this.#components
+  /** Undefined if the file becomes cold meanwhile. */
+  async #hash(cid: CID, signal: AbortSignal): Promise<Digest | undefined> {
+    const { files, hashes, metadata } = this.#components
     const hash = hashes.stream()
-    const handle = await files.open(cid, { signal })
+    const handle = await files.open(cid, { signal, isBackground: true })
     try {
-      for await (const bytes of handle.stream({ signal })) await hash.update(bytes, { signal })
+      let uncheckedBytes = 0
+      for await (const bytes of handle.stream({ signal })) {
+        await hash.update(bytes, { signal })
+        uncheckedBytes += bytes.length
+        if (uncheckedBytes < CHECK_EVERY_BYTES) continue
+        uncheckedBytes = 0
+        if (isCold(await metadata.read({ signal, stale: true }), cid)) return undefined
+      }
       return await hash.digest({ signal })
     } finally {
       handle.close()
@@ -137,6 +150,10 @@ export async function knownHash(
 export function hashOf(view: View, cid: CID): Digest | undefined {
   const content = contentOf(view, cid.bytes)
   return content && 'sha256' in content ? content.sha256 : undefined
+}
+
+function isCold(view: View, cid: CID): boolean {
+  return coldParts(view, cid.bytes).length > 0
 }
 
 function queueOf(meta: MetaDb) {

@@ -53,7 +53,7 @@ import {
   unsetAttributes,
   type View,
 } from '../../metadata/index.js'
-import type { CallOptions, FetchOptions } from '../../read/index.js'
+import type { CallOptions, ContentOpenOptions } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { putOne, type Writes } from '../../write/index.js'
@@ -602,14 +602,14 @@ export class Namespace {
    * @throws FAILED_PRECONDITION for a directory or a symlink, NOT_FOUND also if the cluster no longer keeps
    * the content
    */
-  async open(path: string, options: ReadPathOptions & FetchOptions = {}): Promise<OpenPath> {
+  async open(path: string, options: ReadPathOptions & ContentOpenOptions = {}): Promise<OpenPath> {
     const { stale: _, onStale: _onStale, at = 0, ...fetching } = options
     const { cid, info } = await this.#fileAt(path, options)
     if (at > 0) {
       const why = whyNotKept(await this.#read({ ...options, at: 0 }), info.path, cid)
       if (why !== undefined) throw new DpsError('NOT_FOUND', why)
     }
-    const handle = await this.#components.files.open(cid, fetching)
+    const handle = await this.#components.files.open(cid, fetching, info.sizeBytes)
     return Object.assign(handle, { info: { ...info, cid } })
   }
 

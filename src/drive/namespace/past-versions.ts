@@ -37,7 +37,7 @@ import {
   type View,
   versioningOf,
 } from '../../metadata/index.js'
-import type { CallOptions, FetchOptions } from '../../read/index.js'
+import type { CallOptions, ContentOpenOptions } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import { pathInfo, putAuthorOf } from './paths.js'
 import {
@@ -103,7 +103,7 @@ export class PastVersions {
       stale = false,
       onStale,
       ...fetching
-    }: FetchOptions & PathRights & { stale?: boolean } = {},
+    }: ContentOpenOptions & PathRights & { stale?: boolean } = {},
   ): Promise<OpenPath> {
     const { metadata, files } = this.#components
     const { signal } = fetching
@@ -120,7 +120,7 @@ export class PastVersions {
     }
     const cid = cidOfBytes(entry.fileId)
     const info = { ...pathInfo(view, found.path, { ...entry, name }), cid }
-    return Object.assign(await files.open(cid, fetching), { info })
+    return Object.assign(await files.open(cid, fetching, info.sizeBytes), { info })
   }
 
   /**

@@ -13,7 +13,7 @@ import {
   type UploadPart,
   VERSION_HEADER,
 } from '../../contract/index.js'
-import type { OpenContent } from '../../read/index.js'
+import type { ContentOpenOptions, OpenContent } from '../../read/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { CallRecorder } from '../api/call-recorder.js'
 import { throttleProgress } from '../api/progress.js'
@@ -186,6 +186,13 @@ export class ByteTransfer {
     })
     endEarly(request, response)
   }
+}
+
+/** The options for opening the file of a request. If the answer may have no body, a cold file is not fetched for it. */
+export function openOptionsOf({ request }: HttpCall, { options }: ApiCall): ContentOpenOptions {
+  const { method, headers } = request
+  const isLazy = method === 'HEAD' || headers['if-none-match'] || headers['if-modified-since']
+  return isLazy ? { ...options, isLazy: true } : options
 }
 
 function lineOf(value: unknown): Buffer {

@@ -1,6 +1,7 @@
 /**
  * `GET /v1/capture-times?path=&path=` tells when pictures were taken: `{"times":{"<cid>":"2024-07-14T23:30:00"}}`.
- * The time is empty if a file has none. Files that are gone, or can't be read now, are left out.
+ * The time is empty if a file has none. Files that are gone, or can't be read now, are left out. So are cold files whose
+ * time is not known: the order of a folder is not worth a download of each. Their times come with their thumbnails.
  */
 import { childController, DpsError, forEachConcurrently } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
@@ -60,11 +61,12 @@ async function timesOf(
   const reading = childController(options.signal)
   const { signal } = reading
   const add = async (path: string) => {
-    const { cid } = await namespace.stat(path, options)
+    const { cid, vault } = await namespace.stat(path, options)
     if (cid === undefined) return
     const known = await captureTimes.cached(formatCid(cid))
     if (known !== undefined) return void times.set(formatCid(cid), known)
-    const content = await namespace.open(path, { ...options, signal })
+    if (vault !== undefined) return
+    const content = await namespace.open(path, { ...options, signal, isBackground: true })
     try {
       // The file may have been replaced meanwhile.
       const opened = formatCid(content.info.cid)

@@ -17,6 +17,7 @@ import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import { answerToJson, PutEventSchema } from '../../contract/index.js'
 import type { PutEvent, PutOptions } from '../../drive/index.js'
+import type { ContentOpenOptions } from '../../read/index.js'
 import { mayUse } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import { chunkerFromWire, eventToWire } from '../api/codec.js'
@@ -29,6 +30,7 @@ import {
   type ByteTransfer,
   beginDraft,
   flag,
+  openOptionsOf,
   parseCount,
   partsOf,
   positionOf,
@@ -89,7 +91,7 @@ export function openVersion(
   path: string,
   query: URLSearchParams,
   { options, principal }: ApiCall,
-  reading: { stale?: boolean; timeoutMs?: number } = {},
+  reading: ContentOpenOptions & { stale?: boolean } = {},
 ) {
   const at = parseCount(query.get('at'), 'at')
   const past = parseCount(query.get('past'), 'past')
@@ -123,6 +125,7 @@ async function get(
   const stale = flag(query.get('stale'), 'stale')
   const waiting = timeoutMs !== undefined && timeoutMs > 0 ? { timeoutMs } : {}
   const content = await openVersion(namespace, clusterPath(path), query, call, {
+    ...openOptionsOf(http, call),
     ...waiting,
     stale,
   })

@@ -8,6 +8,7 @@ import type { OpenContent } from '../../read/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { type HttpCall, sendBytes } from '../http/http.js'
 import type { NamespaceFiles } from '../services.js'
+import type { CaptureTimes } from '../thumbnails/capture-times.js'
 import { PICTURE_BYTES_MAX, type Picture, type Thumbnails } from '../thumbnails/thumbnails.js'
 import { allowOnly, flag, segments } from './byte-transfer.js'
 import { openVersion } from './path-routes.js'
@@ -18,6 +19,7 @@ const PREFIX = '/v1/thumbnails'
 export interface ThumbnailRoutesComponents {
   namespace: Pick<NamespaceFiles, 'open' | 'past'>
   thumbnails?: Thumbnails | undefined
+  captureTimes?: CaptureTimes | undefined
 }
 
 const pathOf = ({ path }: HttpCall) => `/${segments(path, PREFIX).join('/')}`
@@ -46,7 +48,7 @@ function pictureOf(content: OpenContent, { memory, options }: ApiCall): Picture 
 }
 
 async function send(
-  { namespace, thumbnails }: ThumbnailRoutesComponents,
+  { namespace, thumbnails, captureTimes }: ThumbnailRoutesComponents,
   http: HttpCall,
   call: ApiCall,
 ): Promise<void> {
@@ -54,13 +56,19 @@ async function send(
   const { query, response } = http
   allowOnly(query, ['cid', 'at', 'past', 'preview'])
   const size = flag(query.get('preview'), 'preview') ? 'preview' : 'thumbnail'
-  const content = await openVersion(namespace, pathOf(http), query, call)
+  const content = await openVersion(namespace, pathOf(http), query, call, {
+    isLazy: true,
+    isBackground: true,
+  })
   try {
     const cid = formatCid(content.info.cid)
     const thumbnail = await thumbnails?.get(cid, pictureOf(content, call), {
       ...options,
       size,
       onMissing: (decoder) => response.setHeader('dps-missing-decoder', decoder),
+      // The bytes are at hand now, and may be cold when somebody asks for the time.
+      onMade: async () =>
+        (await captureTimes?.cached(cid)) ?? captureTimes?.read(cid, content, options),
     })
     const isExact = query.get('cid') === cid
     const caching = isExact ? 'private, max-age=31536000, immutable' : 'private, no-cache'

@@ -1,4 +1,5 @@
 /** Stores, reads, copies and removes objects. */
+
 import { posix } from 'node:path'
 import { toDpsError } from '../../base/index.js'
 import { BUCKET_NAME, type ObjectDetails, type StoredObject } from '../../drive/index.js'
@@ -8,6 +9,7 @@ import { ResponseWriter } from '../http/body.js'
 import { unmetCondition } from '../http/conditions.js'
 import { matchesEtag } from '../http/http.js'
 import { type ByteRange, contentRange, parseRanges } from '../http/ranges.js'
+import { openOptionsOf } from '../routes/byte-transfer.js'
 import { aclOfObject } from './acl.js'
 import { bucketOf } from './bucket-operations.js'
 import { checksumFields, checksumNamed, checksumOf } from './checksums.js'
@@ -176,11 +178,12 @@ export async function getObject(request: S3Request): Promise<void> {
   partOf(request)
   const { buckets, bucket, key, call } = request
   const version = request.http.query.size > 0 ? await versionOf(request) : undefined
+  const options = openOptionsOf(request.http, call)
   if (version !== undefined) {
-    await sendObject(request, version, await buckets.versions.open(version, call.options))
+    await sendObject(request, version, await buckets.versions.open(version, options))
     return
   }
-  const opening = buckets.open(bucket, key, call.options)
+  const opening = buckets.open(bucket, key, options)
   const { object, content, isVersioned } = await opening.catch(async (error) => {
     if (!['NOT_FOUND', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)) throw error
     await bucketOf(request)

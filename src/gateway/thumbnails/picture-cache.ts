@@ -7,6 +7,9 @@ export type ThumbnailTable = Pick<Table, 'get' | 'del' | 'batch' | 'iterator'>
 
 /** About 20,000 thumbnails, 400 previews and 200,000 times. Beyond this, those that were made first are removed. */
 const BYTES_MAX = { thumbnail: 400_000_000, preview: 200_000_000, taken: 40_000_000 }
+/** On a small disk, the limits shrink, so that all kinds together take this share of it. */
+const DISK_SHARE_MAX = 0.1
+const ALL_BYTES_MAX = Object.values(BYTES_MAX).reduce((sum, bytes) => sum + bytes)
 /** What a record takes beside its value: its key, and its place in the queue. */
 const RECORD_BYTES = 180
 const FAILURES_MAX = 10_000
@@ -28,6 +31,8 @@ export interface PictureCacheInit {
   table: ThumbnailTable
   /** Whether the disk of the table has room. If not, nothing is added. */
   hasRoom(): Promise<boolean>
+  /** The size of that disk. @default unlimited */
+  diskBytes?(): Promise<number>
   isPurged?: ((cid: string) => Promise<boolean>) | undefined
   /** By kind. @default 400 MB of thumbnails, 200 MB of previews and 40 MB of times */
   bytesMax?: Record<Kind, number>
@@ -69,7 +74,9 @@ export class PictureCache {
     const { table, bytesMax = BYTES_MAX } = this.#init
     const place = Number(Buffer.from((await table.get(endKey(kind))) ?? []).toString())
     const end = place + value.length + RECORD_BYTES
-    const first = Math.max(0, end - bytesMax[kind])
+    const diskBytes = (await this.#init.diskBytes?.()) ?? Number.POSITIVE_INFINITY
+    const share = Math.min(1, (DISK_SHARE_MAX * diskBytes) / ALL_BYTES_MAX)
+    const first = Math.max(0, end - Math.floor(share * bytesMax[kind]))
     const operations: TableOp[] = []
     const displaced = { gte: placeKey(kind, this.#firsts[kind]), lt: placeKey(kind, first) }
     for await (const [key, oldCid] of table.iterator(displaced)) {

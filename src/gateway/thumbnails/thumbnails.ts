@@ -51,6 +51,8 @@ export interface ThumbnailOptions extends AbortOptions {
   size?: keyof typeof SIDES
   /** Called if there is no thumbnail only because this decoder is not installed. */
   onMissing?(decoder: OptionalDecoder): void
+  /** Called and awaited if this call has read the picture. Its failure is ignored. */
+  onMade?(): Promise<unknown>
 }
 
 type Decode = (side: number) => Promise<Uint8Array>
@@ -88,9 +90,10 @@ export class Thumbnails {
     picture: Picture,
     options: ThumbnailOptions = {},
   ): Promise<Uint8Array | undefined> {
-    const bytes =
-      (await this.#cache.get(options.size ?? 'thumbnail', cid)) ??
-      (await raceSignal(this.#make(cid, picture, options), options.signal))
+    const { onMade, ...making } = options
+    const known = await this.#cache.get(options.size ?? 'thumbnail', cid)
+    const bytes = known ?? (await raceSignal(this.#make(cid, picture, making), options.signal))
+    if (known === undefined && bytes.byteLength > 0) await onMade?.().catch(() => {})
     return bytes.byteLength === 0 ? undefined : bytes
   }
 

@@ -1,6 +1,8 @@
 /** GET, PUT, MKCOL, DELETE, COPY and MOVE. */
+
 import { formatCid } from '../../content/index.js'
 import { keptAttributes } from '../../metadata/index.js'
+import { openOptionsOf } from '../routes/byte-transfer.js'
 import type { PathInfo } from '../services.js'
 import { checksumOf, verified } from './checksums.js'
 import { DavError } from './errors.js'
@@ -31,7 +33,7 @@ export async function get(request: DavRequest): Promise<void> {
   if (info.kind === 'directory') {
     throw new DavError(405, `${path} is a folder`, { hint: 'open it in the web app of this node' })
   }
-  const content = await namespace.open(path, call.options)
+  const content = await namespace.open(path, openOptionsOf(http, call))
   http.response.setHeader('last-modified', dateOf(content.info))
   if (content.info.version === info.version) describeEntry(request, info)
   const sent = { content, filename: content.info.name, cacheControl: 'private, no-cache' }
