@@ -1,4 +1,4 @@
-/** S3 servers of other projects, each as one process on loopback. They end with the test or file that starts them. */
+/** S3 servers of other projects, on loopback. They end with the test or file that starts them. */
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, writeFileSync } from 'node:fs'
@@ -15,6 +15,8 @@ const LOG_CHARS_MAX = 4_000
 export interface S3Server extends S3Access {
   /** Undefined if the server doesn't enforce a quota at once. */
   setQuota?(bucket: string, sizeBytes: number): Promise<void>
+  /** Kills a node that gets no requests itself. Undefined if the server has only one. */
+  stopOneNode?(): Promise<void>
 }
 
 /** Prefers the program that `.ci/install s3-servers` has installed. */
@@ -35,7 +37,7 @@ export async function startMinio(): Promise<S3Server> {
   const home = tempDir('dps-minio-')
   const port = await freePort()
   const flags = ['--quiet', '--certs-dir', 'certs', '--address', `127.0.0.1:${port}`]
-  const log = spawnServer(home, 'minio', ['server', ...flags, join(home, 'data')], {
+  const { log } = spawnServer(home, 'minio', ['server', ...flags, join(home, 'data')], {
     // Otherwise it refuses a drive on the disk of the system.
     MINIO_CI_CD: '1',
     MINIO_UPDATE: 'off',
@@ -55,36 +57,26 @@ export async function startMinio(): Promise<S3Server> {
   }
 }
 
-/** Its region is `garage`, as in its manual. So a client has to find that out. */
-export async function startGarage(): Promise<S3Server> {
-  const home = tempDir('dps-garage-')
-  const [port, rpcPort] = [await freePort(), await freePort()]
-  const config = join(home, 'garage.toml')
-  writeFileSync(
-    config,
-    `metadata_dir = "${home}/meta"
-     data_dir = "${home}/data"
-     replication_factor = 1
-     rpc_secret = "${KEY.secret}"
-     rpc_bind_addr = "127.0.0.1:${rpcPort}"
-     rpc_public_addr = "127.0.0.1:${rpcPort}"
-     [s3_api]
-     s3_region = "garage"
-     api_bind_addr = "127.0.0.1:${port}"`,
-  )
-  const log = spawnServer(home, 'garage', ['-c', config, 'server'], { RUST_LOG: 'warn' })
-  const run = (words: string) =>
-    eventually(`garage ${words}`, () =>
-      promisify(execFile)(pathOf('garage'), ['-c', config, ...words.split(' ')]),
-    )
-  await run('status')
-  const { stdout: id } = await run('node id -q')
-  await run(`layout assign -z home -c 10G ${id.slice(0, 16)}`)
+/**
+ * Each node has a copy of everything, and the first one gets the requests. Its region is `garage`, as in its manual. So a
+ * client has to find that out.
+ */
+export async function startGarage(nodeCount = 1): Promise<S3Server> {
+  const nodes: Awaited<ReturnType<typeof spawnGarage>>[] = []
+  while (nodes.length < nodeCount) nodes.push(await spawnGarage(nodeCount))
+  const { run, port, log } = nodes[0]!
+  for (const [at, node] of nodes.entries()) {
+    await node.run('status')
+    const id = (await node.run('node id -q')).stdout.trim()
+    if (at > 0) await run(`node connect ${id}`)
+    await run(`layout assign -z zone${at} -c 50G ${id.slice(0, 16)}`)
+  }
   await run('layout apply --version 1')
   await run(`key import --yes -n test ${KEY.id} ${KEY.secret}`)
   await run('key allow --create-bucket test')
   return {
     ...(await serving(port, log, 'garage')),
+    ...(nodeCount > 1 && { stopOneNode: nodes.at(-1)!.stop }),
     async setQuota(bucket, sizeBytes) {
       // A bucket that was created through S3 has its name only for that key, so the command needs its id.
       const rows = (await run('bucket list')).stdout.split('\n')
@@ -94,6 +86,33 @@ export async function startGarage(): Promise<S3Server> {
         .split(/\s/)
       await run(`bucket set-quotas ${bucketId} --max-size ${sizeBytes}`)
     },
+  }
+}
+
+async function spawnGarage(replicationFactor: number) {
+  const home = tempDir('dps-garage-')
+  const [port, rpcPort] = [await freePort(), await freePort()]
+  const config = join(home, 'garage.toml')
+  writeFileSync(
+    config,
+    `metadata_dir = "${home}/meta"
+     data_dir = "${home}/data"
+     replication_factor = ${replicationFactor}
+     rpc_secret = "${KEY.secret}"
+     rpc_bind_addr = "127.0.0.1:${rpcPort}"
+     rpc_public_addr = "127.0.0.1:${rpcPort}"
+     [s3_api]
+     s3_region = "garage"
+     api_bind_addr = "127.0.0.1:${port}"`,
+  )
+  const run = (words: string) =>
+    eventually(`garage ${words}`, () =>
+      promisify(execFile)(pathOf('garage'), ['-c', config, ...words.split(' ')]),
+    )
+  return {
+    ...spawnServer(home, 'garage', ['-c', config, 'server'], { RUST_LOG: 'warn' }),
+    port,
+    run,
   }
 }
 
@@ -124,11 +143,11 @@ export async function startSeaweedfs(): Promise<S3Server> {
   ]
   for (const role of ['master', 'volume', 'filer'])
     flags.push(`-${role}.port=${await freePort()}`, `-${role}.port.grpc=${await freePort()}`)
-  return serving(port, spawnServer(home, 'weed', ['-logtostderr', 'server', ...flags]))
+  return serving(port, spawnServer(home, 'weed', ['-logtostderr', 'server', ...flags]).log)
 }
 
-/** @returns a function that gives the end of the server's log */
-function spawnServer(home: string, command: string, args: string[], env = {}): () => string {
+/** `log` gives the end of the server's log. */
+function spawnServer(home: string, command: string, args: string[], env = {}) {
   const child = spawn(pathOf(command), args, {
     cwd: home,
     env: { PATH: process.env.PATH, HOME: home, TMPDIR: home, ...env },
@@ -139,10 +158,11 @@ function spawnServer(home: string, command: string, args: string[], env = {}): (
       log = (log + bytes).slice(-LOG_CHARS_MAX)
     })
   }
-  cleanUp(async () => {
+  const stop = async () => {
     if (child.kill('SIGKILL')) await once(child, 'exit')
-  })
-  return () => log
+  }
+  cleanUp(stop)
+  return { log: () => log, stop }
 }
 
 /** Resolves when the server stores an object. */
