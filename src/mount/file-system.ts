@@ -36,6 +36,9 @@ export interface FileSystemComponents {
 /** The parts of an answer. Undefined: the kernel expects none. */
 export type AnswerParts = readonly Uint8Array[] | undefined
 
+/** `early`: the answer if the program is interrupted, because the request has taken effect already. */
+export type LateAnswer = Promise<AnswerParts> & { early?: AnswerParts }
+
 type CreateRequest = FuseRequest & Extract<Operation, { operation: 'create' }>
 type FlushRequest = FuseRequest & Extract<Operation, { operation: 'flush' }>
 type OpenRequest = FuseRequest & Extract<Operation, { operation: 'open' }>
@@ -58,7 +61,7 @@ export class FileSystem {
   }
 
   /** Throws, or rejects with, what `errnoOf` translates. */
-  answer(request: FuseRequest): AnswerParts | Promise<AnswerParts> {
+  answer(request: FuseRequest): AnswerParts | LateAnswer {
     const { tree, files, entries, changes, locks, attributes, space } = this.#components
     switch (request.operation) {
       case 'lookup':
@@ -211,7 +214,7 @@ export class FileSystem {
     return [encodeOpened(opened.handle, opened.flags)]
   }
 
-  #write(request: WriteRequest): AnswerParts | Promise<AnswerParts> {
+  #write(request: WriteRequest): AnswerParts | LateAnswer {
     const { tree, files } = this.#components
     // The kernel has put the bytes into its cache already. Linux 7.3 leaves them there if the write is refused.
     const refuse = (error: unknown) => {
@@ -219,8 +222,12 @@ export class FileSystem {
       throw error
     }
     try {
+      // An edited file takes the data at once, and then waits for room. A repeated write would append it twice.
+      const isTaken = tree.inode(request.node).edited !== undefined && !request.dropsPrivileges
       const answer = this.#accept(request)
-      return answer instanceof Promise ? answer.catch(refuse) : answer
+      if (!(answer instanceof Promise)) return answer
+      const early = isTaken ? [encodeWritten(request.data.byteLength)] : undefined
+      return Object.assign(answer.catch(refuse), { early })
     } catch (error) {
       return refuse(error)
     }

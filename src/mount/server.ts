@@ -17,7 +17,7 @@ import { MountedFiles } from './mounted-files.js'
 import { NODE_TIMEOUT_MS, NodeLink, type NodeLinkInit } from './node-link.js'
 import { Notifier } from './notifier.js'
 import { encodeInit } from './protocol/answers.js'
-import { type ErrnoName, FEATURES, MINOR } from './protocol/numbers.js'
+import { FEATURES, MINOR } from './protocol/numbers.js'
 import type { FuseRequest, Operation } from './protocol/request.js'
 import { StrandedFiles } from './save-again.js'
 import { SpaceReport } from './space-report.js'
@@ -134,8 +134,8 @@ async function start(
 /** The requests that are not answered yet. */
 class OpenRequests {
   readonly #interruptWait: (id: number) => boolean
-  /** What makes a request fail, by its number. */
-  readonly #open = new Map<number, (error: ErrnoName) => void>()
+  /** What ends a request early, by its number. */
+  readonly #open = new Map<number, () => void>()
 
   constructor(interruptWait: (id: number) => boolean) {
     this.#interruptWait = interruptWait
@@ -168,7 +168,10 @@ class OpenRequests {
         return
       }
       // After an interruption, the late answer is dropped.
-      this.#open.set(id, (error) => device.fail({ id, isResent }, error))
+      const { early } = parts
+      this.#open.set(id, () =>
+        early ? device.answer({ id, isResent }, ...early) : device.fail({ id, isResent }, 'EINTR'),
+      )
       parts
         .then(
           (late) => this.#open.delete(id) && device.answer({ id, isResent }, ...(late ?? [])),
@@ -187,9 +190,9 @@ class OpenRequests {
   #interrupt(id: number): void {
     if (this.#interruptWait(id)) return
     const timer = setTimeout(() => {
-      const fail = this.#open.get(id)
+      const end = this.#open.get(id)
       this.#open.delete(id)
-      fail?.('EINTR')
+      end?.()
     }, INTERRUPT_MS)
     timer.unref()
   }

@@ -30,6 +30,7 @@ import { describe, expect, test } from 'vitest'
 import { MIB } from '../support/data.js'
 import { mountNode, mountServerOf, noMountReason } from '../support/mounts.js'
 import { ROOT, spawnNode } from '../support/processes.js'
+import { hasProgram } from '../support/programs.js'
 import { eventually, tempDir } from '../support/temp.js'
 
 /** More than the kernel reads ahead. */
@@ -62,6 +63,26 @@ describe.skipIf(noMountReason !== undefined)(`mount (${noMountReason ?? 'a real 
     appendFileSync(moved, ', and more')
     expect(readFileSync(moved, 'utf8')).toBe('a longer text, and more')
   })
+
+  test.skipIf(!hasProgram('python3'))(
+    'a write that waits is appended once, also if a signal arrives',
+    async () => {
+      const node = await spawnNode()
+      const path = join(await mountNode(node), 'log')
+      const script = `
+import os, signal
+file = os.open('${path}', os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+os.fsync(file)
+os.kill(${node.pid}, signal.SIGSTOP)
+signal.signal(signal.SIGALRM, lambda *_: os.kill(${node.pid}, signal.SIGCONT))
+signal.alarm(1)
+for _ in range(96): os.write(file, bytes(65536))
+os.close(file)
+os.kill(${node.pid}, signal.SIGCONT)`
+      expect(spawnSync('python3', ['-c', script], { encoding: 'utf8' }).stderr).toBe('')
+      expect(statSync(path).size).toBe(6 * MIB)
+    },
+  )
 
   test('a program that stands in a removed folder changes nothing else', async () => {
     const node = await spawnNode()
