@@ -29,13 +29,29 @@ export interface WholeFile {
   sizeBytes: number
   /** @default the default chunking */
   chunking?: FixedChunking
+  /** True if its chunks may have any sizes. */
+  isComposed?: boolean
+}
+
+/** Whether {@link concatenate} shares the root of a file without loading it. */
+export function isLeaf({
+  cid,
+  sizeBytes,
+  chunking = AUTO_CHUNKING,
+  isComposed,
+}: WholeFile): boolean {
+  return (
+    !isComposed &&
+    kindOf(cid) === 'manifest' &&
+    chunkCount(chunking, sizeBytes) <= MANIFEST_CHILDREN_MAX
+  )
 }
 
 /**
  * Emits the manifests of a file that consists of these files. Other than with `composeFile`, its chunks
  * can differ from those of a file with the same bytes. A file alone stays that file.
  *
- * @param files if there are several, each must be an ordinary file with its `chunking`. This isn't checked: the
+ * @param files if there are several, each must be an ordinary file with its `chunking`, or `isComposed`. This isn't checked: the
  * number of its chunks is calculated from its size
  * @param options.sha256 of all bytes. With it, the result is the ordinary file with these bytes. The files must then have
  * that file's chunks, at most {@link MANIFEST_CHILDREN_MAX} each
@@ -58,12 +74,12 @@ export async function concatenate(
   const tree = new ComposedTreeBuilder(load, emit)
   const isTiny = (at: number) => (filled[at]?.sizeBytes ?? TINY_BYTES) < TINY_BYTES
   let gathered: Uint8Array = new Uint8Array(0)
-  for (const [at, { cid, sizeBytes, chunking = AUTO_CHUNKING }] of filled.entries()) {
+  for (const [at, file] of filled.entries()) {
+    const { cid, sizeBytes, chunking = AUTO_CHUNKING } = file
     signal?.throwIfAborted()
     if (tree.sizeBytes + sizeBytes > MAX_CONTENT_BYTES) {
       throw new DpsError('INVALID_ARGUMENT', `content larger than ${MAX_CONTENT_BYTES} bytes`)
     }
-    const chunks = chunkCount(chunking, sizeBytes)
     if (isTiny(at) && (isTiny(at - 1) || isTiny(at + 1))) {
       for await (const { digest } of fileChunks(cid, load))
         gathered = Buffer.concat([gathered, await loaderOf(cid)(cidOf('chunk', digest))])
@@ -71,7 +87,8 @@ export async function concatenate(
       const digest = await store.addChunk(gathered)
       await tree.add({ digest, level: -1, sizeBytes: gathered.length, chunks: 1 })
       gathered = new Uint8Array(0)
-    } else if (kindOf(cid) === 'manifest' && chunks <= MANIFEST_CHILDREN_MAX) {
+    } else if (isLeaf(file)) {
+      const chunks = chunkCount(chunking, sizeBytes)
       const added = tree.addLeaf({ digest: digestOf(cid), level: 0, sizeBytes, chunks })
       if (added !== undefined) await added
     } else {

@@ -39,7 +39,7 @@ export {
 export { decodeManifest } from './codec.js'
 export { type ComposeStore, composeFile, type FilePart } from './compose.js'
 export { ComposedTreeBuilder } from './composed-tree.js'
-export { concatenate, type WholeFile } from './concatenate.js'
+export { concatenate, isLeaf, type WholeFile } from './concatenate.js'
 export { cutPieces, cutterFor } from './cutter.js'
 export { encodeParity, rebuildShards } from './erasure/coder.js'
 export { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './erasure/matrix.js'

@@ -110,7 +110,7 @@ export type NamespaceFiles = Pick<
   stars: Pick<Namespace['stars'], 'list' | 'set'>
   chunked: Pick<
     Namespace['chunked'],
-    'create' | 'chunks' | 'putChunk' | 'read' | 'complete' | 'remove'
+    'create' | 'chunks' | 'putChunk' | 'digest' | 'complete' | 'remove'
   >
   sync: Pick<
     Namespace['sync'],

@@ -1,11 +1,15 @@
 /** Gives `composeFile` access to the chunks on this disk, and stores new ones. */
+import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import {
   type ComposeStore,
   digestOf,
+  eachOnce,
   formatCid,
   type HashPool,
+  kindOf,
   type LoadManifest,
+  treeBlocks,
 } from '../content/index.js'
 import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
 import { getIfIntact } from './fetch-run.js'
@@ -23,6 +27,24 @@ export interface ComposeStoreComponents {
 interface ComposeStoreOptions extends AbortOptions {
   lease: Lease
   load?: LoadManifest | undefined
+}
+
+/**
+ * Stores all manifests of a file on this disk, and none of its chunks. A file that shares some of them can then be
+ * described without knowing which source has which.
+ */
+export async function keepManifests(
+  { store }: Pick<ComposeStoreComponents, 'store'>,
+  cid: CID,
+  { load, ...options }: ComposeStoreOptions & { load: LoadManifest },
+): Promise<void> {
+  if (kindOf(cid) === 'chunk') return
+  const keep: LoadManifest = async (manifest, where) => {
+    const bytes = await load(manifest, where)
+    await store.put([{ digest: digestOf(manifest), kind: 'manifest', bytes }], options)
+    return bytes
+  }
+  for await (const _ of treeBlocks(cid, keep, { signal: options.signal, skip: eachOnce() }));
 }
 
 /**

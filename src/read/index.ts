@@ -8,7 +8,7 @@
 
 export { notingFetches } from './cache-writes.js'
 export { type ChunkPlace, chunkPlaces } from './chunk-places.js'
-export { composeStoreOf } from './compose-store.js'
+export { composeStoreOf, keepManifests } from './compose-store.js'
 export { describe } from './describe.js'
 export { ExtentSession } from './extent-session.js'
 export { FETCH_TIMEOUT_MS, Fetcher } from './fetch.js'

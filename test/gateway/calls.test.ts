@@ -461,6 +461,24 @@ describe('a connection of calls', () => {
     expect(await caller.failure(1)).toMatchObject({ code: 'DEADLINE_EXCEEDED' })
   })
 
+  test('has heartbeats in place of a deadline while a method may wait for room', async () => {
+    const room = deferred<void>()
+    const api = await startApi({
+      editing: { unlink: () => room.promise },
+      node: { swarmConnect: () => new Promise(() => {}) },
+    })
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
+    onTestFinished(() => void vi.useRealTimers())
+    const method = 'dps.api.v1.EditService/UnlinkPath'
+    const waiting = callFrame(1, { method, addr: '/a', timeoutMs: 5 })
+    const caller = new RawCaller(api, HELLO, waiting, callFrame(2, { timeoutMs: 20 }))
+    await caller.failure(2)
+    vi.advanceTimersByTime(10_000)
+    room.resolve()
+    await caller.answered(1)
+    expect(caller.frames.map(({ kind }) => kind)).toContain(KIND.arriving)
+  })
+
   test('keeps the deadlines of calls apart: the first one’s is not the others’', async () => {
     const go = deferred<void>()
     const api = await startApi({

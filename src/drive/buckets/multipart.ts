@@ -6,6 +6,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { cidOfBytes, type WholeFile } from '../../content/index.js'
 import {
+  coldParts,
   listEntries,
   type Metadata,
   onlyChange,
@@ -156,6 +157,43 @@ export class MultipartUploads {
     onlyChange(await this.#components.metadata.execute({ type: 'copy', items: [item] }, options))
   }
 
+  /**
+   * Uses a range of a cold object as a part, without fetching it. The MD5 of its bytes is then unknown, so its entity tag
+   * is another number of the same form.
+   *
+   * @returns the details of the part. Undefined if nothing was done, because no part of the object is cold
+   * @throws like {@link putPart}
+   */
+  async shareColdPart(
+    upload: MultipartUpload,
+    number: number,
+    { fileId, sizeBytes }: Pick<ListedObject, 'fileId' | 'sizeBytes'>,
+    { checksum, ...range }: Pick<ObjectDetails, 'checksum'> & { offset: number; length: number },
+    options: CallOptions = {},
+  ): Promise<ObjectDetails | undefined> {
+    const { metadata, namespace } = this.#components
+    const view = await metadata.read({ ...options, stale: true })
+    if (coldParts(view, fileId).length === 0) return undefined
+    checkRoom(await this.#roomFor(upload, number, options), range.length)
+    const etag = createHash('md5').update(fileId).update(`${range.offset} ${range.length}`)
+    const none = new Map<string, string>()
+    const details = {
+      etag: etag.digest('hex'),
+      checksum,
+      headers: none,
+      metadata: none,
+      tags: none,
+    }
+    const item = {
+      place: placeOf(folderOf(`${upload.id}/${nameOf(number)}`)),
+      policy: await this.#policyFor(upload, options),
+      details: encodeDetails(details),
+      range,
+    }
+    await namespace.join(item, [{ cid: cidOfBytes(fileId), sizeBytes }], options)
+    return details
+  }
+
   /** The parts in the order of their numbers, beginning after one. */
   async parts(
     { id }: MultipartUpload,
@@ -170,8 +208,8 @@ export class MultipartUploads {
       for (const info of page) {
         if (!PART_NAME.test(info.name) || Number(info.name) <= after) continue
         const { fileId, ...object } = listedObject(info)
-        if (parts.push({ ...object, number: Number(info.name), cid: cidOfBytes(fileId) }) === limit)
-          return parts
+        const file = { cid: cidOfBytes(fileId), isComposed: info.sha256 === undefined }
+        if (parts.push({ ...object, ...file, number: Number(info.name) }) === limit) return parts
       }
     }
     return parts

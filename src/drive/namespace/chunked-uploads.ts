@@ -3,8 +3,10 @@
  * like the parts of S3, so every node can continue an upload, and joining them copies no bytes.
  */
 
+import { createHash, type Hash } from 'node:crypto'
+import { LRUCache } from 'lru-cache'
 import { DpsError } from '../../base/index.js'
-import { entryIn, placeOf } from '../../metadata/index.js'
+import { entryIn, overflowVaultOf, placeOf } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { JoinedFile, JoinedItem } from './joined-files.js'
@@ -26,6 +28,31 @@ import type { ExpectedVersion } from './types.js'
 
 /** As in S3 and Nextcloud. Limits the memory for the list of an upload. */
 const CHUNKS_MAX = 10_000
+/** The uploads whose hashes a node remembers. */
+const HASHED_UPLOADS_MAX = 1000
+
+/** The sender names the type of its checksum only at the end. */
+export const UPLOAD_HASH_TYPES = ['SHA256', 'SHA1', 'MD5']
+
+/** The chunks that have arrived at this node one after the other. */
+interface Arrived {
+  chunks: number
+  /** Identifies their contents and their order. */
+  key: string
+  /** Of all their bytes, one for each of {@link UPLOAD_HASH_TYPES}. */
+  hashes: readonly Hash[]
+}
+
+function nothingArrived(): Arrived {
+  return { chunks: 0, key: '', hashes: UPLOAD_HASH_TYPES.map((type) => createHash(type)) }
+}
+
+async function* hashing(source: AsyncIterable<Uint8Array>, hashes: readonly Hash[]) {
+  for await (const piece of source) {
+    for (const hash of hashes) hash.update(piece)
+    yield piece
+  }
+}
 
 export interface ChunkedUploadsComponents extends PartFolderComponents {
   files: Pick<FilesService, 'open'>
@@ -40,6 +67,8 @@ export interface UploadName {
 /** Except for `create`, the methods throw NOT_FOUND if the upload has ended or expired. */
 export class ChunkedUploads {
   readonly #components: ChunkedUploadsComponents
+  /** By the ids of the uploads. Only with an overflow, because the chunks may then be cold before the last one arrives. */
+  readonly #arrived = new LRUCache<string, Arrived>({ max: HASHED_UPLOADS_MAX })
 
   constructor(components: ChunkedUploadsComponents) {
     this.#components = components
@@ -77,7 +106,22 @@ export class ChunkedUploads {
     if (parts >= CHUNKS_MAX && entryIn(view, folder.id, name) === undefined) {
       throw new DpsError('INVALID_ARGUMENT', `an upload has at most ${CHUNKS_MAX} chunks`)
     }
-    await putPart(this.#components, `${idOf(upload)}/${name}`, source, { policy }, unscoped(call))
+    const id = idOf(upload)
+    const put = (bytes: AsyncIterable<Uint8Array>) =>
+      putPart(this.#components, `${id}/${name}`, bytes, { policy }, unscoped(call))
+    // A sender repeats a chunk if it got no answer.
+    if (overflowVaultOf(view) === undefined || entryIn(view, folder.id, name) !== undefined) {
+      await put(source)
+      return
+    }
+    const before = (parts > 0 && this.#arrived.get(id)) || nothingArrived()
+    const hashes = before.hashes.map((hash) => hash.copy())
+    const { cid } = await put(hashing(source, hashes))
+    this.#arrived.set(id, {
+      chunks: before.chunks + 1,
+      key: hashedId(before.key, `${cid}`),
+      hashes,
+    })
   }
 
   /** The chunks that have arrived completely. */
@@ -86,19 +130,32 @@ export class ChunkedUploads {
     return listParts(view, folder.id, call)
   }
 
-  /** The bytes of the file that these chunks would become. */
-  async *read(
+  /**
+   * Hashes the file that these chunks would become. Reads those that were not hashed while they arrived.
+   *
+   * @param type one of {@link UPLOAD_HASH_TYPES}
+   */
+  async digest(
+    upload: UploadName,
     chunks: readonly UploadedChunk[],
+    type: string,
     { signal }: { signal: AbortSignal },
-  ): AsyncGenerator<Uint8Array> {
-    for (const { cid } of chunks) {
+  ): Promise<Buffer> {
+    const arrived = this.#arrived.get(idOf(upload)) ?? nothingArrived()
+    const first = chunks
+      .slice(0, arrived.chunks)
+      .reduce((key, { cid }) => hashedId(key, `${cid}`), '')
+    const known = first === arrived.key ? arrived : nothingArrived()
+    const hash = known.hashes[UPLOAD_HASH_TYPES.indexOf(type)]!.copy()
+    for (const { cid } of chunks.slice(known.chunks)) {
       const content = await this.#components.files.open(cid, { signal })
       try {
-        yield* content.stream({ signal })
+        for await (const piece of content.stream({ signal })) hash.update(piece)
       } finally {
         content.close()
       }
     }
+    return hash.digest()
   }
 
   /** Joins chunks to a file, with the caller's own rights and the quota of its path, and removes the upload. */

@@ -1,6 +1,13 @@
 /** Makes one file of several that the cluster has. It shares their extents, so no bytes are copied. */
 import { DpsError, nowNs, toDpsError, type WallClock } from '../../base/index.js'
-import { cidOfBytes, concatenate, type HashPool, type WholeFile } from '../../content/index.js'
+import {
+  cidOfBytes,
+  composeFile,
+  concatenate,
+  type HashPool,
+  isLeaf,
+  type WholeFile,
+} from '../../content/index.js'
 import {
   contentOf,
   DEFAULT_POLICY,
@@ -10,7 +17,7 @@ import {
   type StateReader,
   unsetAttributes,
 } from '../../metadata/index.js'
-import { composeStoreOf } from '../../read/index.js'
+import { composeStoreOf, keepManifests } from '../../read/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import {
   type Committed,
@@ -39,6 +46,8 @@ export type JoinedItem = Pick<PutItem, 'place' | 'parents' | 'expected'> & {
   sha256?: Uint8Array | undefined
   /** Gives the file the CID of a put. Needs `sha256`, and files whose chunks together are the default ones. */
   isOrdinary?: boolean
+  /** Takes only these bytes of the only file. The chunks in which they begin and end are read. */
+  range?: { offset: number; length: number }
   /** If the entry has this content and a later version than this, it stays as it is: an earlier attempt has put it. */
   repeatedSince?: number
   /** @default 'default' */
@@ -77,6 +86,7 @@ async function join(
     details,
     sha256,
     isOrdinary,
+    range,
     repeatedSince = Infinity,
     policy = DEFAULT_POLICY,
     ...item
@@ -89,18 +99,28 @@ async function join(
   const wanted = copiesOfPut(view, policyOfNew(view, item.place, policy))
   const write = await writes.begin({ wanted, caller, signal })
   try {
-    // Only the roots of the files are loaded.
+    const { lease } = write
+    const isWhole = files.length === 1 && range === undefined
+    for (const { cid } of isWhole ? [] : files.filter((file) => range || !isLeaf(file)))
+      await keepManifests(components, cid, { load: write.loader(cid), lease, signal })
+    // Of the other files, only the roots are loaded.
     const load = (root: WholeFile['cid']) => write.loader(root)(root)
-    const store = composeStoreOf(components, { lease: write.lease, load, signal })
-    const { cid, sizeBytes } = await concatenate(files, store, {
-      signal,
-      loaderOf: (file) => write.loader(file),
-      sha256: isOrdinary ? sha256 : undefined,
-    })
+    const store = composeStoreOf(components, { lease, load, signal })
+    const { cid, sizeBytes } = await (range
+      ? composeFile(
+          files.map(({ cid }) => ({ cid, ...range, load: write.loader(cid) })),
+          store,
+          { signal },
+        )
+      : concatenate(files, store, {
+          signal,
+          loaderOf: (file) => write.loader(file),
+          sha256: isOrdinary ? sha256 : undefined,
+        }))
     const there = entryIn(view, item.place.directoryId, item.place.names.join('/'))
     if (there?.fileId && there.version > repeatedSince && cid.equals(cidOfBytes(there.fileId)))
       return { version: there.version, cid, path: undefined }
-    const hash = sha256 ? { sha256 } : await knownHash(hasher, cid, store.load)
+    const hash = sha256 ? { sha256 } : range ? {} : await knownHash(hasher, cid, store.load)
     const sources = files.map((file) => file.cid)
     const written = await write.addStored(cid, sizeBytes, { sources })
     const file = {

@@ -23,6 +23,7 @@ import {
 import type { UploadPart } from '../../contract/index.js'
 import { StreamReader } from '../../ingest/index.js'
 import {
+  coldParts,
   holdersOf,
   namesOfPath,
   plainPath,
@@ -86,7 +87,7 @@ export interface UploadInit
   chunking: Chunking
   /** The file that is replaced, if ranges may refer to it. */
   base?: { cid: CID; sizeBytes: number } | undefined
-  /** Reads the chunks of a resumed upload back for their hash, so that the file is an ordinary one and not composed. */
+  /** Reads the chunks of a resumed upload back for their hash, so that the file is an ordinary one and not composed. Cold ones are not read. */
   isOrdinary?: boolean
   /** Called with the number of bytes that have just arrived, or were kept. */
   onRead?: (sizeBytes: number) => void
@@ -419,12 +420,15 @@ class Upload {
     return this.#loaded.bytes
   }
 
-  /** Returns the SHA-256 of the file. Undefined if a quota had no room to keep all chunks in the draft. */
+  /** Returns the SHA-256 of the file. Undefined if a quota had no room to keep all chunks in the draft, or some are cold. */
   async #readBack(): Promise<Digest | undefined> {
     const { draft, write, path, signal } = this.#init
     const locate = await draft.locate()
     const kept = this.#chunks.map(({ digest }) => locate(digest))
     if (!kept.every((chunk) => chunk !== undefined)) return undefined
+    const view = await this.#components.metadata.read({ stale: true, signal })
+    const sources = [...new Set(kept.map(({ source }) => source))]
+    if (sources.some(({ bytes }) => coldParts(view, bytes).length > 0)) return undefined
     const blocks = kept.map((chunk) => {
       return { ...chunk, kind: 'chunk' as const, load: write.loader(chunk.source) }
     })

@@ -14,19 +14,16 @@ import {
   borderAfter,
   chunkSizeAt,
   composeFile,
-  digestOf,
-  eachOnce,
   type FilePart,
   type HashPool,
   type LoadManifest,
   MAX_CONTENT_BYTES,
   openRoot,
   seekInFile,
-  treeBlocks,
 } from '../../content/index.js'
 import { type Attributes, contentOf, type NamespaceId, type View } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
-import { composeStoreOf } from '../../read/index.js'
+import { composeStoreOf, keepManifests } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { ChunkStore, Lease, NewChunk, References } from '../../store/index.js'
 import { PUT_PURPOSE, SMALL_BYTES, type Writes } from '../../write/index.js'
@@ -530,7 +527,7 @@ export class OpenFile {
     pieces: readonly FileRange[],
     lease: Lease,
   ): Promise<{ parts: FilePart[]; bases: CID[] }> {
-    const { writes, store } = this.#components
+    const { writes } = this.#components
     const view = pieces.some(({ base }) => base !== undefined) ? await this.#view() : undefined
     const kept = pieces.map((piece) => {
       return view && piece.base ? { ...piece, base: this.#keptBase(view, piece.base) } : piece
@@ -541,12 +538,7 @@ export class OpenFile {
     for (const [key, { cid, base }] of remote) {
       if (base.equals(bases[0])) continue
       const load = writes.loader(base)
-      const keep: LoadManifest = async (manifest, where) => {
-        const bytes = await load(manifest, where)
-        await store.put([{ digest: digestOf(manifest), kind: 'manifest', bytes }], { lease })
-        return bytes
-      }
-      for await (const _ of treeBlocks(cid, keep, { skip: eachOnce() }));
+      await keepManifests(this.#components, cid, { load, lease })
       loaders.set(key, load)
     }
     const parts = pieces.map((piece) => {

@@ -11,7 +11,7 @@ import { identityOf, mayUse } from '../access/principal.js'
 import { ResponseWriter } from '../http/body.js'
 import { LISTING_BYTES } from '../limits/budget.js'
 import { parseCount } from '../routes/byte-transfer.js'
-import { checksumOf, verified } from '../webdav/checksums.js'
+import { checkDigest, checksumOf } from '../webdav/checksums.js'
 import { DavError } from '../webdav/errors.js'
 import { withFileBody, writeFile } from '../webdav/file-operations.js'
 import { describedAs } from '../webdav/properties.js'
@@ -108,7 +108,8 @@ export async function joinChunks(request: DavRequest): Promise<void> {
     chunks.sort((a, b) => numberOf(a) - numberOf(b))
     try {
       checkComplete(chunks, totalBytesOf(request))
-      if (checksum) for await (const _ of verified(chunked.read(chunks, call.options), checksum));
+      if (checksum)
+        checkDigest(await chunked.digest(upload, chunks, checksum.type, call.options), checksum)
     } catch (error) {
       // Otherwise the app would continue with the same wrong chunks, again and again.
       if (error instanceof DavError) await chunked.remove(upload, undefined, call.options)

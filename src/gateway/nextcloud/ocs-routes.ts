@@ -1,5 +1,6 @@
 /** What apps ask about the server and the account: `status.php`, and the API that Nextcloud calls OCS. Always in JSON. */
 import { DpsError } from '../../base/index.js'
+import { UPLOAD_HASH_TYPES } from '../../drive/index.js'
 import { ROOT_DIRECTORY, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
 import { loginNameOf } from '../access/app-logins.js'
 import type { ApiCall } from '../api/api-call.js'
@@ -7,7 +8,6 @@ import { withDescendants } from '../api/own-tokens.js'
 import { sendJson, sendNothing } from '../http/http.js'
 import type { Route } from '../routes/routes.js'
 import type { PeopleControl } from '../services.js'
-import { CHECKSUM_TYPES } from '../webdav/checksums.js'
 import type { DavComponents } from '../webdav/request.js'
 import { spaceReader } from '../webdav/space.js'
 
@@ -30,7 +30,7 @@ const CAPABILITIES = {
   capabilities: {
     core: { pollinterval: 60, 'webdav-root': 'remote.php/webdav', status: STATUS },
     dav: { chunking: '1.0' },
-    checksums: { supportedTypes: CHECKSUM_TYPES, preferredUploadType: 'SHA256' },
+    checksums: { supportedTypes: UPLOAD_HASH_TYPES, preferredUploadType: 'SHA256' },
     // Apps assume these features unless they are denied.
     files: { bigfilechunking: true, undelete: false, versioning: false },
     files_sharing: { api_enabled: false, resharing: false },

@@ -1,6 +1,6 @@
 /** Begins uploads in parts, stores their parts, and aborts them. */
 
-import type { MultipartUpload, ObjectDetails } from '../../drive/index.js'
+import type { MultipartUpload, ObjectDetails, StoredObject } from '../../drive/index.js'
 import { aclOfObject } from './acl.js'
 import { bucketOf } from './bucket-operations.js'
 import { checksumFields, checksumNamed } from './checksums.js'
@@ -9,6 +9,7 @@ import { lockOfNew } from './lock-operations.js'
 import { HashedBytes, type ObjectBody } from './object-body.js'
 import { describedIn, setChecksum } from './object-headers.js'
 import { checkKey, copySourceOf, findSource, sumsOf } from './object-operations.js'
+import { partsOf } from './object-parts.js'
 import {
   headerOf,
   partNumberOf,
@@ -149,6 +150,13 @@ export async function uploadPartCopy(request: S3Request): Promise<void> {
     sendCopied(request, sums)
     return
   }
+  const { offset = 0, length = source.sizeBytes } = range
+  const known = wanted && checksumOfRange(source, offset, length)
+  if (known?.algorithm === wanted) {
+    const part = { offset, length, checksum: known }
+    const sums = await buckets.multipart.shareColdPart(upload, number, source, part, call.options)
+    if (sums !== undefined) return sendCopied(request, sums)
+  }
   // Opens the content that was checked, even if the object is replaced meanwhile.
   const content = await buckets.versions.open(source, call.options)
   try {
@@ -161,6 +169,18 @@ export async function uploadPartCopy(request: S3Request): Promise<void> {
   } finally {
     content.close()
   }
+}
+
+/** Undefined unless the range is the whole object or one of its parts, and has a checksum of its bytes. */
+function checksumOfRange(
+  { details, sizeBytes }: StoredObject,
+  offset: number,
+  length: number,
+): ObjectDetails['checksum'] {
+  if (length === sizeBytes && !details.checksum?.isComposite) return details.checksum
+  const part = partsOf(details).find((each) => each.offset === offset && each.length === length)
+  const { algorithm = '', value } = part?.checksum ?? {}
+  return value === undefined ? undefined : { algorithm, value, isComposite: false }
 }
 
 function sendCopied(request: S3Request, { etag, checksum }: Sums): void {
