@@ -73,6 +73,7 @@ export {
   isPlacedOn,
   isPurgeKey,
   isSameFile,
+  isSegment,
   isSegmentPolicy,
   isSlice,
   keepingPolicies,

@@ -29,6 +29,7 @@ import {
   coldVaultOf,
   contentOf,
   EXTENT_BYTES,
+  firstStoredAs,
   isSameFile,
   type NewSegment,
   SEGMENTS_MAX,
@@ -161,7 +162,9 @@ export class FileWriter implements ChunkSink {
     const { wanted, loader, view: read } = this.#components
     const view = await read()
     const roots = options.sources ?? []
-    const load = this.#manifestLoader(view, roots[0] ?? cid)
+    /** Its holders are asked for the blocks that are in no segment of a source. */
+    const home = wanted.isRewrite ? cid : (roots[0] ?? cid)
+    const load = this.#manifestLoader(view, home)
     const sources = wanted.isWhole ? [] : await this.#sourcesOf(view, roots)
     const difference = await FileDifference.of(cid, load, sources)
     const isCold = ({ fileId }: SizedContent) => coldVaultOf(view, fileId) !== undefined
@@ -176,7 +179,7 @@ export class FileWriter implements ChunkSink {
     async function* missing(): AsyncGenerator<UnloadedBlock> {
       for await (const span of difference.spans(isKept)) {
         if (!('digest' in span) || added.has(digestKey(span.digest))) continue
-        const root = span.from === undefined ? (roots[0] ?? cid) : cidOfBytes(span.from.fileId)
+        const root = span.from === undefined ? home : cidOfBytes(span.from.fileId)
         yield { ...span, kind: 'chunk', load: loader(root) }
       }
     }
@@ -366,7 +369,14 @@ export class FileWriter implements ChunkSink {
         continue
       }
       const root = cidOfBytes(index.fileId)
-      const map = await readSegmentIndex(root, loader(root))
+      const map = await readSegmentIndex(root, loader(root)).catch((error) => {
+        if (isSameFile(firstStoredAs(view, cid.bytes), index.fileId)) throw error
+      })
+      // It has become cold as a whole, or was rewritten.
+      if (map === undefined) {
+        sources.push(...(await this.#sourcesOf(view, [cid])))
+        continue
+      }
       const totals = map.ranges.totals()
       const shared = segments.map(({ fileId, sizeBytes }, at) => {
         return { fileId, sizeBytes, usedBytes: map.usedBytes[at]!, rangeBytes: totals.get(at + 1)! }

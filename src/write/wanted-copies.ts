@@ -54,13 +54,17 @@ export function copiesOfPut(view: View, policy: string): WantedCopies {
 }
 
 /**
- * Whether a write may refer to a cold content in place of its bytes: its policy allows that vault, the vault is not
+ * Whether a write may refer to a cold content in place of its bytes: no peer needs them, its policy allows that vault, the vault is not
  * known to lack a part, and no other cluster may be pruning it.
  */
-export function mayStayCold(view: View, fileId: FileId, { policy }: WantedCopies): boolean {
+export function mayStayCold(
+  view: View,
+  fileId: FileId,
+  { policy, isWhole }: WantedCopies,
+): boolean {
   const { vault, fault, sizeBytes = 0 } = contentOf(view, fileId) ?? {}
-  if (vault === undefined || fault !== undefined) return false
-  const rule = coldRuleOf(view, { sizeBytes, policies: [{ policy, references: 1 }] })
+  if (isWhole || vault === undefined || fault !== undefined) return false
+  const rule = coldRuleOf(view, { sizeBytes, policies: [{ policy, references: 1 }] }, vault)
   return rule?.vault === vault && !vaultNamed(view, vault).settings.isReadOnly
 }
 

@@ -383,7 +383,7 @@ export class Write {
       return { cid, newBytes: 0, end: async () => undefined }
     }
     const isWhole = this.wanted.isWhole || sizeBytes <= SMALL_BYTES
-    const [first = cid, ...others] = sharing.sources ?? []
+    const [first = cid, ...others] = this.wanted.isRewrite ? [] : (sharing.sources ?? [])
     // Whole copies share no segments, so all their blocks are asked for at the holders of the first source.
     if (file === undefined ? isWhole : this.wanted.isWhole) await this.#fetchAll(others)
     const written =

@@ -102,7 +102,8 @@ function screen(
       print('SHA-256', entry.sha256 || 'not known; the CID verifies the file')
     print('Policy', policyText)
     if (failuresTolerated !== undefined) print('May fail', mayFail(failuresTolerated))
-    if (vault !== undefined) print('Cold', `only in the vault ${vault}`)
+    if (vault !== undefined)
+      print('Cold', `${holders.length > 0 ? 'a part is ' : ''}only in the vault ${vault}`)
     for (const holder of holders) print('Holder', names.get(holder) ?? holder)
     if (content !== undefined) print('Here', exact(content.localBytes))
   }

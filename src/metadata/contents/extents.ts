@@ -103,6 +103,11 @@ export function isNamed(content: Pick<ContentRecord, 'policies'> | undefined): b
   return content?.policies.some(({ policy }) => !isSegmentPolicy(policy)) ?? false
 }
 
+/** Whether a file or a transaction has the content as a segment. Then it can't have segments itself. */
+export function isSegment({ policies }: Pick<ContentRecord, 'policies'>): boolean {
+  return policies.some(({ policy }) => isSegmentPolicy(policy))
+}
+
 /** Whether a content is used only as a segment of other files. False for an index, which stands for its file. */
 export function isOnlySegment(content: Pick<ContentRecord, 'policies'> | undefined): boolean {
   return content?.policies.every(({ policy }) => policy.startsWith(SEGMENT)) ?? false

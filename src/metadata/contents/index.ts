@@ -66,6 +66,7 @@ export {
   isPastPolicy,
   isPinPolicy,
   isSameFile,
+  isSegment,
   isSegmentPolicy,
   joinedPages,
   keepingPolicies,

@@ -6,7 +6,14 @@
 import { hash } from 'node:crypto'
 import { batches, DpsError, humanBytes, readAhead, toDpsError } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
-import { lastHeight, purges, retiredObjects, type View } from '../../metadata/index.js'
+import {
+  contentOf,
+  isOnlySegment,
+  lastHeight,
+  purges,
+  retiredObjects,
+  type View,
+} from '../../metadata/index.js'
 import { isObjectName, PART_BYTES, paddedBytes } from '../format/envelope.js'
 import { PACK_COPIES, type PackKind, positionsIn } from '../format/pack.js'
 import type { IndexedPack } from '../repository/blob-index.js'
@@ -112,11 +119,14 @@ async function settledPacks(turn: VaultTurn): Promise<string[]> {
   )
 }
 
-/** Changes with each purge. */
+/** Changes with each purge, and when the last file has given up a segment with purged bytes. */
 export async function purgesOf(view: View): Promise<string> {
   const all = await purges(view)
   const text = all
-    .map(({ fileId, timeMs }) => `${Buffer.from(fileId).toString('hex')} ${timeMs}`)
+    .map(({ fileId, timeMs }) => {
+      const isKept = isOnlySegment(contentOf(view, fileId))
+      return `${Buffer.from(fileId).toString('hex')} ${timeMs}${isKept ? ' kept' : ''}`
+    })
     .join()
   return text && hash('sha256', text, 'hex')
 }

@@ -16,12 +16,17 @@ import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
   allContents,
   type ContentRecord,
+  coldParts,
   coldRuleOf,
+  coldVaultOf,
+  contentOf,
   copiesCount,
+  EXTENT_BYTES,
   extentWith,
   type FileId,
   hasTimeOfUse,
   isNamed,
+  isSegment,
   isSlice,
   isVaultSound,
   keepingPolicies,
@@ -29,6 +34,8 @@ import {
   listVaults,
   pathsOf,
   type SizedContent,
+  segmentedFiles,
+  segmentsOf,
   storedAs,
   storedPolicies,
   tierGroups,
@@ -135,7 +142,10 @@ export async function lostTest(
     (reported.size > 0 && storedAs(view, fileId).some((part) => reported.has(keyOf(part))))
 }
 
-/** The cold contents that no longer belong in their vault. Any vault stands in for one that fails. */
+/**
+ * The cold contents that no longer belong in their vault. Any vault stands in for one that fails. Also the segments with
+ * a fault, because their files may not need what is missing.
+ */
 async function* unwantedCold(
   view: View,
   { name }: VaultRecord,
@@ -146,8 +156,9 @@ async function* unwantedCold(
     .filter((each) => each === name || !isVaultSound(view, each))
   for await (const { sample, contents } of tierGroups(view, options)) {
     const { vault } = sample
-    if (vault === undefined || !sources.includes(vault) || !isNamed(sample)) continue
-    if (vault === coldRuleOf(view, sample)?.vault) continue
+    if (vault === undefined || !sources.includes(vault)) continue
+    const isFaultySegment = sample.fault !== undefined && isSegment(sample)
+    if (!isFaultySegment && vault === coldRuleOf(view, sample)?.vault) continue
     for await (const file of contents()) yield { ...file, sizeBytes: file.content.sizeBytes }
   }
 }
@@ -241,29 +252,45 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
   const { scratch } = repository.index
   const cold = scratch.table<FileId>()
   const byPolicies = new Map<string, ScratchTable<TieredContent>>()
+  /** The cold segments that can't come back by themselves, and whether this vault has all of each one. */
+  const withFiles = new Map<string, { fileId: FileId; isWhole: boolean }>()
+  const isLost = await lostTest(member, view)
   // So after a rebuild. Then no node gives up any bytes, and nothing needs to be read back.
-  const isUnplaced = (fileId: FileId) =>
-    storedAs(view, fileId).every((part) => extentWith(view, part)?.holders.length === 0)
+  const becomesCold = (fileId: FileId) => {
+    const content = contentOf(view, fileId)
+    return (
+      content !== undefined &&
+      content.vault === undefined &&
+      coldRuleOf(view, content, vault.name)?.vault === vault.name &&
+      storedAs(view, fileId).every((part) => !extentWith(view, part)?.holders.length)
+    )
+  }
+  /** The vault may have segments of a file that no snapshot has. @returns whether that mends the file */
+  const coolSegments = async (fileId: FileId) => {
+    const parts = storedAs(view, fileId).filter((part) => !coldVaultOf(view, part) && isLost(part))
+    let left = parts.length
+    for (const part of segmentsOf(view, fileId) ? parts.filter(becomesCold) : []) {
+      if ((await lackOf(turn, part)) !== undefined) continue
+      await cold.push(part)
+      left--
+    }
+    return left === 0
+  }
   async function* wanted() {
     if (isAsked || mayHaveLost(member)) yield* lostContents(member, view, options)
     yield* unwantedCold(view, vault, options)
   }
   const pace = yieldEvery(TURN_LOOKUPS)
   for await (const file of wanted()) {
-    const { fileId, content } = file
+    const { fileId, content, sizeBytes } = file
     await pace()
-    const problem = await isListed(turn, fileId).then(
-      (isWhole) => (isWhole ? undefined : "the vault doesn't have all of it"),
-      (error) => problemOf(turn, error),
-    )
-    if (problem !== undefined) {
-      failed.add(fileId, problem)
-    } else if (
-      content.vault === undefined &&
-      coldRuleOf(view, content, vault.name)?.vault === vault.name &&
-      isUnplaced(fileId)
-    )
-      await cold.push(fileId)
+    const problem = await lackOf(turn, fileId)
+    const isColdSegment = content.vault !== undefined && isSegment(content)
+    if (problem === undefined && becomesCold(fileId)) await cold.push(fileId)
+    else if (isColdSegment && (problem !== undefined || sizeBytes > EXTENT_BYTES))
+      withFiles.set(keyOf(fileId), { fileId, isWhole: problem === undefined })
+    else if (content.vault === undefined && (await coolSegments(fileId))) continue
+    else if (problem !== undefined) failed.add(fileId, problem)
     else {
       const key = [Number(content.vault !== undefined), ...keepingPolicies(content)].join()
       if (!byPolicies.has(key)) byPolicies.set(key, scratch.table())
@@ -280,15 +307,71 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
         yield { file, sizeBytes: file.sizeBytes + CONTENT_BYTES }
     }
     for await (const run of runs(weighted(), RECALLED_BYTES)) {
-      await fetchTogether(
-        turn,
-        run.map(({ file }) => file),
-        failed,
-      )
+      const files = run.map(({ file }) => file)
+      await fetchTogether(turn, files, failed, (fileId) => keptSegments(view, fileId, isLost))
       await renewLocks(turn)
     }
   }
+  if (withFiles.size > 0) await recallWithFiles(turn, withFiles, failed)
   await failed.report(request)
+}
+
+/** Why a content can't be read from the vault, as far as its packs list. */
+function lackOf(turn: VaultTurn, fileId: FileId): Promise<string | undefined> {
+  return isListed(turn, fileId).then(
+    (isWhole) => (isWhole ? undefined : "the vault doesn't have all of it"),
+    (error) => problemOf(turn, error),
+  )
+}
+
+/** The segments that a partly cold file keeps when it is written anew, so that they are not downloaded. */
+function keptSegments(view: View, fileId: FileId, isLost: (fileId: FileId) => boolean): FileId[] {
+  if (coldParts(view, fileId).length === 0) return []
+  const [_index, ...segments] = storedAs(view, fileId)
+  return segments.filter((segment) => {
+    const content = contentOf(view, segment)
+    if (content?.vault === undefined) return !isLost(segment)
+    return !content.fault && coldRuleOf(view, content)?.vault === content.vault
+  })
+}
+
+/**
+ * Writes files anew without cold segments that can't come back by themselves: an earlier version that is larger than an
+ * extent, or a segment of which this vault has only the chunks. Reads the lists of all segmented files.
+ */
+async function recallWithFiles(
+  turn: VaultTurn,
+  segments: ReadonlyMap<string, { fileId: FileId; isWhole: boolean }>,
+  failed: Failures,
+): Promise<void> {
+  const view = await turn.view()
+  const isLost = await lostTest(turn.member, view)
+  /** For each segment, the last file that has got its bytes. The next version shares them. */
+  const heirs = new Map<string, FileId>()
+  const fetch = async (fileId: FileId, keys: readonly string[]) => {
+    const content = contentOf(view, fileId)
+    if (content === undefined || !isNamed(content)) return
+    const isWhole = keys.every((key) => segments.get(key)!.isWhole)
+    const problem = isWhole ? undefined : await lackOf(turn, fileId)
+    if (problem !== undefined) return failed.add(fileId, problem)
+    const earlier = new Set(keys.map((key) => heirs.get(key)).filter((heir) => heir !== undefined))
+    const sources = [...keptSegments(view, fileId, isLost), ...earlier]
+    const file = { fileId, content, sizeBytes: content.sizeBytes }
+    await fetchTogether(turn, [file], failed, () => sources)
+    if (coldParts(view, fileId).every((part) => !segments.has(keyOf(part.fileId))))
+      for (const key of keys) heirs.set(key, fileId)
+    await renewLocks(turn)
+  }
+  for await (const file of segmentedFiles(view, turn.options)) {
+    const keys = file.segments.map(({ fileId }) => keyOf(fileId)).filter((key) => segments.has(key))
+    if (keys.length > 0) await fetch(file.fileId, keys)
+  }
+  for (const [key, { fileId }] of segments) {
+    const content = contentOf(view, fileId)
+    if (content?.vault === undefined || coldRuleOf(view, content)?.vault === content.vault) continue
+    if (!isSegment(content)) await fetch(fileId, [key])
+    else if (isNamed(content)) failed.add(fileId, 'another file still refers to its cold bytes')
+  }
 }
 
 /** Whether it is worth reading the records of all contents for {@link lostContents}. */
@@ -296,11 +379,15 @@ export function mayHaveLost({ hasUnreadable, reportedLost }: TurnComponents): bo
   return hasUnreadable() || reportedLost().length > 0
 }
 
-/** @throws if the cluster is full or the vault is away, which would stop the other files too */
+/**
+ * @param sourcesOf the contents that a file shares
+ * @throws if the cluster is full or the vault is away, which would stop the other files too
+ */
 async function fetchTogether(
   turn: VaultTurn,
   files: readonly TieredContent[],
   failed: Failures,
+  sourcesOf: (fileId: FileId) => FileId[],
 ): Promise<void> {
   const [{ fileId, content }] = files as [TieredContent]
   const wanted = copiesOfContent(await turn.view(), cidOfBytes(fileId), content, 1)
@@ -311,8 +398,9 @@ async function fetchTogether(
     await forEachConcurrently(RECALLED_AT_ONCE, files, async (file) => {
       if (stop !== undefined) return
       try {
-        await rewriteContent(write, cidOfBytes(file.fileId), file.content)
-        turn.report.files++
+        const sources = sourcesOf(file.fileId).map(cidOfBytes)
+        await rewriteContent(write, cidOfBytes(file.fileId), file.content, { sources })
+        if (isNamed(file.content)) turn.report.files++
         turn.doneBytes += file.sizeBytes
       } catch (error) {
         await problemOf(turn, error).then(

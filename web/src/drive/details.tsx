@@ -160,6 +160,7 @@ function OneEntry({ entry, onOpen, onDownload }: DetailsProps & { entry: Entry }
 /** How safe the file is, in one sentence. */
 function outlookOf({ holders, failuresTolerated, vault }: Known): string | undefined {
   if (vault !== undefined && failuresTolerated === -1) return `The vault “${vault}” has lost it.`
+  if (vault !== undefined && holders.length > 0) return `A part is only in the vault “${vault}”.`
   if (vault !== undefined)
     return `Only in the vault “${vault}”, because it wasn’t read for some time.`
   if (failuresTolerated === undefined || holders.length < 2) return undefined

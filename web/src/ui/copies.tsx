@@ -34,9 +34,11 @@ function describeCopies(states: readonly CopyState[]): string {
 export function Copies({ placement }: { placement: Placement }) {
   const members = useStore(system)?.cluster.members ?? []
   if (placement.vault !== undefined) {
+    const isPart = placement.holders.length > 0
+    const title = `${isPart ? 'A part is only' : 'Only'} in the vault “${placement.vault}”`
     return (
-      <span className="caption" title={`Only in the vault “${placement.vault}”`}>
-        Cold
+      <span className="caption" title={title}>
+        {isPart ? 'Partly cold' : 'Cold'}
       </span>
     )
   }

@@ -15,6 +15,7 @@ import {
   counted,
   hasBytes,
   isSameFile,
+  isSegment,
   isSegmentPolicy,
   keepingPolicies,
   newHolders,
@@ -62,7 +63,7 @@ export function refer(draft: LedgerDraft, fileId: FileId, reference: NewReferenc
     throw new DpsError('INVALID_ARGUMENT', 'this CID names an erasure coded slice, not a file')
   }
   // A segment can't get segments, so the put would succeed and leave the file lost.
-  if (found.fault && written && 'segments' in written && namesOf(found).some(isSegmentPolicy)) {
+  if (found.fault && written && 'segments' in written && isSegment(found)) {
     const message =
       'a vault has lost this file, and a later version still refers to its bytes there'
     throw new DpsError('FAILED_PRECONDITION', message, {
@@ -120,7 +121,7 @@ export function storeAnew(
   putter: string,
 ): boolean {
   const { vault: _, fault: __, ...content } = draft.content(fileId)!
-  if ('segments' in written && namesOf(content).some(isSegmentPolicy)) return false
+  if ('segments' in written && isSegment(content)) return false
   const former = content.extent === undefined ? draft.segments(fileId) : undefined
   if (content.extent === undefined) draft.setSegments(fileId, undefined)
   else takeOut(draft, content.extent, fileId, content)
