@@ -239,8 +239,13 @@ export function checkLedger(state: NamespaceState): void {
     if (tier !== undefined) tiers.push(tier)
     for (const { policy, references } of content.policies) {
       if (!isSegmentPolicy(policy)) continue
-      expect(content.extent, 'a segment has an extent').toBeDefined()
+      expect(content.extent ?? content.vault, 'a segment has an extent or is cold').toBeDefined()
       counted.push(...Array(references).fill(`${policy} ${id}`))
+    }
+    if (content.vault !== undefined) {
+      expect(content.extent, 'a cold content has no extent').toBeUndefined()
+      expect(content.policies.some(({ policy }) => policy.startsWith('index:'))).toBe(false)
+      continue
     }
     if (content.extent === undefined) {
       const mayBePublic = content.policies.some(

@@ -3,11 +3,15 @@ import { expect, test, vi } from 'vitest'
 import { DAY_MS, HOUR_MS } from '../../src/base/index.js'
 import {
   type Command,
+  coldParts,
   coldTotalsOf,
   contentOf,
+  EXTENT_BYTES,
   emptyVaultState,
+  type FileId,
   holdersOf,
   retiredObjects,
+  type Segment,
   type VaultState,
   vaultNamed,
 } from '../../src/metadata/index.js'
@@ -16,7 +20,16 @@ import { dueAtMs } from '../../src/vault/member/schedule.js'
 import { vaultAlerts } from '../../src/vault/member/status.js'
 import { expiredSnapshots } from '../../src/vault/tasks/prune-plan.js'
 import { findTieringWork } from '../../src/vault/tasks/tiering.js'
-import { fileId, NamespaceState, putText } from '../metadata/namespace-support.js'
+import {
+  ATTRIBUTES,
+  addSegmentsOf,
+  checkLedger,
+  copiesAt,
+  fileId,
+  NamespaceState,
+  place,
+  putText,
+} from '../metadata/namespace-support.js'
 
 const NOW_MS = Date.UTC(2027, 5, 1, 12, 30)
 const MARK = {
@@ -65,6 +78,62 @@ test('a writer that was replaced can retire nothing and make nothing cold', () =
   expect(() => state.run({ type: 'coolContents', id, turn, fileIds: [] })).toThrow('another writer')
   expect(() => state.run({ type: 'claimVault', id, turn, writer: 'a' })).toThrow('another writer')
   expect(retiredObjects(state, id)).toEqual([['early']])
+})
+
+/** A write of two extents under a cold policy, which has committed its segments but not yet its file. */
+function runningWrite() {
+  const { state, vault } = withVault()
+  const policy = { needed: 1, shards: 1, announce: false, cold: { vault: 'v', afterMs: DAY_MS } }
+  state.run({ type: 'setPolicy', name: 'default', policy })
+  const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
+  const file = { sizeBytes: 2 * EXTENT_BYTES, policy: 'default' }
+  const write = (name: string) =>
+    addSegmentsOf(state, { ...file, name }, { transactionId, written: copiesAt(['me']) })
+  const inTurn = { id: vault.id, turn: vault.turn }
+  const cool = (fileIds: FileId[]) => {
+    state.run({ type: 'noteUse', fileIds })
+    state.timeMs += DAY_MS
+    state.run({ type: 'coolContents', ...inTurn, fileIds })
+    checkLedger(state)
+  }
+  const lose = (id: FileId) =>
+    state.run({ type: 'noteColdFault', ...inTurn, fileIds: [id], fault: 'lost' })
+  /** @returns the code of the refusal, or OK */
+  const put = (name: string, segments: Segment[]) => {
+    const content = { kind: 'file' as const, ...file, fileId: fileId(name), written: { segments } }
+    const items = [{ place: place(`/${name}`), content, attributes: ATTRIBUTES }]
+    const [result] = state.run({ type: 'put', transactionId, items, closes: false }).items
+    checkLedger(state)
+    return 'code' in result! ? result.code : 'OK'
+  }
+  const close = () => state.run({ type: 'put', transactionId, items: [], closes: true })
+  return { state, segments: write('first'), write, cool, lose, put, close }
+}
+
+test('the segments of a running write become cold without its index, count as no files, and end in one cold file', () => {
+  const { state, segments, cool, put, close } = runningWrite()
+  cool(segments.map((each) => each.fileId))
+  const sizeBytes = 2 * EXTENT_BYTES
+  expect(coldTotalsOf(state, 'v')).toMatchObject({ files: 0, segments: 2, sizeBytes })
+  expect(() => state.run({ type: 'removeVault', name: 'v' })).toThrow('parts of files')
+  expect(put('large', segments)).toBe('OK')
+  close()
+  expect(coldParts(state, fileId('large'))).toHaveLength(2)
+  cool([fileId('large')])
+  expect(coldTotalsOf(state, 'v')).toMatchObject({ files: 1, sizeBytes })
+  expect(coldTotalsOf(state, 'v').segments ?? 0).toBe(0)
+})
+
+test('no put is acknowledged while its file would refer to bytes that a vault has lost', () => {
+  const { segments, write, cool, lose, put } = runningWrite()
+  expect(put('old', segments)).toBe('OK')
+  cool([fileId('old')])
+  const old = { fileId: fileId('old'), sizeBytes: 2 * EXTENT_BYTES, usedPercent: 99 }
+  expect(put('new', [write('new')[0]!, old])).toBe('OK')
+  lose(old.fileId)
+  expect(put('newer', [write('newer')[0]!, old])).toBe('UNAVAILABLE')
+  expect(put('old', segments)).toBe('FAILED_PRECONDITION')
+  expect(put('new', write('new again'))).toBe('OK')
 })
 
 test('a content that was read meanwhile keeps its holders, and a cold one that is put again gets some', () => {

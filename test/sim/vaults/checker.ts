@@ -1,14 +1,19 @@
 /**
- * Notes what the clusters promise: a snapshot that one calls complete, and a cold file whose copies one releases.
+ * Notes what the clusters promise: a snapshot that one calls complete, and a cold file or segment whose copies one releases.
  * After each promise and each deletion, the bucket must have every blob of them.
  */
 import { blockHash, parseNote } from '../../../src/chain/index.js'
 import {
   blockAt,
   type Command,
+  type CommandOf,
+  coldParts,
   contentOf,
   copiesCount,
+  isNamed,
+  isSameFile,
   type SizedContent,
+  segmentsOf,
 } from '../../../src/metadata/index.js'
 import { snapshotFiles } from '../../../src/recovery/snapshot-files.js'
 import { UnlockedVault } from '../../../src/vault/index.js'
@@ -79,8 +84,11 @@ export class Checker {
     const held = cooled.filter(
       (fileId) => !isCold({ cluster, fileId }) && copiesCount(state, fileId) > 0,
     )
+    const partlyCold = held.filter((fileId) => coldParts(state, fileId).length > 0)
     return () => {
       this.#coldFiles = this.#coldFiles.filter(isCold)
+      if (partlyCold.some((fileId) => isCold({ cluster, fileId }))) journal.note('collapsed file')
+      if (command.type === 'put') this.#noteShared(cluster, command)
       for (const fileId of held.filter((fileId) => isCold({ cluster, fileId }))) {
         const { sizeBytes } = contentOf(state, fileId)!
         journal.note('cold file', `${cluster.name} releases ${sizeBytes} bytes`)
@@ -93,6 +101,15 @@ export class Checker {
       if (damage && this.forbidsDamage)
         journal.fail('refused', `an intact vault counts as damaged: ${damage.message}`)
       if (complete && complete.name !== completeBefore) this.#completed(cluster, complete.name)
+    }
+  }
+
+  /** Counts the new files that refer to cold contents: earlier versions, or segments of their own write. */
+  #noteShared({ state }: SimCluster, { items }: CommandOf<'put'>): void {
+    for (const { content } of items) {
+      if (content.kind !== 'file' || !segmentsOf(state, content.fileId)) continue
+      for (const part of coldParts(state, content.fileId))
+        this.#components.journal.note(isNamed(part) ? 'shared cold file' : 'shared cold segment')
     }
   }
 
@@ -114,8 +131,10 @@ export class Checker {
     this.#check()
   }
 
-  isPromised({ cluster, sizeBytes }: ColdFile): boolean {
-    return this.#coldFiles.some((each) => each.cluster === cluster && each.sizeBytes === sizeBytes)
+  isPromised({ cluster, fileId }: ColdFile): boolean {
+    return this.#coldFiles.some(
+      (each) => each.cluster === cluster && isSameFile(each.fileId, fileId),
+    )
   }
 
   /** The restored cluster decides from now on about the contents that it knows. */

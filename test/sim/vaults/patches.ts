@@ -37,6 +37,8 @@ export const VAULT_PATCHES: readonly Patch[] = [
   constant('tasks/prune', 'SMALL_PACKS_MAX', 12),
   constant('tasks/catalog', 'SAMPLED_PACKS', 8),
   constant('tasks/cool', 'COOLED_BYTES', 8_000),
+  // A slow put stores its first extents before its end.
+  patch('ingest/ingest.ts', 'SLAB_BYTES = 64 * 1024', 'SLAB_BYTES = 4 * 1024'),
   // Days pass in seconds.
   constant('member/schedule', 'PRUNE_EVERY_MS', 25_000),
   constant('tasks/prune-gain', 'SURVEY_EVERY_MS', 60_000),

@@ -100,7 +100,9 @@ class VaultsRun {
     const faults = [often, often, ...random.shuffle(all).slice(0, random.below(5))]
     const sometimes = (weight: number) => (random.chance(0.5) ? weight : 0)
     return [
-      [20, (cluster) => user.put(cluster)],
+      [16, (cluster) => user.put(cluster)],
+      [3, (cluster) => user.put(cluster, { isLarge: true })],
+      [8, (cluster) => user.change(cluster)],
       [6, (cluster) => user.remove(cluster)],
       [5, (cluster) => user.applyPolicy(cluster)],
       [5, (cluster) => user.get(cluster)],

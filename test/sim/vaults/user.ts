@@ -1,6 +1,6 @@
 /** A user who trusts the program: runs each command that a hint or an alert names, and confirms each question. */
-import { DpsError } from '../../../src/base/index.js'
-import { ROOT_DIRECTORY } from '../../../src/metadata/index.js'
+import { DpsError, delay } from '../../../src/base/index.js'
+import { coldVaultOf, ROOT_DIRECTORY } from '../../../src/metadata/index.js'
 import { newWords, recipientOf, vaultAlerts } from '../../../src/vault/index.js'
 import type { VaultTaskRequest } from '../../../src/vault/tasks/report.js'
 import type { NodeProcess } from '../files/node.js'
@@ -20,6 +20,8 @@ export interface UserComponents {
 const VAULT = 'offsite'
 const POLICIES = ['default', 'cold', 'cold']
 const COLD_AFTER_MS = 2_000
+/** The pause between two pieces of a large put. */
+const PIECE_MS = 3_000
 /** The user stops after this many commands, each of which the one before has hinted at. */
 const HINTS_MAX = 3
 const HINTED = /dps-node vault ([a-z-]+)(?: offsite)?((?: --[a-z-]+)*)/g
@@ -28,6 +30,7 @@ export class User {
   readonly words = newWords()
   readonly #components: UserComponents
   readonly #random: Rng
+  #isChanging = false
 
   constructor(components: UserComponents) {
     this.#components = components
@@ -48,12 +51,17 @@ export class User {
     await offSite.setup.add(VAULT, await recipientOf(this.words), ADDRESS)
   }
 
-  async put(cluster: SimCluster): Promise<void> {
+  /** @param options.isLarge sends several extents so slowly that the first ones can become cold meanwhile */
+  async put(cluster: SimCluster, { isLarge = false } = {}): Promise<void> {
     const path = `/${this.#random.pick(NAMES)}`
     const policy = this.#random.pick(POLICIES)
-    const bytes = this.#components.contents.next()
+    const bytes = this.#components.contents.next(isLarge ? 22 : undefined)
+    const pieceBytes = isLarge ? 4 * CHUNK_BYTES : bytes.length
     async function* source() {
-      yield new Uint8Array(bytes)
+      for (let at = 0; at < bytes.length; at += pieceBytes) {
+        if (at > 0) await delay(PIECE_MS)
+        yield new Uint8Array(bytes.subarray(at, at + pieceBytes))
+      }
     }
     await this.#on(
       cluster,
@@ -66,6 +74,28 @@ export class User {
         }));
       },
     )
+  }
+
+  /** Writes over the end of a file and extends it, as the mount does. */
+  async change(cluster: SimCluster): Promise<void> {
+    const files = filesIn(cluster.state)
+    const cold = files.filter(({ fileId }) => coldVaultOf(cluster.state, fileId) !== undefined)
+    const { path } = this.#random.pick([...files, ...cold, ...cold, ...cold]) ?? {}
+    // Two changes at once would make a content that the checks don't know.
+    if (path === undefined || this.#isChanging) return
+    this.#isChanging = true
+    await this.#on(cluster, 'change', path, async ({ paths: { editing } }) => {
+      const { handle } = await editing.open(path, { client: 'sim', owner: '', canWrite: true })
+      try {
+        const { file } = handle.named
+        const { offset, bytes } = this.#components.contents.changed(file.sizeBytes)
+        const added = new Uint8Array(bytes.subarray(offset))
+        await file.write(offset, [{ bytes: added, length: added.length }])
+      } finally {
+        await editing.close(handle)
+      }
+    })
+    this.#isChanging = false
   }
 
   async remove(cluster: SimCluster, path = `/${this.#random.pick(NAMES)}`): Promise<void> {
