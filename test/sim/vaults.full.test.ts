@@ -21,6 +21,7 @@ test('sim: a vault loses no complete snapshot and no cold file, and equal seeds 
     'expired snapshot',
     'restored snapshot',
     'cold file',
+    'overflowed',
     'followed hint',
   ])
     expect(counts[what], what).toBeGreaterThan(SEEDS)
@@ -30,6 +31,9 @@ test('sim: a vault loses no complete snapshot and no cold file, and equal seeds 
     'killed writer',
     'lost index',
     'other writer',
+    'shared cold file',
+    'shared cold segment',
+    'collapsed file',
     'race',
     'set back',
     'vault take-over --force',

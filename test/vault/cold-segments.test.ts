@@ -87,6 +87,8 @@ test('the overwritten bytes of a purged version leave the vault, although the ne
   await edit.writeFile({ handle, ranges: [{ offset: 0, data: Buffer.alloc(3 * MIB) }] })
   await edit.closeFile({ handle })
   await home.ok(`purge --force ${cid}`)
+  await eventually('the rewrite', async () => !(await home.json('stat /files/video')).vault)
+  await home.ok('vault run')
   await eventually('the prune', () => home.storedBytes() < VIDEO.length - MIB)
   expect(await hashOf(home, '/files/video')).toBe(sha256(Buffer.from(VIDEO).fill(0, 0, 3 * MIB)))
 })

@@ -64,6 +64,8 @@ export interface Cluster {
   silentMs(): number | undefined
   /** Whether nodes may fall silent in this run. */
   stalls: boolean
+  /** The room that a node reports, half of it as free. @default that of its disk */
+  roomBytes?: number
   /** Creates what a new process needs for vaults. Without it, the nodes have none. */
   vaultParts?(node: SimNode, process: Pick<NodeProcess, 'life' | 'metadata'>): VaultParts
 }
@@ -254,7 +256,11 @@ export class SimNode {
         clock: systemClock,
         timers: systemTimers,
         own: async () => {
-          const { usedBytes, freeBytes } = await store.stats()
+          const stats = await store.stats()
+          const { roomBytes } = this.#cluster
+          const { usedBytes, freeBytes } = roomBytes
+            ? { usedBytes: roomBytes / 2, freeBytes: roomBytes / 2 }
+            : stats
           const complete = await references.isComplete()
           const contribution = { servedBytes: 0, provenRanges: 0 }
           const capacityBytes = CAPACITY_BYTES

@@ -37,4 +37,12 @@ export const VAULTS_BUGS: readonly Mutation[] = [
     name: 'a prune keeps only the cold files that a snapshot has',
     patches: patch('vault/tasks/survey.ts', 'await survey.#coldFiles()', ''),
   },
+  {
+    name: 'a prune keeps only those cold contents that have a name',
+    patches: patch(
+      'vault/tasks/catalog.ts',
+      'if (content.vault === vault) yield',
+      "if (content.vault === vault && !content.policies[0].policy.startsWith('segment:')) yield",
+    ),
+  },
 ]

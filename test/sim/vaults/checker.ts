@@ -13,7 +13,6 @@ import {
   isNamed,
   isSameFile,
   type SizedContent,
-  segmentsOf,
 } from '../../../src/metadata/index.js'
 import { snapshotFiles } from '../../../src/recovery/snapshot-files.js'
 import { UnlockedVault } from '../../../src/vault/index.js'
@@ -21,7 +20,7 @@ import { savedBytes } from '../../support/saved-bytes.js'
 import { Life } from '../files/life.js'
 import { ADDRESS, type Bucket } from './bucket.js'
 import type { SimCluster } from './cluster.js'
-import type { Contents } from './contents.js'
+import { type Contents, filesIn } from './contents.js'
 import { Inventory } from './inventory.js'
 import type { Journal } from './journal.js'
 import { addProcess } from './processes.js'
@@ -84,14 +83,15 @@ export class Checker {
     const held = cooled.filter(
       (fileId) => !isCold({ cluster, fileId }) && copiesCount(state, fileId) > 0,
     )
+    if (command.type === 'put') this.#noteShared(cluster, command)
     const partlyCold = held.filter((fileId) => coldParts(state, fileId).length > 0)
     return () => {
       this.#coldFiles = this.#coldFiles.filter(isCold)
       if (partlyCold.some((fileId) => isCold({ cluster, fileId }))) journal.note('collapsed file')
-      if (command.type === 'put') this.#noteShared(cluster, command)
       for (const fileId of held.filter((fileId) => isCold({ cluster, fileId }))) {
         const { sizeBytes } = contentOf(state, fileId)!
         journal.note('cold file', `${cluster.name} releases ${sizeBytes} bytes`)
+        if (command.type === 'coolContents' && command.isForRoom) journal.note('overflowed')
         this.#coldFiles.push({ cluster, fileId, sizeBytes })
         this.#check()
       }
@@ -107,8 +107,9 @@ export class Checker {
   /** Counts the new files that refer to cold contents: earlier versions, or segments of their own write. */
   #noteShared({ state }: SimCluster, { items }: CommandOf<'put'>): void {
     for (const { content } of items) {
-      if (content.kind !== 'file' || !segmentsOf(state, content.fileId)) continue
-      for (const part of coldParts(state, content.fileId))
+      const written = content.kind === 'file' ? content.written : undefined
+      if (typeof written !== 'object' || !('segments' in written)) continue
+      for (const part of written.segments.flatMap(({ fileId }) => coldParts(state, fileId)))
         this.#components.journal.note(isNamed(part) ? 'shared cold file' : 'shared cold segment')
     }
   }
@@ -255,7 +256,7 @@ export class Checker {
     await vault.close()
   }
 
-  /** The bucket must have one snapshot, one catalog, and no blob that these don't need. */
+  /** The bucket must have one snapshot, one catalog, and no blob that neither these nor cold segments need. */
   garbage(cluster: SimCluster): string | undefined {
     const { items, catalogs } = this.#inventory
     const { complete, catalog } = cluster.vault!.state
@@ -263,6 +264,9 @@ export class Checker {
       ...this.#snapshots.get(complete!.name)!.items,
       catalog,
       ...catalogs.get(catalog)!.holds,
+      ...filesIn(cluster.state)
+        .flatMap(({ fileId }) => coldParts(cluster.state, fileId))
+        .flatMap((part) => this.#components.contents.blobsOf(part)),
     ]
     const names = this.#components.bucket.names()
     const oldPointer = names.find(

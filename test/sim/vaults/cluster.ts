@@ -51,6 +51,8 @@ export interface ClusterImage {
   disks: Map<string, VaultDisk & { chunks: NewChunk[] }>
 }
 
+/** With an overflow, contents move when a node has half of this. So a large file doesn't fit. */
+const ROOM_BYTES = 28_000
 const TICK_MS = 2_000
 /** The time between a change and its seal. */
 const SEAL_MS = 8_000
@@ -186,6 +188,7 @@ export class SimCluster {
       random: world.stream(peerId),
       silentMs: () => undefined,
       stalls: false,
+      roomBytes: ROOM_BYTES,
       vaultParts: this.#vaultParts.bind(this),
     })
     nodes.set(peerId, node)

@@ -3,6 +3,7 @@
  * vault over. Then the faults stop. Everything promised must be readable, and the vault must become healthy and small.
  */
 import { delay } from '../../../src/base/index.js'
+import { coldParts, coldRuleOf } from '../../../src/metadata/index.js'
 import { vaultAlerts } from '../../../src/vault/index.js'
 import { archive } from '../files/chunks.js'
 import { resultOf } from '../files/result.js'
@@ -240,6 +241,11 @@ class VaultsRun {
     const [alert] = vaultAlerts(cluster.state, cluster.vault!, Date.now())
     if (alert) return alert.message
     if ((cluster.vault!.state.complete?.timeMs ?? 0) < startMs) return 'no backup is complete'
+    const { state } = cluster
+    const unwanted = filesIn(state).find(({ fileId }) =>
+      coldParts(state, fileId).some((part) => coldRuleOf(state, part) === undefined),
+    )
+    if (unwanted) return `${unwanted.path} is not brought back`
     const garbage = this.#checker.garbage(cluster)
     return garbage && `garbage stays: ${garbage}`
   }

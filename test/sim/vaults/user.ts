@@ -19,6 +19,7 @@ export interface UserComponents {
 
 const VAULT = 'offsite'
 const POLICIES = ['default', 'cold', 'cold']
+const OVERFLOW_POLICIES = ['default', 'default', 'default', 'cold', 'local']
 const COLD_AFTER_MS = 2_000
 /** The pause between two pieces of a large put. */
 const PIECE_MS = 3_000
@@ -31,6 +32,7 @@ export class User {
   readonly #components: UserComponents
   readonly #random: Rng
   #isChanging = false
+  #policies = POLICIES
 
   constructor(components: UserComponents) {
     this.#components = components
@@ -48,13 +50,18 @@ export class User {
       name: 'cold',
       policy: { needed: 1, shards: 1, announce: false, cold },
     })
-    await offSite.setup.add(VAULT, await recipientOf(this.words), ADDRESS)
+    const isOverflow = this.#random.chance(0.5)
+    await offSite.setup.add(VAULT, await recipientOf(this.words), { ...ADDRESS, isOverflow })
+    if (!isOverflow) return
+    const policy = { needed: 1, shards: 1, announce: false, keepLocal: true }
+    consensus.commit({ type: 'setPolicy', name: 'local', policy })
+    this.#policies = OVERFLOW_POLICIES
   }
 
   /** @param options.isLarge sends several extents so slowly that the first ones can become cold meanwhile */
   async put(cluster: SimCluster, { isLarge = false } = {}): Promise<void> {
     const path = `/${this.#random.pick(NAMES)}`
-    const policy = this.#random.pick(POLICIES)
+    const policy = this.#random.pick(this.#policies)
     const bytes = this.#components.contents.next(isLarge ? 22 : undefined)
     const pieceBytes = isLarge ? 4 * CHUNK_BYTES : bytes.length
     async function* source() {
@@ -104,7 +111,7 @@ export class User {
 
   async applyPolicy(cluster: SimCluster): Promise<void> {
     const place = { directoryId: ROOT_DIRECTORY, names: [this.#random.pick(NAMES)] }
-    const policy = this.#random.pick(POLICIES)
+    const policy = this.#random.pick(this.#policies)
     await this.#on(cluster, 'policy apply', `/${place.names} ${policy}`, ({ metadata }) =>
       metadata.execute({ type: 'applyPolicy', place, policy }),
     )
