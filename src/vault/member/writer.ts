@@ -9,7 +9,6 @@ import {
   MINUTE_MS,
   PacedWorker,
   raceSignal,
-  SerialQueue,
   systemTime,
   toDpsError,
 } from '../../base/index.js'
@@ -29,6 +28,7 @@ import { cool } from '../tasks/cool.js'
 import { renewalOf, renewLocks } from '../tasks/locks.js'
 import { prune, purgesOf } from '../tasks/prune.js'
 import {
+  emptyReport,
   type TaskOptions,
   VAULT_TASKS,
   type VaultActivity,
@@ -40,10 +40,22 @@ import { findTieringWork, lostContents, mayHaveLost, recall } from '../tasks/tie
 import { type TurnComponents, VaultTurn } from '../tasks/turn.js'
 import type { Repositories } from './repositories.js'
 import { dueAtMs, isWriting, onlyReads } from './schedule.js'
+import { type Contender, Turns } from './turns.js'
 
 export interface VaultWriterComponents extends TurnComponents {
   repositories: Pick<Repositories, 'of'>
   log: Log
+}
+
+interface Job extends TaskOptions, Contender {
+  readonly task: VaultTask
+  readonly isAsked: boolean
+  ending: AbortController
+  /** Why it waits for the store. */
+  notice: string
+  /** The fencing token, while it has the turn. */
+  token?: number | undefined
+  turn?: VaultTurn
 }
 
 const LOOK_MS = 1_000
@@ -51,6 +63,8 @@ const LOOK_MS = 1_000
 const PRESSURE_MS = 200
 const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 15 * MINUTE_MS
+/** For the cooling of an overflow whose store is away. Writes fail until it has worked again. */
+const AWAY_RETRY_MS_MAX = 10_000
 /** For a task that has left files undone. Each attempt reads much, and most such files stay lost. */
 const UNDONE_MS_MAX = 6 * HOUR_MS
 /** The most of its time that a node spends reading the records of contents. */
@@ -73,21 +87,18 @@ export class VaultWriter {
   readonly #components: VaultWriterComponents
   readonly #name: string
   readonly #worker: PacedWorker
-  readonly #tasks = new SerialQueue()
+  readonly #turns: Turns<Job>
+  /** The tasks that run or wait, with their outcomes. */
+  readonly #jobs = new Map<Job, Promise<VaultReport>>()
   /** Monotonic times before which tasks are not repeated, unless `cause` changes. */
   readonly #pauses = new Map<
     VaultTask,
     { untilMs: number; forMs: number; cause: string | undefined }
   >()
-  #running:
-    | {
-        task: VaultTask
-        vault: VaultRecord
-        ending: AbortController
-        notice: string
-        turn?: VaultTurn
-      }
-    | undefined
+  /** The fencing token of this writer's last turn. */
+  #token = -1
+  /** Of a scheduled task, until the worker has reported it. */
+  #failure: unknown
   /** `isStuck`: the disks were filling, and nothing could move. */
   #scan = { appliedIndex: -1, nextMs: 0, restUntilMs: 0, cool: 0, recall: 0, isStuck: false }
   #isOverflow = false
@@ -101,16 +112,13 @@ export class VaultWriter {
   constructor(components: VaultWriterComponents, name: string) {
     this.#components = components
     this.#name = name
-    const { log } = components
-    this.#worker = new PacedWorker(
-      { ...systemTime, log },
-      (signal) => this.#tasks.run(() => this.#step({ signal })),
-      {
-        name: `vault-${name}`,
-        slowsWhenIdle: true,
-        onError: (err) => log.debug({ vault: name, err }, 'could not work on the vault'),
-      },
-    )
+    const { log, clock } = components
+    this.#turns = new Turns(clock)
+    this.#worker = new PacedWorker({ ...systemTime, log }, (signal) => this.#step({ signal }), {
+      name: `vault-${name}`,
+      slowsWhenIdle: true,
+      onError: (err) => log.debug({ vault: name, err }, 'could not work on the vault'),
+    })
   }
 
   start(): void {
@@ -119,14 +127,15 @@ export class VaultWriter {
 
   async stop(reason: DpsError): Promise<void> {
     this.#isStopped = true
-    this.#running?.ending.abort(reason)
+    for (const { ending } of this.#jobs.keys()) ending.abort(reason)
     await this.#worker.stop()
-    await this.#tasks.close()
+    await Promise.allSettled(this.#jobs.values())
   }
 
+  /** Of the task that has the turn. */
   get activity(): VaultActivity | undefined {
-    if (this.#running === undefined) return undefined
-    const { task, turn, notice } = this.#running
+    if (this.#turns.holder === undefined) return undefined
+    const { task, turn, notice } = this.#turns.holder
     return { task, doneBytes: turn?.doneBytes ?? 0, notice }
   }
 
@@ -140,56 +149,60 @@ export class VaultWriter {
     const settings = JSON.stringify(vault.settings)
     if (settings !== this.#settings) this.#pauses.clear()
     this.#settings = settings
-    if (this.#running === undefined || vault.turn <= this.#running.vault.turn) return
-    this.#running.ending.abort(
-      new DpsError('ABORTED', 'the settings of the vault have changed', { hint: 'try again' }),
-    )
+    const { token = vault.turn, ending } = this.#turns.holder ?? {}
+    if (vault.turn > token) ending?.abort(settingsChanged())
   }
 
   /** A read has failed. The next task finds out why, and tells the cluster. */
   doubt(): void {
-    this.#isDoubted ||= this.#running === undefined
+    this.#isDoubted ||= this.#turns.holder === undefined
     this.#worker.noteChange()
   }
 
-  /** Runs a task after the current one. A backup seals the state first. */
+  /** Runs a task, in turns with the others. A backup seals the state first. */
   run(request: VaultTaskRequest, { signal }: AbortOptions): Promise<VaultReport> {
-    return raceSignal(
-      this.#tasks.run(() => this.#run({ ...request, isAsked: true }, { signal })),
-      signal,
-    )
+    return raceSignal(this.#begin({ ...request, isAsked: true }, false, { signal }), signal)
   }
 
   async #step(options: AbortOptions): Promise<number> {
-    const { metadata, clock } = this.#components
-    let failure: unknown
-    // Each task gets its chance, also if seals follow each other faster than backups.
     for (const task of VAULT_TASKS) {
-      const view = await metadata.read({ stale: true })
+      const view = await this.#components.metadata.read({ stale: true })
       const vault = vaultNamed(view, this.#name)
-      const height = lastHeight(view)
-      // Each purge is sealed.
-      if (height !== this.#purges.height) this.#purges = { height, hash: await purgesOf(view) }
       if (task === 'recall') {
         await this.#scanTiers(view, vault, options)
         await this.#scanLost(view, options)
       }
-      const nowMs = clock.now()
-      const tiering = { mustCool: this.#workOf('cool') > 0, mustRecall: this.#workOf('recall') > 0 }
-      const facts = {
-        nowMs,
-        height,
-        purges: this.#purges.hash,
-        isDoubted: this.#isDoubted,
-        ...tiering,
-      }
-      if (dueAtMs(task, vault, facts) > nowMs || this.#isPaused(task, view)) continue
-      await this.#run({ name: this.#name, task, isAsked: false }, options).catch((error) => {
-        failure = error
+      const isBegun = [...this.#jobs.keys()].some((job) => job.task === task)
+      if (isBegun || !(await this.#isDue(task))) continue
+      const makesRoom = task === 'cool' && vault.settings.isOverflow === true
+      this.#begin({ name: this.#name, task, isAsked: false }, makesRoom, options).catch((error) => {
+        this.#failure = error
       })
     }
+    const failure = this.#failure
+    this.#failure = undefined
     if (failure !== undefined) throw failure
     return LOOK_MS
+  }
+
+  async #isDue(task: VaultTask): Promise<boolean> {
+    const { metadata, clock } = this.#components
+    const view = await metadata.read({ stale: true })
+    const height = lastHeight(view)
+    // Each purge is sealed.
+    if (height !== this.#purges.height) this.#purges = { height, hash: await purgesOf(view) }
+    const nowMs = clock.now()
+    const tiering = { mustCool: this.#workOf('cool') > 0, mustRecall: this.#workOf('recall') > 0 }
+    const facts = {
+      nowMs,
+      height,
+      purges: this.#purges.hash,
+      isDoubted: this.#isDoubted,
+      ...tiering,
+    }
+    return (
+      dueAtMs(task, vaultNamed(view, this.#name), facts) <= nowMs && !this.#isPaused(task, view)
+    )
   }
 
   /** Only after changes, when a content is due, and while the disks fill. */
@@ -257,30 +270,43 @@ export class VaultWriter {
     this.#pauses.set(task, { untilMs: this.#components.clock.monotonicMs() + forMs, forMs, cause })
   }
 
-  async #run(request: TaskOptions, options: AbortOptions): Promise<VaultReport> {
-    const { repositories, log } = this.#components
-    const { task } = request
-    const vault = await this.#claim(task, options)
+  #begin(request: TaskOptions, makesRoom: boolean, options: AbortOptions): Promise<VaultReport> {
     const ending = childController(options.signal)
-    this.#running = { task, vault, ending, notice: '' }
+    const job: Job = { ...request, makesRoom, needsObjects: true, ending, notice: '' }
+    const run = async () => {
+      await this.#turns.take(job, ending)
+      // Another task may have done its work meanwhile.
+      return job.isAsked || (await this.#isDue(job.task)) ? this.#run(job, options) : emptyReport()
+    }
+    const done = run().finally(() => {
+      ending.dispose()
+      this.#jobs.delete(job)
+      this.#turns.leave(job)
+    })
+    this.#jobs.set(job, done)
+    return done
+  }
+
+  async #run(job: Job, options: AbortOptions): Promise<VaultReport> {
+    const { repositories, log } = this.#components
+    const { task, ending } = job
+    const vault = await this.#claim(job)
     if (task === 'backup' || vault.settings.isReadOnly) this.#isDoubted = false
-    let turn: VaultTurn | undefined
     try {
-      turn = new VaultTurn(this.#components, vault, await repositories.of(vault), ending.signal)
-      const running = Object.assign(this.#running, { turn })
-      turn.repository.store.patience.begin({
-        isScheduled: !request.isAsked,
-        onWait: (notice) => {
-          running.notice = notice
-          if (notice !== '') log.warn({ vault: vault.name, task }, notice)
+      const repository = await repositories.of(vault)
+      const turn = new VaultTurn(this.#components, vault, repository, ending.signal, {
+        // The steps of a cooling overlap. A forced prune can't tell what a backup in between has mended.
+        mayPause: task !== 'cool' && !job.force,
+        isUp: (how, needsObjects) => {
+          job.needsObjects = needsObjects
+          return this.#turns.isUp(how)
         },
-        // During the outage, another member or cluster may have become the writer.
-        checkMayWrite: async () => {
-          await running.turn.checkOwner()
-          await running.turn.view()
-        },
+        pause: () => this.#letOthersPass(job, turn),
+        isShared: () => this.#othersThan(job).length > 0,
       })
-      await TASKS[task](turn, request)
+      job.turn = turn
+      this.#bePatient(job, turn, { isResumed: false })
+      await TASKS[task](turn, job)
       await turn.checkNothingRefused()
       // A prune that only asks has mended nothing.
       if (turn.report.confirmation === undefined) await this.#succeeded(task, turn)
@@ -288,43 +314,91 @@ export class VaultWriter {
     } catch (error) {
       ending.signal.throwIfAborted()
       log.warn({ vault: vault.name, task, err: error }, 'a task of the vault has failed')
-      this.#pause(task, RETRY_MS_MAX)
-      const { message, hint = '' } = toDpsError(error)
+      const { code, message, hint = '' } = toDpsError(error)
+      const forRoomMs = code === 'UNAVAILABLE' ? AWAY_RETRY_MS_MAX : MINUTE_MS
+      this.#pause(task, job.makesRoom ? forRoomMs : RETRY_MS_MAX)
       const failure = {
         task,
         message: message.slice(0, MESSAGE_CHARS_MAX),
         hint,
-        isUnreadable: !turn?.hasAnswered || isRefusal(error),
-        refused: turn?.repository.refused ?? '',
+        isUnreadable: !job.turn?.hasAnswered || isRefusal(error),
+        refused: job.turn?.repository.refused ?? '',
       }
       // Without a quorum it can't be recorded. The next attempt does that.
-      await this.#record(vault, failure, options).catch(() => {})
+      await this.#record(job.turn?.vault ?? vault, failure, options).catch(() => {})
       throw error
     } finally {
       ending.abort(new DpsError('CANCELLED', 'the task has ended'))
-      ending.dispose()
-      turn?.repository.store.patience.end()
-      await turn?.end()
-      this.#running = undefined
+      const hasTurn = this.#turns.holder === job
+      if (hasTurn) job.turn?.repository.store.patience.end()
+      await job.turn?.end({ isLast: hasTurn && this.#othersThan(job).length === 0 })
     }
   }
 
-  async #claim(task: VaultTask, options: AbortOptions): Promise<VaultRecord> {
-    const { metadata, peerId } = this.#components
-    const {
-      id,
-      name,
-      turn: ended,
-      writer,
-      settings,
-    } = vaultNamed(await metadata.read(options), this.#name)
-    if (writer !== peerId || this.#isStopped) throw notWriter(name)
-    if (settings.isReadOnly && isWriting(task)) throw onlyReads(name)
-    const { turn } = await metadata.execute(
-      { type: 'claimVault', id, turn: ended, writer },
-      options,
+  /** The tasks that have begun, and go on. */
+  #othersThan(job: Job): Job[] {
+    return [...this.#jobs.keys()].filter(
+      (other) => other !== job && other.turn !== undefined && !other.ending.signal.aborted,
     )
-    return vaultInTurn(await metadata.read(options), { id, turn })
+  }
+
+  #bePatient(job: Job, turn: VaultTurn, { isResumed }: { isResumed: boolean }): void {
+    turn.repository.store.patience.begin({
+      isScheduled: !job.isAsked,
+      isResumed,
+      onWait: (notice) => {
+        job.notice = notice
+        if (notice !== '') this.#components.log.warn({ vault: this.#name, task: job.task }, notice)
+      },
+      // During the outage, another member or cluster may have become the writer.
+      checkMayWrite: async () => {
+        await turn.checkOwner()
+        await turn.view()
+      },
+    })
+  }
+
+  /** Resolves with the vault in the job's next turn. After a failure, the job is aborted. */
+  async #letOthersPass(job: Job, turn: VaultTurn): Promise<VaultRecord> {
+    turn.repository.store.patience.end()
+    job.token = undefined
+    try {
+      await this.#turns.take(job, job.ending)
+      const vault = await this.#claim(job)
+      this.#bePatient(job, turn, { isResumed: true })
+      return vault
+    } catch (error) {
+      job.ending.abort(error)
+      throw error
+    }
+  }
+
+  async #claim(job: Job): Promise<VaultRecord> {
+    const { metadata, peerId } = this.#components
+    const options = { signal: job.ending.signal }
+    const { id, name, turn, writer, settings } = vaultNamed(
+      await metadata.read(options),
+      this.#name,
+    )
+    if (writer !== peerId || this.#isStopped) throw notWriter(name)
+    if (settings.isReadOnly && isWriting(job.task)) throw onlyReads(name)
+    // A paused task goes on only if all turns since were this writer's.
+    if (turn !== this.#token)
+      for (const each of this.#jobs.keys()) if (each.turn) each.ending.abort(settingsChanged())
+    options.signal.throwIfAborted()
+    const vault = await this.#nextTurn({ id, turn }, options)
+    job.token = vault.turn
+    return vault
+  }
+
+  async #nextTurn(
+    { id, turn }: Pick<VaultRecord, 'id' | 'turn'>,
+    options: AbortOptions,
+  ): Promise<VaultRecord> {
+    const { metadata, peerId: writer } = this.#components
+    const claimed = await metadata.execute({ type: 'claimVault', id, turn, writer }, options)
+    this.#token = claimed.turn
+    return vaultInTurn(await metadata.read(options), { id, ...claimed })
   }
 
   async #succeeded(task: VaultTask, turn: VaultTurn): Promise<void> {
@@ -336,6 +410,7 @@ export class VaultWriter {
       this.#pauses.clear()
     }
     if (task === 'cool') this.#scan.cool = report.problemCount
+    const undoneMs = task === 'cool' && vault.settings.isOverflow ? MINUTE_MS : UNDONE_MS_MAX
     if (task === 'recall') {
       this.#lost.count = Math.min(this.#lost.count, report.problemCount)
       this.#scan.recall = report.problemCount - this.#lost.count
@@ -346,34 +421,27 @@ export class VaultWriter {
     const isEarly = task === 'lock' && renewalOf(vault) <= this.#components.clock.now()
     if (isEarly) this.#pause(task, RETRY_MS_MAX)
     else if (report.problemCount === 0) this.#pauses.delete(task)
-    else this.#pause(task, UNDONE_MS_MAX, this.#causeOf(task, await turn.view()))
+    else this.#pause(task, undoneMs, this.#causeOf(task, await turn.view()))
   }
 
   async #record(
-    { id, turn }: VaultRecord,
+    vault: VaultRecord,
     failure: VaultRecord['state']['failures'][number],
     options: AbortOptions,
   ): Promise<void> {
-    const { metadata } = this.#components
+    if (JSON.stringify(vault.state.failures[0]) === JSON.stringify(failure)) return
     // A new turn, so that a command of the task that is still on its way can't come between this read and write.
-    const claimed = await metadata.execute(
-      { type: 'claimVault', id, turn, writer: this.#components.peerId },
-      options,
-    )
-    const { state } = vaultInTurn(await metadata.read(options), { id, ...claimed })
+    const { id, turn, state } = await this.#nextTurn(vault, options)
     const failures = [failure, ...state.failures.filter(({ task }) => task !== failure.task)]
-    await metadata.execute(
-      {
-        type: 'noteVault',
-        id,
-        ...claimed,
-        state: { ...state, failures },
-        retired: [],
-        isDeleted: false,
-      },
+    await this.#components.metadata.execute(
+      { type: 'noteVault', id, turn, state: { ...state, failures }, retired: [], isDeleted: false },
       options,
     )
   }
+}
+
+function settingsChanged(): DpsError {
+  return new DpsError('ABORTED', 'the settings of the vault have changed', { hint: 'try again' })
 }
 
 export function notWriter(name: string): DpsError {

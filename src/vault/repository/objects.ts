@@ -85,6 +85,11 @@ export class VaultObjects {
     return (await this.#known('packs/')).filter((name) => !this.hidden.has(name))
   }
 
+  /** Whether {@link names} or {@link packNames} has the object. */
+  isListed(name: string): boolean {
+    return !this.hidden.has(name) && this.versionsOf(name).length > 0
+  }
+
   /** The size of all versions, also of retired objects. */
   get storedBytes(): number {
     const ofPacks = this.#components.index?.counters.storedBytes ?? 0

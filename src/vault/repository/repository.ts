@@ -23,7 +23,7 @@ import {
   unlessUnreadable,
 } from './pack-reader.js'
 import { type RunOptions, readRuns, type WantedBlob } from './read-runs.js'
-import { sortable } from './scratch.js'
+import { type ScratchTable, sortable } from './scratch.js'
 
 export interface RepositoryComponents
   extends VaultObjectsComponents,
@@ -36,6 +36,12 @@ export interface RepositoryComponents
 export interface BlobReadOptions extends AbortOptions {
   /** For a walk through many pages or manifests: keeps their frames on the disk until {@link Repository.dropTemporary}. */
   keeps?: boolean
+}
+
+interface RefreshOptions extends AbortOptions {
+  isFull?: boolean
+  isBrief?: boolean
+  pass?(): Promise<void>
 }
 
 const PAGES_AT_ONCE = 64
@@ -59,6 +65,8 @@ export class Repository extends VaultObjects {
   losses = 0
   /** Whether the last {@link refresh} has listed all packs. Otherwise they are as the index remembers them. */
   isAllListed = false
+  /** Set while a prune runs. Other tasks add the contents that they make cold, because its survey may lack them. */
+  newlyCold: ScratchTable<Uint8Array> | undefined
   /** False until the first {@link refresh}. Until then, a failed read may only mean that the index is out of date. */
   #isRefreshed = false
   #kept: KeptFrames | undefined
@@ -150,18 +158,16 @@ export class Repository extends VaultObjects {
    *
    * @param options.isFull reads all tables, as a restore on an empty machine does
    * @param options.isBrief lists only one folder of a large vault, each time another, unless that shows a change
+   * @param options.pass is awaited between two folders. Until the end, a brief refresh trusts the index as before
    */
-  refresh({
-    isFull = false,
-    isBrief = false,
-    ...options
-  }: AbortOptions & { isFull?: boolean; isBrief?: boolean }): Promise<void> {
-    return this.#refreshing.run(async () => {
+  async refresh({ isBrief = false, ...options }: RefreshOptions): Promise<void> {
+    const isKnown = await this.#refreshing.run(async () => {
       await this.#hideRetired()
-      if (isBrief && (await this.#isAsIndexed(options))) this.isAllListed = false
-      else await this.#listAll(isFull, options)
-      this.#isRefreshed = true
+      return isBrief && this.#isAsIndexed({ signal: options.signal })
     })
+    if (isKnown) this.isAllListed = false
+    else await this.#listAll(options)
+    this.#isRefreshed = true
   }
 
   async #isAsIndexed(options: AbortOptions): Promise<boolean> {
@@ -176,21 +182,24 @@ export class Repository extends VaultObjects {
     return !hasChanged
   }
 
-  async #listAll(isFull: boolean, options: AbortOptions): Promise<void> {
+  async #listAll({ isFull = false, pass, ...options }: RefreshOptions): Promise<void> {
     const { index } = this
     const { shard = 0 } = index.note('listing') ?? {}
-    await index.setNote('listing', undefined)
+    if (pass === undefined) await index.setNote('listing', undefined)
     const isLarge = (await this.store.list(shardPrefix(0), options)).length > SHARD_PACKS_MAX
     const prefixes = isLarge
       ? Array.from({ length: SHARDS }, (_, at) => shardPrefix(at))
       : ['packs/']
     let isComplete = true
-    for (const prefix of prefixes)
-      if (!(await this.#refreshBelow(prefix, isFull, options))) isComplete = false
+    for (const prefix of prefixes) {
+      const list = () => this.#refreshBelow(prefix, isFull, options)
+      if (!(await this.#refreshing.run(list))) isComplete = false
+      await pass?.()
+    }
     if (isComplete) this.blindSpots.delete('packs')
     if (isFull) await index.recount()
-    if (this.blindSpots.size === 0 && index.counters.packs > FEW_PACKS)
-      await index.setNote('listing', { location: this.#location, shard })
+    const mayBeBrief = this.blindSpots.size === 0 && index.counters.packs > FEW_PACKS
+    await index.setNote('listing', mayBeBrief ? { location: this.#location, shard } : undefined)
     this.isAllListed = true
   }
 
@@ -338,10 +347,11 @@ export class Repository extends VaultObjects {
     return bytes
   }
 
-  /** Frees what a task has kept on the disk. */
-  dropTemporary(): Promise<void> {
+  /** Frees what tasks have kept on the disk. @param tables only these */
+  async dropTemporary(tables?: readonly Pick<ScratchTable<unknown>, 'drop'>[]): Promise<void> {
     this.#kept = undefined
-    return this.index.dropTemporary()
+    if (tables === undefined) await this.index.dropTemporary()
+    else for (const table of tables) await table.drop()
   }
 
   /** All bytes of an object. Undefined if it is missing, or its hash is not its name. */

@@ -36,6 +36,8 @@ export class Scratch {
   /** The tables that have unwritten rows. */
   readonly #changed = new Set<TableRows>()
   readonly #writes = new SerialQueue()
+  /** See {@link takeNewTables}. */
+  readonly #new = new Set<Pick<ScratchTable<unknown>, 'drop'>>()
   #unwrittenBytes = 0
   #tables = 0
 
@@ -75,13 +77,25 @@ export class Scratch {
       },
       push: (value: T, rank = '') => table.set(rank + sortable(table.size), value),
       values: () => this.#values<T>(rows),
-      drop: () => this.#drop([rows], prefix),
+      drop: (): Promise<void> => {
+        this.#new.delete(table)
+        return this.#drop([rows], prefix)
+      },
     }
+    this.#new.add(table)
     return table
+  }
+
+  /** The tables that were made since the last call, and are not dropped. */
+  takeNewTables(): Pick<ScratchTable<unknown>, 'drop'>[] {
+    const tables = [...this.#new]
+    this.#new.clear()
+    return tables
   }
 
   /** Drops all tables. */
   clear(): Promise<void> {
+    this.#new.clear()
     return this.#drop([...this.#changed], PREFIX)
   }
 

@@ -22,6 +22,8 @@ export interface LongJob {
   onWait(notice: string): void
   /** True if the schedule repeats the job. Then it doesn't wait for a store that is busy from the beginning. */
   isScheduled?: boolean
+  /** True if the job has reached the store before a pause. */
+  isResumed?: boolean
   /** Runs before each write that follows a wait of any request, and throws if the job has lost its right to write meanwhile. */
   checkMayWrite?(): Promise<void>
 }
@@ -52,7 +54,7 @@ export class Patience {
 
   /** From now on, all requests of the store wait for it, also those that readers share with the job. */
   begin(job: LongJob): void {
-    this.#job = { ...job, hasRead: false, waiting: 0, pauses: 0, checkedPauses: 0 }
+    this.#job = { ...job, hasRead: job.isResumed === true, waiting: 0, pauses: 0, checkedPauses: 0 }
   }
 
   /** Requests that wait fail after their pause. */

@@ -97,7 +97,9 @@ interface Found {
 /** Compares all snapshots with the packs, and copies again what is missing and the cluster still has. */
 async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   const { repository, report, options } = turn
-  const { newest, damage } = turn.vault.state
+  const { newest, damage, checkedAtMs } = turn.vault.state
+  // A check in between may have found more.
+  const isTreated = () => turn.vault.state.checkedAtMs === checkedAtMs
   const { snapshots, unreadable } = await repository.snapshots(options)
   const sequence = Math.max(newest?.sequence ?? 0, snapshots.at(-1)?.sequence ?? 0)
   const before = await Survey.of(turn, snapshots, local)
@@ -112,7 +114,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   }
   const packer = await turn.packer()
   if (report.findings.length === 0) {
-    if (damage !== undefined)
+    if (damage !== undefined && isTreated())
       await turn.note({ damage: { ...damage, isTreated: true, hasLosses: false } })
     const isKnown = sequence === newest?.sequence && snapshots.length === turn.vault.state.snapshots
     return { base: isKnown ? newest : undefined, sequence }
@@ -131,7 +133,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   for (const { path } of after.lostFiles.values())
     addProblem(report, path, "the vault has lost it, and the cluster can't send it again")
   // The next prune gets rid of the damaged packs.
-  await turn.note({ damage: damageOf(report.findings, after, true), prunedAtMs: 0 })
+  await turn.note({ damage: damageOf(report.findings, after, isTreated()), prunedAtMs: 0 })
   return { base: undefined, sequence }
 }
 
@@ -160,7 +162,7 @@ async function copyState(
   const { missing, addedBytes } = await copyCovered(turn, view, files, isKnown ? change : undefined)
   const newBytes = turn.doneBytes - doneBytes
   const pagesBytes = await copyPages(
-    packer,
+    turn,
     states,
     block,
     before && pagesOfTree(pages, before.block.root),
@@ -321,11 +323,12 @@ async function confirmReliedOn(
 
 /** @returns the size of the pages that the vault lacked */
 async function copyPages(
-  packer: Packer,
+  turn: VaultTurn,
   states: States,
   block: SignedBlock,
   isInBase: ReturnType<typeof pagesOfTree> | undefined,
 ): Promise<number> {
+  const packer = await turn.packer()
   let newBytes = 0
   const load = async (name: string) => {
     const bytes = states.intact(name)
@@ -346,6 +349,7 @@ async function copyPages(
       await packer.add('tree', { digest, bytes })
       newBytes += bytes.length
     }
+    await turn.pass()
   }
   return newBytes
 }

@@ -17,7 +17,6 @@ import { unlessDamaged } from '../repository/pack-reader.js'
 import { treePages } from '../repository/repository.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { readBack } from './copy-files.js'
-import { renewLocks } from './locks.js'
 import { addProblem, type TaskOptions } from './report.js'
 import { Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
@@ -68,14 +67,16 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
     ...(isAll ? packs : await sampleOf(packs, SAMPLE_PACKS)),
   ])
   for (const name of chosen) {
+    await turn.pass({ needsObjects: false })
+    // A prune has deleted it meanwhile. The survey finds out if it was lost.
+    if (!repository.isListed(name)) continue
     const bytes = await repository.readWhole(name, options)
     if (bytes && repository.index.pack(name)) repository.damaged.delete(name)
     else await repository.noteDamaged(name)
     turn.doneBytes += bytes?.length ?? 0
-    await renewLocks(turn)
+    report.checkedPacks++
   }
   report.packs = packs.length
-  report.checkedPacks = chosen.size
 }
 
 /** @returns the number of files that were read without damage */
@@ -91,6 +92,7 @@ async function restoreSample(
   )
   for (const { fileId } of await sampleOf<{ fileId: FileId }>(files, SAMPLE_FILES)) {
     if (await readBack(turn, fileId, fileBytesMax)) restored++
+    await turn.pass()
   }
   return restored
 }

@@ -14,7 +14,6 @@ import {
 import type { ScratchTable } from '../repository/scratch.js'
 import { writeCatalog } from './catalog.js'
 import { copyFiles, isListed, placeOfFile, readAllBack } from './copy-files.js'
-import { renewLocks } from './locks.js'
 import { COOLED_FILES_MAX, type CoolingStep, OverflowSteps } from './overflow.js'
 import type { TaskOptions } from './report.js'
 import { date, dateUnlisted, Failures, lostTest, release, waitingGroups } from './tiering.js'
@@ -51,13 +50,12 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
       hint: 'if it is an older copy, connect the right disk. List the files: dps-node repair ls',
     })
   }
-  await renewLocks(turn)
   const stages = new CoolingStages(turn, overflow, failed)
   try {
     while (step !== undefined || !stages.isEmpty) {
       if (step !== undefined) await stages.add(step)
       else await stages.progress(LOOK_MS)
-      step = await nextStep()
+      step = turn.isUp ? undefined : await nextStep()
     }
   } finally {
     await stages.settled()

@@ -30,7 +30,6 @@ import type { PackKind } from '../format/pack.js'
 import type { BlobCopy } from '../repository/blob-index.js'
 import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
-import { renewLocks } from './locks.js'
 import type { VaultTurn } from './turn.js'
 
 const FILES_AHEAD = 32
@@ -75,6 +74,7 @@ export async function copyFiles<T extends File>(
   }
   async function* wanted(): AsyncGenerator<WantedBlob<T>> {
     for await (const { file, cid, load, root } of readAhead(files, open, FILES_AHEAD)) {
+      await turn.pass()
       if (root === undefined) continue
       const loadOnce: LoadManifest = async (block, where) =>
         block.equals(cid) ? root : load(block, where)
@@ -111,7 +111,7 @@ export async function copyFiles<T extends File>(
     if (bytes === undefined) continue
     await packer.add(kind, { digest, bytes })
     turn.doneBytes += bytes.length
-    await renewLocks(turn)
+    await turn.pass()
   }
   return failed
 }

@@ -17,7 +17,7 @@ export function renewalOf({ settings, state }: VaultRecord): number {
   return settings.lockMs === 0 ? Number.POSITIVE_INFINITY : state.lockedUntilMs - settings.lockMs
 }
 
-/** Does nothing before it is time, by the clock of the store. Long tasks call it again and again. */
+/** Does nothing before it is time, by the clock of the store. */
 export async function renewLocks(turn: VaultTurn): Promise<void> {
   const { repository, vault, options } = turn
   const { store } = repository
@@ -30,13 +30,26 @@ export async function renewLocks(turn: VaultTurn): Promise<void> {
   }
   if (!repository.isAllListed) await repository.refresh(options)
   const lockedUntilMs = lockEnd(store.now(), vault.settings.lockMs)
-  const packs = await repository.packNames()
-  const names = VAULT_FOLDERS.flatMap((each) => (each === 'packs' ? packs : repository.names(each)))
+  const locked = new Set<string>()
+  const unlocked = async () => {
+    const packs = await repository.packNames()
+    const all = VAULT_FOLDERS.flatMap((each) => (each === 'packs' ? packs : repository.names(each)))
+    return all.filter((name) => !locked.has(name))
+  }
   const lock = async (name: string) => {
     const [original] = repository.versionsOf(name)
     if (original !== undefined) await store.lock(original, lockedUntilMs, options)
+    locked.add(name)
   }
-  for await (const some of batches(names, REQUESTS_AT_ONCE)) await Promise.all(some.map(lock))
+  // What other tasks upload in between gets a shorter lock.
+  for (let names = await unlocked(); names.length > 0; names = await unlocked()) {
+    for await (const some of batches(names, REQUESTS_AT_ONCE)) {
+      await Promise.all(some.map(lock))
+      await turn.pass()
+      // One of them has renewed the locks.
+      if (turn.vault.state.lockedUntilMs > vault.state.lockedUntilMs) return
+    }
+  }
   // An object that was not listed has got no new lock.
   repository.checkListed(['packs', 'snapshots'])
   await turn.note({ lockedUntilMs })

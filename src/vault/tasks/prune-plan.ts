@@ -13,12 +13,12 @@ import {
   retentionOf,
 } from '../../metadata/index.js'
 import { type Catalog, decodeHoldList } from '../format/catalog.js'
-import type { VaultSnapshot } from '../format/snapshot.js'
+import { compareSnapshots, type VaultSnapshot } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { coldContents, foreignCatalogs } from './catalog.js'
 import { isOfChain, rollbackOf } from './check.js'
 import type { TaskOptions } from './report.js'
-import { Survey } from './survey.js'
+import { type LocalPages, Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
 export interface PrunePlan {
@@ -39,6 +39,7 @@ export interface PrunePlan {
 export async function planPrune(
   turn: VaultTurn,
   { force = false, abandoned = false }: TaskOptions,
+  local: LocalPages,
 ): Promise<PrunePlan> {
   const { repository, options } = turn
   const { snapshots, unreadable } = await repository.snapshots(options)
@@ -62,7 +63,11 @@ export async function planPrune(
   }
   const dropped = [...unreadable, ...foreign.unreadable]
 
-  const { survey, expired, unreplaced } = await surveyKept(turn, snapshots, { force, abandoned })
+  const { survey, expired, unreplaced } = await surveyKept(turn, snapshots, {
+    force,
+    abandoned,
+    local,
+  })
   losses.push(
     ...unreplaced.map((each) => `${described(each)}, which may have files that later ones lack`),
   )
@@ -104,6 +109,45 @@ export async function planPrune(
   }
 }
 
+/**
+ * Call it before {@link planPrune}. It returns a function that adds to the survey what other tasks have begun to need
+ * while the prune has paused. A pack may be retired only after that function, and before the next pause.
+ *
+ * The function throws DATA_LOSS if damage has turned up meanwhile.
+ */
+export function followOthers(turn: VaultTurn): (survey: Survey) => Promise<void> {
+  const { repository, options } = turn
+  const known = new Set(repository.names('snapshots'))
+  const { damage } = turn.vault.state
+  repository.newlyCold = repository.index.scratch.table()
+  let { pauses } = turn
+  return async (survey) => {
+    // The survey pauses too.
+    while (pauses < turn.pauses) {
+      pauses = turn.pauses
+      const doubtful = survey.doubtfulPacks.size
+      const added: VaultSnapshot[] = []
+      for (const name of repository.names('snapshots').filter((each) => !known.has(each))) {
+        added.push(await repository.snapshot(name, options))
+        known.add(name)
+      }
+      await survey.addSnapshots(added.sort(compareSnapshots))
+      const cooled = repository.newlyCold!
+      repository.newlyCold = repository.index.scratch.table()
+      await survey.addColdFiles(cooled.values())
+      await cooled.drop()
+      await survey.keep([...repository.catalogs.values()], [])
+      const { message = damage?.message } = turn.vault.state.damage ?? {}
+      if (
+        !survey.isExhaustive ||
+        survey.doubtfulPacks.size > doubtful ||
+        message !== damage?.message
+      )
+        throw uncertain(turn, 'damage was found during the prune')
+    }
+  }
+}
+
 /** Binds a person's answer to the losses that this person has seen. */
 export function confirmationOf({ losses }: PrunePlan): string {
   return hash('sha256', JSON.stringify(losses.toSorted()), 'hex')
@@ -135,9 +179,9 @@ export function expiredSnapshots(
 async function surveyKept(
   turn: VaultTurn,
   snapshots: readonly VaultSnapshot[],
-  { force, abandoned }: { force: boolean; abandoned: boolean },
+  { force, abandoned, local }: { force: boolean; abandoned: boolean; local: LocalPages },
 ): Promise<{ survey: Survey; expired: string[]; unreplaced: VaultSnapshot[] }> {
-  const { member, repository, options } = turn
+  const { member, repository } = turn
   const { newest, complete, damage } = turn.vault.state
   const view = await turn.view()
   // Neither clock alone may end a snapshot. That of the store has only whole seconds.
@@ -150,25 +194,20 @@ async function surveyKept(
     .map((at) => snapshots[at]!)
     .filter((snapshot) => !ends.includes(snapshot) || (abandoned && !isOfChain(view, snapshot)))
     .filter(({ name }) => ![newest, complete, lastComplete].some((kept) => kept?.name === name))
-  const { store: states, done } = await member.history.openStates(options)
   const without = async (expired: VaultSnapshot[]) => {
     const kept = snapshots.filter((each) => !expired.includes(each))
     return {
-      survey: await Survey.of(turn, kept, (name) => states.intact(name)),
+      survey: await Survey.of(turn, kept, local),
       expired: expired.map(({ name }) => name),
       unreplaced: expired.filter((snapshot) => ends.includes(snapshot)),
     }
   }
-  try {
-    const outcome = await without(due)
-    // Until a backup has treated the damage, an older snapshot may be the last one that has a file.
-    const isTreated = damage?.hasLosses === true && complete !== undefined
-    const isUnsafe = damage?.isTreated === false || (outcome.survey.hasLosses && !isTreated)
-    if (!isUnsafe || due.length === 0) return outcome
-    return force ? { ...outcome, unreplaced: due } : await without([])
-  } finally {
-    done()
-  }
+  const outcome = await without(due)
+  // Until a backup has treated the damage, an older snapshot may be the last one that has a file.
+  const isTreated = damage?.hasLosses === true && complete !== undefined
+  const isUnsafe = damage?.isTreated === false || (outcome.survey.hasLosses && !isTreated)
+  if (!isUnsafe || due.length === 0) return outcome
+  return force ? { ...outcome, unreplaced: due } : await without([])
 }
 
 /**

@@ -24,9 +24,9 @@ import { StoreFullError } from '../stores/store.js'
 import { ownCatalog, writeCatalog } from './catalog.js'
 import { renewLocks } from './locks.js'
 import { beginSurvey, endSurvey, hasEnoughToGain } from './prune-gain.js'
-import { confirmationOf, neededByOthers, planPrune, uncertain } from './prune-plan.js'
+import { confirmationOf, followOthers, neededByOthers, planPrune, uncertain } from './prune-plan.js'
 import { LISTED_MAX, type TaskOptions } from './report.js'
-import type { PackUse, Survey } from './survey.js'
+import type { LocalPages, PackUse, Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
 /** Names in one command. */
@@ -52,24 +52,36 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
   // It lists all packs, so a lost one is noticed within a day.
   await turn.look()
   await turn.checkNothingRefused()
-  if (isUrgent || (await hasEnoughToGain(turn))) return surveyAndPrune(turn, request)
+  if (isUrgent || (await hasEnoughToGain(turn))) {
+    const { store: states, done } = await turn.member.history.openStates(turn.options)
+    return surveyAndPrune(turn, request, (name) => states.intact(name)).finally(() => {
+      turn.repository.newlyCold = undefined
+      done()
+    })
+  }
   await deleteRetired(turn)
   await turn.repository.removeFormerPointers(turn.options)
   await turn.note({ prunedAtMs: turn.member.clock.now() })
 }
 
-async function surveyAndPrune(turn: VaultTurn, request: TaskOptions): Promise<void> {
+async function surveyAndPrune(
+  turn: VaultTurn,
+  request: TaskOptions,
+  local: LocalPages,
+): Promise<void> {
   const { all = false, isAsked } = request
   const { member, repository, report } = turn
   await (await turn.view()).checkFiles?.()
   const beganMs = member.clock.now()
-  const storedBytes = repository.storedBytes
+  const storedBytes = repository.storedBytes - turn.grownBytes
   const purged = await purgesOf(await turn.view())
   const isPurging = purged !== turn.vault.state.purges
   const packs = isAsked || isPurging ? await repository.packNames() : await settledPacks(turn)
   await writeCatalog(turn, { isCompacted: true }).catch(unlessFull)
-  const plan = await planPrune(turn, request)
+  const follow = followOthers(turn)
+  const plan = await planPrune(turn, request, local)
   const { survey, losses } = plan
+  const catchUp = () => follow(survey)
   await turn.checkNothingRefused()
   report.heldFiles = plan.heldFiles
   report.losses = losses.slice(0, LISTED_MAX)
@@ -79,20 +91,22 @@ async function surveyAndPrune(turn: VaultTurn, request: TaskOptions): Promise<vo
     return
   }
   await beginSurvey(turn)
+  await catchUp()
   await retire(turn, plan.dropped)
   // Purged bytes must leave these packs too. The other cluster then needs a take-over to read its files.
   const isHeld = (name: string) => !isPurging && survey.heldPacks.has(name)
   const decided = packs.filter((name) => !plan.spared.has(name) && !isHeld(name))
+  await catchUp()
   // First, because a full vault has no room for rewritten packs.
   await retire(
     turn,
     decided.filter((name) => !survey.uses.has(name)),
   )
   const wasteful = packsToRewrite(turn, decided, survey, all || isPurging)
-  await rewriteAll(turn, wasteful)
+  await rewriteAll(turn, wasteful, catchUp)
   if (packs.some((name) => !repository.index.pack(name))) await repository.index.sweep()
   await repository.removeFormerPointers(turn.options)
-  report.freedBytes = Math.max(0, storedBytes - repository.storedBytes)
+  report.freedBytes = Math.max(0, storedBytes + turn.grownBytes - repository.storedBytes)
   const isThorough =
     decided.length === packs.length &&
     wasteful.every(({ pack }) => !repository.index.pack(pack.name))
@@ -131,6 +145,13 @@ export async function purgesOf(view: View): Promise<string> {
   return text && hash('sha256', text, 'hex')
 }
 
+interface Rewriting {
+  /** The uploaded packs that need not be read back. It gets the others, also those of a call that has failed. */
+  checked: Set<string>
+  /** See `followOthers`. */
+  catchUp(): Promise<void>
+}
+
 interface UsedPack {
   pack: IndexedPack
   use: PackUse
@@ -163,18 +184,22 @@ function packsToRewrite(
 }
 
 /** @throws RESOURCE_EXHAUSTED if the vault has no room to rewrite even one pack at a time */
-async function rewriteAll(turn: VaultTurn, packs: readonly UsedPack[]): Promise<void> {
+async function rewriteAll(
+  turn: VaultTurn,
+  packs: readonly UsedPack[],
+  catchUp: Rewriting['catchUp'],
+): Promise<void> {
   if (packs.length === 0) return
   const packer = await turn.packer().catch(lacksRoom(0))
-  const checked = new Set(packer.uploaded)
+  const rewriting = { checked: new Set(packer.uploaded), catchUp }
   for await (const some of batches(packs, REWRITTEN_AT_ONCE)) {
     try {
-      await rewrite(turn, some, checked)
+      await rewrite(turn, some, rewriting)
     } catch (error) {
       if (!(error instanceof StoreFullError)) throw error
       // Only a flush makes the packer forget the blobs that have not arrived.
       await packer.flush().catch(unlessFull)
-      await rewriteOneByOne(turn, some, checked)
+      await rewriteOneByOne(turn, some, rewriting)
     }
   }
 }
@@ -183,7 +208,7 @@ async function rewriteAll(turn: VaultTurn, packs: readonly UsedPack[]): Promise<
 async function rewriteOneByOne(
   turn: VaultTurn,
   packs: readonly UsedPack[],
-  checked: Set<string>,
+  rewriting: Rewriting,
 ): Promise<void> {
   const left: { each: UsedPack; bytes: number }[] = []
   for (const each of packs) {
@@ -194,7 +219,7 @@ async function rewriteOneByOne(
     left.push({ each, bytes: share * use.neededBytes * PACK_COPIES[pack.kind] })
   }
   for (const { each, bytes } of left.sort((a, b) => a.bytes - b.bytes))
-    await rewrite(turn, [each], checked).catch(lacksRoom(bytes))
+    await rewrite(turn, [each], rewriting).catch(lacksRoom(bytes))
 }
 
 /** The error of a full store suggests a prune. This one says what the prune needs. */
@@ -231,16 +256,32 @@ async function uncopiedBlobs(
     .map(([digest]) => ({ digest }))
 }
 
-/**
- * Copies the needed blobs into new packs, and reads those back. A pack stays if one of them can't be read.
- *
- * @param checked the uploaded packs that need not be read back. It adds the others, also those of a call that has failed
- */
+/** Retires packs once their needed blobs are in new ones. A pack stays if one of them can't be read. */
 async function rewrite(
   turn: VaultTurn,
   packs: readonly UsedPack[],
-  checked: Set<string>,
+  { checked, catchUp }: Rewriting,
 ): Promise<void> {
+  const emptied = new Set<string>()
+  for (let left = packs; left.length > 0; ) {
+    const before = packs.map(({ use }) => use.neededBlobs)
+    for (const { pack } of left) emptied.delete(pack.name)
+    for (const name of await copyNeeded(turn, left, checked)) emptied.add(name)
+    await catchUp()
+    // Another task has begun to need more of them.
+    left = packs.filter(({ use }, at) => use.neededBlobs > before[at]!)
+  }
+  await writeCatalog(turn)
+  await retire(turn, [...emptied])
+  await renewLocks(turn)
+}
+
+/** Copies the needed blobs into new packs, and reads those back. @returns the packs of which it has copied all */
+async function copyNeeded(
+  turn: VaultTurn,
+  packs: readonly UsedPack[],
+  checked: Set<string>,
+): Promise<string[]> {
   const { repository, options } = turn
   const packer = await turn.packer()
   const emptied: string[] = []
@@ -258,6 +299,7 @@ async function rewrite(
       unlessDamaged(error)
       await repository.noteDamaged(pack.name)
     }
+    await turn.pass()
   }
   await packer.flush()
   for (const name of [...packer.uploaded].filter((each) => !checked.has(each))) {
@@ -266,10 +308,9 @@ async function rewrite(
       throw notKept(turn.vault.settings.location, name)
     }
     checked.add(name)
+    await turn.pass()
   }
-  await writeCatalog(turn)
-  await retire(turn, emptied)
-  await renewLocks(turn)
+  return emptied
 }
 
 async function retire(turn: VaultTurn, names: readonly string[]): Promise<void> {
@@ -305,6 +346,7 @@ async function deleteRetired(turn: VaultTurn): Promise<void> {
       }
     }
     await turn.note({}, { isDeleted: true })
+    await turn.pass()
   }
 }
 

@@ -68,6 +68,8 @@ export class Survey {
   readonly #view: View
   readonly #local: LocalPages | undefined
   readonly #pace = yieldEvery(TURN_LOOKUPS)
+  /** The files of the last snapshot, if all were followed. */
+  #base: CoveredFiles | undefined
 
   private constructor(turn: VaultTurn, view: View, local: LocalPages | undefined) {
     this.#turn = turn
@@ -85,10 +87,20 @@ export class Survey {
     local?: LocalPages,
   ): Promise<Survey> {
     const survey = new Survey(turn, await turn.view(), local)
-    let base: CoveredFiles | undefined
-    for (const snapshot of snapshots) base = await survey.#snapshot(snapshot, base)
+    await survey.addSnapshots(snapshots)
     await survey.#coldFiles()
     return survey
+  }
+
+  /** @param snapshots the oldest first, and later than those that it has */
+  async addSnapshots(snapshots: readonly VaultSnapshot[]): Promise<void> {
+    for (const snapshot of snapshots) this.#base = await this.#snapshot(snapshot, this.#base)
+  }
+
+  /** For contents that have become cold since the survey began. */
+  async addColdFiles(fileIds: AsyncIterable<FileId>): Promise<void> {
+    for await (const fileId of fileIds)
+      if ((await this.#file(fileId)) === 'unknown') this.isExhaustive = false
   }
 
   get hasLosses(): boolean {
@@ -167,6 +179,7 @@ export class Survey {
       this.#has(Buffer.from(name, 'hex'), FOLLOWED_AS_PAGE)
     for await (const pages of treePages(snapshot.block.root, load, isKnown)) {
       await repository.index.keepPages(pages.filter(({ name }) => fetched.delete(name)))
+      await this.#turn.pass()
     }
     return { get: (name) => this.#local?.(name) ?? repository.index.pages.get(name) }
   }
@@ -202,6 +215,7 @@ export class Survey {
         skip: eachOnce(),
       })) {
         if (!(await this.#mark(kind === 'chunk' ? 'data' : 'tree', digest))) isWhole = false
+        await this.#turn.pass()
       }
     } catch (error) {
       return unlessDamaged(error) ?? 'unknown'

@@ -48,7 +48,6 @@ import type { ScratchTable } from '../repository/scratch.js'
 import { isRefusal } from '../stores/store.js'
 import { writeCatalog } from './catalog.js'
 import { isListed, placeOfFile } from './copy-files.js'
-import { renewLocks } from './locks.js'
 import { keyOf, OverflowSteps } from './overflow.js'
 import { recallLoader } from './recall-loader.js'
 import { addProblem, LISTED_MAX, type TaskOptions } from './report.js'
@@ -231,11 +230,12 @@ export async function dateUnlisted(turn: VaultTurn): Promise<void> {
 
 /** Makes contents cold. @param options.isForRoom also those that were used a moment ago */
 export async function release(
-  { member, vault, options }: VaultTurn,
+  { member, repository, vault, options }: VaultTurn,
   all: readonly FileId[],
   { isForRoom = false } = {},
 ): Promise<void> {
   const command = { type: 'coolContents' as const, id: vault.id, turn: vault.turn, isForRoom }
+  for (const fileId of all) await repository.newlyCold?.push(fileId)
   for (let at = 0; at < all.length; ) {
     const fileIds = all.slice(at, at + CONTENTS_AT_ONCE)
     at += (await member.metadata.execute({ ...command, fileIds }, options)).looked
@@ -284,6 +284,7 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
   for await (const file of wanted()) {
     const { fileId, content, sizeBytes } = file
     await pace()
+    await turn.pass()
     const problem = await lackOf(turn, fileId)
     const isColdSegment = content.vault !== undefined && isSegment(content)
     if (problem === undefined && becomesCold(fileId)) await cold.push(fileId)
@@ -308,8 +309,10 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
     }
     for await (const run of runs(weighted(), RECALLED_BYTES)) {
       const files = run.map(({ file }) => file)
-      await fetchTogether(turn, files, failed, (fileId) => keptSegments(view, fileId, isLost))
-      await renewLocks(turn)
+      const kept = (fileId: FileId) => keptSegments(view, fileId, isLost)
+      // The write may wait for the room that a cooling makes.
+      await turn.passDuring(fetchTogether(turn, files, failed, kept))
+      await turn.pass({ needsObjects: false })
     }
   }
   if (withFiles.size > 0) await recallWithFiles(turn, withFiles, failed)
@@ -357,10 +360,10 @@ async function recallWithFiles(
     const earlier = new Set(keys.map((key) => heirs.get(key)).filter((heir) => heir !== undefined))
     const sources = [...keptSegments(view, fileId, isLost), ...earlier]
     const file = { fileId, content, sizeBytes: content.sizeBytes }
-    await fetchTogether(turn, [file], failed, () => sources)
+    await turn.passDuring(fetchTogether(turn, [file], failed, () => sources))
     if (coldParts(view, fileId).every((part) => !segments.has(keyOf(part.fileId))))
       for (const key of keys) heirs.set(key, fileId)
-    await renewLocks(turn)
+    await turn.pass({ needsObjects: false })
   }
   for await (const file of segmentedFiles(view, turn.options)) {
     const keys = file.segments.map(({ fileId }) => keyOf(fileId)).filter((key) => segments.has(key))

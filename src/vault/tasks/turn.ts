@@ -1,9 +1,17 @@
 /**
  * One task of a vault's writer. A turn begins with a command that fences all earlier ones: a writer that was cut off
- * can still upload, but it can't report a snapshot, retire an object, or make a file cold.
+ * can still upload, but it can't report a snapshot, retire an object, or make a file cold. A long task has several
+ * turns: at {@link VaultTurn.pass} it pauses for others, and then goes on where it was.
  */
 
-import { BandwidthLimit, type Clock, DpsError, SerialQueue, wireBytes } from '../../base/index.js'
+import {
+  BandwidthLimit,
+  type Clock,
+  DpsError,
+  delay,
+  SerialQueue,
+  wireBytes,
+} from '../../base/index.js'
 import {
   type FileId,
   type Getter,
@@ -27,6 +35,7 @@ import { keyObject, wrapKey } from '../format/keys.js'
 import { snapshotIdOf } from '../format/snapshot.js'
 import { Packer } from '../repository/packer.js'
 import type { Repository } from '../repository/repository.js'
+import type { ScratchTable } from '../repository/scratch.js'
 import type { ObjectPutOptions } from '../stores/store.js'
 import { emptyReport } from './report.js'
 
@@ -50,6 +59,18 @@ export interface TurnComponents {
   peerId: string
 }
 
+/** How the writer lets a task share the vault with its other tasks. */
+export interface TurnSharing {
+  mayPause: boolean
+  /** See `Turns.isUp` and `Contender.needsObjects`. */
+  isUp(how: 'pause' | 'end', needsObjects: boolean): boolean
+  /** Resolves with the vault in the task's next turn. */
+  pause(): Promise<VaultRecord>
+  /** Whether another task has paused for this one. */
+  isShared(): boolean
+}
+
+const PASS_EVERY_MS = 500
 /** Limits the record of the vault. Further damaged packs are found again by the next check. */
 const DAMAGED_PACKS_MAX = 200
 
@@ -62,11 +83,18 @@ export class VaultTurn {
   doneBytes = 0
   /** Whether the vault was found in its place. */
   hasAnswered = false
+  /** How often the task has paused, and by how much the vault has grown meanwhile. */
+  pauses = 0
+  grownBytes = 0
   #vault: VaultRecord
+  readonly #sharing: TurnSharing
+  /** The tables that were made in its earlier turns. */
+  readonly #tables: Pick<ScratchTable<unknown>, 'drop'>[] = []
   readonly #limit: BandwidthLimit
   #packer: Packer | undefined
   #sidePacker: Packer | undefined
   readonly #notes = new SerialQueue()
+  #isPaused = false
 
   /** @param vault with the turn that this node has claimed */
   constructor(
@@ -74,7 +102,9 @@ export class VaultTurn {
     vault: VaultRecord,
     repository: Repository,
     signal: AbortSignal,
+    sharing: TurnSharing,
   ) {
+    this.#sharing = sharing
     this.member = member
     this.repository = repository
     this.options = { signal }
@@ -84,6 +114,50 @@ export class VaultTurn {
 
   get vault(): VaultRecord {
     return this.#vault
+  }
+
+  /** For a task that keeps its progress in the state: whether it should end now, because others wait. */
+  get isUp(): boolean {
+    return this.#sharing.isUp('end', true)
+  }
+
+  /**
+   * Pauses if it is time to let other tasks work. Calls must not overlap, and no command of this task may be on its way.
+   * Afterwards {@link vault} has another token, and maybe another state.
+   *
+   * @param options.needsObjects false if a prune may delete objects meanwhile
+   * @throws ABORTED if the settings or the writer have changed, and the errors of the packer
+   */
+  async pass({ needsObjects = true } = {}): Promise<void> {
+    const { repository } = this
+    if (!this.#sharing.mayPause || !this.#sharing.isUp('pause', needsObjects)) return
+    // Otherwise the next task would upload these blobs again.
+    await this.#packer?.flush()
+    this.#tables.push(...repository.index.scratch.takeNewTables())
+    const { storedBytes } = repository
+    this.#isPaused = true
+    this.pauses++
+    this.#vault = await this.#sharing.pause()
+    this.#isPaused = false
+    this.grownBytes += repository.storedBytes - storedBytes
+  }
+
+  /** Lets other tasks pass while `work` goes on, which may wait for them. It must only read the vault. */
+  async passDuring(work: Promise<void>): Promise<void> {
+    const ended = new AbortController()
+    const settled = work.catch(() => {}).then(() => ended.abort())
+    try {
+      while (
+        await delay(PASS_EVERY_MS, ended).then(
+          () => true,
+          () => false,
+        )
+      )
+        await this.pass()
+    } finally {
+      await settled
+    }
+    return work
   }
 
   /** A linearizable read. @throws ABORTED if the turn is over */
@@ -111,21 +185,36 @@ export class VaultTurn {
     await repository.list('keys', options)
     this.hasAnswered = true
     if (!onlyReads) this.#checkKeys()
-    await repository.refresh({ ...options, isFull, isBrief: isBrief && this.#isAsNoted() })
+    const isKnown = this.#isAsNoted() || (this.#sharing.isShared() && !this.#mayHaveChanged())
+    await repository.refresh({
+      ...options,
+      isFull,
+      isBrief: isBrief && isKnown,
+      // Otherwise the other tasks need this listing too.
+      ...(isKnown && !isBrief && { pass: () => this.pass() }),
+    })
     if (!onlyReads) repository.checkListed()
   }
 
   /** False after an interrupted task, the work of another writer or cluster, a set-back, or a loss. */
   #isAsNoted(): boolean {
     const { index, storedBytes } = this.repository
-    const { settings, state } = this.#vault
+    const { state } = this.#vault
     return (
-      !settings.isReadOnly &&
       state.newest !== undefined &&
       index.note('verified') === state.newest.name &&
       storedBytes === state.storedBytes &&
-      state.damage?.isTreated !== false &&
-      !state.failures.some(({ isUnreadable }) => isUnreadable)
+      !this.#mayHaveChanged()
+    )
+  }
+
+  /** Whether another cluster or the store itself may have changed the vault. */
+  #mayHaveChanged(): boolean {
+    const { settings, state } = this.#vault
+    return (
+      settings.isReadOnly ||
+      state.damage?.isTreated === false ||
+      state.failures.some(({ isUnreadable }) => isUnreadable)
     )
   }
 
@@ -229,8 +318,8 @@ export class VaultTurn {
     }
   }
 
-  /** Waits for uploads that still run, and completes the report. */
-  async end(): Promise<void> {
+  /** Waits for uploads that still run, and completes the report. @param options.isLast false if another task goes on */
+  async end({ isLast }: { isLast: boolean }): Promise<void> {
     await this.#packer?.settled()
     await this.#sidePacker?.settled()
     const { newest, storedBytes } = this.#vault.state
@@ -239,7 +328,8 @@ export class VaultTurn {
     this.report.storedBytes = storedBytes
     this.report.uploadedBytes =
       (this.#packer?.uploadedBytes ?? 0) + (this.#sidePacker?.uploadedBytes ?? 0)
-    await this.repository.dropTemporary()
+    const made = this.#isPaused ? [] : this.repository.index.scratch.takeNewTables()
+    await this.repository.dropTemporary(isLast ? undefined : [...this.#tables, ...made])
   }
 }
 

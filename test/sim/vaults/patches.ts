@@ -43,6 +43,8 @@ export const VAULT_PATCHES: readonly Patch[] = [
   constant('member/schedule', 'PRUNE_EVERY_MS', 25_000),
   constant('tasks/prune-gain', 'SURVEY_EVERY_MS', 60_000),
   constant('member/schedule', 'FIRST_CHECK_MS', 50_000),
+  constant('member/turns', 'TURN_MS', 400),
+  constant('member/turns', 'SHORT_TURN_MS', 100),
   // Idle steps cost time, and find nothing.
   constant('member/writer', 'LOOK_MS', 2_500),
   constant('member/vaults', 'LOOK_MS', 4_000),
