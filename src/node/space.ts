@@ -13,6 +13,7 @@ import {
 } from '../healing/index.js'
 import { overflowVaultOf, PAGES_DIRECTORY, type SpaceUse, type View } from '../metadata/index.js'
 import { type DataDirPaths, isAlmostFull, type Lease, TIGHT_BYTES } from '../store/index.js'
+import { canRelieve } from '../vault/index.js'
 import { isEnded } from '../write/index.js'
 import type { DataPlane } from './data.js'
 import { type Environment, tableOf } from './environment.js'
@@ -67,7 +68,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     canStore: () => store.takesNew,
     overflow: async () => {
       if (settings.offline || settings.gc.intervalMs === 0) return undefined
-      const vault = overflowVaultOf(await metadata.read({ stale: true }))
+      const view = await metadata.read({ stale: true })
+      const vault = overflowVaultOf(view)
       if (vault === undefined || vault.settings.isReadOnly) return undefined
       // The vault's writer learns from the report that this disk is full.
       if (clock.monotonicMs() - reportedMs >= REPORT_MS) {
@@ -75,7 +77,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
         reports.refresh().catch(() => {})
       }
       const failure = vault.state.failures.find((each) => each.task === 'cool' || each.isUnreadable)
-      return { name: vault.name, failure: failure?.message }
+      return { name: vault.name, failure: failure?.message, canMove: await canRelieve(view, vault, peerId) }
     },
   })
   store.room = room

@@ -58,6 +58,11 @@ export function sendNothing(response: HttpResponse): void {
   response.end()
 }
 
+/** A full disk is 507, which clients don't retry. Other limits are 429. */
+export function httpStatusOf({ code, reason }: Pick<DpsError, 'code' | 'reason'>): number {
+  return reason === 'DISK_FULL' ? 507 : ERROR_CODES[code].http
+}
+
 /**
  * Sends `{"error":{code,message,hint}}` with the HTTP status of the error code, or with `status`.
  * The headers must not have been sent yet. The request's body may be unread.
@@ -65,7 +70,7 @@ export function sendNothing(response: HttpResponse): void {
 export function sendError(
   http: HttpCall,
   error: DpsError,
-  status: number = ERROR_CODES[error.code].http,
+  status: number = httpStatusOf(error),
 ): void {
   const json = `${JSON.stringify({ error: errorToJson(error) })}\n`
   sendBytes(http, status, 'application/json', Buffer.from(json))

@@ -1,7 +1,7 @@
 /** The errors of S3, and how they are sent. */
 import { DpsError, ERROR_CODES, type ErrorCode } from '../../base/index.js'
 import { REQUEST_ID_HEADER } from '../../contract/index.js'
-import { type HttpCall, sendBytes } from '../http/http.js'
+import { type HttpCall, httpStatusOf, sendBytes } from '../http/http.js'
 import { element, XML_HEAD, type XmlFields } from '../http/xml.js'
 
 /** Errors that S3 tells apart and the table of all errors doesn't. Programs compare the codes, some also the texts. */
@@ -220,7 +220,8 @@ export function invalidHeader(name: string): S3Error {
 }
 
 export function s3CodeOf(error: DpsError): string {
-  return error instanceof S3Error ? error.s3Code : ERROR_CODES[error.code].s3
+  if (error instanceof S3Error) return error.s3Code
+  return error.reason === 'DISK_FULL' ? 'InsufficientStorage' : ERROR_CODES[error.code].s3
 }
 
 /** A read may fail after these were set for the object. SDKs would check or decode the error with them. */
@@ -231,7 +232,7 @@ export function sendS3Error(http: HttpCall, error: DpsError): void {
   const code = s3CodeOf(error)
   // S3 has no status 401.
   const general = error.code === 'UNAUTHENTICATED' ? 'PERMISSION_DENIED' : error.code
-  const status = error instanceof S3Error ? error.status : ERROR_CODES[general].http
+  const status = error instanceof S3Error ? error.status : httpStatusOf({ ...error, code: general })
   for (const name of response.getHeaderNames()) {
     if (OBJECT_HEADERS.test(name)) response.removeHeader(name)
   }

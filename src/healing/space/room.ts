@@ -6,6 +6,15 @@ import { DiskFullError, DpsError, PacedWorker, type Part } from '../../base/inde
 import type { WorkerComponents } from '../../observability/index.js'
 import type { ChunkPutOptions, NewChunk, RoomQueue } from '../../store/index.js'
 
+export interface OverflowOutlook {
+  /** The name of the vault. */
+  name: string
+  /** Why files don't move there, if that is known. */
+  failure?: string | undefined
+  /** False if this node has nothing that may move. */
+  canMove: boolean
+}
+
 export interface RoomComponents extends WorkerComponents {
   /** Frees the garbage and the cache. @returns the bytes that were gained */
   collect(): Promise<number>
@@ -13,14 +22,16 @@ export interface RoomComponents extends WorkerComponents {
   changes(): number
   /** False if no disk works. Then waiting doesn't help. */
   canStore(): boolean
-  /** Asks for files to move away. @returns the vault to which they move, and why that fails. Undefined if none will move */
-  overflow(): Promise<{ name: string; failure?: string | undefined } | undefined>
+  /** Asks for files to move away. @returns undefined if there is no vault that takes them */
+  overflow(): Promise<OverflowOutlook | undefined>
 }
 
 /** Interval at which the first waiting put is tried again. */
 const LOOK_MS = 100
 /** Leases end without a change that could be seen. */
 const COLLECT_MS = 1000
+/** Puts fail finally if nothing could move for this long. Extents may just be on their way to their commit, or have left. */
+const IMMOVABLE_MS = 3000
 /** Puts fail if no room was gained for this long, and the vault is known to fail. */
 const FAILING_PATIENCE_MS = 30_000
 /** The same if no reason is known. One step may take this long on a slow line. */
@@ -57,7 +68,7 @@ export class Room implements Part, RoomQueue {
   /** The last collection that has ended. */
   #last = { number: 0, changes: 0, endedMs: 0, gainedBytes: 0, hasFailed: false }
   /** Since when the disk refuses puts and no room was gained, and when it last refused one. */
-  #stall: { sinceMs: number; lastMs: number } | undefined
+  #stall: { sinceMs: number; lastMs: number; immovableSinceMs?: number | undefined } | undefined
   #pace = { forMs: 0, untilMs: 0, msPerByte: 0, nextMs: 0 }
 
   constructor(components: RoomComponents) {
@@ -175,13 +186,13 @@ export class Room implements Part, RoomQueue {
 
   async #onRefusal(): Promise<void> {
     const nowMs = this.#now
-    const isNew = this.#stall === undefined || nowMs - this.#stall.lastMs > CALM_MS
-    const sinceMs = isNew ? nowMs : this.#stall!.sinceMs
-    this.#stall = { sinceMs, lastMs: nowMs }
+    if (this.#stall === undefined || nowMs - this.#stall.lastMs > CALM_MS)
+      this.#stall = { sinceMs: nowMs, lastMs: nowMs }
+    this.#stall.lastMs = nowMs
     if (this.#isCollecting) return
     const last = this.#last
     const hasGained = last.gainedBytes > SMALL_BYTES
-    if (!hasGained) await this.#failHopeless(nowMs - sinceMs)
+    if (!hasGained) await this.#failHopeless()
     const isUnserved = [...this.#waiters].some(({ collections }) => collections >= last.number)
     const hasChanged = this.#components.changes() !== last.changes
     const isDue = hasGained || hasChanged || nowMs - last.endedMs >= COLLECT_MS
@@ -189,14 +200,20 @@ export class Room implements Part, RoomQueue {
   }
 
   /** Call it after a collection that has gained next to nothing. */
-  async #failHopeless(stalledMs: number): Promise<void> {
+  async #failHopeless(): Promise<void> {
     const { number, hasFailed } = this.#last
     const served = [...this.#waiters].filter(({ collections }) => collections < number)
     if (served.length === 0) return
+    const stall = this.#stall!
     const vault = await this.#components.overflow().catch(() => undefined)
+    const nowMs = this.#now
+    stall.immovableSinceMs = vault?.canMove ? undefined : (stall.immovableSinceMs ?? nowMs)
+    // What has moved may still be here, because it can't be collected now.
+    const isImmovable = !hasFailed && nowMs - (stall.immovableSinceMs ?? nowMs) >= IMMOVABLE_MS
+    const stalledMs = nowMs - stall.sinceMs
     const patienceMs = vault?.failure || hasFailed ? FAILING_PATIENCE_MS : PATIENCE_MS
     for (const waiter of served) {
-      const isFinal = vault === undefined || waiter.isBackground
+      const isFinal = vault === undefined || isImmovable || waiter.isBackground
       if (!this.#waiters.has(waiter) || (!isFinal && stalledMs < patienceMs)) continue
       // It may be smaller than the first one.
       const refusal = await waiter.attempt()
@@ -243,7 +260,7 @@ function makingRoom(): DpsError {
 }
 
 function overflowAway(
-  { name, failure }: { name: string; failure?: string | undefined },
+  { name, failure }: OverflowOutlook,
   cause: DiskFullError,
 ): DpsError {
   const why = failure === undefined ? '' : `: ${failure}`

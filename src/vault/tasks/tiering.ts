@@ -113,6 +113,14 @@ export async function findTieringWork(
   return { ...work, scanMs: clock.monotonicMs() - startMs }
 }
 
+/** Whether a node has contents that may move to the overflow vault. */
+export async function canRelieve(view: View, vault: VaultRecord, peerId: string): Promise<boolean> {
+  const full = { excessBytes: 1, stepBytes: 1, isHigh: true, isFull: true }
+  const steps = new OverflowSteps(vault.name, () => new Map([[peerId, full]]))
+  if ((await steps.next(view, { isSmallest: true })) !== undefined) return true
+  return hasUndated(vault, await coldPolicies(view, vault, {}))
+}
+
 /** The contents that no member has. Reads the records of all contents. */
 export async function* lostContents(
   member: TurnComponents,
