@@ -160,6 +160,12 @@ export function durabilityPlane(
         refuseDamagedMeta()
         await settled(options)
       },
+      // Unlike `settled`, this ends also while the state keeps changing.
+      caughtUp: async (options) => {
+        refuseDamagedMeta()
+        paths.writes.endSharedTransaction()
+        await Promise.all([paths.caughtUp(options), peerLeases.releaseEnded(options)])
+      },
       cache,
       lastCopies,
       changes,

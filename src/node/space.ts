@@ -59,6 +59,15 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     },
     { peerId },
   )
+  const outlook = async () => {
+    if (settings.offline || settings.gc.intervalMs === 0) return undefined
+    const view = await metadata.read({ stale: true })
+    const vault = overflowVaultOf(view)
+    if (vault === undefined || vault.settings.isReadOnly) return undefined
+    const failure = vault.state.failures.find((each) => each.task === 'cool' || each.isUnreadable)
+    const canMove = await canRelieve(view, vault, peerId)
+    return { name: vault.name, failure: failure?.message, canMove }
+  }
   let reportedMs = Number.NEGATIVE_INFINITY
   const room = new Room({
     ...systemTime,
@@ -67,17 +76,13 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     collect: () => collector.makeRoom(),
     canStore: () => store.takesNew,
     overflow: async () => {
-      if (settings.offline || settings.gc.intervalMs === 0) return undefined
-      const view = await metadata.read({ stale: true })
-      const vault = overflowVaultOf(view)
-      if (vault === undefined || vault.settings.isReadOnly) return undefined
+      const found = await outlook()
       // The vault's writer learns from the report that this disk is full.
-      if (clock.monotonicMs() - reportedMs >= REPORT_MS) {
+      if (found !== undefined && clock.monotonicMs() - reportedMs >= REPORT_MS) {
         reportedMs = clock.monotonicMs()
         reports.refresh().catch(() => {})
       }
-      const failure = vault.state.failures.find((each) => each.task === 'cool' || each.isUnreadable)
-      return { name: vault.name, failure: failure?.message, canMove: await canRelieve(view, vault, peerId) }
+      return found
     },
   })
   store.room = room
@@ -125,12 +130,15 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
       const own = `the disk is almost full: ${humanBytes(stats.leftBytes)} can still be stored${holds}`
       const cluster =
         'the cluster is full: new files are refused or get too few copies, and nothing is dropped early'
-      return [
+      const problems = [
         ...(isAlmostFull({ ...stats, leftBytes }) ? [{ message: own, hint }] : []),
         ...(reports.isClusterFull()
           ? [{ message: cluster, hint: 'see which nodes are full: dps-node node ls' }]
           : []),
       ]
+      // Disks are full from time to time while files pass them on their way to the vault.
+      const overflow = problems.length > 0 ? await outlook().catch(() => undefined) : undefined
+      return overflow?.canMove && overflow.failure === undefined ? [] : problems
     },
   }
 }

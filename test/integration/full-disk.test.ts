@@ -165,6 +165,33 @@ test.skipIf(!CAN_MOUNT)('full disk: filled by another program, to the last byte'
   await node.stop()
 })
 
+test.skipIf(!CAN_MOUNT)(
+  'full disk: with the defaults, a small one gives most to files, and survives a crash at its last byte',
+  async () => {
+    const disk = smallDisk(256 * MIB)!
+    const node = await spawnNode({ dataDir: join(disk, 'dps') })
+    const source = tempDir('dps-source-')
+    const kept = new Kept()
+    const add = async (seed: number) => {
+      const { result, hash } = await tryPublish(node, source, seed, 16 * MIB)
+      if (result.code === 0) kept.add(publishedOf(result.stdout).cid, hash)
+      else expectFull(result)
+      return result.code === 0
+    }
+    while (await add(930 + kept.size));
+    expect(kept.size * 16).toBeGreaterThanOrEqual(128)
+    fillWith(join(disk, 'others'))
+    await node.kill('SIGKILL')
+    await node.start()
+    await kept.expectWhole(node)
+    for (let i = 0; i < 7; i++) await node.ok(['pin', 'rm', kept.take()])
+    // Without `gc`.
+    expect(await add(990)).toBe(true)
+    await kept.expectWhole(node)
+    await node.stop()
+  },
+)
+
 test('full disk: a node respects its capacity, and gc makes room', async () => {
   const node = new TestNode({ env: { DPS_STORE_CAPACITY: String(96 * MIB) } }, tempDir('dps-node-'))
   await node.start()

@@ -14,12 +14,12 @@ const DISK_BYTES = 256 * MIB
 const FILE_BYTES = 32 * MIB
 const FILES = Math.ceil((Number(process.env.DPS_TEST_COLD_MIB ?? 320) * MIB) / FILE_BYTES)
 
-/** Without the right to mount, a setting limits the store. The default reserve would take the whole disk. */
+/** Without the right to mount, a setting limits the store. */
 function smallNode(): Promise<TestNode> {
   const disk = canMount() ? smallDisk(DISK_BYTES) : undefined
   return disk === undefined
     ? spawnNode({ env: { DPS_STORE_CAPACITY: `${DISK_BYTES / MIB}MiB` } })
-    : spawnNode({ dataDir: join(disk, 'node'), env: { DPS_STORE_RESERVE: '48MiB' } })
+    : spawnNode({ dataDir: join(disk, 'node') })
 }
 
 /** A put to a full node fails until files have become cold, and the node has collected their chunks. */

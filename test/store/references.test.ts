@@ -224,6 +224,30 @@ test('references: a lease protects new and existing chunks of its puts', async (
   expect((await garbage()).size).toBe(3)
 })
 
+test('a lease keeps no chunks of other operations, and a part of it can end earlier', async () => {
+  const { store, references, garbage } = await world()
+  const lease = await references.openLease({ ttlMs: 60_000, purpose: 'put' })
+  const [early, late] = [lease.part(), lease.part()]
+  const [first, second, other] = [randomChunk(), randomChunk(), randomChunk()]
+  await store.put([first], { lease: early })
+  await store.put([second], { lease: late })
+  await store.put([other])
+  expect(await garbage()).toEqual(new Set([hex(other.digest)]))
+  await early.release()
+  expect(await garbage()).toEqual(new Set([hex(other.digest), hex(first.digest)]))
+  await lease.release()
+  expect((await garbage()).size).toBe(3)
+})
+
+test('a lease with too many new chunks for its memory still keeps them', async () => {
+  const { store, references, garbage } = await world()
+  const lease = await references.openLease({ ttlMs: 60_000, purpose: 'publish' })
+  await store.put([randomChunk()], { lease })
+  lease.unprotect(Array.from({ length: 17_000 }, (_, i) => Buffer.from(`${i}`.padEnd(32))))
+  await store.put([randomChunk()], { lease })
+  expect((await garbage()).size).toBe(0)
+})
+
 test('references: a lease that ends during a sweep protects its chunks until the end of the sweep', async () => {
   const { store, references } = await world()
   const lease = await references.openLease({ ttlMs: 60_000, purpose: 'publish' })

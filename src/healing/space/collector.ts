@@ -78,6 +78,8 @@ export interface CollectorComponents extends GarbageComponents {
    * unknown.
    */
   settled?: (options: AbortOptions) => Promise<void>
+  /** Resolves when the references have all changes that were committed before the call. */
+  caughtUp?: (options: AbortOptions) => Promise<void>
   /** Called before a collection. Throws if the node must not free anything yet. @default always allowed */
   check?: (options: AbortOptions) => Promise<void>
   /** Returns another number whenever there may be new garbage. Then the next background run comes sooner. */
@@ -200,13 +202,15 @@ export class Collector implements Part {
    * Frees the garbage and the cache now, because a write waits. Does nothing if there are no background runs.
    *
    * @returns the bytes that were gained
+   * @throws UNAVAILABLE if nothing may be freed yet
    */
   async makeRoom(): Promise<number> {
     if (this.#intervalMs === 0) return 0
-    const { settled, references } = this.#components
+    const { caughtUp, references } = this.#components
     const { signal } = this.#stopping
-    const settle = async (signal: AbortSignal) => settled?.({ signal })
+    const settle = async (signal: AbortSignal) => caughtUp?.({ signal })
     await withDeadline(PRESSED_SETTLE_MS, 'metadata', settle, { signal }).catch(() => {})
+    if (references.keepsEverything) throw mustKeepAll()
     await references.releaseDispensable(RESUMABLE).catch(unlessDiskFull)
     const freed = await this.#collecting.run(() => this.#trim(signal, { isPressed: true }))
     this.#log.debug({ ...freed }, 'made room for a write')
@@ -431,9 +435,7 @@ export class Collector implements Part {
         hint: 'see: dps-node disk ls',
       })
     }
-    if (erases && references.keepsEverything) {
-      throw new DpsError('UNAVAILABLE', 'this node does not know yet what it must keep')
-    }
+    if (erases && references.keepsEverything) throw mustKeepAll()
     return freed
   }
 
@@ -452,6 +454,10 @@ export class Collector implements Part {
       sweep.end()
     }
   }
+}
+
+function mustKeepAll(): DpsError {
+  return new DpsError('UNAVAILABLE', 'this node does not know yet what it must keep')
 }
 
 function leasedSpaces({ leased }: UnreferencedSpace): LeasedSpace[] {

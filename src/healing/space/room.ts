@@ -69,6 +69,8 @@ export class Room implements Part, RoomQueue {
   #last = { number: 0, changes: 0, endedMs: 0, gainedBytes: 0, hasFailed: false }
   /** Since when the disk refuses puts and no room was gained, and when it last refused one. */
   #stall: { sinceMs: number; lastMs: number; immovableSinceMs?: number | undefined } | undefined
+  /** The last stall that has ended. */
+  #stalled = { sinceMs: 0, untilMs: 0 }
   #pace = { forMs: 0, untilMs: 0, msPerByte: 0, nextMs: 0 }
 
   constructor(components: RoomComponents) {
@@ -179,6 +181,7 @@ export class Room implements Part, RoomQueue {
         await this.#onRefusal()
         return LOOK_MS
       }
+      this.#endStall()
       pace.nextMs += waiter.bytes * pace.msPerByte
     }
     return undefined
@@ -226,6 +229,7 @@ export class Room implements Part, RoomQueue {
     const { collect, changes, log } = this.#components
     this.#isCollecting = true
     const begun = { number: ++this.#collections, changes: changes() }
+    const begunMs = this.#now
     const gainedBytes = await collect().catch((err) => {
       if (!this.#last.hasFailed) log.warn({ err }, 'could not make room for a write')
       return undefined
@@ -233,15 +237,22 @@ export class Room implements Part, RoomQueue {
     const hasFailed = gainedBytes === undefined
     this.#last = { ...begun, endedMs: this.#now, gainedBytes: gainedBytes ?? 0, hasFailed }
     this.#isCollecting = false
-    if (gainedBytes !== undefined && gainedBytes > SMALL_BYTES) this.#onGain(gainedBytes)
+    if (gainedBytes !== undefined && gainedBytes > SMALL_BYTES) this.#onGain(gainedBytes, begunMs)
     this.#worker.wake()
   }
 
-  #onGain(bytes: number): void {
-    const nowMs = this.#now
-    const { sinceMs = nowMs } = this.#stall ?? {}
+  #endStall(): void {
+    if (this.#stall === undefined) return
+    this.#stalled = { sinceMs: this.#stall.sinceMs, untilMs: this.#stall.lastMs }
     this.#stall = undefined
-    const stalledMs = nowMs - sinceMs
+  }
+
+  /** @param begunMs when the collection began. Puts may have got some of the room since */
+  #onGain(bytes: number, begunMs: number): void {
+    const nowMs = this.#now
+    this.#endStall()
+    const { sinceMs, untilMs } = this.#stalled
+    const stalledMs = untilMs + COLLECT_MS >= begunMs ? untilMs - sinceMs : 0
     const before = this.#pace
     const intervalMs = stalledMs + (sinceMs < before.untilMs + COLLECT_MS ? before.forMs : 0)
     const isSlow = stalledMs >= COLLECT_MS && intervalMs >= PACED_FROM_MS
@@ -259,10 +270,7 @@ function makingRoom(): DpsError {
   return new DpsError('RESOURCE_EXHAUSTED', message, { reason: 'MAKING_ROOM' })
 }
 
-function overflowAway(
-  { name, failure }: OverflowOutlook,
-  cause: DiskFullError,
-): DpsError {
+function overflowAway({ name, failure }: OverflowOutlook, cause: DiskFullError): DpsError {
   const why = failure === undefined ? '' : `: ${failure}`
   return new DpsError(
     'UNAVAILABLE',

@@ -94,7 +94,8 @@ async function prepare(
   if ((await freeBytes()) >= liveBytes + AMPLE_BYTES) return { isTight: false }
   const lacking = async (bytes: number) => {
     const neededBytes = bytes + (liveBytes > 0 ? SPARE_BYTES : Math.min(bytes, SPARE_BYTES))
-    await makeRoom(neededBytes)
+    // Others write meanwhile.
+    await makeRoom(neededBytes + SPARE_BYTES)
     return (await freeBytes()) < neededBytes ? { isTight: true, neededBytes } : undefined
   }
   // A step is in the log file and in its table at once. After a crash, opening writes that table again.

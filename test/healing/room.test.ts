@@ -1,0 +1,98 @@
+/** The queue in front of a full disk, with a simulated disk and simulated time. */
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { DiskFullError, systemTime } from '../../src/base/index.js'
+import { type OverflowOutlook, Room } from '../../src/healing/space/room.js'
+import { silentLog } from '../../src/observability/index.js'
+import type { ChunkPutOptions, NewChunk } from '../../src/store/index.js'
+import { MIB } from '../support/data.js'
+
+const MOVING = { name: 'cloud', canMove: true }
+
+async function fullDisk(outlook?: OverflowOutlook) {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const disk = { freeMib: 0, garbageMib: 0, collections: 0 }
+  const room = new Room({
+    clock: { monotonicMs: () => performance.now() },
+    timers: systemTime.timers,
+    log: silentLog,
+    changes: () => disk.garbageMib,
+    canStore: () => true,
+    overflow: async () => outlook,
+    collect: async () => {
+      const { garbageMib } = disk
+      Object.assign(disk, { freeMib: disk.freeMib + garbageMib, garbageMib: 0 })
+      disk.collections++
+      return garbageMib * MIB
+    },
+  })
+  await room.start()
+  /** The name of each put that has ended, with the reason of its failure. */
+  const ended: string[] = []
+  const put = (name: string, mib: number, options: ChunkPutOptions = {}) => {
+    const store = async () => {
+      if (mib > disk.freeMib) throw new DiskFullError('full')
+      disk.freeMib -= mib
+    }
+    room.admit(store, [{ bytes: { length: mib * MIB } } as NewChunk], options).then(
+      () => ended.push(name),
+      (error) => ended.push(`${name} ${error.reason ?? error.message}`),
+    )
+  }
+  const after = async (ms: number) => {
+    await vi.advanceTimersByTimeAsync(ms)
+    return ended.splice(0)
+  }
+  return { disk, put, after }
+}
+
+test('without an overflow, a put gets the room of the garbage, and otherwise fails at once', async () => {
+  const { disk, put, after } = await fullDisk()
+  disk.garbageMib = 3
+  put('a', 2)
+  put('b', 2)
+  put('c', 1)
+  expect(await after(300)).toEqual(['a', 'b DISK_FULL', 'c'])
+  const { collections } = disk
+  await after(60_000)
+  expect(disk.collections).toBe(collections)
+})
+
+test('puts wait in their order, small ones pass, and a cancelled one leaves', async () => {
+  const { disk, put, after } = await fullDisk(MOVING)
+  const cancel = new AbortController()
+  disk.freeMib = 1.5
+  put('cancelled', 4, { signal: cancel.signal })
+  put('large', 4)
+  await after(100)
+  put('medium', 1)
+  put('small', 0.1)
+  put('repair', 2, { isBackground: true })
+  put('peer', 2, { waitMs: 500 })
+  expect(await after(700)).toEqual(['small', 'repair DISK_FULL', 'peer MAKING_ROOM'])
+  cancel.abort(new Error('by its client'))
+  expect(await after(0)).toEqual(['cancelled by its client'])
+  disk.garbageMib = 4
+  expect(await after(200)).toEqual(['large', 'medium'])
+})
+
+test.each([
+  { outlook: { ...MOVING, canMove: false }, waitsMs: 2500, reason: 'DISK_FULL' },
+  { outlook: { ...MOVING, failure: 'no answer' }, waitsMs: 29_000, reason: 'OVERFLOW_AWAY' },
+  { outlook: MOVING, waitsMs: 599_000, reason: 'OVERFLOW_AWAY' },
+])('a put fails with $reason after $waitsMs ms', async ({ outlook, waitsMs, reason }) => {
+  const { put, after } = await fullDisk(outlook)
+  put('a', 1)
+  expect(await after(waitsMs)).toEqual([])
+  expect(await after(2000)).toEqual([`a ${reason}`])
+  put('b', 1)
+  expect(await after(300)).toEqual([`b ${reason}`])
+})
+
+test('room that comes rarely is handed out evenly', async () => {
+  const { disk, put, after } = await fullDisk(MOVING)
+  for (let i = 0; i < 100; i++) put('a', 1)
+  await after(50_000)
+  disk.garbageMib = 40
+  for (let i = 0; i < 4; i++) expect((await after(10_000)).length).toBeCloseTo(10, -0.5)
+})

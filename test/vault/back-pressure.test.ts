@@ -1,0 +1,42 @@
+/** Writes that are larger than the disks, and what they meet when no room can be made. */
+import { expect, test } from 'vitest'
+import { MIB, randomBytes, sha256 } from '../support/data.js'
+import { startPeer, startPeers } from '../support/nodes.js'
+import { put } from '../support/space.js'
+import { driveTree } from '../support/trees.js'
+import { Home } from './home.js'
+
+const SMALL = { 'store.capacity': 20 * MIB }
+
+test('the node frees its garbage before it says that it is full', async () => {
+  const home = new Home(await startPeer('home', SMALL))
+  const { client } = home.peer
+  await put(client, '/first', 14, 1)
+  await expect(put(client, '/second', 14, 2)).rejects.toMatchObject({ reason: 'DISK_FULL' })
+  await home.ok('rm /first')
+  await client.versions.emptyTrash({})
+  await put(client, '/second', 14, 2)
+})
+
+test('one file passes two disks that are smaller, and gets both copies', async () => {
+  const [first, other] = await startPeers(2, SMALL)
+  const home = new Home(first!)
+  await home.add('--overflow')
+  await home.ok('policy set both --replicas 2 --min-copies 2')
+  await home.ok('mkdir /files')
+  await home.ok('policy apply /files both')
+  await put(home.peer.client, '/files/large', 44, 1)
+  expect(await driveTree(other!.client, '/files')).toEqual({
+    large: sha256(randomBytes(44 * MIB, 1)),
+  })
+})
+
+test('a file that must stay on a disk that is too small fails finally', async () => {
+  const home = new Home(await startPeer('home', { 'store.capacity': 8 * MIB }))
+  await home.add('--overflow')
+  await home.ok('policy set here --replicas 1 --keep-local')
+  await home.ok('mkdir /kept')
+  await home.ok('policy apply /kept here')
+  const failing = put(home.peer.client, '/kept/large', 10, 1)
+  await expect(failing).rejects.toMatchObject({ reason: 'DISK_FULL' })
+})
