@@ -183,7 +183,7 @@ export async function readBack(
  * Like {@link readBack}, for many files, whose blobs it reads in the order of their packs. It leaves out the chunks
  * in their cold segments, which were read back when those became cold.
  *
- * @returns the files that lack a blob, or have a damaged one
+ * @returns the files that lack a blob, have a damaged one, or were removed meanwhile
  */
 export async function readAllBack<T extends File>(
   turn: VaultTurn,
@@ -195,6 +195,11 @@ export async function readAllBack<T extends File>(
   const blobs = repository.index.scratch.table<{ digest: Digest; number: number }>()
   for (const [number, file] of files.entries()) {
     const isCold = await coldOffsets(turn, view, file.fileId)
+    // The parts of an upload come and go. Without its record, nothing tells which segments of a file are cold.
+    if (contentOf(view, file.fileId) === undefined) {
+      failed.add(file)
+      continue
+    }
     try {
       for await (const { digest, offset } of blobsInVault(turn, file.fileId))
         if (offset === undefined || !isCold(offset))
