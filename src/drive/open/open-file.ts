@@ -458,7 +458,8 @@ export class OpenFile {
     const stagedBytes = this.#leases.reduce((sum, { stagedBytes = 0 }) => sum + stagedBytes, 0)
     if (state.sizeBytes <= SMALL_BYTES || stagedBytes < MOVED_BYTES_MIN) return undefined
     try {
-      if (!(await staging.isFull())) return undefined
+      await staging.measure()
+      if (staging.usedBytes < staging.limitBytes) return undefined
       const moved = await this.#move(cid, state, bases)
       this.isOwnBase ||= bases.length === 0
       return moved

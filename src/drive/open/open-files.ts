@@ -167,6 +167,7 @@ export class OpenFiles implements Part {
 
   async start(): Promise<void> {
     this.#worker.start()
+    await this.#components.staging.measure().catch(() => {})
     const { signal } = this.#stopping
     this.#following = this.#files.follow(this.#components, { signal }).catch(() => {})
   }

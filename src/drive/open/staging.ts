@@ -55,7 +55,7 @@ export interface StagedState {
 export class Staging {
   /** The bytes that all open files have on this disk. */
   usedBytes = 0
-  /** As of the last call of {@link isFull}. */
+  /** As of the last call of {@link measure}. */
   limitBytes = LIMIT_BYTES_MIN
   readonly #components: StagingComponents
   readonly #signal: AbortSignal
@@ -71,11 +71,11 @@ export class Staging {
     this.#prefix = `open-${components.peerId}-`
   }
 
-  async isFull(): Promise<boolean> {
+  /** Updates the limit. @throws the errors of the store */
+  async measure(): Promise<void> {
     const { usedBytes, leftBytes } = await this.#components.store.stats()
     const wanted = Math.max(LIMIT_BYTES_MIN, SHARE * (leftBytes + this.usedBytes))
     this.limitBytes = Math.min(wanted, SHARE * (leftBytes + usedBytes))
-    return this.usedBytes >= this.limitBytes
   }
 
   /**
