@@ -21,7 +21,10 @@ function reason(): string | undefined {
 }
 
 /** Mounts the cluster in a new folder, until the end of the test. */
-export async function mountNode(node: TestNode, ...options: string[]): Promise<string> {
+export async function mountNode(
+  node: Pick<TestNode, 'ok' | 'run'>,
+  ...options: string[]
+): Promise<string> {
   const folder = join(tempDir(), 'mnt')
   mkdirSync(folder)
   await node.ok(['mount', folder, ...options])
