@@ -29,6 +29,7 @@ export {
   type ContentRecord,
   checkPolicy,
   codeWanted,
+  coldBytesExceed,
   coldParts,
   coldRuleOf,
   coldTotalsOf,

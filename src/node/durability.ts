@@ -267,6 +267,7 @@ export function durabilityPlane(
     data.swarm.whyUnreadable = async (cid) =>
       cluster.isElecting ? undefined : await copies.whyUnreadable(cid)
   }
+  const policies = new Policies({ metadata, members })
   const offSite = vaultWritingParts(environment, {
     storage,
     host,
@@ -274,6 +275,7 @@ export function durabilityPlane(
     reading: data.vaultReading,
     writes: paths.writes,
     copies,
+    policies,
     overview,
   })
   const monitor: Monitor = new Monitor({
@@ -359,7 +361,6 @@ export function durabilityPlane(
   ]
   const drains = new Drains({ metadata, overview, members: metadataParts.members, ...systemTime })
   const balancer = new Balancer({ metadata, overview, members, ...systemTime })
-  const policies = new Policies({ metadata, members })
   const services = { collector, verifier, scrubber, copiesCheck, copies, drains, policies }
   return {
     ...services,

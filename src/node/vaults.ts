@@ -1,7 +1,7 @@
 /** The parts of a node for vaults. Reading comes first, because the data plane uses it. Writing uses the data plane. */
 import type { Part } from '../base/index.js'
-import type { CopiesService, ExtentOverview } from '../healing/index.js'
-import { listVaults } from '../metadata/index.js'
+import type { CopiesService, ExtentOverview, Policies } from '../healing/index.js'
+import { DEFAULT_POLICY, listVaults } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { pressureOf } from '../placement/index.js'
 import {
@@ -55,16 +55,22 @@ interface VaultWritingInit extends VaultReadingInit {
   reading: ReturnType<typeof vaultReadingParts>
   writes: Writes
   copies: Pick<CopiesService, 'health'>
+  policies: Pick<Policies, 'show'>
   overview: Pick<ExtentOverview, 'index'>
 }
 
 export function vaultWritingParts(environment: Environment, init: VaultWritingInit) {
   const { settings, peerId, clock, metrics } = environment
-  const { storage, host, metadataParts, reading, writes, copies, overview } = init
+  const { storage, host, metadataParts, reading, writes, copies, policies, overview } = init
   const { metadata, memberKeys, history, cluster, members, reportedLost, state } = metadataParts
   const { repositories, client, reads, isConnected, log } = reading
   const shared = { metadata, memberKeys, repositories, clock, peerId }
-  const setup = new VaultSetup({ ...shared, cluster, dataDir: settings.dataDir })
+  const setup = new VaultSetup({
+    ...shared,
+    cluster,
+    dataDir: settings.dataDir,
+    usableBytes: async (options) => (await policies.show(DEFAULT_POLICY, options)).usableBytes,
+  })
   const pressure = () => {
     const nodes = writes.nodes().flatMap(({ peerId, isOnline, isCounted }) => {
       const report = isOnline && isCounted ? metadataParts.reports.of(peerId) : undefined

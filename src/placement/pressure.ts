@@ -1,5 +1,7 @@
 /** Decides when the contents of a node move to the overflow vault, and how many of them. Pure. */
 
+import { sum } from './limits.js'
+
 const MIB = 2 ** 20
 const GIB = 2 ** 30
 
@@ -76,11 +78,13 @@ export function pressureOf(
   const takers = [...loads.values()].filter(({ placedBytes, lowBytes }) => placedBytes < lowBytes)
   const movableBytes = (from: string) => {
     const own = groups.filter((group) => bytesOn(from, group) > 0)
-    const movable = takers.map(({ peerId, placedBytes, lowBytes }) => {
+    return sum(takers, ({ peerId, placedBytes, lowBytes }) => {
       const lacking = own.filter((group) => bytesOn(peerId, group) === 0)
-      return Math.min(lowBytes - placedBytes, sum(lacking.map((group) => bytesOn(from, group))))
+      return Math.min(
+        lowBytes - placedBytes,
+        sum(lacking, (group) => bytesOn(from, group)),
+      )
     })
-    return sum(movable)
   }
   const pressure = new Map<string, NodePressure>()
   for (const load of loads.values()) {
@@ -105,9 +109,5 @@ export function sharesOf({ holders, needed, sizeBytes }: PlacedBytes): [string, 
 }
 
 function bytesOn(node: string, group: PlacedBytes): number {
-  return sum(sharesOf(group).map(([peerId, bytes]) => (peerId === node ? bytes : 0)))
-}
-
-function sum(numbers: readonly number[]): number {
-  return numbers.reduce((all, each) => all + each, 0)
+  return sum(sharesOf(group), ([peerId, bytes]) => (peerId === node ? bytes : 0))
 }

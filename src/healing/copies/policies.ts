@@ -1,17 +1,22 @@
 /** Lists the policies of the cluster, creates and removes them, and says how much the nodes can store with each one. */
 
-import { type AbortOptions, DpsError, plural, shellWord } from '../../base/index.js'
+import { type AbortOptions, DpsError, humanBytes, plural, shellWord } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
   builtInPolicy,
+  type ContentRecord,
   checkPolicy,
   checkTakesColdFiles,
   clusterPins,
+  coldBytesExceed,
   DEFAULT_POLICY,
+  isOnlyPast,
   namesOfPath,
+  overflowVaultOf,
   type Place,
   type Policy,
   pathsWithPolicy,
+  plainPolicy,
   policiesOf,
   policyAt,
   policyNamed,
@@ -83,6 +88,7 @@ export class Policies {
    *
    * @throws INVALID_ARGUMENT if `checkPolicy` refuses it, NOT_FOUND if its vault doesn't exist
    * @throws FAILED_PRECONDITION if there are too few nodes or zones for it, or if its vault is only for some folders
+   * @throws RESOURCE_EXHAUSTED if it keeps more files local than the nodes can ever have
    */
   async set(name: string, policy: Policy, options: AbortOptions = {}): Promise<PolicyInfo> {
     const { metadata } = this.#components
@@ -90,8 +96,23 @@ export class Policies {
     this.#checkNodes(policy)
     if (policy.cold !== undefined)
       checkTakesColdFiles(vaultNamed(await metadata.read(options), policy.cold.vault))
+    if (policy.keepLocal) await this.#checkRoomForCold(name, policy, options)
     await metadata.execute({ type: 'setPolicy', name, policy }, options)
     return this.show(name, options)
+  }
+
+  async #checkRoomForCold(name: string, policy: Policy, options: AbortOptions): Promise<void> {
+    const view = await this.#components.metadata.read(options)
+    const hasPolicy = ({ policies }: ContentRecord) =>
+      policies.some((each) => plainPolicy(each.policy) === name && !isOnlyPast([each.policy]))
+    const roomBytes = this.#wholeRoom(policy)
+    if (await coldBytesExceed(view, roomBytes, hasPolicy, options)) throw tooLargeToKeep(roomBytes)
+  }
+
+  /** The size of the files that fit with this policy if all others move to the overflow. */
+  #wholeRoom(policy: Policy): number {
+    const emptied = this.#disks().map((disk) => ({ ...disk, freeBytes: disk.capacityBytes }))
+    return usableBytes(emptied, policy)
   }
 
   #checkNodes({ needed, shards, zones = 1 }: Policy): void {
@@ -148,11 +169,18 @@ export class Policies {
     return heldBackFiles(await this.#components.metadata.read(options), path, options)
   }
 
-  /** Compares the space that the files need in addition with the free space. */
-  #checkRoom(view: View, place: Place, { needed, shards, usableBytes: usable }: PolicyInfo): void {
+  /** Compares the space that the files need in addition with the free space. An overflow makes room for them. */
+  #checkRoom(view: View, place: Place, policy: PolicyInfo): void {
+    const { needed, shards, usableBytes: usable } = policy
     const now = policiesOf(view)(policyAt(view, place).policy)
     const { directoryId, sizeBytes } = statEntry(view, place)
     const files = directoryId === undefined ? sizeBytes : usageOf(view, directoryId).files.bytes
+    if (overflowVaultOf(view) !== undefined) {
+      const roomBytes = this.#wholeRoom(policy)
+      if ((policy.keepLocal || policy.announce) && files > roomBytes)
+        throw tooLargeToKeep(roomBytes)
+      return
+    }
     const additional = (shards / needed - now.shards / now.needed) * files
     if (additional <= (usable * shards) / needed) return
     throw new DpsError(
@@ -237,6 +265,13 @@ export class Policies {
   #disks(): Disk[] {
     return disksOf(this.#components.members())
   }
+}
+
+function tooLargeToKeep(roomBytes: number): DpsError {
+  const message = `these files can't all be on the nodes, which have room for at most ${humanBytes(roomBytes)}`
+  return new DpsError('RESOURCE_EXHAUSTED', message, {
+    hint: 'choose a smaller folder, or add a disk; see: dps-node node ls',
+  })
 }
 
 /** The nodes that can take files, each as one disk. */

@@ -78,3 +78,25 @@ export async function* tierGroups(view: View, options: AbortOptions): AsyncGener
     }
   }
 }
+
+/**
+ * Whether the chosen cold contents are together larger than this. It reads no more records than it takes to tell.
+ *
+ * @param isChosen gets one content of each group
+ */
+export async function coldBytesExceed(
+  view: View,
+  bytesMax: number,
+  isChosen: (content: ContentRecord) => boolean,
+  options: AbortOptions,
+): Promise<boolean> {
+  let bytes = 0
+  for await (const { sample, contents } of tierGroups(view, options)) {
+    if (sample.vault === undefined || !isChosen(sample)) continue
+    for await (const { content } of contents()) {
+      bytes += content.sizeBytes
+      if (bytes > bytesMax) return true
+    }
+  }
+  return false
+}

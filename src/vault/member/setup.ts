@@ -7,6 +7,7 @@ import {
   type AbortOptions,
   DAY_MS,
   DpsError,
+  humanBytes,
   MINUTE_MS,
   type WallClock,
   wireBytes,
@@ -16,11 +17,15 @@ import {
   applyKeepingRules,
   blockAt,
   type Cluster,
+  type ContentRecord,
   checkNewVault,
   checkOverflow,
   checkTakesColdFiles,
+  coldBytesExceed,
+  coldRuleOf,
   emptyVaultState,
   hasColdContents,
+  isVaultSound,
   listVaults,
   type MemberKeys,
   overflowVaultOf,
@@ -69,6 +74,8 @@ export interface VaultSetupComponents {
   repositories: Pick<Repositories, 'encryptLogin' | 'loginOf' | 'indexPath'>
   /** The cluster's time. */
   clock: WallClock
+  /** The size of the files for which the nodes still have room. */
+  usableBytes(options: AbortOptions): Promise<number>
   dataDir: string
   peerId: string
 }
@@ -185,6 +192,7 @@ export class VaultSetup {
     if (hasColdFiles || (await coldPolicyOf(view, name))) checkTakesColdFiles({ name, settings })
     const { paths: _, limitBytesPerSecond: __, isOverflow, lockMs, ...ofAccess } = changes
     if (isOverflow && settings.isReadOnly) throw onlyReads(name)
+    if (isOverflow === false) await this.#checkRoomToReturn(view, name, options)
     if (lockMs || Object.values(ofAccess).some((value) => value !== undefined))
       await checkAccess(vault, access, { ...options, hasColdFiles })
     const login =
@@ -201,6 +209,24 @@ export class VaultSetup {
       },
       options,
     )
+  }
+
+  /**
+   * The files that have overflowed come back when the overflow ends. A vault that fails may always stop being the
+   * overflow, so that another one can take its place.
+   *
+   * @throws RESOURCE_EXHAUSTED if they don't fit
+   */
+  async #checkRoomToReturn(view: View, name: string, options: AbortOptions): Promise<void> {
+    if (!isVaultSound(view, name)) return
+    const freeBytes = await this.#components.usableBytes(options)
+    const hasOverflowed = (content: ContentRecord) =>
+      content.vault === name && coldRuleOf(view, content)?.afterMs === Number.POSITIVE_INFINITY
+    if (!(await coldBytesExceed(view, freeBytes, hasOverflowed, options))) return
+    const message = `the files that have moved to '${name}' would come back, and the nodes have room for only ${humanBytes(freeBytes)}`
+    throw new DpsError('RESOURCE_EXHAUSTED', message, {
+      hint: `add a disk, or delete files and empty the trash; see: dps-node vault status ${name}`,
+    })
   }
 
   /**
