@@ -42,13 +42,17 @@ export function decodeCatalog(name: string, bytes: Buffer): Catalog {
 export async function* encodeHoldLists(
   fileIds: AsyncIterable<FileId> | Iterable<FileId>,
 ): AsyncGenerator<Buffer> {
-  const cids: string[] = []
+  const list: FileId[] = []
   for await (const fileId of fileIds) {
-    cids.push(formatCid(cidOfBytes(fileId)))
+    list.push(fileId)
     const isLast = (256 * fileId.at(-2)! + fileId.at(-1)!) % LIST_CIDS === 0
-    if (isLast) yield Buffer.from(JSON.stringify(cids.splice(0)))
+    if (isLast) yield encodeHoldList(list.splice(0))
   }
-  if (cids.length > 0) yield Buffer.from(JSON.stringify(cids))
+  if (list.length > 0) yield encodeHoldList(list)
+}
+
+export function encodeHoldList(fileIds: readonly FileId[]): Buffer {
+  return Buffer.from(JSON.stringify(fileIds.map((fileId) => formatCid(cidOfBytes(fileId)))))
 }
 
 /** @throws DATA_LOSS */

@@ -3,6 +3,7 @@
  * this one writes its catalog and then looks for a take-over; one that takes over adds its key and then reads the
  * catalogs. At least one of them sees the other.
  */
+import { readAhead } from '../../base/index.js'
 import { digestHex, sha256 } from '../../content/index.js'
 import {
   allContents,
@@ -11,8 +12,15 @@ import {
   retiredObjects,
   type VaultState,
 } from '../../metadata/index.js'
-import { type Catalog, type CatalogFields, encodeHoldLists } from '../format/catalog.js'
+import {
+  type Catalog,
+  type CatalogFields,
+  decodeHoldList,
+  encodeHoldList,
+  encodeHoldLists,
+} from '../format/catalog.js'
 import { isObjectName } from '../format/envelope.js'
+import { REQUESTS_AT_ONCE } from '../repository/objects.js'
 import { readChecked, type VaultTurn } from './turn.js'
 
 /** Enough to notice a listing that is cut. With all of them, each backup would cost as much as the vault is large. */
@@ -22,6 +30,9 @@ const SAMPLED_FROM_PACKS = 1000
 const DELETING_MAX = 1000
 /** Limits the record of the vault. A catalog that arrives after this many further failed writes counts as foreign. */
 const PENDING_MAX = 32
+/** Each step of cooling adds a hold list. This many short ones are merged, so that catalogs don't grow with the steps. */
+const MERGED_LISTS = 64
+const SHORT_LIST_BYTES = 16 * 1024
 
 interface CatalogChanges {
   /** Contents that are about to become cold. */
@@ -113,7 +124,7 @@ function isOwn({ vault: { state } }: VaultTurn, name: string): boolean {
 /** @returns the digests of the hold lists. The new ones were read back */
 async function writeHolds(
   turn: VaultTurn,
-  { held = [], isCompacted = false }: CatalogChanges,
+  { held, isCompacted = false }: CatalogChanges,
 ): Promise<string[]> {
   const { repository, options } = turn
   const packer = await turn.packer()
@@ -123,18 +134,38 @@ async function writeHolds(
   // A cold content that a damaged table hides would lose its hold.
   if (!isContinued) await (await turn.view()).checkFiles?.()
   const holds = new Set(isContinued ? former : [])
-  for (const fileIds of [isContinued ? [] : coldContents(turn), held]) {
-    for await (const bytes of encodeHoldLists(fileIds)) {
-      const digest = sha256(bytes)
-      if (!packer.has('tree', digest)) await packer.add('tree', { digest, bytes })
-      holds.add(digestHex(digest))
-    }
+  const add = async (bytes: Buffer) => {
+    const digest = sha256(bytes)
+    if (!packer.has('tree', digest)) await packer.add('tree', { digest, bytes })
+    holds.add(digestHex(digest))
   }
+  const merged = held && (await takeShortLists(turn, holds))
+  if (merged) await add(merged)
+  for (const fileIds of [isContinued ? [] : coldContents(turn), held ?? []])
+    for await (const bytes of encodeHoldLists(fileIds)) await add(bytes)
   await packer.flush()
   const proven = new Set(isSound ? former : [])
   for (const name of holds)
     if (!proven.has(name)) await repository.read(Buffer.from(name, 'hex'), options)
   return [...holds]
+}
+
+/** If there are many short lists, removes some of them from `holds`. @returns one list with all of their contents */
+async function takeShortLists(
+  { repository, options }: VaultTurn,
+  holds: Set<string>,
+): Promise<Buffer | undefined> {
+  const short = [...holds]
+    .map((name) => Buffer.from(name, 'hex'))
+    .filter((digest) => repository.copiesOf(digest)[0]!.sizeBytes < SHORT_LIST_BYTES)
+    .slice(0, MERGED_LISTS)
+  if (short.length < MERGED_LISTS) return undefined
+  const lists: FileId[][] = []
+  const read = (digest: Buffer) => repository.read(digest, options)
+  for await (const bytes of readAhead(short, read, REQUESTS_AT_ONCE))
+    lists.push(decodeHoldList(bytes))
+  for (const digest of short) holds.delete(digestHex(digest))
+  return encodeHoldList(lists.flat())
 }
 
 /** The contents that are cold in a vault, by default in that of the turn. */

@@ -36,6 +36,7 @@ export const VAULT_PATCHES: readonly Patch[] = [
   constant('tasks/prune', 'REWRITTEN_AT_ONCE', 6),
   constant('tasks/prune', 'SMALL_PACKS_MAX', 12),
   constant('tasks/catalog', 'SAMPLED_PACKS', 8),
+  constant('tasks/catalog', 'MERGED_LISTS', 3),
   constant('tasks/cool', 'COOLED_BYTES', 8_000),
   // A slow put stores its first extents before its end.
   patch('ingest/ingest.ts', 'SLAB_BYTES = 64 * 1024', 'SLAB_BYTES = 4 * 1024'),
