@@ -43,7 +43,7 @@ export const DECODED_BYTES_MAX = 256 * 2 ** 20
 /** Brotli is part of every version of Node.js, and zstd is not. */
 const QUALITY = { [constants.BROTLI_PARAM_QUALITY]: 2 }
 const COMPRESSED_SHARE_MAX = 0.9
-/** One piece of this size in every 32 tells whether a large blob is worth compressing. */
+/** One piece of this size in every 32 tells whether a large frame is worth compressing. */
 const SAMPLE_BYTES = 1024
 const SAMPLE_STEP_BYTES = 32 * SAMPLE_BYTES
 
@@ -51,10 +51,7 @@ export async function encodeFrame(added: readonly NewBlob[]): Promise<EncodedFra
   const plain =
     added.length === 1 ? added[0]!.bytes : Buffer.concat(added.map(({ bytes }) => bytes))
   const options = { params: QUALITY, chunkSize: Math.max(SAMPLE_BYTES, plain.length >> 1) }
-  const compressed =
-    added.length === 1 && looksRandom(plain)
-      ? plain
-      : await promisify(brotliCompress)(plain, options)
+  const compressed = looksRandom(plain) ? plain : await promisify(brotliCompress)(plain, options)
   const isCompressed = compressed.length < COMPRESSED_SHARE_MAX * plain.length
   const bytes = isCompressed ? compressed : plain
   const blobs = added.map(({ digest, bytes }) => ({ digest, sizeBytes: bytes.length }))
@@ -62,7 +59,7 @@ export async function encodeFrame(added: readonly NewBlob[]): Promise<EncodedFra
 }
 
 function looksRandom(bytes: Uint8Array): boolean {
-  if (bytes.length < 4 * SAMPLE_STEP_BYTES) return false
+  if (bytes.length < 2 * SAMPLE_STEP_BYTES) return false
   const pieces: Uint8Array[] = []
   for (let at = 0; at < bytes.length; at += SAMPLE_STEP_BYTES)
     pieces.push(bytes.subarray(at, at + SAMPLE_BYTES))
