@@ -74,3 +74,24 @@ test('files that are older than the overflow move in the order in which they cam
   await home.coldFiles(5)
   expect(await coldOnes(home, [5, 6, 7, 8], '/b')).toEqual([])
 })
+
+test('files that would not fit are neither kept local, nor brought back by ending the overflow', async () => {
+  const home = await smallHome()
+  for (let number = 0; number < 19; number++) {
+    await putEach(home, [number])
+    // Only the placed bytes matter here, so no put has to wait for room.
+    if (number < 8 || number % 5 !== 3) continue
+    await home.coldFiles(number - 3)
+    await home.ok('gc')
+  }
+  await putEach(home, [19, 20, 21, 22, 23])
+  await home.coldFiles(20)
+  await home.ok('policy set here --replicas 1 --keep-local')
+  for (const command of [
+    'policy apply /files here',
+    'policy set default --replicas 1 --keep-local',
+    'vault set v --no-overflow',
+  ])
+    expect((await home.run(command)).stderr, command).toContain('have room for')
+  expect((await home.run('vault rm v')).stderr).toContain('only copies')
+})

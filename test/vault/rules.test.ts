@@ -4,10 +4,12 @@ import { DAY_MS, HOUR_MS } from '../../src/base/index.js'
 import {
   type Command,
   coldParts,
+  coldRuleOf,
   coldTotalsOf,
   contentOf,
   EXTENT_BYTES,
   emptyVaultState,
+  extentOf,
   type FileId,
   holdersOf,
   retiredObjects,
@@ -18,8 +20,9 @@ import {
 import { DEFAULT_RETENTION } from '../../src/metadata/seals/index.js'
 import { dueAtMs } from '../../src/vault/member/schedule.js'
 import { vaultAlerts } from '../../src/vault/member/status.js'
+import { type CoolingStep, OverflowSteps } from '../../src/vault/tasks/overflow.js'
 import { expiredSnapshots } from '../../src/vault/tasks/prune-plan.js'
-import { findTieringWork } from '../../src/vault/tasks/tiering.js'
+import { dateUnlisted, findTieringWork } from '../../src/vault/tasks/tiering.js'
 import {
   ATTRIBUTES,
   addSegmentsOf,
@@ -29,6 +32,7 @@ import {
   NamespaceState,
   place,
   putText,
+  slicesAt,
 } from '../metadata/namespace-support.js'
 
 const NOW_MS = Date.UTC(2027, 5, 1, 12, 30)
@@ -41,7 +45,7 @@ const MARK = {
   missing: 0,
 }
 
-function withVault(given: Partial<VaultState> = {}) {
+function withVault(given: Partial<VaultState> = {}, { isOverflow = false } = {}) {
   const state = new NamespaceState()
   const settings = {
     location: 's3://b',
@@ -54,6 +58,7 @@ function withVault(given: Partial<VaultState> = {}) {
     limitBytesPerSecond: 0,
     lockMs: 0,
     isReadOnly: false,
+    isOverflow,
   }
   state.run({
     type: 'putVault',
@@ -190,6 +195,112 @@ test('the writer reads only the contents that are due, and a policy that changes
   setPolicy()
   expect(await work()).toMatchObject({ recall: 1 })
   expect(state.keys('R/')).toHaveLength(102)
+})
+
+function pressureOn(peerId: string, bytes: number, { isFull = false } = {}) {
+  return () => new Map([[peerId, { excessBytes: bytes, stepBytes: bytes, isHigh: true, isFull }]])
+}
+
+function idsIn(step: CoolingStep | undefined): FileId[] | undefined {
+  return step?.files.map((file) => file.fileId)
+}
+
+test('the overflow takes all but public and local files, also those that wait for another vault', () => {
+  const { state } = withVault({}, { isOverflow: true })
+  const plain = { needed: 1, shards: 1, announce: false }
+  state.run({ type: 'setPolicy', name: 'here', policy: { ...plain, keepLocal: true } })
+  const cold = { vault: 'usb', afterMs: DAY_MS }
+  state.run({ type: 'setPolicy', name: 'old', policy: { ...plain, cold } })
+  const vaultOf = (names: string, asked?: string) => {
+    const policies = names.split(' ').map((policy) => ({ policy, references: 1 }))
+    return coldRuleOf(state, { sizeBytes: 1, policies, extent: 1 }, asked)?.vault
+  }
+  for (const names of ['default', '4+2', 'past:here', 'segment:past:public', 'default old'])
+    expect(vaultOf(names), names).toBe('v')
+  for (const names of ['public', 'default here', 'segment:here', 'pin:default', 'index:default'])
+    expect(vaultOf(names), names).toBeUndefined()
+  expect([vaultOf('old'), vaultOf('old', 'v')]).toEqual(['usb', 'v'])
+  const policy = { ...plain, cold, keepLocal: true }
+  expect(() => state.run({ type: 'setPolicy', name: 'both', policy })).toThrow('kept local')
+})
+
+test('without pressure nothing is read, and with it only what a step needs', async () => {
+  const { state } = withVault({}, { isOverflow: true })
+  for (let at = 100; at < 400; at++) putText(state, `/${at}`, `${at}`)
+  const reads = vi.spyOn(state, 'get')
+  const contentReads = () => reads.mock.calls.filter(([key]) => key.startsWith('c/')).length
+  expect(await new OverflowSteps('v', () => new Map()).next(state, {})).toBeUndefined()
+  expect(reads).not.toHaveBeenCalled()
+  const steps = new OverflowSteps('v', pressureOn('me', 6))
+  expect(idsIn(await steps.next(state, {}))).toEqual([fileId('100'), fileId('101')])
+  expect(contentReads()).toBeLessThan(10)
+  // The running step brings all that is needed.
+  expect(await steps.next(state, {})).toBeUndefined()
+  expect(await new OverflowSteps('v', pressureOn('other', 6)).next(state, {})).toBeUndefined()
+})
+
+test('a few bytes wait for more, unless the node is full', async () => {
+  const { state } = withVault({}, { isOverflow: true })
+  putText(state, '/a', 'a')
+  const next = (isFull: boolean) =>
+    new OverflowSteps('v', pressureOn('me', 1000, { isFull })).next(state, {})
+  expect([idsIn(await next(false)), idsIn(await next(true))]).toEqual([undefined, [fileId('a')]])
+})
+
+test('the small files of an erasure coded extent move together', async () => {
+  const { state } = withVault({}, { isOverflow: true })
+  for (const text of ['a', 'b', 'c']) putText(state, `/${text}`, text)
+  const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
+  const extent = contentOf(state, fileId('a'))!.extent!
+  const { version } = extentOf(state, extent)!
+  const written = slicesAt(['me', 'x', 'y'], 2)
+  state.run({ type: 'rewriteExtent', transactionId, extent, version, written })
+  const step = await new OverflowSteps('v', pressureOn('x', 0.5)).next(state, {})
+  expect(step?.files).toHaveLength(3)
+})
+
+test('the segments of a file move one by one, and the file only when they are cold', async () => {
+  const { state, vault } = withVault({}, { isOverflow: true })
+  const { transactionId } = state.run({ type: 'openTransaction', holder: 'me', ttlMs: 1000 })
+  const file = { name: 'large', sizeBytes: 2 * EXTENT_BYTES, policy: 'default' }
+  const segments = addSegmentsOf(state, file, { transactionId, written: copiesAt(['me']) })
+  const content = { ...file, kind: 'file' as const, fileId: fileId('large'), written: { segments } }
+  const items = [{ place: place('/large'), content, attributes: ATTRIBUTES }]
+  state.run({ type: 'put', transactionId, items, closes: true })
+  const pressure = pressureOn('me', EXTENT_BYTES, { isFull: true })
+  const steps = new OverflowSteps('v', pressure)
+  const first = (await steps.next(state, {}))!
+  steps.end(first, [])
+  // The first segment has failed to move, so the file can't follow the second.
+  const second = (await steps.next(state, {}))!
+  steps.end(second, [])
+  expect(await steps.next(state, {})).toBeUndefined()
+  const fileIds = [...idsIn(first)!, ...idsIn(second)!]
+  expect(new Set(fileIds)).toEqual(new Set(segments.slice(1).map((each) => each.fileId)))
+  state.run({ type: 'coolContents', id: vault.id, turn: vault.turn, fileIds, isForRoom: true })
+  expect(idsIn(await new OverflowSteps('v', pressure).next(state, {}))).toEqual([fileId('large')])
+})
+
+test('the search for contents that are older than the overflow goes on where it was', async () => {
+  const { state, vault } = withVault()
+  const texts = ['a', 'b', 'c', 'd'].sort((a, b) => Buffer.compare(fileId(a), fileId(b)))
+  for (const text of texts) putText(state, `/${text}`, text)
+  const settings = { ...vault.settings, isOverflow: true }
+  state.run({ type: 'putVault', id: 'id', formerId: 'id', name: 'v', writer: 'a', settings })
+  const progress = { datedPolicies: ['*'], datedUntil: fileId(texts[1]!) }
+  const turn = {
+    vault: { ...vault, settings, state: { ...vault.state, ...progress } },
+    member: {
+      metadata: { execute: async (command: Command) => state.run(command) },
+      clock: { now: () => state.timeMs },
+    },
+    view: async () => state,
+    note: vi.fn(),
+  }
+  await dateUnlisted(turn as never)
+  const isListed = (text: string) => contentOf(state, fileId(text))!.usedAtMs !== undefined
+  expect(texts.map(isListed)).toEqual([false, false, true, true])
+  expect(turn.note.mock.calls).toMatchObject([[{ datedPolicies: ['*'], datedUntil: undefined }]])
 })
 
 test('a restore is tried after a day, then every 30 days, and at once after a wrong date', () => {
