@@ -2,7 +2,7 @@
  * Moves contents into the cold tier, in steps. A step is uploaded, read back, named in the catalog, and only then
  * released. These stages of successive steps overlap, so both directions of the line are busy.
  */
-import { confirmedNow, DpsError, delay, SerialQueue } from '../../base/index.js'
+import { confirmedNow, DpsError, delay, SerialQueue, toDpsError } from '../../base/index.js'
 import {
   coldTotalsOf,
   contentOf,
@@ -15,6 +15,7 @@ import type { ScratchTable } from '../repository/scratch.js'
 import { writeCatalog } from './catalog.js'
 import { copyFiles, isListed, placeOfFile, readAllBack } from './copy-files.js'
 import { COOLED_FILES_MAX, type CoolingStep, OverflowSteps } from './overflow.js'
+import { deleteRetired, mergeTreePacks } from './prune.js'
 import type { TaskOptions } from './report.js'
 import { date, dateUnlisted, Failures, lostTest, release, waitingGroups } from './tiering.js'
 import type { VaultTurn } from './turn.js'
@@ -25,6 +26,8 @@ const COOLED_BYTES = 256 * 2 ** 20
 const STEPS_AT_ONCE = 3
 /** Limits what a task keeps in the memory and on the disk. The next task goes on. */
 const OVERFLOW_STEPS_MAX = 64
+/** More than a step retires, so that those of times without deletions go too. */
+const DELETED_BATCHES = 2
 /** While steps are on their way, writers may bring enough for another one. */
 const LOOK_MS = 100
 
@@ -50,6 +53,7 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
       hint: 'if it is an older copy, connect the right disk. List the files: dps-node repair ls',
     })
   }
+  if (!turn.isShared) await mergeTreePacks(turn).catch(unlessKept)
   const stages = new CoolingStages(turn, overflow, failed)
   try {
     while (step !== undefined || !stages.isEmpty) {
@@ -72,6 +76,7 @@ class CoolingStages {
   readonly #readBacks = new SerialQueue()
   /** The ends of the steps, the oldest first. After one has failed, all later ones fail. */
   readonly #running: Promise<void>[] = []
+  #mayDelete = true
 
   constructor(turn: VaultTurn, steps: OverflowSteps, failed: Failures) {
     this.#turn = turn
@@ -103,6 +108,7 @@ class CoolingStages {
       if (verified.length > 0) await writeCatalog(turn, { held: verified })
       await release(turn, verified, { isForRoom: step.relief !== undefined })
       this.#steps.end(step, verified)
+      await this.#deleteCatalogs()
       this.#running.shift()
     })
     // Its error is thrown when it is the oldest step.
@@ -119,6 +125,15 @@ class CoolingStages {
   /** Resolves when nothing runs any more, also after a failure. */
   async settled(): Promise<void> {
     await Promise.allSettled([...this.#running, this.#readBacks.settled()])
+  }
+
+  /** Each step replaces a catalog. Until the next prune, they could be tens of thousands. */
+  async #deleteCatalogs(): Promise<void> {
+    if (!this.#mayDelete || this.#turn.isShared) return
+    await deleteRetired(this.#turn, DELETED_BATCHES).catch((error) => {
+      this.#mayDelete = false
+      unlessKept(error)
+    })
   }
 
   /** @returns the contents whose bytes the store has sent back */
@@ -140,6 +155,12 @@ class CoolingStages {
     }
     return verified
   }
+}
+
+/** A store that deletes nothing, or has no room for a merged pack, may still take files. */
+function unlessKept(error: unknown): void {
+  const codes = ['PERMISSION_DENIED', 'FAILED_PRECONDITION', 'RESOURCE_EXHAUSTED']
+  if (!codes.includes(toDpsError(error).code)) throw error
 }
 
 function isWarm(content: { vault?: string | undefined } | undefined): boolean {

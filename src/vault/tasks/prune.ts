@@ -38,6 +38,9 @@ const SPARE_BYTES = 2 ** 20
 /** Each backup leaves small packs. They are merged when there are this many, because a restore reads the table of each. */
 const SMALL_PACKS_MAX = 100
 const SMALL_PACK_BYTES = PACK_BYTES / 8
+/** Cooling merges tree packs when this many have about the same size. It reads no more than `MERGED_PARTS` for that. */
+const MERGED_TREE_PACKS = 192
+const MERGED_PARTS = 1024
 /** If one of these tasks has failed, the vault may be full. Then any gain is enough. */
 const URGENT_AFTER: readonly string[] = ['backup', 'cool', 'prune']
 
@@ -183,6 +186,34 @@ function packsToRewrite(
     .sort((a, b) => a.pack.number - b.pack.number)
 }
 
+/**
+ * Merges small tree packs, because each catalog names them all. It keeps all of their blobs, so it needs no survey.
+ * Call it before the task uploads anything, and not while another task has paused.
+ */
+export async function mergeTreePacks(turn: VaultTurn): Promise<void> {
+  const { repository, vault } = turn
+  // Former clusters can't need packs with this key.
+  const own = (await repository.index.treePacks())
+    .flatMap((name) => (repository.isReliable(name) && repository.index.pack(name)) || [])
+    .filter(({ keyId }) => keyId === vault.state.keys.at(-1)!.id)
+    .sort((a, b) => a.number - b.number)
+  // The merged ones wait for others of their size, so a blob is copied only a few times.
+  const similar = [
+    own.filter(({ parts }) => parts > 1 && parts * PART_BYTES < SMALL_PACK_BYTES),
+    own.filter(({ parts }) => parts === 1),
+  ].find(({ length }) => length >= MERGED_TREE_PACKS)
+  const packs: UsedPack[] = []
+  let parts = 0
+  for (const pack of similar ?? []) {
+    const marks = new Uint8Array(pack.blobs).fill(1)
+    const neededBytes = pack.parts * PART_BYTES
+    packs.push({ pack, use: { marks, neededBlobs: pack.blobs, neededBytes } })
+    parts += pack.parts
+    if (parts >= MERGED_PARTS) break
+  }
+  if (packs.length > 0) await rewrite(turn, packs, { checked: new Set(), catchUp: async () => {} })
+}
+
 /** @throws RESOURCE_EXHAUSTED if the vault has no room to rewrite even one pack at a time */
 async function rewriteAll(
   turn: VaultTurn,
@@ -326,10 +357,13 @@ async function retire(turn: VaultTurn, names: readonly string[]): Promise<void> 
 }
 
 /** In the order of their retirement, and only up to the first lock. So a snapshot never outlasts its packs. */
-async function deleteRetired(turn: VaultTurn): Promise<void> {
+export async function deleteRetired(
+  turn: VaultTurn,
+  batchesMax = Number.POSITIVE_INFINITY,
+): Promise<void> {
   const { repository, report, options, vault } = turn
   if (report.lockedUntilMs > 0) return
-  for (;;) {
+  for (let batch = 0; batch < batchesMax; batch++) {
     const [retired] = retiredObjects(await turn.view(), vault.id, 1)
     if (retired === undefined) return
     const names = [...retired]

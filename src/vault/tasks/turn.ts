@@ -121,6 +121,11 @@ export class VaultTurn {
     return this.#sharing.isUp('end', true)
   }
 
+  /** Whether another task has paused for this one. It may rely on any pack. */
+  get isShared(): boolean {
+    return this.#sharing.isShared()
+  }
+
   /**
    * Pauses if it is time to let other tasks work. Calls must not overlap, and no command of this task may be on its way.
    * Afterwards {@link vault} has another token, and maybe another state.

@@ -35,6 +35,7 @@ export const VAULT_PATCHES: readonly Patch[] = [
   constant('tasks/prune', 'RETIRED_AT_ONCE', 6),
   constant('tasks/prune', 'REWRITTEN_AT_ONCE', 6),
   constant('tasks/prune', 'SMALL_PACKS_MAX', 12),
+  constant('tasks/prune', 'MERGED_TREE_PACKS', 8),
   constant('tasks/catalog', 'SAMPLED_PACKS', 8),
   constant('tasks/catalog', 'MERGED_LISTS', 3),
   constant('tasks/cool', 'COOLED_BYTES', 8_000),
