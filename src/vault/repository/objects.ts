@@ -242,15 +242,23 @@ export class VaultObjects {
     return read()
   }
 
-  /** Resolves when the store has sent the end of the new object back. @throws UNAVAILABLE if it has dropped it */
-  async put(object: NewObject, options: ObjectPutOptions): Promise<void> {
-    await this.#set([[object.name, [await this.#putChecked(object, options)]]])
+  /**
+   * Resolves when the store has sent the end of the new object back.
+   *
+   * @param line limits the uploads that run at a time. By default, it is one
+   * @throws UNAVAILABLE if it has dropped it
+   */
+  async put(object: NewObject, options: ObjectPutOptions, line?: Limit): Promise<void> {
+    await this.#set([[object.name, [await this.#putChecked(object, options, line)]]])
   }
 
-  async #putChecked(object: NewObject, options: ObjectPutOptions): Promise<StoredVersion> {
+  async #putChecked(
+    object: NewObject,
+    options: ObjectPutOptions,
+    line = this.#uploads,
+  ): Promise<StoredVersion> {
     const { name, pieces, sizeBytes } = object
-    const put = () => this.store.put(object, options)
-    const version = await (options.isUrgent ? put() : this.#uploads.run(put))
+    const version = await line.run(() => this.store.put(object, options))
     const end = pieces.at(-1)!
     const sent = await this.store
       .read(version, sizeBytes - end.length, sizeBytes, options)

@@ -1,4 +1,5 @@
 /** Collects blobs into packs and uploads them. Compression, encryption and uploads overlap. */
+import { Limit } from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
 import { type Digest, digestKey, sha256 } from '../../content/index.js'
 import type { CatalogFields } from '../format/catalog.js'
@@ -11,6 +12,7 @@ import {
   type NewBlob,
   PACK_COPIES,
   PACK_KINDS,
+  type PackFrame,
   type PackKind,
 } from '../format/pack.js'
 import type { SnapshotFields } from '../format/snapshot.js'
@@ -26,6 +28,11 @@ const PACK_BLOBS_MAX = 32_768
 const FRAME_BYTES = 256 * 1024
 const FRAMES_AT_ONCE = 4
 const UPLOADS_AT_ONCE = 2
+/** For {@link Packer.urgentTwin}: two packs on the line, and the next ones ready. */
+const URGENT_UPLOADS_AT_ONCE = 4
+const URGENT_PUTS_AT_ONCE = 2
+
+type SealedPack = Awaited<ReturnType<typeof sealObject>>
 
 /** The pack of one kind that is being filled. */
 class OpenPack {
@@ -52,6 +59,9 @@ export class Packer {
   readonly #putOptions: () => ObjectPutOptions
   readonly #open = { data: new OpenPack(), tree: new OpenPack() }
   readonly #uploads: Promise<void>[] = []
+  #uploadsMax = UPLOADS_AT_ONCE
+  /** Without it, objects share the one place on the line that the repository has. */
+  #line: Limit | undefined
 
   constructor(repository: Repository, key: HistoryKey, putOptions: () => ObjectPutOptions) {
     this.#repository = repository
@@ -61,8 +71,10 @@ export class Packer {
 
   /** Another packer with the same key, whose uploads overlap. So the line is also busy while the store acknowledges one. */
   urgentTwin(): Packer {
-    const putOptions = () => ({ ...this.#putOptions(), isUrgent: true })
-    return new Packer(this.#repository, this.#key, putOptions)
+    const twin = new Packer(this.#repository, this.#key, this.#putOptions)
+    twin.#uploadsMax = URGENT_UPLOADS_AT_ONCE
+    twin.#line = new Limit(URGENT_PUTS_AT_ONCE)
+    return twin
   }
 
   /** Whether the vault has the blob, or will have it after {@link flush}. */
@@ -117,7 +129,7 @@ export class Packer {
   }
 
   async put(object: NewObject): Promise<void> {
-    await this.#repository.put(object, this.#putOptions())
+    await this.#repository.put(object, this.#putOptions(), this.#line)
     this.uploadedBytes += object.sizeBytes
   }
 
@@ -142,14 +154,20 @@ export class Packer {
     const { frames } = pack
     if (frames.length === 0) return
     Object.assign(pack, { frames: [], sizeBytes: 0, blobs: 0 })
-    if (this.#uploads.length >= UPLOADS_AT_ONCE) await this.#uploads.shift()
-    this.#uploads.push(observed(this.#upload(kind, frames)))
+    if (this.#uploads.length >= this.#uploadsMax) await this.#uploads.shift()
+    // Without the plain bytes, which are freed once they are sealed.
+    const table = frames.map(({ bytes: _, ...frame }) => frame)
+    this.#uploads.push(observed(this.#upload(kind, table, this.#sealCopies(kind, frames))))
   }
 
-  async #upload(kind: PackKind, frames: EncodedFrame[]): Promise<void> {
+  #sealCopies(kind: PackKind, frames: EncodedFrame[]): Promise<SealedPack[]> {
     const plain = encodePack(kind, frames)
-    for (let copy = 0; copy < PACK_COPIES[kind]; copy++) {
-      const { object, envelope } = await sealObject('packs', this.#key, plain)
+    const seal = () => sealObject('packs', this.#key, plain)
+    return Promise.all(Array.from({ length: PACK_COPIES[kind] }, seal))
+  }
+
+  async #upload(kind: PackKind, frames: PackFrame[], copies: Promise<SealedPack[]>): Promise<void> {
+    for (const { object, envelope } of await copies) {
       await this.put(object)
       await this.#repository.index.add(envelope, { kind, frames })
       this.uploaded.add(object.name)

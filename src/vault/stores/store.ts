@@ -53,8 +53,6 @@ export interface NewObject {
 }
 
 export interface ObjectPutOptions extends AbortOptions {
-  /** Whether the upload begins although others are running. */
-  isUrgent?: boolean
   limit?: BandwidthLimit
   /** Locks the object in COMPLIANCE mode. */
   lockUntilMs?: number | undefined

@@ -22,8 +22,8 @@ import type { VaultTurn } from './turn.js'
 
 /** After this many bytes, contents become cold although more are due, so that a full cluster gets room soon. */
 const COOLED_BYTES = 256 * 2 ** 20
-/** One for each stage. */
-const STEPS_AT_ONCE = 3
+/** One for each stage, and one that waits for the line. */
+const STEPS_AT_ONCE = 4
 /** Limits what a task keeps in the memory and on the disk. The next task goes on. */
 const OVERFLOW_STEPS_MAX = 64
 /** More than a step retires, so that those of times without deletions go too. */
@@ -114,7 +114,7 @@ class CoolingStages {
     // Its error is thrown when it is the oldest step.
     ending.catch(() => {})
     this.#running.push(ending)
-    while (this.#running.length > STEPS_AT_ONCE) await this.#running[0]
+    while (this.#running.length >= STEPS_AT_ONCE) await this.#running[0]
   }
 
   /** Waits until a step has ended, but no longer than this. @throws its error */
