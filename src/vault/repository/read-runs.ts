@@ -15,6 +15,8 @@ export interface WantedBlob {
 export interface RunOptions extends AbortOptions {
   /** With them, the bytes of an item are only valid until the caller asks for the next one. */
   threads?: RunThreads | undefined
+  /** The same without threads. It saves full garbage collections. */
+  freesBytes?: boolean
 }
 
 interface Run<T> {
@@ -47,7 +49,7 @@ export async function* readRuns<T extends WantedBlob>(
   reader: PackReader,
   wanted: AsyncIterable<T> | Iterable<T>,
   copyOf: (digest: Digest) => BlobCopy | undefined,
-  { threads, ...options }: RunOptions,
+  { threads, freesBytes = threads !== undefined, ...options }: RunOptions,
 ): AsyncGenerator<[T, Uint8Array | undefined]> {
   const load = async ({ items, range }: Run<T>): Promise<[Run<T>['items'], OpenedRun]> => {
     const read =
@@ -71,7 +73,7 @@ export async function* readRuns<T extends WantedBlob>(
       options.signal?.throwIfAborted()
       yield [item, copy && blobs[at++]]
     }
-    if (threads !== undefined) for (const buffer of buffersOf(blobs)) freeMemory({ buffer })
+    if (freesBytes) for (const buffer of buffersOf(blobs)) freeMemory({ buffer })
   }
 }
 

@@ -209,7 +209,8 @@ export async function readAllBack<T extends File>(
       failed.add(file)
     }
   }
-  for await (const [{ digest, number }, read] of repository.readSorted(blobs.values(), options)) {
+  const reads = repository.readSorted(blobs.values(), { ...options, freesBytes: true })
+  for await (const [{ digest, number }, read] of reads) {
     const bytes = read ?? (await repository.read(digest, options).catch(unlessDamaged))
     if (bytes === undefined) failed.add(files[number]!)
     turn.doneBytes += bytes?.length ?? 0
