@@ -1,6 +1,11 @@
 /** What moves to an overflow vault when the disks fill, and what that costs. */
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { MetadataClient } from '../../src/metadata/index.js'
+import { parseCid } from '../../src/content/index.js'
+import { MetadataClient, type SizedContent } from '../../src/metadata/index.js'
+import { type CatalogFields, decodeHoldList } from '../../src/vault/format/catalog.js'
+import { Packer } from '../../src/vault/repository/packer.js'
+import { OverflowSteps } from '../../src/vault/tasks/overflow.js'
+import { VaultTurn } from '../../src/vault/tasks/turn.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
 import { eventually } from '../support/temp.js'
@@ -94,4 +99,37 @@ test('files that would not fit are neither kept local, nor brought back by endin
   ])
     expect((await home.run(command)).stderr, command).toContain('have room for')
   expect((await home.run('vault rm v')).stderr).toContain('only copies')
+})
+
+test('the steps leave neither their catalogs, nor a hold list and tree packs each', async () => {
+  const home = await smallHome()
+  const names = Array.from({ length: 70 }, (_, at) => `${at}`)
+  const files = Object.fromEntries(names.map((name) => [name, `text ${name}`]))
+  await home.put(files)
+  const waiting: SizedContent[] = []
+  for (const name of names) {
+    const { cid, size } = await home.json(`stat /files/${name}`)
+    waiting.push({ fileId: parseCid(String(cid)).bytes, sizeBytes: Number(size) })
+  }
+  const steps = vi.spyOn(OverflowSteps.prototype, 'next')
+  const catalogs = vi.spyOn(Packer.prototype, 'seal')
+  const notes = vi.spyOn(VaultTurn.prototype, 'note')
+  onTestFinished(() => void vi.restoreAllMocks())
+  steps.mockImplementation(async (_, { isSmallest }) => {
+    const next = isSmallest ? waiting.slice(0, 1) : waiting.splice(0, 1)
+    return next.length === 0 ? undefined : { files: next, relief: new Map() }
+  })
+  await home.ok('mkdir /wakes-the-writer')
+  await home.coldFiles(names.length)
+  await eventually('old catalogs are gone', () => home.objects('catalogs').length === 1)
+  const { holds, objects } = catalogs.mock.lastCall![1] as CatalogFields
+  expect(holds.length).toBeLessThan(10)
+  // Each step has one pack with data, and four others.
+  expect(objects.length).toBeLessThan(2 * names.length)
+  expect(home.objects('packs').length).toBeLessThan(2 * names.length)
+  await home.ok('gc --all')
+  expect(await driveTree(home.peer.client, '/files')).toEqual(files)
+  const { repository } = notes.mock.contexts.at(-1) as VaultTurn
+  const lists = await Promise.all(holds.map((name) => repository.read(Buffer.from(name, 'hex'))))
+  expect(lists.flatMap(decodeHoldList)).toHaveLength(names.length)
 })
