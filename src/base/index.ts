@@ -21,6 +21,7 @@ export { EventQueue, everyMs, RunningOperations, streamEvents } from './events.j
 export * from './fair-limit.js'
 export * from './format.js'
 export * from './free-memory.js'
+export { shownFreeBytes, UNKNOWN_FREE_BYTES } from './free-space.js'
 export * from './human-bytes.js'
 export * from './lifecycle.js'
 export * from './limit.js'

@@ -1,4 +1,5 @@
 /** The free space that programs see. */
+import { shownFreeBytes } from '../base/index.js'
 import type { NodeLink } from './node-link.js'
 import { encodeSpace, type FileSystemSpace } from './protocol/answers.js'
 import { NAME_BYTES_MAX } from './tree.js'
@@ -42,11 +43,11 @@ export class SpaceReport {
     return [encodeSpace(space)]
   }
 
-  /** Free is what can be added with the policy of the folder, and used what this node has stored. */
+  /** Free is what can be added with the policy of the folder, and used what this node and a working overflow have. */
   async #read(): Promise<ClusterSpace> {
     const path = this.#path
-    const [{ disks, content }, { usableBytes: freeBytes }, { quotas = [] }] = await this.#link.call(
-      async (client, options) => {
+    const [{ disks, content, vaults }, { usableBytes, overflows }, { quotas = [] }] =
+      await this.#link.call(async (client, options) => {
         const { policy } = await client.namespace.statPath({ path, stale: true }, options)
         const all = [
           client.node.status({}, options),
@@ -54,9 +55,10 @@ export class SpaceReport {
           client.namespace.listQuotas({}, options),
         ] as const
         return await Promise.all(all)
-      },
-    )
-    const totalBytes = disks.reduce((sum, disk) => sum + disk.usedBytes, freeBytes)
+      })
+    const freeBytes = shownFreeBytes(usableBytes, overflows)
+    const movedBytes = vaults.find(({ takesOverflow }) => takesOverflow)?.coldBytes ?? 0
+    const totalBytes = disks.reduce((sum, disk) => sum + disk.usedBytes, freeBytes + movedBytes)
     const files = content?.files ?? 0
     return { totalBytes, freeBytes, files, nameBytesMax: NAME_BYTES_MAX, quotas }
   }

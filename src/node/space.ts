@@ -118,6 +118,13 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
         const hint = 'ask an admin to free space'
         return new DiskFullError('the disk of the node is full', { hint, cause: error })
       }
+      const state = metadataParts.state()
+      const vault = state && overflowVaultOf(state)
+      if (vault?.settings.isReadOnly) {
+        const message = `${error.message}, and no files move to the vault '${vault.name}', which this cluster only reads`
+        const hint = `if the former cluster is gone for good, run: dps-node vault take-over ${vault.name}`
+        return new DiskFullError(message, { hint, cause: error })
+      }
       const { holds, hint } = await advice(await recentUse(), error.hint ?? MORE_SPACE)
       return new DiskFullError(`${error.message}${holds}`, { hint, cause: error })
     },

@@ -1,12 +1,13 @@
 /** The parts of a node for vaults. Reading comes first, because the data plane uses it. Writing uses the data plane. */
 import type { Part } from '../base/index.js'
 import type { CopiesService, ExtentOverview, Policies } from '../healing/index.js'
-import { DEFAULT_POLICY, listVaults } from '../metadata/index.js'
+import { DEFAULT_POLICY, listVaults, type VaultRecord } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { pressureOf } from '../placement/index.js'
 import {
   ReadTimes,
   Repositories,
+  TrafficMeter,
   VaultReads,
   VaultSetup,
   Vaults,
@@ -36,7 +37,8 @@ export function vaultReadingParts(
   const { metadata, memberKeys, state } = metadataParts
   const log = environment.log.child({ component: 'vault', service_id: 'vaults' })
   const isConnected = (other: string) => host?.isConnected(other) === true
-  const repositories = new Repositories({ metadata, memberKeys, path: dir.paths.vaults })
+  const meter = new TrafficMeter({ metadata, log })
+  const repositories = new Repositories({ metadata, memberKeys, meter, path: dir.paths.vaults })
   const client = host && new WriterClient({ streams: host, log })
   const reads = new VaultReads({ metadata, repositories, client, isConnected, peerId })
   const readTimes = new ReadTimes({ metadata, state, clock, log })
@@ -47,8 +49,12 @@ export function vaultReadingParts(
       return repositories.close()
     },
   }
-  const parts = [closing, ...(client ? [client] : []), ...(settings.offline ? [] : [readTimes])]
-  return { repositories, client, reads, readTimes, isConnected, log, parts }
+  const parts = [
+    closing,
+    ...(client ? [client] : []),
+    ...(settings.offline ? [] : [readTimes, meter]),
+  ]
+  return { repositories, meter, client, reads, readTimes, isConnected, log, parts }
 }
 
 interface VaultWritingInit extends VaultReadingInit {
@@ -63,7 +69,7 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
   const { settings, peerId, clock, metrics } = environment
   const { storage, host, metadataParts, reading, writes, copies, policies, overview } = init
   const { metadata, memberKeys, history, cluster, members, reportedLost, state } = metadataParts
-  const { repositories, client, reads, isConnected, log } = reading
+  const { repositories, meter, client, reads, isConnected, log } = reading
   const shared = { metadata, memberKeys, repositories, clock, peerId }
   const setup = new VaultSetup({
     ...shared,
@@ -85,6 +91,7 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
     writes,
     client,
     reads,
+    meter,
     isConnected,
     log,
     reportedLost,
@@ -94,12 +101,13 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
       return failuresTolerated < 0 || isPastUnreadable
     },
   })
-  vaultMetrics(metrics, state, () => clock.now())
+  const trafficOf = (vault: VaultRecord) => meter.total(vault, clock.now())
+  vaultMetrics(metrics, state, () => clock.now(), trafficOf)
   const watched = () => {
     const view = state()
     const all = view ? listVaults(view) : []
     return {
-      vaults: all.map((vault) => watchedVault(view!, vault)),
+      vaults: all.map((vault) => watchedVault(view!, vault, trafficOf(vault))),
       alerts: all.flatMap((vault) => vaultAlerts(view!, vault, clock.now())),
     }
   }

@@ -3,7 +3,7 @@
  *
  * Goals: the place learns no names, CIDs or exact lengths of chunks. The 24 words and the login of the store restore the files;
  * `format/coverage.ts` lists what they don't. A crash at any moment loses no snapshot.
- * A vault that is away or lies never costs a local copy, and never delays a write.
+ * A vault that is away or lies never costs a local copy, and delays a write only if it is the overflow of a full disk.
  * Non-goals: hiding anything from members; several clusters that write to one vault.
  *
  * Each folder imports only from those before it: `stores/`, `format/`, `repository/`, `tasks/`, `member/`.
@@ -18,6 +18,7 @@ export { VaultReads } from './member/reads.js'
 export { Repositories } from './member/repositories.js'
 export { type VaultChanges, VaultSetup } from './member/setup.js'
 export { vaultAlerts, vaultMetrics, watchedVault } from './member/status.js'
+export { TrafficMeter } from './member/traffic-meter.js'
 export { Vaults } from './member/vaults.js'
 export { RunThreads } from './repository/run-threads.js'
 export { Scratch, type ScratchTable, sortable } from './repository/scratch.js'

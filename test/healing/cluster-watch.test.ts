@@ -1,7 +1,7 @@
 /** What dashboards get of the cluster: everything once, and then only what has changed. */
 import { expect, test } from 'vitest'
 import type { NodeOverview } from '../../src/healing/copies/service.js'
-import { ClusterWatch } from '../../src/healing/index.js'
+import { ClusterWatch, type WatchedVault } from '../../src/healing/index.js'
 import type { NodeReport } from '../../src/metadata/index.js'
 import { ManualTime } from '../support/manual-time.js'
 import { member } from './copies-support.js'
@@ -59,4 +59,50 @@ test('watch: sends everything first, and then only what has changed', async () =
   time.goTo(5_000)
   stopping.abort()
   await expect(third, 'nothing has changed').rejects.toThrow()
+})
+
+test('watch: a nearly full disk raises an alert only if the overflow makes no room on it', () => {
+  const time = new ManualTime()
+  const vault = { name: 'v', isOverflow: true, takesOverflow: true, coldBytes: 0 } as WatchedVault
+  const disk = { id: 'd', path: '/d', state: 'ok', capacityBytes: 100, usedBytes: 91, leftBytes: 9 }
+  const rates = { clientInRate: 0, clientOutRate: 0, peerRate: 0, writeUs: 0 }
+  const machine = { disks: [disk], links: [], ...rates }
+  const space = { usedBytes: 91, freeBytes: 9 }
+  const watch = new ClusterWatch(
+    {
+      timers: time.timers,
+      clock: { now: () => time.nowMs },
+      cluster: {
+        brief: () => ({ id: 'c', role: 'voter', mode: '' }),
+        term: 3,
+        leaderlessMs: 0,
+      } as never,
+      records: () => [],
+      copies: { health: () => undefined, nodes: () => [{ ...node('a'), ...space }] },
+      overview: { index: undefined },
+      members: () => new Map(),
+      reportOf: () => ({ machine }) as unknown as NodeReport,
+      clocks: () => new Map(),
+      damagedBlocks: () => 0,
+      vaults: () => ({ vaults: [vault], alerts: [] }),
+      fullInMs: () => 1,
+    },
+    { peerId: 'a' },
+  )
+  const alertsAfter = (minutes: number) => {
+    watch.cluster()
+    time.goTo(time.nowMs + minutes * 60_000)
+    return watch.cluster().alerts.map(({ message }) => message)
+  }
+  const full = ['The disk of a is nearly full, and no files move to the vault v']
+  expect(alertsAfter(60), 'at rest').toEqual([])
+  expect(watch.cluster().fullInMs).toBeUndefined()
+  space.freeBytes = 1
+  expect(alertsAfter(9)).toEqual([])
+  vault.coldBytes++
+  expect(alertsAfter(9), 'files move').toEqual([])
+  expect(alertsAfter(2), 'nothing moves').toEqual(full)
+  space.freeBytes = 9
+  vault.takesOverflow = false
+  expect(alertsAfter(0), 'the vault fails').toEqual(full)
 })

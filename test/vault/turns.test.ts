@@ -7,8 +7,9 @@ import { Repository } from '../../src/vault/repository/repository.js'
 import type { VaultTask } from '../../src/vault/tasks/report.js'
 import { VaultTurn } from '../../src/vault/tasks/turn.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
-import { startPeer } from '../support/nodes.js'
-import { Home } from './home.js'
+import { startPeer, startPeers } from '../support/nodes.js'
+import { eventually } from '../support/temp.js'
+import { bucketAt, Home } from './home.js'
 
 describe('the order of turns', () => {
   function queue() {
@@ -188,4 +189,20 @@ test('a paused task ends if the vault gets other settings', async () => {
     () => home.ok('vault set v --limit 1GB'),
   )
   expect((await home.run('vault check')).stderr).toMatch(/other settings|have changed/)
+})
+
+test('while the disks fill, the leader replaces a silent writer before that counts as offline', async () => {
+  const peers = await startPeers(3, {
+    'store.capacity': 16 * MIB,
+    'cluster.offline_after': 3_600_000,
+  })
+  const writer = new Home(peers[2]!, { place: await bucketAt(await startPeer('friend')) })
+  await writer.add('--overflow')
+  const home = new Home(peers[0]!, writer)
+  await writer.peer.node.stop()
+  await home.put({ a: randomBytes(5 * MIB, 3), b: randomBytes(5 * MIB, 4) })
+  await eventually('bytes have moved', async () =>
+    (await home.ok('vault status')).includes('only there'),
+  )
+  expect((await home.run('node ls')).stdout).toContain('suspect')
 })

@@ -137,6 +137,7 @@ function jsonOf(policy: Policy) {
     nodesOnline: nodes,
     enoughNodes: nodes >= shards,
     usableBytes,
+    ...(policy.overflows && { overflows: true }),
   }
 }
 
@@ -159,7 +160,7 @@ function rowOf(policy: Policy): string[] {
     shards === needed ? 'no node may fail' : `any ${count(shards - needed, 'node')} may fail`,
     times === 1 ? 'no extra space' : `${times} times the size`,
     nodes >= shards
-      ? `room for ${humanBytes(usableBytes)}`
+      ? `room for ${humanBytes(usableBytes)}${policy.overflows ? ', and more in the overflow' : ''}`
       : `${count(shards - nodes, 'more node')} needed`,
   ]
 }

@@ -171,7 +171,7 @@ async function reportColdFiles(context: CommandContext): Promise<boolean> {
   const { client } = await context.node()
   const listed = await client.vaults.listVaults({}, { signal: context.signal })
   const vaults = listed.vaults.map(({ summary }) => summary!)
-  for (const vault of vaults.filter(({ coldFiles }) => coldFiles > 0)) {
+  for (const vault of vaults.filter(({ coldBytes }) => coldBytes > 0)) {
     context.note(
       `note: the vault ${vault.name} was not read: ${coldText(vault)}; check it with: dps-node vault check ${vault.name}`,
     )

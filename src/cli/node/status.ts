@@ -14,7 +14,7 @@ import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { columns, count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { publicJson, rightsOf } from '../output/public-buckets.js'
 import { showPairs } from '../sync/rows.js'
-import { summaryJson, summaryText } from '../vault/status.js'
+import { overflowText, summaryJson, summaryText } from '../vault/status.js'
 
 const STOP_POLL_MS = 25
 // Longer than the time after which the node itself gives up stopping its parts.
@@ -196,6 +196,7 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
     const marks = disk.state === '' || disk.state === 'ok' ? '' : `  ${disk.state}`
     row('Disk', `${tilde(disk.path)}  ${space} of ${humanBytes(disk.capacityBytes)}${marks}`)
   }
+  for (const vault of answer.vaults) if (vault.isOverflow) row('Overflow', overflowText(vault))
   if (answer.space !== undefined) row('Space', spaceLine(answer.space, answer.spaceAgeMs))
   if (content !== undefined) {
     row('Content', `${humanBytes(content.bytes)} in ${count(content.chunks, 'chunk')}`)

@@ -14,6 +14,7 @@ import { withKeptFolder, withScratchFolder } from '../local/scratch-folder.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, localTime, shown } from '../output/format.js'
 import { accessOf, wordsOf } from './access.js'
+import { chosenVaults } from './status.js'
 import { runTask, waitNotices } from './tasks.js'
 
 /** @param options.to if it is set, an attempt that fails leaves the index of the packs to the next one */
@@ -174,11 +175,16 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
       `rebuilt the cluster as of ${localTime(timeMs)}: ${count(files, 'file')} in ${count(folders, 'folder')}`,
     )
   for (const warning of warnings) context.noteAsIs(`warning: ${warning}`)
+  const { isOverflow } = (await chosenVaults(context, vault))[0]!.summary!
   context.note(
-    'files can be read now. The node fetches them from the vault, also if you stop waiting',
+    isOverflow
+      ? 'files can be read now. They stay in the vault, which is the overflow again: the node fetches only those that are kept local'
+      : 'files can be read now. The node fetches them from the vault, also if you stop waiting',
   )
   await noteOmissions(context)
   context.note(`unless this is a rehearsal, go on making copies: dps-node vault take-over ${vault}`)
+  if (isOverflow)
+    context.note('until then no files move there, so writes stop when the disks are full')
   const { problemCount } = await runTask(context, vault, 'recall')
   if (context.json) context.value({ event: 'summary', missing: problemCount })
   else

@@ -68,7 +68,8 @@ export const vaultStatus: CliCommand = async (context, [name]) => {
 
 function screen(context: CommandContext, vault: VaultDetails): void {
   const { location, endpoint, paths, limitBytesPerSecond, lockMs, lockedUntilMs, activity } = vault
-  const { name, completeAtMs, isCurrent, checkedAtMs, storedBytes, coldFiles } = vault.summary!
+  const { name, completeAtMs, isCurrent, checkedAtMs, storedBytes, coldBytes, traffic } =
+    vault.summary!
   const row = (label: string, text: string) => context.line(`${label.padEnd(15)}${shown(text)}`)
   const moment = (timeMs: number) => `${localTime(timeMs)} (${ago(timeMs)})`
   row('Vault', name)
@@ -82,7 +83,17 @@ function screen(context: CommandContext, vault: VaultDetails): void {
   )
   row('Restore tried', checkedAtMs === 0 ? 'not yet' : moment(checkedAtMs))
   row('Size', `${humanBytes(storedBytes)}, ${count(vault.snapshots, 'snapshot')}`)
-  if (coldFiles > 0) row('Cold', coldText(vault.summary!))
+  if (vault.summary!.isOverflow) row('Overflow', overflowText(vault.summary!))
+  if (coldBytes > 0) row('Cold', coldText(vault.summary!))
+  if (traffic) {
+    const { writeRequests, uploadedBytes, readRequests, downloadedBytes } = traffic
+    const way = (bytes: number, where: string, requests: number) =>
+      `${humanBytes(bytes)} ${where} in ${count(requests, 'request')}`
+    row(
+      'This month',
+      `${way(uploadedBytes, 'up', writeRequests)}, ${way(downloadedBytes, 'down', readRequests)}`,
+    )
+  }
   if (limitBytesPerSecond > 0) row('Limit', `${humanBytes(limitBytesPerSecond)}/s`)
   if (lockMs > 0)
     row(
@@ -104,19 +115,27 @@ export function activityText({ task, doneBytes, notice }: VaultProgress): string
 
 /** The line of `status`. */
 export function summaryText(summary: VaultSummary): string {
-  const { name, checkedAtMs, coldFiles } = summary
+  const { name, checkedAtMs, coldBytes } = summary
   const tried = checkedAtMs === 0 ? 'no restore tried yet' : `restore tried ${ago(checkedAtMs)}`
-  return `${name}: ${copyText(summary)}, ${tried}${coldFiles > 0 ? `; ${coldText(summary)}` : ''}`
+  return `${name}: ${copyText(summary)}, ${tried}${coldBytes > 0 ? `; ${coldText(summary)}` : ''}`
 }
 
 function copyText({ completeAtMs }: VaultSummary): string {
   return completeAtMs === 0 ? 'no complete copy yet' : `complete copy of ${ago(completeAtMs)}`
 }
 
+export function overflowText({ name, takesOverflow }: VaultSummary): string {
+  return takesOverflow
+    ? `files move to ${name} when the disks fill; its room is not known`
+    : `no files can move to ${name} now, so only the room on the disks is free`
+}
+
 export function coldText(summary: VaultSummary): string {
-  const { coldFiles, coldBytes, lostColdFiles, unavailableColdFiles } = summary
+  const { coldFiles, coldBytes, coldBackup, lostColdFiles, unavailableColdFiles } = summary
+  const parts = summary.coldSegments > 0 ? ' and parts of others' : ''
   const facts = [
-    `${count(coldFiles, 'file')} (${humanBytes(coldBytes)}) only there`,
+    `${count(coldFiles, 'file')}${parts} (${humanBytes(coldBytes)}) only there`,
+    coldBackup === '' ? 'with no backup' : `except for what ${coldBackup} has copied`,
     lostColdFiles > 0 && `${grouped(lostColdFiles)} lost`,
     unavailableColdFiles > 0 && `${grouped(unavailableColdFiles)} unavailable`,
   ]
@@ -138,10 +157,14 @@ export function summaryJson({
   checkedAtMs,
   storedBytes,
   coldFiles,
+  coldSegments,
   coldBytes,
   lostColdFiles,
   unavailableColdFiles,
   isOverflow,
+  takesOverflow,
+  coldBackup,
+  traffic,
 }: VaultSummary) {
   return {
     name,
@@ -150,10 +173,21 @@ export function summaryJson({
     checkedAt: isoOrNull(checkedAtMs),
     storedBytes,
     coldFiles,
+    coldSegments,
     coldBytes,
     lostColdFiles,
     unavailableColdFiles,
+    coldBackup: coldBackup || null,
     overflow: isOverflow,
+    takesOverflow,
+    thisMonth: traffic
+      ? {
+          writeRequests: traffic.writeRequests,
+          uploadedBytes: traffic.uploadedBytes,
+          readRequests: traffic.readRequests,
+          downloadedBytes: traffic.downloadedBytes,
+        }
+      : null,
   }
 }
 

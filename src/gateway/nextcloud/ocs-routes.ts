@@ -1,5 +1,5 @@
 /** What apps ask about the server and the account: `status.php`, and the API that Nextcloud calls OCS. Always in JSON. */
-import { DpsError } from '../../base/index.js'
+import { DpsError, UNKNOWN_FREE_BYTES } from '../../base/index.js'
 import { UPLOAD_HASH_TYPES } from '../../drive/index.js'
 import { ROOT_DIRECTORY, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
 import { loginNameOf } from '../access/app-logins.js'
@@ -85,13 +85,22 @@ function ocs(route: Omit<Route, 'handler'>, dataOf: (call: ApiCall) => Promise<u
   }))
 }
 
+/** For this value, the apps show only the used space. */
+const NO_QUOTA = -3
+
 async function accountOf(components: OcsComponents, call: ApiCall) {
   const id = loginNameOf(call.principal.user)
   const spaceOf = spaceReader({ ...components, call })
   const { usedBytes: used, freeBytes: free } = await spaceOf({ path: '/', id: ROOT_DIRECTORY })
   const total = used + free
   const relative = total === 0 ? 100 : Math.round((used / total) * 10_000) / 100
-  const quota = { free, used, total, relative, quota: total }
+  const quota = {
+    free,
+    used,
+    total,
+    relative,
+    quota: free >= UNKNOWN_FREE_BYTES ? NO_QUOTA : total,
+  }
   return { id, enabled: true, displayname: id, 'display-name': id, groups: [], quota }
 }
 

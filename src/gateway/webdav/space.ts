@@ -1,4 +1,5 @@
 /** The used and free space of folders, which programs show as the size of the drive (RFC 4331). */
+import { shownFreeBytes } from '../../base/index.js'
 import { mayUse } from '../access/principal.js'
 import { roughly } from '../api/durability-service.js'
 import type { PathInfo } from '../services.js'
@@ -14,7 +15,7 @@ export function spaceReader({
 }: Pick<DavRequest, 'namespace' | 'quotas' | 'policies' | 'call'>): (
   folder: Pick<PathInfo, 'path' | 'id'>,
 ) => Promise<FolderSpace> {
-  const usable = new Map<string, number>()
+  const usable = new Map<string, { usableBytes: number; overflows: boolean }>()
   return async ({ path: given, id: givenId }) => {
     // A folder that only leads to those of the caller stands for the first of these.
     const path = mayUse(call.principal, given) ? given : (call.scope?.[0] ?? given)
@@ -22,8 +23,9 @@ export function spaceReader({
     const { id, policy } = await namespace.stat(path, options).catch(() => {
       return { id: path === given ? givenId : undefined, policy: 'default' }
     })
-    if (!usable.has(policy)) usable.set(policy, (await policies.show(policy, options)).usableBytes)
-    const disks = call.scope ? roughly(usable.get(policy)!) : usable.get(policy)!
+    if (!usable.has(policy)) usable.set(policy, await policies.show(policy, options))
+    const { usableBytes, overflows } = usable.get(policy)!
+    const disks = shownFreeBytes(call.scope ? roughly(usableBytes) : usableBytes, overflows)
     if (id === undefined) return { usedBytes: 0, freeBytes: disks }
     const { usedBytes, roomBytes } = await quotas.space(id)
     return { usedBytes, freeBytes: Math.floor(Math.min(disks, roomBytes)) }

@@ -25,6 +25,7 @@ import {
   type StateClient,
   statEntry,
   storedPolicies,
+  takesOverflow,
   unknownPolicy,
   usageOf,
   type View,
@@ -49,6 +50,8 @@ export interface PolicyInfo extends Policy {
   nodes: number
   /** The size of the files for which the nodes still have room with this policy. */
   usableBytes: number
+  /** Whether more fits now, because files with this policy move to the overflow vault. How much more is not known. */
+  overflows: boolean
 }
 
 /** Shown besides the policies that have records, because any number of copies and many erasure codes are possible. */
@@ -259,6 +262,11 @@ export class Policies {
       files: policyUses(view, name),
       nodes: disks.length,
       usableBytes: usableBytes(disks, policy),
+      overflows:
+        !policy.keepLocal &&
+        !policy.announce &&
+        disks.length > 0 &&
+        takesOverflow(view, overflowVaultOf(view)),
     }
   }
 

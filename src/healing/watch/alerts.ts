@@ -18,6 +18,8 @@ export interface AlertsInput {
   /** Why this node doubts the time on which the voters agree. */
   timeDoubt?: { peerId: string; message: string; hint: string } | undefined
   ofVaults?: readonly Alert[] | undefined
+  /** Set if a vault is the overflow. `relieved` has the nodes for which it makes room, so that their disks may be full. */
+  overflow?: { name: string; relieved: ReadonlySet<string> } | undefined
 }
 
 /** Share of a disk from which it counts as nearly full. */
@@ -25,7 +27,7 @@ const NEARLY_FULL = 0.9
 
 /** The most urgent first. */
 export function alertsOf(input: AlertsInput): Alert[] {
-  const { files, nodes, isLeaderless, damagedBlocks, failure, timeDoubt } = input
+  const { files, nodes, isLeaderless, damagedBlocks, failure, timeDoubt, overflow } = input
   const alerts: Alert[] = []
   const add = (level: Alert['level'], id: string, message: string, hint: string, node = '') =>
     alerts.push({ id, level, message, hint, node })
@@ -114,8 +116,10 @@ export function alertsOf(input: AlertsInput): Alert[] {
         add('critical', id(`disk/${disk.id}`), `${title} ${problem}`, hint, node.peerId)
       }
       // A disk with a damaged volume still takes new chunks.
-      if (capacityBytes > 0 && leftBytes < (1 - NEARLY_FULL) * capacityBytes) {
-        warn(`full/${disk.id}`, `${title} is nearly full`, fullHint(node.space))
+      const isFull = capacityBytes > 0 && leftBytes < (1 - NEARLY_FULL) * capacityBytes
+      if (isFull && !overflow?.relieved.has(node.peerId)) {
+        const why = overflow ? `, and no files move to the vault ${overflow.name}` : ''
+        warn(`full/${disk.id}`, `${title} is nearly full${why}`, fullHint(node.space))
       }
     })
   }

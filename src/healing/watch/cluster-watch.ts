@@ -69,9 +69,16 @@ const LOOK_EVERY_MS = 1_000
 /** Elections take less. */
 const LEADERLESS_MS = 5_000
 
+/** At rest, an overflow keeps twice this share of a node's room free. */
+const TIGHT_SHARE = 0.05
+/** With less than that, some files must move in this time. Otherwise the rest is kept local, or something hangs. */
+const STUCK_MS = 10 * 60_000
+
 export class ClusterWatch {
   readonly #components: ClusterWatchComponents
   readonly #peerId: string
+  /** For the nodes with little room: since when the overflow has had this size. */
+  #tight = new Map<string, { coldBytes: number; sinceMs: number }>()
 
   constructor(components: ClusterWatchComponents, { peerId }: { peerId: string }) {
     this.#components = components
@@ -111,7 +118,7 @@ export class ClusterWatch {
         ...health,
         // Anybody may see the summary, so it has no names or numbers of vaults.
         ...(!health.unreadable &&
-          vaults.some(({ coldFiles }) => coldFiles > 0) && {
+          vaults.some(({ coldBytes }) => coldBytes > 0) && {
             summary: `${health.summary}. Cold files depend on their vault`,
           }),
         sizeBytes: index.groups().reduce((total, { sizeBytes }) => total + sizeBytes, 0),
@@ -126,7 +133,9 @@ export class ClusterWatch {
     }
     const [doubt] = cluster.timeWarnings?.() ?? []
     const timeDoubt = doubt && { ...doubt, peerId: this.#peerId }
+    const overflow = vaults.find(({ isOverflow }) => isOverflow)
     const alerts = alertsOf({
+      overflow: overflow && { name: overflow.name, relieved: this.#relievedBy(overflow, nodes) },
       files,
       nodes,
       isLeaderless,
@@ -136,8 +145,32 @@ export class ClusterWatch {
       damagedBlocks: damagedBlocks(),
     })
     const freeBytes = nodes.reduce((total, { freeBytes = 0 }) => total + freeBytes, 0)
-    const state = { files, alerts, vaults, fullInMs: fullInMs(freeBytes) }
+    const state = {
+      files,
+      alerts,
+      vaults,
+      fullInMs: overflow?.takesOverflow ? undefined : fullInMs(freeBytes),
+    }
     return { clusterId, peerId: this.#peerId, leader, term: cluster.term, ...state }
+  }
+
+  /** The peer ids of the nodes for which the overflow makes room. */
+  #relievedBy(
+    { takesOverflow, coldBytes }: WatchedVault,
+    nodes: readonly WatchedNode[],
+  ): Set<string> {
+    const nowMs = this.#components.clock.now()
+    const before = this.#tight
+    this.#tight = new Map()
+    const relieved = new Set<string>()
+    for (const { peerId, usedBytes = 0, freeBytes = 0, space } of takesOverflow ? nodes : []) {
+      const last = before.get(peerId)
+      const sinceMs = last?.coldBytes === coldBytes ? Math.min(last.sinceMs, nowMs) : nowMs
+      const isTight = freeBytes + (space?.cacheBytes ?? 0) < TIGHT_SHARE * (usedBytes + freeBytes)
+      if (isTight) this.#tight.set(peerId, { coldBytes, sinceMs })
+      if (!isTight || nowMs - sinceMs < STUCK_MS) relieved.add(peerId)
+    }
+    return relieved
   }
 
   nodes(): WatchedNode[] {

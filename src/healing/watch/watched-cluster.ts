@@ -1,5 +1,5 @@
 /** The state of the cluster and its nodes, as a dashboard shows it. */
-import type { NodeReport, SpaceUse } from '../../metadata/index.js'
+import type { NodeReport, SpaceUse, StoreTraffic } from '../../metadata/index.js'
 import type { FilesHealth } from '../copies/health.js'
 import type { NodeOverview } from '../copies/service.js'
 
@@ -30,11 +30,19 @@ export interface WatchedVault {
   storedBytes: number
   /** The contents that are only in this vault. */
   coldFiles: number
+  /** Parts of further files. `coldBytes` includes them. */
+  coldSegments: number
   coldBytes: number
   lostColdFiles: number
   unavailableColdFiles: number
   /** Whether contents move to it when the disks fill. */
   isOverflow: boolean
+  /** Whether it is the overflow, and nothing is known that keeps contents from moving. */
+  takesOverflow: boolean
+  /** Another vault with a complete snapshot of all folders, and so of the cold files in it. Empty if there is none. */
+  coldBackup: string
+  /** In this month (UTC), of all members. Absent for a folder. */
+  traffic?: StoreTraffic
 }
 
 export interface Alert {

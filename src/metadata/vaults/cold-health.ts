@@ -56,6 +56,17 @@ export function isVaultSound(state: Getter, name: string): boolean {
   )
 }
 
+/** Whether contents can move to the vault now when the disks fill, as far as the cluster knows. */
+export function takesOverflow(state: Getter, vault: VaultRecord | undefined): boolean {
+  return (
+    vault?.settings.isOverflow === true &&
+    !vault.settings.isReadOnly &&
+    !vault.state.failures.some(({ task }) => task === 'cool') &&
+    !isAway(state, vault) &&
+    coldTotalsOf(state, vault.name).lost === 0
+  )
+}
+
 function isAway(view: Getter, { settings, state, writer }: VaultRecord): boolean {
   if (state.failures.some(({ isUnreadable }) => isUnreadable)) return true
   // Only its writer can read a folder.

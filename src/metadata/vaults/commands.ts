@@ -17,6 +17,7 @@ import {
 } from '../contents/index.js'
 import { type Draft, defineCommand, type Getter, withValues } from '../machine/index.js'
 import { checkOverflow, emptyVaultState, RETIRED, retiredKey, vaultNamed } from './records.js'
+import { withTraffic } from './traffic.js'
 
 /** All vaults share one record. */
 const VAULTS_MAX = 8
@@ -78,7 +79,7 @@ const putVault = defineCommand({
     // The cluster from which the vault is taken over may use these objects again.
     if (former !== undefined) forgetRetired(view, former)
     const fresh = { state: state ?? emptyVaultState(), firstRetired: 0, nextRetired: 0 }
-    save(view, name, { id, name, settings, writer, turn, ...fresh })
+    save(view, name, { ...former, id, name, settings, writer, turn, ...fresh })
     return {}
   },
 })
@@ -133,6 +134,19 @@ const noteVault = defineCommand({
     if (isDeleted && firstRetired < nextRetired) view.delete(retiredKey(id, firstRetired++))
     if (retired.length > 0) view.put(retiredKey(id, nextRetired++), RETIRED.encode(retired))
     save(view, vault.name, { ...vault, state, firstRetired, nextRetired })
+    return {}
+  },
+})
+
+/** Adds to the month of the command. Any member may send it, so it has no turn. */
+const countVaultTraffic = defineCommand({
+  type: 'countVaultTraffic',
+  tag: 229,
+  request: wire.CountVaultTraffic,
+  audit: null,
+  apply: ({ view, timeMs }, { id, traffic }) => {
+    const vault = listVaults(view).find((each) => each.id === id)
+    if (vault !== undefined) save(view, vault.name, withTraffic(vault, traffic, timeMs))
     return {}
   },
 })
@@ -212,6 +226,7 @@ export const VAULT_COMMANDS = [
   removeVault,
   claimVault,
   noteVault,
+  countVaultTraffic,
   coolContents,
   noteUse,
   noteColdFault,

@@ -2,13 +2,20 @@
 
 export type {
   SnapshotMark,
+  StoreTraffic,
   VaultKey,
   VaultRecord,
   VaultSettings,
   VaultState,
 } from '../../wire/state/types.js'
 export { listVaults, overflowVaultOf, VAULTS_KEY } from '../contents/index.js'
-export { type ColdHealth, coldHealthOf, coldStateOf, isVaultSound } from './cold-health.js'
+export {
+  type ColdHealth,
+  coldHealthOf,
+  coldStateOf,
+  isVaultSound,
+  takesOverflow,
+} from './cold-health.js'
 export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
 export {
   checkOverflow,
@@ -17,3 +24,4 @@ export {
   retiredObjects,
   vaultNamed,
 } from './records.js'
+export { addTraffic, NO_TRAFFIC, trafficOf } from './traffic.js'

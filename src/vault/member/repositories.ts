@@ -17,10 +17,12 @@ import { BlobIndex } from '../repository/blob-index.js'
 import { Repository } from '../repository/repository.js'
 import { openStore } from '../stores/open-store.js'
 import type { VaultLogin } from '../stores/store.js'
+import type { TrafficMeter } from './traffic-meter.js'
 
 export interface RepositoriesComponents {
   metadata: StateReader
   memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
+  meter: Pick<TrafficMeter, 'count'>
   /** The folder for the indexes. */
   path: string
 }
@@ -54,7 +56,7 @@ export class Repositories {
   }
 
   async #create(id: string, settings: VaultSettings): Promise<Repository> {
-    const { metadata, memberKeys } = this.#components
+    const { metadata, memberKeys, meter } = this.#components
     const state = () => metadata.read({ stale: true })
     const recorded = async () =>
       listVaults(await state()).find((each) => each.id === id)?.state ?? emptyVaultState()
@@ -66,7 +68,9 @@ export class Repositories {
           Boolean,
         )
       },
-      store: await openStore(settings, await this.loginOf(settings)),
+      store: await openStore(settings, await this.loginOf(settings), (traffic) =>
+        meter.count(id, traffic),
+      ),
       index: await BlobIndex.open(this.indexPath(id)),
       retired: async () => retiredObjects(await state(), id).flat(),
       keyOf: async (keyId) => {

@@ -11,6 +11,8 @@ import {
   lastHeight,
   listVaults,
   readNode,
+  type StoreTraffic,
+  takesOverflow,
   type VaultRecord,
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
@@ -32,10 +34,14 @@ const PURPOSES: Record<VaultTask, string> = {
 }
 
 /** The summary of a vault for `status` and dashboards. Its times are 0 for "never". */
-export function watchedVault(view: Getter, vault: VaultRecord): WatchedVault {
+export function watchedVault(
+  view: Getter,
+  vault: VaultRecord,
+  traffic: StoreTraffic,
+): WatchedVault {
   const { name, settings, state } = vault
   const { lost, unavailable } = coldHealthOf(view, [vault])
-  const { files, sizeBytes } = coldTotalsOf(view, name)
+  const { files, segments = 0, sizeBytes } = coldTotalsOf(view, name)
   return {
     name,
     completeAtMs: state.complete?.timeMs ?? 0,
@@ -43,11 +49,20 @@ export function watchedVault(view: Getter, vault: VaultRecord): WatchedVault {
     checkedAtMs: state.checkedAtMs,
     storedBytes: state.storedBytes,
     coldFiles: files,
+    coldSegments: segments,
     coldBytes: sizeBytes,
     lostColdFiles: lost,
     unavailableColdFiles: unavailable,
     isOverflow: settings.isOverflow === true,
+    takesOverflow: takesOverflow(view, vault),
+    coldBackup:
+      listVaults(view).find((other) => other.name !== name && copiesAll(other))?.name ?? '',
+    ...(isInS3(settings) && { traffic }),
   }
+}
+
+function copiesAll({ state: { complete, damage } }: VaultRecord): boolean {
+  return complete?.paths.includes('/') === true && !damage?.hasLosses
 }
 
 /** The time of the oldest seal that no complete snapshot has. An idle cluster has an old snapshot, and nothing waits. */
@@ -95,7 +110,7 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
         'writer',
         `is a folder of ${writer?.name || 'a node'}, which is away.${cold} ${copy}`,
         hint,
-        coldFiles > 0,
+        hasCold,
       )
   }
   const { lost } = coldHealthOf(view, [vault])
@@ -117,7 +132,7 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
     const hint = `if the former cluster is gone for good, run: dps-node vault take-over ${name}`
     add(
       'read-only',
-      `gets no new copies${settings.lockMs > 0 ? ' and no new locks' : ''} from this cluster, which was rebuilt from it`,
+      `gets no new copies${settings.lockMs > 0 ? ' and no new locks' : ''} from this cluster, which was rebuilt from it${settings.isOverflow ? '. No files move there, so writes stop when the disks are full' : ''}`,
       hint,
     )
   } else if (newest !== undefined && newest.missing > 0) {
@@ -149,6 +164,7 @@ export function vaultMetrics(
   metrics: Metrics,
   state: () => Getter | undefined,
   nowMs: () => number,
+  trafficOf: (vault: VaultRecord) => StoreTraffic,
 ): void {
   const gauge = (name: string, help: string, read: (vault: VaultRecord, view: Getter) => number) =>
     metrics.gauge({
@@ -197,6 +213,15 @@ export function vaultMetrics(
     'Number of cold files that the vault does not deliver now, and that are not known to be lost',
     (vault, view) => coldHealthOf(view, [vault]).unavailable,
   )
+  for (const [name, field, what] of [
+    ['write_requests', 'writeRequests', 'Requests that have changed the store'],
+    ['uploaded_bytes', 'uploadedBytes', 'Bytes sent to the store'],
+    ['read_requests', 'readRequests', 'Requests that have read or listed the store'],
+    ['downloaded_bytes', 'downloadedBytes', 'Bytes received from the store'],
+  ] as const) {
+    const help = `${what} in this month (UTC), by all members together`
+    gauge(`dps_vault_month_${name}`, help, (vault) => trafficOf(vault)[field])
+  }
   gauge(
     'dps_vault_alerts',
     'Number of alerts about the vault',

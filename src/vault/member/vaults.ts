@@ -35,12 +35,14 @@ import type { WriterClient } from './calls.js'
 import type { VaultReads } from './reads.js'
 import type { Repositories } from './repositories.js'
 import { vaultAlerts, watchedVault } from './status.js'
+import type { TrafficMeter } from './traffic-meter.js'
 import { notWriter, VaultWriter, type VaultWriterComponents } from './writer.js'
 
 export interface VaultsComponents extends VaultWriterComponents {
   metadata: Metadata
   repositories: Pick<Repositories, 'of' | 'loginOf' | 'keepOnly'>
   reads: Pick<VaultReads, 'onFailure'>
+  meter: Pick<TrafficMeter, 'total'>
   /** Undefined without a network. */
   client: Pick<WriterClient, 'run' | 'activity'> | undefined
 }
@@ -105,13 +107,13 @@ export class Vaults implements Part {
   }
 
   async list(options: ReadOptions = {}): Promise<VaultInfo[]> {
-    const { metadata, clock } = this.#components
+    const { metadata, clock, meter } = this.#components
     const view = await metadata.read(options)
     const describe = async (vault: VaultRecord): Promise<VaultInfo> => {
       const { location, endpoint, paths, limitBytesPerSecond, lockMs, isReadOnly } = vault.settings
       const { lockedUntilMs, snapshots, newest } = vault.state
       return {
-        summary: watchedVault(view, vault),
+        summary: watchedVault(view, vault, meter.total(vault, clock.now())),
         location,
         endpoint,
         paths: [...paths],
@@ -194,7 +196,8 @@ export class Vaults implements Part {
     await forEachConcurrently(1, vaults, async (vault) => {
       // Fetched at once, because the member that has made a key may be lost at any time.
       await repositories.loginOf(vault.settings, options)
-      if (isLeading(metadata) && needsWriter(view, vault)) await this.#replaceWriter(vault, options)
+      if (isLeading(metadata) && this.#needsWriter(view, vault))
+        await this.#replaceWriter(vault, options)
       await Promise.all(vault.state.keys.map(({ id }) => memberKeys.find(id, options)))
     })
     return vaults.length > 0 ? LOOK_MS : undefined
@@ -220,10 +223,12 @@ export class Vaults implements Part {
     if (writer !== peerId)
       await metadata.execute({ type: 'claimVault', id, turn, writer: peerId }, { signal })
   }
-}
 
-/** A folder stays with its node. */
-function needsWriter(view: Getter, { settings, writer }: VaultRecord): boolean {
-  const { state = 'removed' } = readNode(view, writer) ?? {}
-  return isInS3(settings) && (state === 'offline' || state === 'removed')
+  /** A folder stays with its node. A new writer must index the packs, so only full disks justify haste. */
+  #needsWriter(view: Getter, { settings, writer }: VaultRecord): boolean {
+    const { state = 'removed' } = readNode(view, writer) ?? {}
+    const isFilling = () => [...this.#components.pressure().values()].some(({ isHigh }) => isHigh)
+    const isLate = state === 'suspect' && settings.isOverflow === true && isFilling()
+    return isInS3(settings) && (state === 'offline' || state === 'removed' || isLate)
+  }
 }

@@ -1,12 +1,19 @@
 import { isAbsolute } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import { FolderStore } from './folder-store.js'
-import { isInS3, type ObjectStore, type VaultAddress, type VaultLogin } from './store.js'
+import {
+  type CountTraffic,
+  isInS3,
+  type ObjectStore,
+  type VaultAddress,
+  type VaultLogin,
+} from './store.js'
 
 /** Sends no request yet. The caller must close the store. @throws INVALID_ARGUMENT */
 export async function openStore(
   address: VaultAddress,
   login: VaultLogin | undefined,
+  count?: CountTraffic,
 ): Promise<ObjectStore> {
   const { location, endpoint } = address
   if (!isInS3(address) && isAbsolute(location)) return new FolderStore(location)
@@ -40,6 +47,7 @@ export async function openStore(
   return new S3Store({
     ...address,
     login,
+    count,
     bucket,
     prefix: names.map((name) => `${name}/`).join(''),
   })

@@ -29,6 +29,7 @@ import {
 import { Patience } from './patience.js'
 import { type Moved, SILENCE_MS, watchSilence } from './silence.js'
 import {
+  type CountTraffic,
   isRefusal,
   type NewObject,
   type ObjectPutOptions,
@@ -43,6 +44,7 @@ import {
 
 export interface S3StoreInit extends VaultAddress {
   login: VaultLogin
+  count?: CountTraffic | undefined
   bucket: string
   /** Empty, or ends with a slash. */
   prefix: string
@@ -58,10 +60,15 @@ const FULL = /Quota|StorageFull|InsufficientStorage|InsufficientCapacity|QUOTA_E
 /** Garage answers AccessDenied, as for a wrong login. Only its message differs. */
 const FULL_MESSAGE = /quota is reached/
 
-/** Sends one request. */
+/** Sends one request. It tells `moved` the sizes of the pieces of its body, or of that of the answer. */
 type Attempt<T> = (options: { abortSignal: AbortSignal }, moved: Moved) => Promise<T>
 
-type SendOptions = AbortOptions & { isWrite?: boolean }
+interface SendOptions extends AbortOptions {
+  /** See `LongJob.checkMayWrite`. */
+  isWrite?: boolean
+  /** Whether it counts as a write request. @default `isWrite` */
+  isChange?: boolean
+}
 
 export class S3Store implements ObjectStore {
   readonly patience = new Patience()
@@ -242,7 +249,7 @@ export class S3Store implements ObjectStore {
         at += piece.length
         if (isRange) filled = at
         if (at > bytes.length) body.destroy()
-        moved()
+        moved(piece.length)
       })
       const cut = await finished(body).catch((error: Error) => error)
       if (!cut && at === bytes.length) filled = at
@@ -346,7 +353,7 @@ export class S3Store implements ObjectStore {
       { step: 'build' },
     )
     try {
-      await this.#send((call) => this.#client.send(command, call), options)
+      await this.#send((call) => this.#client.send(command, call), { ...options, isChange: true })
     } catch (cause) {
       // A longer lock can't be shortened.
       const { Mode, RetainUntilDate } = (await this.#retention(object, options)) ?? {}
@@ -398,14 +405,25 @@ export class S3Store implements ObjectStore {
   }
 
   /** @throws a `DpsError` whose cause is the error of the SDK */
-  #send<T>(attempt: Attempt<T>, { signal, isWrite = false }: SendOptions): Promise<T> {
-    return this.patience.run(() => this.#sendNow(attempt, signal), { signal, isWrite, outageOf })
+  #send<T>(attempt: Attempt<T>, options: SendOptions): Promise<T> {
+    const { signal, isWrite = false, isChange = isWrite } = options
+    const send = () => this.#sendNow(attempt, isChange, signal)
+    return this.patience.run(send, { signal, isWrite, outageOf })
   }
 
-  async #sendNow<T>(attempt: Attempt<T>, signal: AbortSignal | undefined): Promise<T> {
+  async #sendNow<T>(
+    attempt: Attempt<T>,
+    isChange: boolean,
+    signal: AbortSignal | undefined,
+  ): Promise<T> {
     for (let failures = 0; ; failures++) {
       const request = childController(signal)
-      const { moved, stop } = watchSilence(() => request.abort(this.#away('it does not answer')))
+      const silence = watchSilence(() => request.abort(this.#away('it does not answer')))
+      let bytes = 0
+      const moved: Moved = (pieceBytes = 0) => {
+        bytes += pieceBytes
+        silence.moved(isChange ? pieceBytes : 0)
+      }
       try {
         return await raceSignal(attempt({ abortSignal: request.signal }, moved), request.signal)
       } catch (thrown) {
@@ -417,8 +435,13 @@ export class S3Store implements ObjectStore {
         const mayPass = this.#learnFrom(answer) || error.code === 'UNAVAILABLE'
         if (!mayPass || failures === RETRIES_MS.length) throw error
       } finally {
-        stop()
+        silence.stop()
         request.dispose()
+        this.#init.count?.(
+          isChange
+            ? { writeRequests: 1, uploadedBytes: bytes }
+            : { readRequests: 1, downloadedBytes: bytes },
+        )
       }
       await delay(RETRIES_MS[failures]!, { signal })
     }
@@ -484,11 +507,11 @@ export class S3Store implements ObjectStore {
 /** The SDK collects the body of a listing itself, which may take minutes on a slow line. */
 function watched<Command extends ListObjectsV2Command | ListObjectVersionsCommand>(
   command: Command,
-  moved: () => void,
+  moved: Moved,
 ): Command {
   async function* pieces(body: Readable) {
     for await (const piece of body) {
-      moved()
+      moved(piece.length)
       yield piece
     }
   }

@@ -1,5 +1,6 @@
 /** What a vault needs from the place that keeps its objects. It needs no conditional writes, and no order of listings. */
 import { type AbortOptions, type BandwidthLimit, DpsError } from '../../base/index.js'
+import type { StoreTraffic } from '../../metadata/index.js'
 import type { Patience } from './patience.js'
 
 export interface VaultAddress {
@@ -23,6 +24,9 @@ export class StoreFullError extends DpsError {
     this.remedy = remedy
   }
 }
+
+/** Gets each request to an S3 store when it has ended. */
+export type CountTraffic = (traffic: Partial<StoreTraffic>) => void
 
 /** The credentials of an S3 store. Must not be logged. */
 export interface VaultLogin {

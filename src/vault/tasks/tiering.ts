@@ -401,7 +401,9 @@ async function fetchTogether(
   sourcesOf: (fileId: FileId) => FileId[],
 ): Promise<void> {
   const [{ fileId, content }] = files as [TieredContent]
-  const wanted = copiesOfContent(await turn.view(), cidOfBytes(fileId), content, 1)
+  // It may run while the task pauses, so it has no turn.
+  const view = await turn.member.metadata.read(turn.options)
+  const wanted = copiesOfContent(view, cidOfBytes(fileId), content, 1)
   const init = { wanted, caller: undefined, loadFirst: recallLoader(turn, files) }
   const write = await turn.member.writes.begin({ ...init, ...turn.options })
   let stop: unknown

@@ -190,7 +190,7 @@ export class VaultTurn {
     await repository.list('keys', options)
     this.hasAnswered = true
     if (!onlyReads) this.#checkKeys()
-    const isKnown = this.#isAsNoted() || (this.#sharing.isShared() && !this.#mayHaveChanged())
+    const isKnown = this.#isAsNoted() || (this.isShared && !this.#mayHaveChanged())
     await repository.refresh({
       ...options,
       isFull,

@@ -8,7 +8,7 @@ import { type System, system } from '../state/system'
 import { changeTheme } from '../state/theme'
 import { ForAdmins } from '../ui/allowed'
 import { Bar } from '../ui/blocks'
-import { formatBytes } from '../ui/format'
+import { formatBytes, overflowNote } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { Mark, type MarkState } from '../ui/mark'
 import { MessageBox } from '../ui/message-box'
@@ -115,7 +115,7 @@ function State({ system: { status, cluster } }: { system: System }) {
   const { health, disks = [] } = status
   const all = disks.reduce((sum, { capacityBytes = 0 }) => sum + capacityBytes, 0)
   const free = disks.reduce((sum, { freeBytes = 0 }) => sum + freeBytes, 0)
-  const text = `${formatBytes(free)} free on ${status.name}`
+  const text = `${formatBytes(free)} free on ${status.name}${overflowNote(status.vaults)}`
   return (
     <div className="status">
       {health?.summary &&

@@ -5,7 +5,7 @@ import { ChooseFiles } from '../drive/choose-files'
 import { uploadDropped } from '../state/choose-files'
 import type { System } from '../state/system'
 import { changeTheme } from '../state/theme'
-import { formatBytes } from '../ui/format'
+import { formatBytes, overflowNote } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { SecondMachine } from './second-machine'
 
@@ -50,7 +50,7 @@ export function FirstRun({ system: { status }, onLeave }: FirstRunProps) {
   )
 }
 
-function Drop({ system: { name, disks = [] } }: { system: System['status'] }) {
+function Drop({ system: { name, disks = [], vaults } }: { system: System['status'] }) {
   const area = useRef<HTMLElement>(null)
   const { dropProps, isDropTarget } = useDrop({
     ref: area,
@@ -67,7 +67,8 @@ function Drop({ system: { name, disks = [] } }: { system: System['status'] }) {
         <ChooseFiles folder="/" className="link" testId="files">
           choose them
         </ChooseFiles>
-        . {formatBytes(free)} are free on <b>{name}</b>.
+        . {formatBytes(free)} are free on <b>{name}</b>
+        {overflowNote(vaults)}.
       </p>
     </section>
   )

@@ -6,7 +6,7 @@ import { SecondMachine } from '../pages/second-machine'
 import type { Watched } from '../state/cluster'
 import { ForAdmins } from '../ui/allowed'
 import { Bar } from '../ui/blocks'
-import { formatBytes, formatDuration, plural } from '../ui/format'
+import { formatBytes, formatDuration, overflowNote, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 import { Alerts } from './alerts'
@@ -139,7 +139,9 @@ function Figures({ watched }: { watched: Watched }) {
     <section className="figures">
       <div>
         <p className="caption">Room for files</p>
-        <p className="figure">{formatBytes(files?.usableBytes ?? 0)} free</p>
+        <p className="figure">
+          {formatBytes(files?.usableBytes ?? 0)} free{overflowNote(cluster.vaults)}
+        </p>
         <Bar value={all > 0 ? used / all : 0} label={`${formatBytes(used)} used`} />
         <p className="caption">
           {formatBytes(files?.sizeBytes ?? 0)} of files · {formatBytes(used)} of {formatBytes(all)}{' '}

@@ -88,6 +88,7 @@ function Row({ policy, hasOwn, onChange }: RowProps) {
       <td className="hide-phone">{plural(shards - needed, 'node')}</td>
       <td className={isPossible ? 'num' : 'num faint'}>
         {isPossible ? formatBytes(usableBytes) : `needs ${plural(shards, 'node')}`}
+        {isPossible && policy.overflows && ' + overflow'}
       </td>
       {hasOwn && (
         <>

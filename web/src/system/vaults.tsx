@@ -1,4 +1,4 @@
-/** How old the off-site copies are. */
+/** How old the off-site copies are, and what only the vaults have. */
 import type { Watched } from '../state/cluster'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 
@@ -9,28 +9,40 @@ export function Vaults({ vaults }: Pick<Watched['cluster'], 'vaults'>) {
       <h2>Off-site copies</h2>
       <table className="plain">
         <tbody>
-          {vaults.map(({ name, completeAtMs, checkedAtMs, storedBytes, coldFiles, coldBytes }) => (
-            <tr key={name}>
+          {vaults.map((vault) => (
+            <tr key={vault.name}>
               <th scope="row">
-                <b>{name}</b>
+                <b>{vault.name}</b>
                 <br />
-                <span className="caption">
-                  {completeAtMs === 0
-                    ? 'No complete copy yet'
-                    : `Newest complete copy: ${formatTimeInSentence(completeAtMs)}`}
-                  {' · '}
-                  {checkedAtMs === 0
-                    ? 'No restore tried yet'
-                    : `Restore tried: ${formatTimeInSentence(checkedAtMs)}`}
-                  {coldFiles > 0 &&
-                    ` · ${plural(coldFiles, 'cold file')} (${formatBytes(coldBytes)}) only there`}
-                </span>
+                <span className="caption">{factsOf(vault).filter(Boolean).join(' · ')}</span>
               </th>
-              <td className="num">{formatBytes(storedBytes)} stored</td>
+              <td className="num">{formatBytes(vault.storedBytes)} stored</td>
             </tr>
           ))}
         </tbody>
       </table>
     </section>
   )
+}
+
+function factsOf(vault: Watched['cluster']['vaults'][number]) {
+  const { completeAtMs, checkedAtMs, coldFiles, coldBytes, coldBackup, traffic } = vault
+  const backup = coldBackup ? `except for what ${coldBackup} has copied` : 'with no backup'
+  const parts = vault.coldSegments > 0 ? ' and parts of others' : ''
+  return [
+    completeAtMs === 0
+      ? 'No complete copy yet'
+      : `Newest complete copy: ${formatTimeInSentence(completeAtMs)}`,
+    checkedAtMs === 0
+      ? 'No restore tried yet'
+      : `Restore tried: ${formatTimeInSentence(checkedAtMs)}`,
+    vault.isOverflow &&
+      (vault.takesOverflow
+        ? 'Files move there when the disks fill'
+        : 'It is the overflow, but no files can move there now'),
+    coldBytes > 0 &&
+      `${plural(coldFiles, 'cold file')}${parts} (${formatBytes(coldBytes)}) only there, ${backup}`,
+    traffic &&
+      `This month: ${formatBytes(traffic.uploadedBytes)} up in ${plural(traffic.writeRequests, 'request')}, ${formatBytes(traffic.downloadedBytes)} down in ${plural(traffic.readRequests, 'request')}`,
+  ]
 }

@@ -102,3 +102,9 @@ export function splitName(name: string): [stem: string, ending: string] {
   const cut = isLong ? space + 1 : extension
   return [name.slice(0, cut), name.slice(cut)]
 }
+
+/** Follows the free space of disks. The room of the overflow is not known, so it has no number. */
+export function overflowNote(vaults: readonly { name: string; takesOverflow: boolean }[] = []) {
+  const overflow = vaults.find(({ takesOverflow }) => takesOverflow)
+  return overflow ? `, and more in ${overflow.name}` : ''
+}
