@@ -1,11 +1,11 @@
 /** Reads tables and blobs from the objects of a store, and trusts none of its bytes. */
 
 import { hash } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { LRUCache } from 'lru-cache'
 import {
   type AbortOptions,
   DpsError,
+  delay,
   freeMemory,
   Limit,
   raceSignal,
@@ -273,7 +273,7 @@ export class PackReader {
     const request = { key, ...range }
     const send = async () => {
       // The first chunk of a read goes at once, because somebody waits for it.
-      await (this.#largeRequests++ > 0 ? sleep(JOIN_MS) : undefined)
+      await (this.#largeRequests++ > 0 ? delay(JOIN_MS) : undefined)
       return this.#large.run(() => {
         this.#waiting.delete(request)
         return this.#read(pack, version, request)
