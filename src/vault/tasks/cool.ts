@@ -17,7 +17,7 @@ import { copyFiles, isListed, placeOfFile, readAllBack } from './copy-files.js'
 import { COOLED_FILES_MAX, type CoolingStep, OverflowSteps } from './overflow.js'
 import { deleteRetired, mergeTreePacks } from './prune.js'
 import type { TaskOptions } from './report.js'
-import { date, dateUnlisted, Failures, lostTest, release, waitingGroups } from './tiering.js'
+import { date, dateUnlisted, lostTest, release, UndoneContents, waitingGroups } from './tiering.js'
 import type { VaultTurn } from './turn.js'
 
 /** After this many bytes, contents become cold although more are due, so that a full cluster gets room soon. */
@@ -37,7 +37,7 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
   await dateUnlisted(turn)
   await turn.look({ isBrief: true })
   await turn.checkNothingRefused()
-  const failed = new Failures(turn)
+  const failed = new UndoneContents(turn)
   const due = stepsOf((await dueContents(turn, failed)).values())
   const overflow = new OverflowSteps(vault.name, member.pressure)
   let overflowSteps = vault.settings.isOverflow ? OVERFLOW_STEPS_MAX : 0
@@ -72,13 +72,13 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
 class CoolingStages {
   readonly #turn: VaultTurn
   readonly #steps: OverflowSteps
-  readonly #failed: Failures
+  readonly #failed: UndoneContents
   readonly #readBacks = new SerialQueue()
   /** The ends of the steps, the oldest first. After one has failed, all later ones fail. */
   readonly #running: Promise<void>[] = []
   #mayDelete = true
 
-  constructor(turn: VaultTurn, steps: OverflowSteps, failed: Failures) {
+  constructor(turn: VaultTurn, steps: OverflowSteps, failed: UndoneContents) {
     this.#turn = turn
     this.#steps = steps
     this.#failed = failed
@@ -168,7 +168,10 @@ function isWarm(content: { vault?: string | undefined } | undefined): boolean {
 }
 
 /** The contents whose time has come, sorted as they were packed. A file with segments follows them. */
-async function dueContents(turn: VaultTurn, failed: Failures): Promise<ScratchTable<SizedContent>> {
+async function dueContents(
+  turn: VaultTurn,
+  failed: UndoneContents,
+): Promise<ScratchTable<SizedContent>> {
   const { member, repository, vault, options } = turn
   const view = await turn.view()
   const isLost = await lostTest(member, view)

@@ -256,7 +256,7 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
   const { member, repository, vault, options } = turn
   await turn.look({ onlyReads: true, isBrief: !isAsked })
   const view = await turn.view()
-  const failed = new Failures(turn)
+  const failed = new UndoneContents(turn)
   const { scratch } = repository.index
   const cold = scratch.table<FileId>()
   const byPolicies = new Map<string, ScratchTable<TieredContent>>()
@@ -353,7 +353,7 @@ function keptSegments(view: View, fileId: FileId, isLost: (fileId: FileId) => bo
 async function recallWithFiles(
   turn: VaultTurn,
   segments: ReadonlyMap<string, { fileId: FileId; isWhole: boolean }>,
-  failed: Failures,
+  failed: UndoneContents,
 ): Promise<void> {
   const view = await turn.view()
   const isLost = await lostTest(turn.member, view)
@@ -397,7 +397,7 @@ export function mayHaveLost({ hasUnreadable, reportedLost }: TurnComponents): bo
 async function fetchTogether(
   turn: VaultTurn,
   files: readonly TieredContent[],
-  failed: Failures,
+  failed: UndoneContents,
   sourcesOf: (fileId: FileId) => FileId[],
 ): Promise<void> {
   const [{ fileId, content }] = files as [TieredContent]
@@ -439,7 +439,7 @@ async function problemOf({ repository, options }: VaultTurn, error: unknown): Pr
 }
 
 /** Counts the contents that a task has left undone, and finds paths for the first ones. */
-export class Failures {
+export class UndoneContents {
   readonly #turn: VaultTurn
   readonly #first: { cid: CID; reason: string }[] = []
   #others = 0
