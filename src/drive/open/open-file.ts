@@ -21,7 +21,13 @@ import {
   openRoot,
   seekInFile,
 } from '../../content/index.js'
-import { type Attributes, contentOf, type NamespaceId, type View } from '../../metadata/index.js'
+import {
+  type Attributes,
+  contentOf,
+  type NamespaceId,
+  type Place,
+  type View,
+} from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import { composeStoreOf, keepManifests } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
@@ -36,7 +42,6 @@ import {
   type StoredContent,
   settled,
 } from './layout.js'
-import type { EntryPlace } from './named-file.js'
 import { fetchAllButBases, type RemoteBaseComponents } from './remote-base.js'
 import { SharedLease } from './shared-lease.js'
 import { LEASE_TTL_MS, type SmallFiles } from './small-files.js'
@@ -126,7 +131,7 @@ export class OpenFile {
   #changedAttributes: Partial<Attributes> = {}
   #finished: FinishedState | undefined
   readonly #components: OpenFileComponents
-  readonly #placeOf: () => EntryPlace | undefined
+  readonly #placeOf: () => Place | undefined
   readonly #contents: Contents
   readonly #flushes = new SerialQueue()
   #layout: FileLayout
@@ -136,6 +141,8 @@ export class OpenFile {
   readonly #stored = new Set<string>()
   /** The sizes of the states that were written to the store. */
   readonly #flushed = new Map<string, number>()
+  /** The last state that was moved into the cluster, if that was after the last commit. */
+  #moved: CID | undefined
   /** Buffers that only the layout uses. */
   readonly #ownBuffers = new WeakSet<ArrayBufferLike>()
   /** The ends of the chunks in which writes began or ended since the last flush, and the size of these chunks. */
@@ -155,7 +162,7 @@ export class OpenFile {
     components: OpenFileComponents,
     committed: CommittedFile,
     attributes: Attributes,
-    placeOf: () => EntryPlace | undefined,
+    placeOf: () => Place | undefined,
   ) {
     this.#components = components
     this.#placeOf = placeOf
@@ -425,6 +432,7 @@ export class OpenFile {
         : finished === undefined
           ? await this.#moveIfFull(cid, state, bases)
           : undefined
+    if (moved) this.#moved = cid
     const [base] = moved ? [cid] : bases
     const content = { cid, ...(base && { base }) }
     if (base === undefined) this.#stored.add(String(cid))
@@ -477,9 +485,9 @@ export class OpenFile {
   /** The contents of the cluster that have the blocks of a state which this disk lacks. */
   sourcesWith(bases: readonly CID[]): CID[] {
     const { cid } = this.committed
-    return cid === undefined || bases.some((base) => base.equals(cid))
-      ? [...bases]
-      : [...bases, cid]
+    // A comparison with the committed content loads its manifests, perhaps from a vault.
+    const isCovered = bases.some((base) => base.equals(cid) || base.equals(this.#moved))
+    return cid === undefined || isCovered ? [...bases] : [...bases, cid]
   }
 
   /** The cluster has this snapshot now. A finished state that waits for its commit may need older chunks. */
@@ -566,6 +574,7 @@ export class OpenFile {
     // From now on, the references of the cluster keep the chunks, perhaps on other nodes.
     this.#stored.delete(String(committed.cid))
     this.isOwnBase = false
+    this.#moved = undefined
     await this.#release(({ snapshot }) => snapshot <= id)
   }
 

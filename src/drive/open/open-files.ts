@@ -679,7 +679,7 @@ export class OpenFiles implements Part {
       this.#components,
       entry === undefined ? { version: 0, sizeBytes: 0 } : committedOf(entry),
       entry?.attributes ?? resolveAttributes('file', wanted, folder()),
-      () => named.place,
+      () => named.place && { directoryId: named.place.directoryId, names: [named.place.name] },
     )
     const named: NamedFile & { place: EntryPlace } = {
       id: this.#nextId++,

@@ -13,6 +13,7 @@ import {
   entryIn,
   listEntries,
   ownPolicy,
+  type Place,
   placeOf,
   ROOT_DIRECTORY,
   UPLOADS_FOLDER,
@@ -28,7 +29,6 @@ import {
   policyOfParts,
   removePart,
 } from '../namespace/part-folders.js'
-import type { EntryPlace } from './named-file.js'
 import { SharedLease } from './shared-lease.js'
 import { LEASE_TTL_MS } from './small-files.js'
 
@@ -49,7 +49,7 @@ export interface StagedState {
   sizeBytes: number
   sources: readonly CID[]
   /** Where the file will be committed. Undefined for a removed file. */
-  place: EntryPlace | undefined
+  place: Place | undefined
 }
 
 export class Staging {
@@ -162,9 +162,7 @@ export class Staging {
   }
 }
 
-function policyAt(view: View, place: EntryPlace | undefined): string {
+function policyAt(view: View, place: Place | undefined): string {
   if (place === undefined) return DEFAULT_POLICY
-  const { directoryId, name } = place
-  const own = ownPolicy(entryIn(view, directoryId, name))
-  return policyOfParts(view, { directoryId, names: [name] }, own)
+  return policyOfParts(view, place, ownPolicy(entryIn(view, place.directoryId, place.names[0]!)))
 }
