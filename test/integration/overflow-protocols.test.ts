@@ -166,6 +166,17 @@ describe('a cold file is not fetched', () => {
       })
       return [path, bytes]
     },
+    async sync() {
+      const local = await localFile(bytes)
+      await home.ok('mkdir /pair')
+      await home.ok('cp /files/cold /pair/file')
+      await home.ok(`sync add ${dirname(local)} /pair`)
+      await home.ok('sync run')
+      const longer = Buffer.concat([changed, added])
+      await writeFile(local, longer)
+      await home.ok('sync run')
+      return ['/pair/file', longer]
+    },
     ...(noMountReason === undefined && {
       change: async (name) => [await inPlace(name, MIB + 5), changed],
       append: async (name) => [await inPlace(name, FILE_BYTES), Buffer.concat([bytes, added])],
