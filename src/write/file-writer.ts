@@ -31,6 +31,7 @@ import {
   EXTENT_BYTES,
   firstStoredAs,
   isSameFile,
+  isSegment,
   type NewSegment,
   SEGMENTS_MAX,
   type Segment,
@@ -173,7 +174,12 @@ export class FileWriter implements ChunkSink {
       (isCold(segment) &&
         (isSameFile(segment.fileId, cid.bytes) || !mayStayCold(view, segment.fileId, wanted)))
     const { isKept, used } = await keptAmong(difference, sources, { without, isCold })
-    this.#extentBytesMin = sizeBytes / (4 * EXTENTS_PER_SIZE)
+    const content = wanted.isRewrite ? contentOf(view, cid.bytes) : undefined
+    // A segment can't be divided, although new extents may be smaller now.
+    this.#extentBytesMin = Math.max(
+      content && isSegment(content) ? EXTENT_BYTES : 0,
+      sizeBytes / (4 * EXTENTS_PER_SIZE),
+    )
 
     const added = this.#added
     async function* missing(): AsyncGenerator<UnloadedBlock> {

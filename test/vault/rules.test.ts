@@ -1,6 +1,8 @@
 /** The pure rules: fencing, cooling, the schedule, expiry and alerts. */
+
+import type { CID } from 'multiformats/cid'
 import { expect, test, vi } from 'vitest'
-import { DAY_MS, HOUR_MS } from '../../src/base/index.js'
+import { DAY_MS, HOUR_MS, raceSignal } from '../../src/base/index.js'
 import {
   type Command,
   coldParts,
@@ -18,6 +20,8 @@ import {
   vaultNamed,
 } from '../../src/metadata/index.js'
 import { DEFAULT_RETENTION } from '../../src/metadata/seals/index.js'
+import type { ContentSession } from '../../src/read/index.js'
+import { VaultReads } from '../../src/vault/member/reads.js'
 import { dueAtMs } from '../../src/vault/member/schedule.js'
 import { vaultAlerts } from '../../src/vault/member/status.js'
 import { type CoolingStep, OverflowSteps } from '../../src/vault/tasks/overflow.js'
@@ -139,6 +143,39 @@ test('no put is acknowledged while its file would refer to bytes that a vault ha
   expect(put('newer', [write('newer')[0]!, old])).toBe('UNAVAILABLE')
   expect(put('old', segments)).toBe('FAILED_PRECONDITION')
   expect(put('new', write('new again'))).toBe('OK')
+})
+
+test('each block is read from where it is, also when its segment becomes cold during the read', async () => {
+  const { state, segments, cool, put } = runningWrite()
+  put('large', segments)
+  const [, first, second] = segments.map((each) => each.fileId) as [FileId, FileId, FileId]
+  cool([first])
+  const asked: string[] = []
+  const answer = async (source: string) => new Uint8Array(asked.push(source))
+  let fromPeers: ContentSession['fetch'] = () => answer('peers')
+  const components = {
+    metadata: { read: async () => state },
+    client: { read: () => answer('vault') },
+    isConnected: () => true,
+    peerId: 'reader',
+  }
+  const cid = { bytes: fileId('large'), multihash: {} } as CID
+  const session = new VaultReads(components as never).session(cid, () => ({
+    fetch: (...request) => fromPeers(...request),
+    segmentWith: async ({ offset }) => (offset === 0 ? first : second),
+    peers: () => [],
+    close() {},
+  }))
+  for (const offset of [0, EXTENT_BYTES, 0]) await session.fetch({ cid, offset })
+  expect(asked.splice(0)).toEqual(['vault', 'peers', 'vault'])
+
+  // The holders have freed the block, and the peers never answer.
+  fromPeers = (_ref, _into, options) => {
+    cool([second])
+    return raceSignal(new Promise(() => {}), options?.signal)
+  }
+  await session.fetch({ cid, offset: EXTENT_BYTES })
+  expect(asked).toEqual(['vault'])
 })
 
 test('a content that was read meanwhile keeps its holders, and a cold one that is put again gets some', () => {
