@@ -205,9 +205,12 @@ export class Survey {
     const { member, repository, options } = this.#turn
     const cid = cidOfBytes(fileId)
     if (this.#has(digestOf(cid), FOLLOWED_AS_FILE)) return 'whole'
-    const load = async (block: CID) =>
-      (this.#local && (await getIfIntact(member.store, digestOf(block)))) ??
-      repository.read(digestOf(block), { ...options, keeps: true })
+    const load = async (block: CID) => {
+      // The walk needs no bytes of a file of one chunk, which may be cold.
+      if (this.#local && kindOf(block) === 'chunk') return new Uint8Array(0)
+      const here = this.#local && (await getIfIntact(member.store, digestOf(block)))
+      return here ?? repository.read(digestOf(block), { ...options, keeps: true })
+    }
     let isWhole = true
     try {
       for await (const { kind, digest } of treeBlocks(cid, load, {
