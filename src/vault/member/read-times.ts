@@ -75,8 +75,9 @@ export class ReadTimes extends WorkerPart implements Part {
     if (rule && overflowVaultOf(state)) {
       const { usedAtMs, atMs } = this.#oldest
       this.#mustLookUp ||= Math.abs(nowMs - atMs) > OLDEST_EVERY_MS
+      if (this.#mustLookUp) this.worker.wakeWithin(GATHER_MS)
       // Contents stay about as long as the oldest one has.
-      const staysMs = this.#mustLookUp ? 0 : nowMs - usedAtMs
+      const staysMs = atMs === 0 ? 0 : nowMs - usedAtMs
       everyMs = Math.min(everyMs, DAY_MS, Math.max(NOTED_MS_MIN, NOTED_SHARE * staysMs))
     }
     if (nowMs - content.usedAtMs < everyMs || this.#waiting.has(keyOf(cid.bytes))) return

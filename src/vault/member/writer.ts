@@ -260,9 +260,13 @@ export class VaultWriter {
 
   /** Changes when a task has other work than that which it has left undone. */
   #causeOf(task: VaultTask, view: View): string {
-    const { state } = vaultNamed(view, this.#name)
+    const { settings, state } = vaultNamed(view, this.#name)
     const work = task === 'cool' || task === 'recall' ? this.#workOf(task) : lastHeight(view)
-    return `${work} ${state.damage?.isTreated} ${this.#components.writes.nodes().filter((node) => node.isOnline).length}`
+    // One content that can't move must not keep others from making room.
+    const pressure =
+      task === 'cool' && settings.isOverflow ? this.#components.pressure().values() : []
+    const excess = [...pressure].map(({ excessBytes }) => Math.round(Math.log2(excessBytes)))
+    return `${work} ${excess} ${state.damage?.isTreated} ${this.#components.writes.nodes().filter((node) => node.isOnline).length}`
   }
 
   #pause(task: VaultTask, forMsMax: number, cause?: string): void {
