@@ -163,6 +163,7 @@ async function startParts(
   const dir = await DataDir.open(settings.dataDir, { create: !settings.offline })
   setDataDiskSize(await diskBytesOf(dir.paths.root))
   const undo: (() => Promise<unknown>)[] = [() => dir.close()]
+  undo.push(async () => setDataDiskSize(Number.POSITIVE_INFINITY))
   // Continues after an error: a part that does not stop must not keep the databases open and the
   // lock taken.
   const stop = async () => {

@@ -93,7 +93,8 @@ export class HolderLink {
         this.failure = err
         log.info({ peer: this.peerId, err }, 'a holder takes no more chunks')
         this.dropReplica()
-        holderChoice.avoid(this.peerId)
+        // Other writes will wait for it.
+        if (err.reason !== 'MAKING_ROOM') holderChoice.avoid(this.peerId)
       }
       return false
     } finally {
