@@ -102,7 +102,8 @@ Messages are for people and may change. Where programs must tell errors of the s
 | \`CONTENT_GONE\` | the write counted on stored bytes that were removed or rewritten meanwhile. The file was not changed: repeat the call |
 | \`OTHER_FORMAT\` | data or a peer has another format than this program. It is not damaged, and nothing was changed |
 | \`READ_REFUSED\` | the store of a vault answers, but withholds an object or a part of a listing. Nothing is known to be damaged |
-| \`DISK_FULL\` | a disk has no room for the write. Rate limits have the same code, without a reason |
+| \`DISK_FULL\` | a disk has no room for the write, and waiting won't help. Its HTTP status is 507. Rate limits have the same code, without a reason |
+| \`OVERFLOW_AWAY\` | a disk is full, and files can't move to the overflow vault now. Repeat the write later |
 | \`QUOTA_EXCEEDED\` | the quota of a folder has no room for the change |
 | \`NEEDS_UPLOAD\` | the node can't or may not read the local path that the call names: upload the bytes |
 | \`NODE_STOPPING\` | the node ended the call because it stops: repeat the call when it is back |

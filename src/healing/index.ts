@@ -34,7 +34,7 @@ export {
 export { explainSpace } from './space/explain.js'
 export { LastCopies } from './space/last-copies.js'
 export { PurgedContents } from './space/purged-contents.js'
-export { Room } from './space/room.js'
+export { WaitingPuts } from './space/room.js'
 export { type FolderBytes, SpaceMeter } from './space/space-meter.js'
 export { UncleanStart } from './space/unclean-start.js'
 export { type AlertMessage, type AlertReceiver, AlertSender } from './watch/alert-sender.js'

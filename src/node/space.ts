@@ -8,8 +8,8 @@ import {
   explainSpace,
   type FolderBytes,
   type LastCopies,
-  Room,
   SpaceMeter,
+  WaitingPuts,
 } from '../healing/index.js'
 import { overflowVaultOf, PAGES_DIRECTORY, type SpaceUse, type View } from '../metadata/index.js'
 import { type DataDirPaths, isAlmostFull, type Lease, TIGHT_BYTES } from '../store/index.js'
@@ -69,7 +69,7 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     return { name: vault.name, failure: failure?.message, canMove }
   }
   let reportedMs = Number.NEGATIVE_INFINITY
-  const room = new Room({
+  const room = new WaitingPuts({
     ...systemTime,
     log,
     changes,

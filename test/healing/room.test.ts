@@ -1,7 +1,7 @@
 /** The queue in front of a full disk, with a simulated disk and simulated time. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DiskFullError, systemTime } from '../../src/base/index.js'
-import { type OverflowOutlook, Room } from '../../src/healing/space/room.js'
+import { type OverflowOutlook, WaitingPuts } from '../../src/healing/space/room.js'
 import { silentLog } from '../../src/observability/index.js'
 import type { ChunkPutOptions, NewChunk } from '../../src/store/index.js'
 import { MIB } from '../support/data.js'
@@ -12,7 +12,7 @@ async function fullDisk(outlook?: OverflowOutlook) {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
   onTestFinished(() => void vi.useRealTimers())
   const disk = { freeMib: 0, garbageMib: 0, collections: 0 }
-  const room = new Room({
+  const room = new WaitingPuts({
     clock: { monotonicMs: () => performance.now() },
     timers: systemTime.timers,
     log: silentLog,

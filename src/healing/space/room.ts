@@ -15,7 +15,7 @@ export interface OverflowOutlook {
   canMove: boolean
 }
 
-export interface RoomComponents extends WorkerComponents {
+export interface WaitingPutsComponents extends WorkerComponents {
   /** Frees the garbage and the cache. @returns the bytes that were gained */
   collect(): Promise<number>
   /** Returns another number whenever there may be new garbage. */
@@ -56,9 +56,9 @@ interface Waiter {
   fail(error: unknown): void
 }
 
-export class Room implements Part, RoomQueue {
+export class WaitingPuts implements Part, RoomQueue {
   readonly serviceId = 'room'
-  readonly #components: RoomComponents
+  readonly #components: WaitingPutsComponents
   readonly #worker: PacedWorker
   /** In the order in which they came. */
   readonly #waiters = new Set<Waiter>()
@@ -73,7 +73,7 @@ export class Room implements Part, RoomQueue {
   #stalled = { sinceMs: 0, untilMs: 0 }
   #pace = { forMs: 0, untilMs: 0, msPerByte: 0, nextMs: 0 }
 
-  constructor(components: RoomComponents) {
+  constructor(components: WaitingPutsComponents) {
     this.#components = components
     this.#worker = new PacedWorker(components, () => this.#serve(), {
       name: 'room',

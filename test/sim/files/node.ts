@@ -284,7 +284,8 @@ export class SimNode {
       meta,
       log,
       lazy: false,
-      nodes: () => nodesOf({ members: members as never, reports }, host, peerId),
+      nodes: () =>
+        nodesOf({ ...vaults?.metadataParts, members: members as never, reports }, host, peerId),
       keptTable: meta.sublevel('kept', { keyEncoding: 'utf8', valueEncoding: 'view' }),
       // Each change opens its file anew, so it needs no reports.
       feed: { read: async function* () {} } as never,
