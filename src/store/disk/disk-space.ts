@@ -9,7 +9,7 @@ import { fileBytes } from '../../leveldb/index.js'
  * Space that LevelDB may need besides the records: the logs of both memtables and their tables,
  * the copies of a reclaim, and the growth of the metadata.
  */
-export const RESERVE_BYTES = 1024 * 1024 * 1024
+const RESERVE_BYTES = 1024 * 1024 * 1024
 /** Together with the smallest ballast, this is enough to copy the live records of any region that is worth a reclaim. */
 const SMALL_RESERVE_BYTES = 32 * 1024 * 1024
 /**
@@ -43,7 +43,7 @@ const USED_EVERY_MS = 2000
 const USED_IDLE_MS = 60_000
 
 /** What a disk of this size keeps back. The write buffers shrink by the same scale; see `memoryFor`. */
-export function keptBack(diskBytes: number): { reserveBytes: number; ballastBytes: number } {
+function keptBack(diskBytes: number): { reserveBytes: number; ballastBytes: number } {
   const scaled = (small: number, large: number) =>
     small + Math.floor((diskScale(diskBytes) * (large - small)) / 2 ** 20) * 2 ** 20
   return {
