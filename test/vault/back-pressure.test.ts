@@ -13,6 +13,10 @@ test('the node frees its garbage before it says that it is full', async () => {
   const { client } = home.peer
   await put(client, '/first', 14, 1)
   await expect(put(client, '/second', 14, 2)).rejects.toMatchObject({ reason: 'DISK_FULL' })
+  const { url, token } = home.peer.node.api
+  const request = { method: 'PUT', headers: { authorization: `Bearer ${token}` } }
+  const body = randomBytes(7 * MIB, 3)
+  expect((await fetch(`${url}/v1/files/third`, { ...request, body })).status).toBe(507)
   await home.ok('rm /first')
   await client.versions.emptyTrash({})
   await put(client, '/second', 14, 2)
