@@ -164,6 +164,7 @@ export class Fetcher {
   /**
    * Loads one manifest or chunk from the store or from peers. Unless `session` was asked, nobody else has the bytes.
    *
+   * @param lease protects the block, also if it was here before
    * @throws INVALID_ARGUMENT if a peer's manifest is malformed
    */
   async loadBlock(
@@ -174,8 +175,10 @@ export class Fetcher {
   ): Promise<Uint8Array> {
     const { store } = this.#components
     const { signal, sizeBytes, offset } = options
-    const arriving =
-      this.#arriving.size > 0 ? this.#arriving.get(digestKey(digestOf(cid))) : undefined
+    lease?.protect([digestOf(cid)])
+    // A lease needs the block on the disk, which may refuse what is on its way into the cache.
+    const mayArrive = lease === undefined && this.#arriving.size > 0
+    const arriving = mayArrive ? this.#arriving.get(digestKey(digestOf(cid))) : undefined
     const here = arriving ? copyOf(arriving) : await getIfIntact(store, digestOf(cid), signal)
     if (here !== undefined) return here
     const bytes = await session.fetch(

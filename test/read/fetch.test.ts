@@ -258,3 +258,14 @@ test('stat: a chunk that occurs twice counts twice', async () => {
   const { sizeBytes, localBytes } = await there.files.stat(parseCid(root))
   expect({ sizeBytes, localBytes }).toEqual({ sizeBytes: 2000, localBytes: 2000 })
 })
+
+test('complete: the lease protects a manifest that a reader has left in the cache', async () => {
+  const { here, root } = await pair(randomBytes(MIB))
+  const cid = parseCid(root)
+  const lease = await here.references.openLease({ ttlMs: 60_000, purpose: 'test' })
+  await readAll(here.files, cid)
+  await here.files.complete(cid, { lease, signal: new AbortController().signal })
+  const blocks = await collect(here.store.list())
+  expect(blocks.map(({ kind }) => kind)).toContain('manifest')
+  expect(blocks.filter((block) => here.references.leaseOf(block) !== lease)).toEqual([])
+})

@@ -345,3 +345,17 @@ test('level store: many callers store twenty thousand small records', async () =
   await store.barrier()
   expect((await store.stats()).chunks).toBe(20_000)
 })
+
+test('level store: a chunk is not returned once the collector has chosen it', async () => {
+  const store = await openStore(tempDir())
+  cleanUp(() => store.stop())
+  const chunk = randomChunk(1000)
+  await store.put([chunk])
+  let late: Promise<unknown> | undefined
+  const isGarbage = () => {
+    late = Promise.resolve().then(() => store.get(chunk.digest))
+    return true
+  }
+  expect(await store.collect(each([chunk.digest]), { isGarbage })).toMatchObject({ chunks: 1 })
+  expect(await late).toBeUndefined()
+})

@@ -420,6 +420,9 @@ export class LevelChunkStore implements ChunkStore, Part {
 
   async get(digest: Digest, options: AbortOptions = {}): Promise<StoredChunk | undefined> {
     options.signal?.throwIfAborted()
+    // A caller that has protected the chunk too late must not rely on it.
+    const key = this.#deleting.size > 0 ? digestKey(digest) : undefined
+    if (key !== undefined && this.#deleting.has(key) && !this.#recent.has(key)) return undefined
     const [at] = this.#locateNow([digest]) ?? (await this.#lookUp([digest]))
     if (at === undefined) return this.#retryQuarantined(digest)
     const bytes = this.#reads.readNow(digest, at)
