@@ -224,6 +224,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
   })
   const settle = async (signal: AbortSignal) => {
     writes.endSharedTransaction()
+    await editing.endSharedWrites()
     await metadata.read({ signal })
     await janitor.pruning.settled({ signal })
     await placementSync.settled({ signal })

@@ -1,7 +1,7 @@
 /** Files that are read and changed in place over the API of three nodes. */
 import { expect, test } from 'vitest'
 import { CHUNK_BYTES, randomBytes } from '../support/data.js'
-import { type LocalPeer, startPeers } from '../support/nodes.js'
+import { type LocalPeer, startPeer, startPeers } from '../support/nodes.js'
 import { eventually } from '../support/temp.js'
 
 const MIB = 1024 * 1024
@@ -115,4 +115,15 @@ test('open files: a node changes a large file that it does not have, without fet
   await change(5 * MIB)
   await edit.closeFile({ handle })
   expect(await isExpected(first)).toBe(true)
+})
+
+test('open files: the write that closed files share keeps no garbage from a collection', async () => {
+  const peer = await startPeer('only')
+  const { edit, versions } = peer.client
+  const { handle } = await edit.openWrite({ ...OWN, path: '/a', create: true })
+  await edit.closeFile({ handle, ranges: [{ offset: 0, data: randomBytes(1000, 1) }] })
+  await edit.unlinkPath({ path: '/a' })
+  await versions.emptyTrash({ force: true })
+  for await (const _ of peer.client.content.collect({}));
+  expect(await storedBytes(peer)).toBe(0)
 })

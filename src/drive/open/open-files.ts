@@ -174,16 +174,23 @@ export class OpenFiles implements Part {
 
   /** Commits the files that were closed, if the cluster answers. */
   async stop(): Promise<void> {
-    await this.#worker.stop()
+    // Its step may be a commit that waits for room.
+    const tidied = this.#worker.stop()
     const ended = this.#handles.takeSilent(0).map((client) => this.#abandon(client))
-    const all = Promise.allSettled([...ended, ...this.#releases])
+    const all = Promise.allSettled([tidied, ...ended, ...this.#releases])
     await raceSignal(all, AbortSignal.timeout(STOP_MS)).catch(() => {})
     this.#stopping.abort(
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
     )
     await this.#following
     await this.#writeBack.stop()
+    await tidied
     await this.#locks.stop()
+  }
+
+  /** See {@link WriteBack.endSharedWrites}. */
+  endSharedWrites(): Promise<void> {
+    return this.#writeBack.endSharedWrites()
   }
 
   /**

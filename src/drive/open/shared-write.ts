@@ -10,18 +10,19 @@ export interface SharedWriteInit {
   /** If they are lost, the shared write can't commit anything more. */
   locks?: NodeLocks | undefined
   signal: AbortSignal
+  /** Called when the write is closed. */
+  onEnd(): void
 }
 
 export class SharedWrite {
   readonly #write: Write
-  readonly #locks: NodeLocks | undefined
+  readonly #init: SharedWriteInit
   #uses = 0
   #isRetired = false
+  #ending: Promise<void> | undefined
 
-  static async open(
-    writes: Pick<Writes, 'begin'>,
-    { wanted, caller, locks, signal }: SharedWriteInit,
-  ): Promise<SharedWrite> {
+  static async open(writes: Pick<Writes, 'begin'>, init: SharedWriteInit): Promise<SharedWrite> {
+    const { wanted, caller, locks, signal } = init
     const write = await writes.begin({ wanted, caller, signal })
     try {
       await locks?.bind(write.id)
@@ -29,12 +30,12 @@ export class SharedWrite {
       write.close()
       throw error
     }
-    return new SharedWrite(write, locks)
+    return new SharedWrite(write, init)
   }
 
-  private constructor(write: Write, locks: NodeLocks | undefined) {
+  private constructor(write: Write, init: SharedWriteInit) {
     this.#write = write
-    this.#locks = locks
+    this.#init = init
   }
 
   /** Work that fails because the write is over can be repeated with a new shared write. */
@@ -52,19 +53,20 @@ export class SharedWrite {
     }
   }
 
-  /** Ends the shared write after the work that uses it now. */
-  retire(): void {
-    if (this.#isRetired) return
+  /** Ends the shared write after the work that uses it now. Waits for that only if there is none. Never rejects. */
+  async retire(): Promise<void> {
     this.#isRetired = true
     this.#endIfUnused()
+    await this.#ending
   }
 
   #endIfUnused(): void {
     if (!this.#isRetired || this.#uses > 0) return
     const close = () => {
       this.#write.close()
-      this.#locks?.unbind(this.#write.id)
+      this.#init.locks?.unbind(this.#write.id)
+      this.#init.onEnd()
     }
-    this.#write.finish().then(close, close)
+    this.#ending ??= this.#write.finish().then(close, close)
   }
 }

@@ -39,12 +39,20 @@ export interface WriteBackOptions {
   isNew?: boolean
 }
 
+interface Sharing {
+  opening: Promise<SharedWrite>
+  /** Set once it is open. */
+  shared?: SharedWrite
+}
+
 export class WriteBack {
   readonly #components: WriteBackComponents
   readonly #locks: NodeLocks
   readonly #files: Pick<NamedFiles, 'locate' | 'forget'>
   /** By policy, caller, and whether the files are locked. */
-  readonly #shared = new Map<string, { opening: Promise<SharedWrite>; shared?: SharedWrite }>()
+  readonly #shared = new Map<string, Sharing>()
+  /** For each shared write that is not closed: what keeps further files from joining it, and retires it. */
+  readonly #retirements = new Map<Sharing, () => Promise<void>>()
   readonly #stopping = new AbortController()
 
   constructor(
@@ -58,11 +66,19 @@ export class WriteBack {
   }
 
   async stop(): Promise<void> {
-    for (const { shared } of this.#shared.values()) shared?.retire()
+    for (const retire of this.#retirements.values()) void retire()
     this.#shared.clear()
     this.#stopping.abort(
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
     )
+  }
+
+  /** Ends the shared writes, so that their leases keep no garbage from a collection. Doesn't wait for running commits. */
+  async endSharedWrites(): Promise<void> {
+    if (this.#retirements.size === 0) return
+    // A file that has just got a shared write begins to use it in the same turn.
+    await delay(0)
+    await Promise.all([...this.#retirements.values()].map((retire) => retire()))
   }
 
   /** Resolves when everything that was changed before this call is committed. Later changes are not. */
@@ -199,8 +215,9 @@ export class WriteBack {
       caller,
       signal,
       ...(isLocked && { locks: this.#locks }),
+      onEnd: () => this.#retirements.delete(current),
     })
-    const current: { opening: Promise<SharedWrite>; shared?: SharedWrite } = { opening }
+    const current: Sharing = { opening }
     this.#shared.set(key, current)
     const forget = () => {
       if (this.#shared.get(key) === current) this.#shared.delete(key)
@@ -209,8 +226,9 @@ export class WriteBack {
       current.shared = shared
       const retire = () => {
         forget()
-        shared.retire()
+        return shared.retire()
       }
+      this.#retirements.set(current, retire)
       setTimeout(retire, SHARED_MS).unref()
     }, forget)
     return opening
