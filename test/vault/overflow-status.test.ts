@@ -9,6 +9,7 @@ import {
   type VaultRecord,
 } from '../../src/metadata/index.js'
 import { withTraffic } from '../../src/metadata/vaults/traffic.js'
+import { BlobIndex } from '../../src/vault/repository/blob-index.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
 import { eventually } from '../support/temp.js'
@@ -75,6 +76,8 @@ test('a rebuilt drive has its overflow again, downloads only what is kept local,
   await first.peer.node.stop()
 
   const traffic = new Traffic()
+  const indexed = vi.spyOn(BlobIndex.prototype, 'add')
+  onTestFinished(() => indexed.mockRestore())
   const home = new Home(await startPeer('new', { 'store.capacity': 8 * MIB }), first)
   await home.ok(`vault rebuild ${home.place.location}`)
   expect(traffic.readBytes).toBeLessThan(4 * MIB)
@@ -89,6 +92,8 @@ test('a rebuilt drive has its overflow again, downloads only what is kept local,
   await home.ok('vault take-over v')
   expect(await home.json('vault status')).toMatchObject({ takesOverflow: true, coldFiles: 1 })
   expect(sha256((await home.run('cat /files/large')).bytes)).toBe(sha256(large))
+  const tables = indexed.mock.calls.map(([{ name }]) => name)
+  expect(tables, 'each table is read once').toEqual([...new Set(tables)])
   await home.ok(`vault add w ${folderPlace().location}`)
   await home.ok('vault run w')
   expect(await home.ok('vault status v')).toContain('except for what w has copied')

@@ -1,5 +1,5 @@
 /** The vaults that this member has open. Each is opened at its first use. */
-import { readdir, rm } from 'node:fs/promises'
+import { readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type AbortOptions, SerialQueue, wireBytes } from '../../base/index.js'
 import { keyIdOf } from '../../chain/index.js'
@@ -83,6 +83,15 @@ export class Repositories {
   /** The folder of this node's blob index for the vault with this id. */
   indexPath(id: string): string {
     return join(this.#components.path, id)
+  }
+
+  /** Gives an index to a new id of the same vault, which then needn't download the table of each pack again. */
+  moveIndex(fromId: string, toId: string): Promise<void> {
+    return this.#changes.run(async () => {
+      await this.#close(fromId)
+      // This node may have none, and it is only a cache.
+      await rename(this.indexPath(fromId), this.indexPath(toId)).catch(() => {})
+    })
   }
 
   /**

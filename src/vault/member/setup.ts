@@ -71,7 +71,7 @@ export interface VaultSetupComponents {
   metadata: StateClient
   cluster: Pick<Cluster, 'rebuild'>
   memberKeys: Pick<MemberKeys, 'add' | 'createSecret'>
-  repositories: Pick<Repositories, 'encryptLogin' | 'loginOf' | 'indexPath'>
+  repositories: Pick<Repositories, 'encryptLogin' | 'loginOf' | 'indexPath' | 'moveIndex'>
   /** The cluster's time. */
   clock: WallClock
   /** The size of the files for which the nodes still have room. */
@@ -111,6 +111,16 @@ type WaitOptions = AbortOptions & Pick<UnlockInit, 'onWait'>
 interface Access {
   settings: VaultSettings
   login: VaultLogin | undefined
+}
+
+interface NewVault {
+  name: string
+  /** Of the record that it replaces. Empty if there is none. */
+  formerId: string
+  /** Names the index that it gets. @default formerId */
+  indexId?: string
+  access: Access
+  state: Partial<VaultState>
 }
 
 /** Each method tries the store first, and changes nothing in the cluster if that fails. */
@@ -322,7 +332,7 @@ export class VaultSetup {
   ): Promise<RebuildOutcome & { vault: string; warnings: string[] }> {
     const { metadata, cluster } = this.#components
     const { settings, login } = await this.#changed(DEFAULTS, changes)
-    return this.#unlocked({ settings, login }, words, { ...options, onWait }, async (vault) => {
+    const rebuild = async (vault: UnlockedVault, indexId: string) => {
       // Unless a person has chosen one, the snapshot must be the newest.
       if (!choice.snapshotId)
         vault.checkAllSeen(
@@ -361,24 +371,22 @@ export class VaultSetup {
           isReadOnly: true,
         },
       }
-      await this.#put({ name: snapshot.vault, formerId: '', access, state }, {})
+      await vault.close().catch(() => {})
+      await this.#put({ name: snapshot.vault, formerId: '', indexId, access, state }, {})
       return { ...outcome, vault: snapshot.vault, warnings: [...vault.warnings(), ...refused] }
-    })
+    }
+    return this.#unlocked({ settings, login }, words, { ...options, onWait }, rebuild)
   }
 
   async #put(
-    {
-      name,
-      formerId,
-      access,
-      state,
-    }: { name: string; formerId: string; access: Access; state: Partial<VaultState> },
+    { name, formerId, indexId = formerId, access, state }: NewVault,
     options: AbortOptions,
   ): Promise<void> {
     const { metadata, repositories, clock, peerId: writer } = this.#components
     const settings = { ...access.settings, login: await repositories.encryptLogin(access.login) }
     const whole = { ...emptyVaultState(), addedAtMs: clock.now(), ...state }
     const id = randomBytes(8).toString('hex')
+    if (indexId !== '') await repositories.moveIndex(indexId, id)
     await metadata.execute(
       { type: 'putVault', id, name, formerId, settings, state: whole, writer },
       options,
@@ -404,18 +412,17 @@ export class VaultSetup {
     { settings, login }: Access,
     words: string,
     { onWait, ...options }: WaitOptions,
-    use: (vault: UnlockedVault) => Promise<T>,
+    use: (vault: UnlockedVault, indexId: string) => Promise<T>,
   ): Promise<T> {
     // After a crash, it is deleted like the index of a removed vault.
-    const indexPath = this.#components.repositories.indexPath(
-      `unlocked-${randomBytes(4).toString('hex')}`,
-    )
+    const indexId = `unlocked-${randomBytes(4).toString('hex')}`
+    const indexPath = this.#components.repositories.indexPath(indexId)
     try {
       const vault = await UnlockedVault.open(
         { address: settings, login, words, indexPath, onWait },
         options,
       )
-      return await use(vault).finally(() => vault.close())
+      return await use(vault, indexId).finally(() => vault.close())
     } finally {
       await rm(indexPath, { recursive: true, force: true })
     }

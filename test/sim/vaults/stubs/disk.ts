@@ -25,6 +25,14 @@ export async function readdir(path: string): Promise<string[]> {
   return [...processNamed(path).indexes.keys()]
 }
 
+export async function rename(from: string, to: string): Promise<void> {
+  const { indexes, life } = processNamed(dirname(from))
+  await life.check()
+  const rows = indexes.get(basename(from))
+  indexes.delete(basename(from))
+  if (rows !== undefined) indexes.set(basename(to), rows)
+}
+
 export async function rm(path: string): Promise<void> {
   const { indexes, life } = processNamed(dirname(path))
   await life.check()
