@@ -1,7 +1,8 @@
 /** The tasks of a vault take turns. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { delay } from '../../src/base/index.js'
+import { DpsError, delay } from '../../src/base/index.js'
 import { type Contender, Turns } from '../../src/vault/member/turns.js'
+import { BlobIndex } from '../../src/vault/repository/blob-index.js'
 import { Packer } from '../../src/vault/repository/packer.js'
 import { Repository } from '../../src/vault/repository/repository.js'
 import type { VaultTask } from '../../src/vault/tasks/report.js'
@@ -189,6 +190,18 @@ test('a paused task ends if the vault gets other settings', async () => {
     () => home.ok('vault set v --limit 1GB'),
   )
   expect((await home.run('vault check')).stderr).toMatch(/other settings|have changed/)
+})
+
+test('a paused prune ends if others have worked with an index that was opened anew', async () => {
+  const home = await Home.with({ stays: STAYS })
+  const failure = vi.spyOn(BlobIndex.prototype, 'failure', 'get')
+  onTestFinished(() => failure.mockRestore())
+  const backUp = () => {
+    failure.mockReturnValueOnce(new DpsError('RESOURCE_EXHAUSTED', 'the disk is full'))
+    return home.ok('vault run')
+  }
+  interrupt('prune', () => true, backUp)
+  expect((await home.run('vault prune')).stderr).toContain('opened anew')
 })
 
 test('while the disks fill, the leader replaces a silent writer before that counts as offline', async () => {

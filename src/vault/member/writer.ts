@@ -369,6 +369,11 @@ export class VaultWriter {
     try {
       await this.#turns.take(job, job.ending)
       const vault = await this.#claim(job)
+      // The other tasks have then worked with another one, so this task can't learn what they need.
+      if ((await this.#components.repositories.of(vault)) !== turn.repository)
+        throw new DpsError('ABORTED', 'the index of the vault was opened anew', {
+          hint: 'try again',
+        })
       this.#bePatient(job, turn, { isResumed: true })
       return vault
     } catch (error) {
