@@ -38,7 +38,11 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
   await turn.look({ isBrief: true })
   await turn.checkNothingRefused()
   const failed = new UndoneContents(turn)
+  const startMs = member.clock.monotonicMs()
   const due = stepsOf((await dueContents(turn, failed)).values())
+  // The next task sorts all due contents again. That must not take most of the time.
+  const mayEndMs = 2 * member.clock.monotonicMs() - startMs
+  const isUp = () => turn.isUp && member.clock.monotonicMs() >= mayEndMs
   const overflow = new OverflowSteps(vault.name, member.pressure)
   let overflowSteps = vault.settings.isOverflow ? OVERFLOW_STEPS_MAX : 0
   const nextStep = async (): Promise<CoolingStep | undefined> => {
@@ -59,7 +63,7 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
     while (step !== undefined || !stages.isEmpty) {
       if (step !== undefined) await stages.add(step)
       else await stages.progress(LOOK_MS)
-      step = turn.isUp ? undefined : await nextStep()
+      step = isUp() ? undefined : await nextStep()
     }
   } finally {
     await stages.settled()

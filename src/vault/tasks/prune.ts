@@ -188,7 +188,7 @@ function packsToRewrite(
 
 /**
  * Merges small tree packs, because each catalog names them all. It keeps all of their blobs, so it needs no survey.
- * Call it before the task uploads anything, and not while another task has paused.
+ * Call it before the task uploads anything, and not while another task has paused. It deletes nothing.
  */
 export async function mergeTreePacks(turn: VaultTurn): Promise<void> {
   const { repository, vault } = turn
@@ -209,9 +209,12 @@ export async function mergeTreePacks(turn: VaultTurn): Promise<void> {
     const neededBytes = pack.parts * PART_BYTES
     packs.push({ pack, use: { marks, neededBlobs: pack.blobs, neededBytes } })
     parts += pack.parts
-    if (parts >= MERGED_PARTS) break
+    if (parts >= MERGED_PARTS || packs.length === RETIRED_AT_ONCE) break
   }
-  if (packs.length > 0) await rewrite(turn, packs, { checked: new Set(), catchUp: async () => {} })
+  if (packs.length === 0) return
+  const emptied = await copyNeeded(turn, packs, new Set())
+  await writeCatalog(turn)
+  await turn.note({}, { retired: emptied })
 }
 
 /** @throws RESOURCE_EXHAUSTED if the vault has no room to rewrite even one pack at a time */
