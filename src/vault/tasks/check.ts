@@ -36,12 +36,15 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
   await turn.checkNothingRefused()
   await checkPacks(turn, all)
   const { snapshots, unreadable } = await repository.snapshots(options)
+  const damage = turn.vault.state.damage?.message
   let survey = await Survey.of(turn, snapshots)
   const losses = repository.losses
   const newest = snapshots.at(-1)
   if (newest !== undefined)
     report.files = (await restoreSample(turn, newest, SAMPLE_FILE_BYTES).catch(unlessDamaged)) ?? 0
-  if (repository.losses > losses) survey = await Survey.of(turn, snapshots)
+  // A backup in between may have found a loss among the files that the survey had passed.
+  if (repository.losses > losses || turn.vault.state.damage?.message !== damage)
+    survey = await Survey.of(turn, snapshots)
   report.findings = findingsOf(turn, survey, unreadable)
   const { keys, catalog } = turn.vault.state
   for (const name of [...keys.map((key) => keyObject(key).name), catalog].filter(Boolean)) {
