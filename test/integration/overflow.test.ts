@@ -166,7 +166,7 @@ for (const { name, command, start, killsWriter } of STORES) {
       expect(await drive.cidsAt(client)).toEqual(cids)
       const downloadedBytes = line.traffic.received - before
       // A rebuild reads the table at the end of each object. Smaller disks make smaller packs, and so more tables.
-      expect(downloadedBytes).toBeLessThan((IS_FULL ? 0.04 : 0.15) * drive.sizeBytes)
+      expect(downloadedBytes).toBeLessThan((IS_FULL ? 0.02 : 0.06) * drive.sizeBytes)
       await drive.expectAt(client, IS_FULL ? '/' : '/mount')
     },
     TIMEOUT_MS,
