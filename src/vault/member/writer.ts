@@ -72,6 +72,8 @@ const SCAN_SHARE = 0.02
 /** The rest between two searches for lost contents doubles so often. */
 const REPEATS_MAX = 6
 const MESSAGE_CHARS_MAX = 1000
+/** Also marks the failure of a task that has not ended. */
+const WAITING_HINT = 'it goes on by itself when the store is back'
 
 const TASKS: Record<VaultTask, (turn: VaultTurn, request: TaskOptions) => Promise<void>> = {
   backup,
@@ -313,7 +315,7 @@ export class VaultWriter {
       await TASKS[task](turn, job)
       await turn.checkNothingRefused()
       // A prune that only asks has mended nothing.
-      if (turn.report.confirmation === undefined) await this.#succeeded(task, turn)
+      if (turn.report.confirmation === undefined) await this.#succeeded(task, turn, vault)
       return turn.report
     } catch (error) {
       ending.signal.throwIfAborted()
@@ -354,12 +356,28 @@ export class VaultWriter {
         job.notice = notice
         if (notice !== '') this.#components.log.warn({ vault: this.#name, task: job.task }, notice)
       },
+      onLongWait: (error) => {
+        if (turn.vault.settings.isOverflow) this.#noteOutage(job, turn, error)
+      },
       // During the outage, another member or cluster may have become the writer.
       checkMayWrite: async () => {
         await turn.checkOwner()
         await turn.view()
       },
     })
+  }
+
+  /** The task goes on waiting for minutes. But writes that wait for room must learn now why none comes. */
+  #noteOutage({ task, ending }: Job, turn: VaultTurn, error: DpsError | undefined): void {
+    const message = error?.message.slice(0, MESSAGE_CHARS_MAX) ?? ''
+    const outage = { task, message, hint: WAITING_HINT, isUnreadable: true, refused: '' }
+    const isOutage = ({ hint }: { hint: string }) => hint === WAITING_HINT
+    turn
+      .noteFailures((failures) => {
+        if (error === undefined) return failures.filter((each) => !isOutage(each))
+        return failures.some(isOutage) ? failures : [outage, ...failures]
+      })
+      .catch((cause) => ending.abort(cause))
   }
 
   /** Resolves with the vault in the job's next turn. After a failure, the job is aborted. */
@@ -410,14 +428,14 @@ export class VaultWriter {
     return vaultInTurn(await metadata.read(options), { id, ...claimed })
   }
 
-  async #succeeded(task: VaultTask, turn: VaultTurn): Promise<void> {
+  /** @param before the vault when the task began */
+  async #succeeded(task: VaultTask, turn: VaultTurn, before: VaultRecord): Promise<void> {
     const { vault, report, repository } = turn
     const failures = vault.state.failures.filter((each) => each.task !== task && !each.isUnreadable)
-    if (failures.length < vault.state.failures.length) {
-      await turn.note({ failures })
-      // The vault is back, so the other tasks needn't wait.
+    if (failures.length < vault.state.failures.length) await turn.note({ failures })
+    // The vault is back, so the other tasks needn't wait.
+    if (failures.length < Math.max(vault.state.failures.length, before.state.failures.length))
       this.#pauses.clear()
-    }
     if (task === 'cool') this.#scan.cool = report.problemCount
     const undoneMs = task === 'cool' && vault.settings.isOverflow ? MINUTE_MS : UNDONE_MS_MAX
     if (task === 'recall') {

@@ -14,12 +14,16 @@ import {
 
 /** A job fails when one request has failed for this long. */
 const PATIENCE_MS = 5 * MINUTE_MS
+/** A request that still fails after this long has met more than a hiccup. */
+const OUTAGE_MS = 5_000
 /** A person's read gets this long for its own attempt, before the failures of a job end it. */
 const OWN_ATTEMPT_MS = 2_000
 
 export interface LongJob {
   /** Gets a text for people when requests begin to wait for the store, and an empty one when none waits any more. */
   onWait(notice: string): void
+  /** Gets each further error of a request that has failed for some seconds, and nothing when such a request succeeds. */
+  onLongWait?(error?: DpsError): void
   /** True if the schedule repeats the job. Then it doesn't wait for a store that is busy from the beginning. */
   isScheduled?: boolean
   /** True if the job has reached the store before a pause. */
@@ -74,7 +78,9 @@ export class Patience {
   ): Promise<T> {
     const job = this.#job
     if (job === undefined) return attempt()
+    const startMs = systemClock.monotonicMs()
     let isWaiting = false
+    let isLong = false
     const onOutage = (error: unknown) => {
       isWaiting = true
       if (job.waiting++ === 0) job.onWait(noticeOf(toDpsError(error)))
@@ -88,7 +94,9 @@ export class Patience {
           job.checkedPauses = Math.max(job.checkedPauses, pauses)
         }
         try {
-          return await attempt()
+          const result = await attempt()
+          if (isLong && job === this.#job) job.onLongWait?.()
+          return result
         } catch (thrown) {
           signal?.throwIfAborted()
           const error = toDpsError(thrown)
@@ -96,6 +104,8 @@ export class Patience {
           const mayWait = job.hasRead ? outage : outage === 'busy' && !job.isScheduled
           if (!mayWait || job !== this.#job) throw thrown
           if (!isWrite) for (const giveUp of this.#readers) giveUp(error)
+          isLong = isWaiting && systemClock.monotonicMs() - startMs >= OUTAGE_MS
+          if (isLong) job.onLongWait?.(error)
           await retries.after(thrown).catch((last) => {
             if (!signal?.aborted) this.end()
             throw last

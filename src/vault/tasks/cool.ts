@@ -10,6 +10,7 @@ import {
   localBytesOf,
   type SizedContent,
   segmentsOf,
+  type VaultRecord,
 } from '../../metadata/index.js'
 import type { ScratchTable } from '../repository/scratch.js'
 import { writeCatalog } from './catalog.js'
@@ -112,6 +113,7 @@ class CoolingStages {
       if (verified.length > 0) await writeCatalog(turn, { held: verified })
       await release(turn, verified, { isForRoom: step.relief !== undefined })
       this.#steps.end(step, verified)
+      if (verified.length > 0) await turn.noteFailures((all) => all.filter(outlastsStep))
       await this.#deleteCatalogs()
       this.#running.shift()
     })
@@ -165,6 +167,15 @@ class CoolingStages {
 function unlessKept(error: unknown): void {
   const codes = ['PERMISSION_DENIED', 'FAILED_PRECONDITION', 'RESOURCE_EXHAUSTED']
   if (!codes.includes(toDpsError(error).code)) throw error
+}
+
+/** A step shows that the store is back, and the task may go on for hours. Only a refused object tells for itself. */
+function outlastsStep({
+  task,
+  isUnreadable,
+  refused,
+}: VaultRecord['state']['failures'][number]): boolean {
+  return Boolean(refused) || (task !== 'cool' && !isUnreadable)
 }
 
 function isWarm(content: { vault?: string | undefined } | undefined): boolean {

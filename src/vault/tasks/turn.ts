@@ -142,6 +142,7 @@ export class VaultTurn {
     const { storedBytes } = repository
     this.#isPaused = true
     this.pauses++
+    await this.#notes.settled()
     this.#vault = await this.#sharing.pause()
     this.#isPaused = false
     this.grownBytes += repository.storedBytes - storedBytes
@@ -265,8 +266,17 @@ export class VaultTurn {
     return this.#notes.run(() => this.#note(changes, retired, isDeleted))
   }
 
+  /** Records only the failures, and only if they change. It may be called at any time, and does nothing in a pause. */
+  noteFailures(change: (before: VaultState['failures']) => VaultState['failures']): Promise<void> {
+    return this.#notes.run(async () => {
+      const { state } = this.#vault
+      const failures = change(state.failures)
+      if (this.#isPaused || JSON.stringify(failures) === JSON.stringify(state.failures)) return
+      await this.#record({ ...state, failures })
+    })
+  }
+
   async #note(changes: Partial<VaultState>, retired: string[], isDeleted: boolean): Promise<void> {
-    const { id, turn } = this.#vault
     const damagedPacks = [...this.repository.damaged].slice(0, DAMAGED_PACKS_MAX)
     const state = {
       ...this.#vault.state,
@@ -277,12 +287,17 @@ export class VaultTurn {
       storedBytes: this.repository.storedBytes,
       ...changes,
     }
+    await this.#record(state, retired, isDeleted)
+    if (retired.length > 0) await this.repository.hide(retired)
+  }
+
+  async #record(state: VaultState, retired: string[] = [], isDeleted = false): Promise<void> {
+    const { id, turn } = this.#vault
     await this.member.metadata.execute(
       { type: 'noteVault', id, turn, state, retired, isDeleted },
       this.options,
     )
     this.#vault = { ...this.#vault, state }
-    if (retired.length > 0) await this.repository.hide(retired)
   }
 
   /** The only way to write. It makes a new key if a node has left, and uploads the keys that the store lacks. */
