@@ -267,7 +267,7 @@ export function durabilityPlane(
     data.swarm.whyUnreadable = async (cid) =>
       cluster.isElecting ? undefined : await copies.whyUnreadable(cid)
   }
-  const policies = new Policies({ metadata, members })
+  const policies = new Policies({ metadata, members, reportOf })
   const offSite = vaultWritingParts(environment, {
     storage,
     host,

@@ -61,7 +61,7 @@ interface VaultWritingInit extends VaultReadingInit {
   reading: ReturnType<typeof vaultReadingParts>
   writes: Writes
   copies: Pick<CopiesService, 'health'>
-  policies: Pick<Policies, 'show'>
+  policies: Pick<Policies, 'show' | 'roomFor'>
   overview: Pick<ExtentOverview, 'index'>
 }
 
@@ -75,7 +75,11 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
     ...shared,
     cluster,
     dataDir: settings.dataDir,
-    usableBytes: async (options) => (await policies.show(DEFAULT_POLICY, options)).usableBytes,
+    usableBytes: async (options) => {
+      const policy = await policies.show(DEFAULT_POLICY, options)
+      const placed = overview.index?.groups()
+      return placed === undefined ? policy.usableBytes : policies.roomFor(policy, placed)
+    },
   })
   const pressure = () => {
     const nodes = writes.nodes().flatMap(({ peerId, isOnline, isCounted }) => {

@@ -12,5 +12,5 @@
 export { type Layout, layoutOf } from './layout.js'
 export type { Disk, Scheme } from './limits.js'
 export { place, placeMore } from './place.js'
-export { marksOf, type NodePressure, pressureOf, sharesOf } from './pressure.js'
+export { marksOf, type NodePressure, type PlacedBytes, pressureOf, sharesOf } from './pressure.js'
 export { usableBytes } from './usable.js'

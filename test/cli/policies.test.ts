@@ -11,7 +11,11 @@ import { fakeNode } from './support.js'
 async function clusterOf(...members: CopyMember[]) {
   const metadata = new SoloMetadata()
   const byId = new Map(members.map((each) => [each.peerId, each]))
-  const policies = new Policies({ metadata: metadata as never, members: () => byId })
+  const policies = new Policies({
+    metadata: metadata as never,
+    members: () => byId,
+    reportOf: () => undefined,
+  })
   const nodes = () => members.map(({ peerId }) => ({ peerId, name: `node-${peerId}` })) as never
   const { cli } = await fakeNode({
     copies: { nodes },

@@ -101,6 +101,18 @@ test('files that would not fit are neither kept local, nor brought back by endin
   expect((await home.run('vault rm v')).stderr).toContain('only copies')
 })
 
+test('garbage does not keep the overflow from ending', async () => {
+  const home = new Home(await startPeer('home', { ...SMALL, 'gc.interval': 'never' }))
+  await home.add('--overflow')
+  await putEach(home, [0, 1, 2, 3, 4, 5, 6, 7, 8])
+  await home.coldFiles(5)
+  await putEach(home, [9, 10, 11])
+  await eventually('only garbage is in the way', async () =>
+    /room for [34]\.\d MiB/.test(await home.ok('policy show 1-copies')),
+  )
+  await home.ok('vault set v --no-overflow')
+})
+
 test('the steps leave neither their catalogs, nor a hold list and tree packs each', async () => {
   const home = await smallHome()
   const names = Array.from({ length: 70 }, (_, at) => `${at}`)

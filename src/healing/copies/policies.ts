@@ -31,13 +31,14 @@ import {
   type View,
   vaultNamed,
 } from '../../metadata/index.js'
-import { type Disk, usableBytes } from '../../placement/index.js'
+import { type Disk, type PlacedBytes, sharesOf, usableBytes } from '../../placement/index.js'
 import { type HeldBack, heldBackFiles } from './held-back.js'
 import { type CopyMember, countedMembers } from './members.js'
 
 export interface PoliciesComponents {
   metadata: StateClient
   members(): ReadonlyMap<string, CopyMember>
+  reportOf(peerId: string): { usedBytes: number } | undefined
 }
 
 export interface PolicyInfo extends Policy {
@@ -108,13 +109,21 @@ export class Policies {
     const view = await this.#components.metadata.read(options)
     const hasPolicy = ({ policies }: ContentRecord) =>
       policies.some((each) => plainPolicy(each.policy) === name && !isOnlyPast([each.policy]))
-    const roomBytes = this.#wholeRoom(policy)
+    const roomBytes = this.roomFor(policy)
     if (await coldBytesExceed(view, roomBytes, hasPolicy, options)) throw tooLargeToKeep(roomBytes)
   }
 
-  /** The size of the files that fit with this policy if all others move to the overflow. */
-  #wholeRoom(policy: Policy): number {
-    const emptied = this.#disks().map((disk) => ({ ...disk, freeBytes: disk.capacityBytes }))
+  /**
+   * The size of the files that fit with a policy if the nodes free their garbage and cache, and keep only `staying`.
+   * A node's reserve doesn't count as room.
+   */
+  roomFor(policy: Policy, staying: readonly PlacedBytes[] = []): number {
+    const shares = staying.flatMap(sharesOf)
+    const emptied = this.#disks().map((disk) => {
+      let { usedBytes = 0 } = this.#components.reportOf(disk.node) ?? {}
+      for (const [peerId, bytes] of shares) if (peerId === disk.node) usedBytes -= bytes
+      return { ...disk, freeBytes: disk.freeBytes + Math.max(0, usedBytes) }
+    })
     return usableBytes(emptied, policy)
   }
 
@@ -179,7 +188,7 @@ export class Policies {
     const { directoryId, sizeBytes } = statEntry(view, place)
     const files = directoryId === undefined ? sizeBytes : usageOf(view, directoryId).files.bytes
     if (overflowVaultOf(view) !== undefined) {
-      const roomBytes = this.#wholeRoom(policy)
+      const roomBytes = this.roomFor(policy)
       if ((policy.keepLocal || policy.announce) && files > roomBytes)
         throw tooLargeToKeep(roomBytes)
       return
