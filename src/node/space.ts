@@ -94,6 +94,13 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     // Deleting begins with writes, so no command of the node can help.
     if (freeBytes + use.ballastBytes < 2 * TIGHT_BYTES)
       return { holds: `; this node holds ${parts}`, hint: NO_BALLAST }
+    const isNeeded = use.filesBytes + use.uploadsBytes > use.garbageBytes + use.cacheBytes
+    const overflow = isNeeded ? await outlook().catch(() => undefined) : undefined
+    if (overflow?.canMove === false)
+      return {
+        holds: `; this node holds ${parts}, and none of that can move to the vault '${overflow.name}'`,
+        hint: `files that are kept local, pinned or public stay; have fewer of them, or ${MORE_SPACE}`,
+      }
     return {
       holds: `; this node holds ${parts}`,
       hint: hint ? `${MORE_SPACE}, or ${hint}` : MORE_SPACE,
@@ -131,14 +138,17 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     /** Warnings for `status` and `/health`. Everything still works, except storing more. */
     problems: async (): Promise<{ message: string; hint: string }[]> => {
       const stats = await store.stats()
-      const { holds, hint } = await advice(meter.latest(), `${MORE_SPACE}, or run: dps-node gc`)
       // The node frees its cache when it needs the space.
       const leftBytes = stats.leftBytes + (meter.latest()?.cacheBytes ?? 0)
-      const own = `the disk is almost full: ${humanBytes(stats.leftBytes)} can still be stored${holds}`
+      const own = async () => {
+        const { holds, hint } = await advice(meter.latest(), `${MORE_SPACE}, or run: dps-node gc`)
+        const message = `the disk is almost full: ${humanBytes(stats.leftBytes)} can still be stored${holds}`
+        return { message, hint }
+      }
       const cluster =
         'the cluster is full: new files are refused or get too few copies, and nothing is dropped early'
       const problems = [
-        ...(isAlmostFull({ ...stats, leftBytes }) ? [{ message: own, hint }] : []),
+        ...(isAlmostFull({ ...stats, leftBytes }) ? [await own()] : []),
         ...(reports.isClusterFull()
           ? [{ message: cluster, hint: 'see which nodes are full: dps-node node ls' }]
           : []),

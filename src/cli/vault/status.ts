@@ -12,7 +12,7 @@ const DOING: Record<string, string> = {
   check: 'checking',
   prune: 'pruning',
   lock: 'renewing locks',
-  cool: 'moving cold files',
+  cool: 'moving cold files and reading them back',
   recall: 'fetching files',
 }
 
@@ -133,8 +133,9 @@ export function overflowText({ name, takesOverflow }: VaultSummary): string {
 export function coldText(summary: VaultSummary): string {
   const { coldFiles, coldBytes, coldBackup, lostColdFiles, unavailableColdFiles } = summary
   const parts = summary.coldSegments > 0 ? ' and parts of others' : ''
+  const what = coldFiles > 0 ? `${count(coldFiles, 'file')}${parts}` : 'parts of large files'
   const facts = [
-    `${count(coldFiles, 'file')}${parts} (${humanBytes(coldBytes)}) only there`,
+    `${what} (${humanBytes(coldBytes)}) only there`,
     coldBackup === '' ? 'with no backup' : `except for what ${coldBackup} has copied`,
     lostColdFiles > 0 && `${grouped(lostColdFiles)} lost`,
     unavailableColdFiles > 0 && `${grouped(unavailableColdFiles)} unavailable`,

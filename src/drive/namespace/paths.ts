@@ -18,6 +18,7 @@ import {
   ROOT_DIRECTORY,
   type Scope,
   statEntry,
+  storedAs,
   type View,
 } from '../../metadata/index.js'
 import { hashOf } from './content-hasher.js'
@@ -140,10 +141,14 @@ function lookUp(view: View, names: readonly string[]): EntryInfo | undefined {
 /** Returns the nodes that have a content, which is undefined for folders. */
 export function copiesOf(view: View, cid: CID | undefined): FileHolders {
   if (cid === undefined) return { holders: [], pendingHolders: [] }
+  const cold = coldParts(view, cid.bytes)
+  const vault = cold[0]?.vault
+  // Nodes that have only the index of a file have none of its bytes.
+  if (vault !== undefined && cold.length >= storedAs(view, cid.bytes).length - 1)
+    return { holders: [], pendingHolders: [], vault }
   const pendingHolders = pendingHoldersOf(view, cid.bytes)
   // Of a large file, a node may have only some of the extents.
   const holders = holdersOf(view, cid.bytes).filter((peerId) => !pendingHolders.includes(peerId))
-  const vault = coldParts(view, cid.bytes)[0]?.vault
   return { holders, pendingHolders, ...(vault !== undefined && { vault }) }
 }
 

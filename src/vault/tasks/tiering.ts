@@ -6,6 +6,7 @@ import {
   batches,
   confirmedNow,
   DAY_MS,
+  DiskFullError,
   forEachConcurrently,
   isWrongDate,
   runs,
@@ -427,7 +428,11 @@ async function fetchTogether(
   } finally {
     write.close()
   }
-  if (stop !== undefined) throw stop
+  if (stop === undefined) return
+  const { reason, message } = toDpsError(stop)
+  if (reason !== 'DISK_FULL' || !turn.vault.settings.isOverflow) throw stop
+  const hint = 'they stay readable in the vault. Add a disk, or keep fewer files local'
+  throw new DiskFullError(message, { hint, cause: stop })
 }
 
 /** The message of an error that concerns one file. @throws all other errors */

@@ -29,6 +29,7 @@ function factsOf(vault: Watched['cluster']['vaults'][number]) {
   const { completeAtMs, checkedAtMs, coldFiles, coldBytes, coldBackup, traffic } = vault
   const backup = coldBackup ? `except for what ${coldBackup} has copied` : 'with no backup'
   const parts = vault.coldSegments > 0 ? ' and parts of others' : ''
+  const what = coldFiles > 0 ? `${plural(coldFiles, 'cold file')}${parts}` : 'Parts of large files'
   return [
     completeAtMs === 0
       ? 'No complete copy yet'
@@ -40,8 +41,7 @@ function factsOf(vault: Watched['cluster']['vaults'][number]) {
       (vault.takesOverflow
         ? 'Files move there when the disks fill'
         : 'It is the overflow, but no files can move there now'),
-    coldBytes > 0 &&
-      `${plural(coldFiles, 'cold file')}${parts} (${formatBytes(coldBytes)}) only there, ${backup}`,
+    coldBytes > 0 && `${what} (${formatBytes(coldBytes)}) only there, ${backup}`,
     traffic &&
       `This month: ${formatBytes(traffic.uploadedBytes)} up in ${plural(traffic.writeRequests, 'request')}, ${formatBytes(traffic.downloadedBytes)} down in ${plural(traffic.readRequests, 'request')}`,
   ]
