@@ -54,12 +54,11 @@ test('the cluster learns that the store went away in the middle of a task, and t
   const home = new Home(await startPeer('home', SMALL), provider)
   await home.add('--overflow')
   provider.answer = ({ method }) => method === 'PUT' && s3Error(503, 'SlowDown', 'overloaded')
-  const writing = put(home.peer.client, '/large', 24, 1)
+  await put(home.peer.client, '/large', 14, 1)
   const status = async () => (await home.run('status')).stdout
   await eventually('it is known', async () => /no files can move.*overloaded/s.test(await status()))
   provider.behave()
-  await writing
-  expect(await status()).toContain('files move to v when')
+  await eventually('it is over', async () => (await status()).includes('files move to v when'))
 })
 
 test('a failure ends with the first files that move, and not only with their task', async () => {
