@@ -5,7 +5,7 @@ import { DpsError, shellWord } from './errors.js'
  * The format version of all stored and sent data. Raise it with every incompatible change, and add the last commit of
  * the former format to {@link LAST_COMMITS}.
  */
-export const FORMAT = 5
+export const FORMAT = 6
 
 /** The last commit that reads each earlier format. Format 0 is that of the builds from before the number. */
 const LAST_COMMITS: Readonly<Record<number, string>> = {
@@ -14,6 +14,7 @@ const LAST_COMMITS: Readonly<Record<number, string>> = {
   2: 'd6b194b9',
   3: '76ba7e44',
   4: '3f27dfb3',
+  5: 'ed4f82b0',
 }
 
 /** Defined by `scripts/build.mjs`. */
@@ -50,7 +51,7 @@ export function parseStamp(json: string, field = 'format'): FormatStamp | undefi
 }
 
 /**
- * The id of a libp2p protocol, like `/dps/raft/5.0.0`. It contains the format, so only peers of one format share it.
+ * The id of a libp2p protocol, like `/dps/raft/6.0.0`. It contains the format, so only peers of one format share it.
  */
 export function protocolId(name: string, format = FORMAT): string {
   return `/dps/${name}/${format}.0.0`

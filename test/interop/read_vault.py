@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from mnemonic import Mnemonic
 
-FORMAT, PART, TAG, TRAILER = 5, 65536, 16, 40
+FORMAT, PART, TAG, TRAILER = 6, 65536, 16, 40
 
 class Reader(io.BytesIO):
     def number(self, size): return int.from_bytes(self.read(size), "big")
