@@ -187,6 +187,7 @@ export {
   TOKEN_ADDRS_MAX,
 } from './members/index.js'
 export {
+  ADDED_SEGMENTS_MAX,
   type Attributes,
   BUDGETS,
   type BucketPolicy,

@@ -7,7 +7,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { DpsError } from '../base/index.js'
+import { DpsError, toDpsError } from '../base/index.js'
 import {
   buildSegment,
   cidOf,
@@ -26,6 +26,7 @@ import {
 } from '../content/index.js'
 import type { ChunkSink } from '../ingest/index.js'
 import {
+  ADDED_SEGMENTS_MAX,
   coldVaultOf,
   contentOf,
   EXTENT_BYTES,
@@ -57,6 +58,8 @@ const SHARED_MAX = SEGMENTS_MAX - 1000
  */
 const TINY_BYTES = EXTENT_BYTES / 32
 const TINY_MAX = 16
+/** A file is planned at most so often, while its sources become cold. */
+const PLANS_MAX = 16
 
 /** What a file needs of its write. */
 export interface FileWriterComponents {
@@ -71,7 +74,8 @@ export interface FileWriterComponents {
   addSegments(segments: readonly NewSegment[]): Promise<void>
   /** Loads from this disk, or from the holders of this content. */
   loader(root: CID): LoadManifest
-  view(): Promise<View>
+  /** @param options.stale @default true */
+  view(options?: { stale: boolean }): Promise<View>
   /** The nodes that are online and have a content, and how many of them must fail before it can't be read. */
   online(view: View, fileId: Uint8Array): { holders: string[]; copies: number }
 }
@@ -88,6 +92,8 @@ interface SharedSegment extends SizedContent {
   /** How much the source needs of it, and the sum of its ranges there. */
   usedBytes: number
   rangeBytes: number
+  /** Whether the source has a cold rule, and so may stop keeping it. */
+  mayBeReleased?: boolean
 }
 
 interface Source extends SegmentSource<SharedSegment> {
@@ -109,6 +115,10 @@ export class FileWriter implements ChunkSink {
   readonly #added = new Map<string, ExtentWriter>()
   readonly #manifests = new Map<string, Uint8Array>()
   #extentBytesMin = 0
+  /** The shared segments that the transaction keeps, by the keys of their digests. */
+  readonly #held = new Set<string>()
+  /** How often a source has changed while the file was planned. */
+  #plans = 0
   #newBytes = 0
 
   constructor(components: FileWriterComponents) {
@@ -201,8 +211,9 @@ export class FileWriter implements ChunkSink {
         }
       }
     }
-    const isShared = [...ranges.totals().keys()].some((segment) => 'fileId' in segment)
-    if (isShared || !this.#fitsOneExtent(sizeBytes)) {
+    const shared = [...ranges.totals().keys()].filter((segment) => 'fileId' in segment)
+    if (!(await this.#hold(shared, sources))) return this.complete(cid, sizeBytes, options)
+    if (shared.length > 0 || !this.#fitsOneExtent(sizeBytes)) {
       return this.#segmented(cid, { view, difference, ranges, sources, load, used })
     }
     for (const { digest, offset } of await difference.manifests()) {
@@ -210,6 +221,34 @@ export class FileWriter implements ChunkSink {
       await this.add([{ digest, kind: 'manifest', bytes }])
     }
     return this.#alone(cid)
+  }
+
+  /**
+   * A source that becomes cold as a whole releases its segments. That is likely while this file waits for room, so the
+   * transaction keeps those that the file shares.
+   *
+   * @returns false if it is too late for some. The sources then have other segments, or none
+   * @throws UNAVAILABLE (CONTENT_GONE) if a source is gone too, or they keep changing
+   */
+  async #hold(shared: readonly SharedSegment[], sources: readonly Source[]): Promise<boolean> {
+    const { addSegments, view: read } = this.#components
+    const keyOf = ({ fileId }: SizedContent) => digestKey(digestOf(cidOfBytes(fileId)))
+    const loose = shared.filter((each) => each.mayBeReleased && !this.#held.has(keyOf(each)))
+    try {
+      for (let at = 0; at < loose.length; at += ADDED_SEGMENTS_MAX) {
+        const some = loose.slice(at, at + ADDED_SEGMENTS_MAX)
+        await addSegments(
+          some.map(({ fileId, sizeBytes }) => ({ fileId, sizeBytes, isIndex: false })),
+        )
+        for (const each of some) this.#held.add(keyOf(each))
+      }
+      return true
+    } catch (error) {
+      if (toDpsError(error).reason !== 'CONTENT_GONE' || ++this.#plans >= PLANS_MAX) throw error
+      const view = await read({ stale: false })
+      if (sources.some(({ cid }) => contentOf(view, cid.bytes) === undefined)) throw error
+      return false
+    }
   }
 
   get #current(): ExtentWriter {
@@ -384,8 +423,10 @@ export class FileWriter implements ChunkSink {
         continue
       }
       const totals = map.ranges.totals()
+      const mayBeReleased = content.usedAtMs !== undefined
       const shared = segments.map(({ fileId, sizeBytes }, at) => {
-        return { fileId, sizeBytes, usedBytes: map.usedBytes[at]!, rangeBytes: totals.get(at + 1)! }
+        const [usedBytes, rangeBytes] = [map.usedBytes[at]!, totals.get(at + 1)!]
+        return { fileId, sizeBytes, usedBytes, rangeBytes, mayBeReleased }
       })
       for (const each of map.ranges.slice()) ranges.push(shared[each.segment - 1]!, each.sizeBytes)
       sources.push({ cid, load, ranges, index, manifests: map.manifests })

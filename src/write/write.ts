@@ -320,7 +320,7 @@ export class Write {
       beginCopies: (near) => this.#copies.beginOwn(near),
       addSegments: (segments) => this.#addSegments(segments),
       loader: (root) => this.loader(root),
-      view: () => this.#view(),
+      view: (options) => this.#view(options),
       online: (view, fileId) => ({
         holders: holdersOf(view, fileId).filter((peerId) => holderChoice.isOnline(peerId)),
         copies: holderChoice.onlineCounter()(view, fileId),
@@ -497,8 +497,8 @@ export class Write {
     for (const { written } of segments) if (written) this.#leases.noteKept(written)
   }
 
-  #view(): Promise<View> {
-    return this.#components.metadata.read({ stale: true, signal: this.#signal })
+  #view({ stale = true } = {}): Promise<View> {
+    return this.#components.metadata.read({ stale, signal: this.#signal })
   }
 
   /** Gives up whatever wasn't committed. The holders keep the blocks until they know which ones were committed. */

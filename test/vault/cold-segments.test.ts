@@ -1,6 +1,7 @@
 /** Files that are partly cold: they refer to cold contents, which stay in the vault. */
 import { rmSync } from 'node:fs'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { MetadataClient } from '../../src/metadata/index.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
 import { S3Client, valuesOf } from '../support/s3-client.js'
@@ -47,6 +48,45 @@ test('a change of a cold file moves only the new bytes, until it is backed up an
   await home.ok('gc')
   expect(await hashOf(home, '/files/video')).toBe(sha256(CHANGED))
 })
+
+test.each([
+  ['before', false, ['addSegments']],
+  ['after', true, []],
+])(
+  'a change is committed at the first attempt if its source becomes cold as a whole %s its segments are held',
+  async (_, isIndex, expected) => {
+    const { home } = await partlyCold()
+    const { execute } = MetadataClient.prototype
+    const refused: string[] = []
+    let isCooled = false
+    const commands = vi
+      .spyOn(MetadataClient.prototype, 'execute')
+      .mockImplementation(async function (this: MetadataClient, command, options) {
+        const isDue = command.type === 'addSegments' && command.segments.at(-1)!.isIndex === isIndex
+        if (isDue && !isCooled) {
+          isCooled = true
+          await coldAfter(home, '1s')
+          await home.coldFiles(2)
+        }
+        return execute.call(this, command, options).catch((error) => {
+          refused.push(command.type)
+          throw error
+        })
+      })
+    onTestFinished(() => commands.mockRestore())
+    const handles = home.peer.client.edit
+    const { handle } = await handles.openWrite({ path: '/files/video' })
+    await handles.writeFile({ handle, ranges: [{ offset: VIDEO.length, data: PATCH.subarray(1) }] })
+    await handles.closeFile({ handle })
+    const indexes = commands.mock.calls.filter(
+      ([command]) => command.type === 'addSegments' && command.segments.at(-1)!.isIndex,
+    )
+    expect([isCooled, refused, indexes.length]).toEqual([true, expected, 1])
+    expect(await hashOf(home, '/files/video')).toBe(
+      sha256(Buffer.concat([CHANGED, PATCH.subarray(1)])),
+    )
+  },
+)
 
 test('a rebuild leaves a partly cold file in the vault, and another policy brings all of it back', async () => {
   const { home, traffic } = await partlyCold()

@@ -36,7 +36,7 @@ export const addSegments = namespaceCommand({
       throw new DpsError('RESOURCE_EXHAUSTED', `a file can have at most ${SEGMENTS_MAX} segments`)
     }
     for (const { fileId, sizeBytes, isIndex, written } of segments) {
-      checkWritten(draft.ledger.view, written)
+      if (written !== undefined) checkWritten(draft.ledger.view, written)
       const reference = { sizeBytes, written, putter: transaction.holder, copies }
       refer(draft.ledger, fileId, { ...reference, policy: segmentPolicy(policy, { isIndex }) })
     }
