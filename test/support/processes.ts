@@ -349,7 +349,7 @@ export class TestNode {
     const result = await this.run(args, options)
     if (result.code !== 0) {
       throw new Error(
-        `dps-node ${args.join(' ')}: exit ${result.code}\n${result.stderr}\n${this.#log.slice(-4_000)}`,
+        `dps-node ${args.join(' ')}: exit ${result.code}\n${result.stdout.slice(-2_000)}${result.stderr}\n${this.#log.slice(-4_000)}`,
       )
     }
     return result
