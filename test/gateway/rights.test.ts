@@ -166,7 +166,7 @@ test('everybody may call what their role and folders allow, and nothing else', a
 test('an open file can be used only while its path can be', async () => {
   const { people, secrets } = everybody()
   const named = { path: '/a/b', file: { committed: { version: 1 }, attributes: {} } }
-  const handle = () => ({ named }) as unknown as Handle
+  const handle = () => ({ named, client: { waits: 0 } }) as unknown as Handle
   const editing = { handle, writable: handle, close: async () => {} }
   const { url } = await startApi({ people, editing })
   const client = new ApiClient({ url, token: secrets.get('folder')! })
@@ -188,7 +188,12 @@ test('a reader can close a file that was opened as a writer, but not change it',
     attributes: {},
     write: async (at: number) => written.push(at),
   }
-  const handle = () => ({ named: { path: '/a/b', file }, openedPath: '/a/b' }) as unknown as Handle
+  const handle = () =>
+    ({
+      named: { path: '/a/b', file },
+      openedPath: '/a/b',
+      client: { waits: 0 },
+    }) as unknown as Handle
   const editing = { handle, writable: handle, checkRoom: async () => {}, close: async () => {} }
   const { url } = await startApi({ people, editing })
   const ranges = [{ offset: 7, data: new Uint8Array(1) }]

@@ -298,7 +298,11 @@ test('mount: writes go to the node while earlier ones are on their way, unless t
 })
 
 test('mount: the free space is what the policy of the folder leaves', async () => {
-  const status = { disks: [{ usedBytes: 4096, freeBytes: 2 ** 40 }], content: { files: 3 } }
+  const status = {
+    disks: [{ usedBytes: 4096, freeBytes: 2 ** 40 }],
+    content: { files: 3 },
+    vaults: [],
+  }
   const { link } = fakeNode({
     status,
     showPolicy: { usableBytes: 8192 },
