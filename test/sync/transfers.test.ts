@@ -293,7 +293,8 @@ test.each(['download', 'repair'])(
         vi.spyOn(ApiRemote.prototype, 'check').mockImplementationOnce(scanning(resolve))
       })
       await inScan
-      return bytes.fill(0, 0, 10)
+      // The file that takes its name is sound. Otherwise each look would find another conflict.
+      return fs.existsSync(a.at(a.copyOf('film'))) ? bytes : bytes.fill(0, 0, 10)
     })
     await livePass(a).pass
     expect(changesInScan).toBe(0)
