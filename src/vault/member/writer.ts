@@ -72,8 +72,6 @@ const SCAN_SHARE = 0.02
 /** The rest between two searches for lost contents doubles so often. */
 const REPEATS_MAX = 6
 const MESSAGE_CHARS_MAX = 1000
-/** Also marks the failure of a task that has not ended. */
-const WAITING_HINT = 'it goes on by itself when the store is back'
 
 const TASKS: Record<VaultTask, (turn: VaultTurn, request: TaskOptions) => Promise<void>> = {
   backup,
@@ -370,12 +368,12 @@ export class VaultWriter {
   /** The task goes on waiting for minutes. But writes that wait for room must learn now why none comes. */
   #noteOutage({ task, ending }: Job, turn: VaultTurn, error: DpsError | undefined): void {
     const message = error?.message.slice(0, MESSAGE_CHARS_MAX) ?? ''
-    const outage = { task, message, hint: WAITING_HINT, isUnreadable: true, refused: '' }
-    const isOutage = ({ hint }: { hint: string }) => hint === WAITING_HINT
+    const hint = 'it goes on by itself when the store is back'
+    const outage = { task, message, hint, isUnreadable: true, refused: '', isWaiting: true }
     turn
       .noteFailures((failures) => {
-        if (error === undefined) return failures.filter((each) => !isOutage(each))
-        return failures.some(isOutage) ? failures : [outage, ...failures]
+        if (error === undefined) return failures.filter(({ isWaiting }) => !isWaiting)
+        return failures.some(({ isWaiting }) => isWaiting) ? failures : [outage, ...failures]
       })
       .catch((cause) => ending.abort(cause))
   }
