@@ -426,7 +426,8 @@ export class Host implements Part, StreamOpener {
           stream.abort(new DpsError('ABORTED', 'other protocols use this connection'))
         } else listener(stream, connection.remotePeer.toString())
       },
-      options,
+      // A protocol that is added during the start is registered by both.
+      { ...options, force: true },
     )
   }
 

@@ -4,8 +4,8 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { multiaddr } from '@multiformats/multiaddr'
-import { expect, test } from 'vitest'
-import type { Host } from '../../src/network/host.js'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Host } from '../../src/network/host.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { portOf, recordingLog, startHost } from './host-support.js'
 
@@ -14,6 +14,31 @@ const STRANGER = '12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf'
 function connected(host: Host, peerId: string): Promise<unknown> {
   return eventually('connected', () => host.isConnected(peerId))
 }
+
+test('host: protocols can be added at any moment of its start', async () => {
+  const { start } = Host.prototype
+  const protocols: string[] = []
+  const starting = vi.spyOn(Host.prototype, 'start').mockImplementation(async function (
+    this: Host,
+  ) {
+    let isOver = false
+    const started = start.call(this).finally(() => {
+      isOver = true
+    })
+    started.catch(() => {})
+    // Some steps of the start wait only for promises, and others for the event loop.
+    for (let turn = 1; !isOver; turn++) {
+      const protocol = `/test/${turn % 7}`
+      if (!protocols.includes(protocol)) protocols.push(protocol)
+      await this.handle(protocol, () => {}, { maxInboundStreams: 1 })
+      if (turn % 50 === 0) await new Promise(setImmediate)
+    }
+    await started
+  })
+  onTestFinished(() => starting.mockRestore())
+  const { host } = await startHost()
+  expect(host.libp2p.getProtocols()).toEqual(expect.arrayContaining(protocols))
+})
 
 test('host: two peers connect, ping, and learn about each other', async () => {
   const a = await startHost({ name: 'alice' })
