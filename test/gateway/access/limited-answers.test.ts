@@ -82,7 +82,12 @@ test('refused writes share one measurement, and those of limited callers cause n
   const clock = { now: () => nowMs, monotonicMs: () => nowMs }
   const { meter, explain } = spaceParts(
     { settings: { store: {} }, meta: { sublevel() {} } } as never,
-    { storage: {}, metadataParts: { clock }, data: {}, collector: { collectSoon() {} } } as never,
+    {
+      storage: { store: {} },
+      metadataParts: { clock, state() {} },
+      data: {},
+      collector: { collectSoon() {} },
+    } as never,
   )
   const measure = vi.spyOn(meter, 'current').mockResolvedValue(undefined)
   vi.spyOn(meter, 'latest').mockReturnValue(undefined)
