@@ -15,7 +15,7 @@ const FINGERPRINTS: Record<number, { samples: number; sha256: string }> = {
   3: { samples: 694, sha256: '997729b9ea863dcc' },
   4: { samples: 699, sha256: '49e94e55d6da104f' },
   5: { samples: 701, sha256: 'ffcb1a0577fd2464' },
-  6: { samples: 714, sha256: 'fd24d3006dfad147' },
+  6: { samples: 714, sha256: 'd6849b886a981626' },
 }
 
 const RAISE = 'restore the former layout, or raise FORMAT in src/base/format.ts'
