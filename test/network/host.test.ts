@@ -30,7 +30,7 @@ test('host: protocols can be added at any moment of its start', async () => {
     for (let turn = 1; !isOver; turn++) {
       const protocol = `/test/${turn % 7}`
       if (!protocols.includes(protocol)) protocols.push(protocol)
-      await this.handle(protocol, () => {}, { maxInboundStreams: 1 })
+      await this.handle(protocol, () => {}, { maxInboundStreams: 1, maxOutboundStreams: 1 })
       if (turn % 50 === 0) await new Promise(setImmediate)
     }
     await started
