@@ -4,7 +4,7 @@ import { bundleVaultsWorker } from './bundle.js'
 import { runSeeds } from './launcher.js'
 import { LIES, REFUSALS } from './vaults/bucket.js'
 
-/** A seed takes about 0.4 seconds. */
+/** A seed takes about a second. */
 const SEEDS = 40
 
 let clean: Promise<string> | undefined

@@ -127,8 +127,12 @@ class VaultsRun {
   async #failStore(fault: StoreFault): Promise<void> {
     const { faults } = this.#components.bucket
     if (LIES.some((lie) => lie === fault)) this.#checker.forbidsDamage = false
-    faults.set(fault, this.#random.pick(fault === 'silence' ? [0.02, 0.1] : [0.05, 0.2, 0.5, 1]))
-    await delay(this.#random.between(500, 15_000))
+    const chance = this.#random.pick(fault === 'silence' ? [0.02, 0.1] : [0.05, 0.2, 0.5, 1])
+    const forMs = this.#random.between(500, 15_000)
+    // Deletions are rare, so that a short fault would hardly ever meet one.
+    const isRare = fault === 'late delete'
+    faults.set(fault, isRare ? 1 : chance)
+    await delay(isRare ? 15_000 + forMs : forMs)
     faults.delete(fault)
   }
 
