@@ -27,9 +27,8 @@ let home: Home
 let client: ApiClient
 let s3: S3Client
 let mounted = ''
-let files = 0
 
-beforeAll(async () => {
+async function startHome(): Promise<void> {
   home = new Home(await startPeer('home', { 'store.capacity': ROOM_BYTES }))
   await home.add('--overflow')
   client = home.peer.client
@@ -38,7 +37,7 @@ beforeAll(async () => {
   if (noMountReason !== undefined) return
   const run = (args: readonly string[]) => runCli([...args, '--data-dir', home.peer.dataDir])
   mounted = await mountNode({ run, ok: run })
-})
+}
 
 async function send(method: string, path: string, headers: object = {}, body?: Uint8Array) {
   const answer = await fetch(new URL(path, home.peer.node.api.url), {
@@ -188,6 +187,7 @@ describe('a cold file is not fetched', () => {
   }
 
   beforeAll(async () => {
+    await startHome()
     await object('PUT', 'cold', { body: bytes })
     await home.ok('mkdir /files')
     await home.ok('mv s3://bucket/cold /files/cold')
@@ -206,12 +206,14 @@ describe('a cold file is not fetched', () => {
 })
 
 test.each(Object.keys(WAYS_IN))('%s: a file streams through a smaller disk', async (name) => {
-  const bytes = Buffer.from(randomBytes(FILE_BYTES, ++files))
+  // In a shared vault, one of these would also pay for merging the tree packs of all the others.
+  await startHome()
+  const bytes = Buffer.from(randomBytes(FILE_BYTES, 1))
   const traffic = new Traffic()
   const path = await WAYS_IN[name]!(name, bytes)
-  // What has left the disk was read back once. That includes the rest of the file before.
+  // What has left the disk was read back once. Each of the tiny steps also reads some names.
   expect(traffic.readBytes).toBeGreaterThan(FILE_BYTES / 2)
-  expect(traffic.readBytes).toBeLessThan(1.15 * FILE_BYTES + ROOM_BYTES)
+  expect(traffic.readBytes).toBeLessThan(1.15 * FILE_BYTES + 4 * MIB)
   await expectFile(typeof path === 'string' ? path : `/${name}`, bytes)
 })
 
