@@ -115,7 +115,7 @@ export class FileWriter implements ChunkSink {
   readonly #added = new Map<string, ExtentWriter>()
   readonly #manifests = new Map<string, Uint8Array>()
   #extentBytesMin = 0
-  /** The shared segments that the transaction keeps, by the keys of their digests. */
+  /** The shared segments that the transaction keeps, by the keys of their ids. */
   readonly #held = new Set<string>()
   /** How often a source has changed while the file was planned. */
   #plans = 0
@@ -232,15 +232,16 @@ export class FileWriter implements ChunkSink {
    */
   async #hold(shared: readonly SharedSegment[], sources: readonly Source[]): Promise<boolean> {
     const { addSegments, view: read } = this.#components
-    const keyOf = ({ fileId }: SizedContent) => digestKey(digestOf(cidOfBytes(fileId)))
-    const loose = shared.filter((each) => each.mayBeReleased && !this.#held.has(keyOf(each)))
+    const loose = shared.filter(
+      ({ fileId, mayBeReleased }) => mayBeReleased && !this.#held.has(digestKey(fileId)),
+    )
     try {
       for (let at = 0; at < loose.length; at += ADDED_SEGMENTS_MAX) {
         const some = loose.slice(at, at + ADDED_SEGMENTS_MAX)
         await addSegments(
           some.map(({ fileId, sizeBytes }) => ({ fileId, sizeBytes, isIndex: false })),
         )
-        for (const each of some) this.#held.add(keyOf(each))
+        for (const { fileId } of some) this.#held.add(digestKey(fileId))
       }
       return true
     } catch (error) {
