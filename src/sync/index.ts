@@ -11,6 +11,6 @@
  * const files = new PairFiles(dataDir)
  * const report = await new PairSync({ client, files, device: 'laptop' }, files.read(id)!).pass()
  */
-export type { Halt, PassProgress, PassReport, PlannedStep } from './engine/index.js'
+export type { Halt, MassChange, PassProgress, PassReport, PlannedStep } from './engine/index.js'
 export { answerTo, isPattern, needsPlanConfirmation } from './engine/index.js'
 export * from './pairs/index.js'

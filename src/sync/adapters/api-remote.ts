@@ -26,6 +26,7 @@ import {
   type DiskFile,
   type DownloadSources,
   type LostFile,
+  type MassChangeDecision,
   type Pieces,
   piecesOf,
   type RemoteChange,
@@ -86,6 +87,10 @@ export class ApiRemote implements SyncRemote {
   async isIntact(options: AbortOptions): Promise<boolean> {
     const request = { path: this.#folder, withHealth: true }
     return (await this.#client.sync.checkFolder(request, callOf(options))).isIntact
+  }
+
+  async decisions(): Promise<MassChangeDecision[]> {
+    return []
   }
 
   async createFolder(options: AbortOptions): Promise<void> {

@@ -560,6 +560,9 @@ export class SyncEngine {
     const examples = losses[side].slice(0, EXAMPLES).map((item) => tree.pathOf(item, side))
     return {
       cause: 'mass-change',
+      id: `${side} ${losses[side].length}`,
+      places: [],
+      fingerprints: '',
       side,
       removed,
       replaced: losses[side].length - removed,

@@ -153,6 +153,15 @@ export interface RemoteOutcomes {
   position: ClusterPosition
 }
 
+/** A person's answer to a `MassChange`, which holds for all computers. `id` and `fingerprints` are those of the question. */
+export interface MassChangeDecision {
+  id: string
+  choice: 'apply' | 'merge'
+  /** The number of removed and replaced files that the person was shown. */
+  files: number
+  fingerprints: string
+}
+
 /** The remote folder of a pair. Paths are relative to it. See protos/dps/api/v1/sync.proto. */
 export interface SyncRemote {
   /** The most bytes of small files for one call. */
@@ -190,6 +199,8 @@ export interface SyncRemote {
   hash(file: RemoteVersion, sizeBytes: number, options: AbortOptions): Promise<string>
   /** The losses in this folder that the cluster can name. There may be more. */
   lost(options: AbortOptions): Promise<LostFile[]>
+  /** The decisions about folders at, above or below this one, the oldest first. It may leave out those with a `known` id. */
+  decisions(known: readonly string[], options: AbortOptions): Promise<MassChangeDecision[]>
 }
 
 /** Says that the drive had the bytes of a file which is now in the local trash. */

@@ -27,15 +27,33 @@ export type Halt =
       /** With these patterns in its settings, the pair goes on ignoring them. */
       keeping: string[]
     }
-  | {
-      cause: 'mass-change'
-      side: Side
-      removed: number
-      replaced: number
-      examples: string[]
-      /** The files that sync has already removed or replaced on this side, in the last ten minutes. */
-      synced: number
-    }
+  | MassChange
+
+/** The question about very many removals and replacements. Its size is bounded, however many they are. */
+export interface MassChange {
+  cause: 'mass-change'
+  /** Names exactly these changes of this pair, in at most 80 characters. */
+  id: string
+  /** The side that would change. */
+  side: Side
+  removed: number
+  replaced: number
+  examples: string[]
+  /** At most 100, which have all changes: the files, or else their folders. */
+  places: ChangedPlace[]
+  /** By these, each computer recognises the changes. At most 161,000 characters of base64 that only the engine reads. */
+  fingerprints: string
+  /** The files that sync has already removed or replaced on this side, in the last ten minutes. */
+  synced: number
+}
+
+export interface ChangedPlace {
+  /** '' for the folder of the pair. */
+  path: string
+  isFolder: boolean
+  removed: number
+  replaced: number
+}
 
 /**
  * `merge` keeps the files of both sides, and ends only a halt with this cause. `apply` allows a mass change of up to this

@@ -229,6 +229,7 @@ export function remoteOf(
     })
   const bytesOf = (file: RemoteVersion) => Buffer.from(cluster.at(file).data, 'latin1')
   return {
+    decisions: async () => [],
     batchBytes: 30,
     check: (seen) =>
       call(() => ({
