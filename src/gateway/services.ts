@@ -94,6 +94,7 @@ export type NamespaceFiles = Pick<
   | 'mkdir'
   | 'symlink'
   | 'move'
+  | 'settleConflict'
   | 'copy'
   | 'remove'
   | 'setAttributes'

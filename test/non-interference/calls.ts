@@ -235,6 +235,16 @@ const REQUESTS: Record<string, (draw: Draw) => Promise<Record<string, unknown>>>
     pairs: [{ path: draw.path(), state: draw.one(PAIR_STATES) }],
   }),
   HashFileRequest: fileVersion,
+  SettleConflictRequest: async (draw) => {
+    const folder = draw.folder().replace(/\/$/, '')
+    const seen = async (name: string) => {
+      const path = `${folder}/${name}`
+      return { path, version: (await draw.world.entryAt(path)).version }
+    }
+    const kept = await seen(draw.name())
+    // The user's folders themselves must stay for the other calls.
+    return { path: kept.path, kept, others: draw.option() ? [await seen('b.txt')] : [] }
+  },
   ReadFilesRequest: async (draw) => ({ files: [await fileVersion(draw), await fileVersion(draw)] }),
 }
 

@@ -2,15 +2,7 @@
 import { afterAll, expect, test } from 'vitest'
 import { DeviceLink, joinCluster } from '../../src/device/index.js'
 import { cleanUp, tempDir } from '../support/temp.js'
-import {
-  barriers,
-  closeBrowser,
-  hasBrowser,
-  openDrive,
-  openPage,
-  putFiles,
-  row,
-} from './browser.js'
+import { barriers, closeBrowser, hasBrowser, openDrive, openPage, putFiles } from './browser.js'
 
 afterAll(closeBrowser)
 
@@ -53,9 +45,10 @@ test.skipIf(!hasBrowser)('a person adds a device, sees its conflicts, and remove
   await owners.getByText('foreign').waitFor()
 
   await page.getByRole('link', { name: '3 conflicts' }).click()
-  for (const name of [...conflicts, 'old (conflict, nas, 2026-12-26)'])
-    await row(page, name).waitFor()
-  expect(await page.getByRole('row').count()).toBe(3)
+  const compare = page.getByRole('button', { name: /^Compare/ })
+  for (const name of ['plan.txt', 'a.gz', 'old'])
+    await page.getByRole('button', { name: `Compare ${name}` }).waitFor()
+  expect(await compare.count()).toBe(3)
 
   await page.getByRole('link', { name: 'Devices' }).click()
   await page.getByRole('button', { name: 'Remove laptop' }).click()

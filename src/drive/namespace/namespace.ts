@@ -356,6 +356,24 @@ export class Namespace {
   }
 
   /**
+   * Gives one of the versions of a sync conflict the path of the original, and makes past versions of the others, in one
+   * change. Each must still have its `version`.
+   *
+   * @returns the number of the change, for `undo`
+   * @throws INVALID_ARGUMENT unless all are in the folder of `path`; FAILED_PRECONDITION if that has no trash
+   */
+  settleConflict<Side extends { path: string; version: number }>(
+    path: string,
+    { kept, others }: { kept: Side; others: readonly Side[] },
+    call: CallOptions = {},
+  ): Promise<{ change: number }> {
+    const { metadata, peerId: by } = this.#components
+    const sideOf = ({ path, version }: Side) => ({ place: placeOf(path), expected: version })
+    const sides = { kept: sideOf(kept), others: others.map(sideOf) }
+    return metadata.execute({ type: 'settleConflict', place: placeOf(path), ...sides, by }, call)
+  }
+
+  /**
    * Copies an entry, with everything below it. No bytes are copied. If `to` is a directory, the copy is created in it.
    * If a folder fails in the middle, the entries that were copied until then stay.
    *

@@ -1,5 +1,6 @@
 /** The methods of the API that read and change files and folders by path. */
 
+import { DpsError } from '../../base/index.js'
 import { parseCid } from '../../content/index.js'
 import type { NamespaceService } from '../../contract/index.js'
 import { isInScope } from '../../metadata/index.js'
@@ -69,6 +70,18 @@ export function namespaceService({
       paths: ({ from, to }) => [from, to],
       run: ({ from, to, exactly, versionFrom, versionTo }, call) =>
         namespace.move(from, to, { exactly, versionFrom, versionTo }, call.options),
+    },
+    settleConflict: {
+      verb: 'write',
+      paths: ({ path, kept, others }) => [
+        path,
+        kept?.path ?? path,
+        ...others.map((each) => each.path),
+      ],
+      run({ path, kept, others }, call) {
+        if (kept === undefined) throw new DpsError('INVALID_ARGUMENT', 'name the entry to keep')
+        return namespace.settleConflict(path, { kept, others }, call.options)
+      },
     },
     setQuota: {
       verb: 'manage',

@@ -1,22 +1,23 @@
 /** The names that sync gives to items. */
 
+import { parseConflictName } from '../../base/index.js'
+
 export const IGNORE_FILE = '.dpsignore'
 
 const NAME_BYTES_MAX = 255
 const INTERIM = '.dps-moving-'
 const INTERIM_HEADS = /(?<=^|\/)\.dps-moving-[^./]+\.(?!\.{0,2}(?:\/|$))/g
-const CONFLICT = / \(conflict, [^()]*, \d{4}-\d\d-\d\d(?:, \d+)?\)(?=(?:\.[^.]*)?$)/
 /** A longer ending is taken for a part of the name. */
 const EXTENSION = /(?<=.)\.[^. ]{1,16}$/s
 
 /** Whether it is a name like `plan (conflict, laptop, 2026-12-26).txt`. */
 export function isConflictName(name: string): boolean {
-  return name.includes(' (conflict, ') && CONFLICT.test(name)
+  return parseConflictName(name) !== undefined
 }
 
 /** The name of which this one is a conflict copy, or the name itself. */
 export function originalName(name: string): string {
-  return name.replace(CONFLICT, '')
+  return parseConflictName(name)?.original ?? name
 }
 
 /**

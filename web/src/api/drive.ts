@@ -148,9 +148,20 @@ export interface Changed {
   version: number
 }
 
-/** @throws ApiError `already_exists` when there is an entry at `to`. */
-export function movePath(from: string, to: string): Promise<Changed> {
-  return call('NamespaceService/Move', { from, to, exactly: true, versionTo: 0 })
+/** @throws ApiError `already_exists` when there is an entry at `to`, `aborted` if the source has another version */
+export function movePath(from: string, to: string, version?: number): Promise<Changed> {
+  const expected = version === undefined ? {} : { versionFrom: version }
+  return call('NamespaceService/Move', { from, to, exactly: true, versionTo: 0, ...expected })
+}
+
+/**
+ * Gives `kept` the path, and ends the others.
+ *
+ * @returns the number by which the change can be undone
+ * @throws ApiError `aborted` if one of them has changed since it was read
+ */
+export async function settleConflict(path: string, kept: Entry, others: Entry[]): Promise<number> {
+  return (await call('NamespaceService/SettleConflict', { path, kept, others })).change
 }
 
 /** @returns the number by which the change can be undone; undefined if the cluster keeps no removed entries */

@@ -55,15 +55,22 @@ import { useKeys } from './use-keys'
 import { useSearch } from './use-search'
 import { ViewSwitch } from './view-switch'
 
+const Conflicts = lazy(() => import('../pages/conflicts'))
 const History = lazy(() => import('../pages/history'))
 
 const NOTHING: ReadonlySet<string> = new Set()
 const NEWEST_FIRST: Sorting = { by: 'takenAt', isDescending: true }
-const WITHOUT_FILES: readonly Page[] = ['trash', 'history', 'links', 'account', 'devices']
+const WITHOUT_FILES: readonly Page[] = [
+  'trash',
+  'history',
+  'links',
+  'account',
+  'devices',
+  'conflicts',
+]
 const TITLES: Partial<Record<Page, string>> = {
   recent: 'Recent',
   starred: 'Starred',
-  conflicts: 'Conflicts',
 }
 
 /** Whether a wide window shows the details beside the list. */
@@ -200,11 +207,10 @@ export function Drive() {
           {shown === 'links' && <Links />}
           {shown === 'devices' && <Devices />}
           {shown === 'account' && <Account />}
-          {shown === 'history' && (
-            <Suspense fallback={null}>
-              <History key={folder} folder={folder} onOpen={setViewed} />
-            </Suspense>
-          )}
+          <Suspense fallback={null}>
+            {shown === 'conflicts' && <Conflicts />}
+            {shown === 'history' && <History key={folder} folder={folder} onOpen={setViewed} />}
+          </Suspense>
           <ToastRegion />
           <Dock />
         </main>
@@ -241,12 +247,6 @@ export function Drive() {
           </header>
           <ConnectionNote />
           <InterruptedNote />
-          {shown === 'conflicts' && entries.length > 0 && (
-            <p className="note conflicts-note">
-              Each of these was changed on the named device while the one in the drive changed too.
-              Compare it with the original in its folder, and delete the one that you don’t need.
-            </p>
-          )}
           <QuotaLine folder={folder} entries={entries} />
           <SelectionBar
             folder={folder}

@@ -53,17 +53,6 @@ export function Empty({ page, folder, wanted, error }: EmptyProps) {
       </div>
     )
   }
-  if (page === 'conflicts') {
-    return (
-      <div className="empty">
-        <Icon name="check" />
-        <b>No conflicts</b>
-        <p>
-          If two devices change the same file, sync keeps both versions, and lists the second here.
-        </p>
-      </div>
-    )
-  }
   if (page === 'starred') {
     return (
       <div className="empty">

@@ -115,8 +115,8 @@ async function moveAll(moves: readonly Move[], text: string): Promise<void> {
   showToast(text, { undo: () => void undoAll(changes, moves.flat()) })
 }
 
-/** @returns whether everything is as it was before */
-async function undoAll(changes: readonly number[], paths: readonly string[]): Promise<void> {
+/** Undoes changes by their numbers, the last one first, and reads the folders of these paths again. */
+export async function undoAll(changes: readonly number[], paths: readonly string[]): Promise<void> {
   try {
     for (const change of [...changes].reverse()) await undoChange(change)
   } catch (error) {

@@ -18,11 +18,17 @@ export function changesOf(draft: NamespaceDraft): Change[] {
     if (parent === undefined || name === undefined) return parent
     return parent === '/' ? `/${name}` : `${parent}/${name}`
   }
+  const changes: Change[] = []
   if (move !== undefined) {
     const from = path(move.from.directoryId, move.from.name)!
-    return [{ kind: 'moved', path: path(move.to.directoryId, move.to.name)!, from, version }]
+    // Settling a conflict removes the other copies with the same command.
+    for (const { directoryId, name, kind } of draft.changedEntries()) {
+      const at = path(directoryId, name)!
+      if (kind === 'removed' && at !== from) changes.push({ kind, path: at, version })
+    }
+    const to = path(move.to.directoryId, move.to.name)!
+    return [...changes, { kind: 'moved', path: to, from, version }]
   }
-  const changes: Change[] = []
   for (const id of draft.changedDirectories()) {
     changes.push({ kind: 'changed', path: path(id)!, version })
   }

@@ -21,7 +21,7 @@ export const remove = namespaceCommand({
   apply: applyRemove,
 })
 
-function applyRemove(
+export function applyRemove(
   draft: NamespaceDraft,
   { place, recursive, expected, by, emptySinceNs, parents, change = draft.version }: Remove,
 ): RemoveResult {

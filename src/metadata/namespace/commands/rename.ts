@@ -41,7 +41,7 @@ export const rename = namespaceCommand({
   apply: applyRename,
 })
 
-function applyRename(draft: NamespaceDraft, command: Rename): EntryChange {
+export function applyRename(draft: NamespaceDraft, command: Rename): EntryChange {
   const { from, expectedFrom, expectedTo, by, change = draft.version } = command
   checkNames(draft, from)
   checkAuthor(by)

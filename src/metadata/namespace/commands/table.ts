@@ -17,6 +17,7 @@ import { prune, remove } from './remove.js'
 import { removeVersion } from './remove-version.js'
 import { rename } from './rename.js'
 import { restore } from './restore.js'
+import { settleConflict } from './settle-conflict.js'
 import { closeTransactions, openTransaction, renewTransaction } from './transactions.js'
 import { setUserAttribute } from './user-attributes.js'
 import { addSegments, rewriteContent, rewriteExtent } from './written.js'
@@ -55,4 +56,5 @@ export const NAMESPACE_COMMANDS = [
   rewriteContent,
   bringBack,
   purge,
+  settleConflict,
 ] as const

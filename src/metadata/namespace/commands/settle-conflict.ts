@@ -1,0 +1,54 @@
+/** `settleConflict` keeps one of several entries of a folder, and makes past versions of the others, atomically. Pure. */
+
+import { DpsError } from '../../../base/index.js'
+import * as wire from '../../../wire/state/messages.js'
+import type { RemoveResult, SettleConflict } from '../../../wire/state/types.js'
+import { checkExpected, checkNames, notFound, pathOf, spotAt } from '../walk.js'
+import { namespaceCommand } from './define.js'
+import type { NamespaceDraft } from './draft.js'
+import { applyRemove } from './remove.js'
+import { applyRename } from './rename.js'
+
+export const settleConflict = namespaceCommand({
+  type: 'settleConflict',
+  tag: 73,
+  request: wire.SettleConflict,
+  result: wire.RemoveResult,
+  audit: null,
+  apply: applySettle,
+})
+
+function applySettle(
+  draft: NamespaceDraft,
+  { place, kept, others, by }: SettleConflict,
+): RemoveResult {
+  checkNames(draft, place)
+  const { directoryId, name } = spotAt(draft, place)
+  const sides = [kept, ...others].map(({ place, expected }) => {
+    checkNames(draft, place)
+    const { entry, ...spot } = spotAt(draft, place)
+    checkExpected(draft, place, entry, expected, true)
+    if (entry === undefined) throw notFound(draft, place)
+    return { ...spot, place, isFolder: entry.kind === 'directory' }
+  })
+  const names = new Set(sides.map((side) => side.name))
+  if (names.size < sides.length || sides.some((side) => side.directoryId !== directoryId)) {
+    throw new DpsError('INVALID_ARGUMENT', 'a conflict is between different entries of one folder')
+  }
+  if (others.length > 0 && draft.windows.windowMs(directoryId) === 0) {
+    const folder = pathOf(draft, { directoryId, names: [] })
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `${folder} has no trash, so the other version would be gone for good`,
+      { hint: 'keep both, and then remove the one that you do not need' },
+    )
+  }
+  for (const other of sides.slice(1)) {
+    // A file that the move replaces becomes an earlier version of the kept one.
+    const isReplaced = other.name === name && !other.isFolder && !sides[0]!.isFolder
+    if (!isReplaced) applyRemove(draft, { place: other.place, recursive: true, by, parents: false })
+  }
+  const isFree = names.has(name) ? {} : { expectedTo: 0 }
+  applyRename(draft, { from: kept.place, to: place, into: false, by, ...isFree })
+  return { change: draft.version }
+}
