@@ -9,7 +9,7 @@ import { join } from 'node:path'
  * Packages that the bundle loads at run time: they find their compiled code beside their own
  * files, or replace such code where it doesn't load. They are the `dependencies` of the published package.
  */
-export const EXTERNAL = ['@node-rs/crc32', 'classic-level', 'crc-32']
+export const EXTERNAL = ['@napi-rs/xattr', '@node-rs/crc32', 'classic-level', 'crc-32']
 
 /** Licences that may be shipped inside a package under MIT or Apache-2.0. */
 const LICENCES =

@@ -13,6 +13,7 @@ import { cleanUp } from '../support/temp.js'
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 /** The packages that the bundle doesn't contain. */
 const PUBLISHED = {
+  '@napi-rs/xattr': manifest.dependencies['@napi-rs/xattr'],
   '@node-rs/crc32': manifest.dependencies['@node-rs/crc32'],
   'classic-level': manifest.dependencies['classic-level'],
   'crc-32': manifest.dependencies['crc-32'],

@@ -300,6 +300,18 @@ describe('a pair', () => {
     expect([a.tree(), await drive.tree()]).toEqual([{ top: 'top', 'x/one': 'edited' }, all])
   })
 
+  test('is not synced while an unselected folder has a file that the drive lacks', async () => {
+    const { a } = await syncedPair(peer, FILES)
+    await a.set({ except: ['x'] })
+    a.write({ 'x/deep/unsent': 'only here' })
+    await a.sync()
+    const problems = [{ path: 'x/deep/unsent', reason: expect.stringContaining('not selected') }]
+    expect(a.files.readStatus(a.pair.id)).toMatchObject({ state: 'incomplete', problems })
+    a.move('x/deep/unsent', 'sent')
+    await a.sync()
+    expect(a.files.readStatus(a.pair.id).state).toBe('synced')
+  })
+
   test('deletes no file because it is ignored now', async () => {
     const { drive, a, b } = await syncedPair(peer, FILES)
     a.write({ '.dpsignore': 'x/\n*.log\n' })

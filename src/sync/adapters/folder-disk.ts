@@ -12,6 +12,7 @@ import {
   TRASH,
   type WriteOptions,
 } from '../engine/index.js'
+import { copyAccess, setOwner } from './file-access.js'
 import { allMountPoints, filesOpenForWriting } from './procfs.js'
 
 const [read, writev, fsync] = [promisify(fs.read), promisify(fs.writev), promisify(fs.fsync)]
@@ -107,6 +108,14 @@ export class FolderDisk implements SyncDisk {
   setAttributes(path: string, { mode, mtimeMs }: { mode?: number; mtimeMs?: number }): void {
     if (mode !== undefined) fs.chmodSync(this.#at(path), mode)
     if (mtimeMs !== undefined) fs.lutimesSync(this.#at(path), new Date(), timeOf(mtimeMs))
+  }
+
+  copyAccess(from: string, to: string, mode: number | undefined): void {
+    copyAccess(`${this.#root}/${from}`, `${this.#root}/${to}`, mode)
+  }
+
+  copyOwner(folder: string, to: string): void {
+    if (process.geteuid?.() === 0) setOwner(this.#at(to), fs.statSync(this.#at(folder)))
   }
 
   mkdir(path: string, mode: number): void {

@@ -11,7 +11,7 @@ const WRITABLE_MAP = /^\S+ .w.s \S+ \S+ (\d+) +(\/.*)$/gm
  */
 export function filesOpenForWriting(): (name: string, inode: number) => boolean {
   const mapped = new Set<string>()
-  /** By the name of their file. They are followed only when needed, because `stat` hangs on a dead network drive. */
+  /** By the name of their file. They are looked at only when needed. */
   const descriptors = new Map<string, string[]>()
   for (const pid of ifVisible(() => readdirSync('/proc')) ?? []) {
     const fds = /^\d+$/.test(pid) ? ifVisible(() => readdirSync(`/proc/${pid}/fd`)) : undefined
@@ -27,10 +27,16 @@ export function filesOpenForWriting(): (name: string, inode: number) => boolean 
   }
   // The mode of the link is that of the descriptor.
   const writesTo = (link: string, inode: number) =>
-    ifVisible(() => (lstatSync(link).mode & 0o200) !== 0 && statSync(link).ino === inode)
+    ifVisible(() => (lstatSync(link).mode & 0o200) !== 0 && inodeOf(link) === inode)
   return (name, inode) =>
     mapped.has(`${inode} ${name}`) ||
     (descriptors.get(name) ?? []).some((link) => writesTo(link, inode))
+}
+
+/** `stat` hangs on a dead network drive, but Linux before 5.14 has no other way. */
+function inodeOf(link: string): number {
+  const info = readFileSync(link.replace('/fd/', '/fdinfo/'), 'utf8')
+  return Number(/^ino:\s*(\d+)$/m.exec(info)?.[1] ?? statSync(link).ino)
 }
 
 /** The absolute paths of all mount points. `stat` doesn't show a bind mount within one file system. */

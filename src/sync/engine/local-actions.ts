@@ -231,6 +231,7 @@ export class LocalActions {
     const entry = wantedEntry(action)
     const path = this.#checkedPath(entry)
     local.disk.mkdir(path, (entry.mode & 0o777) | 0o700)
+    local.disk.copyOwner?.(tree.pathOf(entry.parent, 'local'), path)
     this.#restamp(action.item, path)
     recordAction(tree, action)
     tree.setGaps(action.item, {})
@@ -252,6 +253,7 @@ export class LocalActions {
     touched.add(item.local!.parent)
     const before = stampOf(item)
     const moved = recordAction(tree, action)
+    if (action.type === 'conflict') local.conflictCopies.set(item, moved)
     this.#restamp(moved, to, before)
     if (moved.folder) stale.set(moved, true)
   }
@@ -381,6 +383,8 @@ export class LocalActions {
 
   #attributesOf(action: SyncAction): { mode: number; mtimeMs: number } {
     const { mode, mtimeMs } = wantedEntry(action)
+    // It may be a secret, and gets the rights of the old file only when it is complete.
+    if (this.#replacedBy(action)?.local?.kind === 'file') return { mode: 0o600, mtimeMs }
     // Windows can't replace a file that is read-only.
     const ownMode = this.#components.traits.hasModes ? 0o400 : 0o600
     return { mode: (mode & 0o777) | ownMode, mtimeMs }
@@ -401,23 +405,42 @@ export class LocalActions {
 
   /** Gives a complete file or symlink its name. */
   #install(action: SyncAction, incoming: string): void {
-    const { tree, local, traits } = this.#components
+    const { tree, local } = this.#components
     const { item } = action
     const entry = wantedEntry(action)
     const path = item.local ? this.#closedPath(item) : this.#checkedPath(entry)
+    this.#setAccess(action, incoming)
     if (item.local === undefined) local.expect(path, undefined)
-    else {
-      if (traits.hasModes && item.local.kind === 'file' && entry.kind === 'file') {
-        local.disk.setAttributes(incoming, {
-          mode: withModeOf(local.disk.stat(path)!.mode, entry.mode),
-        })
-      }
-      this.#addReceipt(item, local.copyToTrash(path))
-    }
+    else this.#addReceipt(item, local.copyToTrash(this.#unchangedPath(item)))
     const written = local.disk.stat(incoming)
     local.disk.rename(incoming, path)
     recordAction(tree, action)
     this.#restamp(item, path, written)
+  }
+
+  /** The item whose local file has the name that a download gets, or had it until a conflict. */
+  #replacedBy({ item }: SyncAction): SyncItem | undefined {
+    const { tree, local } = this.#components
+    const replaced = item.local ? item : local.conflictCopies.get(item)
+    return replaced && tree.has(replaced, 'local') ? replaced : undefined
+  }
+
+  #setAccess(action: SyncAction, incoming: string): void {
+    const { tree, local, traits } = this.#components
+    const { disk } = local
+    if (!traits.hasModes) return
+    const [entry, replaced] = [wantedEntry(action), this.#replacedBy(action)]
+    if (replaced === undefined) {
+      disk.copyOwner?.(tree.pathOf(entry.parent, 'local'), incoming)
+      return
+    }
+    const from = this.#checkedPath(replaced.local!)
+    const old = disk.stat(from)
+    if (old === undefined) throw changedMeanwhile()
+    const areFiles = old.kind === 'file' && entry.kind === 'file'
+    const mode = areFiles ? withModeOf(old.mode, entry.mode) : undefined
+    if (disk.copyAccess) disk.copyAccess(from, incoming, mode)
+    else if (mode !== undefined) disk.setAttributes(incoming, { mode })
   }
 
   /** Notes the stamp that the action has left. @param before the stamp before a rename, which changes neither size nor time */

@@ -1,6 +1,7 @@
 /** Reads and changes the local folder of a pair without losing what a user does meanwhile. */
 import { createHash } from 'node:crypto'
 import { type AbortOptions, DpsError, toDpsError, type WallClock } from '../../base/index.js'
+import type { SyncItem } from '../plan/index.js'
 import { STATE_FOLDER } from './filter.js'
 import type { DiskFile, DiskStat, Pieces, SyncDisk } from './ports.js'
 
@@ -111,6 +112,8 @@ export class LocalFolder {
   readonly disk: SyncDisk
   /** The entries of growing files that were hashed, and that the next scan leaves as they are, so that their upload can begin. */
   readonly snapshots = new WeakSet<object>()
+  /** For an item whose local file has just become a conflict copy: that copy. */
+  readonly conflictCopies = new WeakMap<SyncItem, SyncItem>()
   readonly #clock: WallClock
   #incoming = 0
 

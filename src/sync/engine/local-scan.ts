@@ -307,6 +307,11 @@ export class LocalScan {
   /** @returns a text if the entry is skipped: the reason, or '' if it is ignored. Undefined if it counts as not there */
   #inspect(path: string, name: string): Found | string | undefined {
     const { local, filter } = this.#components
+    // Otherwise its files would look removed whenever it is not mounted. It is not touched, because a mount may hang.
+    if (this.#mountPoints.has(path))
+      return filter.isIgnored(path, true)
+        ? ''
+        : 'it is a mount point, which needs a pair of its own'
     const stat = local.disk.stat(path)
     if (stat === undefined || (stat.kind === 'file' && isLitter(name))) return undefined
     if (filter.isIgnored(path, stat.kind === 'folder')) return ''
@@ -315,8 +320,6 @@ export class LocalScan {
     if (stat.kind === 'folder' && stat.device !== this.#device) {
       return 'it is on another file system, which needs a pair of its own'
     }
-    // Otherwise its files would look removed whenever it is not mounted.
-    if (this.#mountPoints.has(path)) return 'it is a mount point, which needs a pair of its own'
     if (stat.kind === 'file') return { name, stat, content: undefined }
     const content = stat.kind === 'folder' ? '' : local.disk.readLink(path)
     return isText(content) ? { name, stat, content } : 'its target is not UTF-8'

@@ -61,6 +61,15 @@ export interface SyncDisk {
    */
   write(path: string, pieces: Pieces, options: WriteOptions): Promise<void>
   setAttributes(path: string, attributes: { mode?: number; mtimeMs?: number }): void
+  /**
+   * Gives a new file or symlink the owner, group, extended attributes and ACL of the entry that it replaces, and then the
+   * mode. Missing if the disk has no owners.
+   *
+   * @param mode undefined unless both are files
+   */
+  copyAccess?(from: string, to: string, mode: number | undefined): void
+  /** If this process is root, gives a new entry the owner and group of the folder for which it is meant. */
+  copyOwner?(folder: string, to: string): void
   mkdir(path: string, mode: number): void
   symlink(target: string, path: string): void
   link(from: string, to: string): void

@@ -211,7 +211,12 @@ class Planner {
 
   #create(item: SyncItem, side: Side): void {
     if (!this.#rules.writable[side]) return
-    if (side === 'remote' && this.#isExcluded(item, 'local')) return
+    if (side === 'remote' && this.#isExcluded(item, 'local')) {
+      const reason = 'its folder is not selected, so it is never uploaded: move it, or ignore it'
+      // An upload-only pair keeps all local files, and its selection only says which of them travel.
+      if (!item.folder && this.#rules.writable.local) this.#plan.obstacles.push({ item, reason })
+      return
+    }
     if (this.#defers({ type: 'create', item, side })) return
     if (this.#claim(item, side, item[otherSide(side)]!)) this.#act({ type: 'create', item, side })
   }
