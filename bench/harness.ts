@@ -232,6 +232,23 @@ export async function unpinAndCollect(node: BenchNode, cid: string): Promise<voi
 
 /** The anonymous memory of a process, in bytes. */
 export function rssAnon(pid: number): number {
+  return sumWithChildren(pid, ownRssAnon)
+}
+
+/** Each pair of sync has a process of its own. */
+function sumWithChildren(pid: number, measure: (pid: number) => number): number {
+  const children = fs.readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []
+  return children.reduce((sum, child) => {
+    try {
+      return sum + measure(Number(child))
+    } catch {
+      // It has just ended.
+      return sum
+    }
+  }, measure(pid))
+}
+
+function ownRssAnon(pid: number): number {
   const status = fs.readFileSync(`/proc/${pid}/status`, 'utf8')
   return 1024 * Number(/RssAnon:\s+(\d+)/.exec(status)?.[1] ?? 0)
 }
@@ -261,6 +278,10 @@ export function note(text: string): void {
 
 /** Processor time that a process has used, in seconds. Other work on the machine hardly changes it. */
 export function processorSeconds(pid: number): number {
+  return sumWithChildren(pid, ownProcessorSeconds)
+}
+
+function ownProcessorSeconds(pid: number): number {
   const fields = fs.readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ')
   return (Number(fields[11]) + Number(fields[12])) / 100
 }

@@ -49,6 +49,7 @@ const OWN_BUNDLES = ['device', 'sync']
 const RARELY_USED = {
   age: 'src/vault/format/age.ts',
   'qr-code': 'src/cli/cluster/qr-code.ts',
+  recent: 'src/cli/sync/recent.ts',
   's3-store': 'src/vault/stores/s3-store.ts',
   webauthn: 'src/gateway/access/webauthn.ts',
   'write-saved': 'src/cli/local/write-saved.ts',
@@ -199,7 +200,13 @@ async function buildRarelyUsed(build) {
     entryPoints: RARELY_USED,
     // Of ES modules, only the used parts are bundled.
     mainFields: ['module', 'main'],
-    plugins: [{ name: 'used-files', setup: keepUsedFiles }],
+    external: [...EXTERNAL, '../bin/load.cjs'],
+    plugins: [
+      { name: 'own-modules', setup: resolveOwnModules },
+      { name: 'node-modules', setup: resolveNodeModules },
+    ],
+    // As for the commands.
+    logOverride: { 'ignored-bare-import': 'silent' },
     outExtension: { '.js': '.cjs' },
     ...COMMON_JS,
     sourcemap: false,

@@ -29,6 +29,7 @@ export interface DeviceDaemonInit {
   log: Pick<LogInit, 'level' | 'format'>
   /** See `DeviceLinkInit`. */
   addrs: readonly string[]
+  mdns?: boolean
   /** Creates the parts that start after the link, and stop before it. They must also start without a network. */
   parts(init: DevicePartInit): Part[] | Promise<Part[]>
 }
@@ -56,10 +57,10 @@ export class DeviceDaemon {
    * @throws FAILED_PRECONDITION, exit 11, if another process uses the data directory; the errors of `DeviceLink.open`
    */
   static async start(init: DeviceDaemonInit): Promise<DeviceDaemon> {
-    const { dataDir, addrs } = init
+    const { dataDir, addrs, mdns = false } = init
     const instanceId = randomUUID()
     const log = await createLog({ ...init.log, bindings: { instance_id: instanceId } })
-    const link = DeviceLink.open(dataDir, { addrs, log })
+    const link = DeviceLink.open(dataDir, { addrs, mdns, log })
     let dir: DataDir | undefined
     const client = link.client()
     const close = async () => {

@@ -11,6 +11,8 @@ import type { NodeSession } from './session.js'
 export interface DeviceLinkInit {
   /** Further multiaddrs of the nodes, each with its peer id. They are tried first. @default none */
   addrs?: readonly string[]
+  /** Whether it asks the local network for its nodes while it reaches none. @default false */
+  mdns?: boolean
   /** @default nothing is logged */
   log?: Log
 }
@@ -143,7 +145,8 @@ export class DeviceLink {
     this.#dialer ??= Dialer.create()
     const { token, clusterId, nodes } = this.#file
     const all = withAddrs(nodes, this.#init.addrs ?? [])
-    return await findNode(await this.#dialer, all, { token, clusterId }, signal)
+    const mdns = this.#init.mdns === true && this.#session === undefined
+    return await findNode(await this.#dialer, all, { token, clusterId }, signal, { mdns })
   }
 
   #use(session: NodeSession): NodeSession {

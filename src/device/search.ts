@@ -11,6 +11,10 @@ const GROUP_SIZE = 4
 const SEARCH_MS = 6_000
 /** How long a better answer is awaited after a poor one. */
 const BETTER_MS = 2_000
+/** The local network is asked if no node has answered after this time, and gets at least as long for its answers. */
+const LAN_MS = 1_500
+/** Anybody can send such answers, so one search tries only this many of their addresses. */
+const LAN_ADDRS_MAX = 64
 /** The nodes that an error names. */
 const NAMED_MAX = 4
 
@@ -29,6 +33,7 @@ export function rankOf({ notice, relay, node }: NodeSession, nodes: readonly Kno
  * Returns the first node that has a quorum and is no witness, or else the best one that answers. Through a node that is
  * not good enough itself, it tries to reach the others.
  *
+ * @param options.mdns if none answers at its known addresses, asks the local network for those of the same peer ids
  * @throws UNAUTHENTICATED if the cluster doesn't know the token, UNAVAILABLE (NODE_UNREACHABLE) if no node answers,
  * FAILED_PRECONDITION (OTHER_FORMAT) if only nodes of another format do
  */
@@ -37,9 +42,10 @@ export async function findNode(
   nodes: readonly KnownNode[],
   hello: DeviceHello,
   signal: AbortSignal | undefined,
+  { mdns = false } = {},
 ): Promise<NodeSession> {
   const search = new Search(dialer, hello, signal)
-  const sessions = await search.run(nodes)
+  const sessions = await search.run(nodes, mdns)
   const open = signal?.aborted ? [] : sessions.filter(({ isOpen }) => isOpen)
   const [best] = open.sort((a, b) => rankOf(a, nodes) - rankOf(b, nodes))
   // A node without a quorum may not have heard of the removal.
@@ -80,11 +86,13 @@ class Search {
   }
 
   /** Returns all sessions that were opened. */
-  async run(nodes: readonly KnownNode[]): Promise<NodeSession[]> {
+  async run(nodes: readonly KnownNode[], mdns: boolean): Promise<NodeSession[]> {
     const { signal } = this.#controller
     this.#endAfter(SEARCH_MS)
     const ended = new Promise((resolve) => signal.addEventListener('abort', resolve))
-    if (!signal.aborted) await Promise.race([this.#tryAll(nodes), ended])
+    const known = this.#tryAll(nodes)
+    const all = Promise.all([known, mdns && this.#tryLan(nodes, known)])
+    if (!signal.aborted) await Promise.race([all, ended])
     this.#controller.abort()
     this.#controller.dispose()
     for (const timer of this.#timers) clearTimeout(timer)
@@ -106,6 +114,26 @@ class Search {
       await Promise.race([group, delay(HEAD_START_MS, { signal }).catch(() => {})])
     }
     await Promise.all(groups)
+  }
+
+  /** @param known ends when all known addresses were tried */
+  async #tryLan(nodes: readonly KnownNode[], known: Promise<void>): Promise<void> {
+    const { signal } = this.#controller
+    const wait = () => delay(LAN_MS, { signal }).catch(() => {})
+    await Promise.race([known, wait()])
+    if (signal.aborted || this.#answered.size > 0) return
+    const tried = new Set<string>()
+    const attempts: Promise<void>[] = []
+    const end = this.#dialer.searchLan((peerId, found) => {
+      const node = nodes.find((each) => each.peerId === peerId)
+      const isNew = (addr: string) => !node?.addrs.includes(addr) && !tried.has(peerId + addr)
+      const addrs = found.filter(isNew).slice(0, LAN_ADDRS_MAX - tried.size)
+      if (node === undefined || addrs.length === 0 || this.#answered.has(peerId)) return
+      for (const addr of addrs) tried.add(peerId + addr)
+      attempts.push(this.#try({ ...node, addrs }, undefined))
+    })
+    await Promise.all([known, wait()]).finally(end)
+    await Promise.all(attempts)
   }
 
   async #try(node: KnownNode, relay: NodeSession | undefined): Promise<void> {

@@ -7,6 +7,7 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { childController, DpsError, delay } from '../base/index.js'
 import { parseMultiaddr, withPeer } from './host/address.js'
+import { searchLan } from './host/lan.js'
 import { nodeNoise } from './host/noise.js'
 import { withMembers } from './host/proxy.js'
 import { hangUp } from './host/reserved.js'
@@ -109,6 +110,11 @@ export class Dialer {
   /** Connects to a member through another one, which acts as a relay. */
   dialThrough(relay: PeerConnection, peerId: string, signal: AbortSignal): Promise<PeerConnection> {
     return this.#open(peerId, (upgrader) => dialThrough(relay.connection, peerId, upgrader, signal))
+  }
+
+  /** See {@link searchLan}. */
+  searchLan(onNode: (peerId: string, addrs: string[]) => void): () => void {
+    return searchLan(this.#libp2p.logger, onNode)
   }
 
   async close(): Promise<void> {

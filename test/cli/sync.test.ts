@@ -331,3 +331,76 @@ test('patterns for one computer come from --ignore, and from the answer to keep 
   for (const wrong of ['--ignore=./own', '--ignore=#own', '--unignore=own'])
     expect((await sync('set', 'docs', wrong)).code, wrong).toBe(2)
 })
+
+test('`log` shows changes, problems and halts, and escapes hostile names', async () => {
+  const name = 'a\x1b[2J\n\u202eb'
+  const { home, local, remote, sync, ok, json } = start({ [name]: '1', 'out/unsent': '2' })
+  await ok('add', 'docs', remote, '--except', 'out')
+  await sync('run')
+  await sync('run')
+  await sync('run', '--dry-run')
+  fs.renameSync(local, join(home, 'moved'))
+  await sync('run')
+  expect(
+    (await ok('log'))
+      .replace(/^\S+ \S+ +/gm, '')
+      .split('\n')
+      .sort(),
+  ).toEqual([
+    '',
+    expect.stringMatching(/^not synced +~\/docs\/out\/unsent: its folder is not selected/),
+    expect.stringMatching(/^stopped +~\/docs: the local folder is missing/),
+    'upload      ~/docs/a\\u001b[2J\\n\\u202eb',
+  ])
+  const upload = { local, event: 'change', action: 'create', side: 'remote', path: name }
+  expect(await json('log', remote)).toContainEqual(expect.objectContaining(upload))
+  expect(await json('log', '--limit', '1')).toMatchObject([{ event: 'state', state: 'stopped' }])
+})
+
+test('`trash restore` replaces nothing and follows no symlink, and `trash empty` asks about unsent bytes', async () => {
+  const { home, local, remote, sync, ok, json, put } = start({ plan: 'first', 'in/old': 'old' })
+  await ok('add', 'docs', remote)
+  await ok('run')
+  await peer.client.namespace.removePath({ path: `${remote}/in`, recursive: true })
+  for (const text of ['second', 'third']) {
+    await put('plan', text)
+    await ok('run')
+  }
+  const listed = await json('trash', 'ls')
+  expect(listed.map(({ path }) => path).sort()).toEqual(
+    ['in/old', 'plan', 'plan'].map((path) => join(local, path)),
+  )
+  expect(await ok('trash', 'ls')).toMatch(/ 3 B +~\/docs\/in\/old$/m)
+
+  writeTree(home, { 'outside/': '', 'docs/in': '-> ../outside' })
+  const refusals = {
+    'docs/plan': 'plan exists',
+    'docs/in': 'in is not a folder',
+    'docs/plan --to docs/in/plan': 'in is not a folder',
+    'docs/plan --to outside/plan': 'is not in ~/docs',
+    'docs/plan --to docs/.dps-sync/plan': 'is no place',
+    'docs/pla': 'is not in the local trash',
+  }
+  for (const [words, text] of Object.entries(refusals))
+    expect((await sync('trash', 'restore', ...words.split(' '))).text).toContain(text)
+  expect([await json('trash', 'ls'), fs.readdirSync(join(home, 'outside'))]).toEqual([listed, []])
+  fs.rmSync(join(local, 'in'))
+  await ok('trash', 'restore', 'docs/in')
+  await ok('trash', 'restore', 'docs/plan', '--to', 'docs/earlier')
+  expect(localTree(local)).toEqual({ plan: 'third', earlier: 'second', 'in/old': 'old' })
+
+  const [{ version }] = (await json('trash', 'ls')) as [{ version: string }]
+  const trash = join(local, '.dps-sync/trash', version)
+  writeTree(trash, { swap: 'unsaved' })
+  const refused = await sync('trash', 'empty')
+  expect(refused.code).toBe(1)
+  expect(refused.text).toContain('the bytes of 1 file in the local trash: ~/docs/swap')
+  writeTree(trash, { plan: 'edits' })
+  expect((await sync('trash', 'empty')).text).toContain('the bytes of 2 files')
+  writeTree(trash, { plan: 'first' })
+  await ok('trash', 'restore', 'docs/swap', version)
+  expect(await json('trash', 'empty')).toMatchObject([{ files: 1, sizeBytes: 5 }])
+  writeTree(trash, { swap: 'unsaved', link: '-> ../../..' })
+  expect(await ok('trash', 'empty', '--force')).toContain('deleted 2 files')
+  expect([await json('trash', 'ls'), localTree(local).plan]).toEqual([[], 'third'])
+})

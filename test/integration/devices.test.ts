@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { inviteDevice, pairDevice, TestDevice } from '../support/devices.js'
 import { canMakeHomes, Internet } from '../support/homes.js'
+import { canMakeHosts, Hosts } from '../support/hosts.js'
 import { jsonLines, spawnCli, spawnNode, type TestNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { freePort, TestCluster } from '../support/test-cluster.js'
@@ -139,6 +140,26 @@ test('a device changes its node when it dies or is silent, and learns of new mem
   await untilListed(a, 'online')
   await eventually('a read', () => laptop.ok(['cat', '/note']))
 })
+
+test.skipIf(!canMakeHosts())(
+  'a device finds its node on the local network after the address has changed, unless mDNS is off',
+  async () => {
+    const hosts = new Hosts(2, cleanUp)
+    for (const at of [0, 1]) hosts.setAddress(at, hosts.address(at))
+    const node = await spawnNode({
+      prefix: hosts.prefix(0),
+      listen: '/ip4/0.0.0.0/tcp/4101',
+      flags: ['--api', `${hosts.control(0)}:0`, '--mdns'],
+    })
+    const laptop = await pairDevice(node, { prefix: hosts.prefix(1) })
+    const moved = hosts.address(50)
+    hosts.setAddress(0, moved)
+    expect((await laptop.run(['ls'])).stderr).toContain('no node of the drive can be reached')
+    const env = { DPS_NETWORK_MDNS: 'true' }
+    await eventually('the node is found', () => laptop.ok(['ls'], { env }))
+    expect(readFileSync(join(laptop.dataDir, 'device.json'), 'utf8')).toContain(`/ip4/${moved}/`)
+  },
+)
 
 test.skipIf(!canMakeHomes())(
   'away from home, a device reaches the node at home through a witness',

@@ -11,6 +11,7 @@ import { promisify } from 'node:util'
 import { expect, onTestFailed, test } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'
 import { PairFiles, type SyncStatus } from '../../src/sync/index.js'
+import { cli } from '../cli/support.js'
 import { between, MIB, randomBytes, seededRandom } from '../support/data.js'
 import { pairDevice, type TestDevice } from '../support/devices.js'
 import { canMountExfat, exfatDisk } from '../support/exfat.js'
@@ -98,6 +99,46 @@ test('pairs run with a node and with a device, follow both sides, and end and st
   await node.stop()
   expect([hasEnded(second), await laptop.kill('SIGTERM')]).toEqual([true, 0])
 })
+
+test.skipIf(!canMountExfat() || !hasProgram('pgrep'))(
+  'a hung mount holds up no other pair, no command and no stop, and nothing frozen is said to be synced',
+  async () => {
+    const disk = exfatDisk()
+    const home = tempDir()
+    const [stick, docs] = [join(disk.path, 'stick'), join(home, 'docs')]
+    const node = await spawnNode()
+    const laptop = await pairDevice(node)
+    await laptop.ok(['sync', 'add', stick, '/stick'])
+    await laptop.ok(['sync', 'add', docs, '/docs'])
+    await laptop.start()
+    const shown = async (folder: string) => {
+      const words = ['sync', 'status', folder, '--json', '--data-dir', laptop.dataDir]
+      return JSON.parse((await cli(words)).stdout)
+    }
+    const untilSynced = (folder: string) =>
+      eventually(`${folder} is synced`, async () => (await shown(folder)).state === 'synced')
+    for (const folder of [stick, docs]) await untilSynced(folder)
+
+    const goOn = disk.hang()
+    const [message, notSynced] = [expect.stringContaining('not answer'), /syncing|stopped|offline/]
+    expect(await shown(stick)).toMatchObject({ state: expect.stringMatching(notSynced), message })
+    await node.ok(['put', '-', '/docs/plan'], { input: 'plan' })
+    await untilTree(docs, { plan: 'plan' })
+    await laptop.ok(['sync', 'log', '/docs'])
+    await untilSynced(docs)
+    await laptop.ok(['stop'])
+    goOn()
+
+    await laptop.start()
+    await untilSynced(docs)
+    for (const { pid } of [node, laptop]) {
+      process.kill(pid, 'SIGSTOP')
+      expect((await shown(docs)).state).toMatch(notSynced)
+      process.kill(pid, 'SIGCONT')
+      await untilSynced(docs)
+    }
+  },
+)
 
 test.skipIf(!canMount())(
   'a device whose disk is full loses nothing, says so, and goes on when there is room',

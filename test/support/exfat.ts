@@ -19,7 +19,13 @@ export function canMountExfat(): boolean {
 }
 
 /** It is mounted, and removed when the test ends. */
-export function exfatDisk(): { path: string; mount(): void; unmount(): void } {
+export function exfatDisk(): {
+  path: string
+  mount(): void
+  unmount(): void
+  /** Stops the FUSE server, so that all calls hang. @returns what lets it go on */
+  hang(): () => void
+} {
   const folder = tempDir('dps-exfat-')
   const [image, path] = [join(folder, 'image'), join(folder, 'mnt')]
   mkdirSync(path)
@@ -36,7 +42,14 @@ export function exfatDisk(): { path: string; mount(): void; unmount(): void } {
     run('losetup', '--detach', device)
     device = undefined
   }
+  const hang = () => {
+    const pid = Number(run('pgrep', '--full', `exfat-fuse ${device} ${path}`))
+    const goOn = () => void spawnSync('kill', ['-CONT', `${pid}`])
+    cleanUp(goOn)
+    process.kill(pid, 'SIGSTOP')
+    return goOn
+  }
   cleanUp(unmount)
   mount()
-  return { path, mount, unmount }
+  return { path, mount, unmount, hang }
 }

@@ -117,6 +117,14 @@ export class Hosts {
     }
   }
 
+  /** Gives the host another address on its network, and sends its multicast there. */
+  setAddress(at: number, address: string): void {
+    const inside = (...args: string[]) => ip('-n', this.#name(at), ...args)
+    inside('addr', 'flush', 'dev', 'data')
+    inside('addr', 'add', `${address}/24`, 'dev', 'data')
+    inside('route', 'add', '224.0.0.0/4', 'dev', 'data')
+  }
+
   heal(): void {
     this.split([])
   }

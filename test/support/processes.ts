@@ -106,6 +106,8 @@ function childEnv(extra: Record<string, string> = {}): NodeJS.ProcessEnv {
     ...Object.fromEntries(inherited),
     NO_COLOR: '1',
     DPS_COMMAND: 'dps-node',
+    // A device that reaches no node would ask the network of this machine.
+    DPS_NETWORK_MDNS: 'false',
     ...(coverage && { NODE_V8_COVERAGE: coverage }),
     ...extra,
   }

@@ -214,7 +214,8 @@ export class CommandContext {
   /** Opens the link of this device to its cluster, until the command ends. */
   async deviceLink(): Promise<DeviceLink> {
     const { DeviceLink } = await import('../../device/index.js')
-    const link = DeviceLink.open(this.settings.dataDir, { addrs: this.settings.network.bootstrap })
+    const { bootstrap: addrs, mdns } = this.settings.network
+    const link = DeviceLink.open(this.settings.dataDir, { addrs, mdns })
     this.#closers.push(() => link.close())
     return link
   }

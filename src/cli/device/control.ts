@@ -2,24 +2,35 @@
 import { type AbortOptions, DpsError } from '../../base/index.js'
 import type { RunningNode } from '../api/node-process.js'
 
+const ANSWER_MS = 10_000
+
 /** @throws UNAVAILABLE */
 export async function askDevice(
-  { url, token }: RunningNode,
+  { url, token, pid }: RunningNode,
   route: 'GET /status' | 'POST /stop',
   options: AbortOptions,
 ): Promise<unknown> {
   const { request } = await import('node:http')
   const [method, path] = route.split(' ')
-  const init = { method, headers: { authorization: `Bearer ${token}` }, agent: false, ...options }
+  const init = {
+    method,
+    headers: { authorization: `Bearer ${token}` },
+    agent: false,
+    timeout: ANSWER_MS,
+    ...options,
+  }
   try {
     const pieces = await new Promise<Buffer[]>((resolve, reject) => {
-      request(`${url}${path}`, init, (response) => resolve(response.toArray()))
-        .on('error', reject)
-        .end()
+      const call = request(`${url}${path}`, init, (response) => resolve(response.toArray()))
+      call.on('timeout', () => call.destroy())
+      call.on('error', reject).end()
     })
     return JSON.parse(Buffer.concat(pieces).toString())
   } catch (cause) {
     options.signal?.throwIfAborted()
-    throw new DpsError('UNAVAILABLE', 'the running device does not answer', { cause })
+    throw new DpsError('UNAVAILABLE', 'the running device does not answer', {
+      cause,
+      hint: `end it with: kill -9 ${pid}`,
+    })
   }
 }

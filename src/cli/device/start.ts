@@ -12,8 +12,14 @@ export async function startDevice(context: CommandContext, log: Settings['log'])
   const { dataDir, network } = settings
   const { DeviceDaemon } = await import('../../device/index.js')
   const { level, format } = log
-  const parts = async (init: DevicePartInit) => [await syncOfDevice(init)]
-  const init = { dataDir, log: { level, format }, addrs: network.bootstrap, parts }
+  const parts = async (init: DevicePartInit) => [await syncOfDevice(context, log, init)]
+  const init = {
+    dataDir,
+    log: { level, format },
+    addrs: network.bootstrap,
+    mdns: network.mdns,
+    parts,
+  }
   const device = await DeviceDaemon.start(init)
   try {
     if (signal.aborted) return EXIT_INTERRUPTED

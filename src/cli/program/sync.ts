@@ -1,6 +1,6 @@
 /** The commands of `sync`. */
 import { type Command, Option } from 'commander'
-import { sizeArgument } from '../options.js'
+import { pastTime, sizeArgument, wholeNumber } from '../options.js'
 import { repeated } from './access.js'
 import type { Build } from './build.js'
 
@@ -36,6 +36,38 @@ export function addSyncCommands({ program, act, leaf, group }: Build): void {
     leaf(sync, 'conflicts [folder]', 'list the conflict copies', 'sync conflicts'),
     async () => (await states()).syncConflicts,
   )
+  const recent = async () => await import('../sync/recent.js')
+  act(
+    leaf(sync, 'log [folder]', 'show what sync has done lately', 'sync log --since 2h')
+      .option('--limit <n>', 'the last n lines (default: 50)', wholeNumber('--limit', 1, 1e6))
+      .option('--since <time>', 'none before this: 2h, 2026-12-24T18:00', (text) =>
+        pastTime('--since', text),
+      ),
+    async () => (await recent()).syncLog,
+  )
+  const trash = group('trash', 'what sync has removed or replaced here', 'sync trash ls', sync)
+  act(
+    leaf(trash, 'ls [folder]', 'list its files, the newest first', 'sync trash ls'),
+    async () => (await recent()).syncTrashList,
+  )
+  act(
+    leaf(
+      trash,
+      'restore <path> [version]',
+      'bring back a file or folder; replaces nothing',
+      'sync trash restore ~/Documents/plan.txt',
+    ).option('--to <path>', 'restore it to another path in the pair'),
+    async () => (await recent()).syncTrashRestore,
+  )
+  act(
+    leaf(
+      trash,
+      'empty [folder]',
+      'delete its files; asks if the drive never got some',
+      'sync trash empty',
+    ).option('--force', 'do not ask'),
+    async () => (await recent()).syncTrashEmpty,
+  )
   act(
     leaf(
       sync,
@@ -44,8 +76,8 @@ export function addSyncCommands({ program, act, leaf, group }: Build): void {
       'sync run --dry-run',
     )
       .option('--dry-run', 'show what would be done, and change nothing')
-      // A node runs this beside itself.
-      .addOption(new Option('--serve').hideHelp()),
+      // A node or a device runs this for each pair.
+      .addOption(new Option('--serve <id>').hideHelp()),
     async () => (await import('../sync/run.js')).syncRun,
   )
   act(

@@ -1,7 +1,7 @@
 /** Describes pairs and their states. */
 import { join } from 'node:path'
 import { shellWord } from '../../base/index.js'
-import type { Halt, SyncPair, SyncStatus } from '../../sync/index.js'
+import type { Halt, PlannedStep, SyncPair, SyncStatus } from '../../sync/index.js'
 import type { CommandContext } from '../api/context.js'
 import { tilde } from '../output/errors.js'
 import { count, grouped, humanBytes, shown } from '../output/format.js'
@@ -21,6 +21,21 @@ export function pairWord({ local }: SyncPair): string {
 
 export function localPathOf({ local }: SyncPair, path: string): string {
   return shown(tilde(join(local, path)))
+}
+
+const VERBS: Record<PlannedStep['action'], [local: string, remote: string]> = {
+  create: ['download', 'upload'],
+  update: ['replace here', 'replace in the drive'],
+  repair: ['repair here', 'repair in the drive'],
+  attributes: ['set time or mode here', 'set time or mode in the drive'],
+  move: ['move here', 'move in the drive'],
+  conflict: ['keep both', 'keep both'],
+  remove: ['remove here', 'remove in the drive'],
+  evict: ['unselect', 'unselect'],
+}
+
+export function stepVerb({ action, side }: PlannedStep): string {
+  return VERBS[action][side === 'local' ? 0 : 1]
 }
 
 export function settingsJson(pair: SyncPair) {

@@ -22,6 +22,8 @@ import {
 
 /** A node ends an upload that is much slower. */
 const LIMIT_BYTES_MIN = 16 * 1024
+/** Each has a connection of its own. A node allows a device 32, and commands need some too. */
+const DEVICE_PAIRS_MAX = 24
 
 interface PairOptions {
   local?: string
@@ -61,6 +63,8 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
     remote: String(remote),
   })
   await checkLocal(context, pair)
+  if (context.isDevice && files.ids().length >= DEVICE_PAIRS_MAX)
+    throw usageError(`a device has at most ${DEVICE_PAIRS_MAX} pairs`, 'sync a folder above them')
   await checkRemote(context, pair)
   const { claimFolder } = await import('../../sync/index.js')
   await checkSelection(context, pair, options)
@@ -154,10 +158,13 @@ export const syncResume: CliCommand = async (context, [folder], { merge, apply }
 export const syncRemove: CliCommand = async (context, [folder]) => {
   const files = pairFilesOf(context)
   const pair = selectPairs(context, folder)[0]!
-  const { PairSync, releaseFolder } = await import('../../sync/index.js')
+  const { expectAnswer, PairSync, releaseFolder } = await import('../../sync/index.js')
   files.remove(pair.id)
   await PairSync.settled(files, pair.id, { erase: true, signal: context.signal })
-  const trash = await releaseFolder(pair)
+  const trash = await expectAnswer(pair.local, context).then(
+    () => releaseFolder(pair),
+    (error: Error) => context.noteAsIs(`warning: ${error.message}, so its .dps-sync stays`),
+  )
   announce(context, 'removed', pair)
   context.note('the files stay on both sides')
   if (trash)
@@ -178,7 +185,8 @@ async function save(context: CommandContext, pair: SyncPair): Promise<void> {
   // A pass with the new settings may begin at once, and take hours.
   if (!pair.isPaused || before?.isPaused) return
   const { PairSync } = await import('../../sync/index.js')
-  await PairSync.settled(files, pair.id, { signal: context.signal })
+  if (!(await PairSync.settled(files, pair.id, { signal: context.signal })))
+    context.noteAsIs(`warning: a pass over ${tilde(pair.local)} hangs, and ends when it can`)
 }
 
 function announce(context: CommandContext, event: string, pair: SyncPair): void {
@@ -284,7 +292,7 @@ async function checkSelection(
   { local, remote, only, except }: SyncPair,
   options: PairOptions,
 ): Promise<void> {
-  const { isPattern } = await import('../../sync/index.js')
+  const { expectAnswer, isPattern } = await import('../../sync/index.js')
   const wrong = options.ignore?.find(
     (pattern) => !isPattern(pattern) || pattern.startsWith('./') || pattern.startsWith(local + sep),
   )
@@ -293,7 +301,9 @@ async function checkSelection(
       'write one line as in .gitignore, from the folder of the pair on, with at most four * and two **'
     throw usageError(`--ignore ${JSON.stringify(wrong)} would ignore nothing`, hint)
   }
-  for (const name of [...(options.only ? only : []), ...(options.except ? except : [])]) {
+  const names = [...(options.only ? only : []), ...(options.except ? except : [])]
+  if (names.length > 0) await expectAnswer(local, context)
+  for (const name of names) {
     if (existsSync(join(local, name))) continue
     const request = { path: posix.join(remote, name) }
     const isInDrive = await context

@@ -13,7 +13,7 @@ import { collectGarbageAtOnce } from '../local/garbage.js'
 import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { count, grouped, shown } from '../output/format.js'
 import { serveSync } from './background.js'
-import { countsText, pairTitle, pairWord } from './format.js'
+import { countsText, pairTitle, pairWord, stepVerb } from './format.js'
 import { ADD_HINT, machineName, pairFilesOf, selectPairs } from './select.js'
 import { detailsOf, statusJson } from './status.js'
 
@@ -23,12 +23,12 @@ const SETTLE_MS = 10_000
 /** Exits with 0 if everything is synced, with 3 if some files are not, and with 1 if a pair has stopped. */
 export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) => {
   await collectGarbageAtOnce()
-  if (serve) return await serveSync(context)
+  if (serve) return await serveSync(context, String(serve))
   const files = pairFilesOf(context)
   const all = selectPairs(context, folder)
   if (all.length === 0)
     throw new DpsError('FAILED_PRECONDITION', 'no folder is synced', { hint: ADD_HINT })
-  const { PairSync } = await import('../../sync/index.js')
+  const { expectAnswer, PairSync } = await import('../../sync/index.js')
   const codes: number[] = []
   for (const pair of all) {
     if (pair.isPaused && !dryRun) {
@@ -42,6 +42,7 @@ export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) 
     const { client } = await context.node()
     const sync = new PairSync({ client, files, device: machineName(context) }, pair)
     try {
+      await expectAnswer(pair.local, context)
       codes.push(await (dryRun ? showPlan(context, sync) : runPair(context, sync)))
     } catch (thrown) {
       const { code, message } = toDpsError(thrown)
@@ -117,24 +118,13 @@ function codeOf({ halt, problems, pending, diverged, isSettling }: PassReport): 
   return problems.length + pending + diverged > 0 || isSettling ? EXIT_PARTLY : 0
 }
 
-const VERBS: Record<PlannedStep['action'], [local: string, remote: string]> = {
-  create: ['download', 'upload'],
-  update: ['replace here', 'replace in the drive'],
-  repair: ['repair here', 'repair in the drive'],
-  attributes: ['set time or mode here', 'set time or mode in the drive'],
-  move: ['move here', 'move in the drive'],
-  conflict: ['keep both', 'keep both'],
-  remove: ['remove here', 'remove in the drive'],
-  evict: ['unselect', 'unselect'],
-}
-
 function showStep(context: CommandContext, { pair }: PairSync, step: PlannedStep): void {
   if (context.json) {
     context.value({ local: pair.local, ...step })
     return
   }
-  const { action, side, path, to, isFolder } = step
-  const verb = VERBS[action][side === 'local' ? 0 : 1]
+  const { path, to, isFolder } = step
+  const verb = stepVerb(step)
   context.line(
     shown(
       `  ${verb.padEnd(20)}  ${path}${isFolder ? '/' : ''}${to === undefined ? '' : ` -> ${to}`}`,

@@ -1,5 +1,5 @@
 /** Finds the pairs that a command is about. */
-import { realpathSync } from 'node:fs'
+import { readFileSync, realpathSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { PairFiles, type SyncPair } from '../../sync/index.js'
@@ -40,8 +40,13 @@ export function selectPairs(context: CommandContext, folder: Operand): SyncPair[
   const pairs = allPairs(context)
   if (folder === undefined) return pairs
   const given = String(folder)
+  // The folder of a pair may hang, so none is touched without need.
+  const exact = pairs.find(({ local }) => local === resolve(context.io.cwd, given))
+  if (exact) return [exact]
   const path = realPath(context, given)
-  const byLocal = pairs.filter(({ local }) => local === path || realPath(context, local) === path)
+  const isMovedHere = ({ id, local }: SyncPair) =>
+    markerIn(path).startsWith(id) && realPath(context, local) === path
+  const byLocal = pairs.filter((pair) => pair.local === path || isMovedHere(pair))
   const found =
     byLocal.length > 0 ? byLocal : pairs.filter(({ remote }) => remote === remotePath(given))
   if (found.length === 1) return found
@@ -56,6 +61,14 @@ export function selectPairs(context: CommandContext, folder: Operand): SyncPair[
     ? `${given} is only a part of the pair ${tilde(above.local)}`
     : `${given} is not synced`
   throw new DpsError('NOT_FOUND', what, { hint })
+}
+
+function markerIn(folder: string): string {
+  try {
+    return readFileSync(join(folder, '.dps-sync', 'marker'), 'utf8')
+  } catch {
+    return ''
+  }
 }
 
 /** Absolute and without symlinks, also if its end doesn't exist. */

@@ -1,8 +1,9 @@
-/** `sync ls`, `sync status` and `sync conflicts`. They read what the last pass has found, and need no connection. */
+/** `sync ls`, `sync status` and `sync conflicts`. They read what the last pass has found, and work offline. */
 import { existsSync } from 'node:fs'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { toDpsError } from '../../base/index.js'
-import type { SyncPair, SyncStatus } from '../../sync/index.js'
+import type { PairFiles, SyncPair, SyncStatus } from '../../sync/index.js'
 import type { CliCommand, CommandContext, Operand } from '../api/context.js'
 import { findRunningNode, isAlive } from '../api/node-process.js'
 import { tilde } from '../output/errors.js'
@@ -20,6 +21,11 @@ import { ADD_HINT, pairFilesOf, selectPairs } from './select.js'
 
 /** `sync status` names so many problems and conflict copies of a pair, unless it is verbose. */
 const EXAMPLES = 10
+/** The daemon waits three seconds for a pair. */
+const DAEMON_MS = 6_000
+/** Older progress is that of a pass which has ended or hangs. */
+const PROGRESS_MS = 15_000
+const FROZEN = 'dps-node is running here, but does not answer; end it and start it again'
 
 interface PairView {
   pair: SyncPair
@@ -32,20 +38,37 @@ async function viewsOf(context: CommandContext, folder?: Operand): Promise<PairV
   const pairs = selectPairs(context, folder)
   const isRunning =
     pairs.length > 0 && (await findRunningNode(context.settings.dataDir)) !== undefined
-  const daemonPid = files.readDaemonPid()
+  const daemon = isRunning ? await askDaemon(files) : 'none'
   return pairs.map((pair) => {
-    const found = files.readStatus(pair.id)
-    const isAnswered = found.halt !== undefined && files.readAnswer(pair.id) !== undefined
-    const status: SyncStatus = isAnswered
-      ? { ...found, state: 'syncing', halt: undefined, message: '' }
-      : found
-    const isInPass = status.progress !== undefined && !pair.isPaused && isAlive(status.pid)
+    let status = files.readStatus(pair.id)
+    if (daemon === 'silent')
+      status = { ...status, state: 'stopped', halt: undefined, message: FROZEN }
+    else if (status.halt !== undefined && files.readAnswer(pair.id) !== undefined)
+      status = { ...status, state: 'syncing', halt: undefined, message: '' }
+    // The process id alone may belong to another program by now.
+    const isFresh = Math.abs(Date.now() - (status.progressAtMs ?? 0)) < PROGRESS_MS
+    const isInPass = !pair.isPaused && (daemon === 'answers' || (isFresh && isAlive(status.pid)))
     // Without a process that watches, nobody knows whether the folder is still synced.
-    const isWatched =
-      isRunning && (status.pid === 0 || (daemonPid !== undefined && isAlive(daemonPid)))
+    const isWatched = daemon !== 'none' || (isRunning && status.pid === 0)
     const isKnown = isWatched || isInPass || status.halt !== undefined
     const state = pair.isPaused ? 'paused' : isKnown ? status.state : 'not running'
     return { pair, state, status: isInPass ? status : { ...status, progress: undefined } }
+  })
+}
+
+/** The daemon answers when it has checked each pair, and has corrected its status. */
+function askDaemon(files: PairFiles): Promise<'answers' | 'silent' | 'none'> {
+  const daemon = files.readDaemon()
+  return new Promise((resolve) => {
+    if (daemon === undefined) return resolve('none')
+    const socket = connect({ host: '127.0.0.1', port: daemon.port, timeout: DAEMON_MS })
+    const finish = (result: Parameters<typeof resolve>[0]) => {
+      socket.destroy()
+      resolve(result)
+    }
+    socket.on('data', (id) => finish(String(id) === daemon.id ? 'answers' : 'none'))
+    socket.on('timeout', () => finish('silent'))
+    socket.on('error', () => {}).on('close', () => finish('none'))
   })
 }
 
@@ -107,8 +130,9 @@ export const syncConflicts: CliCommand = async (context, [folder]) => {
     for (const path of status.conflicts) {
       const remote = `${pair.remote.replace(/\/$/, '')}/${path}`
       const local = join(pair.local, path)
-      // An upload-only pair makes its copies in the drive.
-      const isHere = pair.direction !== 'upload-only' || existsSync(local)
+      // An upload-only pair makes its copies in the drive. The folder of one that has stopped may hang.
+      const isHere =
+        pair.direction !== 'upload-only' || (status.state !== 'stopped' && existsSync(local))
       if (context.json) context.value({ local: isHere ? local : null, remote })
       else context.line(isHere ? localPathOf(pair, path) : `${shown(remote)} (in the drive)`)
     }

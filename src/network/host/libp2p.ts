@@ -25,6 +25,7 @@ import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { withPeer } from './address.js'
 import { swarmDht } from './dht.js'
+import { MDNS_SERVICE } from './lan.js'
 import { nodeNoise } from './noise.js'
 import { limitPeerStore } from './peer-store.js'
 import { withMembers } from './proxy.js'
@@ -49,8 +50,6 @@ export function kadProtocolOf({
 
 /** The ping protocol that all libp2p nodes speak. */
 export const PING_PROTOCOL = '/ipfs/ping/1.0.0'
-/** The mDNS service name, which only nodes of this program use. */
-const MDNS_SERVICE = '_dps._udp.local'
 
 export interface DpsServices extends Record<string, unknown> {
   dht: KadDHT

@@ -29,19 +29,44 @@ const NO_FOLDER_SYNC = ['EINVAL', 'ENOTSUP', 'ENOSYS', 'EPERM', 'EISDIR', 'EBADF
 /** FAT has no symlinks, and Windows allows them only to some users. */
 const NO_SYMLINKS = ['ENOSYS', 'ENOTSUP', 'EPERM']
 
+type Track = <T>(call: Promise<T>) => Promise<T>
+
 export class FolderDisk implements SyncDisk {
   readonly #root: string
   readonly #platform: NodeJS.Platform
   readonly watch: (path: string) => void
+  readonly #onStat: (() => void) | undefined
+  /** Calls that run in another thread. */
+  readonly #running = new Set<Promise<unknown>>()
 
-  /** @param options.platform decides which names are forbidden */
+  /**
+   * @param options.platform decides which names are forbidden
+   * @param options.onStat shows that the disk answers, while a long listing blocks the event loop
+   */
   constructor(
     root: string,
-    options: { watch?: ((path: string) => void) | undefined; platform?: NodeJS.Platform } = {},
+    options: { watch?(path: string): void; onStat?(): void; platform?: NodeJS.Platform } = {},
   ) {
     this.#root = root
     this.#platform = options.platform ?? process.platform
     this.watch = options.watch ?? (() => {})
+    this.#onStat = options.onStat
+  }
+
+  /** Resolves when the disk has answered, also with an error. If it hangs, this may block the whole process. */
+  async answers(): Promise<void> {
+    try {
+      // Unlike `stat`, this call is not answered from a cache.
+      this.freeBytes()
+      if (this.#running.size > 0) await Promise.race(this.#running)
+    } catch {
+      // The next pass finds the error too.
+    }
+  }
+
+  readonly #track: Track = (call) => {
+    this.#running.add(call)
+    return call.finally(() => this.#running.delete(call))
   }
 
   #at(path: string): string | Buffer {
@@ -49,6 +74,7 @@ export class FolderDisk implements SyncDisk {
   }
 
   stat(path: string): DiskStat | undefined {
+    this.#onStat?.()
     try {
       // The folder of the pair may be a symlink to its new place.
       const stats = (path === '' ? fs.statSync : fs.lstatSync)(this.#at(path), MAY_BE_MISSING)
@@ -76,7 +102,7 @@ export class FolderDisk implements SyncDisk {
     return {
       stat: () => diskStatOf(fs.fstatSync(fd)),
       read: async (offset, length) => {
-        const reading = readAt(fd, offset, length)
+        const reading = this.#track(readAt(fd, offset, length))
         reads.add(reading)
         return await reading.finally(() => reads.delete(reading))
       },
@@ -93,13 +119,13 @@ export class FolderDisk implements SyncDisk {
     const flags = keptBytes === undefined ? 'wx' : O_WRONLY | O_NOFOLLOW | O_NONBLOCK
     const fd = fs.openSync(this.#at(path), flags, mode)
     try {
-      if (keptBytes !== undefined) await ftruncate(fd, keptBytes)
+      if (keptBytes !== undefined) await this.#track(ftruncate(fd, keptBytes))
       const watch = new WriteWatch(fd)
-      await writePieces(fd, pieces, { offset: keptBytes ?? 0, watch })
+      await writePieces(fd, pieces, { offset: keptBytes ?? 0, watch, track: this.#track })
       if (watch.isDisturbed(this.#at(path)))
         throw new DpsError('ABORTED', 'another program has changed its unfinished download')
       fs.futimesSync(fd, new Date(), timeOf(mtimeMs))
-      await fsync(fd)
+      await this.#track(fsync(fd))
     } finally {
       fs.closeSync(fd)
     }
@@ -157,7 +183,7 @@ export class FolderDisk implements SyncDisk {
     let fd: number | undefined
     try {
       fd = fs.openSync(this.#at(path), O_RDONLY | O_NONBLOCK)
-      await fsync(fd)
+      await this.#track(fsync(fd))
     } catch (error) {
       if (!NO_FOLDER_SYNC.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
     } finally {
@@ -233,7 +259,7 @@ async function readAt(fd: number, offset: number, length: number): Promise<Uint8
 async function writePieces(
   fd: number,
   pieces: Pieces,
-  { offset, watch }: { offset: number; watch: WriteWatch },
+  { offset, watch, track }: { offset: number; watch: WriteWatch; track: Track },
 ): Promise<void> {
   let gathered: Uint8Array[] = []
   let [from, to] = [offset, offset]
@@ -243,7 +269,7 @@ async function writePieces(
     await writing
     const all = gathered
     const range = { offset: from, sizeBytes: to - from }
-    writing = watch.own(() => writeAll(fd, all, range)).then(() => all.forEach(doneWith))
+    writing = watch.own(() => track(writeAll(fd, all, range))).then(() => all.forEach(doneWith))
     // The next flush throws the error.
     writing.catch(() => {})
     gathered = []

@@ -4,6 +4,7 @@ export { isPattern, STATE_FOLDER } from './filter.js'
 export {
   changedMeanwhile,
   INCOMING,
+  isSameStamp,
   LocalFolder,
   MARKER,
   piecesOf,

@@ -1,7 +1,11 @@
 /** The pairs of one data directory: their settings and states in files, single passes, and syncing all the time. */
+export { ActivityLog, type SyncActivity } from './activity-log.js'
+export { expectAnswer } from './hung-folder.js'
 export { claimFolder, releaseFolder } from './local-state.js'
 export { PairFiles, type SyncPair } from './pair-files.js'
 export { PairSync } from './pair-sync.js'
 export { pairsWatcher } from './pairs-watcher.js'
+export { servePair } from './serve-pair.js'
 export { haltMessage, type SyncStatus } from './status.js'
 export { SyncDaemon } from './sync-daemon.js'
+export { TrashContents, type TrashedFile } from './trash-contents.js'

@@ -18,6 +18,7 @@ import {
   type DiskStat,
   LocalFolder,
   RESCUED,
+  type SyncDisk,
   type SyncProblem,
   type SyncTrash,
   TRASH,
@@ -168,7 +169,7 @@ export class LocalTrash implements SyncTrash {
       return false
     }
     this.#local.expect(path, stat)
-    this.#takeAway(path, () => disk.unlink(path))
+    takeAway(disk, path, () => disk.unlink(path))
     return true
   }
 
@@ -190,38 +191,52 @@ export class LocalTrash implements SyncTrash {
     let to = RESCUED + path.slice(TRASH.length)
     while (disk.stat(to)) to += '~'
     await mkdir(dirname(join(this.#root, to)), { recursive: true, mode: 0o700 })
-    this.#takeAway(path, () => disk.rename(path, to))
+    takeAway(disk, path, () => disk.rename(path, to))
   }
 
-  /** Removes the folders that become empty. The others keep their times, which {@link isWrittenInTrash} needs. */
-  #takeAway(path: string, removeFile: () => void): void {
-    const { disk } = this.#local
-    const folders = foldersAbove(path).map((folder) => ({ folder, ...disk.stat(folder)! }))
-    removeFile()
-    for (const { folder, mtimeMs } of folders) {
-      try {
-        disk.rmdir(folder)
-      } catch {
-        disk.setAttributes(folder, { mtimeMs })
-        return
-      }
+  async *#files(top: string, options: AbortOptions) {
+    for await (const entry of entriesBelow(this.#local.disk, top, options))
+      if (entry.stat.kind === 'file') yield entry
+  }
+}
+
+/** Yields all but folders, each with the `stat` of its folder. It follows no symlink. */
+export async function* entriesBelow(disk: SyncDisk, top: string, { signal }: AbortOptions) {
+  const turn = yieldEvery(200)
+  const folders = [top]
+  for (const above of folders) {
+    const folder = disk.stat(above)
+    if (folder?.kind !== 'folder') continue
+    for (const path of namesIn(disk, above).map((name) => `${above}/${name}`)) {
+      await turn()
+      signal?.throwIfAborted()
+      const stat = disk.stat(path)
+      if (stat?.kind === 'folder') folders.push(path)
+      else if (stat) yield { path, stat, folder }
     }
   }
+}
 
-  async *#files(top: string, { signal }: AbortOptions) {
-    const { disk } = this.#local
-    const turn = yieldEvery(200)
-    const folders = [top]
-    for (const above of folders) {
-      const folder = disk.stat(above)
-      if (folder?.kind !== 'folder') continue
-      for (const path of disk.names(above).map((name) => `${above}/${name}`)) {
-        await turn()
-        signal?.throwIfAborted()
-        const stat = disk.stat(path)
-        if (stat?.kind === 'file') yield { path, stat, folder }
-        else folders.push(path)
-      }
+/** Another process may just have removed the folder. */
+function namesIn(disk: SyncDisk, folder: string): string[] {
+  try {
+    return disk.names(folder)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
+    throw error
+  }
+}
+
+/** Removes the folders that become empty. The others keep their times, which {@link isWrittenInTrash} needs. */
+export function takeAway(disk: SyncDisk, path: string, removeFile: () => void): void {
+  const folders = foldersAbove(path).map((folder) => ({ folder, ...disk.stat(folder)! }))
+  removeFile()
+  for (const { folder, mtimeMs } of folders) {
+    try {
+      disk.rmdir(folder)
+    } catch {
+      disk.setAttributes(folder, { mtimeMs })
+      return
     }
   }
 }

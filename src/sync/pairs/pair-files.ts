@@ -68,13 +68,13 @@ export class PairFiles {
     return join(this.folder, id)
   }
 
-  /** The process id of the sync daemon, or of the last one: it may have ended. */
-  readDaemonPid(): number | undefined {
-    return readJson(join(this.folder, 'pid'))
+  /** The port on loopback at which the sync daemon answers with its id. The daemon may have ended. */
+  readDaemon(): { id: string; port: number } | undefined {
+    return readJson(join(this.folder, 'port'))
   }
 
-  writeDaemonPid(): void {
-    writeFileSync(join(this.folder, 'pid'), String(process.pid))
+  writeDaemon(daemon: { id: string; port: number }): void {
+    writeFileSync(join(this.folder, 'port'), JSON.stringify(daemon))
   }
 
   /** The user's answer to a halt. Undefined if none is waiting. */

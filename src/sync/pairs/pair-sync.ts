@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import {
   type AbortOptions,
   type Clock,
@@ -9,21 +10,33 @@ import {
   DpsError,
   systemClock,
   toDpsError,
+  withDeadline,
 } from '../../base/index.js'
 import { ApiRemote, FolderDisk, PairDatabase, type SyncClient } from '../adapters/index.js'
 import {
   type PassOptions,
   type PassProgress,
   type PassReport,
+  type PlannedStep,
   type SyncDisk,
   SyncEngine,
 } from '../engine/index.js'
 import { LocalTrash } from './local-trash.js'
 import type { PairFiles, SyncPair } from './pair-files.js'
-import { isAtRest, type SyncStatus, statusAfter, statusAfterError, statusDuring } from './status.js'
+import {
+  doubted,
+  isAtRest,
+  type SyncStatus,
+  statusAfter,
+  statusAfterError,
+  statusDuring,
+} from './status.js'
+import { StatusWriter } from './status-writer.js'
 
 /** A pass that takes longer than this writes its progress, and then at this interval. */
 const PROGRESS_MS = 1_000
+/** A pass notices new settings within a second, and the daemon kills one that hangs. The system may not end it at once. */
+const SETTLED_MS = 10_000
 
 export interface PairSyncComponents {
   client: SyncClient
@@ -36,7 +49,7 @@ export interface PairSyncComponents {
   clock?: Pick<Clock, 'now' | 'monotonicMs'>
   /** Called with each new status. */
   onStatus?(status: SyncStatus): void
-  /** A warning for the status of a pair that is synced. */
+  /** Why changes may go unnoticed. The pair is then not said to be synced. */
   warning?(): string | undefined
 }
 
@@ -51,6 +64,7 @@ export class PairSync {
   readonly #clock: Pick<Clock, 'now' | 'monotonicMs'>
   readonly #engine: SyncEngine
   readonly #trash: LocalTrash
+  readonly #status: StatusWriter
 
   constructor(components: PairSyncComponents, pair: SyncPair) {
     const { client, device, disk = new FolderDisk(pair.local), clock = systemClock } = components
@@ -62,19 +76,32 @@ export class PairSync {
     const trash = new LocalTrash(pair.local, remote)
     this.#engine = new SyncEngine({ disk, remote, trash, clock, newId: randomUUID }, init)
     this.#trash = trash
+    this.#status = new StatusWriter(components.files, pair.id, clock)
   }
 
-  /** Resolves when no pass with earlier settings runs any more. With `erase`, it then deletes the state of the pair. */
+  /**
+   * Waits until no pass with earlier settings runs any more. With `erase`, it then deletes the state of the pair.
+   *
+   * @returns false if it has given up, because a pass hangs
+   */
   static async settled(
     files: PairFiles,
     id: string,
     { erase = false, ...options }: AbortOptions & { erase?: boolean },
-  ): Promise<void> {
-    // If the database can't be opened, nobody can sync.
-    const database = await PairDatabase.open(databasePath(files, id), options).catch(() => {})
-    await database?.close()
+  ): Promise<boolean> {
+    const isSettled = await withDeadline(
+      SETTLED_MS,
+      'the last pass',
+      async (signal) => (await PairDatabase.open(databasePath(files, id), { signal })).close(),
+      options,
+    ).then(
+      () => true,
+      // If the database can't be opened, nobody can sync.
+      (error) => toDpsError(error).code !== 'DEADLINE_EXCEEDED',
+    )
     options.signal?.throwIfAborted()
     if (erase) await rm(files.stateFolder(id), { recursive: true, force: true, maxRetries: 3 })
+    return isSettled
   }
 
   /** See {@link SyncEngine.hint}. */
@@ -138,7 +165,14 @@ export class PairSync {
       progress = now
       options.onProgress?.(now)
     }
+    const onStep = (step: PlannedStep) => {
+      this.#status.log.add({ atMs: this.#clock.now(), event: 'change', ...step })
+      options.onStep?.(step)
+    }
     const timer = setInterval(() => {
+      // The daemon has found that the folder hangs.
+      const { state, progress: last } = files.readStatus(id)
+      if (state === 'stopped' && isDeepStrictEqual(last, progress)) return
       // A pass that only waits for a node leaves the pair offline.
       const isBusy = progress.totalItems + progress.totalBytes > 0
       this.#setStatus((before) =>
@@ -148,34 +182,32 @@ export class PairSync {
     // A folder is taken for the new one only once. It may be the place of an unplugged disk the next time.
     let isAnswerUsed = answer?.choice === 'merge' && answer.cause === 'marker-missing'
     try {
-      const report = await this.#engine.pass(database, { ...options, answer, onProgress })
+      const report = await this.#engine.pass(database, { ...options, answer, onProgress, onStep })
       isAnswerUsed ||= !report.isSettling
       // After a halt, the trash may have what the drive no longer has.
       if (!report.halt) await this.#prune(options)
       report.problems = report.problems.concat(await this.#trash.rescued(options))
       this.#setStatus((before) => {
         const status = statusAfter(before, report, this.#clock.now())
-        return { ...status, message: status.message || (warning?.() ?? '') }
+        const message = warning?.()
+        return message && isAtRest(status) ? { ...status, state: 'incomplete', message } : status
       })
       return report
     } finally {
       clearInterval(timer)
+      this.#status.log.flush()
       if (answer && isAnswerUsed && files.readAnswer(id)?.id === answer.id) files.removeAnswer(id)
     }
   }
 
-  /** Sets the status of a synced pair back to `syncing`, until a pass has checked it. */
+  /** See {@link doubted}. */
   doubt(): void {
-    this.#setStatus((before) => (isAtRest(before) ? { ...before, state: 'syncing' } : before))
+    this.#setStatus(doubted)
   }
 
   #setStatus(change: (before: SyncStatus) => SyncStatus): void {
-    const { files, onStatus } = this.#components
-    const before = files.readStatus(this.pair.id)
-    const status = { ...change(before), pid: process.pid }
-    // A device that is offline leaves its disk alone.
-    if (JSON.stringify(status) !== JSON.stringify(before)) files.writeStatus(this.pair.id, status)
-    onStatus?.(status)
+    const status = this.#status.change(change)
+    this.#components.onStatus?.(status)
   }
 }
 

@@ -14,7 +14,7 @@ const NAMED_MAX = 1000
 
 export interface SyncStatus {
   /**
-   * `incomplete`: synced except for its problems and diverged files. `asking`: waits for an answer about a mass change,
+   * `incomplete`: synced except for its problems and diverged files, or changes are noticed late. `asking`: waits for an answer about a mass change,
    * a restore or ignored files. `stopped`: by another halt, or by an error.
    */
   state: 'synced' | 'incomplete' | 'syncing' | 'offline' | 'asking' | 'stopped'
@@ -23,6 +23,8 @@ export interface SyncStatus {
   halt?: Halt | undefined
   /** Only during a pass. */
   progress?: PassProgress | undefined
+  /** When `progress` was written, in milliseconds since the epoch. A pass writes it each second. */
+  progressAtMs?: number | undefined
   /** Number of synced files and symlinks. */
   files: number
   /** Number of items that still differ. */
@@ -57,6 +59,11 @@ export const NEW_STATUS: SyncStatus = {
 
 export function isAtRest({ state }: SyncStatus): boolean {
   return state === 'synced' || state === 'incomplete'
+}
+
+/** A pair at rest is `syncing` again, until a pass has checked it. */
+export function doubted(status: SyncStatus): SyncStatus {
+  return isAtRest(status) ? { ...status, state: 'syncing' } : status
 }
 
 export function statusDuring(before: SyncStatus, progress: PassProgress): SyncStatus {

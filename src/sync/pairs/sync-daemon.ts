@@ -1,23 +1,16 @@
-/** Syncs all pairs of a data directory for as long as it runs, and follows what commands do to them. */
-import { PacedWorker, type Part, systemTime } from '../../base/index.js'
-import {
-  compactHeap,
-  createLog,
-  type Log,
-  type LogInit,
-  processMemoryRelease,
-} from '../../observability/index.js'
-import { LivePair } from './live-pair.js'
+/** Keeps a process running for each pair of a data directory, and follows what commands do to the pairs. It touches no local folder. */
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
+import type { PacedWorker, Part } from '../../base/index.js'
+import { createLog, type LogInit } from '../../observability/index.js'
 import type { SyncPair } from './pair-files.js'
-import { isSamePair, type PairSyncComponents } from './pair-sync.js'
+import { PairProcess, type PairProcessComponents } from './pair-process.js'
+import { isSamePair } from './pair-sync.js'
 import { pairsWatcher } from './pairs-watcher.js'
 import type { SyncStatus } from './status.js'
 
-const RECONNECT_MAX_MS = 15_000
-
-export interface SyncDaemonComponents
-  extends Pick<PairSyncComponents, 'client' | 'files' | 'device'> {
-  log: Log
+export interface SyncDaemonComponents extends Omit<PairProcessComponents, 'onStatus'> {
   /** Called with all pairs whenever the status of one may have changed. */
   report?(pairs: readonly { pair: SyncPair; status: SyncStatus }[]): void
 }
@@ -26,30 +19,30 @@ export class SyncDaemon implements Part {
   readonly serviceId = 'sync'
   readonly #components: SyncDaemonComponents
   readonly #pairsWatcher: PacedWorker
-  readonly #feed: PacedWorker
-  readonly #memory: Required<Part> | undefined
   /** By id. A paused pair has no `live`. */
-  readonly #pairs = new Map<string, { pair: SyncPair; status: SyncStatus; live?: LivePair }>()
+  readonly #pairs = new Map<string, { pair: SyncPair; status: SyncStatus; live?: PairProcess }>()
   /** Ids of pairs whose settings can't be read. */
   readonly #damaged = new Set<string>()
+  /** Of processes with earlier settings. */
+  readonly #stops = new Set<Promise<void>>()
+  readonly #id = randomUUID()
+  /** Sends `#id` on each connection, once the status files are true. Commands can't tell that from a file or a process id. */
+  readonly #server = createServer((socket) => {
+    socket.on('error', () => {})
+    void this.#check().then(() => socket.end(this.#id, () => socket.destroy()))
+  })
 
   constructor(components: SyncDaemonComponents) {
     const { files, log } = components
     this.#components = components
-    // The items of a large folder lie between the garbage of its first sync.
-    this.#memory = processMemoryRelease(log, compactHeap)
     this.#pairsWatcher = pairsWatcher(
       files,
       () => this.#update(),
       (err) => log.warn({ err }, 'could not use the files of the pairs'),
     )
-    this.#feed = new PacedWorker({ ...systemTime, log: {} }, (signal) => this.#follow(signal), {
-      name: 'sync-feed',
-      retryMaxMs: RECONNECT_MAX_MS,
-    })
   }
 
-  /** Creates a daemon with a log of its own, for a process that only syncs. */
+  /** Creates a daemon with a log of its own, beside a node. */
   static async withOwnLog(
     components: Omit<SyncDaemonComponents, 'log'>,
     { level, format }: Required<Pick<LogInit, 'level' | 'format'>>,
@@ -58,18 +51,30 @@ export class SyncDaemon implements Part {
   }
 
   async start(): Promise<void> {
+    await once(this.#server.listen(0, '127.0.0.1'), 'listening')
     this.#pairsWatcher.start()
-    await this.#memory?.start()
+    await this.#pairsWatcher.settled()
   }
 
   async stop(): Promise<void> {
-    await this.#memory?.stop()
+    this.#server.close()
     await this.#pairsWatcher.stop()
-    await Promise.all([this.#feed.stop(), ...this.#live().map((live) => live.stop())])
+    await Promise.all([...this.#stops, ...this.#live().map((live) => live.stop())])
   }
 
-  #live(): LivePair[] {
+  /** Makes a pass over the pair soon, because its question has an answer. */
+  wake(id: string): void {
+    this.#pairs.get(id)?.live?.wake()
+  }
+
+  #live(): PairProcess[] {
     return [...this.#pairs.values()].flatMap(({ live }) => live ?? [])
+  }
+
+  async #check(): Promise<void> {
+    this.#pairsWatcher.wake()
+    await this.#pairsWatcher.settled()
+    await Promise.all(this.#live().map((live) => live.check()))
   }
 
   async #update(): Promise<void> {
@@ -77,18 +82,23 @@ export class SyncDaemon implements Part {
     for (const id of new Set([...this.#pairs.keys(), ...files.ids()])) {
       const [pair, known] = [this.#read(id), this.#pairs.get(id)]
       if (known && isSamePair(pair, known.pair)) {
-        if (files.readAnswer(id)) known.live?.wake()
-        known.live?.poll()
+        if (files.readAnswer(id)) this.wake(id)
         continue
       }
-      await known?.live?.stop()
+      if (known?.live) {
+        const stop: Promise<void> = known.live.stop().finally(() => this.#stops.delete(stop))
+        this.#stops.add(stop)
+      }
       this.#pairs.delete(id)
       if (pair) this.#add(pair)
     }
-    if (this.#live().length > 0) this.#feed.start()
-    else await this.#feed.stop()
+    for (const live of this.#live()) {
+      live.start()
+      void live.check()
+    }
     this.#report()
-    if (this.#pairs.size > 0 && files.readDaemonPid() !== process.pid) files.writeDaemonPid()
+    if (this.#pairs.size === 0 || files.readDaemon()?.id === this.#id) return
+    files.writeDaemon({ id: this.#id, port: (this.#server.address() as AddressInfo).port })
   }
 
   #read(id: string): SyncPair | undefined {
@@ -109,39 +119,10 @@ export class SyncDaemon implements Part {
       entry.status = status
       this.#report()
     }
-    const live = new LivePair({ ...this.#components, onStatus }, pair)
-    Object.assign(entry, { live })
-    live.start()
+    Object.assign(entry, { live: new PairProcess({ ...this.#components, onStatus }, pair) })
   }
 
   #report(): void {
     this.#components.report?.([...this.#pairs.values()])
   }
-
-  /** Wakes the pairs whose remote folders change. The first answer is a reset, so all catch up after a time offline. */
-  async #follow(signal: AbortSignal): Promise<number> {
-    const feed = this.#components.client.namespace.followChanges({}, { signal })
-    let wasConnected = false
-    try {
-      for await (const { isReset, changes } of feed) {
-        wasConnected = true
-        for (const live of this.#live()) {
-          const concerns = (path: string) => path !== '' && overlap(path, live.pair.remote)
-          if (isReset || changes.some(({ path, from }) => concerns(path) || concerns(from)))
-            live.wake()
-        }
-      }
-    } catch (error) {
-      if (!wasConnected) throw error
-    }
-    // Each pair finds out whether it is offline now.
-    for (const live of this.#live()) live.wake()
-    return 1_000
-  }
-}
-
-/** Whether one of two paths of the drive is at or below the other. */
-function overlap(a: string, b: string): boolean {
-  const [shorter, longer] = a.length < b.length ? [a, b] : [b, a]
-  return shorter === '/' || longer === shorter || longer.startsWith(`${shorter}/`)
 }

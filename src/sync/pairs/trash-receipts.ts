@@ -140,7 +140,7 @@ export class TrashReceipts {
     const found: { name: string; atMs: number }[] = []
     for (const { name } of names) {
       await turn()
-      for (const receipt of this.#read(name)) {
+      for (const receipt of this.read(name)) {
         await turn()
         signal?.throwIfAborted()
         if (disk.stat(receipt.path)) tally.add(receipt)
@@ -163,7 +163,7 @@ export class TrashReceipts {
     for (const isOnlyEarlier of [true, false]) {
       for (const [name, folder] of tally.folders) {
         if ((isOnlyEarlier && folder.earlier <= 0) || !isWanted(name)) continue
-        folder.left ??= byPath(this.#read(name).filter(({ path }) => this.#disk.stat(path)))
+        folder.left ??= byPath(this.read(name).filter(({ path }) => this.#disk.stat(path)))
         for (const receipt of folder.left.values()) {
           if (isOnlyEarlier && !tally.isEarlier(folder, receipt)) continue
           yield receipt
@@ -200,8 +200,8 @@ export class TrashReceipts {
     if (this.#hasFile(name)) rmSync(join(this.#path, name), { force: true })
   }
 
-  /** The last receipt for each path. */
-  #read(name: string): TrashReceipt[] {
+  /** The last receipt for each path in one folder of the trash. */
+  read(name: string): TrashReceipt[] {
     const text = this.#hasFile(name) ? readFileSync(join(this.#path, name), 'utf8') : ''
     const all = [...text.split('\n').flatMap(receiptIn), ...(this.#unwritten.get(name) ?? [])]
     return [...byPath(all).values()].filter((receipt) => folderOf(receipt) === name)

@@ -48,7 +48,11 @@ const OBSTACLE = /forbids the name|is not synced|has ignored files|is not select
  */
 export function checkArrived(world: CheckedWorld, device: Device, isOnlyWriter: boolean): void {
   const { name, disk, settings, patterns } = device
-  const { pending, problems } = device.report!
+  const { pending } = device.report!
+  // These files hold up no others.
+  const problems = device.report!.problems.filter(
+    ({ reason }) => !/^its folder is not selected/.test(reason),
+  )
   const fail = (what: string) => {
     const trees = `${treeOf(disk.entries(), true)}\nand the cluster has\n${treeOf(world.cluster.entries(), true)}`
     world.fail('arrived', `${name} ${what}: ${JSON.stringify(device.report)}. It has\n${trees}`)

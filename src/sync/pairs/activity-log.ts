@@ -1,0 +1,78 @@
+/** What a pair has done lately, as JSON lines in two files of its state folder. docs/formats.md describes them. */
+import { appendFileSync, readFileSync, renameSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import type { PlannedStep, SyncProblem } from '../engine/index.js'
+import type { PairFiles } from './pair-files.js'
+import type { SyncStatus } from './status.js'
+
+/** A file of this size replaces the older one. It has about 10,000 changes. */
+const FILE_BYTES = 1024 * 1024
+const BATCH_LINES = 100
+
+export type SyncActivity = { atMs: number } & (
+  | ({ event: 'change' } & PlannedStep)
+  | ({ event: 'problem' } & SyncProblem)
+  | ({ event: 'state' } & Pick<SyncStatus, 'state' | 'message'>)
+)
+
+export class ActivityLog {
+  readonly #path: string
+  #lines: string[] = []
+
+  constructor(files: PairFiles, id: string) {
+    this.#path = join(files.stateFolder(id), 'activity.jsonl')
+  }
+
+  /** It is written at the latest by {@link flush}. */
+  add(activity: SyncActivity): void {
+    // The line before may be incomplete.
+    this.#lines.push(`\n${JSON.stringify(activity)}`)
+    if (this.#lines.length >= BATCH_LINES) this.flush()
+  }
+
+  /** Adds new problems, and the beginning and the end of a state in which nothing is synced. */
+  addStatus(before: SyncStatus, now: SyncStatus, atMs: number): void {
+    const { state, message } = now
+    const isWaiting = (each: SyncStatus) => ['offline', 'asking', 'stopped'].includes(each.state)
+    const isNew = state !== before.state || (state === 'stopped' && message !== before.message)
+    if (isNew && (isWaiting(now) || isWaiting(before)))
+      this.add({ atMs, event: 'state', state, message })
+    const known = new Set(before.problems.map(({ path }) => path))
+    for (const problem of now.problems)
+      if (!known.has(problem.path)) this.add({ atMs, event: 'problem', ...problem })
+  }
+
+  /** Never throws: if the disk is full, the lines are dropped. */
+  flush(): void {
+    if (this.#lines.length === 0) return
+    try {
+      appendFileSync(this.#path, this.#lines.splice(0).join(''), { mode: 0o600 })
+      if (statSync(this.#path).size >= FILE_BYTES) renameSync(this.#path, `${this.#path}.1`)
+    } catch {
+      // Sync goes on without its log.
+    }
+  }
+
+  /** The oldest first, without damaged lines. */
+  read(): SyncActivity[] {
+    return [`${this.#path}.1`, this.#path].flatMap(linesOf).flatMap(activityIn)
+  }
+}
+
+function linesOf(path: string): string[] {
+  try {
+    return readFileSync(path, 'utf8').split('\n')
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
+    throw error
+  }
+}
+
+function activityIn(line: string): SyncActivity[] {
+  try {
+    const activity: SyncActivity = JSON.parse(line)
+    return Number.isSafeInteger(activity.atMs) ? [activity] : []
+  } catch {
+    return []
+  }
+}

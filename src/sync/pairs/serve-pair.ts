@@ -1,0 +1,36 @@
+/** What runs in the process of a pair. `PairProcess` is the other end of its IPC channel. */
+import { once } from 'node:events'
+import { type AbortOptions, raceSignal } from '../../base/index.js'
+import {
+  compactHeap,
+  createLog,
+  type LogInit,
+  processMemoryRelease,
+} from '../../observability/index.js'
+import { LivePair } from './live-pair.js'
+import type { SyncPair } from './pair-files.js'
+import type { PairMessage, PairOrder } from './pair-process.js'
+import type { PairSyncComponents } from './pair-sync.js'
+
+/** Syncs until the signal aborts or the channel closes, as it does when the daemon is killed. */
+export async function servePair(
+  components: Pick<PairSyncComponents, 'client' | 'files' | 'device'>,
+  pair: SyncPair,
+  { level, format, signal }: Required<Pick<LogInit, 'level' | 'format'>> & AbortOptions,
+): Promise<void> {
+  const log = await createLog({ level, format })
+  const send = (message: PairMessage) => process.send?.(message, undefined, {}, () => {})
+  const onBusy = () => send('busy')
+  const live = new LivePair({ ...components, log, onStatus: send, onBusy }, pair)
+  // The items of a large folder lie between the garbage of its first sync.
+  const memory = processMemoryRelease(log, compactHeap)
+  process.on('message', (order: PairOrder) => {
+    if (order === 'wake') live.wake()
+    else void live.check().then(() => send('checked'))
+  })
+  live.start()
+  await memory?.start()
+  if (process.connected) await raceSignal(once(process, 'disconnect'), signal).catch(() => {})
+  await memory?.stop()
+  await live.stop()
+}

@@ -1,0 +1,85 @@
+/** What the daemon says about a process that is silent or has ended, and what the log of a pair keeps. */
+import type { ChildProcess } from 'node:child_process'
+import { EventEmitter } from 'node:events'
+import * as fs from 'node:fs'
+import { afterEach, expect, test, vi } from 'vitest'
+import { createLog } from '../../src/observability/index.js'
+import { ActivityLog, PairFiles, type SyncPair } from '../../src/sync/index.js'
+import { PairProcess } from '../../src/sync/pairs/pair-process.js'
+import { NEW_STATUS } from '../../src/sync/pairs/status.js'
+import { MIB } from '../support/data.js'
+import { tempDir } from '../support/temp.js'
+
+const id = '0123456789abcdef'
+const SYNCED = { ...NEW_STATUS, state: 'synced' } as const
+
+afterEach(() => void vi.useRealTimers())
+
+function pairFiles(): PairFiles {
+  const files = new PairFiles(tempDir())
+  fs.mkdirSync(files.stateFolder(id), { recursive: true })
+  return files
+}
+
+/** A process that has started, and has said that its pair is synced. */
+async function start() {
+  const files = pairFiles()
+  const log = await createLog({ level: 'silent' })
+  vi.useFakeTimers()
+  const child = Object.assign(new EventEmitter(), { send: vi.fn() })
+  const spawn = vi.fn(() => child as unknown as ChildProcess)
+  const live = new PairProcess({ files, log, spawn, onStatus() {} }, { id } as SyncPair)
+  files.writeStatus(id, SYNCED)
+  live.start()
+  expect(files.readStatus(id).state).toBe('syncing')
+  files.writeStatus(id, SYNCED)
+  child.emit('message', SYNCED)
+  return { files, child, spawn, live, status: () => files.readStatus(id) }
+}
+
+test('a silent process is first not synced, then stopped, and makes a pass when it is back', async () => {
+  const { files, child, live, status } = await start()
+  await Promise.all([live.check(), vi.advanceTimersByTimeAsync(3_000)])
+  const message = expect.stringContaining('does not answer')
+  expect(status()).toMatchObject({ state: 'syncing', message })
+  await vi.advanceTimersByTimeAsync(17_000)
+  expect(status()).toMatchObject({ state: 'stopped', message })
+  child.emit('message', 'checked')
+  expect(status()).toMatchObject({ state: 'syncing', message: '' })
+  expect(child.send.mock.calls.map(([order]) => order)).toEqual(['check', 'wake'])
+  const logged = new ActivityLog(files, id).read()
+  expect(logged).toMatchObject([{ state: 'stopped', message }, { state: 'syncing' }])
+})
+
+test('a process that lists a slow folder does not count as hung', async () => {
+  const { child, live, status } = await start()
+  void live.check()
+  for (let tens = 0; tens < 6; tens++) {
+    await vi.advanceTimersByTimeAsync(10_000)
+    expect(status().state).toBe('syncing')
+    child.emit('message', 'busy')
+  }
+})
+
+test('a process that has crashed is named, and started again', async () => {
+  const { child, spawn, live, status } = await start()
+  child.emit('exit', null, 'SIGKILL')
+  expect(status()).toMatchObject({ state: 'stopped', message: expect.stringContaining('SIGKILL') })
+  live.start()
+  expect(spawn).toHaveBeenCalledTimes(2)
+})
+
+test('the log keeps its newest lines in about 2 MiB, and skips a damaged one', () => {
+  const files = pairFiles()
+  const log = new ActivityLog(files, id)
+  const folder = files.stateFolder(id)
+  for (let atMs = 0; atMs <= 5_000; atMs++) {
+    log.add({ atMs, event: 'problem', path: 'x'.repeat(1000), reason: '' })
+    if (atMs === 4_999) fs.appendFileSync(`${folder}/activity.jsonl`, '\n{"atMs":')
+  }
+  log.flush()
+  const sizes = fs.readdirSync(folder).map((name) => fs.statSync(`${folder}/${name}`).size)
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(2.3 * MIB)
+  const times = log.read().map(({ atMs }) => atMs)
+  expect(times.slice(-900)).toEqual(Array.from({ length: 900 }, (_, at) => 4_101 + at))
+})
