@@ -48,6 +48,7 @@ const OWN_BUNDLES = ['device', 'sync']
 /** Files that are large, or have large libraries. They are imported dynamically. Most nodes and commands never do. */
 const RARELY_USED = {
   age: 'src/vault/format/age.ts',
+  pairs: 'src/cli/sync/pairs.ts',
   'qr-code': 'src/cli/cluster/qr-code.ts',
   recent: 'src/cli/sync/recent.ts',
   's3-store': 'src/vault/stores/s3-store.ts',

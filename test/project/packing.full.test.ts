@@ -82,6 +82,7 @@ test('packing: the package contains the program, the schema and the licences, bu
     'dist/cli.cjs',
     'dist/webauthn.cjs',
     'dist/qr-code.cjs',
+    'dist/pairs.cjs',
     'dist/recent.cjs',
     'dist/write-saved.cjs',
     'dist/index.js',
