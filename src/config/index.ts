@@ -6,3 +6,4 @@
  * Non-goals: deciding what a setting does; the parts of the node do that.
  */
 export * from './config.js'
+export { saveSetting } from './save.js'

@@ -36,6 +36,7 @@ export interface Settings extends NodeSettings {
 export type SectionName = Exclude<
   keyof Settings,
   | 'dataDir'
+  | 'save'
   | 'secrets'
   | 'version'
   | 'webDir'
@@ -148,9 +149,15 @@ const TABLE: Table = {
   api: {
     listen: {
       key: 'api.listen',
-      doc: 'HOST:PORT of the API; port 0 takes a free one. 0.0.0.0 also lets other machines connect, with TLS and a login.',
+      doc: 'HOST:PORT of the API; port 0 takes a free one. 0.0.0.0 lets machines of all networks connect, with TLS and a login.',
       fallback: '127.0.0.1:4180',
       shape: text.hostPort,
+    },
+    lan: {
+      key: 'api.lan',
+      doc: 'Also let machines of the local network use the port of api.listen, with TLS and a login. `--lan` and the web app set it.',
+      fallback: false,
+      shape: boolean,
     },
     publicUrl: {
       key: 'api.public_url',

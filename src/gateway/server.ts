@@ -9,6 +9,7 @@ import { hostname } from 'node:os'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { type CommandForm, DpsError, type Part, systemClock, systemTimers } from '../base/index.js'
+import type { DriveAddress } from '../contract/index.js'
 import type { Buckets, PathLocks } from '../drive/index.js'
 import type { Log, Metrics, SpanRecorder, UserDelays } from '../observability/index.js'
 import { AccessControl } from './access/access-control.js'
@@ -31,6 +32,7 @@ import { apiMethods, type Services } from './api/services.js'
 import { isForOthers, unmapped } from './http/addresses.js'
 import { ApiListener, type ApiListenerHandlers, urlOf } from './http/listener.js'
 import { Senders, type SendersInit } from './http/senders.js'
+import { LanSwitch } from './lan-switch.js'
 import { MemoryBudget, type PartSizes } from './limits/budget.js'
 import { nextcloudRoutes } from './nextcloud/routes.js'
 import { adminRoutes } from './routes/admin-routes.js'
@@ -93,6 +95,10 @@ export interface ApiServerInit extends SendersInit {
   host?: string
   /** 0 takes a free port. @default 4180 */
   port?: number
+  /** Whether machines of the local network may connect too, if `host` is loopback. @default false */
+  lan?: boolean
+  /** Stores a change of `lan` for the next start. @default it is not stored */
+  saveLan?: (isOn: boolean) => Promise<void>
   /** A separate address for S3 clients only. @default they use the port of the API */
   s3Address?: { host: string; port: number } | undefined
   /** Domains of virtual-hosted addresses of S3. @default none */
@@ -145,6 +151,9 @@ export interface ApiServerInit extends SendersInit {
 }
 
 const DEFAULT_PORT = 4180
+/** Without a quorum, the first certificate can take any time. */
+const CERTIFICATE_WAIT_MS = 5_000
+
 export class ApiServer implements Part {
   readonly serviceId = 'gateway'
   readonly #log: Log
@@ -155,6 +164,8 @@ export class ApiServer implements Part {
   readonly #access: AccessControl
   readonly #sessions: BrowserSessions
   readonly #listener: ApiListener
+  readonly #lan: LanSwitch
+  readonly #isS3ForOthers: boolean
   readonly #s3: S3Listener | undefined
   readonly #sharedKey: ApiServerInit['sharedKey']
   readonly #sharedKeyListener: ApiListener | undefined
@@ -184,7 +195,8 @@ export class ApiServer implements Part {
     const { clock = systemClock } = components
     const principals = new Principals({ records: people, clock })
     const names = { host: this.#host, allowedHosts, allowedOrigins, publicUrl }
-    this.#access = new AccessControl({ token, ...names, sessions, principals })
+    const isOnLan = () => this.#lan.isOn
+    this.#access = new AccessControl({ token, ...names, isOnLan, sessions, principals })
     this.#recorder = new CallRecorder(this.#log, components)
     const { quorumContact } = components
     const staleReads =
@@ -224,10 +236,8 @@ export class ApiServer implements Part {
         web: () => publicUrl ?? this.url,
         s3: () => publicUrl ?? this.#s3?.url ?? this.url,
         authorityHosts: () => this.#certificates?.authorityHosts() ?? [],
-        remote: () => {
-          if (publicUrl !== undefined) return { url: publicUrl, ca: '', isPublicUrl: true }
-          return isForOthers(this.#host) ? this.#certificates?.address(this.port) : undefined
-        },
+        remote: () => this.#remote(),
+        setLan: (isOn, options) => this.#lan.set(isOn, options),
       },
     )
     this.#unaryMethods = new Map(
@@ -251,7 +261,8 @@ export class ApiServer implements Part {
     }
     const { authorities } = components
     const hosts = [this.#host, init.s3Address?.host ?? 'localhost']
-    if (authorities !== undefined && hosts.some(isForOthers)) {
+    this.#isS3ForOthers = isForOthers(hosts[1]!)
+    if (authorities !== undefined) {
       this.#certificates = new Certificates(
         { authorities, clock, timers: systemTimers, log: this.#log },
         {
@@ -363,7 +374,12 @@ export class ApiServer implements Part {
         http.handle(request, response, () => (response as ServerResponse).writeContinue()),
       calls: (socket) => this.#connect(socket),
     }
-    this.#listener = new ApiListener(handlers, listening)
+    const admits = (address: string) => this.#lan.admits(address)
+    this.#listener = new ApiListener(handlers, { ...listening, admits })
+    this.#lan = new LanSwitch(
+      { listener: this.#listener, certificates: this.#certificates },
+      { host: this.#host, isOn: init.lan ?? false, save: init.saveLan ?? (async () => {}) },
+    )
     this.#sharedKey = init.sharedKey
     if (init.sharedKey !== undefined) {
       this.#sharedKeyListener = new ApiListener(handlers, { ...listening, plainHttpFrom: [] })
@@ -377,10 +393,10 @@ export class ApiServer implements Part {
     if (this.#sharedKey !== undefined) {
       await this.#sharedKeyListener?.listen(this.#sharedKey.host, this.#sharedKey.port)
     }
-    this.#port = await this.#listener.listen(this.#host, this.#wantedPort)
+    this.#port = await this.#listener.listen(this.#lan.host, this.#wantedPort)
     // Logged as `debug`, because the start command prints the address on stdout.
     this.#log.debug({ url: this.url }, 'the API listens')
-    this.#certificates?.start()
+    if (this.#lan.isOpen || this.#isS3ForOthers) this.#certificates?.start()
   }
 
   /** Cancels running calls (UNAVAILABLE) and gives them a moment to end. */
@@ -391,6 +407,7 @@ export class ApiServer implements Part {
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING', hint }),
     )
     for (const connection of this.#connections) connection.close()
+    await this.#lan.stop()
     await Promise.all([
       this.#listener.close(this.#stopGraceMs),
       this.#sharedKeyListener?.close(this.#stopGraceMs),
@@ -414,6 +431,24 @@ export class ApiServer implements Part {
   /** Returns an address that opens the web app, logged in. It works once and must not be logged. */
   createLogin(): string {
     return loginUrl(this.#publicUrl ?? this.url, this.#sessions.createLogin().code)
+  }
+
+  /** How other machines open the drive. Undefined if they can't connect. Waits a few seconds for the first certificate. */
+  async addressForOthers(): Promise<DriveAddress | undefined> {
+    if (!this.#lan.isOpen) return undefined
+    const signal = AbortSignal.timeout(CERTIFICATE_WAIT_MS)
+    // The log has the reason.
+    await this.#certificates?.ready({ signal }).catch(() => {})
+    return this.#remote()
+  }
+
+  #remote(): DriveAddress | undefined {
+    const { isOn: isLan, isOpen, host } = this.#lan
+    const url = this.#publicUrl
+    if (url !== undefined) return { url, ca: '', otherUrls: [], isPublicUrl: true, isLan }
+    const only = host === '0.0.0.0' || host === '::' ? undefined : host
+    const address = isOpen ? this.#certificates?.address(this.port, only) : undefined
+    return address && { ...address, isPublicUrl: false, isLan }
   }
 
   /** Serves the connection of a device. See {@link ApiListener.accept}. */

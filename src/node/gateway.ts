@@ -185,6 +185,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       // The API of an offline node is only for the command that started it, so any free port
       // will do.
       ...(settings.offline ? { host: '127.0.0.1', port: 0 } : splitHostPort(settings.api.listen)!),
+      lan: settings.api.lan && !settings.offline,
+      saveLan: async (isOn) => await settings.save?.('api.lan', isOn),
       s3Address: settings.offline ? undefined : splitHostPort(settings.s3.listen),
       s3SignatureV2: settings.s3.signatureV2,
       s3Domains: settings.s3.domains,

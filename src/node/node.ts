@@ -88,6 +88,11 @@ export class DpsNode {
     return this.#parts().api.createLogin()
   }
 
+  /** How other machines open the drive. Undefined if they can't connect. Waits a few seconds for the first certificate. */
+  addressForOthers(): ReturnType<ApiServer['addressForOthers']> {
+    return this.#parts().api.addressForOthers()
+  }
+
   /** The multiaddrs at which peers can reach this node, each with `/p2p/<peer id>`. Empty without a network. */
   addrs(): string[] {
     return this.#parts().host?.addrs() ?? []

@@ -25,6 +25,8 @@ export interface NodeSettings {
   reportsDamage?: boolean
   /** How the user has called the program. The web app shows commands in this form. Set by `start`. */
   commandForm?: CommandForm
+  /** Makes a setting last, like `api.lan`. Set by `start`. Without it, a change ends with the node. */
+  save?: (key: string, value: unknown) => Promise<void>
   /** The settings that no report may contain, as `section.property`. */
   secrets: readonly string[]
   /** With `isHostName`, no name was chosen: see {@link nodeNameOf}. `memoryBytes` 0: automatic. */
@@ -45,6 +47,8 @@ export interface NodeSettings {
   api: {
     /** HOST:PORT; port 0 takes a free one. */
     listen: string
+    /** Whether the local network may use the port of `listen` too. */
+    lan: boolean
     /** The address of the node for its users, without a path. Empty: none. */
     publicUrl: string
     /** IP addresses, CIDR ranges or `private`. */
@@ -165,7 +169,7 @@ export function isHost(value: string): boolean {
 
 /** A copy of the settings for a report. */
 export function withoutSecretSettings(settings: NodeSettings): unknown {
-  const { secrets, ...rest } = settings
+  const { secrets, save: _, ...rest } = settings
   const copy = structuredClone(rest) as unknown as Record<string, Record<string, unknown>>
   for (const secret of secrets) {
     const [section, property] = secret.split('.') as [string, string]

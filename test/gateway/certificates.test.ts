@@ -16,6 +16,7 @@ async function start(nowMs: number) {
   const signed: X509Certificate[] = []
   let authority: CertificateAuthority | undefined
   const now = () => facts.nowMs
+  const addresses = () => [facts.address]
   const certificates = new Certificates(
     {
       authorities: {
@@ -23,7 +24,7 @@ async function start(nowMs: number) {
         onChange: () => () => {},
       },
       clock: { ...time.clock, now, confirmedNow: () => now() - facts.unconfirmedMs },
-      machine: { now, hostname: () => facts.name, addresses: () => [facts.address] },
+      machine: { now, hostname: () => facts.name, addresses, offered: addresses },
       timers: time.timers as never,
       log: silentLog,
     },

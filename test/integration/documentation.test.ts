@@ -135,7 +135,6 @@ test('documentation: the commands of the reference pages work', async () => {
     // These need more nodes.
     '--erasure 4+2': '--replicas 1',
     '--replicas 2': '--replicas 1',
-    'dps-node --api 0.0.0.0:4180': 'dps-node --api 0.0.0.0:0 --data-dir ~/second',
     'export DPS_NODE=https://192.168.1.5:4180 DPS_CA=4f1c… DPS_TOKEN=dps_…': `export DPS_NODE=https://${address} DPS_TOKEN=$(dps-node token create 2>told) $(grep -Eo 'DPS_CA=\\w+' told)`,
     '127.0.0.1:4180': address,
     'dps-node salvage /mnt/disk-a/.dps /mnt/disk-b/.dps': `mkdir disk-a; tar -xf ${dataDirFixture()} -C disk-a; dps-node salvage disk-a`,

@@ -95,6 +95,7 @@ describe('start', () => {
       '',
       'In another terminal:',
       `  dps-node web --data-dir ${dataDir}`,
+      `  dps-node web --lan --data-dir ${dataDir}`,
       `  dps-node put FILE --data-dir ${dataDir}`,
       `  dps-node cluster invite --data-dir ${dataDir}`,
       '  dps-node --help',

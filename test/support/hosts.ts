@@ -110,6 +110,11 @@ export class Hosts {
     inside('link', 'set', 'control', 'up')
   }
 
+  /** Runs `ip` with these words on a host. Its interfaces are `data` and `control`. */
+  ip(at: number, words: string): void {
+    ip('-n', this.#name(at), ...words.split(' '))
+  }
+
   /** Hosts of this list hear each other only, and so do those that are not in it. Nothing is refused: it is lost. */
   split(apart: readonly number[]): void {
     for (let at = 0; at < this.#count; at++) {

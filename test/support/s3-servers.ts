@@ -33,19 +33,29 @@ export function hasServer(command: string): boolean {
   return isThere
 }
 
-export async function startMinio(): Promise<S3Server> {
+/** @param prefix the words that run it on another host, which has the address `host` */
+export async function startMinio({
+  host = '127.0.0.1',
+  prefix = [] as string[],
+} = {}): Promise<S3Server> {
   const home = tempDir('dps-minio-')
   const port = await freePort()
-  const flags = ['--quiet', '--certs-dir', 'certs', '--address', `127.0.0.1:${port}`]
-  const { log } = spawnServer(home, 'minio', ['server', ...flags, join(home, 'data')], {
-    // Otherwise it refuses a drive on the disk of the system.
-    MINIO_CI_CD: '1',
-    MINIO_UPDATE: 'off',
-    MINIO_BROWSER: 'off',
-    MINIO_ROOT_USER: KEY.id,
-    MINIO_ROOT_PASSWORD: KEY.secret,
-  })
-  const access = await serving(port, log)
+  const flags = ['--quiet', '--certs-dir', 'certs', '--address', `${host}:${port}`]
+  const { log } = spawnServer(
+    home,
+    'minio',
+    ['server', ...flags, join(home, 'data')],
+    {
+      // Otherwise it refuses a drive on the disk of the system.
+      MINIO_CI_CD: '1',
+      MINIO_UPDATE: 'off',
+      MINIO_BROWSER: 'off',
+      MINIO_ROOT_USER: KEY.id,
+      MINIO_ROOT_PASSWORD: KEY.secret,
+    },
+    prefix,
+  )
+  const access = await serving(port, log, { host })
   return {
     ...access,
     async setQuota(bucket, size) {
@@ -75,7 +85,7 @@ export async function startGarage(nodeCount = 1): Promise<S3Server> {
   await run(`key import --yes -n test ${KEY.id} ${KEY.secret}`)
   await run('key allow --create-bucket test')
   return {
-    ...(await serving(port, log, 'garage')),
+    ...(await serving(port, log, { region: 'garage' })),
     ...(nodeCount > 1 && { stopOneNode: nodes.at(-1)!.stop }),
     async setQuota(bucket, sizeBytes) {
       // A bucket that was created through S3 has its name only for that key, so the command needs its id.
@@ -147,8 +157,15 @@ export async function startSeaweedfs(): Promise<S3Server> {
 }
 
 /** `log` gives the end of the server's log. */
-function spawnServer(home: string, command: string, args: string[], env = {}) {
-  const child = spawn(pathOf(command), args, {
+function spawnServer(
+  home: string,
+  command: string,
+  args: string[],
+  env = {},
+  prefix: string[] = [],
+) {
+  const [program, ...words] = [...prefix, pathOf(command), ...args]
+  const child = spawn(program!, words, {
     cwd: home,
     env: { PATH: process.env.PATH, HOME: home, TMPDIR: home, ...env },
   })
@@ -166,8 +183,12 @@ function spawnServer(home: string, command: string, args: string[], env = {}) {
 }
 
 /** Resolves when the server stores an object. */
-async function serving(port: number, log: () => string, region = 'us-east-1'): Promise<S3Access> {
-  const access = { endpoint: `http://127.0.0.1:${port}`, ...KEY }
+async function serving(
+  port: number,
+  log: () => string,
+  { region = 'us-east-1', host = '127.0.0.1' } = {},
+): Promise<S3Access> {
+  const access = { endpoint: `http://${host}:${port}`, ...KEY }
   const s3 = new S3Client(access)
   await eventually('the S3 server stores an object', async () => {
     await s3.send('PUT', '/ready', { region })

@@ -1,9 +1,10 @@
 /** A browser for tests: Debian's Chromium. */
-import { existsSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import axe, { type AxeResults } from 'axe-core'
 import { type Browser, chromium, type Locator, type Page } from 'playwright-core'
 import { spawnNode, type TestNode } from '../support/processes.js'
-import { cleanUp } from '../support/temp.js'
+import { cleanUp, tempDir } from '../support/temp.js'
 
 export const CHROMIUM = '/usr/bin/chromium'
 
@@ -27,16 +28,34 @@ const ARGS = ['--no-sandbox', `--disable-features=${DISABLED_FEATURES.join()}`]
 
 let browser: Promise<Browser> | undefined
 
+/**
+ * Starts a browser on another host, until the test ends.
+ *
+ * @param prefix see `Hosts.prefix`
+ */
+export async function browserOn(prefix: readonly string[]): Promise<Browser> {
+  const executablePath = join(tempDir(), 'chromium')
+  const script = `#!/bin/sh\nexec ${prefix.join(' ')} ${CHROMIUM} "$@"\n`
+  writeFileSync(executablePath, script, { mode: 0o755 })
+  const started = await chromium.launch({ executablePath, args: [...ARGS, '--no-proxy-server'] })
+  cleanUp(() => started.close())
+  return started
+}
+
 /** A page with its own cookies, which fails the test for every error that the app causes. */
 export async function openPage(
   url: string,
-  options: { width?: number; height?: number; isPhone?: boolean } = {},
+  options: { width?: number; height?: number; isPhone?: boolean; browser?: Browser } = {},
 ) {
-  browser ??= chromium.launch({ executablePath: CHROMIUM, args: ARGS })
+  if (options.browser === undefined)
+    browser ??= chromium.launch({ executablePath: CHROMIUM, args: ARGS })
   const { isPhone = false, width = isPhone ? 390 : 1440, height = isPhone ? 844 : 900 } = options
   // Far from UTC, so that a confusion of time zones changes the day.
   const phone = isPhone && { hasTouch: true, isMobile: true, timezoneId: 'Pacific/Auckland' }
-  const context = await (await browser).newContext({ viewport: { width, height }, ...phone })
+  const context = await (options.browser ?? (await browser!)).newContext({
+    viewport: { width, height },
+    ...phone,
+  })
   cleanUp(() => context.close())
   const page = await context.newPage()
   const errors: string[] = []
@@ -45,7 +64,12 @@ export async function openPage(
     // Includes requests that the content security policy has blocked.
     if (message.type() === 'error') errors.push(message.text())
   })
-  await page.goto(url)
+  await page.goto(url).catch(async (error) => {
+    if (!/ERR_CERT_AUTHORITY_INVALID/.test(error)) throw error
+    // As `start --lan` says. Chromium shows another error if the certificate is for another address.
+    await page.getByRole('button', { name: 'Advanced' }).click()
+    await page.getByRole('link', { name: /^(Proceed|Continue) to/ }).click()
+  })
   return { page, errors }
 }
 

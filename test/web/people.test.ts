@@ -13,7 +13,7 @@ import {
 
 afterAll(closeBrowser)
 
-const ONLY_HERE = 'Only browsers on this machine can open this address.'
+const ONLY_HERE = 'Only browsers on this machine can open the drive.'
 
 test.skipIf(!hasBrowser)('a person with a password sees only the own folder', async () => {
   const node = await spawnNode()
@@ -176,7 +176,6 @@ test.skipIf(!hasBrowser)('a link is made with one click, and can get a password'
   await row(page, 'house.txt').click({ button: 'right' })
   await page.getByRole('menuitem', { name: 'Share' }).click()
   await page.getByText(ONLY_HERE).waitFor()
-  await page.getByText(`config set api.listen 0.0.0.0:${new URL(node.api).port}`).waitFor()
   expect(await page.locator('.qr').count()).toBe(0)
   const address = await page.getByText(/#share=/).textContent()
   await page.getByLabel('Password, if you want one').fill('correct horse')

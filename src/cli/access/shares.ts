@@ -1,5 +1,6 @@
 /** The commands of `share`. */
 
+import { DAY_MS, LINK_DAYS } from '../../base/index.js'
 import type { CreateTokenRequest, Init, Token } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { usageError } from '../output/errors.js'
@@ -18,7 +19,11 @@ interface ShareOptions extends LimitOptions {
 }
 
 export const share: CliCommand = async (context, [path], options) => {
-  const { ttl: ttlMs = 0, upload = false, newPassword = false } = options as ShareOptions
+  const {
+    ttl: ttlMs = LINK_DAYS * DAY_MS,
+    upload = false,
+    newPassword = false,
+  } = options as ShareOptions
   const limits = limitsOf(options)
   if (!upload && Object.keys(limits).length > 0) {
     throw usageError('only guests who add files have limits', 'add: --upload')
@@ -49,19 +54,17 @@ export const share: CliCommand = async (context, [path], options) => {
   }
   if (token!.expiresAtMs === 0) {
     context.note(`the link never expires; end it with: dps-node share rm ${token!.id}`)
+  } else if (options.ttl === undefined) {
+    context.note(`the link works for ${LINK_DAYS} days; for one without an end, add: --ttl never`)
   }
   if (url === '') {
-    context.note(`only browsers on this machine can open it; ${howToLetOthersIn(connection.url)}`)
+    context.note(`only browsers on this machine can open it; ${HOW_TO_LET_OTHERS_IN}`)
   } else if (ca !== '') {
     context.note(`it works in your network; browsers warn of it until they trust ${url}/#trust`)
   }
 }
 
-/** @param url the address of the node's API */
-export function howToLetOthersIn(url: string): string {
-  const { port } = new URL(url)
-  return `to let others connect, run this and restart the node: dps-node config set api.listen 0.0.0.0:${port || 80}`
-}
+export const HOW_TO_LET_OTHERS_IN = 'open the drive to your network with: dps-node web --lan'
 
 export const shareList: CliCommand = async (context) => {
   const { client } = await context.running()

@@ -1,15 +1,15 @@
 /** `config show|get|set|check`. */
-import { readFile, rename, rm, writeFile } from 'node:fs/promises'
-import { DpsError } from '../../base/index.js'
+import { readFile } from 'node:fs/promises'
+import type { DpsError } from '../../base/index.js'
 import {
   configPathOf,
-  defaultConfigFile,
   formatSetting,
   hideIfSecret,
   loadSettingsWithSources,
   parseConfigFile,
   parseEnvironment,
   parseSetting,
+  saveSetting,
   settingOf,
   settingsTable,
   settingValue,
@@ -18,7 +18,6 @@ import {
 import { type CliCommand, noDataDirError } from '../api/context.js'
 import { hasDataDir } from '../api/node-process.js'
 import { reportOf, tilde } from '../output/errors.js'
-import { setInToml } from './config-file.js'
 import { checkMode } from './start.js'
 
 export const configShow: CliCommand = async (context) => {
@@ -78,27 +77,7 @@ export const configSet: CliCommand = async (context, [key, text]) => {
   const name = String(key)
   const value = parseSetting(name, String(text))
   if (!hasDataDir(dataDir)) throw noDataDirError(dataDir)
-  const path = configPathOf(dataDir)
-  const before = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return defaultConfigFile()
-    throw error
-  })
-  const after = setInToml(before, name, formatSetting(name, value))
-  const values = await parseConfigFile(after, path)
-  const written = values.get(name)
-  if (JSON.stringify(written) !== JSON.stringify(value)) {
-    throw new DpsError('INTERNAL', `${path}: ${name} can't be set without changing other lines`, {
-      hint: 'edit the file by hand, then: dps-node config check',
-    })
-  }
-  const temporary = `${path}.${process.pid}.tmp`
-  try {
-    await writeFile(temporary, after, { mode: 0o600, flag: 'wx' })
-    await rename(temporary, path)
-  } catch (error) {
-    await rm(temporary, { force: true })
-    throw error
-  }
+  await saveSetting(dataDir, name, value)
   if (context.json) context.value({ key: name, value: jsonValue(name, hideIfSecret(name, value)) })
   else context.note('a running node uses the new value after its next start')
 }

@@ -1,6 +1,7 @@
 /** `start` runs a node until a signal or `dps-node stop` ends it. */
 import { commandIn, DpsError, isInstalled, raceSignal } from '../../base/index.js'
-import { packageVersion, type Settings } from '../../config/index.js'
+import { envNameOf, packageVersion, type Settings, saveSetting } from '../../config/index.js'
+import type { DpsNode } from '../../node/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { findRunningNode, isDevice } from '../api/node-process.js'
 import { startDevice } from '../device/start.js'
@@ -8,6 +9,7 @@ import { needsFolder } from '../output/called-as.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
 import { superviseSync } from '../sync/background.js'
+import { linesForOthers } from './for-others.js'
 import { ensureDataDir } from './init.js'
 
 export const start: CliCommand = async (context) => {
@@ -15,12 +17,17 @@ export const start: CliCommand = async (context) => {
   // The output may go to a file on a full disk, and the node is needed to make room there.
   context.out.isEssential = false
   const asDevice = isDevice(settings.dataDir)
+  const hasLanFlag = context.sources.get('api.lan') === 'flag'
   if (!asDevice) checkMode(settings)
+  else if (hasLanFlag) context.refuseDevice('start --lan')
   if ((await findRunningNode(settings.dataDir)) !== undefined) {
+    const hint = hasLanFlag
+      ? `change the running one with: dps-node web --${settings.api.lan ? '' : 'no-'}lan`
+      : 'stop it with: dps-node stop, or choose another with: --data-dir DIR'
     throw new DpsError(
       'FAILED_PRECONDITION',
       `a ${asDevice ? 'device' : 'node'} is running on ${tilde(settings.dataDir)} already`,
-      { exitCode: 11, hint: 'stop it with: dps-node stop, or choose another with: --data-dir DIR' },
+      { exitCode: 11, hint },
     )
   }
   if (asDevice) return await startDevice(context, logOf(context))
@@ -30,6 +37,7 @@ export const start: CliCommand = async (context) => {
     ...settings,
     log: logOf(context),
     commandForm: context.commandForm,
+    save: (key, value) => saveForNextStart(context, key, value),
   })
   try {
     // A signal doesn't interrupt the start, because a half started node can't be stopped cleanly.
@@ -42,7 +50,8 @@ export const start: CliCommand = async (context) => {
   const stopSync = superviseSync(context, logOf(context))
   try {
     if (!signal.aborted) {
-      announceReady(context, node)
+      if (hasLanFlag) await keepLan(context)
+      await announceReady(context, node)
       // `bin/load.cjs` then keeps the compiled code for the next start.
       process.emit('dps-node-ready' as 'exit', 0)
       code = 0
@@ -60,24 +69,41 @@ export const start: CliCommand = async (context) => {
   return code
 }
 
+/** @throws FAILED_PRECONDITION if the environment would override the file */
+async function saveForNextStart(
+  { settings, sources }: CommandContext,
+  key: string,
+  value: unknown,
+) {
+  if (sources.get(key) === 'env') {
+    throw new DpsError('FAILED_PRECONDITION', `the environment of the node sets ${key}`, {
+      hint: `change or remove ${envNameOf(key)}, and restart the node`,
+    })
+  }
+  await saveSetting(settings.dataDir, key, value)
+}
+
+/** Unlike other flags, `--lan` lasts: links and phones must still work after a restart, and in a service. */
+async function keepLan(context: CommandContext): Promise<void> {
+  const { dataDir, api } = context.settings
+  await saveSetting(dataDir, 'api.lan', api.lan).catch(({ message }: Error) =>
+    context.note(`warning: --${api.lan ? '' : 'no-'}lan counts only for this start: ${message}`),
+  )
+}
+
 /** On a terminal, only warnings follow the first screen, unless the user has asked for more. */
 function logOf({ settings: { log }, sources, err, verbose }: CommandContext): Settings['log'] {
   const isChosen = verbose || (sources.get('log.level') ?? 'default') !== 'default'
   return err.isTTY && !isChosen ? { ...log, level: 'warn' } : log
 }
 
-interface ReadyNode {
-  peerId: string
-  addrs(): string[]
-  api: { url: string }
-  createLogin(): string
-}
-
-function announceReady(context: CommandContext, node: ReadyNode): void {
+async function announceReady(context: CommandContext, node: DpsNode): Promise<void> {
   const { peerId } = node
   const addrs = node.addrs()
+  const remote = await node.addressForOthers()
   if (context.json) {
-    context.value({ event: 'ready', peerId, addrs, api: node.api.url })
+    const forOthers = remote && { url: remote.url, ca: remote.ca }
+    context.value({ event: 'ready', peerId, addrs, api: node.api.url, ...forOthers })
     return
   }
   const { commandForm: form, out, settings } = context
@@ -86,10 +112,18 @@ function announceReady(context: CommandContext, node: ReadyNode): void {
   const drive = out.isTTY ? node.createLogin() : settings.api.publicUrl || node.api.url
   const next = [
     ['web', 'open the drive in a browser, logged in'],
+    remote === undefined
+      ? ['web --lan', 'open it to the other devices in your network']
+      : remote.isLan && [
+          'web --no-lan',
+          'close it to your network; until then, each start opens it',
+        ],
     ['put FILE', 'store a file'],
     ...(mode === 'local_only' ? [] : [['cluster invite', 'add another machine to the drive']]),
     ['--help', 'see what else there is'],
-  ].map(([words, what]) => [`  ${commandIn(form, words!)}`, `# ${what}`])
+  ]
+    .filter((row) => row !== false)
+    .map(([words, what]) => [`  ${commandIn(form, words!)}`, `# ${what}`])
   const folder = needsFolder(form.program) ? `, in ${shown(tilde(context.io.cwd))}` : ''
   const lines = [`Your drive ${context.bold(drive)}`, '', `In another terminal${folder}:`]
   lines.push(...columns(next), '')
@@ -108,8 +142,13 @@ function announceReady(context: CommandContext, node: ReadyNode): void {
     `Peer ID    ${peerId}`,
     // On a terminal, a dozen addresses would push the first line out of sight.
     ...(context.verbose || !out.isTTY ? addrs.map((addr) => `Listening  ${addr}`) : []),
-    'Daemon is ready',
   )
+  if (remote !== undefined) {
+    const login = out.isTTY ? () => new URL(node.createLogin()).hash : undefined
+    // Last, because the QR code fills the screen.
+    lines.push('', ...(await linesForOthers(context, remote, login)), '')
+  }
+  lines.push('Daemon is ready')
   for (const line of lines) context.line(line)
 }
 

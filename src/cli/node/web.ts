@@ -5,31 +5,58 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { childController, delay } from '../../base/index.js'
+import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
+import { linesForOthers } from './for-others.js'
 
 /** A browser that starts on a busy machine needs this long. */
 const OPEN_MS = 20_000
 
 export const web: CliCommand = async (context, _args, options) => {
   context.refuseDevice('web')
+  const { lan, print = false } = options as { lan?: boolean; print?: boolean }
   const { client } = await context.running()
-  const call = childController(context.signal)
+  const { signal } = context
+  const address = await (lan === undefined
+    ? client.access.showAddress({}, { signal })
+    : client.access.setLan({ isOn: lan }, { signal }))
+  if (lan === false) {
+    if (context.json) context.value({ event: 'closed' })
+    else context.line('the drive is closed to the local network')
+    return
+  }
+  const call = childController(signal)
   try {
-    const events = client.access.webLogin({}, { signal: call.signal })[Symbol.asyncIterator]()
-    const { url, expires } = (await events.next()).value!
+    const login = () => newLogin(client, call.signal)
+    const { url: own, expires, used } = await login()
+    const url = lan ? `${address.url}/${new URL(own).hash}` : own
     if (context.json) {
       context.value({ url, expires })
-    } else if (options.print === true || !hasDesktop(context)) {
+    } else if (print) {
       context.line(url)
-    } else if (!(await openBrowser(context, url, events.next()))) {
+    } else if (lan || !hasDesktop(context)) {
+      if (!lan) context.line(url)
+      if (address.url === '') {
+        context.note('note: it works only on this machine; for others, use: dps-node web --lan')
+      } else if (lan || !address.isPublicUrl) {
+        const hash = async () => new URL((await login()).url).hash
+        for (const line of await linesForOthers(context, address, hash)) context.line(line)
+      }
+    } else if (!(await openBrowser(context, url, used()))) {
       context.note('note: no browser has opened the web app. Open this address:')
       context.line(url)
     }
   } finally {
-    // Ends the call. The login stays valid.
+    // Ends the calls. The logins stay valid.
     call.abort()
     call.dispose()
   }
+}
+
+async function newLogin({ access }: Pick<ApiClient, 'access'>, signal: AbortSignal) {
+  const events = access.webLogin({}, { signal })[Symbol.asyncIterator]()
+  const { url, expires } = (await events.next()).value!
+  return { url, expires, used: () => events.next() }
 }
 
 /** Whether a browser can open a window here. */

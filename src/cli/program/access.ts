@@ -1,5 +1,6 @@
 /** The commands of `user` and `token`. */
 import { Option } from 'commander'
+import { LINK_DAYS } from '../../base/index.js'
 import { durationArgument, sizeArgument, versionOption, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
@@ -101,7 +102,11 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     .addOption(maxSize())
     .addOption(maxFiles())
     .option('--new-password', 'guests need a password, which is printed')
-    .option('--ttl <duration>', 'the link ends after this time', durationArgument('--ttl'))
+    .option(
+      '--ttl <duration>',
+      `the link ends after this time, or "never" (default: ${LINK_DAYS}d)`,
+      (text) => (text === 'never' ? 0 : durationArgument('--ttl')(text)),
+    )
   act(share, async () => (await shares()).share)
   act(leaf(share, 'ls', 'list the links', 'share ls'), async () => (await shares()).shareList)
   act(

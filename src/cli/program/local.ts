@@ -5,10 +5,10 @@ import type { Build } from './build.js'
 
 export function addLocalCommands({ program, act, leaf, group }: Build): void {
   act(
-    leaf(program, 'web', 'open the web app in a browser, logged in', 'web').option(
-      '--print',
-      'only print the address; it works once',
-    ),
+    leaf(program, 'web', 'open the web app in a browser, logged in', 'web')
+      .option('--print', 'only print the address; it works once')
+      .option('--lan', 'open the drive to the local network, from now on; prints a QR code')
+      .option('--no-lan', 'close it again'),
     async () => (await import('../node/web.js')).web,
   )
   const mounts = async () => await import('../node/mount.js')

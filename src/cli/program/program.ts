@@ -190,6 +190,10 @@ function addStart({ program, act }: Build): void {
       new SettingOption('--mdns', 'network.mdns', 'find peers on the local network (default)'),
     )
     .addOption(new SettingOption('--no-mdns', 'network.mdns', "don't search the local network"))
+    .addOption(
+      new SettingOption('--lan', 'api.lan', 'open the drive to the local network, from now on'),
+    )
+    .addOption(new SettingOption('--no-lan', 'api.lan', 'close it again (default)'))
     .addOption(new SettingOption('--api <host:port>', 'api.listen', 'where the local API listens'))
     .addOption(new SettingOption('--name <name>', 'node.name', 'name of this node'))
     .addOption(new SettingOption('--zone <zone>', 'node.zone', 'failure zone: rack, room, site'))

@@ -1,6 +1,6 @@
 /** `connect` prints a configuration with which another program can use the files of the cluster. */
 import { DpsError, shellWord } from '../../base/index.js'
-import { howToLetOthersIn } from '../access/shares.js'
+import { HOW_TO_LET_OTHERS_IN } from '../access/shares.js'
 import { plain } from '../access/users.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
@@ -178,7 +178,7 @@ async function connectDav(
     throw new DpsError(
       'FAILED_PRECONDITION',
       'Explorer sends a password only over TLS, and the node has TLS only if other machines may connect',
-      { hint: howToLetOthersIn(ownUrl) },
+      { hint: HOW_TO_LET_OTHERS_IN },
     )
   }
   const below = folder === '/' ? '' : folder.split('/').map(encodeURIComponent).join('/')

@@ -2,6 +2,7 @@
 import { realpath } from 'node:fs/promises'
 import { userInfo } from 'node:os'
 import { type AbortOptions, DpsError, delay } from '../../base/index.js'
+import { HOW_TO_LET_OTHERS_IN } from '../access/shares.js'
 import { type CliCommand, type CommandContext, dataDirFlag } from '../api/context.js'
 import { findRunningNode, isDevice, processUsing, type RunningNode } from '../api/node-process.js'
 import { stopNode } from '../node/status.js'
@@ -41,8 +42,14 @@ export const serviceInstall: CliCommand = async (context, _args, options) => {
     return
   }
   context.line(`installed ${tilde(service.path)}`)
-  if (api !== undefined) context.line(`API        ${api}`)
-  else if (found !== undefined) context.line('the device is running')
+  if (api !== undefined) {
+    context.line(`API        ${api}`)
+    context.note(
+      context.settings.api.lan
+        ? 'note: it is open to your network; the address and a login show with: dps-node web'
+        : `note: ${HOW_TO_LET_OTHERS_IN}`,
+    )
+  } else if (found !== undefined) context.line('the device is running')
   else if (isOwn) context.note(`warning: the ${kind} has not started; see: ${service.logCommand}`)
   for (const note of notes) context.note(note)
   context.note(`note: its log shows with: ${service.logCommand}`)

@@ -35,6 +35,8 @@ export interface AccessControlInit {
   token: string
   /** The address that the API listens on. It also counts as a name of this machine. */
   host: string
+  /** Whether it listens on all addresses now, although `host` is a single one. @default never */
+  isOnLan?: () => boolean
   /** Further names of this machine, without port. */
   allowedHosts?: readonly string[] | undefined
   /** Origin of the node for its users. Its name is also one of this machine. */
@@ -51,7 +53,7 @@ export class AccessControl {
   readonly #tokenHash: Buffer
   readonly #hosts: Set<string>
   readonly #origins: Set<string>
-  readonly #anyAddress: boolean
+  readonly #isAnyAddress: () => boolean
   readonly #sessions: Pick<BrowserSessions, 'use'>
   readonly #principals: Pick<Principals, 'ofSession' | 'ofToken'>
 
@@ -63,7 +65,7 @@ export class AccessControl {
     if (init.publicUrl !== undefined) names.push(new URL(init.publicUrl).hostname)
     this.#hosts = new Set(names.map((name) => bracketed(name).toLowerCase()))
     this.#origins = new Set(init.allowedOrigins)
-    this.#anyAddress = WILDCARDS.includes(init.host)
+    this.#isAnyAddress = () => WILDCARDS.includes(init.host) || init.isOnLan?.() === true
     this.#sessions = init.sessions
     this.#principals = init.principals
   }
@@ -81,7 +83,7 @@ export class AccessControl {
     const known =
       hasTls(request) ||
       this.#hosts.has(host) ||
-      (this.#anyAddress && isIP(unbracketed(host)) !== 0)
+      (this.#isAnyAddress() && isIP(unbracketed(host)) !== 0)
     if (!known) {
       throw new DpsError('PERMISSION_DENIED', `api: host ${quote(host)} is not this machine`, {
         hint: 'use 127.0.0.1 or localhost, or add the name to api.allowed_hosts; behind a reverse proxy, set api.public_url',

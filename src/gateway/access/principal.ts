@@ -17,6 +17,7 @@ import { networkOf } from '../../parsing/index.js'
  * - `self`: changes only what belongs to the caller, for example its own session or tokens. Not for read-only tokens
  * - `local`: makes the node read or write files of its own machine, at paths that the caller names
  * - `manage`: changes the node, its cluster or the rights of people, or publishes contents
+ * - `owner`: changes the settings of this node. Only for its owner, also in a browser
  * - `login`: logs in another browser, or creates an S3 key
  * - `guest`, `view`, `drop`: shows what a link is for, reads its files, or adds new ones. Only for guests with a link
  */
@@ -27,6 +28,7 @@ export type Verb =
   | 'self'
   | 'local'
   | 'manage'
+  | 'owner'
   | 'login'
   | 'guest'
   | 'view'
@@ -70,7 +72,7 @@ export const ROLE_VERBS: Readonly<Record<UserRole, ReadonlySet<Verb>>> = {
 export const OWNER: Principal = {
   name: 'owner',
   party: OWNER_PARTY,
-  verbs: verbs('read', 'self', 'write', 'manage', 'local', 'login'),
+  verbs: verbs('read', 'self', 'write', 'manage', 'owner', 'local', 'login'),
   paths: EVERYTHING,
 }
 /**
@@ -80,7 +82,7 @@ export const OWNER: Principal = {
 export const BROWSER: Principal = {
   name: 'browser',
   party: { name: 'browser' },
-  verbs: ROLE_VERBS.admin,
+  verbs: verbs(...ROLE_VERBS.admin, 'owner'),
   paths: EVERYTHING,
 }
 /** Has shown no token. */
@@ -222,6 +224,11 @@ function forbidden(principal: Principal, verb: Verb): DpsError {
   const { name } = principal
   if (verb === 'view' || verb === 'drop') {
     return new DpsError('PERMISSION_DENIED', 'this link is not for that')
+  }
+  if (verb === 'owner') {
+    return new DpsError('PERMISSION_DENIED', `${name} is not the owner of this node`, {
+      hint: 'the owner logs in on the machine of the node, with: dps-node web',
+    })
   }
   if (verb === 'login') {
     const who = name === BROWSER.name ? 'a browser' : name

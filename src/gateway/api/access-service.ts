@@ -1,7 +1,7 @@
 /** The API methods that log browsers in, and manage people and tokens. */
 
-import { type Clock, DpsError, systemClock } from '../../base/index.js'
-import type { AccessService, Init, Role, Token } from '../../contract/index.js'
+import { type AbortOptions, type Clock, DpsError, systemClock } from '../../base/index.js'
+import type { AccessService, DriveAddress, Init, Role, Token } from '../../contract/index.js'
 import {
   type AccessToken,
   linkQuota,
@@ -34,13 +34,14 @@ export interface NodeAddresses {
   s3(): string
   /** The names of this machine for which a new certificate authority should be able to sign. */
   authorityHosts(): string[]
-  /** For other machines, with the fingerprint of the cluster's authority if they need it. */
-  remote(): { url: string; ca: string; isPublicUrl?: boolean } | undefined
+  /** Undefined if other machines can't connect. */
+  remote(): DriveAddress | undefined
+  setLan(isOn: boolean, options: AbortOptions): Promise<void>
 }
 
 export function accessService(
   { sessions, people, limits, audit, clock = systemClock }: AccessServiceComponents,
-  { web, remote }: NodeAddresses,
+  { web, remote, setLan }: NodeAddresses,
 ): ServiceMethods<typeof AccessService> {
   return {
     ...accountMethods({ sessions, people, limits }),
@@ -51,6 +52,15 @@ export function accessService(
           yield { url: loginUrl(web(), code), expires: expires.toISOString() }
         }
         yield { isUsed: true }
+      },
+    },
+    showAddress: { verb: 'read', paths: noPaths, run: () => remote() ?? {} },
+    setLan: {
+      verb: 'owner',
+      async run({ isOn }, call) {
+        call.subject = isOn ? 'on' : 'off'
+        await setLan(isOn, call.options)
+        return remote() ?? {}
       },
     },
     whoAmI: {

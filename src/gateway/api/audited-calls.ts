@@ -10,6 +10,7 @@ const CHANGING: ReadonlySet<Verb> = new Set<Verb>([
   'self',
   'local',
   'manage',
+  'owner',
   'login',
   'drop',
 ])

@@ -5,9 +5,10 @@
  *
  * Other machines must use TLS, unless they are in `plainHttpFrom`. Their browsers are sent there.
  */
+import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { createServer as createHttp2Server, type ServerHttp2Session } from 'node:http2'
-import type { AddressInfo, Socket } from 'node:net'
+import { type AddressInfo, Server as NetServer, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import {
   createServer as createTlsServer,
@@ -43,6 +44,8 @@ export interface ApiListenerInit {
   keepAliveTimeoutMs: number
   /** Other machines that need no TLS: see {@link Networks}. @default none */
   plainHttpFrom?: readonly string[] | undefined
+  /** Whether another machine may connect from this IP address. @default all may */
+  admits?: (address: string) => boolean
 }
 
 type Handler = (request: HttpRequest, response: HttpResponse) => void
@@ -73,6 +76,7 @@ export class ApiListener {
   /** Connections that another protocol carries. */
   readonly #carried = new WeakSet<Duplex>()
   #carriedCount = 0
+  #port = 0
 
   constructor(handlers: ApiListenerHandlers, init: ApiListenerInit) {
     this.#init = init
@@ -93,6 +97,8 @@ export class ApiListener {
     )
     this.#http1.on('checkContinue', handlers.checkContinue)
     this.#http1.on('clientError', onClientError)
+    // `listen` reports its own errors. Later ones concern one connection that could not be accepted.
+    this.#http1.on('error', () => {})
     this.#http2 = createHttp2Server(
       {
         settings: {
@@ -122,6 +128,7 @@ export class ApiListener {
     const [toHttp1] = this.#http1.listeners('connection') as [(socket: Socket) => void]
     this.#http1.removeAllListeners('connection')
     this.#http1.on('connection', (socket) => {
+      if (this.#isRefused(socket)) return void socket.destroy()
       this.#sockets.add(socket)
       socket.once('close', () => this.#sockets.delete(socket))
       handlers.connection(socket)
@@ -215,15 +222,30 @@ export class ApiListener {
   }
 
   /** @returns the port that it listens on. */
-  listen(host: string, port: number): Promise<number> {
-    return new Promise((resolve, reject) => {
-      this.#http1.once('error', (cause: NodeJS.ErrnoException) => {
-        reject(listenError(cause, host, port))
-      })
-      this.#http1.listen({ host, port }, () => {
-        resolve((this.#http1.address() as AddressInfo).port)
-      })
+  async listen(host: string, port: number): Promise<number> {
+    await once(this.#http1.listen({ host, port }), 'listening').catch((cause) => {
+      throw listenError(cause, host, port)
     })
+    this.#port = (this.#http1.address() as AddressInfo).port
+    return this.#port
+  }
+
+  /** Listens on another host, with the same port. Open connections stay. After an error, it listens nowhere. */
+  async moveTo(host: string): Promise<void> {
+    // Linux lets nobody listen on all addresses while one of them is taken. HTTP's own `close` would end idle connections.
+    if (this.#http1.listening) NetServer.prototype.close.call(this.#http1)
+    await this.listen(host, this.#port)
+  }
+
+  /** Closes the connections of machines that are no longer admitted. */
+  closeRefused(): void {
+    for (const socket of this.#sockets) if (this.#isRefused(socket)) socket.destroy()
+  }
+
+  #isRefused(socket: Socket): boolean {
+    const { admits } = this.#init
+    if (admits === undefined || this.#carried.has(socket) || isFromHere(socket)) return false
+    return !admits(unmapped(socket.remoteAddress).replace(/%.*/, ''))
   }
 
   /**

@@ -5,8 +5,7 @@
 
 import { createHash, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
-import { isIPv4 } from 'node:net'
-import { hostname, networkInterfaces } from 'node:os'
+import { hostname } from 'node:os'
 import type { SecureContextOptions } from 'node:tls'
 import {
   type AbortOptions,
@@ -14,12 +13,14 @@ import {
   confirmedNow,
   DAY_MS,
   PacedWorker,
+  raceSignal,
   systemClock,
   type Timers,
   WorkerPart,
 } from '../../base/index.js'
 import type { AuthorityStore, CertificateAuthority } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
+import { offeredAddresses, ownAddresses } from '../http/interfaces.js'
 import { isLocalHost } from './local-hosts.js'
 
 /**
@@ -41,7 +42,7 @@ export interface CertificatesComponents {
   /** The cluster's time. */
   clock: Clock
   /** @default those of the system */
-  machine?: { now(): number; hostname(): string; addresses(): string[] }
+  machine?: { now(): number; hostname(): string; addresses(): string[]; offered(): string[] }
   timers: Timers
   log: Log
 }
@@ -63,30 +64,35 @@ export class Certificates extends WorkerPart {
   readonly #components: CertificatesComponents
   readonly #init: CertificatesInit
   protected readonly worker: PacedWorker
-  readonly #key: KeyObject
-  readonly #publicKey: KeyObject
+  #keys: { privateKey: KeyObject; publicKey: KeyObject } | undefined
   #authority: CertificateAuthority | undefined
   readonly #machine: NonNullable<CertificatesComponents['machine']>
   /** Describes the current certificate, to see whether a new one would differ. */
   #current = { text: '', hosts: [] as string[], fromMs: 0, untilMs: 0 }
+  /** Waiting for the next attempt to get a certificate. */
+  readonly #waiting = new Set<(error?: unknown) => void>()
 
   constructor(components: CertificatesComponents, init: CertificatesInit) {
     super()
     this.#components = components
     this.#init = init
-    this.#machine = components.machine ?? { now: systemClock.now, hostname, addresses }
-    const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
-    this.#key = privateKey
-    this.#publicKey = publicKey
+    this.#machine = components.machine ?? {
+      now: systemClock.now,
+      hostname,
+      addresses: ownAddresses,
+      offered: offeredAddresses,
+    }
     this.worker = new PacedWorker(components, (signal) => this.#renew({ signal }), {
       name: 'tls-renewal',
       follow: () => [components.authorities.onChange(() => this.worker.wake())],
       retryMinMs: RETRY_MS,
-      onError: (err) =>
+      onError: (err) => {
         components.log.warn(
           { err },
           'the API has no certificate yet, so other machines can’t use it',
-        ),
+        )
+        for (const tell of this.#waiting) tell(err)
+      },
     })
   }
 
@@ -97,20 +103,36 @@ export class Certificates extends WorkerPart {
     return { pem: pemOf(certificate), fingerprint: fingerprintOf(certificate) }
   }
 
-  /** How other machines reach the API, and with which authority. */
-  address(port: number): { url: string; ca: string } {
+  /** Resolves when there is a certificate. Rejects with the reason if the next attempt to get one fails. */
+  async ready({ signal }: AbortOptions): Promise<void> {
+    if (this.#current.text !== '') return
+    let tell!: (error?: unknown) => void
+    const attempt = new Promise<void>((resolve, reject) => {
+      tell = (error) => (error === undefined ? resolve() : reject(error))
+    })
+    this.#waiting.add(tell)
+    this.worker.wake()
+    await raceSignal(attempt, signal).finally(() => this.#waiting.delete(tell))
+  }
+
+  /**
+   * How other machines reach the API, and with which authority.
+   *
+   * @param only the host on which the API listens, unless it listens on all
+   */
+  address(port: number, only?: string): { url: string; ca: string; otherUrls: string[] } {
     const known = this.#authority?.hosts
     // The cluster's authority signs for no public address.
     const isSigned = (host: string) => known === undefined || isLocalHost(host, known)
-    const addresses = this.#machine
-      .addresses()
-      .filter((own) => isIPv4(own) && !own.startsWith('127.'))
+    const addresses = only === undefined ? this.#machine.offered() : [only]
     const name = this.#machine.hostname().toLowerCase()
     const host =
       [...this.#init.hosts, ...addresses, name].find(isSigned) ?? `${name.split('.')[0]}.local`
     // The address may be newer than the certificate.
     if (known !== undefined && !this.#current.hosts.includes(host)) this.worker.wake()
-    return { url: `https://${host}:${port}`, ca: this.authority?.fingerprint ?? '' }
+    const urlFor = (own: string) => `https://${own.includes(':') ? `[${own}]` : own}:${port}`
+    const otherUrls = addresses.filter((own) => own !== host).map(urlFor)
+    return { url: urlFor(host), ca: this.authority?.fingerprint ?? '', otherUrls }
   }
 
   async #renew(options: AbortOptions): Promise<number> {
@@ -122,6 +144,7 @@ export class Certificates extends WorkerPart {
       if (text !== this.#current.text) this.#init.onChange({ cert, key })
       this.#current.text = text
     }
+    for (const tell of this.#waiting) tell()
     return LOOK_MS
   }
 
@@ -140,11 +163,13 @@ export class Certificates extends WorkerPart {
       fromMs < validity.fromMs + EARLIER_MS / 2 && untilMs > validity.untilMs - NODE_MS / 2
     if (text === before && isValid) return
     const { createNodeCertificate } = await import('./x509.js')
-    const certificate = createNodeCertificate(this.#publicKey, authority, { hosts, ...validity })
+    this.#keys ??= generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
+    const { privateKey, publicKey } = this.#keys
+    const certificate = createNodeCertificate(publicKey, authority, { hosts, ...validity })
     this.#current = { text, hosts, ...validity }
     this.#init.onChange({
       cert: pemOf(certificate) + pemOf(authority.certificate),
-      key: this.#key.export({ type: 'pkcs8', format: 'pem' }),
+      key: privateKey.export({ type: 'pkcs8', format: 'pem' }),
     })
   }
 
@@ -194,12 +219,6 @@ export async function newAuthority(
   const hosts = [...new Set(names)]
   const certificate = createAuthority(name, privateKey, { names: hosts, ...AUTHORITY_VALIDITY })
   return { name, certificate, hosts, key: privateKey.export({ type: 'pkcs8', format: 'der' }) }
-}
-
-function addresses(): string[] {
-  return Object.values(networkInterfaces()).flatMap((own = []) =>
-    own.map(({ address }) => address.replace(/%.*/, '')),
-  )
 }
 
 function pemOf(certificate: Uint8Array): string {

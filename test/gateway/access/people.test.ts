@@ -67,8 +67,13 @@ test('share, token: links for guests, and tokens for programs', async () => {
   expect((await json('share /photos --upload --max-files 0'))[0]).toMatchObject({
     quota: { limitBytes: 1e9, limitFiles: 0 },
   })
-  expect((await run('share /photos')).stderr).toContain('the link never expires')
-  expect((await json('share /photos'))[0]).toMatchObject({ upload: false, expires: null })
+  expect((await run('share /photos --ttl never')).stderr).toContain('the link never expires')
+  expect((await json('share /photos --ttl never'))[0]).toMatchObject({
+    upload: false,
+    expires: null,
+  })
+  const { created, expires } = (await json('share /photos'))[0]!
+  expect(Date.parse(`${expires}`) - Date.parse(`${created}`)).toBe(30 * 86_400_000)
   expect((await run(`share rm ${link!.id}`)).stdout).toBe(`removed the link ${link!.id}`)
 
   expect((await run('token ls')).stderr).toContain('there are no tokens')

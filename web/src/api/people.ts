@@ -38,7 +38,8 @@ export interface Address {
   isSelfSigned: boolean
 }
 
-const LOCAL = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/
+/** Whether this browser runs on the machine of the node. */
+export const isHere = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(location.hostname)
 
 /** `url` is empty if the node accepts no other machines, and `ca` if its certificate was given. */
 export function addressOf({
@@ -47,9 +48,20 @@ export function addressOf({
   isPublicUrl,
 }: Pick<Answer<'AccessService/SetUser'>, 'url' | 'ca' | 'isPublicUrl'>): Address {
   // An address that has brought this person here also works for others.
-  const isHere = LOCAL.test(location.hostname)
   const origin = ((isHere || isPublicUrl) && url) || location.origin
-  return { origin, isForOthers: !isHere || url !== '', isSelfSigned: ca !== '' && origin === url }
+  const isSelfSigned =
+    ca !== '' && origin.startsWith('https:') && new URL(origin).port === new URL(url).port
+  return { origin, isForOthers: !isHere || url !== '', isSelfSigned }
+}
+
+export async function readAddress(options?: Options): Promise<Address & { isLan: boolean }> {
+  const answer = await call('AccessService/ShowAddress', {}, options)
+  return { ...addressOf(answer), isLan: answer.isLan }
+}
+
+/** Opens the drive to the local network, or closes it. Only for the owner. */
+export async function setLan(isOn: boolean): Promise<Address> {
+  return addressOf(await call('AccessService/SetLan', { isOn }))
 }
 
 export type UserChange = Question<'AccessService/SetUser'> & { name: string }
@@ -96,15 +108,14 @@ export async function listLinks(options: Options): Promise<Link[]> {
 }
 
 export interface NewLink extends Link {
-  /** The address for guests. It can't be shown again later. */
-  url: string
+  /** Part of the address for guests. It can't be shown again later. */
+  secret: string
   address: Address
 }
 
 export async function createLink(path: string, ttlMs: number): Promise<NewLink> {
   const answer = await call('AccessService/CreateToken', { paths: [path], share: 'view', ttlMs })
-  const address = addressOf(answer)
-  return { ...linkOf(answer.token!), url: `${address.origin}/#share=${answer.secret}`, address }
+  return { ...linkOf(answer.token!), secret: answer.secret, address: addressOf(answer) }
 }
 
 export interface LinkChange {

@@ -37,20 +37,21 @@ const TIMES = [
 ] as const
 
 function Content({ link }: { link: Link | NewLink }) {
-  if (!('url' in link))
+  if (!('secret' in link))
     return (
       <div className="second">
         <Settings link={link} />
       </div>
     )
-  const { url, address } = link
+  const { secret, address } = link
+  const url = `${address.origin}/#share=${secret}`
   return (
     <ForOthers address={address} code={{ text: url, caption: 'The same link, for a phone' }}>
       <Settings link={link}>
         <CopiedText text={url} name="link" />
         <AddressNote
           address={address}
-          lastStep="Choose “Share” again, for a link with the new address."
+          onChange={(opened) => shownLink.set({ ...link, address: opened })}
         />
       </Settings>
     </ForOthers>

@@ -10,6 +10,7 @@ import {
   inviteDevice,
   listDevices,
 } from '../api/devices'
+import { type Address, readAddress } from '../api/people'
 import { report } from '../state/actions'
 import { useCommandForm } from '../state/commands'
 import { person } from '../state/person'
@@ -19,7 +20,7 @@ import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
 import { Command } from '../ui/command'
 import { CopiedText } from '../ui/copied-text'
-import { AddressNote, ForOthers } from '../ui/for-others'
+import { AddressNote, ForOthers, LanLine } from '../ui/for-others'
 import { formatTimeInSentence, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
@@ -69,6 +70,7 @@ export function Devices() {
             <Line key={device.id} device={device} onRemoved={read} />
           ))}
         </ul>
+        {!isAdding && <LanLine />}
       </div>
       <MessageBox title="Add a device" isOpen={isAdding} onClose={() => setAdding(false)}>
         <Invite devices={devices ?? []} onInvited={read} />
@@ -170,6 +172,11 @@ function PairLine({ pair, isPast }: { pair: Device['pairs'][number]; isPast: boo
 function Invite({ devices, onInvited }: { devices: readonly Device[]; onInvited(): void }) {
   const [invitation, setInvitation] = useState<DeviceInvitation>()
   const [app, setApp] = useState<AppDevice>()
+  /** Set while a phone could not reach the drive. Its token is made only when its QR code can be shown. */
+  const [waiting, setWaiting] = useState<{
+    wanted: ReturnType<typeof wantedIn>
+    address: Address
+  }>()
   if (app !== undefined) {
     const seen = devices.find(({ id, lastContactMs }) => id === app.device?.id && lastContactMs > 0)
     return <AppSteps app={app} joinedName={seen?.name} />
@@ -180,12 +187,27 @@ function Invite({ devices, onInvited }: { devices: readonly Device[]; onInvited(
     )
     return <Steps invitation={invitation} joinedName={joined?.name} />
   }
+  const addApp = async (wanted: ReturnType<typeof wantedIn>, address: Address) => {
+    setWaiting(address.isForOthers ? undefined : { wanted, address })
+    if (address.isForOthers) setApp(await addAppDevice(wanted))
+  }
+  if (waiting !== undefined) {
+    return (
+      <div className="link-box add-device">
+        <h2>A phone can’t reach the drive yet</h2>
+        <AddressNote
+          address={waiting.address}
+          onChange={(address) => void addApp(waiting.wanted, address).then(onInvited, report)}
+        />
+      </div>
+    )
+  }
   const invite = (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault()
     const wanted = wantedIn(event.currentTarget)
     const isApp = (event.nativeEvent as SubmitEvent).submitter?.getAttribute('value') === 'app'
     const adding = isApp
-      ? addAppDevice(wanted).then(setApp)
+      ? readAddress().then((address) => addApp(wanted, address))
       : inviteDevice(wanted).then(setInvitation)
     adding.then(onInvited, report)
   }
@@ -238,7 +260,7 @@ function AppSteps({ app, joinedName }: { app: AppDevice; joinedName: string | un
         <p className="muted small">
           It works until you remove the device, and is shown only now. Keep it secret.
         </p>
-        <AddressNote address={address} lastStep="Remove this device, and add it again." />
+        <AddressNote address={address} />
       </div>
     </ForOthers>
   )

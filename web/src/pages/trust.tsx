@@ -29,7 +29,8 @@ export function Trust() {
       <p className="trust">
         Browsers warn of this drive, because it has made its certificate itself. Install its
         certificate once on each device. It can vouch only for names and addresses in your own
-        network.
+        network. If your device shows its fingerprint, compare it with the one that the node printed
+        at its start.
       </p>
       <a className="btn main" href="/ca.crt" download="drive.crt">
         Download the certificate

@@ -1,12 +1,11 @@
 /** The link that is shown in a dialog. It is created with one click, and then its settings can be changed. */
+import { LINK_DAYS } from '../../../src/base/link-lifetime'
 import { changeLink, createLink, type Link, type LinkChange, type NewLink } from '../api/people'
 import { report } from './actions'
 import { Store } from './store'
 import { showToast } from './toasts'
 
 const DAY_MS = 86_400_000
-/** For how long a link works if nobody says otherwise. */
-const LINK_DAYS = 30
 
 export const shownLink = new Store<Link | NewLink | undefined>(undefined)
 

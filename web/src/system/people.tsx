@@ -268,7 +268,8 @@ function OldTokens({ name }: { name: string }) {
   )
 }
 
-function NewPassword({ name, password, address }: Chosen) {
+function NewPassword({ name, password, address: first }: Chosen) {
+  const [address, setAddress] = useState(first)
   const { origin } = address
   return (
     <ForOthers address={address} code={{ text: origin, caption: 'The address, for a phone' }}>
@@ -290,10 +291,7 @@ function NewPassword({ name, password, address }: Chosen) {
         </dl>
         <p className="muted small">The password is shown only now.</p>
         <OldTokens name={name} />
-        <AddressNote
-          address={address}
-          lastStep="Choose “New password” for an invitation with the new address."
-        />
+        <AddressNote address={address} onChange={setAddress} />
       </div>
     </ForOthers>
   )

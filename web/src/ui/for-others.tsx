@@ -1,9 +1,13 @@
 /** Tells whether other people can open an address of the drive, and what they or the owner must do first. */
-import { lazy, type ReactNode, Suspense } from 'react'
-import { commandIn } from '../../../src/base/command-form'
-import type { Address } from '../api/people'
-import { useCommandForm } from '../state/commands'
-import { CopiedText } from './copied-text'
+import { lazy, type ReactNode, Suspense, useState } from 'react'
+import { type Address, isHere, readAddress, setLan } from '../api/people'
+import { report } from '../state/actions'
+import { person } from '../state/person'
+import { useStore } from '../state/store'
+import { showToast } from '../state/toasts'
+import { useAnswer } from '../state/use-answer'
+import { Command } from './command'
+import { MessageBox } from './message-box'
 
 const QrCode = lazy(() => import('./qr-code'))
 
@@ -31,31 +35,40 @@ export function ForOthers({ address, code, children }: ForOthersProps) {
   )
 }
 
-/** @param lastStep what the person does after the restart, to get an address for others */
-export function AddressNote({ address, lastStep }: { address: Address; lastStep: string }) {
-  const form = useCommandForm()
+interface AddressNoteProps {
+  address: Address
+  /** Gets the new address after the owner has opened the drive to the local network. */
+  onChange?(address: Address): void
+}
+
+export function AddressNote({ address, onChange }: AddressNoteProps) {
+  const isOwner = useStore(person).user === ''
+  const [isBusy, setBusy] = useState(false)
+  const [problem, setProblem] = useState('')
+  const open = () => {
+    setBusy(true)
+    setLan(true)
+      .then(onChange, ({ message }: Error) => setProblem(`It stays closed: ${message}.`))
+      .finally(() => setBusy(false))
+  }
   if (!address.isForOthers) {
-    const command = commandIn(form, `config set api.listen 0.0.0.0:${location.port || 80}`)
     return (
       <div className="note warn only-here">
-        <b>Only browsers on this machine can open this address.</b>
-        To let others in your network connect:
-        <ol>
-          <li>
-            <span>1</span>
-            <div>
-              Run this command <CopiedText text={command} name="command" />
-            </div>
-          </li>
-          <li>
-            <span>2</span>
-            <div>Stop the node, and start it again.</div>
-          </li>
-          <li>
-            <span>3</span>
-            <div>{lastStep}</div>
-          </li>
-        </ol>
+        <b>Only browsers on this machine can open the drive.</b>
+        {isOwner ? (
+          <>
+            Others in your network would still need a login or a link. You can close it again under
+            Devices.
+            <button type="button" className="btn line" disabled={isBusy} onClick={open}>
+              Open it to my network
+            </button>
+          </>
+        ) : (
+          <span>
+            Its owner can open it to the network: <Command words="web --lan" />
+          </span>
+        )}
+        {problem && <span role="alert">{problem}</span>}
       </div>
     )
   }
@@ -69,6 +82,42 @@ export function AddressNote({ address, lastStep }: { address: Address; lastStep:
         </a>
         .
       </span>
+    </p>
+  )
+}
+
+/** Shows the owner that the drive is open to the local network, and closes it again. */
+export function LanLine() {
+  const isOwner = useStore(person).user === ''
+  const { value: address, read } = useAnswer((signal) => readAddress({ signal }), '')
+  const [isAsking, setAsking] = useState(false)
+  if (!isOwner || !address?.isLan) return null
+  const close = () =>
+    setLan(false)
+      .then(() => showToast('The drive is closed to your network'), report)
+      .finally(() => {
+        setAsking(false)
+        read()
+      })
+  return (
+    <p className="note lan-line">
+      <span className="grow">The drive is open to your network, at {address.origin}</span>
+      <button type="button" className="btn tiny line" onClick={() => setAsking(true)}>
+        Close it
+      </button>
+      <MessageBox title="Close the drive" isOpen={isAsking} onClose={() => setAsking(false)}>
+        <div className="ask-first">
+          <h2>Close the drive to your network?</h2>
+          <p className="muted">
+            Computers with dps-node go on syncing. Links, phones and browsers on other machines stop
+            working{isHere ? '' : ', this one too'}. To open it again, run on its machine:{' '}
+            <Command words="web --lan" />
+          </p>
+          <button type="button" className="btn line danger" onClick={close}>
+            Close the drive
+          </button>
+        </div>
+      </MessageBox>
     </p>
   )
 }

@@ -1,13 +1,13 @@
 import fc from 'fast-check'
 import { parse } from 'smol-toml'
 import { expect, test } from 'vitest'
-import { setInToml } from '../../src/cli/node/config-file.js'
 import {
   defaultConfigFile,
   formatSetting,
   parseConfigFile,
   settingsTable,
 } from '../../src/config/config.js'
+import { setInToml } from '../../src/config/set-in-toml.js'
 
 test.each([
   ['an empty file', '', '[a]\nk = 2\n'],
