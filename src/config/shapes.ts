@@ -4,7 +4,7 @@
  * anything else.
  */
 import { isIP } from 'node:net'
-import { isHost, splitHostPort } from '../node/index.js'
+import { isHost, isHttpUrl, isMailAddress, isMailServer, splitHostPort } from '../node/index.js'
 
 /** One type of value. A parser returns `undefined` for a value that is not accepted. */
 export interface Shape<T = unknown> {
@@ -180,7 +180,7 @@ export const text = {
   ),
   url: secret(
     textShape('an address like https://example.org/alerts, or nothing', (value) => {
-      return value === '' || (URL.canParse(value) && /^https?:$/.test(new URL(value).protocol))
+      return value === '' || isHttpUrl(value)
     }),
   ),
   issuer: textShape(
@@ -205,13 +205,14 @@ export const text = {
     /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(value),
   ),
   claim: textShape('the name of a field, like email', (value) => /^[\w:./-]+$/.test(value)),
-  mail: textShape('an address like mira@example.org, or nothing', (value) =>
-    /^([^\s@<>,;:"]+@[^\s@<>,;:"]+)?$/.test(value),
+  mail: textShape(
+    'an address like mira@example.org, or nothing',
+    (value) => value === '' || isMailAddress(value),
   ),
   mailServer: secret(
     textShape(
       'an address like smtps://name:password@mail.example.org, or nothing',
-      (value) => value === '' || (/^smtps?:\/\/[^/]/.test(value) && URL.canParse(value)),
+      (value) => value === '' || isMailServer(value),
     ),
   ),
   origin: textShape('origins like https://drive.example.org', (value) => {

@@ -21,6 +21,7 @@ import type {
   Quotas,
 } from '../drive/index.js'
 import type {
+  AlertChannels,
   Balancer,
   ClusterWatch,
   Collector,
@@ -33,6 +34,7 @@ import type {
   Monitor,
   Move,
   Policies,
+  Safeguard,
   Scrubber,
   Verifier,
   WatchedVault,
@@ -217,7 +219,7 @@ export type ArchiveControl = Pick<
   'export' | 'import' | 'rebuild' | 'key' | 'createKey' | 'addKey'
 >
 
-export type VaultControl = Pick<Vaults, 'list' | 'run'>
+export type VaultControl = Pick<Vaults, 'list' | 'run' | 'snapshots'>
 export type VaultSetupControl = Pick<VaultSetup, 'add' | 'set' | 'remove' | 'takeOver' | 'rebuild'>
 
 export type S3KeyControl = Pick<S3Keys, 'create' | 'list' | 'remove' | 'find'>
@@ -243,11 +245,13 @@ export type PolicyControl = Pick<
   Policies,
   'list' | 'show' | 'set' | 'remove' | 'apply' | 'heldBack' | 'additionalBytes'
 >
+export type AlertControl = Pick<AlertChannels, 'list' | 'set' | 'test' | 'remove'>
 /** What dashboards and scripts see of the whole cluster. */
 export interface ClusterMonitor
   extends Pick<ClusterWatch, 'watch' | 'cluster' | 'nodes' | 'contacts'> {
   /** The number of files at all paths. */
   files(call?: CallOptions): Promise<number>
+  safeguards(call?: CallOptions): Promise<Safeguard[]>
   /** Files that nodes fetch from others, or have fetched lately. */
   moves(): Move[]
   /** The samples of the last `rangeMs`. */

@@ -168,6 +168,7 @@ export {
   type View,
 } from './machine/index.js'
 export {
+  ALERT_CHANNELS_KEY,
   type ClusterMember,
   ClusterMembers,
   decodeDeviceCode,
@@ -181,6 +182,7 @@ export {
   REPORTED_LINKS_MAX,
   REPORTED_PATH_CHARS_MAX,
   type RebuildOutcome,
+  readAlertChannels,
   readCluster,
   readNode,
   type SpaceUse,

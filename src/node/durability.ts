@@ -15,8 +15,7 @@ import {
 import { cidOfBytes } from '../content/index.js'
 import { forgetPicture } from '../gateway/index.js'
 import {
-  type AlertReceiver,
-  AlertSender,
+  AlertChannels,
   Balancer,
   ClusterWatch,
   Collector,
@@ -33,6 +32,7 @@ import {
   PurgedContents,
   refetcher,
   Scrubber,
+  safeguardsOf,
   UncleanStart,
   Verifier,
 } from '../healing/index.js'
@@ -42,12 +42,10 @@ import { peerOf } from '../raft/index.js'
 import { missingOf } from '../read/index.js'
 import { TIGHT_BYTES } from '../store/index.js'
 import { rewriter } from '../write/index.js'
+import { checkAddresses, receiverOf } from './alerts.js'
 import type { DataPlane } from './data.js'
 import { type Environment, tableOf } from './environment.js'
-import { mailReceiver } from './mail.js'
 import type { MetadataPlane } from './metadata.js'
-import { postJson } from './post-json.js'
-import type { NodeSettings } from './settings.js'
 import { spaceParts } from './space.js'
 import type { Storage } from './storage.js'
 import { vaultWritingParts } from './vaults.js'
@@ -305,16 +303,28 @@ export function durabilityPlane(
     },
     { peerId },
   )
-  const alertSenders = alertReceivers(settings).map(
-    (receiver) =>
-      new AlertSender({
-        cluster: () => watch.cluster(),
-        receiver,
-        clock: systemClock,
-        timers: systemTime.timers,
-        log,
-      }),
+  const alerts = new AlertChannels(
+    {
+      metadata,
+      state: metadataParts.state,
+      memberKeys: metadataParts.memberKeys,
+      cluster: () => watch.cluster(),
+      check: checkAddresses,
+      receiverOf,
+      clock: systemClock,
+      timers: systemTime.timers,
+      log,
+    },
+    settings.alerts,
   )
+  const safeguards = async (options?: AbortOptions) =>
+    safeguardsOf({
+      channels: await alerts.list(options),
+      nodes: watch.nodes(),
+      failuresTolerated: copies.health()?.failuresTolerated,
+      backups: offSite.backups(),
+      sealsByItself: settings.history.intervalMs > 0,
+    })
   const failures = new Failures(
     {
       cluster,
@@ -357,7 +367,7 @@ export function durabilityPlane(
       : [scrubber, reports, overview, worker, rewriting, copiesCheck, monitor]),
     ...(settings.offline ? [] : [purged, lastCopies]),
     ...offSite.parts,
-    ...alertSenders,
+    ...(settings.offline ? [] : [alerts]),
   ]
   const drains = new Drains({ metadata, overview, members: metadataParts.members, ...systemTime })
   const balancer = new Balancer({ metadata, overview, members, ...systemTime })
@@ -369,21 +379,10 @@ export function durabilityPlane(
     monitor,
     watch,
     failures,
-    alertSenders,
+    alerts,
+    safeguards,
     offSite,
     purged,
     parts,
   }
-}
-
-function alertReceivers({ offline, alerts }: NodeSettings): AlertReceiver[] {
-  if (offline) return []
-  const webhook: AlertReceiver = {
-    setting: 'alerts.webhook',
-    send: (message, signal) => postJson(alerts.webhook, JSON.stringify(message), signal),
-  }
-  return [
-    ...(alerts.webhook === '' ? [] : [webhook]),
-    ...(alerts.mail === '' ? [] : [mailReceiver(alerts)]),
-  ]
 }

@@ -41,7 +41,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   const { automaticJoin, cluster, people, history, s3Keys } = metadataParts
   const { files, ipfs, paths, discovery, reputation } = data
   const { collector, verifier, scrubber, copiesCheck, copies, drains, policies } = durability
-  const { balancer, monitor, watch, failures, alertSenders } = durability
+  const { balancer, monitor, watch, failures, alerts } = durability
   const control = new Control(
     {
       host,
@@ -56,7 +56,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       space: durability.space,
       purged: durability.purged,
       watch,
-      alertSenders,
+      alertSenders: [alerts],
       reputation,
       workers: environment.workers,
       renewReport: () => metadataParts.reports.renewOwn(),
@@ -121,7 +121,9 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     drains,
     balancer,
     policies,
+    alerts,
     monitor: {
+      safeguards: durability.safeguards,
       watch: (call?: CallOptions) => watch.watch(call),
       cluster: () => watch.cluster(),
       nodes: () => watch.nodes(),

@@ -10,4 +10,12 @@
  */
 export { createNode } from './create.js'
 export type { DpsNode } from './node.js'
-export { hostNameAsName, isHost, type NodeSettings, splitHostPort } from './settings.js'
+export {
+  hostNameAsName,
+  isHost,
+  isHttpUrl,
+  isMailAddress,
+  isMailServer,
+  type NodeSettings,
+  splitHostPort,
+} from './settings.js'

@@ -1,4 +1,5 @@
 /** Sends alerts by mail, through a server that the user has configured. */
+import { unescape as decoded } from 'node:querystring'
 import { DpsError } from '../base/index.js'
 import type { AlertMessage, AlertReceiver } from '../healing/index.js'
 import { isLoopback } from '../parsing/index.js'
@@ -16,7 +17,11 @@ const TIMEOUT_MS = 10_000
 const SERVER_HINT =
   'set it with: dps-node config set alerts.mail_server smtps://NAME:PASSWORD@mail.example.org'
 
-export function mailReceiver({ mail, mailSender, mailServer }: MailSettings): AlertReceiver {
+export function mailReceiver({
+  mail,
+  mailSender,
+  mailServer,
+}: MailSettings): Required<AlertReceiver> {
   const open = async () => {
     if (mailServer === '') {
       throw new DpsError('FAILED_PRECONDITION', 'alerts.mail_server is not set', {
@@ -28,6 +33,7 @@ export function mailReceiver({ mail, mailSender, mailServer }: MailSettings): Al
   const translated = (error: unknown) => mailError(error as MailFailure, new URL(mailServer).host)
   return {
     setting: 'alerts.mail',
+    title: mail,
     check: async () => {
       const transport = await open()
       await transport.verify().catch((error) => {
@@ -56,7 +62,7 @@ async function openTransport(server: URL) {
     secure: protocol === 'smtps:',
     ...(port !== '' && { port: Number(port) }),
     ...(username !== '' && {
-      auth: { user: decodeURIComponent(username), pass: decodeURIComponent(password) },
+      auth: { user: decoded(username), pass: decoded(password) },
       // Others must not read the password on the way.
       requireTLS: !isHere,
     }),
@@ -90,18 +96,20 @@ function mailError(cause: MailFailure, host: string): DpsError {
   const { code, message, response = message } = cause
   if (code === 'EAUTH' || code === 'ENOAUTH') {
     return new DpsError('UNAVAILABLE', `${host} refuses the login: ${response}`, {
-      hint: SERVER_HINT,
+      hint: 'check the name and the password. Many providers want a special password for apps',
       cause,
     })
   }
   if (code === 'EENVELOPE' || code === 'EMESSAGE') {
     return new DpsError('UNAVAILABLE', `${host} refuses the mail: ${response}`, {
-      hint: 'check alerts.mail and alerts.mail_sender',
+      hint: 'check the addresses of the receiver and the sender, and whether the server wants a login',
       cause,
     })
   }
-  return new DpsError('UNAVAILABLE', `${host} can't be used to send mail: ${message}`, {
-    hint: 'check alerts.mail_server, and whether this machine can reach it',
+  // The message of OpenSSL names its source files.
+  const why = /wrong.version.number/i.test(message) ? "this port doesn't begin with TLS" : message
+  return new DpsError('UNAVAILABLE', `${host} can't be used to send mail: ${why}`, {
+    hint: "check the server's name, its port and its encryption, and whether this machine can reach it",
     cause,
   })
 }

@@ -1,30 +1,60 @@
 /** Sends JSON to an address that the user has configured. */
+import { unescape as decoded } from 'node:querystring'
 import { DpsError } from '../base/index.js'
 
 const TIMEOUT_MS = 10_000
 
-/** @throws UNAVAILABLE if the receiver can't be reached or refuses. The message doesn't contain the address, which may be secret */
+const REASONS: readonly [code: RegExp, reason: string][] = [
+  [/^(ENOTFOUND|EAI_AGAIN)$/, 'its name is not known'],
+  [/^ECONNREFUSED$/, 'nothing listens at its port'],
+  [/CERT|UNABLE_TO_VERIFY/, 'its certificate is not trusted'],
+  [/^ERR_SSL/, "its port doesn't speak TLS"],
+]
+
+/**
+ * @param url a name and password in it are sent with HTTP's Basic authentication
+ * @param receiver names it in errors
+ * @throws UNAVAILABLE if the receiver can't be reached or refuses. The message doesn't contain the address, which may be secret
+ */
 export async function postJson(
   url: string,
   body: string,
   signal: AbortSignal,
-  receiver = 'the receiver of the alerts',
+  receiver: string,
 ): Promise<void> {
+  const address = new URL(url)
+  const login = `${decoded(address.username)}:${decoded(address.password)}`
+  address.username = ''
+  address.password = ''
   let status: number
   try {
-    const response = await fetch(url, {
+    const response = await fetch(address, {
       method: 'POST',
-      headers: { 'content-type': 'application/json' },
+      headers: {
+        'content-type': 'application/json',
+        ...(login !== ':' && { authorization: `Basic ${Buffer.from(login).toString('base64')}` }),
+      },
       body,
-      redirect: 'error',
+      redirect: 'manual',
       signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
     })
     status = response.status
     await response.body?.cancel()
   } catch (cause) {
     signal.throwIfAborted()
-    throw new DpsError('UNAVAILABLE', `${receiver} does not answer`, { cause })
+    const { code = '' } = ((cause as Error).cause ?? {}) as NodeJS.ErrnoException
+    const [, reason] = REASONS.find(([pattern]) => pattern.test(code)) ?? []
+    const what = reason === undefined ? 'does not answer' : `can't be reached: ${reason}`
+    throw new DpsError('UNAVAILABLE', `${receiver} ${what}`, {
+      cause,
+      hint: 'check its address, and whether this machine can reach it',
+    })
   }
-  if (status < 200 || status > 299)
-    throw new DpsError('UNAVAILABLE', `${receiver} answered with status ${status}`)
+  if (status >= 200 && status <= 299) return
+  throw new DpsError('UNAVAILABLE', `${receiver} answered with status ${status}`, {
+    hint:
+      status >= 300 && status <= 399
+        ? 'it redirects: use the address that it leads to'
+        : 'check its address, and whether it accepts a POST with JSON',
+  })
 }

@@ -167,6 +167,18 @@ export function isHost(value: string): boolean {
   )
 }
 
+export function isHttpUrl(value: string): boolean {
+  return /^https?:$/.test(URL.parse(value)?.protocol ?? '')
+}
+
+export function isMailAddress(value: string): boolean {
+  return /^[^\s@<>,;:"]+@[^\s@<>,;:"]+$/.test(value)
+}
+
+export function isMailServer(value: string): boolean {
+  return /^smtps?:\/\/[^/]/.test(value) && URL.canParse(value)
+}
+
 /** A copy of the settings for a report. */
 export function withoutSecretSettings(settings: NodeSettings): unknown {
   const { secrets, save: _, ...rest } = settings

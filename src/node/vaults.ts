@@ -4,7 +4,9 @@ import type { CopiesService, ExtentOverview, Policies } from '../healing/index.j
 import { DEFAULT_POLICY, listVaults, type VaultRecord } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { pressureOf } from '../placement/index.js'
+import { isOnDriveOf } from '../store/index.js'
 import {
+  backupOf,
   ReadTimes,
   Repositories,
   TrafficMeter,
@@ -70,7 +72,11 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
   const { storage, host, metadataParts, reading, writes, copies, policies, overview } = init
   const { metadata, memberKeys, history, cluster, members, reportedLost, state } = metadataParts
   const { repositories, meter, client, reads, isConnected, log } = reading
-  const shared = { metadata, memberKeys, repositories, clock, peerId }
+  const isOnOwnDisk = async (folder: string) => {
+    const disks = (await storage.disks.list()).filter(({ state }) => state !== 'missing')
+    return isOnDriveOf(folder, [settings.dataDir, ...disks.map(({ path }) => path)])
+  }
+  const shared = { metadata, memberKeys, repositories, clock, peerId, isOnOwnDisk }
   const setup = new VaultSetup({
     ...shared,
     cluster,
@@ -115,15 +121,20 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
       alerts: all.flatMap((vault) => vaultAlerts(view!, vault, clock.now())),
     }
   }
+  const backups = () => {
+    const view = state()
+    return view ? listVaults(view).map((vault) => backupOf(view, vault, clock.now())) : []
+  }
   const parts: Part[] = settings.offline ? [] : [vaults]
   if (host !== undefined) {
     const isMember = (other: string) => members.isMember(other)
     const methods = {
       read: reads.read.bind(reads),
       run: vaults.runHere.bind(vaults),
+      snapshots: vaults.snapshotsHere.bind(vaults),
       activity: vaults.activityHere.bind(vaults),
     }
     parts.push(writerServer({ streams: host, log, isMember }, methods))
   }
-  return { vaults, setup, watched, pressure, parts }
+  return { vaults, setup, watched, backups, pressure, parts }
 }

@@ -10,14 +10,15 @@
  */
 
 export { NOT_IN_A_VAULT } from './format/coverage.js'
-export { newWords, recipientOf } from './format/keys.js'
+export { recipientOf } from './format/keys.js'
 export type { VaultSnapshot } from './format/snapshot.js'
+export { askedPositions, newWords } from './format/words.js'
 export { WriterClient, writerServer } from './member/calls.js'
 export { ReadTimes } from './member/read-times.js'
 export { VaultReads } from './member/reads.js'
 export { Repositories } from './member/repositories.js'
 export { type VaultChanges, VaultSetup } from './member/setup.js'
-export { vaultAlerts, vaultMetrics, watchedVault } from './member/status.js'
+export { backupOf, vaultAlerts, vaultMetrics, watchedVault } from './member/status.js'
 export { TrafficMeter } from './member/traffic-meter.js'
 export { Vaults } from './member/vaults.js'
 export { RunThreads } from './repository/run-threads.js'

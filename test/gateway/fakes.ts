@@ -146,6 +146,7 @@ export async function startApi(
       setBacks: scripted(fakes.setBacks),
       copiesCheck: scripted(fakes.copiesCheck),
       monitor: scripted(fakes.monitor),
+      alerts: scripted(undefined),
       buckets: scripted(fakes.buckets) as Buckets,
       hashes: new HashPool(),
       pathLocks: scripted(undefined),

@@ -119,6 +119,7 @@ export function printCredentials(
 const READABLE = [
   'the files and earlier versions that were stored or cached on it',
   'the logins of vaults, and all that these have until now',
+  'the password of the mail server and the webhook for alerts',
   'the names, sizes and times of all files of the cluster, and their history, up to its removal',
   'histories that were exported with the old key, and whatever was published',
   'the hashes of all passwords, from which weak passwords can be guessed',

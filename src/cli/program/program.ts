@@ -8,6 +8,7 @@ import { SettingOption, sizeArgument, wholeNumber } from '../options.js'
 import { usageError } from '../output/errors.js'
 import type { Output } from '../output/io.js'
 import { addAccessCommands } from './access.js'
+import { addAlertCommands } from './alerts.js'
 import type { Build, HandlerSpec } from './build.js'
 import { addClusterCommands } from './cluster.js'
 import { addContentCommands } from './content.js'
@@ -128,6 +129,7 @@ export function buildProgram(init: ProgramInit): Command {
     addSyncCommands(build)
     addDeviceCommands(build)
     addDurabilityCommands(build)
+    addAlertCommands(build)
     addHistoryCommands(build)
     addVaultCommands(build)
     addProgramCommands(build)

@@ -1,5 +1,4 @@
 /** The commands `vault add`, `set`, `rm` and `take-over`. */
-import { randomInt } from 'node:crypto'
 import { HOUR_MS } from '../../base/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
@@ -10,7 +9,6 @@ import { accessOf, givenAddress, loginOf, wordsOf } from './access.js'
 
 /** A take-over reads the tables of all packs. */
 const SETUP_TIMEOUT_MS = 12 * HOUR_MS
-const ASKED_WORDS = 3
 const WORDS_PER_LINE = 4
 const KEEP_THEM =
   'Without them, nobody can restore the files. Keep them on paper, in another building, with the location and its login.'
@@ -56,12 +54,16 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
     if (options.isOverflow) noteOverflow(context)
     await confirmWords(context, words.split(' ')).catch(giveUp)
   }
-  await client.vaults.addVault(request, call)
+  const { isOnOwnDisk } = await client.vaults.addVault(request, call)
   if (context.json) context.value({ event: 'added', name, location: options.location, words })
   else if (isPerson) context.line(`added the vault ${name}`)
   else context.line(words)
   if (!isPerson) context.note(`write these 24 words down: they are never shown again. ${KEEP_THEM}`)
   if (options.isOverflow && !isPerson) noteOverflow(context)
+  if (isOnOwnDisk)
+    context.note(
+      'warning: the folder is on a disk of the node itself: if that fails, both are gone',
+    )
   if (options.login?.sessionToken)
     context.note('warning: this login is temporary (AWS_SESSION_TOKEN); copies stop when it ends')
   context.note(`the first copy begins now; wait for it with: dps-node vault run ${name}`)
@@ -88,9 +90,8 @@ async function confirmWords(context: CommandContext, words: readonly string[]): 
 }
 
 async function knowsWords(context: CommandContext, words: readonly string[]): Promise<boolean> {
-  const share = words.length / ASKED_WORDS
-  for (let first = 0; first < words.length; first += share) {
-    const at = first + randomInt(share)
+  const { askedPositions } = await import('../../vault/index.js')
+  for (const at of askedPositions(words)) {
     const answer = await answerTo(context, `Word ${at + 1}: `)
     if (answer.toLowerCase() !== words[at]) return false
   }

@@ -104,6 +104,7 @@ function screen(context: CommandContext, vault: VaultDetails): void {
     'Writer',
     activity === undefined ? vault.writer : `${vault.writer}, ${activityText(activity)}`,
   )
+  if (vault.shortcoming) row('Note', vault.shortcoming)
   if (activity?.notice) row('Problem', activity.notice)
   for (const { message, hint } of vault.alerts)
     row('Problem', [message, context.hint(hint)].filter(Boolean).join('; '))

@@ -1,11 +1,15 @@
 /** The API methods with which a dashboard shows the whole cluster. */
 
+import { DpsError } from '../../base/index.js'
 import type { MonitorService } from '../../contract/index.js'
-import type { ClusterMonitor } from '../services.js'
+import type { AlertControl, ClusterMonitor } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 import { LISTING_SIZE } from './sizes.js'
 
-export function monitorService(monitor: ClusterMonitor): ServiceMethods<typeof MonitorService> {
+export function monitorService(
+  monitor: ClusterMonitor,
+  alerts: AlertControl,
+): ServiceMethods<typeof MonitorService> {
   return {
     watchCluster: { verb: 'read', run: (_, { options }) => monitor.watch(options) },
     whatIf: {
@@ -21,5 +25,30 @@ export function monitorService(monitor: ClusterMonitor): ServiceMethods<typeof M
       size: LISTING_SIZE,
       run: ({ rangeMs }) => monitor.samples(rangeMs),
     },
+    listSafeguards: {
+      verb: 'manage',
+      run: async (_, { options }) => ({ safeguards: await monitor.safeguards(options) }),
+    },
+    listAlertChannels: {
+      verb: 'manage',
+      run: async (_, { options }) => ({ channels: await alerts.list(options) }),
+    },
+    setAlertChannel: {
+      verb: 'manage',
+      run: (addresses, { options }) => alerts.set(addresses, options).then(() => ({})),
+    },
+    testAlertChannel: {
+      verb: 'manage',
+      run: ({ kind }, { options }) => alerts.test(given(kind), options).then(() => ({})),
+    },
+    removeAlertChannel: {
+      verb: 'manage',
+      run: ({ kind }, { options }) => alerts.remove(given(kind), options).then(() => ({})),
+    },
   }
+}
+
+function given<Kind>(kind: Kind | ''): Kind {
+  if (kind === '') throw new DpsError('INVALID_ARGUMENT', 'the kind must be mail or webhook')
+  return kind
 }

@@ -26,6 +26,7 @@ import type { LoginLimits } from '../access/login-limits.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import type {
   AddedSpace,
+  AlertControl,
   ArchiveControl,
   AuthorityControl,
   BalanceControl,
@@ -98,6 +99,7 @@ export interface Services extends ContentServiceComponents {
   disks: DiskControl
   copiesCheck: CopiesCheckControl
   monitor: ClusterMonitor
+  alerts: AlertControl
   sessions: BrowserSessions
   s3Keys: S3KeyControl
   buckets: Pick<Buckets, 'public'>
@@ -119,7 +121,7 @@ export function apiMethods(
     ...methodsOf(NamespaceService, namespaceService(services)),
     ...methodsOf(DurabilityService, durabilityService(services)),
     ...methodsOf(EditService, editService(services.editing)),
-    ...methodsOf(MonitorService, monitorService(services.monitor)),
+    ...methodsOf(MonitorService, monitorService(services.monitor, services.alerts)),
     ...methodsOf(DeviceService, deviceService(services, addresses)),
     ...methodsOf(DiskService, diskService(services.disks)),
     ...methodsOf(VaultService, vaultService(services.vaults, services.vaultSetup)),

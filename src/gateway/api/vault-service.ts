@@ -1,8 +1,9 @@
 /** The API methods for vaults. */
-import { delay } from '../../base/index.js'
+import { DpsError, delay } from '../../base/index.js'
 import type { VaultOptions, VaultService } from '../../contract/index.js'
 import type { VaultChanges, VaultTask } from '../../vault/index.js'
 import type { VaultControl, VaultSetupControl } from '../services.js'
+import type { ApiCall } from './api-call.js'
 import type { ServiceMethods } from './methods.js'
 
 const PROGRESS_EVERY_MS = 500
@@ -17,30 +18,41 @@ export function vaultService(
       verb: 'read',
       run: async (_, { options }) => ({ vaults: await vaults.list(options) }),
     },
+    listVaultSnapshots: {
+      verb: 'manage',
+      run: ({ name }, { options }) => vaults.snapshots(name, options),
+    },
     addVault: {
-      // It lets the node use a folder of its machine, or any address that it can reach.
-      verb: 'local',
-      run: ({ name, recipient, options, dryRun }, call) =>
-        setup.add(name, recipient, changesOf(options), { ...call.options, dryRun }).then(nothing),
+      verb: 'manage',
+      run: async ({ name, recipient, options, dryRun, needsBucket }, call) => {
+        const changes = changesOf(options)
+        const needsEmptyFolder = !isLocal(call)
+        if (!isLocal(call)) refuseAny([changes.lockMs, changes.isOverflow].filter(Boolean))
+        const how = { ...call.options, dryRun, needsBucket, needsEmptyFolder }
+        return setup.add(name, recipient, changes, how)
+      },
     },
     setVault: {
-      // See addVault.
-      verb: 'local',
-      run: ({ name, options }, call) =>
-        setup.set(name, changesOf(options), call.options).then(nothing),
+      verb: 'manage',
+      run: async ({ name, options }, call) => {
+        const changes = changesOf(options)
+        const { login: _, paths: __, limitBytesPerSecond: ___, ...others } = changes
+        if (!isLocal(call)) refuseAny(Object.values(others))
+        return setup.set(name, changes, call.options).then(nothing)
+      },
     },
     removeVault: {
       verb: 'manage',
       run: ({ name }, call) => setup.remove(name, call.options).then(nothing),
     },
     takeOverVault: {
-      // See addVault.
+      // It lets the node read any folder of its machine.
       verb: 'local',
       run: ({ name, words, options, force }, call) =>
         setup.takeOver(name, words, changesOf(options), { ...call.options, force }).then(nothing),
     },
     rebuildFromVault: {
-      // See addVault.
+      // See takeOverVault.
       verb: 'local',
       async *run({ words, options, snapshotId, atMs }, call) {
         let notice = ''
@@ -73,6 +85,20 @@ export function vaultService(
       },
     },
   }
+}
+
+function isLocal({ principal }: ApiCall): boolean {
+  return principal.verbs.has('local')
+}
+
+/** A stolen login must not move the only copies of files to a store of its own, or lock objects for a year. */
+function refuseAny(values: readonly unknown[]): void {
+  if (values.every((value) => value === undefined)) return
+  throw new DpsError(
+    'PERMISSION_DENIED',
+    'only the owner of the node can move a vault, lock it, or make it the overflow',
+    { hint: 'run on the machine of this node: dps-node vault set --help' },
+  )
 }
 
 function changesOf(options: VaultOptions | undefined): VaultChanges {

@@ -8,7 +8,7 @@ import type { WorkerComponents } from '../../observability/index.js'
 import type { Alert, WatchedCluster } from './watched-cluster.js'
 
 export interface AlertMessage extends Alert {
-  event: 'raised' | 'cleared'
+  event: 'raised' | 'cleared' | 'test'
   /** ISO 8601 */
   time: string
   /** The id of the cluster. */
@@ -17,9 +17,11 @@ export interface AlertMessage extends Alert {
 
 /** An address for alerts, for example a webhook. */
 export interface AlertReceiver {
-  /** The setting with the address. */
+  /** The setting of this kind of receiver. It names the worker. */
   setting: string
-  /** Rejects if messages can't be sent with these settings. Called when the node has started. */
+  /** How messages name the receiver. It contains no secret. @default `setting` */
+  title?: string
+  /** Rejects if messages can't be sent with these settings. Called once, before the first alert. */
   check?(signal: AbortSignal): Promise<void>
   /** Rejects if the receiver doesn't accept the message. */
   send(message: AlertMessage, signal: AbortSignal): Promise<void>
@@ -36,6 +38,19 @@ const LOOK_EVERY_MS = 10_000
 const LASTS_MS = 30_000
 const RETRY_MS_MAX = 10 * 60_000
 
+const TEST: Alert = {
+  id: 'test',
+  level: 'warning',
+  message: 'This is a test: alerts of your drive arrive here',
+  hint: '',
+  node: '',
+}
+
+export interface SendProblem {
+  message: string
+  hint: string
+}
+
 interface Known {
   alert: Alert
   sinceMs: number
@@ -48,31 +63,47 @@ export class AlertSender extends WorkerPart implements Part {
   protected readonly worker: PacedWorker
   readonly #known = new Map<string, Known>()
   #isChecked = false
-  #problem: { message: string; hint: string } | undefined
+  #problem: SendProblem | undefined
+  /** Unlike an alert, a test is not repeated. So this stays until a message is accepted. */
+  #testProblem: SendProblem | undefined
 
   constructor(components: AlertSenderComponents) {
     super()
     this.#components = components
-    const { setting } = components.receiver
+    const { setting, title = setting } = components.receiver
     const log = components.log.child({ component: 'durability', service_id: this.serviceId })
     this.worker = new PacedWorker(components, (signal) => this.#look(signal), {
       name: setting.replace('.', '-'),
       retryMinMs: LOOK_EVERY_MS,
       retryMaxMs: RETRY_MS_MAX,
       onError: (err, { retryMs }) => {
-        const { message, hint } = toDpsError(err)
-        this.#problem = {
-          message: `alerts don't reach ${setting}: ${message}`,
-          hint: hint ?? 'correct the setting, then restart the node',
-        }
-        log.warn({ err, retry_ms: retryMs }, `alerts don't reach ${setting}`)
+        this.#problem = this.#problemOf(err)
+        log.warn({ err, retry_ms: retryMs }, `alerts don't reach ${title}`)
       },
     })
   }
 
   /** The reason why the last message could not be sent. */
-  problems(): { message: string; hint: string }[] {
-    return this.#problem === undefined ? [] : [this.#problem]
+  problems(): SendProblem[] {
+    const problem = this.#problem ?? this.#testProblem
+    return problem === undefined ? [] : [problem]
+  }
+
+  /** Sends a test message. Until the next message, {@link problems} has the outcome. @throws the error of the receiver */
+  async test(signal: AbortSignal): Promise<void> {
+    try {
+      await this.#send('test', this.#components.cluster().clusterId, TEST, signal)
+    } catch (error) {
+      if (!signal.aborted) this.#testProblem = this.#problemOf(error)
+      throw error
+    }
+    this.worker.wake()
+  }
+
+  #problemOf(error: unknown): SendProblem {
+    const { setting, title = setting } = this.#components.receiver
+    const { message, hint = 'try it with: dps-node alerts test' } = toDpsError(error)
+    return { message: `alerts don't reach ${title}: ${message}`, hint }
   }
 
   /** If sending fails, the same message is sent again later. So a receiver may get it twice. */
@@ -101,7 +132,7 @@ export class AlertSender extends WorkerPart implements Part {
     return LOOK_EVERY_MS
   }
 
-  #send(
+  async #send(
     event: AlertMessage['event'],
     cluster: string,
     alert: Alert,
@@ -109,6 +140,8 @@ export class AlertSender extends WorkerPart implements Part {
   ): Promise<void> {
     const { clock, receiver } = this.#components
     const time = new Date(clock.now()).toISOString()
-    return receiver.send({ event, time, cluster, ...alert }, signal)
+    await receiver.send({ event, time, cluster, ...alert }, signal)
+    this.#problem = undefined
+    this.#testProblem = undefined
   }
 }

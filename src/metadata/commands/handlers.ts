@@ -3,7 +3,7 @@
 import { CONTENT_COMMANDS } from '../contents/index.js'
 import { LOCK_COMMANDS } from '../locks/index.js'
 import { type CommandHandler, noteSetBack, raiseLevel } from '../machine/index.js'
-import { CLUSTER_COMMANDS } from '../members/index.js'
+import { CLUSTER_COMMANDS, setAlertChannels } from '../members/index.js'
 import { NAMESPACE_COMMANDS } from '../namespace/index.js'
 import { HISTORY_COMMANDS } from '../seals/index.js'
 import { ACCESS_COMMANDS, LOGIN_COMMANDS, S3_COMMANDS, setStars } from '../users/index.js'
@@ -19,6 +19,7 @@ export const COMMANDS = [
   noteSetBack,
   ...SESSION_COMMANDS,
   ...CLUSTER_COMMANDS,
+  setAlertChannels,
   ...NAMESPACE_COMMANDS,
   ...CONTENT_COMMANDS,
   seal,

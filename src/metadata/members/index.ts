@@ -1,5 +1,6 @@
 /** The records of the cluster, its nodes and invitations, with their commands. */
 
+export { ALERT_CHANNELS_KEY, readAlertChannels, setAlertChannels } from './alert-channels.js'
 export {
   type Admission,
   decodeAdmission,

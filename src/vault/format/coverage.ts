@@ -14,6 +14,7 @@ export const NOT_IN_A_VAULT = {
   audit: 'the audit log',
   historyProtection: 'the lock and the key of the history',
   members: 'members, invitations, the settings of nodes and the certificate authority',
+  alerts: 'the mail and the webhook for alerts',
   otherVaults: 'other vaults',
 } as const
 
@@ -64,6 +65,7 @@ export const COVERAGE: Record<Exclude<keyof typeof PREFIX, 'meta'> | `m/${string
   nodes: ['members'],
   invitations: ['members'],
   'm/ca': ['members'],
+  'm/alerts': ['alerts'],
 
   sessions: ['derived'],
   outcomes: ['derived'],

@@ -1,19 +1,14 @@
 /** The 24 words of a vault are an X25519 identity of age. The keys of its objects are stored as age files for it. */
-import { hash, randomBytes } from 'node:crypto'
-import { bech32 } from '@scure/base'
+import { hash } from 'node:crypto'
 import { DpsError, FORMAT, type FormatStamp, OWN_STAMP, parseStamp } from '../../base/index.js'
 import { HISTORY_KEY_BYTES, HistoryKey } from '../../chain/index.js'
-import { secretOfWords, wordsOfKey } from '../../metadata/index.js'
+import { secretOfWords } from '../../metadata/index.js'
 import type { NewObject } from '../stores/store.js'
 import { objectName } from './envelope.js'
+import { identityOf } from './words.js'
 
 /** An age file with one key has less than 300 bytes. */
 export const KEY_OBJECT_BYTES_MAX = 1024
-
-/** Makes a random 256-bit key, and returns it as 24 English words with spaces between them (BIP 39). */
-export function newWords(): string {
-  return wordsOfKey({ secret: randomBytes(HISTORY_KEY_BYTES) })
-}
 
 /**
  * The X25519 public key of the words, as an age recipient: `age1…` (https://age-encryption.org/v1).
@@ -22,7 +17,7 @@ export function newWords(): string {
  */
 export async function recipientOf(words: string): Promise<string> {
   const { identityToRecipient } = await import('./age.js')
-  return identityToRecipient(identityOf(words))
+  return identityToRecipient(identityOf(secretOfWords(words)))
 }
 
 /**
@@ -46,7 +41,7 @@ export async function unwrapKey(
   words: string,
 ): Promise<HistoryKey | FormatStamp | undefined> {
   const decrypter = new (await import('./age.js')).Decrypter()
-  decrypter.addIdentity(identityOf(words))
+  decrypter.addIdentity(identityOf(secretOfWords(words)))
   const plain = await decrypter.decrypt(new Uint8Array(wrapped)).catch(() => undefined)
   if (plain === undefined) return undefined
   // Keys of format 1 had no stamp.
@@ -58,8 +53,4 @@ export async function unwrapKey(
 export function keyObject({ wrapped }: { wrapped: Uint8Array }): NewObject {
   const sha256 = hash('sha256', wrapped, 'hex')
   return { name: objectName('keys', sha256), pieces: [wrapped], sizeBytes: wrapped.length, sha256 }
-}
-
-function identityOf(words: string): string {
-  return bech32.encodeFromBytes('AGE-SECRET-KEY-', secretOfWords(words)).toUpperCase()
 }

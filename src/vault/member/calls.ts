@@ -13,6 +13,7 @@ import type { VaultRecord } from '../../metadata/index.js'
 import { type Call, CallClient, CallServer, type StreamOpener } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
 import type { VaultActivity, VaultReport, VaultTaskRequest } from '../tasks/report.js'
+import type { SnapshotList } from './repositories.js'
 
 const INIT = {
   protocol: protocolId('vault'),
@@ -28,6 +29,7 @@ const NOTHING = new Uint8Array(0)
 export interface WriterMethods {
   read(name: string, digest: Digest, options: AbortOptions): Promise<Uint8Array>
   run(request: VaultTaskRequest, options: AbortOptions): Promise<VaultReport>
+  snapshots(name: string, options: AbortOptions): Promise<SnapshotList>
   activity(name: string): VaultActivity | undefined
 }
 
@@ -81,6 +83,12 @@ export class WriterClient implements Part {
     return parsed(body.slice())
   }
 
+  async snapshots({ name, writer }: VaultRecord, { signal }: AbortOptions): Promise<SnapshotList> {
+    const request = { payload: Buffer.from(name) }
+    const options = { signal, timeoutMs: READ_TIMEOUT_MS }
+    return parsed((await this.#calls.call(writer, 'snapshots', request, options)).body.slice())
+  }
+
   /** The task that the writer is running. Undefined if it is idle. */
   async activity(
     { name, writer }: VaultRecord,
@@ -118,6 +126,10 @@ export function writerServer(
     run: async ({ payload, signal }: Call) => ({
       payload: NOTHING,
       body: jsonOf(await methods.run(parsed(payload), { signal })),
+    }),
+    snapshots: async ({ payload, signal }: Call) => ({
+      payload: NOTHING,
+      body: jsonOf(await methods.snapshots(textOf(payload), { signal })),
     }),
     activity: async ({ payload }: Call) => ({
       payload: jsonOf(methods.activity(textOf(payload)) ?? null),

@@ -1,7 +1,7 @@
 /** The vaults that this member has open. Each is opened at its first use. */
 import { readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type AbortOptions, SerialQueue, wireBytes } from '../../base/index.js'
+import { type AbortOptions, readAhead, SerialQueue, wireBytes } from '../../base/index.js'
 import { keyIdOf } from '../../chain/index.js'
 import {
   emptyVaultState,
@@ -13,7 +13,10 @@ import {
   type VaultSettings,
 } from '../../metadata/index.js'
 import { keyObject } from '../format/keys.js'
+import { compareSnapshots, decodeSnapshot, type VaultSnapshot } from '../format/snapshot.js'
 import { BlobIndex } from '../repository/blob-index.js'
+import { REQUESTS_AT_ONCE, VaultObjects } from '../repository/objects.js'
+import { PackReader, unlessDamaged } from '../repository/pack-reader.js'
 import { Repository } from '../repository/repository.js'
 import { openStore } from '../stores/open-store.js'
 import type { VaultLogin } from '../stores/store.js'
@@ -26,6 +29,15 @@ export interface RepositoriesComponents {
   /** The folder for the indexes. */
   path: string
 }
+
+/** The fields are described in `protos/dps/api/v1/vaults.proto`. */
+export interface SnapshotList {
+  snapshots: { id: string; timeMs: number; paths: string[]; missing: number }[]
+  damaged: number
+}
+
+/** Each one costs a request. */
+const LISTED_SNAPSHOTS_MAX = 100
 
 export class Repositories {
   readonly #components: RepositoriesComponents
@@ -56,11 +68,17 @@ export class Repositories {
   }
 
   async #create(id: string, settings: VaultSettings): Promise<Repository> {
+    const parts = await this.#partsOf(id, settings)
+    return new Repository({ ...parts, index: await BlobIndex.open(this.indexPath(id)) })
+  }
+
+  /** The caller must close the store. */
+  async #partsOf(id: string, settings: VaultSettings) {
     const { metadata, memberKeys, meter } = this.#components
     const state = () => metadata.read({ stale: true })
     const recorded = async () =>
       listVaults(await state()).find((each) => each.id === id)?.state ?? emptyVaultState()
-    return new Repository({
+    return {
       location: settings.location,
       landmarks: async () => {
         const { keys, newest, catalog } = await recorded()
@@ -71,13 +89,54 @@ export class Repositories {
       store: await openStore(settings, await this.loginOf(settings), (traffic) =>
         meter.count(id, traffic),
       ),
-      index: await BlobIndex.open(this.indexPath(id)),
       retired: async () => retiredObjects(await state(), id).flat(),
-      keyOf: async (keyId) => {
+      keyOf: async (keyId: string) => {
         const { keys } = await recorded()
         return keys.some((key) => key.id === keyId) ? memberKeys.find(keyId) : undefined
       },
-    })
+    }
+  }
+
+  /**
+   * Reads the newest snapshots, the newest first. It uses a store of its own, so it neither waits for a task nor
+   * changes what that has listed.
+   *
+   * @throws the errors of the store
+   */
+  async snapshotsOf({ id, settings }: VaultRecord, options: AbortOptions): Promise<SnapshotList> {
+    const parts = await this.#partsOf(id, settings)
+    const objects = new VaultObjects(parts)
+    const reader = new PackReader({ ...parts, versionsOf: (name) => objects.versionsOf(name) })
+    try {
+      const listed = await objects.list('snapshots', options)
+      objects.checkAllSeen()
+      const retired = new Set(await parts.retired())
+      const newest = listed
+        .filter((name) => !retired.has(name))
+        .map((name) => objects.versionsOf(name)[0]!)
+        .sort((a, b) => b.storedAtMs - a.storedAtMs)
+        .slice(0, LISTED_SNAPSHOTS_MAX)
+      const read = (object: (typeof newest)[number]) =>
+        reader
+          .onlyBlob(object.name, options)
+          .then((bytes) => decodeSnapshot(object, bytes))
+          .catch(unlessDamaged)
+      const found: VaultSnapshot[] = []
+      for await (const snapshot of readAhead(newest, read, REQUESTS_AT_ONCE))
+        if (snapshot !== undefined) found.push(snapshot)
+      const snapshots = found
+        .sort((a, b) => compareSnapshots(b, a))
+        .map(({ id, block, paths, missing }) => ({
+          id,
+          timeMs: block.timeMs,
+          paths,
+          missing: missing.length,
+        }))
+      return { snapshots, damaged: newest.length - found.length }
+    } finally {
+      reader.close()
+      parts.store.close()
+    }
   }
 
   /** The folder of this node's blob index for the vault with this id. */

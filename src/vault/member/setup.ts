@@ -9,6 +9,7 @@ import {
   DpsError,
   humanBytes,
   MINUTE_MS,
+  SerialQueue,
   type WallClock,
   wireBytes,
 } from '../../base/index.js'
@@ -57,6 +58,7 @@ import {
   isInS3,
   type NewObject,
   type ObjectStore,
+  type StoreCreateOptions,
   type VaultAddress,
   type VaultLogin,
 } from '../stores/store.js'
@@ -76,6 +78,8 @@ export interface VaultSetupComponents {
   clock: WallClock
   /** The size of the files for which the nodes still have room. */
   usableBytes(options: AbortOptions): Promise<number>
+  /** Whether a folder is on a disk that also has this node's own data. */
+  isOnOwnDisk(folder: string): Promise<boolean>
   dataDir: string
   peerId: string
 }
@@ -105,6 +109,7 @@ const LIMIT_BYTES_MIN = 1024
 /** All vaults share one record of the state. */
 const SETTINGS_CHARS_MAX = 16 * 1024
 
+type AddOptions = Omit<StoreCreateOptions, 'isLocked'> & { dryRun?: boolean }
 type WaitOptions = AbortOptions & Pick<UnlockInit, 'onWait'>
 
 /** Settings, with the login before its encryption. */
@@ -126,13 +131,17 @@ interface NewVault {
 /** Each method tries the store first, and changes nothing in the cluster if that fails. */
 export class VaultSetup {
   readonly #components: VaultSetupComponents
+  readonly #adding = new SerialQueue()
+  /** The last vault whose key is in its store, while the cluster may lack its record. */
+  #unrecorded: NewVault | undefined
 
   constructor(components: VaultSetupComponents) {
     this.#components = components
   }
 
   /**
-   * Makes a new vault. This node becomes its writer.
+   * Makes a new vault. This node becomes its writer. A call that is repeated with the same recipient ends the work of
+   * the first one, or finds it done.
    *
    * @param recipient the public key of its words
    * @param options.dryRun only creates the bucket or folder, and tries to write and read there
@@ -143,16 +152,39 @@ export class VaultSetup {
     name: string,
     recipient: string,
     changes: VaultChanges,
-    { dryRun = false, ...options }: AbortOptions & { dryRun?: boolean } = {},
+    options: AddOptions = {},
+  ): Promise<{ isOnOwnDisk: boolean }> {
+    const add = () => this.#add(name, recipient, changes, options)
+    await (options.dryRun ? add() : this.#adding.run(add))
+    const { location = '' } = changes
+    return { isOnOwnDisk: !isInS3({ location }) && (await this.#components.isOnOwnDisk(location)) }
+  }
+
+  async #add(
+    name: string,
+    recipient: string,
+    changes: VaultChanges,
+    { dryRun = false, needsBucket, needsEmptyFolder, ...options }: AddOptions,
   ): Promise<void> {
     const { metadata, memberKeys, clock } = this.#components
     const view = await metadata.read(options)
+    const isRepeated = ({ name: other, settings }: Pick<VaultRecord, 'name' | 'settings'>) =>
+      other === name &&
+      settings.recipient === recipient &&
+      settings.location === changes.location &&
+      settings.endpoint === (changes.endpoint ?? '')
+    if (listVaults(view).some(isRepeated)) return
     checkNewVault(view, name)
+    // Once the store has a key, a caller that goes away must not leave it there without a vault.
+    const toTheEnd = { ...options, signal: undefined }
+    const begun = this.#unrecorded
+    if (begun && isRepeated({ name: begun.name, settings: begun.access.settings }))
+      return dryRun ? undefined : this.#record(begun, toTheEnd)
     const access = await this.#changed({ ...DEFAULTS, recipient }, changes, view)
     checkOverflow(view, { name, settings: access.settings })
     const { location, lockMs } = access.settings
     await withStore(access, async (store) => {
-      await store.create({ ...options, isLocked: lockMs > 0 })
+      await store.create({ ...options, isLocked: lockMs > 0, needsBucket, needsEmptyFolder })
       const objects = new VaultObjects({ store, location, landmarks: async () => [] })
       for (const folder of VAULT_FOLDERS) {
         if ((await objects.list(folder, options)).length === 0) continue
@@ -165,12 +197,12 @@ export class VaultSetup {
       if (dryRun) return
       const key = await newKey(memberKeys, view, access.settings)
       const stored = keyObject(key)
-      await objects.put(stored, options)
+      await objects.put(stored, toTheEnd)
       const lockedUntilMs = lockMs > 0 ? lockEnd(store.now(), lockMs) : 0
       try {
-        checkIsOutside(await metadata.read(options), location, stored)
-        if (lockMs > 0) await lockKey(store, stored.name, lockedUntilMs, options)
-        await objects.pointTo('keys', stored.name, options)
+        checkIsOutside(await metadata.read(toTheEnd), location, stored)
+        if (lockMs > 0) await lockKey(store, stored.name, lockedUntilMs, toTheEnd)
+        await objects.pointTo('keys', stored.name, toTheEnd)
       } catch (error) {
         await objects.remove(stored.name, {}).catch(() => {})
         throw error
@@ -181,8 +213,14 @@ export class VaultSetup {
         prunedAtMs: clock.now(),
         purges: await purgesOf(view),
       }
-      await this.#put({ name, formerId: '', access, state }, options)
+      await this.#record({ name, formerId: '', access, state }, toTheEnd)
     })
+  }
+
+  async #record(vault: NewVault, options: AbortOptions): Promise<void> {
+    this.#unrecorded = vault
+    await this.#put(vault, options)
+    this.#unrecorded = undefined
   }
 
   /**

@@ -1,7 +1,7 @@
 /** What people and dashboards are told about vaults. Every member reads it from its replica. */
 
 import { DAY_MS, plural } from '../../base/index.js'
-import type { Alert, WatchedVault } from '../../healing/index.js'
+import type { Alert, Backup, WatchedVault } from '../../healing/index.js'
 import {
   blockAt,
   coldHealthOf,
@@ -153,6 +153,27 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
     add('unchecked', `has had no trial restore ${since}`, `try one: dps-node vault check ${name}`)
   }
   return alerts
+}
+
+/** A sentence that says why a vault is no good backup of all files, apart from its alerts. Empty if there is no such reason. */
+export function shortcomingOf(view: Getter, { name, settings, state }: VaultRecord): string {
+  const reason =
+    (settings.isOverflow && 'is the overflow, and no backup of the files that move there') ||
+    (hasColdContents(view, name) && 'has the only copy of cold files, and is no backup of them') ||
+    (state.isOnOwnDisk && 'is on a disk of the node itself: if that fails, both are gone') ||
+    (state.complete === undefined && 'has no complete copy yet') ||
+    (!(settings.paths.includes('/') && state.complete?.paths.includes('/')) &&
+      'has only some of the folders')
+  return reason ? `The vault ${name} ${reason}.` : ''
+}
+
+/** @param nowMs the cluster's time */
+export function backupOf(view: Getter, vault: VaultRecord, nowMs: number): Backup {
+  const { name, settings } = vault
+  const isOverflow = settings.isOverflow === true
+  const [alert] = isOverflow ? [] : vaultAlerts(view, vault, nowMs)
+  const doubt = alert ? `${alert.message}.` : shortcomingOf(view, vault)
+  return { name, doubt, isOverflow, isFolder: !isInS3(settings) }
 }
 
 function minuteOf(timeMs: number): string {

@@ -33,18 +33,18 @@ import {
 } from '../tasks/report.js'
 import type { WriterClient } from './calls.js'
 import type { VaultReads } from './reads.js'
-import type { Repositories } from './repositories.js'
-import { vaultAlerts, watchedVault } from './status.js'
+import type { Repositories, SnapshotList } from './repositories.js'
+import { shortcomingOf, vaultAlerts, watchedVault } from './status.js'
 import type { TrafficMeter } from './traffic-meter.js'
 import { notWriter, VaultWriter, type VaultWriterComponents } from './writer.js'
 
 export interface VaultsComponents extends VaultWriterComponents {
   metadata: Metadata
-  repositories: Pick<Repositories, 'of' | 'loginOf' | 'keepOnly'>
+  repositories: Pick<Repositories, 'of' | 'loginOf' | 'keepOnly' | 'snapshotsOf'>
   reads: Pick<VaultReads, 'onFailure'>
   meter: Pick<TrafficMeter, 'total'>
   /** Undefined without a network. */
-  client: Pick<WriterClient, 'run' | 'activity'> | undefined
+  client: Pick<WriterClient, 'run' | 'activity' | 'snapshots'> | undefined
 }
 
 /** The fields are described in `protos/dps/api/v1/vaults.proto`. */
@@ -62,6 +62,7 @@ export interface VaultInfo {
   newestId: string
   activity: VaultActivity | undefined
   alerts: Alert[]
+  shortcoming: string
 }
 
 const LOOK_MS = 2_000
@@ -126,6 +127,7 @@ export class Vaults implements Part {
         newestId: newest ? snapshotIdOf(newest.name) : '',
         activity: await this.#activityOf(vault, options),
         alerts: vaultAlerts(view, vault, clock.now()),
+        shortcoming: shortcomingOf(view, vault),
       }
     }
     return Promise.all(listVaults(view).map(describe))
@@ -142,16 +144,7 @@ export class Vaults implements Part {
     const vault = vaultNamed(view, request.name)
     if (client !== undefined && isConnected(vault.writer))
       return client.run(vault, request, options)
-    if (vault.writer !== peerId && !isInS3(vault.settings)) {
-      const node = readNode(view, vault.writer)?.name || 'a node'
-      throw new DpsError(
-        'UNAVAILABLE',
-        `the vault '${vault.name}' is a folder of ${node}, which is away`,
-        {
-          hint: `start that node, or bring the disk here: dps-node vault set ${vault.name} --location FOLDER`,
-        },
-      )
-    }
+    if (vault.writer !== peerId && !isInS3(vault.settings)) throw folderIsAway(view, vault)
     if (vault.writer !== peerId) await this.#replaceWriter(vault, options)
     return this.runHere(request, options)
   }
@@ -171,6 +164,24 @@ export class Vaults implements Part {
     const writer = this.#writers.get(request.name)
     if (writer === undefined) throw notWriter(request.name)
     return writer.run(request, options)
+  }
+
+  /** @throws NOT_FOUND, UNAVAILABLE if the vault or the node with its folder is away, and the other errors of its store */
+  async snapshots(name: string, options: AbortOptions = {}): Promise<SnapshotList> {
+    const { metadata, repositories, client, isConnected, peerId } = this.#components
+    const view = await metadata.read(options)
+    const vault = vaultNamed(view, name)
+    if (client !== undefined && isConnected(vault.writer)) return client.snapshots(vault, options)
+    if (vault.writer !== peerId && !isInS3(vault.settings)) throw folderIsAway(view, vault)
+    return repositories.snapshotsOf(vault, options)
+  }
+
+  /** Like {@link snapshots}, for another member. Fails if this node is not the writer. */
+  async snapshotsHere(name: string, options: AbortOptions): Promise<SnapshotList> {
+    const { metadata, repositories, peerId } = this.#components
+    const vault = vaultNamed(await metadata.read(options), name)
+    if (vault.writer !== peerId) throw notWriter(name)
+    return repositories.snapshotsOf(vault, options)
   }
 
   /** The task that this node is running for a vault. Undefined if it is idle, or not the writer. */
@@ -231,4 +242,11 @@ export class Vaults implements Part {
     const isLate = state === 'suspect' && settings.isOverflow === true && isFilling()
     return isInS3(settings) && (state === 'offline' || state === 'removed' || isLate)
   }
+}
+
+function folderIsAway(view: Getter, { name, writer }: VaultRecord): DpsError {
+  const node = readNode(view, writer)?.name || 'a node'
+  return new DpsError('UNAVAILABLE', `the vault '${name}' is a folder of ${node}, which is away`, {
+    hint: `start that node, or bring the disk here: dps-node vault set ${name} --location FOLDER`,
+  })
 }

@@ -23,12 +23,15 @@ import {
   type ObjectRef,
   type ObjectStore,
   refusal,
+  type StoreCreateOptions,
   type StoredVersion,
   StoreFullError,
 } from './store.js'
 
 /** The folder in which objects are written before they get their names. */
 const UNFINISHED = '.dps-unfinished'
+/** What a vault has at its top, and what an empty disk has. */
+const OWN_NAMES = [UNFINISHED, 'keys', 'packs', 'snapshots', 'catalogs', 'latest', 'lost+found']
 /** Calls of a disk that hangs keep their threads, and the node needs the others. */
 const STATS_AT_ONCE = 2
 /** A longer read would look silent on a slow network share. */
@@ -52,9 +55,15 @@ export class FolderStore implements ObjectStore {
     this.#root = root
   }
 
-  create({ isLocked, signal }: AbortOptions & { isLocked: boolean }): Promise<void> {
+  create({ isLocked, needsEmptyFolder, signal }: StoreCreateOptions): Promise<void> {
     if (isLocked) return this.lock()
     return this.#send({ signal }, async () => {
+      const names = needsEmptyFolder ? await readdir(this.#root).catch(unlessMissing) : []
+      if (names?.some((name) => !OWN_NAMES.includes(name))) {
+        throw new DpsError('FAILED_PRECONDITION', `${this.#root} has other files`, {
+          hint: `choose an empty folder, or a new one like ${join(this.#root, 'vault')}`,
+        })
+      }
       await makeFolder(this.#root)
       await makeFolder(join(this.#root, 'keys'))
     })
@@ -249,7 +258,10 @@ export class FolderStore implements ObjectStore {
           remedy: 'make room on its disk',
         })
       }
-      if (code === 'PERMISSION_DENIED') throw new DpsError(code, message, { cause })
+      if (code === 'PERMISSION_DENIED') {
+        const hint = 'give the user that runs the node the right to read and write there'
+        throw new DpsError(code, `${this.#root} can't be used: ${message}`, { cause, hint })
+      }
       const what = code === 'NOT_FOUND' ? 'is not there' : `can't be used: ${message}`
       throw new DpsError('UNAVAILABLE', `${this.#root} ${what}`, {
         cause,

@@ -36,6 +36,7 @@ import {
   type ObjectRef,
   type ObjectStore,
   refusal,
+  type StoreCreateOptions,
   type StoredVersion,
   StoreFullError,
   type VaultAddress,
@@ -116,13 +117,19 @@ export class S3Store implements ObjectStore {
     )
   }
 
-  async create({ isLocked, ...options }: AbortOptions & { isLocked: boolean }): Promise<void> {
+  async create({ isLocked, needsBucket, ...options }: StoreCreateOptions): Promise<void> {
     const { bucket: Bucket, prefix: Prefix, endpoint } = this.#init
     const look = new ListObjectsV2Command({ Bucket, Prefix, MaxKeys: 1 })
     try {
       await this.#send((call) => this.#client.send(look, call), options)
     } catch (error) {
       if (answerOf(error).name !== 'NoSuchBucket') throw error
+      if (needsBucket) {
+        throw new DpsError('NOT_FOUND', `there is no bucket '${Bucket}' at ${endpoint || 'AWS'}`, {
+          cause: error,
+          hint: 'check its name, or create it',
+        })
+      }
       const LocationConstraint = this.#region as BucketLocationConstraint
       const isElsewhere = endpoint === '' && this.#region !== DEFAULT_REGION
       const create = new CreateBucketCommand({

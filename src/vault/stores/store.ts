@@ -72,7 +72,7 @@ export interface ObjectStore {
   /** True if the login may not list versions. Then listings have only the latest ones. */
   readonly hidesVersions?: boolean
   /** Creates the bucket or folder if it is missing. */
-  create(options: AbortOptions & { isLocked: boolean }): Promise<void>
+  create(options: StoreCreateOptions): Promise<void>
   /** All versions whose names begin with `folder`, also those behind delete markers. Of each name, the oldest is first. */
   list(folder: string, options: AbortOptions): Promise<StoredVersion[]>
   /** Asks for one object by its name. Undefined if the store lacks it. @throws READ_REFUSED */
@@ -109,4 +109,12 @@ export function bytesOfVersions(versions: readonly StoredVersion[]): number {
 
 export function isInS3({ location }: Pick<VaultAddress, 'location'>): boolean {
   return location.startsWith('s3://')
+}
+
+export interface StoreCreateOptions extends AbortOptions {
+  isLocked: boolean
+  /** Throws NOT_FOUND instead of creating a bucket. */
+  needsBucket?: boolean | undefined
+  /** Throws FAILED_PRECONDITION if the folder has anything that a vault doesn't have. */
+  needsEmptyFolder?: boolean | undefined
 }

@@ -32,6 +32,7 @@ import { BLOCKS_PER_BLOB, type SnapshotFields, type VaultSnapshot } from '../for
 import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { treePages } from '../repository/repository.js'
+import { isInS3 } from '../stores/store.js'
 import { writeCatalog } from './catalog.js'
 import { checkRestorable, damageOf, findingsOf, isOfChain, rollbackOf } from './check.js'
 import { reviewColdFiles } from './cold-faults.js'
@@ -55,6 +56,7 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
   const { member, repository, options } = turn
   await turn.look({ isBrief: !isAsked })
   await renewLocks(turn)
+  await noteDisk(turn)
   const { settings, state } = turn.vault
   if (isAsked || !hasSettings(state.newest, settings)) await member.history.seal(options)
   const { store: states, done } = await member.history.openStates(options)
@@ -208,6 +210,13 @@ async function copyState(
       snapshots: turn.repository.names('snapshots').length,
     },
   })
+}
+
+/** At each backup, because disks are added and mounted elsewhere. */
+async function noteDisk(turn: VaultTurn): Promise<void> {
+  const { settings, state } = turn.vault
+  const isOnOwnDisk = !isInS3(settings) && (await turn.member.isOnOwnDisk(settings.location))
+  if (isOnOwnDisk !== (state.isOnOwnDisk === true)) await turn.note({ isOnOwnDisk })
 }
 
 /** Reads the last snapshot, and those of its pages that this member no longer has. Undefined if that fails. */

@@ -54,6 +54,8 @@ export interface TurnComponents {
   reportedLost(): readonly FileId[]
   /** The nodes that have too many bytes, by peer id. Empty while that is not known. */
   pressure(): ReadonlyMap<string, NodePressure>
+  /** Whether a folder is on a disk that also has this node's own data. */
+  isOnOwnDisk(folder: string): Promise<boolean>
   /** The cluster's time. */
   clock: Clock
   peerId: string

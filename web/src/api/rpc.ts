@@ -12,11 +12,14 @@ import {
 export class ApiError extends Error {
   /** One of ConnectRPC's codes, for example `not_found`. `offline` when the node doesn't answer. */
   readonly code: string
+  /** What to do about it, as the terminal would say. Empty if the node has no advice. */
+  readonly hint: string
 
-  constructor(code: string, message: string) {
+  constructor(code: string, message: string, hint = '') {
     super(message)
     this.name = 'ApiError'
     this.code = code
+    this.hint = hint
   }
 }
 
@@ -67,8 +70,20 @@ export function codeOf(status: number): string {
 /** Reads both forms of errors: those of ConnectRPC, and those of the plain HTTP routes. */
 export function errorOf(body: unknown, fallback: string): ApiError {
   const outer = (body ?? {}) as { error?: unknown; code?: string; message?: string }
-  const { code, message } = (outer.error ?? outer) as { code?: string; message?: string }
-  return new ApiError(code?.toLowerCase() ?? fallback, message ?? 'The node refused this.')
+  const {
+    code,
+    message,
+    details,
+    hint = details?.[0]?.debug?.hint,
+  } = (outer.error ?? outer) as ErrorBody
+  return new ApiError(code?.toLowerCase() ?? fallback, message ?? 'The node refused this.', hint)
+}
+
+interface ErrorBody {
+  code?: string
+  message?: string
+  hint?: string
+  details?: { debug?: { hint?: string } }[]
 }
 
 function headersOf(type: string, { isCurrent }: Options) {

@@ -5,12 +5,15 @@ import { Popover } from 'react-aria-components/Popover'
 import { person, seesEverything } from '../state/person'
 import { historyOf } from '../state/place'
 import { useStore } from '../state/store'
+import { system } from '../state/system'
 import { changeTheme } from '../state/theme'
+import { plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { logOut } from './log-out'
 
 export function MoreMenu() {
   const who = useStore(person)
+  const lacking = useStore(system)?.lacking ?? 0
   return (
     <MenuTrigger>
       <Button className="more">
@@ -19,6 +22,12 @@ export function MoreMenu() {
       </Button>
       <Popover className="menu" placement="top end">
         <Menu aria-label="More">
+          {lacking > 0 && (
+            <MenuItem href="#system">
+              <Icon name="alert" small />
+              Protect your files: {plural(lacking, 'step')} left
+            </MenuItem>
+          )}
           <MenuItem href={historyOf('/')}>
             <Icon name="history" small />
             History

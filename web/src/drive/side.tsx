@@ -8,7 +8,7 @@ import { type System, system } from '../state/system'
 import { changeTheme } from '../state/theme'
 import { ForAdmins } from '../ui/allowed'
 import { Bar } from '../ui/blocks'
-import { formatBytes, overflowNote } from '../ui/format'
+import { formatBytes, overflowNote, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { Mark, type MarkState } from '../ui/mark'
 import { MessageBox } from '../ui/message-box'
@@ -109,7 +109,7 @@ export function Side({ folder, onNewFolder }: SideProps) {
 }
 
 /** The most important sentence, and the space on the disks of this node. */
-function State({ system: { status, cluster } }: { system: System }) {
+function State({ system: { status, cluster, lacking } }: { system: System }) {
   const [isAdding, setAdding] = useState(false)
   const hasNodes = seesEverything(useStore(person))
   const { health, disks = [] } = status
@@ -132,6 +132,11 @@ function State({ system: { status, cluster } }: { system: System }) {
             Add a second machine
           </button>
         </ForAdmins>
+      )}
+      {lacking > 0 && (
+        <a className="link small" href="#system">
+          Protect your files: {plural(lacking, 'step')} left
+        </a>
       )}
       <MessageBox title="Add a second machine" isOpen={isAdding} onClose={() => setAdding(false)}>
         <SecondMachine />

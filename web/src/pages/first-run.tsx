@@ -45,6 +45,9 @@ export function FirstRun({ system: { status }, onLeave }: FirstRunProps) {
         <button type="button" className="btn" onClick={onLeave}>
           Look around first
         </button>
+        <a className="btn" href="#system">
+          Set up a backup and alerts
+        </a>
       </footer>
     </div>
   )

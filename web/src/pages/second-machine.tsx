@@ -2,8 +2,14 @@
 
 import { lazy, Suspense, useState } from 'react'
 import { isInstalled } from '../../../src/base/command-form'
-import { createInvitation, type Invitation, listInvitations, removeInvitation } from '../api/drive'
-import { sentenceOf } from '../state/actions'
+import {
+  createInvitation,
+  type Invitation,
+  listInvitations,
+  readCluster,
+  removeInvitation,
+} from '../api/drive'
+import { report, sentenceOf } from '../state/actions'
 import { useCommandForm } from '../state/commands'
 import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
@@ -14,12 +20,41 @@ import { Icon } from '../ui/icons'
 
 const QrCode = lazy(() => import('../ui/qr-code'))
 
+const LOOK_EVERY_MS = 2_000
+
 export function SecondMachine() {
-  const [invitation, setInvitation] = useState<Invitation>()
-  const invite = () =>
-    createInvitation().then(setInvitation, (error) => showToast(sentenceOf(error)))
+  // `before` has the peer ids of the members at the time of the invitation.
+  const [invitation, setInvitation] = useState<Invitation & { before: string[] }>()
+  const invite = async () => {
+    try {
+      const before = (await readCluster()).members.map(({ peerId }) => peerId)
+      setInvitation({ ...(await createInvitation()), before })
+    } catch (error) {
+      report(error)
+    }
+  }
+  const { value: joined } = useAnswer(
+    async () =>
+      invitation &&
+      (await readCluster()).members.find(({ peerId }) => !invitation.before.includes(peerId)),
+    invitation?.id ?? '',
+    invitation ? LOOK_EVERY_MS : 0,
+  )
   const form = useCommandForm()
   const command = invitation && `${form.program} cluster join ${invitation.token}`
+  if (invitation && joined) {
+    return (
+      <div className="second" role="status">
+        <h2>{joined.name || 'The machine'} has joined.</h2>
+        <p className="muted">
+          The <a href="#system">overview</a> shows when your files have their copies there.{' '}
+          <button type="button" className="link" onClick={() => setInvitation(undefined)}>
+            Add another one
+          </button>
+        </p>
+      </div>
+    )
+  }
   return (
     <div className={command ? 'second with-code' : 'second'}>
       <div>
@@ -56,7 +91,7 @@ export function SecondMachine() {
         </ol>
         {invitation && (
           <p className="small muted">
-            For one machine, until{' '}
+            For one machine that can reach this one, until{' '}
             {formatTime(Date.parse(invitation.expires)).replace('Today, ', '')}.{' '}
             <button type="button" className="link" onClick={invite}>
               New invitation

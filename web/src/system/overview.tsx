@@ -11,6 +11,7 @@ import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 import { Alerts } from './alerts'
 import { Charts } from './charts'
+import { Checklist } from './checklist'
 import { Endangered } from './endangered'
 import { Latency } from './latency'
 import { NodeCard } from './node-card'
@@ -46,6 +47,9 @@ export function Overview({ watched }: PageProps) {
           situation={`${files?.failuresTolerated} ${coldFaults} ${nodes.map(({ state }) => state)}`}
         />
       )}
+      <ForAdmins>
+        <Checklist watched={watched} />
+      </ForAdmins>
       <Figures watched={watched} />
       <section className={nodes.length > 1 ? 'nodes-and-links' : ''}>
         <div className="zones">

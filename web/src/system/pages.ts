@@ -1,7 +1,9 @@
 /** The list of pages about the system, in the order of the navigation. */
 import type { ComponentType } from 'react'
 import type { Watched } from '../state/cluster'
+import { AlertChannels } from './alert-channels'
 import { Audit } from './audit'
+import { Backup } from './backup'
 import { Blocks } from './blocks'
 import { Healing } from './healing'
 import { Nodes } from './nodes'
@@ -46,6 +48,8 @@ export const PAGES: readonly SystemPage[] = [
     Content: Healing,
     count: ({ nodes }) => nodes.filter(({ pendingBytes }) => pendingBytes > 0).length,
   },
+  { name: 'backup', title: 'Backup', icon: 'archive', Content: Backup, isForAdmins: true },
+  { name: 'alerts', title: 'Alerts', icon: 'bell', Content: AlertChannels, isForAdmins: true },
   { name: 'history', title: 'History', icon: 'history', Content: Blocks },
   { name: 'policies', title: 'Policies', icon: 'policy', Content: Policies },
   { name: 'people', title: 'People', icon: 'people', Content: People, isForAdmins: true },

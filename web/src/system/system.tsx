@@ -1,4 +1,5 @@
 /** The pages about the system behind the drive: its nodes, copies and history. Loaded when they are opened. */
+import '../styles/safeguards.css'
 import '../styles/system-node.css'
 import '../styles/system.css'
 import { ConnectionNote } from '../drive/connection-note'

@@ -25,7 +25,7 @@ export function Vaults({ vaults }: Pick<Watched['cluster'], 'vaults'>) {
   )
 }
 
-function factsOf(vault: Watched['cluster']['vaults'][number]) {
+export function factsOf(vault: Watched['cluster']['vaults'][number]) {
   const { completeAtMs, checkedAtMs, coldFiles, coldBytes, coldBackup, traffic } = vault
   const backup = coldBackup ? `except for what ${coldBackup} has copied` : 'with no backup'
   const parts = vault.coldSegments > 0 ? ' and parts of others' : ''

@@ -1,0 +1,85 @@
+/** The commands of `alerts`. Addresses with secrets are never arguments, which other users can see. */
+import { DpsError, toDpsError } from '../../base/index.js'
+import type { AlertChannel, Init, SetAlertChannelRequest } from '../../contract/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
+import { EXIT_PARTLY, usageError } from '../output/errors.js'
+import { shown } from '../output/format.js'
+import { answerTo } from '../questions.js'
+
+const SET_ONE = 'set that up: dps-node alerts mail ADDRESS'
+
+async function channelsOf(context: CommandContext): Promise<AlertChannel[]> {
+  const { client } = await context.running()
+  return (await client.monitor.listAlertChannels({}, { signal: context.signal })).channels
+}
+
+/** Exits with 3 if a message could not be sent. */
+export const alertsList: CliCommand = async (context) => {
+  const channels = await channelsOf(context)
+  const rowOf = ({ kind, target, isShared, problem }: AlertChannel) => [
+    kind,
+    shown(target),
+    isShared ? 'all nodes' : 'a setting of this node',
+    shown(problem),
+  ]
+  if (context.json)
+    for (const { kind, target, isShared, problem } of channels)
+      context.value({ kind, target, shared: isShared, problem: problem || null })
+  else context.table(channels.map(rowOf), 1)
+  if (channels.length === 0) context.note(`no alerts are sent; ${SET_ONE}`)
+  return channels.some(({ problem }) => problem !== '') ? EXIT_PARTLY : 0
+}
+
+export const alertsMail: CliCommand = async (context, [address], { sender = '' }) => {
+  await context.running()
+  const mailServer = await secret(context, 'the mail server', 'smtps://NAME:PASSWORD@HOST')
+  await set(context, 'mail', { mail: String(address), mailSender: String(sender), mailServer })
+}
+
+export const alertsWebhook: CliCommand = async (context) => {
+  await context.running()
+  await set(context, 'webhook', { webhook: await secret(context, 'the webhook', 'https://…') })
+}
+
+async function secret(context: CommandContext, what: string, form: string): Promise<string> {
+  const answer = await answerTo(context, `Type ${what}, as ${form} (not shown): `, {
+    isSecret: true,
+  })
+  if (answer !== '') return answer
+  throw usageError(`${what} is needed, as ${form}`, 'type it at the prompt, or pass it on stdin')
+}
+
+async function set(context: CommandContext, kind: string, request: Init<SetAlertChannelRequest>) {
+  const { client } = await context.running()
+  await client.monitor.setAlertChannel(request, { signal: context.signal })
+  if (context.json) context.value({ event: 'set', kind })
+  else context.line('the test message was accepted; all nodes now send their alerts there')
+}
+
+/** Exits with 3 if a message was not accepted. */
+export const alertsTest: CliCommand = async (context) => {
+  const { client } = await context.running()
+  const channels = await channelsOf(context)
+  if (channels.length === 0)
+    throw new DpsError('NOT_FOUND', 'no alerts are sent', { hint: SET_ONE })
+  let exitCode = 0
+  for (const { kind, target } of channels) {
+    const error = await client.monitor
+      .testAlertChannel({ kind }, { signal: context.signal })
+      .then(() => undefined, toDpsError)
+    context.signal.throwIfAborted()
+    if (error) exitCode = EXIT_PARTLY
+    const why = error && [error.message, context.hint(error.hint ?? '')].filter(Boolean).join('; ')
+    if (context.json) context.value({ kind, target, problem: why ?? null })
+    else context.line(shown(`${target}: ${why ?? 'the test message was accepted'}`))
+  }
+  return exitCode
+}
+
+export const alertsRemove: CliCommand = async (context, [given]) => {
+  const { client } = await context.running()
+  const kind = given as AlertChannel['kind']
+  await client.monitor.removeAlertChannel({ kind }, { signal: context.signal })
+  if (context.json) context.value({ event: 'removed', kind })
+  else context.line(`removed the ${kind === 'mail' ? 'mail address' : kind} of the cluster`)
+}

@@ -1,0 +1,226 @@
+/**
+ * Where alerts go: to one mail address and one webhook. The replicated state has them, encrypted, so that every member
+ * can report the loss of another one. If it has none of a kind, the settings of this node apply.
+ */
+
+import {
+  type AbortOptions,
+  DpsError,
+  MINUTE_MS,
+  PacedWorker,
+  type Part,
+  SerialQueue,
+  toDpsError,
+} from '../../base/index.js'
+import { keyIdOf } from '../../chain/index.js'
+import {
+  ALERT_CHANNELS_KEY,
+  type Getter,
+  type MemberKeys,
+  type Metadata,
+  readAlertChannels,
+} from '../../metadata/index.js'
+import {
+  type AlertReceiver,
+  AlertSender,
+  type AlertSenderComponents,
+  type SendProblem,
+} from './alert-sender.js'
+
+const KINDS = ['mail', 'webhook'] as const
+type ChannelKind = (typeof KINDS)[number]
+
+/** Like the settings `alerts.*`. Empty: none. `webhook` and `mailServer` may contain secrets. */
+export interface AlertAddresses {
+  webhook: string
+  mail: string
+  mailServer: string
+  mailSender: string
+}
+
+/** The fields are described in `protos/dps/api/v1/monitor.proto`. */
+export interface AlertChannel {
+  kind: ChannelKind
+  target: string
+  isShared: boolean
+  problem: string
+}
+
+export interface AlertChannelsComponents extends Omit<AlertSenderComponents, 'receiver'> {
+  metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
+  /** This node's replica, if it is open. It needs no quorum. */
+  state(): Getter | undefined
+  memberKeys: Pick<MemberKeys, 'find' | 'createSecret'>
+  /** @throws INVALID_ARGUMENT if an address is malformed */
+  check(addresses: AlertAddresses): void
+  receiverOf(
+    kind: ChannelKind,
+    addresses: AlertAddresses,
+  ): Required<Pick<AlertReceiver, 'title'>> & AlertReceiver
+}
+
+interface OpenChannel extends Omit<AlertChannel, 'problem'> {
+  sender: AlertSender
+  /** Changes with the addresses. */
+  version: string
+}
+
+const NOTHING = new Uint8Array(0)
+
+export class AlertChannels implements Part {
+  readonly serviceId = 'alert-channels'
+  readonly #components: AlertChannelsComponents
+  readonly #ofSettings: AlertAddresses
+  readonly #worker: PacedWorker
+  readonly #open = new Map<ChannelKind, OpenChannel>()
+  /** Why the cluster's channel of a kind can't be decrypted here. */
+  readonly #unreadable = new Map<ChannelKind, DpsError>()
+  readonly #changes = new SerialQueue()
+  #isRunning = false
+
+  constructor(components: AlertChannelsComponents, ofSettings: AlertAddresses) {
+    this.#components = components
+    this.#ofSettings = { ...ofSettings }
+    // Keys are fetched at once, because the member that has made one may be the next to fail.
+    const step = async (signal: AbortSignal) => {
+      await this.#follow({ signal })
+      const [error] = this.#unreadable.values()
+      if (error !== undefined) throw error
+      return components.state() === undefined ? MINUTE_MS : undefined
+    }
+    this.#worker = new PacedWorker(components, step, {
+      name: this.serviceId,
+      follow: (worker) => [
+        components.metadata.onApplied(() => worker.wake(), [ALERT_CHANNELS_KEY]),
+      ],
+      retryMaxMs: MINUTE_MS,
+    })
+  }
+
+  async start(): Promise<void> {
+    this.#isRunning = true
+    this.#worker.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#isRunning = false
+    await this.#worker.stop()
+    await this.#changes.close()
+    await Promise.all([...this.#open.values()].map(({ sender }) => sender.stop()))
+  }
+
+  /** The reasons why this node can't send alerts. */
+  problems(): SendProblem[] {
+    return KINDS.flatMap((kind) => this.#problemsOf(kind))
+  }
+
+  /** As this node's replica has them. Contains no secrets. */
+  async list(options: AbortOptions = {}): Promise<AlertChannel[]> {
+    await this.#follow(options)
+    return KINDS.filter((kind) => this.#open.has(kind) || this.#unreadable.has(kind)).map(
+      (kind) => {
+        const { target = '', isShared = true } = this.#open.get(kind) ?? {}
+        return { kind, target, isShared, problem: this.#problemsOf(kind)[0]?.message ?? '' }
+      },
+    )
+  }
+
+  /**
+   * Sends a test message, and stores the channel only if that is accepted. It replaces the one of its kind.
+   *
+   * @param addresses either those for mail, or the webhook
+   * @throws INVALID_ARGUMENT, and UNAVAILABLE if the message is not accepted
+   */
+  async set(
+    { webhook, mail, mailServer, mailSender }: AlertAddresses,
+    options: AbortOptions = {},
+  ): Promise<void> {
+    const { metadata, memberKeys, check, receiverOf } = this.#components
+    const addresses = { webhook, mail, mailServer, mailSender }
+    check(addresses)
+    const kind = webhook === '' ? 'mail' : 'webhook'
+    // Nobody should get a test message of a channel that can't be stored.
+    await metadata.read(options)
+    const receiver = receiverOf(kind, addresses)
+    await new AlertSender({ ...this.#components, receiver }).test(signalOf(options))
+    // Always a new key: a lost machine has the earlier ones.
+    const sealed = (await memberKeys.createSecret()).encrypt(Buffer.from(JSON.stringify(addresses)))
+    await metadata.execute({ type: 'setAlertChannels', [kind]: sealed }, options)
+  }
+
+  /** Sends a test message from this node. @throws NOT_FOUND without such a channel, UNAVAILABLE if it is not accepted */
+  async test(kind: ChannelKind, options: AbortOptions = {}): Promise<void> {
+    await this.#follow(options)
+    const open = this.#open.get(kind)
+    if (open === undefined || this.#unreadable.has(kind))
+      throw this.#unreadable.get(kind) ?? notSet(kind)
+    await open.sender.test(signalOf(options))
+  }
+
+  /** @throws NOT_FOUND without such a channel, FAILED_PRECONDITION if it is a setting of this node */
+  async remove(kind: ChannelKind, options: AbortOptions = {}): Promise<void> {
+    const { metadata } = this.#components
+    if (readAlertChannels(await metadata.read(options))[kind].length > 0) {
+      await metadata.execute({ type: 'setAlertChannels', [kind]: NOTHING }, options)
+      return
+    }
+    if (this.#ofSettings[kind] === '') throw notSet(kind)
+    throw new DpsError('FAILED_PRECONDITION', `alerts.${kind} is a setting of this node`, {
+      hint: 'remove it from the settings, then restart the node',
+    })
+  }
+
+  #problemsOf(kind: ChannelKind): SendProblem[] {
+    const error = this.#unreadable.get(kind)
+    if (error === undefined) return this.#open.get(kind)?.sender.problems() ?? []
+    const message = `this node can't read where alerts go by ${kind}: ${error.message}`
+    return [{ message, hint: 'start the other nodes, or set it again: dps-node alerts --help' }]
+  }
+
+  /** Lets one sender run for each channel. A new one also reports the alerts that have begun earlier. */
+  #follow(options: AbortOptions): Promise<void> {
+    return this.#changes.run(async () => {
+      const state = this.#components.state()
+      for (const kind of KINDS) {
+        // A replica that has stopped is worth an alert, so the channel stays.
+        if (state === undefined && this.#open.has(kind)) continue
+        try {
+          await this.#use(kind, state ? readAlertChannels(state)[kind] : NOTHING, options)
+          this.#unreadable.delete(kind)
+        } catch (error) {
+          options.signal?.throwIfAborted()
+          this.#unreadable.set(kind, toDpsError(error))
+        }
+      }
+    })
+  }
+
+  async #use(kind: ChannelKind, sealed: Uint8Array, options: AbortOptions): Promise<void> {
+    const { memberKeys, receiverOf } = this.#components
+    const version = keyIdOf(sealed) ?? ''
+    const before = this.#open.get(kind)
+    if (before?.version === version) return
+    const isShared = version !== ''
+    const key = isShared ? await memberKeys.find(version, options) : undefined
+    const addresses: AlertAddresses = key
+      ? JSON.parse(Buffer.from(key.decrypt(sealed)).toString())
+      : this.#ofSettings
+    this.#open.delete(kind)
+    await before?.sender.stop()
+    if (addresses[kind] === '') return
+    const receiver = receiverOf(kind, addresses)
+    const sender = new AlertSender({ ...this.#components, receiver })
+    this.#open.set(kind, { kind, target: receiver.title, isShared, sender, version })
+    if (this.#isRunning) await sender.start()
+  }
+}
+
+function signalOf({ signal }: AbortOptions): AbortSignal {
+  return signal ?? new AbortController().signal
+}
+
+function notSet(kind: ChannelKind): DpsError {
+  return new DpsError('NOT_FOUND', `no alerts are sent by ${kind}`, {
+    hint: `set that up: dps-node alerts ${kind} --help`,
+  })
+}

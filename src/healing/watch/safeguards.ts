@@ -1,0 +1,93 @@
+/** Says what the files still lack: a second machine, a backup, a way to alert a person. Pure. */
+
+import type { AlertChannel } from './alert-channels.js'
+import type { WatchedNode } from './watched-cluster.js'
+
+/** The fields are described in `protos/dps/api/v1/monitor.proto`. */
+export interface Safeguard {
+  id: 'machine' | 'backup' | 'alerts'
+  state: 'missing' | 'weak' | 'done'
+  message: string
+}
+
+/** A vault, as far as it is a backup. */
+export interface Backup {
+  name: string
+  /** A sentence that says why nobody should rely on it. Empty if there is no such reason. */
+  doubt: string
+  /** True for the overflow, which has the only copy of some files. */
+  isOverflow: boolean
+  isFolder: boolean
+}
+
+export interface SafeguardsInput {
+  nodes: readonly Pick<WatchedNode, 'kind'>[]
+  /** See `FilesHealth`. Undefined if it is not known yet. */
+  failuresTolerated: number | undefined
+  backups: readonly Backup[]
+  /** False if `history.interval` is `never`. Vaults copy only what is sealed. */
+  sealsByItself: boolean
+  channels: readonly AlertChannel[]
+}
+
+type Finding = [state: Safeguard['state'], message: string]
+
+export function safeguardsOf(input: SafeguardsInput): Safeguard[] {
+  const named = (id: Safeguard['id'], [state, message]: Finding) => ({ id, state, message })
+  return [
+    named('machine', machines(input)),
+    named('backup', backup(input)),
+    named('alerts', alerts(input)),
+  ]
+}
+
+function machines({ nodes, failuresTolerated }: SafeguardsInput): Finding {
+  const has = (kind: WatchedNode['kind']) => nodes.filter((node) => node.kind === kind).length
+  if (has('full-time') < 2) {
+    if (has('part-time') > 0)
+      return ['weak', 'Only one machine is always on. A part-time node may lack the newest files.']
+    const witness = has('witness') > 0 ? ' A witness keeps no copies.' : ''
+    return ['missing', `Only one machine has your files.${witness}`]
+  }
+  if (failuresTolerated === undefined) return ['weak', 'The copies are not counted yet.']
+  if (failuresTolerated < 1)
+    return ['weak', 'Some files don’t have a copy on a second machine that answers.']
+  return ['done', 'No file is lost if one machine fails.']
+}
+
+function backup({ backups, sealsByItself }: SafeguardsInput): Finding {
+  const sound = backups.filter(({ doubt }) => doubt === '')
+  const best = sound.find(({ isFolder }) => !isFolder) ?? sound[0]
+  if (best === undefined) {
+    const doubted = backups.find(({ isOverflow }) => !isOverflow)
+    if (doubted !== undefined) return ['weak', doubted.doubt]
+    return ['missing', backups[0]?.doubt ?? 'After a fire or a theft, your files would be gone.']
+  }
+  const has = `The vault ${best.name} has a complete copy`
+  if (!sealsByItself)
+    return ['weak', `${has}, but gets no new ones by itself: history.interval is never.`]
+  const where = best.isFolder ? ' It is a folder, so a fire or a theft may take it too.' : ''
+  return ['done', `${has}.${where}`]
+}
+
+function alerts({ channels, nodes }: SafeguardsInput): Finding {
+  if (channels.length === 0) return ['missing', 'If something fails, no message tells you.']
+  const working = channels.filter(({ problem }) => problem === '')
+  if (working.length === 0) return ['weak', `${channels[0]!.problem.replace(/^./, upper)}.`]
+  const goTo = (some: readonly AlertChannel[]) =>
+    `Alerts go to ${some.map(({ target }) => target).join(' and ')}.`
+  // Part-time nodes are often off.
+  if (nodes.filter(({ kind }) => kind !== 'part-time').length < 2)
+    return [
+      'done',
+      `${goTo(working)} Only a second machine can tell you that this one has stopped.`,
+    ]
+  const shared = working.filter(({ isShared }) => isShared)
+  if (shared.length > 0) return ['done', goTo(shared)]
+  return [
+    'weak',
+    `${goTo(working)} That is a setting of this node: if it stops, the others may tell nobody.`,
+  ]
+}
+
+const upper = (letter: string) => letter.toUpperCase()

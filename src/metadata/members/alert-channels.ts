@@ -1,0 +1,31 @@
+/** The record that says where all members send alerts. */
+
+import * as wire from '../../wire/state/messages.js'
+import type { AlertChannelsRecord } from '../../wire/state/types.js'
+import { defineCommand, type Getter, keyOf, PREFIX, recordCodec } from '../machine/index.js'
+
+export const ALERT_CHANNELS_KEY = keyOf(PREFIX.meta, 'alerts')
+const RECORD = recordCodec('the channels for alerts', wire.AlertChannelsRecord)
+const NONE = new Uint8Array(0)
+
+/** The channels are encrypted. One that isn't set is empty. */
+export function readAlertChannels(state: Getter): AlertChannelsRecord {
+  return state.get(ALERT_CHANNELS_KEY)?.record(RECORD) ?? { mail: NONE, webhook: NONE }
+}
+
+export const setAlertChannels = defineCommand({
+  type: 'setAlertChannels',
+  tag: 250,
+  request: wire.SetAlertChannels,
+  audit: ({ mail, webhook }) => ({
+    subject: Object.entries({ mail, webhook })
+      .flatMap(([kind, sealed]) => (sealed ? `${kind}${sealed.length > 0 ? '' : ' off'}` : []))
+      .join(', '),
+  }),
+  apply: ({ view }, { mail, webhook }) => {
+    const before = readAlertChannels(view)
+    const record = { mail: mail ?? before.mail, webhook: webhook ?? before.webhook }
+    view.putRecord(ALERT_CHANNELS_KEY, record, RECORD)
+    return {}
+  },
+})

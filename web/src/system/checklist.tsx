@@ -1,0 +1,76 @@
+/** What the files still lack, each with the way to add it. Only for admins. */
+import { useState } from 'react'
+import { listSafeguards, type Safeguard } from '../api/safeguards'
+import { SecondMachine } from '../pages/second-machine'
+import type { Watched } from '../state/cluster'
+import { useAnswer } from '../state/use-answer'
+import { Icon } from '../ui/icons'
+import { MessageBox } from '../ui/message-box'
+
+const EVERY_MS = 3_000
+
+const TITLES: Record<string, string> = {
+  machine: 'A second machine',
+  backup: 'A backup',
+  alerts: 'A way to be alerted',
+}
+
+const STATES: Record<string, string> = { missing: 'missing', weak: 'not enough', done: 'done' }
+
+export function Checklist({ watched: { nodes } }: { watched: Watched }) {
+  const { value: safeguards } = useAnswer(listSafeguards, '', EVERY_MS)
+  const [isInviting, setInviting] = useState(false)
+  if (safeguards === undefined) return null
+  const isDone = safeguards.every(({ state }) => state === 'done')
+  const actionOf = ({ id, state }: Safeguard) => {
+    const link = (page: string, text: string) => (
+      <a className={state === 'done' ? 'btn' : 'btn line'} href={`#system/${page}`}>
+        {text}
+      </a>
+    )
+    const isMissing = state === 'missing'
+    if (id === 'backup')
+      return isMissing ? link('backup/new', 'Set up a backup') : link('backup', 'Show the backup')
+    if (id === 'alerts') return link('alerts', isMissing ? 'Set up alerts' : 'Show the alerts')
+    if (state === 'done') return link('nodes', 'Show the nodes')
+    if (nodes.filter(({ kind }) => kind === 'full-time').length > 1)
+      return link('healing', 'Show the copies')
+    return (
+      <button type="button" className="btn line" onClick={() => setInviting(true)}>
+        Add a second machine
+      </button>
+    )
+  }
+  return (
+    <section aria-labelledby="checklist">
+      <h2 id="checklist">{isDone ? 'What protects your files' : 'What your files still lack'}</h2>
+      <ul className="checklist">
+        {safeguards.map((safeguard) => {
+          const { id, state, message } = safeguard
+          return (
+            <li key={id} className={state}>
+              {state === 'missing' ? (
+                <i className="pip none" />
+              ) : (
+                <Icon name={state === 'done' ? 'check' : 'alert'} small />
+              )}
+              <p>
+                <b>{TITLES[id] ?? id}</b>
+                <span className="sr">: {STATES[state]}.</span>{' '}
+                <span className="small muted">{message}</span>
+              </p>
+              {actionOf(safeguard)}
+            </li>
+          )
+        })}
+      </ul>
+      <MessageBox
+        title="Add a second machine"
+        isOpen={isInviting}
+        onClose={() => setInviting(false)}
+      >
+        <SecondMachine />
+      </MessageBox>
+    </section>
+  )
+}

@@ -1,0 +1,260 @@
+/**
+ * Sets up a vault: tests the store, shows the 24 words, and asks for three of them. Only then is the vault added, so no
+ * backup depends on words that nobody has. They are made here, and the node gets only their public key.
+ */
+import { useEffect, useRef, useState } from 'react'
+import { ApiError } from '../api/rpc'
+import { addVault, type VaultOptions, type VaultRequest } from '../api/safeguards'
+import { titleOf, type Watched } from '../state/cluster'
+import { Icon } from '../ui/icons'
+import { Choice, Failure, Field, type FieldText, Submit, textOf, useAttempt } from './attempt'
+
+/** A store that has passed the test. */
+interface Tested {
+  request: VaultRequest
+  words: string[]
+  /** The positions of the words that are asked for. */
+  asked: number[]
+  isOnOwnDisk: boolean
+}
+
+export function NewVault({ watched, onAdded }: { watched: Watched; onAdded(): void }) {
+  const [step, setStep] = useState<'store' | 'words' | 'check'>('store')
+  const [tested, setTested] = useState<Tested>()
+  return (
+    <>
+      {/* It keeps what was typed, for the way back. */}
+      <div hidden={step !== 'store'}>
+        <StoreForm
+          watched={watched}
+          words={tested?.words}
+          onTested={(next) => {
+            setTested(next)
+            setStep('words')
+          }}
+        />
+      </div>
+      {tested && step === 'words' && (
+        <Words {...tested} onBack={() => setStep('store')} onKept={() => setStep('check')} />
+      )}
+      {tested && step === 'check' && (
+        <WordCheck {...tested} onBack={() => setStep('words')} onAdded={onAdded} />
+      )}
+    </>
+  )
+}
+
+const PLACES = [
+  ['s3', 'In an S3 store'],
+  ['folder', 'In a folder of the server'],
+] as const
+
+interface StoreFormProps {
+  watched: Watched
+  /** Those that were shown already. They may be on paper. */
+  words: string[] | undefined
+  onTested(tested: Tested): void
+}
+
+function StoreForm({ watched: { cluster, nodes }, words: shown, onTested }: StoreFormProps) {
+  const [place, setPlace] = useState<'s3' | 'folder'>('s3')
+  const { isBusy, error, run, submit, forget } = useAttempt()
+  const form = useRef<HTMLFormElement>(null)
+  const own = nodes.find(({ peerId }) => peerId === cluster.peerId)
+  const names = ['backup', ...cluster.vaults.map((_, at) => `backup-${at + 2}`)]
+  const test = async (text: FieldText, needsBucket = true) => {
+    const options = place === 's3' ? bucketIn(text) : folderIn(text)
+    const { newWords, recipientOfNew, askedPositions } = await import(
+      '../../../src/vault/format/words'
+    )
+    const words = shown ?? newWords().split(' ')
+    const recipient = await recipientOfNew(words.join(' '))
+    const request = { name: text('name').toLowerCase(), options, recipient, needsBucket }
+    const { isOnOwnDisk } = await addVault({ ...request, dryRun: true })
+    onTested({ request, words, asked: askedPositions(words), isOnOwnDisk })
+  }
+  return (
+    <form ref={form} className="form setup" onSubmit={submit(test)} onChange={forget}>
+      <Step number={1} title="Where should the backup be?">
+        It is a vault: an encrypted copy of all files. The place sees no names and no contents.
+      </Step>
+      <Choice legend="Place" options={PLACES} value={place} onChange={setPlace} />
+      {place === 's3' ? (
+        <>
+          <Field
+            label="Address of the store (empty for AWS)"
+            name="endpoint"
+            inputMode="url"
+            placeholder="https://s3.example.com"
+            required={false}
+          />
+          <Field label="Bucket, or bucket/prefix" name="bucket" placeholder="my-backup/home" />
+          <LoginFields />
+          <details>
+            <summary>Region and certificate</summary>
+            <Field label="Region" name="region" placeholder="us-east-1" required={false} />
+            <label>
+              Certificate authority in PEM, if it is not a public one
+              <textarea name="ca" rows={3} spellCheck={false} />
+            </label>
+          </details>
+        </>
+      ) : (
+        <Field
+          key="folder"
+          label={`Folder on ${own ? titleOf(own) : 'the server'}: a new or empty one, on another disk`}
+          name="folder"
+          placeholder="/mnt/usb/backup"
+        />
+      )}
+      <Field
+        label="Name of the vault"
+        name="name"
+        defaultValue={names.find((name) => !cluster.vaults.some((each) => each.name === name))}
+      />
+      <Failure error={error}>
+        {place === 's3' && error?.code === 'not_found' && (
+          <button
+            type="button"
+            className="link"
+            onClick={() => run(() => test(textOf(form.current!), false))}
+          >
+            Create the bucket
+          </button>
+        )}
+      </Failure>
+      <div className="flex">
+        <Submit isBusy={isBusy}>{isBusy ? 'Testing the store' : 'Test the store'}</Submit>
+        <span className="caption">It writes a trial object, reads it and deletes it.</span>
+      </div>
+    </form>
+  )
+}
+
+export function LoginFields() {
+  return (
+    <div className="pair">
+      <Field label="Access key" name="accessKeyId" />
+      <Field label="Secret key" name="secretAccessKey" type="password" />
+    </div>
+  )
+}
+
+export function loginIn(text: FieldText) {
+  return { accessKeyId: text('accessKeyId'), secretAccessKey: text('secretAccessKey') }
+}
+
+function bucketIn(text: FieldText): VaultOptions {
+  const bucket = text('bucket').replace(/^s3:\/\/|^\/+/, '')
+  if (!/^[\w.-]+(\/|$)/.test(bucket))
+    throw wrong(
+      `“${bucket}” can’t be a bucket`,
+      'its name has only letters, digits, dots and hyphens',
+    )
+  // Providers often show their address without a scheme.
+  const endpoint = text('endpoint').replace(/^(?!\w+:\/\/|$)/, 'https://')
+  const [region, ca] = [text('region'), text('ca')]
+  return { location: `s3://${bucket}`, endpoint, region, ca, login: loginIn(text) }
+}
+
+function folderIn(text: FieldText): VaultOptions {
+  const location = text('folder')
+  if (/^([/\\]|[a-z]:[/\\])/i.test(location)) return { location }
+  throw wrong(`“${location}” is not the whole path of a folder`, 'write it like /mnt/usb/backup')
+}
+
+function wrong(message: string, hint: string): ApiError {
+  return new ApiError('invalid_argument', message, hint)
+}
+
+function Words(props: Tested & { onBack(): void; onKept(): void }) {
+  const { request, words, isOnOwnDisk, onBack, onKept } = props
+  const { location, endpoint } = request.options ?? {}
+  return (
+    <section className="form setup">
+      {isOnOwnDisk && (
+        <div className="note warn" role="alert">
+          <Icon name="alert" small />
+          <p>
+            <b>This folder is on a disk of the node itself.</b> If that disk fails, the files and
+            their backup are both gone. Go back to choose another place.
+          </p>
+        </div>
+      )}
+      <Step number={2} title="Write these 24 words down">
+        The store works. <b>Without the words, nobody can restore the files,</b> and they are never
+        shown again. Keep them on paper in another building, with the place and its login.
+      </Step>
+      <ol className="words" aria-label="The 24 words" translate="no">
+        {words.map((word, at) => (
+          // biome-ignore lint/suspicious/noArrayIndexKey: a word can occur twice, and the order never changes
+          <li key={at}>{word}</li>
+        ))}
+      </ol>
+      <p className="small muted">
+        The place:{' '}
+        <span className="mono">{endpoint ? `${location} at ${endpoint}` : location}</span>. Nothing
+        is set up yet. If you leave now, the next attempt has other words.
+      </p>
+      <div className="flex">
+        <button type="button" className="btn main" onClick={onKept}>
+          They are on paper
+        </button>
+        <button type="button" className="btn" onClick={onBack}>
+          Back
+        </button>
+      </div>
+    </section>
+  )
+}
+
+function WordCheck(props: Tested & { onBack(): void; onAdded(): void }) {
+  const { request, words, asked, onBack, onAdded } = props
+  const { isBusy, error, submit } = useAttempt()
+  const add = async (text: FieldText) => {
+    const at = asked.find((at) => text(`word-${at}`).toLowerCase() !== words[at])
+    if (at !== undefined)
+      throw wrong(`that is not word ${at + 1}`, 'show the words again, and compare your paper')
+    await addVault(request)
+    onAdded()
+  }
+  return (
+    <form className="form setup" onSubmit={submit(add)}>
+      <Step number={3} title="Read three of them from your paper">
+        Then the first backup begins. It goes on if you close this page.
+      </Step>
+      <div className="pair">
+        {asked.map((at) => (
+          <Field key={at} label={`Word ${at + 1}`} name={`word-${at}`} />
+        ))}
+      </div>
+      <Failure error={error}>
+        {error &&
+          error.code !== 'invalid_argument' &&
+          'Keep your paper: the vault may have been added. Trying again here uses the same words.'}
+      </Failure>
+      <div className="flex">
+        <Submit isBusy={isBusy}>Start the backup</Submit>
+        <button type="button" className="btn" onClick={onBack}>
+          Show the words again
+        </button>
+      </div>
+    </form>
+  )
+}
+
+/** Takes the focus, because the button that had it is gone. */
+function Step(props: { number: number; title: string; children: React.ReactNode }) {
+  const { number, title, children } = props
+  const heading = useRef<HTMLHeadingElement>(null)
+  useEffect(() => heading.current?.focus(), [])
+  return (
+    <header>
+      <p className="caption">Step {number} of 3</p>
+      <h2 ref={heading} tabIndex={-1}>
+        {title}
+      </h2>
+      <p className="muted">{children}</p>
+    </header>
+  )
+}
