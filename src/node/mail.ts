@@ -90,10 +90,13 @@ interface MailFailure {
   message: string
   /** The answer of the mail server. */
   response?: string
+  /** Both are set by OpenSSL. */
+  library?: string
+  reason?: string
 }
 
 function mailError(cause: MailFailure, host: string): DpsError {
-  const { code, message, response = message } = cause
+  const { code, message, response = message, library, reason } = cause
   if (code === 'EAUTH' || code === 'ENOAUTH') {
     return new DpsError('UNAVAILABLE', `${host} refuses the login: ${response}`, {
       hint: 'check the name and the password. Many providers want a special password for apps',
@@ -107,7 +110,7 @@ function mailError(cause: MailFailure, host: string): DpsError {
     })
   }
   // The message of OpenSSL names its source files.
-  const why = /wrong.version.number/i.test(message) ? "this port doesn't begin with TLS" : message
+  const why = library === undefined ? message : `TLS fails at this port (${reason})`
   return new DpsError('UNAVAILABLE', `${host} can't be used to send mail: ${why}`, {
     hint: "check the server's name, its port and its encryption, and whether this machine can reach it",
     cause,

@@ -69,7 +69,7 @@ test('alerts: a channel that fails says why, is not saved, and does not count', 
     [{ mail: 'mira', mailServer: 'smtp://127.0.0.1:2' }, 'must be like mira@example.org'],
     [{ mail }, 'the mail server must be like'],
     [{ mail, mailServer: 'smtp://a:planted%@127.0.0.1:2' }, "can't be used to send mail"],
-    [{ mail, mailServer: `smtps://a:planted@${webhook.host}` }, "doesn't begin with TLS"],
+    [{ mail, mailServer: `smtps://a:planted@${webhook.host}` }, 'TLS fails at this port'],
   ] as const) {
     const error = await monitor.setAlertChannel(request).catch((error) => error)
     expect(error.message).toContain(why)

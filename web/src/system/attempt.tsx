@@ -57,13 +57,11 @@ export function Failure({
   const form = useCommandForm()
   if (error === undefined) return null
   const hint = completeCommands(error.hint.replace(FLAG, ''), form)
-  // A message may begin with an address or a path, which must stay as it is.
-  const message = /^[a-z]+ /.test(error.message) ? capitalised(error.message) : error.message
   return (
     <div className="note bad" role="alert">
       <Icon name="error" small />
       <p className="grow">
-        <b>{message.replace(/\.$/, '')}.</b> {capitalised(hint)} {children}
+        <b>{capitalised(error.message).replace(/\.$/, '')}.</b> {capitalised(hint)} {children}
       </p>
     </div>
   )

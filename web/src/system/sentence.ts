@@ -14,6 +14,8 @@ function sentenceOf(text: string): string {
   return `${capitalised(text)}.`
 }
 
+/** An address or a host name at the beginning stays as it is. */
 export function capitalised(text: string): string {
+  if (/^[\w-]+(\.\w|:\S)/.test(text)) return text
   return text.slice(0, 1).toUpperCase() + text.slice(1)
 }
