@@ -77,7 +77,10 @@ test('alerts: a channel that fails says why, is not saved, and does not count', 
   }
   expect((await monitor.listAlertChannels({})).channels).toMatchObject([{ isShared: false }])
 
-  expect(await run(peer, 'alerts test')).toMatchObject({ code: 3, stdout: expect.stringContaining('status 404') })
+  expect(await run(peer, 'alerts test')).toMatchObject({
+    code: 3,
+    stdout: expect.stringContaining('status 404'),
+  })
   expect(await alertsOf(peer)).toMatchObject({ state: 'weak' })
   webhook.status = 204
   await monitor.testAlertChannel({ kind: 'webhook' })

@@ -47,7 +47,7 @@ export function SecondMachine() {
       <div className="second" role="status">
         <h2>{joined.name || 'The machine'} has joined.</h2>
         <p className="muted">
-          The <a href="#system">overview</a> shows when your files have their copies there.{' '}
+          The overview shows when your files have their copies there.{' '}
           <button type="button" className="link" onClick={() => setInvitation(undefined)}>
             Add another one
           </button>

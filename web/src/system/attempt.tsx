@@ -1,6 +1,6 @@
 /** Forms whose calls take a while and may fail outside of the node: at a store, or a mail server. */
 import { type ComponentProps, type FormEvent, type ReactNode, useState } from 'react'
-import { completeCommands } from '../../../src/base/command-form'
+import { commandsIn, completeCommands } from '../../../src/base/command-form'
 import { ApiError } from '../api/rpc'
 import { useCommandForm } from '../state/commands'
 import { Icon } from '../ui/icons'
@@ -56,7 +56,10 @@ export function Failure({
 }) {
   const form = useCommandForm()
   if (error === undefined) return null
-  const hint = completeCommands(error.hint.replace(FLAG, ''), form)
+  const advice = error.hint.replace(FLAG, '')
+  // A full stop would be copied with a command.
+  const end = advice === '' || commandsIn(advice).length > 0 ? '' : '.'
+  const hint = completeCommands(advice, form) + end
   return (
     <div className="note bad" role="alert">
       <Icon name="error" small />

@@ -1,5 +1,6 @@
 /** The vaults, with their state and snapshots. `#system/backup/new` sets one up. Only for admins. */
 import { useState } from 'react'
+import { isInstalled } from '../../../src/base/command-form'
 import { ApiError } from '../api/rpc'
 import {
   listSnapshots,
@@ -9,6 +10,7 @@ import {
   setVault,
   type Vault,
 } from '../api/safeguards'
+import { useCommandForm } from '../state/commands'
 import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
 import { Command } from '../ui/command'
@@ -145,6 +147,7 @@ function VaultPanel({ vault, onChanged }: { vault: Vault; onChanged(): void }) {
 
 function Snapshots({ vault }: { vault: Vault }) {
   const { name } = vault.summary!
+  const form = useCommandForm()
   const [isAll, setAll] = useState(false)
   const { value, error, read } = useAnswer(
     (signal) =>
@@ -190,8 +193,8 @@ function Snapshots({ vault }: { vault: Vault }) {
             {' · '}
           </>
         )}
-        On any machine, the 24 words bring the files back:{' '}
-        <Command words={restoreWords(vault)} isElsewhere />
+        On any machine{!isInstalled(form) && ', in a clone of dps-node'}, the 24 words bring the
+        files back: <Command words={restoreWords(vault)} isElsewhere />
       </p>
     </>
   )

@@ -61,7 +61,8 @@ function StoreForm({ watched: { cluster, nodes }, words: shown, onTested }: Stor
   const { isBusy, error, run, submit, forget } = useAttempt()
   const form = useRef<HTMLFormElement>(null)
   const own = nodes.find(({ peerId }) => peerId === cluster.peerId)
-  const names = ['backup', ...cluster.vaults.map((_, at) => `backup-${at + 2}`)]
+  const stem = place === 's3' ? 'offsite' : 'disk'
+  const names = [stem, ...cluster.vaults.map((_, at) => `${stem}-${at + 2}`)]
   const test = async (text: FieldText, needsBucket = true) => {
     const options = place === 's3' ? bucketIn(text) : folderIn(text)
     const { newWords, recipientOfNew, askedPositions } = await import(
@@ -108,6 +109,7 @@ function StoreForm({ watched: { cluster, nodes }, words: shown, onTested }: Stor
         />
       )}
       <Field
+        key={stem}
         label="Name of the vault"
         name="name"
         defaultValue={names.find((name) => !cluster.vaults.some((each) => each.name === name))}

@@ -7,11 +7,15 @@ export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched
   const voters = nodes.filter(({ role }) => role === 'voter')
   const needed = majorityOf(voters.length)
   if (voters.length < 2) {
-    const hasBackup = cluster.vaults.some(({ completeAtMs }) => completeAtMs > 0)
+    const complete = cluster.vaults.filter(({ completeAtMs }) => completeAtMs > 0)
+    // Only buckets have traffic.
+    const unless = complete.some(({ traffic }) => traffic) ? '' : ', if that is on another disk'
     return (
       <p className="small">
         <b>There is only one node.</b> If it fails,{' '}
-        {hasBackup ? 'only the off-site copy is left.' : 'your files are gone with it.'}
+        {complete.length > 0
+          ? `only the off-site copy is left${unless}.`
+          : 'your files are gone with it.'}
       </p>
     )
   }
