@@ -57,7 +57,7 @@ async function viewsOf(context: CommandContext, folder?: Operand): Promise<PairV
 }
 
 /** The daemon answers when it has checked each pair, and has corrected its status. */
-function askDaemon(files: PairFiles): Promise<'answers' | 'silent' | 'none'> {
+export function askDaemon(files: PairFiles): Promise<'answers' | 'silent' | 'none'> {
   const daemon = files.readDaemon()
   return new Promise((resolve) => {
     if (daemon === undefined) return resolve('none')

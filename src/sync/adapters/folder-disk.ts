@@ -141,7 +141,16 @@ export class FolderDisk implements SyncDisk {
   }
 
   copyOwner(folder: string, to: string): void {
-    if (process.geteuid?.() === 0) setOwner(this.#at(to), fs.statSync(this.#at(folder)))
+    if (process.geteuid?.() !== 0) return
+    const fd = fs.openSync(this.#at(folder), O_RDONLY | O_NONBLOCK)
+    try {
+      // If a user swaps the folder for a symlink now, no entry of another folder must become that user's.
+      const isInside = process.platform === 'linux' && dirname(to) === (folder || '.')
+      const path = isInside ? localPath(`/proc/self/fd/${fd}/${basename(to)}`) : this.#at(to)
+      setOwner(path, fs.fstatSync(fd))
+    } finally {
+      fs.closeSync(fd)
+    }
   }
 
   mkdir(path: string, mode: number): void {
