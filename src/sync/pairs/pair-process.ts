@@ -12,7 +12,7 @@ import { StatusWriter } from './status-writer.js'
 /** `check`: correct the status if necessary, and answer with `checked`. `wake`: make a pass. */
 export type PairOrder = 'check' | 'wake'
 /** `busy`: the local folder answers, but the process can't read its orders now. */
-export type PairMessage = 'checked' | 'busy' | SyncStatus
+export type PairReply = 'checked' | 'busy' | SyncStatus
 
 /** Seconds are counted and not timed, so that a sleep of this computer doesn't count. */
 const SECOND_MS = 1_000
@@ -65,7 +65,7 @@ export class PairProcess {
     this.#setStatus((before) => ({ ...doubted(before), progress: undefined }))
     const child = this.#components.spawn(this.#pair.id)
     this.#child = child
-    child.on('message', (message: PairMessage) => this.#child === child && this.#onMessage(message))
+    child.on('message', (reply: PairReply) => this.#child === child && this.#onReply(reply))
     child.on('error', (error) => this.#onEnd(child, toDpsError(error).message))
     child.on('exit', (code, signal) => {
       // Ctrl-C and service managers send their signal to all processes.
@@ -127,17 +127,17 @@ export class PairProcess {
     return check
   }
 
-  #onMessage(message: PairMessage): void {
+  #onReply(reply: PairReply): void {
     this.#isReady = true
-    if (typeof message !== 'string') {
-      this.#components.onStatus(message)
+    if (typeof reply !== 'string') {
+      this.#components.onStatus(reply)
       return
     }
     if (this.#isHung) this.#setStatus((before) => ({ ...before, state: 'syncing', message: '' }))
     this.#isHung = false
     if (this.#check === undefined) return
     this.#check.silentSeconds = 0
-    if (message === 'busy') return
+    if (reply === 'busy') return
     // Only a pass replaces what this process has written meanwhile.
     if (this.#check.seconds >= LATE_SECONDS) this.#send('wake')
     this.#check.end()

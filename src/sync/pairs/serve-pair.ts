@@ -9,7 +9,7 @@ import {
 } from '../../observability/index.js'
 import { LivePair } from './live-pair.js'
 import type { SyncPair } from './pair-files.js'
-import type { PairMessage, PairOrder } from './pair-process.js'
+import type { PairOrder, PairReply } from './pair-process.js'
 import type { PairSyncComponents } from './pair-sync.js'
 
 /** Syncs until the signal aborts or the channel closes, as it does when the daemon is killed. */
@@ -19,7 +19,7 @@ export async function servePair(
   { level, format, signal }: Required<Pick<LogInit, 'level' | 'format'>> & AbortOptions,
 ): Promise<void> {
   const log = await createLog({ level, format })
-  const send = (message: PairMessage) => process.send?.(message, undefined, {}, () => {})
+  const send = (reply: PairReply) => process.send?.(reply, undefined, {}, () => {})
   const onBusy = () => send('busy')
   const live = new LivePair({ ...components, log, onStatus: send, onBusy }, pair)
   // The items of a large folder lie between the garbage of its first sync.
