@@ -10,6 +10,7 @@ import type { SyncDisk } from '../../src/sync/engine/index.js'
 import {
   answerTo,
   claimFolder,
+  type MassChange,
   PairFiles,
   PairSync,
   type PassReport,
@@ -245,6 +246,18 @@ export async function syncedPair(peer: LocalPeer, tree: Record<string, string | 
   await a.sync()
   await b.sync()
   return { drive, a, b }
+}
+
+/** Syncs, and expects a question about a mass change. */
+export async function ask(computer: Computer): Promise<MassChange> {
+  const { halt } = await computer.sync()
+  expect(halt?.cause, computer.name).toBe('mass-change')
+  return halt as MassChange
+}
+
+export async function expectNoQuestion(...computers: Computer[]): Promise<void> {
+  for (const each of computers)
+    expect(await each.sync(), each.name).toMatchObject({ halt: undefined, pending: 0 })
 }
 
 /** An error as Node.js throws it. */

@@ -29,7 +29,7 @@ import {
   symbolProblem,
 } from './local-folder.js'
 import { LocalScan, type StaleFolders, stampOf } from './local-scan.js'
-import { isMassChange, stillRecent } from './mass-change.js'
+import { LossGuard } from './loss-guard.js'
 import type {
   ClusterPosition,
   RecordStore,
@@ -38,6 +38,7 @@ import type {
   SyncRemote,
   SyncTrash,
 } from './ports.js'
+import { EXAMPLES } from './question.js'
 import { RemoteActions } from './remote-actions.js'
 import { RemoteScan } from './remote-scan.js'
 import {
@@ -52,6 +53,7 @@ import {
 } from './report.js'
 import { FolderRevision } from './revision.js'
 import { type BothActions, ROUND_MS, Round } from './round.js'
+import { Samples } from './samples.js'
 import { PairState } from './state.js'
 import { findRestoredFiles, prepareMerge } from './step-back.js'
 import { type TransferScope, Transfers } from './transfers.js'
@@ -66,7 +68,6 @@ const FOLDER_SYNCS_AT_ONCE = 8
 const QUICKLY_READ_BYTES = 128 * 1024 * 1024
 /** For each item of a plan, its round may run this long before a change ends it. So a long queue is not planned all the time. */
 const UNDISTURBED_MS_PER_ITEM = 0.1
-const EXAMPLES = 5
 
 export interface SyncEngineComponents {
   disk: SyncDisk
@@ -99,6 +100,8 @@ export interface PassOptions extends AbortOptions {
   /** Called after each change, or in place of it in a dry run. */
   onStep?(step: PlannedStep): void
   onProgress?(progress: PassProgress): void
+  /** Called before each round, with what the pair asks while the rest goes on. */
+  onQuestion?(question: Halt | undefined): void
   /**
    * Resolves when either side may have changed, but after at least `minMs`, and otherwise after `maxMs`. The pass then
    * looks at both sides again, while large files travel on. Without it, changes wait until a transfer has ended.
@@ -107,7 +110,7 @@ export interface PassOptions extends AbortOptions {
 }
 
 /** A look at both sides that has all hints until now, as at the beginning of a pass. */
-export type Look = Pick<PassOptions, 'isFull'>
+export type Look = Pick<PassOptions, 'isFull' | 'answer'>
 
 /** Everything that belongs to one loaded state. */
 interface Memory {
@@ -115,6 +118,7 @@ interface Memory {
   stale: StaleFolders
   /** Local folders from which names were taken since the state was saved. */
   touched: Set<SyncItem>
+  guard: LossGuard
   failed: FailedItems
   busy: BusyItems
   missing: Record<Side, MissingItems>
@@ -200,13 +204,12 @@ export class SyncEngine {
       return await this.pass(store, options)
     }
     const progress = { doneItems: 0, doneBytes: 0, totalItems: 0, totalBytes: 0 }
-    const isNew = answer?.id !== memory.state.facts.answered
     const pass: Pass = {
       ...memory,
       store,
       options,
       progress,
-      answer: isNew ? answer : undefined,
+      answer: undefined,
       look: options,
       transfers: new Transfers((item) => markStale(pass, item, undefined), options),
       downloads: new Map(),
@@ -249,7 +252,7 @@ export class SyncEngine {
   async #open(store: RecordStore, marker: string, { isDryRun }: PassOptions): Promise<Memory> {
     if (await this.#memory?.state.isCurrent(store)) return this.#memory!
     this.#memory = undefined
-    const { clock, newId } = this.#components
+    const { remote, clock, newId } = this.#components
     this.#local.clearIncoming()
     let state = await PairState.load(store)
     if (state === undefined) {
@@ -269,6 +272,7 @@ export class SyncEngine {
       state,
       stale: new Map([[state.tree.root, true]]),
       touched: new Set(),
+      guard: new LossGuard({ state, remote, clock, newId, asks: this.#init.asks }),
       failed: new FailedItems(clock),
       busy: new BusyItems(clock),
       missing: {
@@ -282,11 +286,11 @@ export class SyncEngine {
   async #run(pass: Pass): Promise<PassReport> {
     const { state, failed, missing, options } = pass
     if (options.isFull) pass.stale.set(state.tree.root, true)
-    if (pass.answer?.choice === 'unignore' && !options.isDryRun)
-      await this.#ignoreRules.release(pass.answer.patterns)
+    await this.#takeAnswer(pass, options.answer)
     if (this.#init.ignore?.length || state.facts.ignore?.length) await this.#saveOwnPatterns(pass)
     for (;;) {
       const [isFirst, isFull] = [pass.look !== undefined, pass.look?.isFull]
+      await this.#takeAnswer(pass, pass.look?.answer)
       pass.look = undefined
       const halt =
         (await this.#scanLocal(pass, isFirst)) ??
@@ -295,22 +299,59 @@ export class SyncEngine {
       if (halt) return this.#halted(halt)
       if (isFull || (isFirst && options.isDryRun)) await this.#findLost(pass)
       if (isFirst) failed.beginPass(state.tree)
-      const plan = await this.#plan(pass)
-      if (this.#hasRestoredFiles(pass, plan))
+      const whole = await this.#plan(pass)
+      if (this.#hasRestoredFiles(pass, whole))
         return this.#halted({ cause: 'restored', part: 'folder' })
-      if (options.isDryRun && isFirst && (await this.#pretendPatterns(pass, plan))) continue
-      const question = (await this.#unignored(pass, plan)) ?? this.#question(pass, plan)
-      if (question && !options.isDryRun) {
-        if (question.cause === 'unignored' || !merges(pass.answer, 'mass-change'))
-          return this.#report(pass, plan, question)
-        for (const item of plan.losses[question.side]) correct(state.tree, { type: 'forget', item })
-      } else if (options.isDryRun) return this.#pretend(pass, plan, question)
-      else if (plan.actions.length > 0 || plan.unread.some(isLongRead)) await this.#act(pass, plan)
+      if (options.isDryRun && isFirst && (await this.#pretendPatterns(pass, whole))) continue
+      const reviewed = await this.#review(pass, whole)
+      if (reviewed === undefined) continue
+      const { plan, question } = reviewed
+      if (options.isDryRun) return this.#pretend(pass, whole, question)
+      options.onQuestion?.(question)
+      if (plan.actions.length > 0 || plan.unread.some(isLongRead)) await this.#act(pass, plan)
       else if (missing.remote.dueInMs() === undefined) {
         this.#dropUnneededParts(state.tree, plan)
-        return this.#report(pass, plan, undefined)
+        return this.#report(pass, plan, question)
       }
     }
+  }
+
+  async #takeAnswer(pass: Pass, answer: SyncAnswer | undefined): Promise<void> {
+    if (!answer || [pass.answer?.id, pass.state.facts.answered].includes(answer.id)) return
+    pass.answer = answer
+    if (answer.choice === 'unignore' && !pass.options.isDryRun)
+      await this.#ignoreRules.release(answer.patterns)
+  }
+
+  /** Takes out of a plan what the user must confirm first. @returns undefined if the tree has changed meanwhile */
+  async #review(pass: Pass, whole: SyncPlan) {
+    const { state, stale, guard, transfers, answer, options } = pass
+    const { tree } = state
+    const rules = this.#rules(pass)
+    const { held, merged } = await guard.review(whole, {
+      samples: new Samples({ tree, local: this.#local, remote: this.#components.remote }, options),
+      filter: this.#ignoreRules.filter,
+      answer: options.isDryRun ? undefined : answer,
+      options,
+      isUndecided: (item) =>
+        rules.isHeld(item) ||
+        (item.local !== undefined && item.local.content === undefined) ||
+        SIDES.some((side) => !item[side] && !rules.isSurelyGone(item, side)),
+      onOutdated: (item) => {
+        markStale(pass, item, undefined)
+        if (item.folder) stale.set(item, true)
+      },
+    })
+    const without = () => planSync(tree, { ...rules, isAsked: (item) => held.has(item) })
+    let plan = held.size > 0 ? without() : whole
+    const exposure = await this.#exposure(pass, plan)
+    for (const item of exposure?.items ?? []) held.add(item)
+    if (exposure) plan = without()
+    if (plan !== whole && (await transfers.endUnplanned(plan))) return undefined
+    for (const correction of plan.corrections) correct(tree, correction)
+    for (const item of merged) correct(tree, { type: 'forget', item })
+    if (merged.length + plan.corrections.length > 0) return undefined
+    return { plan, question: exposure ? questionAbout(exposure) : guard.question }
   }
 
   /** @param plan the last one of a pass */
@@ -492,6 +533,7 @@ export class SyncEngine {
   #correctedPlan(pass: Pass): SyncPlan {
     const { tree } = pass.state
     for (;;) {
+      pass.untilQuietMs = undefined
       const plan = planSync(tree, this.#rules(pass))
       if (plan.corrections.length === 0 || pass.transfers.hinders(plan)) return plan
       for (const correction of plan.corrections) correct(tree, correction)
@@ -500,7 +542,6 @@ export class SyncEngine {
 
   #rules(pass: Pass): PlanRules {
     const { failed, missing, options } = pass
-    pass.untilQuietMs = undefined
     const { direction, keepsRemoved, device, pairId } = this.#init
     const { clock, disk } = this.#components
     return {
@@ -535,51 +576,19 @@ export class SyncEngine {
     return leftMs > 0
   }
 
-  async #unignored(
-    { state: { tree }, options }: Pass,
-    plan: SyncPlan,
-  ): Promise<Unignored | undefined> {
+  async #exposure({ state: { tree }, options }: Pass, plan: SyncPlan) {
     // The next round then uploads nothing, and the new patterns may ignore the same entries.
     const isEarly = !options.isDryRun && patternChanges(tree, plan).length > 0
     if (isEarly || this.#init.direction === 'download-only') return undefined
-    const exposure = await this.#ignoreRules.exposure(tree)
-    return exposure && questionAbout(exposure)
-  }
-
-  #question(pass: Pass, plan: SyncPlan): (Halt & { cause: 'mass-change' }) | undefined {
-    const { tree, facts } = pass.state
-    const { losses } = plan
-    facts.recentLosses = stillRecent(facts.recentLosses, this.#components.clock.now())
-    if (!this.#init.asks) return undefined
-    const side = SIDES.find((each) => {
-      if (each === confirmedSide(pass, plan)) return false
-      return isMassChange(each, losses[each], { recent: facts.recentLosses, files: tree.files })
-    })
-    if (side === undefined) return undefined
-    const removed = losses[side].filter((item) => !item.local || !item.remote).length
-    const examples = losses[side].slice(0, EXAMPLES).map((item) => tree.pathOf(item, side))
-    return {
-      cause: 'mass-change',
-      id: `${side} ${losses[side].length}`,
-      places: [],
-      fingerprints: '',
-      side,
-      removed,
-      replaced: losses[side].length - removed,
-      examples,
-      synced: facts.recentLosses.filter((loss) => loss[0] === side).length,
-    }
+    return await this.#ignoreRules.exposure(tree)
   }
 
   /** The actions of a plan. Removals and replacements wait while files are hashed that may lead to a question. */
-  #unquestionable({ state: { tree, facts } }: Pass, plan: SyncPlan): SyncAction[] {
+  #unquestionable({ guard }: Pass, plan: SyncPlan): SyncAction[] {
     const unread = plan.unread.filter(isLongRead)
     if (unread.length === 0) return plan.actions
-    const counts = { recent: facts.recentLosses, files: tree.files }
     const mayAsk =
-      unread.some((item) => mayBeEarlierState(item, item.local!)) ||
-      (this.#init.asks &&
-        SIDES.some((side) => isMassChange(side, [...plan.losses[side], ...unread], counts)))
+      unread.some((item) => mayBeEarlierState(item, item.local!)) || guard.mayAsk(plan, unread)
     return mayAsk ? plan.actions.filter((action) => !isLoss(action)) : plan.actions
   }
 
@@ -597,7 +606,8 @@ export class SyncEngine {
     // With its base, an evicted file would look removed after a crash, if its folder is selected again.
     for (const { type, item } of actions)
       if (type === 'evict') correct(tree, { type: 'forget', item })
-    if (actions.some(needsSavedTree)) await this.#save(pass)
+    // A question must outlast a crash, also if its first losses no longer count by then.
+    if (actions.some(needsSavedTree) || tree.asked.size > 0) await this.#save(pass)
     await this.#runUntilChange(pass, plan, actions)
     await this.#save(pass)
     // A failed read may have found damage, and a member tells the others only a few of its losses at a time.
@@ -632,14 +642,13 @@ export class SyncEngine {
   }
 
   #round(pass: Pass, plan?: SyncPlan): Round {
-    const { state, failed, transfers, progress, options, answer } = pass
-    const { tree, facts } = state
+    const { state, guard, failed, transfers, progress, options } = pass
+    const { tree } = state
     const { remote, clock } = this.#components
     const steps = new Map(
       options.onStep && plan?.actions.map((action) => [action, stepOf(tree, action)]),
     )
     const losses = this.#lossesByAction(pass, plan)
-    const confirmed = plan && confirmedSide(pass, plan)
     const onEnd = (item: SyncItem, action: SyncAction | undefined, error?: unknown) => {
       if (error !== undefined) {
         const isLost = action === undefined && (error as { code?: string }).code === 'DATA_LOSS'
@@ -653,13 +662,7 @@ export class SyncEngine {
       progress.doneItems++
       options.onProgress?.(progress)
       options.onStep?.(steps.get(action)!)
-      const lost = losses.get(action) ?? []
-      if (action.side === confirmed)
-        facts.applied = { id: answer!.id, files: appliedFiles(pass) + lost.length }
-      else if (this.#init.asks) {
-        for (const { key } of lost)
-          facts.recentLosses.push([action.side, key, clock.now(), action.type === 'remove'])
-      }
+      for (const lost of losses.get(action) ?? []) guard.noteLoss(lost)
     }
     const actionsIn = (scope: TransferScope) => this.#actions(pass, scope)
     const shared = { tree, transfers, remote, batchSizes: this.#batchSizes, clock }
@@ -852,20 +855,16 @@ export class SyncEngine {
       pass.untilQuietMs,
       stale.size > 0 || plan.unread.length > 0 ? 0 : undefined,
     ]
-    const isSettling = !halt && waits.some((ms) => ms !== undefined)
-    if (!isSettling && !halt) {
+    const isSettling = waits.some((ms) => ms !== undefined)
+    if (!isSettling) {
       this.#undoId = this.#components.newId()
       if (answer) {
         facts.answered = answer.id
-        facts.recentLosses = []
+        if (!halt) facts.recentLosses = []
         tree.unsaved.add(tree.root)
       }
     }
-    // The numbers of a question grow while further removals become certain.
-    const due = [
-      ...(halt ? waits.slice(0, 2) : waits),
-      ...failures.map(({ retryInMs }) => retryInMs),
-    ]
+    const due = [...waits, ...failures.map(({ retryInMs }) => retryInMs)]
     return {
       halt,
       files: tree.files,
@@ -923,12 +922,13 @@ function bringsPatterns(tree: SyncTree, item: SyncItem): boolean {
   return !isSameContent(remote!, base)
 }
 
-function questionAbout({ paths, ...patterns }: Exposure): Unignored {
+function questionAbout({ paths, patterns, keeping }: Omit<Exposure, 'items'>): Unignored {
   return {
     cause: 'unignored',
     entries: paths.length,
     examples: paths.slice(0, EXAMPLES),
-    ...patterns,
+    patterns,
+    keeping,
   }
 }
 
@@ -974,17 +974,6 @@ function localDay(nowMs: number): string {
 
 function merges(answer: SyncAnswer | undefined, cause: Halt['cause']): boolean {
   return answer?.choice === 'merge' && answer.cause === cause
-}
-
-/** The side whose planned losses the user has allowed. An answer is used up by the files that it has let through. */
-function confirmedSide(pass: Pass, { losses }: SyncPlan): Side | undefined {
-  const { answer } = pass
-  if (answer?.choice !== 'apply') return undefined
-  return appliedFiles(pass) + losses[answer.side].length <= answer.files ? answer.side : undefined
-}
-
-function appliedFiles({ state: { facts }, answer }: Pass): number {
-  return facts.applied && facts.applied.id === answer?.id ? facts.applied.files : 0
 }
 
 /** Makes the next scans look at the places of a failed action. */

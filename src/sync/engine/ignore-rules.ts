@@ -22,6 +22,8 @@ import type { LocalFolder } from './local-folder.js'
 const FORMER_FILE = `${STATE_FOLDER}/ignored-before`
 
 export interface Exposure {
+  /** All exposed entries. */
+  items: SyncItem[]
   /** The exposed entries, without those inside of others. */
   paths: string[]
   /** The former patterns that match them. */
@@ -114,7 +116,7 @@ export class IgnoreRules {
     const paths = [...exposed].flatMap(([item, path]) => (isTop(item) ? path : [])).sort()
     return paths.length === 0
       ? undefined
-      : { paths, patterns: [...patterns], keeping: [...keeping] }
+      : { items: [...exposed.keys()], paths, patterns: [...patterns], keeping: [...keeping] }
   }
 
   /** Drops these former patterns, because the user allows the upload of what they match. */

@@ -1,5 +1,6 @@
 /** What the engine needs from the outside. The simulator replaces all of it. */
 import type { AbortOptions, DpsError } from '../../base/index.js'
+import type { ChangedPlace } from './report.js'
 
 /** The result of lstat(2). Times are in milliseconds since the epoch, and may have fractions. */
 export interface DiskStat {
@@ -166,8 +167,8 @@ export interface RemoteOutcomes {
 export interface MassChangeDecision {
   id: string
   choice: 'apply' | 'merge'
-  /** The number of removed and replaced files that the person was shown. */
-  files: number
+  /** As the person has seen them, but relative to the folder of the pair that reads this. */
+  places: ChangedPlace[]
   fingerprints: string
 }
 

@@ -1,7 +1,7 @@
 /** What the engine tells about a pass, and what a user can answer. Paths are relative to the folder of the pair. */
 import type { Side, SyncAction, SyncTree } from '../plan/index.js'
 
-/** Why a pair does nothing until the cause is gone or the user has answered. */
+/** Why a pair waits until the cause is gone or the user has answered. See {@link needsPlanConfirmation} for what goes on. */
 export type Halt =
   | {
       /**
@@ -56,18 +56,18 @@ export interface ChangedPlace {
 }
 
 /**
- * `merge` keeps the files of both sides, and ends only a halt with this cause. `apply` allows a mass change of up to this
- * many files on this side. `accept` takes a restore for a change like others. `unignore` allows the upload of what these
+ * `merge` keeps the files of both sides, and ends only a halt with this cause. `apply` allows the mass change with this id,
+ * and nothing if that has changed since. `accept` takes a restore for a change like others. `unignore` allows the upload of what these
  * patterns have ignored.
  */
 export type SyncAnswer = { id: string } & (
   | { choice: 'merge'; cause: Halt['cause'] }
-  | { choice: 'apply'; side: Side; files: number }
+  | { choice: 'apply'; question: string }
   | { choice: 'accept' }
   | { choice: 'unignore'; patterns: string[] }
 )
 
-/** Whether the halt asks the user to confirm a plan. The report then describes that plan. */
+/** Whether the halt asks the user to confirm a part of a plan. The rest of the plan goes on, and the report describes the pair. */
 export function needsPlanConfirmation({ cause }: Halt): boolean {
   return cause === 'mass-change' || cause === 'unignored'
 }
@@ -79,8 +79,7 @@ export function needsPlanConfirmation({ cause }: Halt): boolean {
  */
 export function answerTo(halt: Halt, choice: 'merge' | 'apply', id: string): SyncAnswer {
   if (choice === 'apply' && halt.cause === 'restored') return { id, choice: 'accept' }
-  if (choice === 'apply' && halt.cause === 'mass-change')
-    return { id, choice, side: halt.side, files: halt.removed + halt.replaced }
+  if (choice === 'apply' && halt.cause === 'mass-change') return { id, choice, question: halt.id }
   if (choice === 'apply' && halt.cause === 'unignored')
     return { id, choice: 'unignore', patterns: halt.patterns }
   return { id, choice: 'merge', cause: halt.cause }

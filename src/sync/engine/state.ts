@@ -1,6 +1,7 @@
 /** What a pair keeps in its database: the tree, with one record for each item, and a few facts about the whole. */
 import { AssertionError, FORMAT, otherFormat } from '../../base/index.js'
 import {
+  type AskedLoss,
   type EarlierState,
   isKnown,
   newEntry,
@@ -31,8 +32,10 @@ export interface PairFacts {
   seen?: ClusterPosition
   /** When a pass last saved the state, by the clock of this computer. */
   savedAtMs?: number
-  /** How many files the answer with this id has let through so far. */
-  applied?: { id: string; files: number }
+  /** Begins the ids of the open question about a mass change. Each new question has another one. */
+  asking?: string
+  /** For the latest decisions, by id: how many changes each has covered here. See `DecidedChanges.covers`. */
+  decided?: [id: string, used: number[]][]
   recentLosses: RecentLoss[]
   /** The id of the last answer of the user that was carried out. */
   answered?: string
@@ -61,6 +64,7 @@ type ItemRecord = [
   remote: EntryRecord,
   earlier: readonly EarlierState[] | null,
   formerVersion: number | null,
+  asked?: AskedLoss,
 ]
 const KINDS = ['file', 'symlink', 'folder'] as const
 
@@ -138,7 +142,10 @@ function* recordsOf(tree: SyncTree, facts: FactsRecord): Generator<[string, stri
   yield [FACTS_KEY, JSON.stringify(facts)]
   for (const item of tree.unsaved) {
     const isKept = item === tree.root || isKnown(item)
-    yield [String(item.key), isKept ? JSON.stringify(recordOf(item)) : undefined]
+    yield [
+      String(item.key),
+      isKept ? JSON.stringify(recordOf(item, tree.asked.get(item))) : undefined,
+    ]
   }
 }
 
@@ -147,7 +154,7 @@ async function factsIn(store: RecordStore): Promise<FactsRecord | undefined> {
   return text === undefined ? undefined : JSON.parse(text)
 }
 
-function recordOf(item: SyncItem): ItemRecord {
+function recordOf(item: SyncItem, asked: AskedLoss | undefined): ItemRecord {
   const { base, local, remote } = item
   const listedVersion = item.folder?.listedVersion ?? -1
   const entries = [entryRecord(base), entryRecord(local, base), entryRecord(remote, local)] as const
@@ -161,6 +168,7 @@ function recordOf(item: SyncItem): ItemRecord {
     ...entries,
     item.earlier ?? null,
     item.formerVersion ?? null,
+    ...(asked ? ([asked] as const) : ([] as const)),
   ]
 }
 
@@ -214,6 +222,7 @@ async function readItems(tree: SyncTree, store: RecordStore): Promise<void> {
       const base = entryOf(record[6])
       const local = entryOf(record[7], base)
       if (item !== tree.root) tree.restore(item, base, local, entryOf(record[8], local))
+      if (record[11]) tree.setAsked(item, record[11])
       if (record[0] >= 0) tree.setVersion(item, record[0], record[1])
     }
     tree.unsaved.clear()

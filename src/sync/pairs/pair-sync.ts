@@ -14,6 +14,7 @@ import {
 } from '../../base/index.js'
 import { ApiRemote, FolderDisk, PairDatabase, type SyncClient } from '../adapters/index.js'
 import {
+  type Halt,
   type PassOptions,
   type PassProgress,
   type PassReport,
@@ -169,6 +170,14 @@ export class PairSync {
       this.#status.log.add({ atMs: this.#clock.now(), event: 'change', ...step })
       options.onStep?.(step)
     }
+    let question: Halt | undefined
+    const onQuestion = (now: Halt | undefined) => {
+      question = now
+    }
+    // The user may answer while large files travel.
+    const nextLook: PassOptions['nextLook'] =
+      options.nextLook &&
+      (async (wait) => ({ ...(await options.nextLook!(wait)), answer: files.readAnswer(id) }))
     const timer = setInterval(() => {
       // The daemon has found that the folder hangs.
       const { state, progress: last } = files.readStatus(id)
@@ -176,13 +185,20 @@ export class PairSync {
       // A pass that only waits for a node leaves the pair offline.
       const isBusy = progress.totalItems + progress.totalBytes > 0
       this.#setStatus((before) =>
-        isBusy || isAtRest(before) ? statusDuring(before, progress) : before,
+        isBusy || isAtRest(before) ? statusDuring(before, progress, question) : before,
       )
     }, PROGRESS_MS)
     // A folder is taken for the new one only once. It may be the place of an unplugged disk the next time.
     let isAnswerUsed = answer?.choice === 'merge' && answer.cause === 'marker-missing'
     try {
-      const report = await this.#engine.pass(database, { ...options, answer, onProgress, onStep })
+      const report = await this.#engine.pass(database, {
+        ...options,
+        answer,
+        onProgress,
+        onStep,
+        onQuestion,
+        ...(nextLook && { nextLook }),
+      })
       isAnswerUsed ||= !report.isSettling
       // After a halt, the trash may have what the drive no longer has.
       if (!report.halt) await this.#prune(options)

@@ -66,9 +66,13 @@ export function doubted(status: SyncStatus): SyncStatus {
   return isAtRest(status) ? { ...status, state: 'syncing' } : status
 }
 
-export function statusDuring(before: SyncStatus, progress: PassProgress): SyncStatus {
+/** @param halt what the pair asks while the rest goes on */
+export function statusDuring(before: SyncStatus, progress: PassProgress, halt?: Halt): SyncStatus {
   const pending = progress.totalItems - progress.doneItems
-  return { ...before, state: 'syncing', message: '', halt: undefined, progress, pending }
+  const [state, message] = halt
+    ? (['asking', haltMessage(halt)] as const)
+    : (['syncing', ''] as const)
+  return { ...before, state, message, halt, progress, pending }
 }
 
 export function statusAfter(before: SyncStatus, report: PassReport, nowMs: number): SyncStatus {

@@ -6,6 +6,7 @@ export {
   type EarlierState,
   isSameContent,
   newEntry,
+  otherSide,
   SIDES,
   type Side,
   type SyncEntry,
@@ -14,4 +15,4 @@ export {
 } from './entry.js'
 export { IGNORE_FILE, interimPrefix, isInterimName, withoutInterimNames } from './names.js'
 export { type PlanRules, planSync, type SyncPlan } from './planner.js'
-export { isKnown, SyncTree } from './tree.js'
+export { type AskedLoss, isKnown, SyncTree } from './tree.js'

@@ -64,6 +64,8 @@ export interface PlanRules {
   nameProblem(name: string): string | undefined
   /** Whether the item must be left alone for now, because it is being written or has just failed. */
   isHeld(item: SyncItem): boolean
+  /** Whether the item belongs to a question. It keeps its place and name on both sides, and so do removed folders around it. */
+  isAsked?(item: SyncItem): boolean
   /** Whether the action of an earlier plan is still running. It is then never left to a later plan. */
   isRunning?(item: SyncItem): boolean
   /** False while an item that is missing on this side may still turn up at another place. */
@@ -94,9 +96,12 @@ export function planSync(tree: SyncTree, rules: PlanRules): SyncPlan {
 
 /**
  * What becomes of an item that was removed on one side. `kept`: it or something below it has changed, and a change wins.
- * `pinned`: a local folder has nothing left but ignored files.
+ * `pinned`: a local folder has nothing left but ignored files. `asked`: it or something below it belongs to a question.
  */
-type Fate = 'removed' | 'kept' | 'pinned' | 'undecided'
+type Fate = 'removed' | 'kept' | 'asked' | 'pinned' | 'undecided'
+
+/** A removed folder has the first of these that one of its children has. */
+const FATES_OF_FOLDERS: readonly Fate[] = ['kept', 'asked', 'undecided', 'pinned']
 
 /** An item wants a name that another one has. */
 interface Blockage {
@@ -195,7 +200,8 @@ class Planner {
     else if (isUnread(item)) {
       this.#plan.unread.push(item)
       this.#wait(item)
-    } else if (this.#tree.lost.has(item) && local && remote && isSameContent(local, remote)) {
+    } else if (this.#rules.isAsked?.(item)) this.#wait(item)
+    else if (this.#tree.lost.has(item) && local && remote && isSameContent(local, remote)) {
       this.#repair(item)
     } else if (remote && this.#isExcluded(item, 'remote')) this.#decideExcluded(item)
     else if (local && remote) this.#decideShared(item)
@@ -229,7 +235,7 @@ class Planner {
       if (this.#isInterim(name)) this.#renameForConflict('move', item, side)
       else this.#correct('forget', item)
     } else if (!this.#rules.writable[side]) this.#plan.diverged += item.folder ? 0 : 1
-    else if (fate === 'undecided') this.#wait(item)
+    else if (fate === 'undecided' || this.#isAsked(item, side)) this.#wait(item)
     else if (fate === 'pinned') {
       const reason = 'it was removed in the cluster, and stays here because it has ignored files'
       if (item.folder?.skipped) this.#plan.obstacles.push({ item, reason })
@@ -239,6 +245,15 @@ class Planner {
         side === 'remote' && parent.base && !parent.local && this.#fate(parent, side) === 'removed'
       if (!goesWithParent) this.#act({ type: 'remove', item, side })
     }
+  }
+
+  /** Whether the item belongs to a question, or is a removed folder around or beside such items. */
+  #isAsked(item: SyncItem, side: Side): boolean {
+    if (this.#rules.isAsked === undefined) return false
+    if (this.#rules.isAsked(item)) return true
+    if (!item.folder || !item.base || item[otherSide(side)]) return false
+    const fate = this.#fate(item, side)
+    return fate === 'asked' || (fate !== 'kept' && this.#isAsked(item[side]!.parent, side))
   }
 
   /** For an item that has a base, and is only on `side`. */
@@ -253,6 +268,7 @@ class Planner {
 
   #findFate(item: SyncItem, side: Side): Fate {
     const [base, entry] = [item.base!, item[side]!]
+    if (this.#rules.isAsked?.(item)) return 'asked'
     const isSure = this.#rules.isSurelyGone(item, otherSide(side))
     if (!isSure || this.#rules.isHeld(item) || isUnread(item) || this.#tree.unlisted.has(item)) {
       this.#isWaiting ||= !isSure
@@ -265,7 +281,7 @@ class Planner {
       this.#tree.children(item, side).map((each) => this.#fateInRemoved(each, side)),
     )
     if (side === 'local' && item.folder?.skipped) fates.add('pinned')
-    return (['kept', 'undecided', 'pinned'] as const).find((each) => fates.has(each)) ?? 'removed'
+    return FATES_OF_FOLDERS.find((each) => fates.has(each)) ?? 'removed'
   }
 
   /** What a child means for its folder, which was removed on the other side. */
@@ -286,8 +302,16 @@ class Planner {
     // The older remote file became a conflict copy before a crash. The newer one must not follow it.
     else if (item.formerVersion !== undefined && !isSamePlace(item.local!, item.remote!))
       this.#correct('split', item)
-    else if (!SIDES.some((side) => this.#move(item, side)) && !item.folder)
-      this.#decideContent(item)
+    else if (SIDES.some((side) => this.#move(item, side))) this.#noteReplacement(item)
+    else if (!item.folder) this.#decideContent(item)
+  }
+
+  /** A file that is replaced after its move is a loss already, so that a question holds back both. */
+  #noteReplacement(item: SyncItem): void {
+    const { writable, keepsRemoved } = this.#rules
+    if (!item.base || keepsRemoved || isSameContent(item.local!, item.remote!)) return
+    const side = SIDES.find((each) => writable[each] && isSameContent(item[each]!, item.base!))
+    if (side) this.#plan.losses[side].push(item)
   }
 
   /** @returns whether the item needs nothing else in this plan */
@@ -546,7 +570,7 @@ class Planner {
     const blocked = new Set(this.#blockages.map(({ item }) => item))
     for (const { item, side, name, holder } of this.#blockages) {
       const held = holder[side]!
-      const mayBeBusy = this.#hasDeferred || this.#busy.has(holder)
+      const mayBeBusy = this.#hasDeferred || this.#busy.has(holder) || this.#isAsked(holder, side)
       if (mayBeBusy || this.#rules.isHeld(holder) || isUnread(holder)) this.#wait(item)
       else if (this.#isLeaving(holder, side)) {
         this.#wait(item)

@@ -11,6 +11,18 @@ import {
 import { ItemsById } from './items-by-id.js'
 import { isConflictName } from './names.js'
 
+/** The removal or replacement of a file, about which the pair asks or has asked. */
+export interface AskedLoss {
+  /** The side that would lose the file. */
+  side: Side
+  /** What would become of it. '' for a removal. */
+  change: string
+  /** True if it may be a person's work, and is asked about only because there is so much of that. */
+  isSaved: boolean
+  /** True once a person has allowed exactly this change. */
+  isAllowed: boolean
+}
+
 /**
  * The three trees of a pair: base, local and remote. It stores observations, never pending work, so any state of it
  * that was saved is a correct one to start from.
@@ -32,6 +44,8 @@ export class SyncTree {
   readonly unselected = new Set<SyncItem>()
   /** Files whose version in the cluster has lost its bytes. It is not saved. */
   readonly lost = new Set<SyncItem>()
+  /** An item leaves it when it is settled, or its base has lost its content. */
+  readonly asked = new Map<SyncItem, AskedLoss>()
   /** Number of files and symlinks that have a base. */
   files = 0
   /** Number of items that have any state. */
@@ -115,6 +129,7 @@ export class SyncTree {
     const wasKnown = isKnown(item)
     if (item.folder === undefined) this.files += Number(!!entry) - Number(!!item.base)
     if (item.base && item.base.content !== entry?.content) rememberState(item, item.base)
+    if (item.base?.content !== entry?.content) this.asked.delete(item)
     if (entry && item.formerVersion !== undefined) item.formerVersion = undefined
     item.base = entry
     this.#update(item, wasKnown)
@@ -186,6 +201,12 @@ export class SyncTree {
     this.#update(item, isKnown(item))
   }
 
+  setAsked(item: SyncItem, loss: AskedLoss | undefined): void {
+    if (loss) this.asked.set(item, loss)
+    else if (!this.asked.delete(item)) return
+    this.unsaved.add(item)
+  }
+
   /** Whether the planner looks at the item. */
   needsPlan(item: SyncItem): boolean {
     return this.unsettled.has(item) || (!!item.local && this.unselected.has(item.local.parent))
@@ -220,6 +241,7 @@ export class SyncTree {
     const isSettled =
       base && local && remote && isSameEntry(base, remote) && isSameEntry(local, remote)
     if (isSettled) item.base = item.local = remote
+    if (isSettled) this.asked.delete(item)
     // V8 keeps each time in an object of its own, which equal times can share.
     if (item.ctimeMs === item.diskMtimeMs) item.ctimeMs = item.diskMtimeMs
     const known = isKnown(item)

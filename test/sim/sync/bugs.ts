@@ -130,6 +130,18 @@ export const SYNC_BUGS: readonly Mutation[] = [
     patches: patch(LOCAL_SCAN, 'this.#components.transfers.defersChange(item)', 'false'),
   },
   {
+    name: 'a question that a restart forgets',
+    patches: patch('sync/engine/state.ts', 'if (record[11]) tree.setAsked(item, record[11])', ''),
+  },
+  {
+    name: 'a removed folder that takes the files of a question with it',
+    patches: patch(PLANNER, "if (this.#rules.isAsked?.(item)) return 'asked'", ''),
+  },
+  {
+    name: 'a question that stops the whole pair',
+    patches: patch(ENGINE, 'isAsked: (item) => held.has(item)', 'isAsked: () => true'),
+  },
+  {
     name: 'a dry run that saves its state',
     patches: patch(ENGINE, 'if (isDryRun) this.#memory = undefined\n      else await', 'await'),
   },

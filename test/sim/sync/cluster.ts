@@ -5,6 +5,7 @@ import type {
   ChangeOutcome,
   ClusterPosition,
   DiskFile,
+  MassChangeDecision,
   Pieces,
   RemoteChange,
   RemoteEntry,
@@ -35,6 +36,7 @@ interface ClusterState {
   epoch: string
   /** The SHA-256 of each content that was ever written in the past of this state. */
   written: Set<string>
+  decisions: MassChangeDecision[]
 }
 
 const aborted = () => new DpsError('ABORTED', 'it has changed')
@@ -47,6 +49,7 @@ export class MemoryCluster {
     ended: new Map(),
     epoch: '0',
     written: new Set(),
+    decisions: [],
   }
   /** The contents that were written since the last restore. */
   readonly stored = new Set<string>()
@@ -229,7 +232,7 @@ export function remoteOf(
     })
   const bytesOf = (file: RemoteVersion) => Buffer.from(cluster.at(file).data, 'latin1')
   return {
-    decisions: async () => [],
+    decisions: () => call(() => [...cluster.state.decisions]),
     batchBytes: 30,
     check: (seen) =>
       call(() => ({

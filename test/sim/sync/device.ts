@@ -1,6 +1,8 @@
 /** A machine that runs the real engine on a disk in memory, and can crash at any call of the disk, database or cluster. */
 import { DpsError } from '../../../src/base/index.js'
 import {
+  type Halt,
+  type MassChange,
   type PassReport,
   type PlannedStep,
   type RecordStore,
@@ -55,6 +57,8 @@ export class Device {
   readonly exposed = new Set<string>()
   /** Contents whose local copy went because the cluster had them at a path that this pair leaves out, or by a restore. */
   readonly evicted = new Set<string>()
+  /** The files of the last mass change that it asked about, with their contents. They stay until somebody answers. */
+  asked: { question: MassChange; contents: Map<object, string> } | undefined
   isOnline = true
   /** False: the watcher loses its events. */
   getsHints = true
@@ -124,6 +128,7 @@ export class Device {
   restoreDatabase(): void {
     this.restart(false)
     this.hasMerged = true
+    this.asked = undefined
     this.records.clear()
     for (const [key, value] of this.backup!.records) this.records.set(key, value)
   }
@@ -134,6 +139,7 @@ export class Device {
     const { users, cluster } = this.#world
     this.restart(false)
     this.hasMerged = true
+    this.asked = undefined
     const shared = new Set(cluster.entries().map(([, { data }]) => data))
     for (const [, { data }] of disk.entries()) {
       if (shared.has(data)) this.evicted.add(data)
@@ -242,6 +248,7 @@ export class Device {
       link: (from, to) => changing(to).link(from, to),
       rmdir: (path) => changing(path).rmdir(path),
       rename: (from, to) => {
+        if (isAtOrBelow(to, STATE_FOLDER)) this.#checkAsked('local', from)
         changing(from, to).rename(from, to)
         if (isAtOrBelow(to, STATE_FOLDER)) this.#noteTrashed(disk.find(to)!.data)
         const before = [...this.ignored]
@@ -289,8 +296,33 @@ export class Device {
     if (this.settings.direction === 'download-only') fail('one-way')
     if (isLitter(path)) fail('left-alone')
     if (kind === 'remove' && this.#stillHas(path, version)) fail('left-alone')
+    if (
+      ['remove', 'file', 'symlink'].includes(kind) &&
+      this.#world.cluster.find(path)?.version === version
+    )
+      this.#checkAsked('remote', path)
     const content = target ?? Buffer.from(data ?? []).toString()
     if (this.ignored.has(content) || this.exposed.has(content)) fail('left-alone')
+  }
+
+  #noteQuestion(halt: Halt | undefined): void {
+    this.asked = undefined
+    if (halt?.cause !== 'mass-change') return
+    const side = halt.side === 'local' ? this.disk : this.#world.cluster
+    const nodes = halt.places.flatMap(({ path }) => side.find(path) ?? [])
+    this.asked = { question: halt, contents: new Map(nodes.map((node) => [node, node.data])) }
+  }
+
+  /** Call it before sync removes or replaces this path. */
+  #checkAsked(side: MassChange['side'], path: string): void {
+    if (this.asked?.question.side !== side) return
+    const entries = (side === 'local' ? this.disk : this.#world.cluster).entries()
+    for (const [each, node] of entries) {
+      if (!isAtOrBelow(each, path) || this.asked.contents.get(node) !== node.data) continue
+      // In a conflict, a copy may have its bytes already.
+      if (!entries.some(([, other]) => other !== node && other.data === node.data))
+        this.#world.fail('asked', `${this.name} gives up ${side} ${each} without an answer`)
+    }
   }
 
   /** Whether this version of a remote entry has a file that no user has touched, and that is at the same path here. */
@@ -328,6 +360,7 @@ export class Device {
         world.fail('asserts', String((error as Error).stack))
       this.running = undefined
       this.report = report
+      if (report && !isDryRun) this.#noteQuestion(report.halt)
       if (report && !report.halt && !isDryRun) this.hasUnsaved = false
     }
     // It comes at any moment, so that scans and rounds run beside large transfers.
@@ -336,7 +369,7 @@ export class Device {
       signal.throwIfAborted()
       world.log?.(`    ${this.name} looks again`)
       world.count('looks within a pass')
-      return { isFull: false }
+      return { isFull: false, answer: this.answer }
     }
     const running = process.engine
       .pass(process.store, { isFull, isDryRun, answer: this.answer, onStep, nextLook })

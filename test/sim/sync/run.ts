@@ -3,7 +3,12 @@
  * end, and everything must come together. See docs/simulator.md.
  */
 import { createHash } from 'node:crypto'
-import { answerTo } from '../../../src/sync/engine/index.js'
+import {
+  answerTo,
+  type MassChange,
+  type MassChangeDecision,
+  needsPlanConfirmation,
+} from '../../../src/sync/engine/index.js'
 import { Rng } from '../random.js'
 import type { RunResult } from '../simulation.js'
 import { type CheckedWorld, checkArrived, checkEqual, checkNothingLost, treeOf } from './checks.js'
@@ -111,12 +116,17 @@ class SyncRun implements DeviceWorld, CheckedWorld {
   async run(): Promise<RunResult> {
     const rng = this.#rng
     const faultShare = this.#isSolo ? 0 : rng.pick([0, 1, 3])
-    for (let steps = rng.between(20, 160); steps > 0 && !this.#failure; steps--) {
+    for (
+      let steps = rng.between(20, 160) * (this.#features.accidents ? 2 : 1);
+      steps > 0 && !this.#failure;
+      steps--
+    ) {
       const device = rng.pick(this.devices)
       rng.weighted<() => void>([
         [10, () => this.#act(device.hasUser ? device : this.devices[0]!)],
         [this.#isSolo ? 0 : 1.5, () => this.#actInCluster()],
-        [10, () => this.#sync(device)],
+        [10, () => this.#sync(device, rng.chance(0.1), rng.chance(0.4))],
+        [this.#features.accidents ? 0.5 : 0, () => (this.#nowMs += 15 * 60_000)],
         [this.#paused.length > 0 ? 40 * this.#pauseShare + 10 : 0, () => this.#resume()],
         [6, () => (this.#nowMs += rng.pick([300, 3_000, 3_000, 20_000]))],
         [0.3, () => this.#dryRun(device)],
@@ -155,21 +165,57 @@ class SyncRun implements DeviceWorld, CheckedWorld {
     this.log?.(`web user ${deed}`)
   }
 
-  #sync(device: Device, isFull = this.#rng.chance(0.1)): void {
+  /** @param answers false: a question about a plan stays open */
+  #sync(device: Device, isFull: boolean, answers = true): void {
     if (device.running) return
     const { halt } = device.report ?? {}
     // A user whose disk is unplugged plugs it in again.
-    if (halt && !this.#unplugged.has(device)) {
+    if (halt && !this.#unplugged.has(device) && (answers || !needsPlanConfirmation(halt))) {
       if (halt.cause === 'unignored') device.exposed.clear()
       const isApplied =
         halt.cause === 'unignored' ||
         (halt.cause === 'mass-change' && (this.#isSolo || this.#rng.chance(0.7)))
-      device.answer = answerTo(halt, isApplied ? 'apply' : 'merge', this.newId())
-      this.log?.(`user of ${device.name} answers ${device.answer.choice}`)
+      const choice = isApplied ? 'apply' : 'merge'
+      const isInWeb = halt.cause === 'mass-change' && this.#rng.chance(0.5)
+      if (isInWeb) this.#decide({ ...halt, choice })
+      else device.answer = answerTo(halt, choice, this.newId())
+      device.asked = undefined
+      this.log?.(`user of ${device.name} answers ${choice}${isInWeb ? ' in the web app' : ''}`)
       device.hasMerged ||= !isApplied
       this.count(`halts: ${halt.cause}`)
     }
     device.sync(isFull)
+  }
+
+  #decide(decision: MassChange & MassChangeDecision): void {
+    this.cluster.state.decisions.push(decision)
+    this.count('decisions')
+    for (const device of this.devices) {
+      // It speaks for other computers only about what arrives from the drive.
+      if (device.asked?.question.side === 'local') device.asked = undefined
+      device.hasMerged ||= decision.choice === 'merge'
+    }
+  }
+
+  /** New files must travel in both directions while a question is open. */
+  async #checkGoesOn(device: Device): Promise<void> {
+    const { direction } = device.settings
+    const [own, theirs] = [`own ${this.newId()}`, `their ${this.newId()}`]
+    device.disk.create(own, device.disk.newNode('file', own, 0o644))
+    device.disk.commit()
+    this.cluster.change({ kind: 'file', path: theirs, data: Buffer.from(theirs), mode: 0o644 })
+    for (let passes = 0; passes < 3; passes++) {
+      this.#nowMs += 15 * 60_000
+      device.sync(true)
+      await this.#finishPasses()
+    }
+    const { halt } = device.report ?? {}
+    if (!halt || !needsPlanConfirmation(halt)) return
+    this.count('open questions')
+    if (direction !== 'download-only' && !this.cluster.find(own))
+      this.fail('goes-on', `${device.name} uploads nothing while it asks`)
+    if (direction !== 'upload-only' && !device.disk.find(theirs))
+      this.fail('goes-on', `${device.name} downloads nothing while it asks`)
   }
 
   #dryRun(device: Device): void {
@@ -225,6 +271,7 @@ class SyncRun implements DeviceWorld, CheckedWorld {
         () => {
           device.restart(false)
           device.records.clear()
+          device.asked = undefined
           device.hasMerged = true
         },
       ],
@@ -266,6 +313,10 @@ class SyncRun implements DeviceWorld, CheckedWorld {
     const first = devices[0]!
     const alone = treeOf(first.disk.entries())
     await this.#endFaults()
+    for (const device of this.#isSolo ? [] : devices) {
+      const { halt } = device.report ?? {}
+      if (halt && needsPlanConfirmation(halt) && device.hasUser) await this.#checkGoesOn(device)
+    }
     if (this.#rng.chance(0.2)) await this.#compareDryRun(this.#rng.pick(devices))
     await this.#settle()
     if (this.#failure) return

@@ -22,11 +22,11 @@ export const PLAIN: PairSettings = {
 
 /** What a run has beside two-way pairs of whole folders. */
 export type Features = Record<
-  'oneWay' | 'selection' | 'ignoring' | 'litter' | 'forbidding',
+  'oneWay' | 'selection' | 'ignoring' | 'litter' | 'forbidding' | 'accidents',
   boolean
 >
 
-/** Half of the runs have none. */
+/** Half of the runs have none but `accidents`. */
 export function randomFeatures(rng: Rng): Features {
   const share = rng.chance(0.6) ? 0.35 : 0
   return {
@@ -35,6 +35,7 @@ export function randomFeatures(rng: Rng): Features {
     ignoring: rng.chance(share),
     litter: rng.chance(share),
     forbidding: rng.chance(share / 2),
+    accidents: rng.chance(0.4),
   }
 }
 

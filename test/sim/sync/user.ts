@@ -140,6 +140,31 @@ export class Users {
       ],
       [3, `removes ${any}`, any, () => replace(any!, () => disk.removeAll(any!))],
       [
+        this.#features.accidents ? 3 : 0,
+        'writes many files',
+        isFree,
+        () => {
+          disk.mkdir(free, 0o755)
+          for (let number = 0; number < 7; number++) newFile(`${free}/${number}`)
+        },
+      ],
+      [
+        this.#features.accidents ? 2 : 0,
+        'overwrites or removes most files',
+        file,
+        () => {
+          const removedShare = this.#rng.pick([0, 0.5, 1])
+          for (const [path, { kind }] of entries) {
+            if (kind !== 'file' || path === IGNORE_FILE || isLitter(path) || this.#rng.chance(0.2))
+              continue
+            replace(path, () => {
+              if (this.#rng.chance(removedShare)) disk.removeAll(path)
+              else disk.overwrite(path, this.#content())
+            })
+          }
+        },
+      ],
+      [
         6,
         `moves ${any} to ${free}`,
         any && (isFree ? !isInside(free, any) : disk.find(free) === disk.find(any)),

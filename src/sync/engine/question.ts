@@ -1,0 +1,180 @@
+/** How the question about a mass change names its changes, and how any computer recognises them in a decision. */
+import { createHash } from 'node:crypto'
+import {
+  type AskedLoss,
+  isSameContent,
+  otherSide,
+  type Side,
+  type SyncItem,
+  type SyncTree,
+} from '../plan/index.js'
+import { isAtOrBelow } from './filter.js'
+import type { MassChangeDecision } from './ports.js'
+import type { ChangedPlace, MassChange } from './report.js'
+
+export const EXAMPLES = 5
+const PLACES_MAX = 100
+/**
+ * `fingerprints` has a head, and at most this many entries. The head has the side, and the highest version of a removed
+ * folder. An entry has a hash of the id, size and time, and one of the content, which the cluster may not know.
+ */
+const FINGERPRINTS_MAX = 10_000
+const ENTRY_CHARS = 16
+const KEY_CHARS = 11
+const UNKNOWN = 'AAAAA'
+const FOLDER = 'folder'
+
+/** What becomes of a file on this side: '' if it is removed, and otherwise its next size, time and content. */
+export function changeOf(item: SyncItem, side: Side): string {
+  const next = item[otherSide(side)]
+  // With the same content, it has moved out of the synced folders.
+  if (!next || isSameContent(next, item[side]!)) return ''
+  return `${next.sizeBytes} ${next.mtimeMs}|${next.content === next.cid ? '' : next.content}`
+}
+
+/** Undefined if nothing is asked on this side. @param prefix of the id */
+export function questionOf(
+  tree: SyncTree,
+  side: Side,
+  prefix: string,
+): Omit<MassChange, 'synced'> | undefined {
+  const asked = askedOn(tree, side).sort(([a], [b]) => a.key - b.key)
+  if (asked.length === 0) return undefined
+  const hash = createHash('sha256').update(side)
+  for (const [{ key }, { change }] of asked) hash.update(`\0${key} ${change}`)
+  const files = asked.map(([item, { change }]) => {
+    const removed = Number(change === '')
+    return { path: tree.pathOf(item, side), isFolder: false, removed, replaced: 1 - removed }
+  })
+  const removed = files.reduce((sum, each) => sum + each.removed, 0)
+  return {
+    cause: 'mass-change',
+    id: `${prefix}.${hash.digest('base64url').slice(0, 22)}`,
+    side,
+    removed,
+    replaced: files.length - removed,
+    examples: files.slice(0, EXAMPLES).map(({ path }) => path),
+    places: placesOf(files),
+    fingerprints: fingerprintsOf(asked, side),
+  }
+}
+
+export function askedOn(tree: SyncTree, side: Side): [SyncItem, AskedLoss][] {
+  return [...tree.asked].filter(
+    ([item, loss]) => loss.side === side && !loss.isAllowed && item[side],
+  )
+}
+
+/** Joins the deepest places to their folders until they are few enough. */
+function placesOf(files: ChangedPlace[]): ChangedPlace[] {
+  let places = files
+  const depthOf = ({ path }: ChangedPlace) => (path === '' ? 0 : path.split('/').length)
+  while (places.length > PLACES_MAX) {
+    const depth = places.reduce((most, each) => Math.max(most, depthOf(each)), 0)
+    const joined = new Map<string, ChangedPlace>()
+    for (const place of places) {
+      const isDeep = depthOf(place) === depth
+      const path = isDeep
+        ? place.path.slice(0, Math.max(0, place.path.lastIndexOf('/')))
+        : place.path
+      const { removed = 0, replaced = 0 } = joined.get(path) ?? {}
+      joined.set(path, {
+        path,
+        isFolder: isDeep || place.isFolder,
+        removed: removed + place.removed,
+        replaced: replaced + place.replaced,
+      })
+    }
+    places = [...joined.values()]
+  }
+  return places.toSorted((a, b) => (a.path < b.path ? -1 : 1))
+}
+
+/** A removed folder stands for all files in it, so these come last. */
+function fingerprintsOf(asked: readonly [SyncItem, AskedLoss][], side: Side): string {
+  const folders = new Set<SyncItem>()
+  const alone: [SyncItem, string][] = []
+  const inFolders: [SyncItem, string][] = []
+  for (const [item, { change }] of asked) {
+    const top = removedAbove(item, side).at(-1)
+    if (top) folders.add(top)
+    ;(top ? inFolders : alone).push([item, change])
+  }
+  const version = [...folders].reduce((most, each) => Math.max(most, each.version), 0)
+  const entries = [...folders]
+    .map((folder): [SyncItem, string] => [folder, FOLDER])
+    .concat(alone, inFolders)
+    .slice(0, FINGERPRINTS_MAX)
+    .map(([item, change]) => fingerprintOf(item, change).join(''))
+  return `${side[0]}${String(version).padStart(ENTRY_CHARS - 1, '0')}${entries.join('')}`
+}
+
+function fingerprintOf({ id }: SyncItem, change: string): [key: string, content: string] {
+  const digest = (text: string, chars: number) =>
+    createHash('sha256').update(text).digest('base64').slice(0, chars)
+  const [state, content] = change.split('|')
+  return [digest(`${id} ${state}`, KEY_CHARS), content ? digest(content, UNKNOWN.length) : UNKNOWN]
+}
+
+/** The folders around a removed file that were removed too, the innermost first. */
+function removedAbove(item: SyncItem, side: Side): SyncItem[] {
+  const folders: SyncItem[] = []
+  if (item[otherSide(side)]) return folders
+  for (let at = item[side]!.parent; at.base && !at[otherSide(side)]; at = at[side]!.parent)
+    folders.push(at)
+  return folders
+}
+
+/** A decision, ready for many lookups. */
+export class DecidedChanges {
+  readonly id: string
+  readonly choice: MassChangeDecision['choice']
+  /** The side that the computer which asked would have changed. */
+  readonly side: Side
+  readonly #places: readonly ChangedPlace[]
+  readonly #folderVersion: number
+  readonly #contents = new Map<string, string>()
+
+  constructor({ id, choice, places, fingerprints }: MassChangeDecision) {
+    this.id = id
+    this.choice = choice
+    this.side = fingerprints.startsWith('l') ? 'local' : 'remote'
+    this.#places = places
+    this.#folderVersion = Number(fingerprints.slice(1, ENTRY_CHARS))
+    for (let at = ENTRY_CHARS; at < fingerprints.length; at += ENTRY_CHARS) {
+      const entry = fingerprints.slice(at, at + ENTRY_CHARS)
+      this.#contents.set(entry.slice(0, KEY_CHARS), entry.slice(KEY_CHARS))
+    }
+  }
+
+  /**
+   * Whether the person has decided about this change. The fingerprints come from a computer that may be infected, so the
+   * change must also fit into the places and numbers that the person has seen.
+   *
+   * @param used for each place, the removals and the replacements that the decision has covered. This one is added
+   */
+  covers(tree: SyncTree, item: SyncItem, { side, change }: AskedLoss, used: number[]): boolean {
+    const isInFolder = () =>
+      side === 'local' &&
+      removedAbove(item, side).some(
+        (at) => at.version <= this.#folderVersion && this.#has(at, FOLDER),
+      )
+    if (!this.#has(item, change) && !isInFolder()) return false
+    const path = tree.pathOf(item, side)
+    const slotOf = (at: number) => 2 * at + Number(change !== '')
+    // They are sorted, so the last one is the innermost.
+    const at = this.#places.findLastIndex(
+      (place, index) =>
+        (place.path === '' || isAtOrBelow(path, place.path)) &&
+        (used[slotOf(index)] ?? 0) < (change === '' ? place.removed : place.replaced),
+    )
+    if (at >= 0) used[slotOf(at)] = (used[slotOf(at)] ?? 0) + 1
+    return at >= 0
+  }
+
+  #has(item: SyncItem, change: string): boolean {
+    const [key, content] = fingerprintOf(item, change)
+    const decided = this.#contents.get(key)
+    return decided !== undefined && (decided === content || [decided, content].includes(UNKNOWN))
+  }
+}
