@@ -32,7 +32,7 @@ export function Checklist({ watched: { nodes } }: { watched: Watched }) {
     if (id === 'backup')
       return isMissing ? link('backup/new', 'Set up a backup') : link('backup', 'Show the backup')
     if (id === 'alerts') return link('alerts', isMissing ? 'Set up alerts' : 'Show the alerts')
-    if (state === 'done') return link('nodes', 'Show the nodes')
+    if (state === 'done') return link('nodes', 'Show the machines')
     if (nodes.filter(({ kind }) => kind === 'full-time').length > 1)
       return link('healing', 'Show the copies')
     return (
