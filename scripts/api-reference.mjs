@@ -100,6 +100,7 @@ Messages are for people and may change. Where programs must tell errors of the s
 | reason | meaning |
 |---|---|
 | \`CONTENT_GONE\` | the write counted on stored bytes that were removed or rewritten meanwhile. The file was not changed: repeat the call |
+| \`IS_BUCKET\` | a path begins with \`/photos\`, and there is only the bucket \`s3://photos\`, which an S3 client has made |
 | \`OTHER_FORMAT\` | data or a peer has another format than this program. It is not damaged, and nothing was changed |
 | \`READ_REFUSED\` | the store of a vault answers, but withholds an object or a part of a listing. Nothing is known to be damaged |
 | \`DISK_FULL\` | a disk has no room for the write, and waiting won't help. Its HTTP status is 507. Rate limits have the same code, without a reason |

@@ -55,6 +55,8 @@ const ERROR_REASONS = {
   CONTENT_GONE: 'any node',
   /** The store of a vault answers, but withholds an object or a part of a listing. Nothing is known to be damaged. */
   READ_REFUSED: 'any node',
+  /** A path begins with the name of a bucket that an S3 client has made, and no folder has that name. */
+  IS_BUCKET: 'local',
 } as const
 
 /**
@@ -70,6 +72,7 @@ const ERROR_REASONS = {
  * - OVERFLOW_AWAY: a disk is full, and files can't move to the overflow vault now. Repeat the write later
  * - CONTENT_GONE: stored bytes that a write needed were removed meanwhile. Repeat the write
  * - READ_REFUSED: the store of a vault withholds an object or a part of a listing
+ * - IS_BUCKET: the path `/photos` was given, and there is only the bucket `s3://photos`
  */
 export type ErrorReason = keyof typeof ERROR_REASONS
 

@@ -638,6 +638,11 @@ function queryOf(parameters: object): URLSearchParams {
 
 /** Keeps a slash at the end. */
 function pathUrl(path: string, prefix = '/v1/files'): string {
+  if (path.startsWith('s3://')) {
+    throw new DpsError('INVALID_ARGUMENT', `${path} is in a bucket, not in a folder`, {
+      hint: 'use an S3 client for its bytes: dps-node connect rclone',
+    })
+  }
   const names = path.split('/').filter((name) => name !== '')
   const end = path.endsWith('/') && names.length > 0 ? '/' : ''
   return `${prefix}/${names.map(encodeURIComponent).join('/')}${end}`

@@ -7,6 +7,7 @@
  * const client = new ApiClient({ url, token })
  * const { peerId } = await client.node.id({})
  */
+export { refuseBucketName } from './bucket-names.js'
 export {
   ApiClient,
   type ApiClientInit,

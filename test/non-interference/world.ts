@@ -150,6 +150,7 @@ export class World {
         this.names.push(key.id)
       }
     }
+    await namespace.removePath({ path: '/fresh' })
     await this.logIn()
     for (const path of PHOTOS.slice(1, 2 + this.side)) {
       await this.#put(path, jpegTakenAt(`200${this.side}:01:01 00:00:00`))

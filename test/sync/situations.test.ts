@@ -51,6 +51,13 @@ describe('1. an unmounted disk', () => {
 })
 
 describe('2. an empty server', () => {
+  test('that has a bucket with the name of the folder gets no empty folder beside it', async () => {
+    const drive = new Drive(peer)
+    await peer.client.namespace.mkdir({ path: `s3:/${drive.path}` })
+    const a = await drive.computer('a')
+    await expect(a.pass()).rejects.toMatchObject({ reason: 'IS_BUCKET' })
+  })
+
   test('that was reinstalled deletes nothing, and gets the files after a merge', async () => {
     const { drive, a } = await syncedPair(peer, FILES)
     drive.peer = await startPeer('reinstalled')

@@ -61,6 +61,31 @@ test.skipIf(!hasBrowser)('a person with a password sees only the own folder', as
   expect(errors.filter((error) => !/401|429/.test(error))).toEqual([])
 })
 
+test.skipIf(!hasBrowser)('nobody sees an empty drive without an explanation', async () => {
+  const node = await spawnNode()
+  await node.ok(['mkdir', 's3://backups'])
+  const { page: owners } = await openDrive({ node })
+  await owners.getByText('No files outside of buckets yet').waitFor()
+  await node.ok(['put', 'LICENSE-MIT', 's3://backups/a/b'])
+  await owners.getByText(/s3:..backups 1 KB in 1 object/).waitFor()
+
+  const added = await node.ok(['user', 'add', 'mira', '--path', '/home/mira', '--json'])
+  const { page } = await openPage(node.api, { isPhone: true })
+  await page.getByLabel('Name').fill('mira')
+  await page.getByLabel('Password').fill(JSON.parse(added.stdout).password)
+  await page.getByRole('button', { name: 'Log in' }).click()
+  await page.getByText('To add files, open /home/mira').waitFor()
+  expect(await page.getByText('backups').count()).toBe(0)
+  await node.ok(['mv', '/home', '/house'])
+  await page.getByText('Your folder “mira” is not here any more').waitFor()
+  expect([await barriers(page), await barriers(owners)]).toEqual([[], []])
+  await owners.goto(`${node.api}/#system/people`)
+  await owners.getByText('/home/mira was moved or deleted').waitFor()
+  await page.getByRole('button', { name: 'Create it again' }).click()
+  await page.getByRole('link', { name: '/home/mira' }).click()
+  await page.getByRole('button', { name: 'Add' }).waitFor()
+})
+
 test.skipIf(!hasBrowser)(
   'guests with a link read one folder, or add files and see none',
   async () => {

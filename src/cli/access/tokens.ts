@@ -3,7 +3,7 @@
 import type { Token } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { localTime, shown } from '../output/format.js'
-import { plain } from './users.js'
+import { noteCreated, plain } from './users.js'
 
 export const tokenList: CliCommand = async (context) => {
   const { client } = await context.running()
@@ -18,9 +18,9 @@ export const tokenCreate: CliCommand = async (context, [label = ''], options) =>
   const { path: paths = [], readOnly = false, ttl: ttlMs = 0 } = options as CreateOptions
   const { client } = await context.running()
   const request = { label: String(label), paths: paths.map(plain), readOnly, ttlMs }
-  const { secret, token, url, ca } = await client.access.createToken(request, {
-    signal: context.signal,
-  })
+  const answer = await client.access.createToken(request, { signal: context.signal })
+  const { secret, token, url, ca } = answer
+  noteCreated(context, answer)
   if (context.json) {
     context.value({ ...jsonOf(token!), token: secret, url: url || null, ca: ca || null })
     return

@@ -1,6 +1,5 @@
 /** The commands of `user`. */
 
-import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { Quota, Role, User } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
@@ -35,6 +34,13 @@ export const userList: CliCommand = async (context) => {
     users.map((user) => rowOf(user, quotas)),
     2,
   )
+  for (const { name, missingPaths } of users) {
+    for (const path of missingPaths) {
+      const mend = `create it, or name its new place: dps-node user set ${name} --path FOLDER`
+      context.noteAsIs(`warning: the folder ${shown(path)} of ${name} was moved or removed`)
+      context.note(mend)
+    }
+  }
 }
 
 export const userAdd: CliCommand = async (context, [name], options) => {
@@ -76,10 +82,11 @@ async function change(
   const request = { name, isNew, role, paths, password, newPassword, endTokens }
   const answer = await client.access.setUser(request, { signal })
   const user = answer.user!
+  noteCreated(context, answer)
   if (quota !== undefined) {
     const path = folderOf(user)!
     const { created } = await client.namespace.mkdir({ path, parents: true }, { signal })
-    if (created) context.note(`created the folder ${shown(path)}`)
+    if (created) noteCreated(context, { createdFolders: [path] })
     await client.namespace.setQuota({ path, limitBytes: quota }, { signal })
   }
   const { quotas } = await client.namespace.listQuotas({}, { signal })
@@ -130,7 +137,7 @@ function folderOf({ paths }: Pick<User, 'paths'>): string | undefined {
 }
 
 async function checkFolder(
-  client: Pick<ApiClient, 'access' | 'namespace'>,
+  client: Pick<ApiClient, 'access'>,
   { name, isNew, paths }: { name: string; isNew: boolean; paths: string[] },
   options: { signal: AbortSignal },
 ): Promise<void> {
@@ -145,11 +152,10 @@ async function checkFolder(
       `for example: dps-node user set ${name} --path /${name} --quota 50GB`,
     )
   }
-  const found = await client.namespace.statPath({ path: folder }, options).catch((error) => {
-    if (toDpsError(error).code !== 'NOT_FOUND') throw error
-  })
-  if (found && found.entry?.kind !== 'directory')
-    throw usageError(`${shown(folder)} is not a folder`, 'name another one with: --path')
+}
+
+export function noteCreated(context: CommandContext, answer: { createdFolders: string[] }): void {
+  for (const path of answer.createdFolders) context.note(`created the folder ${shown(path)}`)
 }
 
 async function passwordFrom({ io }: CommandContext): Promise<string> {

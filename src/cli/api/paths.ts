@@ -114,3 +114,8 @@ export function label({ name, path, kind, target }: PathEntry): string {
   const arrow = kind === 'symlink' ? ` -> ${shown(target)}` : ''
   return `${shown(name === '' ? path : name)}${mark}${arrow}`
 }
+
+/** Whether this entry of the top folder is a bucket that an S3 client has made. */
+export function isBucket({ name, path }: Pick<PathEntry, 'name' | 'path'>): boolean {
+  return name === path && name.startsWith('s3://')
+}

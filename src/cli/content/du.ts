@@ -4,11 +4,14 @@ import type { ApiClient } from '../../client/index.js'
 import { formatDuration } from '../../config/index.js'
 import type { StatusResponse_Past } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
+import { isBucket } from '../api/paths.js'
 import { isClusterPath, parseTarget } from '../api/target.js'
 import { grouped, humanBytes, localDay, shown } from '../output/format.js'
 
 interface Sized {
   name: string
+  /** Only for a bucket, whose path doesn't begin with that of the top folder. */
+  path?: string
   isFolder: boolean
   sizeBytes: number
 }
@@ -30,9 +33,9 @@ export const du: CliCommand = async (context, [given = '/'], options) => {
       ? pathEntries(client, path, { stale, signal })
       : contentEntries(client, { cid: target.ref, timeoutMs: settings.get.timeoutMs }, signal)
   context.progress.waiting(`adding up ${path}`)
-  for await (const { name, isFolder, sizeBytes } of entries) {
+  for await (const { name, isFolder, sizeBytes, ...entry } of entries) {
     total += sizeBytes
-    if (isFolder) print(`${path.replace(/\/$/, '')}/${name}`, sizeBytes)
+    if (isFolder) print(entry.path ?? `${path.replace(/\/$/, '')}/${name}`, sizeBytes)
   }
   print(path, total)
   if (path !== '/' || context.json) return
@@ -62,14 +65,19 @@ async function* pathEntries(
   path: string,
   { stale, signal }: ReadOptions,
 ): AsyncGenerator<Sized> {
-  const request = { path, stale, folderSizes: true }
+  const request = { path, stale, folderSizes: true, buckets: true }
   for await (const { entries } of client.namespace.listPath(request, { signal })) {
     for (const { name, kind, path: below, sizeBytes, sizeIsPartial } of entries) {
       const isFolder = kind === 'directory'
       // A folder that only leads to those of the caller has no size.
       const isKnown = !isFolder || (sizeBytes > 0 && !sizeIsPartial)
       const size = isKnown ? sizeBytes : await bytesBelow(client, below, { stale, signal })
-      yield { name, isFolder, sizeBytes: size }
+      yield {
+        name,
+        isFolder,
+        sizeBytes: size,
+        ...(isBucket({ name, path: below }) && { path: below }),
+      }
     }
   }
 }

@@ -1,7 +1,7 @@
 /** `device invite`, `device ls` and `device rm`. */
 import { DpsError, isInstalled } from '../../base/index.js'
 import type { Device } from '../../contract/index.js'
-import { plain } from '../access/users.js'
+import { noteCreated, plain } from '../access/users.js'
 import type { CliCommand } from '../api/context.js'
 import { localMinute, localTime, shown } from '../output/format.js'
 import { pairJson, pairLine } from './format.js'
@@ -17,10 +17,11 @@ interface InviteOptions {
 export const deviceInvite: CliCommand = async (context, _, options) => {
   const { name = '', path = [], readOnly = false, user = '', ttl = 0 } = options as InviteOptions
   const { client } = await context.running()
-  const { code, device, isLocalOnly } = await client.devices.inviteDevice(
+  const { code, device, isLocalOnly, ...answer } = await client.devices.inviteDevice(
     { name, paths: path.map(plain), readOnly, user, ttlMs: ttl },
     { signal: context.signal },
   )
+  noteCreated(context, answer)
   if (context.json) context.value({ ...jsonOf(device!), code })
   else {
     context.line(code)

@@ -3,7 +3,7 @@
 import type { CommandContext } from '../api/context.js'
 import { byCid, byPath } from '../api/downloaders.js'
 import type { LastingNode } from '../api/lasting-node.js'
-import { checkKept, ownFolders, type ReadMoment } from '../api/paths.js'
+import { checkKept, isBucket, ownFolders, type ReadMoment } from '../api/paths.js'
 import { refuseOverwrite } from '../local/get-place.js'
 import type { FileAttributes } from '../local/local-writer.js'
 import { type Folder, lastingEntries, reportSaved, writeFolder } from '../local/write-folder.js'
@@ -56,8 +56,13 @@ function pathFolder(context: CommandContext, node: LastingNode, init: PathFolder
     source: path,
     entries: () =>
       lastingEntries(node, async function* ({ namespace }) {
-        for await (const { entries } of namespace.listPath({ path, ...state }, { signal })) {
+        const request = { path, ...state, buckets: true }
+        for await (const { entries } of namespace.listPath(request, { signal })) {
           for (const { name, path, kind, cid, sizeBytes, target, mode, mtimeNs } of entries) {
+            if (isBucket({ name, path })) {
+              context.noteAsIs(`note: the bucket ${name} is not saved; copy it with an S3 client`)
+              continue
+            }
             const isUnavailable = async () => {
               const { failuresTolerated = 0 } = await node.call((client) =>
                 client.namespace.statPath({ path, ...state, stale: true }, { signal }),

@@ -6,6 +6,7 @@ import type { CommandContext, Options } from '../api/context.js'
 import { nodeNames } from '../api/node-names.js'
 import {
   entryJson,
+  isBucket,
   isoTime,
   label,
   longPrefix,
@@ -14,7 +15,7 @@ import {
   readStateOf,
 } from '../api/paths.js'
 import { unfinished } from '../api/unfinished.js'
-import { grouped, localTime, shown } from '../output/format.js'
+import { grouped, humanBytes, localTime, shown } from '../output/format.js'
 import { exact, fileRows, mayFail, row, statJson } from './stat.js'
 
 export async function listPath(
@@ -25,18 +26,27 @@ export async function listPath(
   const { client } = await context.node()
   const { signal } = context
   const state = await readStateOf(context, client, options)
-  const request = { path, ...state, folderSizes: long }
+  const request = { path, ...state, folderSizes: long, buckets: true }
+  let bucket: string | undefined
+  let isEmpty = true
   for await (const { entries } of client.namespace.listPath(request, { signal })) {
+    bucket ??= entries.find(isBucket)?.path
+    isEmpty &&= entries.length === 0
     const lines = entries.map((entry) => {
       if (context.json) return JSON.stringify(entryJson(entry))
       const name = `${context.verbose && entry.cid !== '' ? `${entry.cid} ` : ''}${label(entry)}`
-      if (!long) return name
-      return `${longPrefix(entry)}  ${name}`
+      if (long) return `${longPrefix(entry)}  ${name}`
+      const hasSize = isBucket(entry) && !entry.sizeIsPartial
+      return hasSize ? `${name}  ${humanBytes(entry.sizeBytes)}` : name
     })
     // Waits after each page, so that a slow reader doesn't cause a million lines to be held in memory.
     if (lines.length > 0) await context.out.writeSlowly(`${lines.join('\n')}\n`)
     if (context.out.closed) return
   }
+  if (context.json) return
+  if (bucket) context.note(`to list the objects of a bucket: dps-node ls ${bucket}`)
+  const own = isEmpty && path === '/' && state.at === 0 && (await ownFolders(context, client))
+  if (own) context.note(`you may use only ${shown(own.join(', '))}, and no such folder exists`)
 }
 
 export async function statPath(

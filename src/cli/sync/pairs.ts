@@ -3,6 +3,7 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, statSync } from 'node:fs'
 import { isAbsolute, join, posix, relative, sep } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
+import { refuseBucketName } from '../../client/index.js'
 import { otherDisks } from '../../store/index.js'
 import type { SyncPair } from '../../sync/index.js'
 import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
@@ -209,6 +210,11 @@ function changedPair(context: CommandContext, before: SyncPair, options: PairOpt
   if (options.local === '' || options.remote === '')
     throw usageError('the name of a folder is empty')
   const local = options.local === undefined ? before.local : realPath(context, options.local)
+  if (options.remote?.startsWith('s3://'))
+    throw usageError(
+      `${shown(options.remote)} names a bucket, and sync needs a folder`,
+      'name a folder like /photos; to copy the objects of a bucket, use an S3 client',
+    )
   const remote = remotePath(options.remote ?? before.remote)
   if (remote.split('/').includes('..'))
     throw usageError(`${remote}: a path of the drive has no ".."`)
@@ -348,6 +354,7 @@ async function checkRemote(
       throw new DpsError('PERMISSION_DENIED', 'this device may only read', {
         hint: 'add: --download-only',
       })
+    await refuseBucketName(client, remote, call)
     // The first pass creates missing folders, unless a file is in the way.
     for (let path = remote; ; path = posix.dirname(path)) {
       const { folder } = await client.sync.checkFolder({ path }, call)

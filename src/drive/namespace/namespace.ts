@@ -29,6 +29,7 @@ import {
   type History,
   hasPublicFiles,
   historyUntilMs,
+  isBucketName,
   isForS3Only,
   isInScope,
   isShown,
@@ -65,7 +66,7 @@ import { type JoinedFile, type JoinedItem, joinFiles } from './joined-files.js'
 import { isLargeFolder } from './large-folder.js'
 import { type NamedContent, nameContent } from './named-content.js'
 import { PastVersions } from './past-versions.js'
-import { copiesOf, pathInfo, putAuthorOf, statInScope } from './paths.js'
+import { copiesOf, namingBucket, pathInfo, putAuthorOf, statInScope } from './paths.js'
 import { type PutComponents, putParts, putPath, putStream } from './put.js'
 import { type PutFileResult, putFile } from './put-file.js'
 import { type PlanObject, putObject } from './put-object.js'
@@ -516,7 +517,10 @@ export class Namespace {
     const now = options.at ? await this.#read({ ...options, at: 0, stale: true }) : undefined
     const above = plainPath(path)
     const place = placeOf(path)
-    const sizes = folderSizes ? new FolderSizes(view, { hasUsage: !options.at }) : undefined
+    const sizes = new FolderSizes(view, { hasUsage: !options.at })
+    const isBucket = ({ name }: { name: string }) => above === '/' && isBucketName(name)
+    const isListed = (info: PathInfo) =>
+      isBucket(info) ? options.buckets : !isForS3Only(info.path) || isForS3Only(above)
     let left = limit ?? Number.POSITIVE_INFINITY
     const checkId = () => {
       if (options.id === undefined || entryAt(view, place.names)?.id === options.id) return
@@ -534,9 +538,8 @@ export class Namespace {
         ...abortOf(signal),
         scope,
         ...(after !== undefined && { after }),
-        // One entry of the root may be hidden. Clients take a short answer for the end of the folder.
-        ...(limit !== undefined &&
-          changedSince === 0 && { limit: above === '/' ? limit + 1 : limit }),
+        // Entries of the root may be hidden. Clients take a short answer for the end of the folder.
+        ...(limit !== undefined && changedSince === 0 && above !== '/' && { limit }),
         isThere: () => {
           checkId()
           wasReplaced = statEntry(view, place).directoryId !== info.directoryId
@@ -547,19 +550,26 @@ export class Namespace {
         checkId()
         const infos = page
           .filter(({ version }) => version > changedSince)
-          .map((entry) => pathInfo(view, joinPath(above, entry.name), entry, scope))
-          .filter(({ path }) => !isForS3Only(path) || isForS3Only(above))
+          .map((entry) => {
+            const path = isBucket(entry) ? entry.name : joinPath(above, entry.name)
+            return pathInfo(view, path, entry, scope)
+          })
+          .filter(isListed)
           .slice(0, left)
         left -= infos.length
-        if (sizes !== undefined) {
+        const sized = folderSizes ? infos : infos.filter(isBucket)
+        if (sized.length > 0) {
           const limit = new Limit(FOLDERS_AT_ONCE)
           const addSize = async (info: PathInfo, { directoryId }: EntryInfo) => {
-            if (directoryId === undefined || !isInScope(scope, info.path)) return
+            const isOwn = isInScope(scope, info.path)
+            // The size of a bucket that is only partly the caller's is unknown, and must not look like 0.
+            if (!isOwn && isBucket(info)) info.sizeIsPartial = true
+            if (directoryId === undefined || !isOwn) return
             const size = await limit.run(() => sizes.below(directoryId, abortOf(signal)))
             Object.assign(info, size)
           }
           const entries = new Map(page.map((entry) => [entry.name, entry]))
-          await Promise.all(infos.map((info) => addSize(info, entries.get(info.name)!)))
+          await Promise.all(sized.map((info) => addSize(info, entries.get(info.name)!)))
         }
         if (copies) {
           for (const info of infos) if (info.cid) info.copies = copiesOf(view, info.cid)
@@ -642,7 +652,7 @@ export class Namespace {
 
   async #fileAt(path: string, options: ReadPathOptions): Promise<{ cid: CID; info: PathInfo }> {
     const view = await this.#read(options)
-    const found = fileAt(view, placeOf(path))
+    const found = namingBucket(view, path, undefined, () => fileAt(view, placeOf(path)))
     return { cid: cidOfBytes(found.fileId), info: pathInfo(view, plainPath(path), found) }
   }
 

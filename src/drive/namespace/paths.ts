@@ -6,6 +6,7 @@ import { cidOfBytes } from '../../content/index.js'
 import {
   coldParts,
   type EntryInfo,
+  entryIn,
   holdersOf,
   isInScope,
   isShown,
@@ -17,6 +18,7 @@ import {
   plainPath,
   ROOT_DIRECTORY,
   type Scope,
+  s3BucketName,
   statEntry,
   storedAs,
   type View,
@@ -59,12 +61,45 @@ export function pathInfo(view: View, path: string, info: EntryInfo, scope?: Scop
 /**
  * Finds the entry at a path that is in the scope or leads to it.
  *
- * @throws NOT_FOUND also for a file in the place of a folder that would lead to the scope
+ * @throws NOT_FOUND also for a file in the place of a folder that would lead to the scope.
  */
 export function statInScope(view: View, path: string, scope: Scope | undefined): EntryInfo {
-  const info = statEntry(view, placeOf(path))
-  if (isShown(scope, { path, kind: info.kind })) return info
-  throw new DpsError('NOT_FOUND', `${plainPath(path)} does not exist`)
+  return namingBucket(view, path, scope, () => {
+    const info = statEntry(view, placeOf(path))
+    if (isShown(scope, { path, kind: info.kind })) return info
+    throw new DpsError('NOT_FOUND', `${plainPath(path)} does not exist`)
+  })
+}
+
+/** Runs a lookup of a path. If that takes a bucket for a folder, its NOT_FOUND says so, with the reason IS_BUCKET. */
+export function namingBucket<T>(
+  view: View,
+  path: string,
+  scope: Scope | undefined,
+  find: () => T,
+): T {
+  try {
+    return find()
+  } catch (error) {
+    if (error instanceof DpsError && error.code === 'NOT_FOUND') checkNoBucket(view, path, scope)
+    throw error
+  }
+}
+
+function checkNoBucket(view: View, path: string, scope: Scope | undefined): void {
+  const [name = ''] = namesOfPath(path)
+  const bucket = s3BucketName(name)
+  const top = entryIn(view, ROOT_DIRECTORY, name)
+  if (top !== undefined && isShown(scope, { path: `/${name}`, kind: top.kind })) return
+  if (entryIn(view, ROOT_DIRECTORY, bucket) === undefined) return
+  throw new DpsError(
+    'NOT_FOUND',
+    `/${name} is no folder: an S3 client has made the bucket ${bucket}`,
+    {
+      reason: 'IS_BUCKET',
+      hint: `open it with an S3 client; to list its objects: dps-node ls ${bucket}`,
+    },
+  )
 }
 
 /** Where a new entry is created: its directory and its name there. */

@@ -90,6 +90,8 @@ export interface ListPathOptions extends ReadPathOptions, ScopeOptions {
   changedSince?: number
   /** Adds up the files below each directory. In a sealed state, only within limits. */
   folderSizes?: boolean
+  /** In the top folder, also lists the buckets that S3 clients have made, with their sizes and paths like `s3://photos`. */
+  buckets?: boolean
   /** Adds the nodes that have each file. */
   copies?: boolean
 }

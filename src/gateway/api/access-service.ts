@@ -18,12 +18,14 @@ import type { AuditLog } from '../audit/audit-log.js'
 import type { PeopleControl } from '../services.js'
 import { type AccountMethodsComponents, accountMethods } from './account-methods.js'
 import type { ServiceOptions } from './api-call.js'
+import { checkFolders, createFolders, type FolderMaker, surveyFolders } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 import { endTokensOf, ownTokens, withDescendants } from './own-tokens.js'
 import { LISTING_SIZE, SCRYPT_SIZE } from './sizes.js'
 
 export interface AccessServiceComponents extends AccountMethodsComponents {
   clock?: Clock
+  namespace: FolderMaker
   sessions: Pick<BrowserSessions, 'login' | 'list' | 'end'>
   audit?: Pick<AuditLog, 'list'>
 }
@@ -40,7 +42,7 @@ export interface NodeAddresses {
 }
 
 export function accessService(
-  { sessions, people, limits, audit, clock = systemClock }: AccessServiceComponents,
+  { sessions, people, limits, namespace, audit, clock = systemClock }: AccessServiceComponents,
   { web, remote, setLan }: NodeAddresses,
 ): ServiceMethods<typeof AccessService> {
   return {
@@ -74,7 +76,19 @@ export function accessService(
     },
     listUsers: {
       verb: 'manage',
-      run: async (_, { options }) => ({ users: (await people.users(options)).map(userToWire) }),
+      async run(_, { options }) {
+        const users = []
+        // Reading the users has brought this node up to date.
+        const known = { ...options, stale: true }
+        for (const user of await people.users(options)) {
+          const { missing, blocked } = await surveyFolders(namespace, user.paths, known).catch(
+            // One path that no folder can have must not hide all users.
+            () => ({ missing: [], blocked: [] }),
+          )
+          users.push({ ...userToWire(user), missingPaths: [...missing, ...blocked] })
+        }
+        return { users }
+      },
     },
     setUser: {
       verb: 'manage',
@@ -82,6 +96,7 @@ export function accessService(
         const { options } = call
         const { name, isNew, paths } = request
         call.subject = name
+        const createdFolders = await checkFolders(namespace, paths, options)
         const password = request.newPassword ? newPassword() : request.password
         const change = {
           ...({ type: 'setUser', name, isNew } as const),
@@ -95,12 +110,19 @@ export function accessService(
         // Admins can change their own rights, and must get the password that the node has chosen.
         call.outlivesRights = true
         await people.change(change, options)
+        const isSelf = name === call.principal.user
+        await createFolders(
+          namespace,
+          createdFolders,
+          isSelf ? { ...options, caller: undefined } : options,
+        )
         const endedTokens = request.endTokens ? await endTokensOf(name, people, call) : 0
         const user = (await people.users(options)).find((user) => user.name === name)
         return {
           ...(user && { user: userToWire(user) }),
           ...(request.newPassword && { password }),
           endedTokens,
+          createdFolders,
           ...remote(),
         }
       },
@@ -147,6 +169,9 @@ export function accessService(
         }
         checkMayGive(principal, rights)
         await checkCount(principal, people, options)
+        // A token may also be for one file.
+        const mayCreate = share === undefined && principal.verbs.has('write')
+        const { missing } = await surveyFolders(namespace, mayCreate ? paths : [], options)
         const { id, secretHash, text } = newToken()
         const user = principal.user ?? ''
         const parent = principal.token ?? ''
@@ -171,7 +196,9 @@ export function accessService(
           },
           options,
         )
-        return { secret: text, token: tokenToWire({ ...token, ...created }), password, ...remote() }
+        await createFolders(namespace, missing, options)
+        const answer = { secret: text, token: tokenToWire({ ...token, ...created }), password }
+        return { ...answer, createdFolders: missing, ...remote() }
       },
     },
     setLink: {

@@ -25,12 +25,14 @@ import { isLoopbackAddr } from '../devices/cluster-facts.js'
 import type { DeviceControl, PeopleControl } from '../services.js'
 import { checkCount, lifetimeFor, type NodeAddresses } from './access-service.js'
 import type { ApiCall } from './api-call.js'
+import { checkFolders, createFolders, type FolderMaker } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 import { ownTokens } from './own-tokens.js'
 import { LISTING_SIZE } from './sizes.js'
 
 export interface DeviceServiceComponents {
   people: PeopleControl
+  namespace: FolderMaker
   devices: DeviceControl
   appLogins: Pick<AppLogins, 'find' | 'grant'>
   clock?: Clock
@@ -40,7 +42,7 @@ const CODE_TTL_MS = 3_600_000
 const CODE_TTL_MS_MAX = 30 * 24 * 3_600_000
 
 export function deviceService(
-  { people, devices, appLogins, clock = systemClock }: DeviceServiceComponents,
+  { people, namespace, devices, appLogins, clock = systemClock }: DeviceServiceComponents,
   { remote }: Pick<NodeAddresses, 'remote'>,
 ): ServiceMethods<typeof DeviceService> {
   const createToken = async (
@@ -59,6 +61,10 @@ export function deviceService(
       throw new DpsError('INVALID_ARGUMENT', `${user} has no access to ${foreign}`)
     }
     await checkCount(principal, people, options)
+    const missing = await checkFolders(namespace, wanted.paths, options)
+    if (missing.length > 0 && !principal.verbs.has('write')) {
+      throw new DpsError('NOT_FOUND', `${missing[0]} does not exist`)
+    }
     const { id, secretHash, secret, text } = newToken()
     const parent = principal.token ?? ''
     const token = { id, secretHash, user, label: wanted.name, role, paths, parent, device } as const
@@ -66,7 +72,8 @@ export function deviceService(
       { type: 'createToken', ...token, ttlMs: lifetimeFor(principal, ttlMs, clock) },
       options,
     )
-    return { token: { ...token, ...times }, secret, text }
+    await createFolders(namespace, missing, options)
+    return { token: { ...token, ...times }, secret, text, createdFolders: missing }
   }
 
   return {
@@ -79,12 +86,14 @@ export function deviceService(
           throw new DpsError('INVALID_ARGUMENT', 'the code for a device works for at most 30 days')
         }
         const addrs = addrsForCode(devices.nodes())
-        const { token, secret } = await createToken(request, { device: 'invited', ttlMs }, call)
+        const invited = { device: 'invited', ttlMs } as const
+        const { token, secret, createdFolders } = await createToken(request, invited, call)
         const { id, expiresAtMs } = token
         const invitation = { clusterId: devices.clusterId(), invitationId: id, secret, expiresAtMs }
         return {
           code: encodeDeviceCode({ ...invitation, addrs }),
           device: deviceToWire(token, undefined),
+          createdFolders,
           isLocalOnly: addrs.every(isLoopbackAddr),
         }
       },

@@ -184,12 +184,15 @@ export function namespaceService({
       paths: itsPath,
       isScoped: true,
       size: LISTING_SIZE,
-      async *run({ path, stale, after, limit, folderSizes, copies, at, changedSince, id }, call) {
+      async *run(request, call) {
+        const { path, stale, after, limit, folderSizes, buckets, copies, at, changedSince, id } =
+          request
         const options = {
           stale,
           at,
           changedSince,
           folderSizes,
+          buckets,
           copies,
           scope: call.scope,
           ...(id !== undefined && { id }),

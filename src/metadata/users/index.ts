@@ -12,7 +12,7 @@ export type {
   UserRole,
 } from '../../wire/state/types.js'
 export { ACCESS_COMMANDS, retireAuthority } from './commands.js'
-export { checkDeviceName, TOKENS_REMOVED_MAX } from './limits.js'
+export { checkDeviceName, checkPaths, TOKENS_REMOVED_MAX } from './limits.js'
 export { checkLinkRoom, linkQuota } from './link-quota.js'
 export {
   LOGIN_COMMANDS,

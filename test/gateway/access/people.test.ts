@@ -4,7 +4,9 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'
 import { type CliOptions, cli, jsonLines } from '../../cli/support.js'
+import { collect } from '../../support/files.js'
 import { startPeer } from '../../support/nodes.js'
+import { S3Client } from '../../support/s3-client.js'
 import { cleanUp, tempDir } from '../../support/temp.js'
 
 async function node() {
@@ -49,6 +51,86 @@ test('user: people with a role, a folder and a quota', async () => {
 
   const created = await run('user add anna --path /team/anna --quota 5GB')
   expect(created.stderr).toContain('created the folder /team/anna')
+})
+
+test('the folder of a person, device or token is created, and its loss is explained', async () => {
+  const { run, client, url } = await node()
+  await run('put - /file', { stdin: [Buffer.from('x')] })
+  for (const command of ['user add mira', 'user set mira', 'device invite', 'token create']) {
+    const path = `/${command.replaceAll(' ', '/')}`
+    expect((await run(`${command} --path ${path}`)).stderr).toContain(`created the folder ${path}`)
+    expect((await run(`stat ${path}`)).stdout).toContain('directory')
+  }
+  await client.devices.addAppDevice({ paths: ['/phone'] })
+  for (const refused of [
+    'user add mira --path /new',
+    'user add tom --path /new --path /file',
+    'user set mira --path /file/below',
+    'device invite --path /new --path /file',
+  ])
+    expect((await run(refused)).code, refused).not.toBe(0)
+  expect((await run('ls /')).stdout).toBe('device/\nfile\nphone/\nphotos/\ntoken/\nuser/')
+  expect(await run('user ls')).toMatchObject({
+    stdout: 'mira | writer | /user/set/mira',
+    stderr: '',
+  })
+
+  const env = { DPS_NODE: url, DPS_TOKEN: (await run('token create --path /user/set')).stdout }
+  await run('mv /user /moved')
+  expect((await run('user ls')).stderr).toContain('/user/set/mira of mira was moved or removed')
+  expect((await run('ls /', { env })).stderr).toContain('only /user/set, and no such folder')
+})
+
+test('commands name the buckets of S3 clients, and take none of them for a folder', async () => {
+  const { run, client, url } = await node()
+  const s3 = new S3Client(await client.s3.createKey({}))
+  for (const bucket of ['/app', '/logs', '/old']) await s3.send('PUT', bucket)
+  await s3.send('PUT', '/app/ann/a', { body: 'abc' })
+  await s3.send('PUT', '/app/bob/b', { body: 'defg' })
+  await run('mkdir /tail')
+  expect((await run('ls /')).stdout).toBe(
+    'photos/\ns3://app/ | 7 B\ns3://logs/ | 0 B\ns3://old/ | 0 B\ntail/',
+  )
+  expect((await run('du')).stdout).toMatch(/7 B \| s3:\/\/app\n.*7 B \| \/$/s)
+  const pages = await collect(client.namespace.listPath({ path: '/', limit: 2 }))
+  expect(pages.flatMap(({ entries }) => entries)).toMatchObject([
+    { name: 'photos' },
+    { name: 'tail' },
+  ])
+
+  const cwd = tempDir()
+  mkdirSync(join(cwd, 'app'))
+  const stdin = [Buffer.from('new')]
+  for (const command of [
+    ...[
+      'ls',
+      'stat',
+      'du',
+      'get',
+      'cat',
+      'mkdir',
+      'put -',
+      'sync add app',
+      'mv /tail',
+      'cp -r /tail',
+    ].map((each) => `${each} /app`),
+    'mkdir -p /app/ann',
+    'put -r app',
+    'sync add app /app/ann --download-only',
+  ]) {
+    const { code, stderr } = await run(command, { cwd, stdin })
+    expect([code > 0, stderr], command).toEqual([true, expect.stringContaining('ls s3://app')])
+  }
+  expect((await run('sync add app s3://app', { cwd })).stderr).toContain('sync needs a folder')
+  expect((await run('get / -o all', { cwd })).stderr).toContain('s3://app is not saved')
+  await s3.send('PUT', '/logs/a/b', { body: 'new' })
+  expect((await run('ls s3://logs')).stdout).toBe('a/b')
+  expect((await run('put - s3://logs/c', { stdin })).stderr).toContain('use an S3 client')
+
+  const token = await run('token create --path /logs --path /app/ann')
+  const env = { DPS_NODE: url, DPS_TOKEN: token.stdout }
+  expect((await run('ls /', { env })).stdout).toBe('s3://app/\ns3://logs/ | 3 B')
+  expect((await run('du', { env })).stdout).toMatch(/^3 B \| s3:\/\/app\n/)
 })
 
 test('share, token: links for guests, and tokens for programs', async () => {

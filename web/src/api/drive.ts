@@ -56,9 +56,9 @@ interface Options {
   isCurrent?: boolean
 }
 
-/** Yields the entries of a folder in several parts, in byte order of their names. */
+/** Yields the entries of a folder in several parts, in byte order of their names. In `/`, buckets have paths like `s3://photos`. */
 export async function* listFolder(path: string): AsyncGenerator<Entry[]> {
-  const message = { path, folderSizes: true, copies: true }
+  const message = { path, folderSizes: true, copies: true, buckets: true }
   const pages = stream('NamespaceService/ListPath', message)
   for await (const { entries, placements } of pages) {
     yield entries.map((wire) => {

@@ -21,7 +21,7 @@ import { useCollection } from '../state/collections'
 import { download } from '../state/download'
 import { folderStore, readFolder } from '../state/folders'
 import { shareLink } from '../state/links'
-import { person } from '../state/person'
+import { mayUse, person } from '../state/person'
 import { foldersAbove, historyOf, openFolder, type Page, page, place } from '../state/place'
 import { useFollowPublic } from '../state/public'
 import { useFollowStars } from '../state/stars'
@@ -30,6 +30,7 @@ import { system } from '../state/system'
 import { useBackCloses } from '../ui/back'
 import { Icon } from '../ui/icons'
 import { useMedia } from '../ui/use-media'
+import { Buckets } from './buckets'
 import { commandsOf } from './commands'
 import { ConnectionNote } from './connection-note'
 import { ContextMenu, type MenuPlace } from './context-menu'
@@ -43,6 +44,7 @@ import { FileList, focusEntry } from './file-list'
 import { InterruptedNote } from './interrupted-note'
 import { KeyHelp } from './key-help'
 import { LinkBox } from './link-box'
+import { OwnFolders } from './own-folders'
 import { QuotaLine } from './quota-line'
 import { RenamingContext } from './row'
 import { Search } from './search'
@@ -247,6 +249,8 @@ export function Drive() {
           </header>
           <ConnectionNote />
           <InterruptedNote />
+          {isFolder && !mayUse(who, folder) && <OwnFolders />}
+          <Buckets buckets={listing.buckets ?? []} />
           <QuotaLine folder={folder} entries={entries} />
           <SelectionBar
             folder={folder}

@@ -1,5 +1,6 @@
 import type { ApiError } from '../api/rpc'
 import { nameOf, readErrorOf } from '../state/actions'
+import { folderStore } from '../state/folders'
 import { mayChange, person } from '../state/person'
 import type { Page } from '../state/place'
 import { useStore } from '../state/store'
@@ -17,6 +18,8 @@ interface EmptyProps {
 /** A message in place of the entries, for empty folders, searches without results, and errors. */
 export function Empty({ page, folder, wanted, error }: EmptyProps) {
   const mayAdd = mayChange(useStore(person), folder)
+  const hasBuckets = Boolean(useStore(folderStore('/')).buckets?.length)
+  const atTop = hasBuckets ? 'No files outside of buckets yet' : 'Nothing in the drive yet'
   if (error?.code === 'not_found') {
     return (
       <div className="empty">
@@ -65,7 +68,7 @@ export function Empty({ page, folder, wanted, error }: EmptyProps) {
   return (
     <div className="empty">
       <Icon name="folder" />
-      <b>{folder === '/' ? 'Nothing in the drive yet' : `Nothing in “${nameOf(folder)}” yet`}</b>
+      <b>{folder === '/' ? atTop : `Nothing in “${nameOf(folder)}” yet`}</b>
       {mayAdd && (
         <>
           <p>Drop files here, or paste them.</p>

@@ -28,7 +28,8 @@ export function Home() {
   useEffect(() => {
     void readFolder('/')
   }, [])
-  const isUsed = top.entries.length > 0 || hasTransfers || !isTop || top.error !== undefined
+  const hasData = top.entries.length > 0 || Boolean(top.buckets?.length)
+  const isUsed = hasData || hasTransfers || !isTop || top.error !== undefined
   const isJoined = (known?.cluster.members?.length ?? 0) > 1
   const isLeaving = isUsed || isJoined
   useEffect(() => {

@@ -8,6 +8,8 @@ import { Store } from './store'
 
 export interface Folder {
   readonly entries: readonly Entry[]
+  /** Only in `/`: the buckets that S3 clients have made. */
+  readonly buckets?: readonly Entry[]
   /** False until everything was read once. */
   readonly isComplete: boolean
   readonly error?: ApiError
@@ -73,16 +75,17 @@ async function readOnce(path: string): Promise<void> {
   const store = folderStore(path)
   const isFirst = !store.value.isComplete
   const entries: Entry[] = []
+  const buckets: Entry[] = []
   let shown = 0
   try {
     for await (const page of listFolder(path)) {
-      for (const entry of page) entries.push(entry)
+      for (const entry of page) (entry.path.startsWith('/') ? entries : buckets).push(entry)
       // Each update shows twice as many entries as the one before, because sorting them takes time.
       if (!isFirst || entries.length < 2 * shown) continue
       shown = entries.length
       store.set({ entries: [...entries], isComplete: false })
     }
-    store.set({ entries, isComplete: true })
+    store.set({ entries, buckets, isComplete: true })
   } catch (thrown) {
     const error = thrown instanceof ApiError ? thrown : new ApiError('unknown', String(thrown))
     // Without a connection, the last listing stays.
@@ -104,7 +107,7 @@ export function changeListing(path: string, change: (entries: readonly Entry[]) 
 export function refresh(paths?: readonly string[]): void {
   for (const [folder, store] of folders) {
     // Changes further down matter too: they change the sizes of the folders above.
-    const below = folder === '/' ? '/' : `${folder}/`
+    const below = folder === '/' ? '' : `${folder}/`
     const isTouched = (path: string) => path.startsWith(below) || below.startsWith(`${path}/`)
     if (paths !== undefined && !paths.some(isTouched)) continue
     if (store.isFollowed) void readFolder(folder)

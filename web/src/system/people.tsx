@@ -171,6 +171,11 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
           onBlur={({ target }) => saveFolders(target.value)}
           onKeyDown={({ key, currentTarget }) => key === 'Enter' && currentTarget.blur()}
         />
+        {user.missingPaths.map((path) => (
+          <p key={path} className="caption warn">
+            {path} was moved or deleted
+          </p>
+        ))}
       </td>
       <td>{children}</td>
       <td className="num">

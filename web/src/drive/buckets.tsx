@@ -1,0 +1,32 @@
+/** The buckets that S3 clients have made. Their objects have keys and no paths, so the drive can't open them. */
+import type { Entry } from '../api/drive'
+import { Command } from '../ui/command'
+import { formatBytes, plural } from '../ui/format'
+import { Icon } from '../ui/icons'
+
+export function Buckets({ buckets }: { buckets: readonly Entry[] }) {
+  const [first] = buckets
+  if (first === undefined) return null
+  return (
+    <section className="note buckets" aria-label="Buckets">
+      <Icon name="archive" small />
+      <div className="grow">
+        {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
+        <ul tabIndex={0}>
+          {buckets.map(({ name, sizeBytes, sizeIsPartial, entries }) => (
+            <li key={name}>
+              <b>{name}</b>{' '}
+              {sizeIsPartial
+                ? 'You may use a part of it'
+                : `${formatBytes(sizeBytes)} in ${plural(entries, 'object')}`}
+            </li>
+          ))}
+        </ul>
+        <p>
+          {buckets.length === 1 ? 'This bucket opens' : 'These buckets open'} in an S3 client, or
+          with <Command words={`ls ${first.path}`} />
+        </p>
+      </div>
+    </section>
+  )
+}

@@ -1,0 +1,74 @@
+/** In the folders above a person's own, says where files can be added, and which of the own folders are gone. */
+import { makeFolder, namesOf, statPath } from '../api/drive'
+import type { ApiError } from '../api/rpc'
+import { nameOf, report } from '../state/actions'
+import { folderStore, readFolder } from '../state/folders'
+import { person } from '../state/person'
+import { addressOf } from '../state/place'
+import { useStore } from '../state/store'
+import { useAnswer } from '../state/use-answer'
+import { Icon } from '../ui/icons'
+
+async function isFolder(path: string, signal: AbortSignal): Promise<boolean> {
+  try {
+    return (await statPath(path, { signal })).entry.kind === 'directory'
+  } catch (error) {
+    if (['not_found', 'failed_precondition'].includes((error as ApiError).code)) return false
+    throw error
+  }
+}
+
+export function OwnFolders() {
+  const top = useStore(folderStore('/'))
+  const { paths: all, role } = useStore(person)
+  const isBucket = (path: string) =>
+    top.buckets?.some(({ name }) => name === `s3://${namesOf(path)[0]}`)
+  const { value: folders = [] } = useAnswer(
+    (signal) =>
+      Promise.all(all.map(async (path) => ({ path, isThere: await isFolder(path, signal) }))),
+    top.entries.map(({ version }) => version).join(),
+  )
+  const there = folders.filter(({ isThere }) => isThere)
+  const gone = folders.filter(({ path, isThere }) => !isThere && !isBucket(path))
+  const create = (path: string) =>
+    makeFolder(path, { parents: true }).then(() => readFolder('/'), report)
+  return (
+    <>
+      {top.isComplete &&
+        gone.map(({ path }) => (
+          <div key={path} className="note warn own-folders" role="status">
+            <Icon name="alert" small />
+            <p className="grow">
+              <b>Your folder “{nameOf(path)}” is not here any more.</b> If it was deleted, look in
+              the{' '}
+              <a className="link" href="#trash">
+                trash
+              </a>
+              . If it was moved, an admin can give you its new place.
+            </p>
+            {role !== 'reader' && (
+              <button type="button" className="btn tiny line" onClick={() => create(path)}>
+                Create it again
+              </button>
+            )}
+          </div>
+        ))}
+      {role !== 'reader' && there.length > 0 && (
+        <p className="note own-folders">
+          <span>
+            To add files, open{' '}
+            {there.map(({ path }, at) => (
+              <span key={path}>
+                {at > 0 && ' or '}
+                <a className="link" href={addressOf(path)}>
+                  {path}
+                </a>
+              </span>
+            ))}
+            .
+          </span>
+        </p>
+      )}
+    </>
+  )
+}
