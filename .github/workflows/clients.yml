@@ -1,8 +1,8 @@
-# The newest releases of S3 clients. They can break without a commit, so this runs each week, and apart from `ci`.
+# The newest releases of the clients of S3 and Nextcloud. They can break without a commit, so this runs each week, and apart from `ci`.
 name: clients
 on:
   push:
-    paths: [src/gateway/s3/**, test/clients/**]
+    paths: [src/gateway/s3/**, src/gateway/webdav/**, src/gateway/nextcloud/**, test/clients/**]
   schedule:
     - cron: '17 4 * * 1'
   workflow_dispatch:

@@ -34,6 +34,19 @@ export function nameMatcher(text: string): (name: string) => boolean {
   }
 }
 
+/** Like {@link nameMatcher}, for a pattern of SQL's LIKE: `%` is any text, `_` one character, and `\` escapes them. */
+export function likeMatcher(pattern: string): (name: string) => boolean {
+  const steps = (plain(pattern).match(/%+|\\.|[^%_\\]+|./gs) ?? []).map((part) => {
+    if (part.startsWith('%')) return anyText
+    return part === '_' ? oneCharacter(() => true) : exactText(part.replace(/^\\(?=.)/s, ''))
+  })
+  const whole = inOrder(steps)
+  return (given) => {
+    const name = plain(given)
+    return whole(name, [0]).includes(name.length)
+  }
+}
+
 /** Lower case, and without accents. Composed again, so that `?` matches one Korean syllable. */
 function plain(name: string): string {
   const lower = name.toLowerCase()
@@ -53,7 +66,10 @@ function wordMatcher(word: string): (name: string) => boolean {
 }
 
 function sequenceOf(pattern: string): Step {
-  const steps = (pattern.match(PARTS) ?? []).map(stepOf)
+  return inOrder((pattern.match(PARTS) ?? []).map(stepOf))
+}
+
+function inOrder(steps: readonly Step[]): Step {
   return (name, starts) =>
     steps.reduce(
       (positions, step) => (positions.length === 0 ? positions : step(name, positions)),
@@ -67,8 +83,12 @@ function stepOf(part: string): Step {
   if (part === '?') return oneCharacter(() => true)
   if (part.startsWith('[') && inner !== '') return oneCharacter(classOf(inner))
   if (part.startsWith('{') && inner.includes(',')) return anyOf(inner.split(',').map(sequenceOf))
+  return exactText(part)
+}
+
+function exactText(text: string): Step {
   return (name, starts) =>
-    starts.filter((at) => name.startsWith(part, at)).map((at) => at + part.length)
+    starts.filter((at) => name.startsWith(text, at)).map((at) => at + text.length)
 }
 
 const after = (name: string, at: number) => at + ((name.codePointAt(at) ?? 0) > 0xffff ? 2 : 1)

@@ -111,6 +111,7 @@ export type NamespaceFiles = Pick<
   past: VersionFiles
   uploads: Pick<Namespace['uploads'], 'listDraft'>
   stars: Pick<Namespace['stars'], 'list' | 'set'>
+  sha1: Pick<Namespace['sha1'], 'complete'>
   chunked: Pick<
     Namespace['chunked'],
     'create' | 'chunks' | 'putChunk' | 'digest' | 'complete' | 'remove'

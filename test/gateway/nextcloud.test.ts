@@ -38,7 +38,7 @@ function appWith(secret: string, node = 0) {
   const values = async (path: string, name: string) => {
     const body = `<propfind ${NAMESPACES}><prop><${name}/></prop></propfind>`
     const { text } = await send('PROPFIND', path, { depth: '1' }, body)
-    return [...text.matchAll(/>([^<>\n]+)<\/(?!D:href|D:status)/g)].map(([, value]) => value!)
+    return [...text.matchAll(/>([^<>\n]+)<\/(?!d:href|d:status)/g)].map(([, value]) => value!)
   }
   /** @returns the address for the MOVE */
   const sendChunks = async (name: string, chunks: Record<string, string>) => {
@@ -134,7 +134,6 @@ test('the requests of the Android app: it checks the server, and continues an up
   // 401 would log it out.
   expect(await app.status('GET', '/index.php/avatar/owner/64')).toBe(404)
   expect(await app.status('POST', '/ocs/v2.php/apps/notifications/api/v2/push')).toBe(405)
-  expect(await app.status('SEARCH', '/remote.php/dav')).toBe(405)
 
   const folder = `${FILES}/phone/Camera/`
   expect(await app.status('HEAD', folder)).toBe(404)
@@ -251,7 +250,8 @@ test('permissions, sizes and tags of folders follow the rights of the person', a
 
   const [id] = await all.values(`${FILES}/team/secret.jpg`, 'oc:fileid')
   const preview = `/index.php/core/preview?fileId=${id}`
-  expect([await all.status('GET', preview), await app.status('GET', preview)]).toEqual([204, 404])
+  expect((await all.send('GET', preview)).text).toContain('secret.jpg has no preview')
+  expect((await app.send('GET', preview)).text).toContain('there is no such file')
   expect(await app.status('GET', '/index.php/core/preview.png?file=/team/secret.jpg')).toBe(403)
   expect(await app.status('COPY', `${own}/a`, { destination: `${FILES}/team/b` })).toBe(403)
 

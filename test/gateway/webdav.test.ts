@@ -41,7 +41,7 @@ async function send(method: string, path: string, options: Options = {}) {
 }
 
 const FINDER = { 'user-agent': 'WebDAVFS/3.0.0 (03008000) Darwin/24.0.0 (arm64)' }
-const hrefs = (text: string) => [...text.matchAll(/<D:href>([^<]*)/g)].map(([, href]) => href)
+const hrefs = (text: string) => [...text.matchAll(/<d:href>([^<]*)/g)].map(([, href]) => href)
 const list = async (path: string, options: Options = {}) => {
   const answer = await send('PROPFIND', path, { headers: { depth: '1' }, ...options })
   return answer.status === 207 ? hrefs(answer.text) : answer.status

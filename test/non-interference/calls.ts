@@ -381,6 +381,18 @@ const ROUTES: Record<string, (draw: Draw, address: string) => HttpRequest | Prom
         'upload-metadata': `path ${base64(draw.path())},filename ${base64(draw.name())}`,
       },
     }),
+    'Nextcloud/namedUser': (draw) => ({
+      target: `/ocs/v2.php/cloud/users/${draw.one(['reader', 'writer', 'anna'])}?format=json`,
+    }),
+    'Nextcloud/user': (_, address) => ({ target: `${address}?format=json` }),
+    'Nextcloud/search': (draw, target) => ({
+      target,
+      body: `<searchrequest ${NEXTCLOUD_NAMESPACES}><basicsearch><select>${NEXTCLOUD_PROP}</select>
+        <from><scope><href>/files/x${draw.urlPath(draw.listedFolder())}</href></scope></from>
+        <where><like><prop><displayname/></prop><literal>${draw.one(['%', '%a%', '%.jpg'])}</literal></like></where>
+        <orderby><order><prop><displayname/></prop></order></orderby>
+        <limit><nresults>${draw.one([1, 3, 100])}</nresults></limit></basicsearch></searchrequest>`,
+    }),
     'Nextcloud/beginUpload': chunkRequest,
     'Nextcloud/putChunk': async (draw) => ({
       ...(await begunUpload(draw, '/1')),
@@ -407,8 +419,9 @@ const ROUTES: Record<string, (draw: Draw, address: string) => HttpRequest | Prom
   }
 
 const NEXTCLOUD_FILES = '/remote.php/dav/files/x'
-const NEXTCLOUD_PROPERTIES = `<propfind xmlns="DAV:" xmlns:o="http://owncloud.org/ns"><prop>
-  <o:size/><o:permissions/><o:checksums/><o:owner-id/><quota-used-bytes/></prop></propfind>`
+const NEXTCLOUD_NAMESPACES = 'xmlns="DAV:" xmlns:o="http://owncloud.org/ns"'
+const NEXTCLOUD_PROP =
+  '<prop><o:size/><o:permissions/><o:checksums/><o:owner-id/><o:favorite/><quota-used-bytes/></prop>'
 
 function chunkRequest(draw: Draw): HttpRequest {
   return {
@@ -442,7 +455,9 @@ function davRequest(method: string, draw: Draw, root: string): HttpRequest {
   const bodies: Record<string, string | Buffer> = {
     PUT: draw.content(),
     LOCK: DAV_LOCK,
-    PROPFIND: root === '/dav' ? '' : NEXTCLOUD_PROPERTIES,
+    PROPFIND:
+      root === '/dav' ? '' : `<propfind ${NEXTCLOUD_NAMESPACES}>${NEXTCLOUD_PROP}</propfind>`,
+    REPORT: `<o:filter-files ${NEXTCLOUD_NAMESPACES}>${NEXTCLOUD_PROP}<o:filter-rules><o:favorite>1</o:favorite></o:filter-rules></o:filter-files>`,
     PROPPATCH:
       '<propertyupdate xmlns="DAV:"><set><prop><colour xmlns="x:">red</colour></prop></set></propertyupdate>',
   }
@@ -451,7 +466,8 @@ function davRequest(method: string, draw: Draw, root: string): HttpRequest {
     headers: {
       authorization: `Basic ${base64(`dps:${draw.token()}`)}`,
       cookie: '',
-      ...(method === 'PROPFIND' && { depth: draw.one(['0', '1', '1']) }),
+      ...(method === 'PROPFIND' && { depth: draw.one(['0', '1', '1', 'infinity']) }),
+      ...(method === 'PATCH' && { 'x-recalculate-hash': 'sha1' }),
       ...(method === 'LOCK' && { depth: '0', timeout: 'Second-80000' }),
       ...(method === 'UNLOCK' && { 'lock-token': lock ?? `${draw.id('lock')}` }),
       ...((method === 'COPY' || method === 'MOVE') && { destination: root + anyPath() }),

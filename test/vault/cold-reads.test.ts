@@ -83,6 +83,14 @@ test('looking at cold files fetches nothing, and is no use of them', async () =>
     'WebDAV conditional GET': http(304, '/dav/files/video', 'GET', unchanged),
     PROPFIND: http(207, '/dav/files', 'PROPFIND', { depth: '1' }),
     'Nextcloud PROPFIND': http(207, '/remote.php/webdav/files', 'PROPFIND', { depth: '1' }),
+    async 'listing of rclone'() {
+      const answer = await fetch(`${peer.node.api.url}/remote.php/webdav/files`, {
+        method: 'PROPFIND',
+        headers: { authorization: `Bearer ${peer.node.api.token}`, 'user-agent': 'rclone/' },
+        body: '<propfind xmlns="DAV:"><prop><checksums xmlns="http://owncloud.org/ns"/></prop></propfind>',
+      })
+      expect(await answer.text()).toContain('/files/video')
+    },
     'S3 listing': object(200, '/files?list-type=2', 'GET'),
     'S3 HEAD': object(200, '/files/changed', 'HEAD'),
     'S3 conditional GET': object(304, '/files/video', 'GET', unchanged),

@@ -47,7 +47,8 @@ function nothingArrived(): Arrived {
   return { chunks: 0, key: '', hashes: UPLOAD_HASH_TYPES.map((type) => createHash(type)) }
 }
 
-async function* hashing(source: AsyncIterable<Uint8Array>, hashes: readonly Hash[]) {
+/** Passes the bytes on, and adds them to the hashes. */
+export async function* hashing(source: AsyncIterable<Uint8Array>, hashes: readonly Hash[]) {
   for await (const piece of source) {
     for (const hash of hashes) hash.update(piece)
     yield piece
@@ -166,7 +167,7 @@ export class ChunkedUploads {
       path,
       version,
       ...file
-    }: { path: string } & ExpectedVersion & Pick<JoinedItem, 'attributes' | 'sha256'>,
+    }: { path: string } & ExpectedVersion & Pick<JoinedItem, 'attributes' | 'sha256' | 'sha1'>,
     call: CallOptions,
   ): Promise<JoinedFile> {
     const item = {

@@ -44,6 +44,7 @@ export type JoinedItem = Pick<PutItem, 'place' | 'parents' | 'expected'> & {
   attributes?: Partial<PutItem['attributes']>
   /** Of all bytes, if the caller has computed it. */
   sha256?: Uint8Array | undefined
+  sha1?: Uint8Array | undefined
   /** Gives the file the CID of a put. Needs `sha256`, and files whose chunks together are the default ones. */
   isOrdinary?: boolean
   /** Takes only these bytes of the only file. The chunks in which they begin and end are read. */
@@ -85,6 +86,7 @@ async function join(
   {
     details,
     sha256,
+    sha1,
     isOrdinary,
     range,
     repeatedSince = Infinity,
@@ -128,6 +130,7 @@ async function join(
       sizeBytes,
       policy,
       ...(details && { details }),
+      ...(sha1 && { sha1 }),
       ...hash,
     }
     const attributes = { ...unsetAttributes('file', nowNs(clock)), ...item.attributes }

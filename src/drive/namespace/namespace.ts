@@ -19,6 +19,7 @@ import {
   changeInScope,
   contentOf,
   currentPathOf,
+  type EntryFilter,
   type EntryInfo,
   type FeedPage,
   type FeedPosition,
@@ -26,6 +27,7 @@ import {
   fileAt,
   filesWith,
   fileWithId,
+  filterEntries,
   type History,
   hasPublicFiles,
   historyUntilMs,
@@ -73,6 +75,7 @@ import { type PlanObject, putObject } from './put-object.js'
 import { type GarbageBudget, RunningPuts } from './quotas.js'
 import { beginningOf, planAttempt } from './repeated-put.js'
 import { ResumableUploads } from './resumable-uploads.js'
+import { Sha1Hasher } from './sha1-hasher.js'
 import { Stars } from './stars.js'
 import { Sync } from './sync.js'
 import { entryAt } from './sync-plan.js'
@@ -131,6 +134,7 @@ export class Namespace {
   /** Lists and restores replaced and removed entries. */
   readonly past: PastVersions
   readonly stars: Stars
+  readonly sha1: Sha1Hasher
   /** Serves clients that keep a local folder equal to one of the cluster. */
   readonly sync: Sync
   /** Receives the long uploads of sync and `put`, and keeps their progress. */
@@ -153,6 +157,7 @@ export class Namespace {
     this.past = new PastVersions(components)
     this.stars = new Stars(components.metadata)
     const { metadata, files } = components
+    this.sha1 = new Sha1Hasher({ metadata, files, running, namespace: this })
     this.chunked = new ChunkedUploads({ metadata, files, namespace: this })
     this.resumable = new ResumableUploads({ metadata, namespace: this }, components.clock)
   }
@@ -595,6 +600,7 @@ export class Namespace {
    * @param options.limit the largest number of results
    * @param options.newest yields the files that changed last instead, whatever their names are
    * @param options.cid yields the files with this content instead
+   * @param options.filter yields the entries that it accepts instead
    * @throws FAILED_PRECONDITION if `path` is no directory
    */
   async *search(
@@ -604,9 +610,11 @@ export class Namespace {
       limit,
       newest = false,
       cid,
+      filter,
       scope,
       ...options
-    }: ReadPathOptions & ScopeOptions & { limit: number; newest?: boolean; cid?: CID },
+    }: ReadPathOptions &
+      ScopeOptions & { limit: number; newest?: boolean; cid?: CID; filter?: EntryFilter },
   ): AsyncGenerator<PathInfo[]> {
     const view = await this.#read(options)
     const { directoryId: below } = statInScope(view, path, scope)
@@ -614,9 +622,11 @@ export class Namespace {
     const search = { below, limit, scope, ...abortOf(options.signal) }
     const pages = newest
       ? [await newestFiles(view, search)]
-      : cid === undefined
-        ? searchEntries(view, text, search)
-        : filesWith(view, cid.bytes, search)
+      : filter !== undefined
+        ? filterEntries(view, filter, search)
+        : cid === undefined
+          ? searchEntries(view, text, search)
+          : filesWith(view, cid.bytes, search)
     const isHidden = (info: { path: string }) => isForS3Only(info.path) && !isForS3Only(path)
     for await (const page of pages) {
       yield page

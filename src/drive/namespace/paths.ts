@@ -32,7 +32,7 @@ const LEADING_FOLDER = { mode: 0o755, uid: 0, gid: 0 }
 /** @param scope of a folder that only leads to it, the name and the times are shown */
 export function pathInfo(view: View, path: string, info: EntryInfo, scope?: Scope): PathInfo {
   const { name, kind, attributes, ctimeNs, version, sizeBytes, fileId, target, entries } = info
-  const { id, expiresAtMs, details } = info
+  const { id, expiresAtMs, details, sha1 } = info
   if (!isInScope(scope, path)) {
     const shown = { ...LEADING_FOLDER, mtimeNs: attributes.mtimeNs }
     return { path, name, kind, id, attributes: shown, ctimeNs, version, sizeBytes: 0, entries: 0 }
@@ -51,6 +51,7 @@ export function pathInfo(view: View, path: string, info: EntryInfo, scope?: Scop
     sizeBytes,
     ...(cid !== undefined && { cid }),
     ...(sha256 !== undefined && { sha256 }),
+    ...(sha1 !== undefined && { sha1 }),
     ...(target !== undefined && { target }),
     ...(entries !== undefined && { entries }),
     ...(expiresAtMs !== undefined && { expiresAtMs }),

@@ -146,7 +146,15 @@ export function fileItem(
 ): PutItem {
   const { policy = DEFAULT_POLICY, version: expected, parents, ttlMs } = options
   const details = options.details?.()
-  const content = { kind: 'file' as const, fileId: cid.bytes, sizeBytes, sha256, policy, details }
+  const hashes = { sha256, sha1: options.sha1?.() }
+  const content = {
+    kind: 'file' as const,
+    fileId: cid.bytes,
+    sizeBytes,
+    ...hashes,
+    policy,
+    details,
+  }
   return { place, content, attributes: attributesOfPut(own, options), parents, expected, ttlMs }
 }
 

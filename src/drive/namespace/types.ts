@@ -32,6 +32,8 @@ export interface PathInfo {
   cid?: CID
   /** The SHA-256 of the whole file (32 bytes), if it is known. */
   sha256?: Uint8Array
+  /** The SHA-1 of the whole file (20 bytes), if it is known. */
+  sha1?: Uint8Array
   /** Only in listings of a sealed state: the path that the entry has now, unless it was removed. */
   currentPath?: string
   /** Target of a symlink. */
@@ -137,6 +139,8 @@ export interface PutFileOptions extends PutOptions {
   details?: () => Uint8Array
   /** Returns the sha2-256 of all bytes, if the source computes it anyway. Called after the last byte was read. */
   sha256?: (() => Uint8Array) | undefined
+  /** Returns the SHA-1 of all bytes, which the entry then keeps. Called after the last byte was read. */
+  sha1?: (() => Uint8Array) | undefined
   /** The link through which a guest sends the file. */
   link?: LinkLimit
   /** True for a later part of a larger file. Like that file's later extents, it may go to any nodes, and not to this one. */

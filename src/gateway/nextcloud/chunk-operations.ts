@@ -119,6 +119,7 @@ export async function joinChunks(request: DavRequest): Promise<void> {
       ...options,
       path,
       ...(checksum?.type === 'SHA256' && { sha256: checksum.digest }),
+      ...(checksum?.type === 'SHA1' && { sha1: checksum.digest }),
       ...(!mayOverwrite(request) && { version: 0 }),
     }
     const { cid } = await chunked.complete(upload, chunks, file, call.options)

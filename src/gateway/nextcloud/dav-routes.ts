@@ -3,19 +3,23 @@
 import type { Verb } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { HttpCall } from '../http/http.js'
+import { send } from '../http/http.js'
 import type { Route } from '../routes/routes.js'
 import { copy, get, mkcol, move, put, remove } from '../webdav/file-operations.js'
+import { lock, unlock } from '../webdav/lock-operations.js'
 import { propfind, proppatch } from '../webdav/property-operations.js'
 import {
   type DavComponents,
   type DavRequest,
   destinationOf,
+  headerOf,
   notFound,
   pathIn,
   sendStatus,
   statOf,
 } from '../webdav/request.js'
-import { auditOf, type DavOperation, davRoute } from '../webdav/routes.js'
+import { auditOf, type DavOperation, davRoute, sendOptions } from '../webdav/routes.js'
+import { prepareChecksums, sendChecksum } from './checksum-operations.js'
 import {
   beginUpload,
   joinChunks,
@@ -24,20 +28,27 @@ import {
   removeChunks,
   UPLOADS,
 } from './chunk-operations.js'
-import { type DialectComponents, dialectOf } from './dialect.js'
+import { dialectOf } from './dialect.js'
+import { reportFavorites, type SearchComponents, search } from './search-operations.js'
 
+const DAV_ROOT = ['/remote.php/dav', '/remote.php/dav/']
 const FILES = ['/remote.php/webdav', '/remote.php/webdav/*', '/remote.php/dav/files/*']
 
 const FILE_OPERATIONS: readonly [method: string, verb: Verb, run: DavOperation][] = [
-  ['GET', 'read', get],
-  ['HEAD', 'read', head],
-  ['PROPFIND', 'read', propfind],
+  ['OPTIONS', 'read', options],
+  ['GET', 'read', read],
+  ['HEAD', 'read', read],
+  ['PROPFIND', 'read', (request) => propfind(request, prepareChecksums)],
+  ['REPORT', 'read', reportFavorites],
+  ['PATCH', 'read', sendChecksum],
   ['PUT', 'write', put],
   ['DELETE', 'write', remove],
   ['MKCOL', 'write', mkcol],
   ['COPY', 'write', copy],
   ['MOVE', 'write', move],
   ['PROPPATCH', 'write', proppatch],
+  ['LOCK', 'write', lock],
+  ['UNLOCK', 'write', unlock],
 ]
 
 const CHUNK_OPERATIONS: readonly [method: string, name: string, run: DavOperation][] = [
@@ -48,7 +59,7 @@ const CHUNK_OPERATIONS: readonly [method: string, name: string, run: DavOperatio
   ['DELETE', 'removeChunks', removeChunks],
 ]
 
-export function nextcloudDavRoutes(components: DavComponents & DialectComponents): Route[] {
+export function nextcloudDavRoutes(components: DavComponents & SearchComponents): Route[] {
   const requestOf = async (http: HttpCall, call: ApiCall) => {
     return { ...components, http, call, dialect: await dialectOf(components, http.path, call) }
   }
@@ -57,8 +68,11 @@ export function nextcloudDavRoutes(components: DavComponents & DialectComponents
     const request = await requestOf(http, call)
     const path = request.dialect.pathIn(http.path) ?? '/'
     const paths = ['COPY', 'MOVE'].includes(method) ? [path, destinationOf(request)] : [path]
-    // These two may also show the folders that lead to those of the caller.
-    call.usePaths(paths, ['PROPFIND', 'HEAD'].includes(method))
+    // These may also show the folders that lead to those of the caller.
+    call.usePaths(
+      paths,
+      ['OPTIONS', 'GET', 'HEAD', 'PROPFIND', 'REPORT', 'SEARCH'].includes(method),
+    )
     return { ...request, path }
   }
   const ofChunks = async (http: HttpCall, call: ApiCall): Promise<DavRequest> => {
@@ -71,8 +85,8 @@ export function nextcloudDavRoutes(components: DavComponents & DialectComponents
       verb,
       audit: auditOf(method),
     }
-    // The Android app checks its login at the first two.
-    const paths = method === 'HEAD' ? ['/remote.php/dav', '/remote.php/dav/', ...FILES] : FILES
+    // The Android app and GNOME Online Accounts check their logins at the root.
+    const paths = ['OPTIONS', 'HEAD'].includes(method) ? [...DAV_ROOT, ...FILES] : FILES
     return paths.map((path) => ({ ...route, path }))
   })
   const chunks = CHUNK_OPERATIONS.map(
@@ -85,14 +99,35 @@ export function nextcloudDavRoutes(components: DavComponents & DialectComponents
       isSafe: method === 'PROPFIND',
     }),
   )
-  return [...files, ...chunks]
+  const searches = DAV_ROOT.map(
+    (path): Route => ({
+      ...davRoute('SEARCH', ofFile, (request) => search(request, components)),
+      path,
+      name: 'Nextcloud/search',
+      verb: 'read',
+    }),
+  )
+  return [...files, ...chunks, ...searches]
 }
 
-/** The Android app asks this way whether a folder exists. */
-async function head(request: DavRequest): Promise<void> {
-  const info = await statOf(request, request.path)
-  if (info === undefined) throw notFound(request.path)
-  if (info.kind === 'directory') return sendStatus(request, 200)
-  request.call.usePaths([request.path])
+/** The Android app searches only if this allows it. Unlike at `/dav/`, it needs a login. */
+async function options({ http }: DavRequest): Promise<void> {
+  const methods = [...FILE_OPERATIONS.map(([method]) => method), 'SEARCH']
+  sendOptions(http, methods, ['nextcloud-checksum-update'])
+}
+
+/** The Android app asks with HEAD whether a folder exists. Other programs check their login with a GET of the top folder. */
+async function read(request: DavRequest): Promise<void> {
+  const { http, call, path } = request
+  const isHead = http.request.method === 'HEAD'
+  // A client that accepts an archive of the folder must not save this text instead.
+  if (!isHead && path === '/' && !/zip|tar/.test(headerOf(request, 'accept') ?? ''))
+    return send(http.response, 200, 'text/plain', 'This address is for WebDAV programs.\n')
+  if (isHead) {
+    const info = await statOf(request, path)
+    if (info === undefined) throw notFound(path)
+    if (info.kind === 'directory') return sendStatus(request, 200)
+  }
+  call.usePaths([path])
   await get(request)
 }

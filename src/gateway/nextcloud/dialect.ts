@@ -6,20 +6,29 @@ import { mayUse, type Principal, roleOf } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import { storedType } from '../http/media-types.js'
 import { escapeXml } from '../http/xml.js'
-import type { DeviceControl, PathInfo, QuotaControl, SetBackControl } from '../services.js'
+import type {
+  DeviceControl,
+  NamespaceFiles,
+  PathInfo,
+  QuotaControl,
+  SetBackControl,
+} from '../services.js'
 import { DavError } from '../webdav/errors.js'
-import { keyOf } from '../webdav/properties.js'
+import { keyOf, mtimeOf } from '../webdav/properties.js'
 import { type Dialect, PLAIN, pathIn } from '../webdav/request.js'
-import { xmlOf } from '../webdav/xml.js'
+import { DAV, NC, OC, xmlOf } from '../webdav/xml.js'
+import { checksumText } from './checksum-operations.js'
 import { type FilePaths, fileIdOf, longIdOf } from './file-ids.js'
 
-const OC = 'http://owncloud.org/ns'
-const NC = 'http://nextcloud.org/ns'
 /** The name of the user in an address means nothing: the login decides what a caller sees. */
 const ROOT = /^\/remote\.php\/(webdav|dav\/files\/[^/]*)(?=\/|$)/
 const WITH_PREVIEW = /^(image\/(jpeg|png|webp|heic)$|video\/)/
+export const FAVORITE = `${OC} favorite`
+/** The iOS app stores the id of a live photo's video here, and the other way round. */
+const LIVE_PHOTO = `${NC} metadata-files-live-photo`
 
 export interface DialectComponents {
+  namespace: Pick<NamespaceFiles, 'stars'>
   quotas: Pick<QuotaControl, 'sizeOf'>
   devices: Pick<DeviceControl, 'clusterId'>
   setBacks: Pick<SetBackControl, 'latest'>
@@ -31,53 +40,106 @@ interface Viewer extends Pick<DialectComponents, 'filePaths'> {
   setBackId: string
   /** Changes when the drive is replaced or set back. */
   fingerprint: string
+  /** The ids of entries. Only read if the request asks for them. */
+  favorites?: ReadonlySet<number>
 }
+
+/** Apps show the files of another owner as shares. */
+const ownerOf = (_: PathInfo, { principal }: Viewer) => escapeXml(loginNameOf(principal.user))
 
 const PROPERTIES: Readonly<Record<string, (info: PathInfo, viewer: Viewer) => string | undefined>> =
   {
+    [`${DAV} getcontenttype`]: (info) => (info.kind === 'file' ? mediaTypeOf(info) : undefined),
+    [`${DAV} getlastmodified`]: (info) => new Date(modifiedSOf(info) * 1000).toUTCString(),
     [`${OC} id`]: (info, { setBackId }) => longIdOf(info, setBackId),
     [`${OC} fileid`]: (info) => `${fileIdOf(info)}`,
     [`${OC} size`]: ({ sizeBytes }) => `${sizeBytes}`,
     [`${OC} permissions`]: (info, { principal }) => permissionsOf(info, principal),
-    // Apps show the files of another owner as shares.
-    [`${OC} owner-id`]: (_, { principal }) => escapeXml(loginNameOf(principal.user)),
-    [`${OC} checksums`]: ({ sha256 }) =>
-      sha256 && xmlOf({ namespace: OC, name: 'checksum' }, checksumText(sha256)),
+    [`${OC} owner-id`]: ownerOf,
+    [`${OC} owner-display-name`]: ownerOf,
+    [FAVORITE]: ({ id }, { favorites }) => (favorites?.has(id) ? '1' : '0'),
+    [`${OC} checksums`]: ({ sha1, sha256 }) => {
+      const known = [sha1 && checksumText('SHA1', sha1), sha256 && checksumText('SHA256', sha256)]
+      const text = known.filter((each) => each !== undefined).join(' ')
+      return text === '' ? undefined : xmlOf({ namespace: OC, name: 'checksum' }, text)
+    },
     // When it changes, the desktop client uploads the files that are missing, and doesn't delete them.
     [`${OC} data-fingerprint`]: (_, { fingerprint }) => escapeXml(fingerprint),
     [`${NC} has-preview`]: (info, { filePaths }) => {
-      const hasPreview = info.kind === 'file' && WITH_PREVIEW.test(storedType(info.name))
+      const hasPreview = info.kind === 'file' && WITH_PREVIEW.test(mediaTypeOf(info))
       if (hasPreview) filePaths.remember(info)
       return `${hasPreview}`
     },
   }
 
+/** Without parameters. */
+export function mediaTypeOf({ name, kind }: Pick<PathInfo, 'name' | 'kind'>): string {
+  return kind === 'directory' ? 'httpd/unix-directory' : storedType(name).split(';')[0]!
+}
+
+/** In seconds, and at least 1: the desktop client skips a file with an earlier time. */
+export function modifiedSOf(info: Pick<PathInfo, 'attributes'>): number {
+  return Math.max(1, Math.floor(mtimeOf(info) / 1000))
+}
+
+/** The ids of the entries that have a star of the caller. */
+export async function favoritesOf(
+  { namespace }: Pick<DialectComponents, 'namespace'>,
+  { options, scope }: ApiCall,
+): Promise<Set<number>> {
+  const ids = new Set<number>()
+  for await (const page of namespace.stars.list({ ...options, scope }))
+    for (const { id } of page) ids.add(id)
+  return ids
+}
+
 /** @param address the path of the request. Answers use the same root */
 export async function dialectOf(
-  { quotas, devices, setBacks, filePaths }: DialectComponents,
+  components: DialectComponents,
   address: string,
-  { principal, options }: ApiCall,
+  call: ApiCall,
 ): Promise<Dialect> {
+  const { namespace, quotas, devices, setBacks, filePaths } = components
+  const { principal, options } = call
   const { id: setBackId } = await setBacks.latest(options)
-  const viewer = { principal, filePaths, setBackId, fingerprint: devices.clusterId() + setBackId }
+  const fingerprint = devices.clusterId() + setBackId
+  const viewer: Viewer = { principal, filePaths, setBackId, fingerprint }
+  const setters: Record<string, (path: string, text: string) => Promise<void>> = {
+    // rclone repeats them when it sets a time. The node reports only those that it has computed.
+    [`${OC} checksums`]: async () => {},
+    [FAVORITE]: (path, text) => namespace.stars.set([path], ['1', 'true'].includes(text), options),
+  }
   return {
     prefix: ROOT.exec(address)?.[0] ?? `/remote.php/dav/files/${loginNameOf(principal.user)}`,
     pathIn: filePathIn,
     replacesOnlyFiles: true,
+    isGenerous: true,
+    keepsSha1: true,
     etagOf: (info) => (info?.kind === 'directory' ? folderEtag(info, viewer) : PLAIN.etagOf(info)),
     properties: {
       // Also those that we lack. Otherwise one person could set properties that steer the apps of others.
-      namespaces: [OC, NC],
+      has: (property) => [OC, NC].includes(property.namespace) && keyOf(property) !== LIVE_PHOTO,
       contentOf: (property, info) => PROPERTIES[keyOf(property)]?.(info, viewer),
-      complete: async (info) =>
-        info.kind === 'directory' && mayUse(principal, info.path)
+      setterOf: (property) => setters[keyOf(property)],
+      complete: async (info, wanted) => {
+        if (!viewer.favorites && wanted.some((property) => keyOf(property) === FAVORITE))
+          viewer.favorites = await favoritesOf(components, call)
+        return info.kind === 'directory' && mayUse(principal, info.path)
           ? { ...info, sizeBytes: await quotas.sizeOf(info.id) }
-          : info,
+          : info
+      },
     },
-    headersOf: (info) => ({
-      'oc-fileid': longIdOf(info, setBackId),
-      ...(info.sha256 && { 'oc-checksum': checksumText(info.sha256) }),
-    }),
+    headersOf: (info, etag) => {
+      // The app may ask for the file by its id next.
+      filePaths.remember(info)
+      return {
+        'oc-fileid': longIdOf(info, setBackId),
+        'x-nc-ownerid': loginNameOf(principal.user),
+        'x-nc-permissions': permissionsOf(info, principal),
+        ...(etag && { 'oc-etag': etag }),
+        ...(info.sha256 && { 'oc-checksum': checksumText('SHA256', info.sha256) }),
+      }
+    },
   }
 }
 
@@ -102,8 +164,4 @@ function permissionsOf({ path, kind }: PathInfo, principal: Principal): string {
   if (!principal.verbs.has('write') || !mayUse(principal, path)) return 'G'
   const isTop = path === '/' || !mayUse(principal, path.slice(0, path.lastIndexOf('/')) || '/')
   return `G${isTop ? '' : 'DNV'}${kind === 'directory' ? 'CK' : 'W'}`
-}
-
-function checksumText(sha256: Uint8Array): string {
-  return `SHA256:${Buffer.from(sha256).toString('hex')}`
 }

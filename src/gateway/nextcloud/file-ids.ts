@@ -45,19 +45,20 @@ export class FilePaths {
 
   /** Undefined also for a file outside of the caller's folders. */
   async find(fileId: number, call: ApiCall): Promise<string | undefined> {
-    const known = await this.#cached(fileId, call)
+    const known = await this.cached(fileId, call)
     if (known !== undefined) return known
     // So a person has few searches at once. One of those may have found this file too.
     await call.memory.reserveAnswer(LISTING_BYTES, call.options)
     try {
-      return (await this.#cached(fileId, call)) ?? (await this.#search(fileId, call))
+      return (await this.cached(fileId, call)) ?? (await this.#search(fileId, call))
     } finally {
       // The picture waits for memory next, and must not hold any meanwhile.
       call.memory.setReserved(0)
     }
   }
 
-  async #cached(fileId: number, call: ApiCall): Promise<string | undefined> {
+  /** Like `find`, without the search. */
+  async cached(fileId: number, call: ApiCall): Promise<string | undefined> {
     const namespace = this.#namespace
     const cached = this.#paths.get(fileId)
     if (cached !== undefined && mayUse(call.principal, cached)) {

@@ -1,14 +1,16 @@
-/** What apps ask about the server and the account: `status.php`, and the API that Nextcloud calls OCS. Always in JSON. */
-import { DpsError, UNKNOWN_FREE_BYTES } from '../../base/index.js'
+/** What apps ask about the server and the account: `status.php`, and the API that Nextcloud calls OCS. */
+import { DpsError, ERROR_CODES, UNKNOWN_FREE_BYTES } from '../../base/index.js'
 import { UPLOAD_HASH_TYPES } from '../../drive/index.js'
 import { ROOT_DIRECTORY, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
 import { loginNameOf } from '../access/app-logins.js'
 import type { ApiCall } from '../api/api-call.js'
 import { withDescendants } from '../api/own-tokens.js'
-import { sendJson, sendNothing } from '../http/http.js'
+import { type HttpCall, sendBytes, sendJson, sendNothing } from '../http/http.js'
+import { element, XML_HEAD, type XmlValue } from '../http/xml.js'
 import type { Route } from '../routes/routes.js'
 import type { PeopleControl } from '../services.js'
 import type { DavComponents } from '../webdav/request.js'
+import { askForLogin, messageOf } from '../webdav/send-error.js'
 import { spaceReader } from '../webdav/space.js'
 
 /** Apps refuse old servers, or warn of them: the Android app of August 2026 up to version 30. */
@@ -26,7 +28,14 @@ const STATUS = {
 }
 
 const CAPABILITIES = {
-  version: { major: MAJOR, minor: 0, micro: 0, string: STATUS.versionstring, edition: '' },
+  version: {
+    major: MAJOR,
+    minor: 0,
+    micro: 0,
+    string: STATUS.versionstring,
+    edition: '',
+    extendedSupport: false,
+  },
   capabilities: {
     core: { pollinterval: 60, 'webdav-root': 'remote.php/webdav', status: STATUS },
     dav: { chunking: '1.0' },
@@ -64,6 +73,14 @@ export function ocsRoutes(components: OcsComponents): Route[] {
     ...ocs({ method: 'GET', verb: 'read', path: 'cloud/user', name: 'Nextcloud/user' }, (call) =>
       accountOf(components, call),
     ),
+    ...ocs(
+      { method: 'GET', verb: 'read', path: 'cloud/users/*', name: 'Nextcloud/namedUser' },
+      async (call, { path }) => {
+        if (path.split('/users/')[1] === encodeURIComponent(loginNameOf(call.principal.user)))
+          return accountOf(components, call)
+        throw new DpsError('NOT_FOUND', 'only your own account can be shown')
+      },
+    ),
     // A device that may only read can log out too.
     ...ocs(
       { method: 'DELETE', verb: 'read', path: 'core/apppassword', name: 'Nextcloud/logout' },
@@ -73,16 +90,52 @@ export function ocsRoutes(components: OcsComponents): Route[] {
 }
 
 /** The two versions of OCS differ in the number that means success. */
-function ocs(route: Omit<Route, 'handler'>, dataOf: (call: ApiCall) => Promise<unknown>): Route[] {
+function ocs(
+  route: Omit<Route, 'handler'>,
+  dataOf: (call: ApiCall, http: HttpCall) => Promise<unknown>,
+): Route[] {
   return Object.entries({ v1: 100, v2: 200 }).map(([version, statuscode]) => ({
     ...route,
     path: `/ocs/${version}.php/${route.path}`,
     hasDeadline: true,
-    handler: async ({ response }, call) => {
+    sendError: sendOcsError,
+    handler: async (http, call) => {
       const meta = { status: 'ok', statuscode, message: 'OK' }
-      sendJson(response, 200, { ocs: { meta, data: await dataOf(call) } })
+      sendOcs(http, 200, { meta, data: await dataOf(call, http) })
     },
   }))
+}
+
+/** The numbers of OCS for errors that don't use their HTTP status. */
+const FAILURES: Readonly<Record<number, number>> = { 401: 997, 404: 998 }
+
+export function sendOcsError(http: HttpCall, error: DpsError): void {
+  const status = ERROR_CODES[error.code].http
+  const meta = {
+    status: 'failure',
+    statuscode: FAILURES[status] ?? status,
+    message: messageOf(error),
+  }
+  // Version 1 tells a refusal only in the body.
+  const isInBody = http.path.startsWith('/ocs/v1.php/') && (status === 403 || status === 404)
+  askForLogin(http, error)
+  sendOcs(http, isInBody ? 200 : status, { meta, data: [] })
+}
+
+/** In XML, unless the request asks for JSON. */
+function sendOcs(http: HttpCall, status: number, ocs: object): void {
+  const [, accepted] = /application\/(json|xml)/.exec(http.request.headers.accept ?? '') ?? []
+  const format = (http.query.get('format') ?? accepted) === 'json' ? 'json' : 'xml'
+  const text = format === 'json' ? JSON.stringify({ ocs }) : XML_HEAD + element('ocs', asXml(ocs))
+  sendBytes(http, status, `application/${format}; charset=utf-8`, Buffer.from(text))
+}
+
+/** As PHP writes it: true is 1, false is empty, and each item of a list is an `element`. */
+function asXml(value: unknown): XmlValue {
+  if (Array.isArray(value)) return { element: value.map(asXml) }
+  if (typeof value === 'boolean') return value ? 1 : ''
+  if (typeof value !== 'object' || value === null) return `${value}`
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, asXml(each)]))
 }
 
 /** For this value, the apps show only the used space. */

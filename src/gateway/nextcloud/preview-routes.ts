@@ -24,7 +24,8 @@ export function previewRoutes({ filePaths, sendThumbnail }: PreviewComponents): 
     const address = addressOf({ path, kind: 'file' }, THUMBNAILS)
     call.usePaths([pathIn(address, THUMBNAILS)])
     const isLarge = ['x', 'y'].some((side) => Number(http.query.get(side)) > TILE_SIDE_MAX)
-    const query = new URLSearchParams(isLarge ? 'preview' : '')
+    // Apps would take an empty answer for a picture.
+    const query = new URLSearchParams(isLarge ? 'required&preview' : 'required')
     return sendThumbnail({ ...http, path: address, query }, call)
   }
   const byQuery = async (http: HttpCall, call: ApiCall) => {

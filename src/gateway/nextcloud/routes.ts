@@ -6,13 +6,13 @@ import { DpsError } from '../../base/index.js'
 import type { HttpCall } from '../http/http.js'
 import type { Route } from '../routes/routes.js'
 import type { DeviceControl, PeopleControl, QuotaControl, SetBackControl } from '../services.js'
-import { sendDavError } from '../webdav/errors.js'
 import type { BasicLogins } from '../webdav/login.js'
 import type { DavComponents } from '../webdav/request.js'
+import { sendDavError } from '../webdav/send-error.js'
 import { nextcloudDavRoutes } from './dav-routes.js'
 import { FilePaths } from './file-ids.js'
 import { type LoginComponents, loginRoutes } from './login-routes.js'
-import { ocsRoutes } from './ocs-routes.js'
+import { ocsRoutes, sendOcsError } from './ocs-routes.js'
 import { type PreviewComponents, previewRoutes } from './preview-routes.js'
 
 export interface NextcloudComponents
@@ -56,12 +56,20 @@ export function nextcloudRoutes(given: NextcloudComponents): Route[] {
 }
 
 /** Apps also ask for features that the capabilities don't name. The API's usual answer, 401, would log them out. */
-const MISSING = ['/index.php/*', '/remote.php/*', '/ocs/v1.php/*', '/ocs/v2.php/*'].map(
+const MISSING = [
+  '/index.php/*',
+  '/remote.php/*',
+  '/ocs/v1.php/*',
+  '/ocs/v2.php/*',
+  // gvfs mounts the highest folder that it can list.
+  '/remote.php/dav/files/',
+].map(
   (path): Route => ({
     method: 'GET',
     path,
     name: 'Nextcloud/missing',
     verb: 'probe',
+    ...(path.startsWith('/ocs/') && { sendError: sendOcsError }),
     handler: async () => {
       throw new DpsError('NOT_FOUND', 'this drive does not have this feature of Nextcloud')
     },

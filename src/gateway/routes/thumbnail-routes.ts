@@ -1,8 +1,10 @@
 /**
  * `GET /v1/thumbnails/<path>?cid=` sends a small JPEG of a picture or video, and with `?preview` a large one. The answer
- * is 204 for other files, and for those that can't be decoded. With the `cid` of the file, browsers keep the JPEG.
+ * is 204 for other files, and for those that can't be decoded; with `?required` it is 404.
+ * With the `cid` of the file, browsers keep the JPEG.
  */
 
+import { DpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { OpenContent } from '../../read/index.js'
 import type { ApiCall } from '../api/api-call.js'
@@ -54,7 +56,7 @@ async function send(
 ): Promise<void> {
   const { options } = call
   const { query, response } = http
-  allowOnly(query, ['cid', 'at', 'past', 'preview'])
+  allowOnly(query, ['cid', 'at', 'past', 'preview', 'required'])
   const size = flag(query.get('preview'), 'preview') ? 'preview' : 'thumbnail'
   const content = await openVersion(namespace, pathOf(http), query, call, {
     isLazy: true,
@@ -73,6 +75,8 @@ async function send(
     const isExact = query.get('cid') === cid
     const caching = isExact ? 'private, max-age=31536000, immutable' : 'private, no-cache'
     if (thumbnail !== undefined) sendBytes(http, 200, 'image/jpeg', thumbnail, caching)
+    else if (flag(query.get('required'), 'required'))
+      throw new DpsError('NOT_FOUND', `${content.info.path} has no preview`)
     else {
       response.statusCode = 204
       // A later version of the node may be able to read it.

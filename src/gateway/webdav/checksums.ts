@@ -1,6 +1,6 @@
 /** The header `OC-Checksum`, with which rclone and the clients of ownCloud and Nextcloud protect an upload. */
 import { createHash } from 'node:crypto'
-import { UPLOAD_HASH_TYPES } from '../../drive/index.js'
+import { hashing, UPLOAD_HASH_TYPES } from '../../drive/index.js'
 import { DavError } from './errors.js'
 import { type DavRequest, headerOf } from './request.js'
 
@@ -26,10 +26,7 @@ export async function* verified(
   checksum: BodyChecksum,
 ): AsyncGenerator<Uint8Array> {
   const hash = createHash(checksum.type)
-  for await (const piece of source) {
-    hash.update(piece)
-    yield piece
-  }
+  yield* hashing(source, [hash])
   checkDigest(hash.digest(), checksum)
 }
 

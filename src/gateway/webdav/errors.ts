@@ -1,7 +1,5 @@
-/** The errors of WebDAV, and how they are sent. */
-import { DpsError, type DpsErrorOptions, ERROR_CODES, type ErrorCode } from '../../base/index.js'
-import { type HttpCall, sendBytes } from '../http/http.js'
-import { element, XML_HEAD } from '../http/xml.js'
+/** The errors of WebDAV. */
+import { DpsError, type DpsErrorOptions, type ErrorCode } from '../../base/index.js'
 
 const CODES = {
   400: 'INVALID_ARGUMENT',
@@ -33,19 +31,4 @@ export class DavError extends DpsError {
     this.status = status
     this.condition = condition
   }
-}
-
-function statusOf(error: DpsError): number {
-  return error instanceof DavError ? error.status : ERROR_CODES[error.code].http
-}
-
-export function sendDavError(http: HttpCall, error: DpsError): void {
-  if (error.code === 'UNAUTHENTICATED') {
-    http.response.setHeader('www-authenticate', 'Basic realm="dps-node", charset="UTF-8"')
-  }
-  const { condition } = error instanceof DavError ? error : {}
-  const hint = error.hint === undefined ? '' : `: ${error.hint}`
-  const text = `${condition === undefined ? '' : `<D:${condition}/>`}${element('message', error.message + hint)}`
-  const body = `${XML_HEAD}<D:error xmlns:D="DAV:">${text}</D:error>`
-  sendBytes(http, statusOf(error), 'application/xml; charset=utf-8', Buffer.from(body))
 }

@@ -1,6 +1,9 @@
 /** GET, PUT, MKCOL, DELETE, COPY and MOVE. */
 
+import { createHash } from 'node:crypto'
+import { posix } from 'node:path'
 import { formatCid } from '../../content/index.js'
+import { hashing } from '../../drive/index.js'
 import { keptAttributes } from '../../metadata/index.js'
 import { openOptionsOf } from '../routes/byte-transfer.js'
 import type { PathInfo } from '../services.js'
@@ -35,17 +38,25 @@ export async function get(request: DavRequest): Promise<void> {
   }
   const content = await namespace.open(path, openOptionsOf(http, call))
   http.response.setHeader('last-modified', dateOf(content.info))
-  if (content.info.version === info.version) describeEntry(request, info)
+  if (content.info.version === info.version)
+    describeEntry(request, info, request.dialect.etagOf(info))
   const sent = { content, filename: content.info.name, cacheControl: 'private, no-cache' }
   await transfer.send(http, sent, call)
 }
 
 export async function put(request: DavRequest): Promise<void> {
-  const { namespace, http, call, path } = request
+  const { namespace, http, call, path, dialect } = request
+  const hash = dialect.keepsSha1 ? createHash('SHA1') : undefined
   await writeFile(request, (options) =>
     withFileBody(request, async (source) => {
-      const put = { ...options, exactly: true, hasRead: true }
-      const { cid } = await namespace.putFile(source, path, put, call.options)
+      const sha1 = hash && (() => hash.copy().digest())
+      const put = { ...options, exactly: true, hasRead: true, sha1 }
+      const { cid } = await namespace.putFile(
+        hash ? hashing(source, [hash]) : source,
+        path,
+        put,
+        call.options,
+      )
       http.response.setHeader('etag', `"${formatCid(cid)}"`)
     }),
   )
@@ -56,13 +67,18 @@ export async function writeFile(
   request: DavRequest,
   write: (options: { version?: number; attributes: { mtimeNs?: bigint } }) => Promise<void>,
 ): Promise<void> {
-  const { http, path } = request
+  const { namespace, http, call, path } = request
   const before = await statOf(request, path)
   if (before?.kind === 'directory' || path === '/') throw new DavError(405, `${path} is a folder`)
-  await checkParent(request, path)
+  // Nextcloud's iOS app doesn't create the folders for its photos.
+  const makesFolders = headerOf(request, 'x-nc-webdav-auto-mkcol') === '1'
+  if (!makesFolders) await checkParent(request, path)
   await checkLocks(request, [path], { isMember: before === undefined })
+  const expected = expectedVersion(request, before)
+  if (makesFolders && (await statOf(request, posix.dirname(path)))?.kind !== 'directory')
+    await namespace.mkdir(posix.dirname(path), { parents: true }, call.options)
   const mtimeNs = mtimeIn(headerOf(request, 'x-oc-mtime'))
-  await write({ ...expectedVersion(request, before), attributes: mtimeNs ? { mtimeNs } : {} })
+  await write({ ...expected, attributes: mtimeNs ? { mtimeNs } : {} })
   if (mtimeNs) http.response.setHeader('x-oc-mtime', 'accepted')
   await sendWritten(request, path, before === undefined ? 201 : 204)
 }

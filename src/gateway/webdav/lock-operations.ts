@@ -71,8 +71,11 @@ function scopeIn(document: XmlNode): { isExclusive: boolean } {
   throw new DavError(400, 'a lock is for writing, and exclusive or shared')
 }
 
-async function sendLock({ locks, call, path, http }: DavRequest, status: number): Promise<void> {
-  const text = documentOf('prop').join(lockDiscovery(await locks.on(path, call.options)))
+async function sendLock(
+  { locks, call, path, http, dialect }: DavRequest,
+  status: number,
+): Promise<void> {
+  const text = documentOf('prop').join(lockDiscovery(await locks.on(path, call.options), dialect))
   send(http.response, status, 'application/xml; charset=utf-8', text)
 }
 
@@ -85,8 +88,9 @@ function ttlIn(header: string | undefined): number {
 
 export async function unlock(request: DavRequest): Promise<void> {
   const { locks, call, path } = request
-  const token = /^<(.+)>$/.exec(headerOf(request, 'lock-token')?.trim() ?? '')?.[1]
-  if (token === undefined) throw new DavError(400, 'the header Lock-Token is missing or malformed')
+  // npm's webdav leaves out the angle brackets.
+  const token = headerOf(request, 'lock-token')?.replace(/^<(.*)>$/, '$1')
+  if (!token) throw new DavError(400, 'the header Lock-Token is missing')
   const isUnlocked =
     token.startsWith(TOKEN) && (await locks.unlock(path, token.slice(TOKEN.length), call.options))
   if (!isUnlocked) {

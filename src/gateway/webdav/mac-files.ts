@@ -80,7 +80,7 @@ export class MacFiles {
       case 'LOCK': {
         await readDocument(request, 'lockinfo')
         http.response.setHeader('lock-token', `<${TOKEN}${LOCK.id}>`)
-        const text = documentOf('prop').join(lockDiscovery([{ ...LOCK, path }]))
+        const text = documentOf('prop').join(lockDiscovery([{ ...LOCK, path }], request.dialect))
         sendBytes(http, 200, XML_TYPE, Buffer.from(text))
         return
       }

@@ -49,15 +49,15 @@ const LIVE: Readonly<Record<string, (resource: Resource) => string | undefined>>
   // RFC 4331. They are not among all properties, because they take time.
   'quota-available-bytes': ({ space }) => space && `${space.freeBytes}`,
   'quota-used-bytes': ({ space }) => space && `${space.usedBytes}`,
-  lockdiscovery: ({ locks }) => locks.map(activeLock).join(''),
+  lockdiscovery: ({ locks, dialect }) => locks.map((lock) => activeLock(lock, dialect)).join(''),
 }
 
-export function isLive({ namespace, name }: XmlName, { properties }: Dialect): boolean {
-  if (namespace === DAV) return Object.hasOwn(LIVE, name)
-  return properties?.namespaces.includes(namespace) ?? false
+export function isLive(property: XmlName, { properties }: Dialect): boolean {
+  if (property.namespace === DAV) return Object.hasOwn(LIVE, property.name)
+  return properties?.has(property) ?? false
 }
 
-export function mtimeOf({ attributes }: PathInfo): number {
+export function mtimeOf({ attributes }: Pick<PathInfo, 'attributes'>): number {
   return Number(attributes.mtimeNs / 1_000_000n)
 }
 
@@ -69,11 +69,14 @@ function scopeOf(scope: string): string {
   return dav('lockscope', dav(scope))
 }
 
-export function lockDiscovery(locks: readonly PathLock[]): string {
-  return dav('lockdiscovery', locks.map(activeLock).join(''))
+export function lockDiscovery(locks: readonly PathLock[], dialect: Dialect): string {
+  return dav('lockdiscovery', locks.map((lock) => activeLock(lock, dialect)).join(''))
 }
 
-function activeLock({ id, path, isExclusive, isDeep, note, ttlMs }: PathLock): string {
+function activeLock(
+  { id, path, isExclusive, isDeep, note, ttlMs }: PathLock,
+  { prefix }: Dialect,
+): string {
   return dav(
     'activelock',
     dav('locktype', dav('write')) +
@@ -83,7 +86,7 @@ function activeLock({ id, path, isExclusive, isDeep, note, ttlMs }: PathLock): s
       // Another node keeps the lock, and doesn't say for how long.
       dav('timeout', ttlMs === 0 ? 'Infinite' : `Second-${Math.ceil(ttlMs / 1000)}`) +
       dav('locktoken', dav('href', TOKEN + id)) +
-      dav('lockroot', dav('href', escapeXml(addressOf({ path, kind: 'file' })))),
+      dav('lockroot', dav('href', escapeXml(addressOf({ path, kind: 'file' }, prefix)))),
   )
 }
 
@@ -95,7 +98,10 @@ export function storedIn({ attributes }: PathInfo): Map<string, string> {
     const pairs: unknown[][] = JSON.parse(Buffer.from(bytes).toString())
     const areTexts = (pair: unknown[]): pair is [string, string] =>
       pair.length === 2 && pair.every((each) => typeof each === 'string')
-    return new Map(pairs.filter(areTexts))
+    // Earlier versions of the node wrote the prefix of WebDAV in upper case.
+    return new Map(
+      pairs.filter(areTexts).map(([key, xml]) => [key, xml.replace(/(?<=<\/?)D:/g, 'd:')]),
+    )
   } catch {
     // A program has written something else by the mounted folder.
     return new Map()
@@ -124,9 +130,16 @@ export function wantsLocks(wanted: WantedProperties): boolean {
   return wanted.names.some(({ namespace, name }) => namespace === DAV && name === 'lockdiscovery')
 }
 
-export function wantsSpace(wanted: WantedProperties): boolean {
-  const names = wanted.kind === 'some' ? wanted.names : wanted.kind === 'all' ? wanted.also : []
-  return names.some(({ namespace, name }) => namespace === DAV && name.startsWith('quota-'))
+/** The properties that the request has named. */
+export function namedIn(wanted: WantedProperties): readonly XmlName[] {
+  return wanted.kind === 'some' ? wanted.names : wanted.kind === 'all' ? wanted.also : []
+}
+
+export function wantsSpace(wanted: WantedProperties, { isGenerous }: Dialect): boolean {
+  if (wanted.kind === 'all' && isGenerous) return true
+  return namedIn(wanted).some(
+    ({ namespace, name }) => namespace === DAV && name.startsWith('quota-'),
+  )
 }
 
 /** The element of an answer that describes one file or folder. */
@@ -135,11 +148,11 @@ export function responseOf(resource: Resource, wanted: WantedProperties): string
   const stored = storedIn(info)
   const contentOf = (property: XmlName) => {
     if (!isLive(property, dialect)) return stored.get(keyOf(property))
-    if (property.namespace === DAV) return LIVE[property.name]!(resource)
-    return dialect.properties?.contentOf(property, info)
+    const own = dialect.properties?.contentOf(property, info)
+    return own ?? (property.namespace === DAV ? LIVE[property.name]!(resource) : undefined)
   }
   const live = Object.keys(LIVE)
-    .filter((name) => !name.startsWith('quota-'))
+    .filter((name) => dialect.isGenerous || !name.startsWith('quota-'))
     .map((name) => ({ namespace: DAV, name }))
   const all = [...live, ...[...stored.keys()].map(nameOf)]
   const names = wanted.kind === 'some' ? wanted.names : all

@@ -13,13 +13,23 @@ import {
   describedAs,
   isLive,
   keyOf,
+  namedIn,
   responseOf,
   storedIn,
+  type WantedProperties,
   wantedIn,
   wantsLocks,
   wantsSpace,
 } from './properties.js'
-import { addressOf, type DavRequest, depthOf, notFound, readDocument, statOf } from './request.js'
+import {
+  addressOf,
+  type DavRequest,
+  depthOf,
+  headerOf,
+  notFound,
+  readDocument,
+  statOf,
+} from './request.js'
 import { spaceReader } from './space.js'
 import {
   childOf,
@@ -27,6 +37,7 @@ import {
   contentOf,
   DAV,
   documentOf,
+  textIn,
   type XmlName,
   type XmlNode,
   xmlOf,
@@ -36,51 +47,89 @@ const XML_TYPE = 'application/xml; charset=utf-8'
 /** One entry can have many properties, so a page of entries is not kept as a whole. */
 const WRITTEN_CHARACTERS = 64 * 1024
 
-export async function propfind(request: DavRequest): Promise<void> {
-  const { namespace, locks, http, call, path, dialect } = request
-  const depth = depthOf(request, 'infinity')
+/** @param prepare called before the entry is read */
+export async function propfind(
+  request: DavRequest,
+  prepare?: (request: DavRequest, wanted: WantedProperties, depth: number) => Promise<void>,
+): Promise<void> {
+  const { call, path } = request
+  const depth = levelsOf(request)
   const wanted = wantedIn(await readDocument(request, 'propfind'))
+  await prepare?.(request, wanted, depth)
   const info = await statOf(request, path)
   if (info === undefined) throw notFound(path)
-  if (depth === 'infinity' && info.kind === 'directory') {
+  const isListing = depth > 0 && info.kind === 'directory'
+  if (isListing && depth > 1 && !request.dialect.isGenerous) {
     throw new DavError(403, 'ask for one folder after the other, with the header Depth: 1', {
       condition: 'propfind-finite-depth',
     })
   }
-  const isListing = depth === '1' && info.kind === 'directory'
   if (isListing) await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+  await sendProperties(request, wanted, treeOf(request, info, isListing ? depth : 0))
+}
+
+/** The depth of a PROPFIND. @throws DavError */
+function levelsOf(request: DavRequest): number {
+  const { isGenerous } = request.dialect
+  const header = headerOf(request, 'depth') ?? '1'
+  if (isGenerous && /^\d{1,4}$/.test(header)) return Number(header)
+  return Number(depthOf(request, 'infinity').replace('infinity', 'Infinity'))
+}
+
+/** An entry and so many levels below it. One page after the other, so that large folders need no memory. */
+async function* treeOf(
+  { namespace, call }: DavRequest,
+  top: PathInfo,
+  depth: number,
+): AsyncGenerator<PathInfo[]> {
+  yield [top]
+  const options = { ...call.options, stale: true, scope: call.scope }
+  const todo = depth > 0 ? [{ path: top.path, left: depth }] : []
+  for (let folder = todo.pop(); folder !== undefined; folder = todo.pop()) {
+    const left = folder.left - 1
+    for await (const page of namespace.list(folder.path, options)) {
+      for (const { kind, path } of page)
+        if (left > 0 && kind === 'directory') todo.push({ path, left })
+      yield page.filter(({ kind }) => kind !== 'symlink')
+    }
+  }
+}
+
+/** Answers with the properties of entries. An error before their first page still gets its own status. */
+export async function sendProperties(
+  request: DavRequest,
+  wanted: WantedProperties,
+  pages: AsyncIterable<PathInfo[]> | PathInfo[][],
+): Promise<void> {
+  const { locks, http, call, dialect } = request
   const spaceOf = spaceReader(request)
+  const [hasLocks, hasSpace] = [wantsLocks(wanted), wantsSpace(wanted, dialect)]
   const describe = async (info: PathInfo) => {
     // The locks of the folders that lead to those of the caller name other people.
     const found =
-      wantsLocks(wanted) && mayUse(call.principal, info.path)
+      hasLocks && mayUse(call.principal, info.path)
         ? await locks.on(info.path, { ...call.options, stale: true })
         : []
-    const hasSpace = info.kind === 'directory' && wantsSpace(wanted)
-    const space = hasSpace ? await spaceOf(info) : undefined
-    const whole = (await dialect.properties?.complete(info)) ?? info
+    const space = hasSpace && info.kind === 'directory' ? await spaceOf(info) : undefined
+    const whole = (await dialect.properties?.complete(info, namedIn(wanted))) ?? info
     return responseOf({ info: whole, dialect, locks: found, space }, wanted)
   }
   const [start, end] = documentOf('multistatus')
-  beginMultistatus(request)
   const writer = new ResponseWriter(http.response, call.memory)
-  await writer.write(Buffer.from(start + (await describe(info))), call.options)
-  if (isListing) {
-    // One page after the other, so that large folders need no memory.
-    const options = { ...call.options, stale: true, scope: call.scope }
-    for await (const page of namespace.list(path, options)) {
-      const seen = page.filter(({ kind }) => kind !== 'symlink')
-      let text = ''
-      for (const entry of seen) {
-        text += await describe(entry)
-        if (text.length < WRITTEN_CHARACTERS) continue
-        await writer.write(Buffer.from(text), call.options)
-        text = ''
-      }
-      await writer.write(Buffer.from(text), call.options)
+  let text = start
+  const flush = async () => {
+    if (!http.response.headersSent) beginMultistatus(request)
+    await writer.write(Buffer.from(text), call.options)
+    text = ''
+  }
+  for await (const page of pages) {
+    for (const entry of page) {
+      text += await describe(entry)
+      if (text.length >= WRITTEN_CHARACTERS) await flush()
     }
   }
-  await writer.write(Buffer.from(end), call.options)
+  text += end
+  await flush()
   http.response.end()
 }
 
@@ -110,8 +159,15 @@ export async function proppatch(request: DavRequest): Promise<void> {
   const info = await statOf(request, request.path)
   if (info === undefined) throw notFound(request.path)
   expectedVersion(request, info)
-  const fixed = changes.filter(({ property }) => isLive(property, request.dialect))
-  if (fixed.length === 0) await changing.run(() => store(request, changes))
+  const { dialect } = request
+  const live = changes.filter(({ property }) => isLive(property, dialect))
+  const fixed = live.filter(({ property }) => !dialect.properties?.setterOf(property))
+  if (fixed.length === 0) {
+    for (const { property, isRemoval } of live)
+      await dialect.properties?.setterOf(property)?.(info.path, isRemoval ? '' : textIn(property))
+    const dead = changes.filter((change) => !live.includes(change))
+    if (dead.length > 0) await changing.run(() => store(request, dead))
+  }
   const shown = (some: readonly Change[]) => some.map(({ property }) => xmlOf(nameOf(property)))
   const others = changes.filter((change) => !fixed.includes(change))
   const groups =

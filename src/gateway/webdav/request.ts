@@ -38,16 +38,22 @@ export interface Dialect {
   /** The path in the namespace of a path in an address. Undefined if it is outside of this protocol. @throws DpsError */
   pathIn(address: string): string | undefined
   etagOf(info: PathInfo | undefined): string | undefined
-  /** Further live properties. Clients can't set any property in these XML namespaces. */
+  /** True if PROPFIND takes any depth, 1 by default, and all properties include the space of folders. */
+  isGenerous?: boolean
+  /** True if an uploaded file keeps its SHA-1. */
+  keepsSha1?: boolean
   properties?: {
-    namespaces: readonly string[]
-    /** XML. Undefined if the entry doesn't have the property. */
+    /** Whether the property is a further live one. Clients can't store it. */
+    has(property: XmlName): boolean
+    /** XML, also to replace a property of WebDAV. Undefined if the dialect has no value. */
     contentOf(property: XmlName, info: PathInfo): string | undefined
-    /** Adds facts to an entry that take time to read. */
-    complete(info: PathInfo): Promise<PathInfo>
+    /** Call it before `contentOf`. Adds the facts that take time to read. */
+    complete(info: PathInfo, wanted: readonly XmlName[]): Promise<PathInfo>
+    /** Undefined unless clients can set this live property. A removed one gets an empty text. */
+    setterOf(property: XmlName): ((path: string, text: string) => Promise<void>) | undefined
   }
   /** Further headers for an answer about an entry that was read or written. */
-  headersOf?(info: PathInfo): Record<string, string>
+  headersOf?(info: PathInfo, etag: string | undefined): Record<string, string>
 }
 
 export const PLAIN: Dialect = {
@@ -132,9 +138,10 @@ export async function readBytes({ http, transfer }: DavRequest, bytesMax: number
 export async function readDocument(
   request: DavRequest,
   root: string,
+  namespace?: string,
 ): Promise<XmlNode | undefined> {
   const bytes = await readBytes(request, XML_BYTES_MAX)
-  return bytes.byteLength === 0 ? undefined : parseDocument(bytes.toString(), root)
+  return bytes.byteLength === 0 ? undefined : parseDocument(bytes.toString(), root, namespace)
 }
 
 /** Undefined if there is nothing at the path. Links can't be shown, so nothing is there either. */
@@ -156,8 +163,12 @@ export function notFound(path: string): DpsError {
   return new DavError(404, `${path} does not exist`)
 }
 
-export function describeEntry({ http, dialect }: DavRequest, info: PathInfo): void {
-  for (const header of Object.entries(dialect.headersOf?.(info) ?? {}))
+export function describeEntry(
+  { http, dialect }: DavRequest,
+  info: PathInfo,
+  etag: string | undefined,
+): void {
+  for (const header of Object.entries(dialect.headersOf?.(info, etag) ?? {}))
     http.response.setHeader(...header)
 }
 
@@ -168,7 +179,9 @@ export async function sendWritten(
   status: number,
 ): Promise<void> {
   const info = request.dialect.headersOf && (await statOf(request, path))
-  if (info !== undefined) describeEntry(request, info)
+  // The entry may have been replaced since. A client must not take that tag for the one of its own bytes.
+  const etag = request.http.response.getHeader('etag')?.toString()
+  if (info !== undefined) describeEntry(request, info, etag)
   sendStatus(request, status)
 }
 

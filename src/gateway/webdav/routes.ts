@@ -9,7 +9,7 @@ import type { ApiCall, AuditKind } from '../api/api-call.js'
 import type { HttpCall } from '../http/http.js'
 import { xmlBytes } from '../limits/budget.js'
 import type { Route } from '../routes/routes.js'
-import { DavError, sendDavError } from './errors.js'
+import { DavError } from './errors.js'
 import { copy, get, mkcol, move, put, remove } from './file-operations.js'
 import { lock, unlock } from './lock-operations.js'
 import type { BasicLogins } from './login.js'
@@ -25,6 +25,7 @@ import {
   pathOfLink,
   XML_BYTES_MAX,
 } from './request.js'
+import { sendDavError } from './send-error.js'
 
 export type DavOperation = (request: DavRequest) => Promise<void>
 
@@ -110,16 +111,24 @@ const OPTIONS: Omit<Route, 'path'> = {
   // Explorer asks before it sends a password.
   verb: 'probe',
   paths: () => [],
-  handler: async ({ response }: HttpCall, _: ApiCall) => {
-    response.setHeader('dav', '1, 2, 3')
-    response.setHeader('ms-author-via', 'DAV')
-    response.setHeader(
-      'allow',
-      ['OPTIONS', 'HEAD', ...OPERATIONS.map(([method]) => method)].join(', '),
-    )
-    response.setHeader('content-length', 0)
-    response.end()
-  },
+  handler: async (http) =>
+    sendOptions(
+      http,
+      OPERATIONS.map(([method]) => method),
+    ),
+}
+
+/** Answers OPTIONS. @param features further words for the header `DAV` */
+export function sendOptions(
+  { response }: HttpCall,
+  methods: string[],
+  features: string[] = [],
+): void {
+  response.setHeader('dav', ['1', '2', '3', ...features].join(', '))
+  response.setHeader('ms-author-via', 'DAV')
+  response.setHeader('allow', [...new Set(['OPTIONS', 'HEAD', ...methods])].join(', '))
+  response.setHeader('content-length', 0)
+  response.end()
 }
 
 /** Folders are copied and moved entry by entry. */

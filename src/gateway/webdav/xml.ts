@@ -4,6 +4,20 @@ import { escapeXml, XML_HEAD } from '../http/xml.js'
 import { DavError } from './errors.js'
 
 export const DAV = 'DAV:'
+export const OC = 'http://owncloud.org/ns'
+export const NC = 'http://nextcloud.org/ns'
+export const SABRE = 'http://sabredav.org/ns'
+
+/** The prefixes of Nextcloud's answers. Some of its clients compare them, and not the namespaces. */
+const KNOWN_PREFIXES = new Map([
+  [DAV, 'd'],
+  [SABRE, 's'],
+  [OC, 'oc'],
+  [NC, 'nc'],
+])
+const DECLARATIONS = [...KNOWN_PREFIXES]
+  .map(([name, prefix]) => ` xmlns:${prefix}="${name}"`)
+  .join('')
 
 export interface XmlName {
   /** Empty if the name has none. */
@@ -25,7 +39,7 @@ const PREFIXES_MAX = 64
 const XML_NAMESPACE = 'http://www.w3.org/XML/1998/namespace'
 
 /** Returns the root element. @throws DavError unless the text is a document with this root */
-export async function parseDocument(text: string, root: string): Promise<XmlNode> {
+export async function parseDocument(text: string, root: string, namespace = DAV): Promise<XmlNode> {
   const invalid = (cause?: unknown) => new DavError(400, `the XML is not a ${root}`, { cause })
   if (text.split('<').length > BRACKETS_MAX)
     throw new DavError(413, 'the XML has too many elements')
@@ -35,7 +49,7 @@ export async function parseDocument(text: string, root: string): Promise<XmlNode
   } catch (cause) {
     throw invalid(cause)
   }
-  if (found.namespace === DAV && found.name === root) return found
+  if (found.namespace === namespace && found.name === root) return found
   throw invalid()
 }
 
@@ -77,18 +91,27 @@ export function childOf(node: XmlNode | undefined, name: string): XmlNode | unde
   return childrenOf(node).find((child) => child.namespace === DAV && child.name === name)
 }
 
-/** The content of an element as XML that means the same in any document. */
+/** The content of an element as XML that means the same in each of our documents. */
 export function contentOf({ children }: XmlNode): string {
   return children
     .map((child) => (typeof child === 'string' ? escapeXml(child) : xmlOf(child, contentOf(child))))
     .join('')
 }
 
+/** The text directly in an element, without white space around it. */
+export function textIn(node: XmlNode | undefined): string {
+  return (node?.children ?? [])
+    .filter((child) => typeof child === 'string')
+    .join('')
+    .trim()
+}
+
 /** @param content XML */
 export function xmlOf({ namespace, name }: XmlName, content = ''): string {
+  const prefix = KNOWN_PREFIXES.get(namespace)
   const [open, close] =
-    namespace === DAV
-      ? [`D:${name}`, `D:${name}`]
+    prefix !== undefined
+      ? [`${prefix}:${name}`, `${prefix}:${name}`]
       : namespace === ''
         ? [name, name]
         : [`x:${name} xmlns:x="${escapeXml(namespace)}"`, `x:${name}`]
@@ -102,5 +125,5 @@ export function dav(name: string, content = ''): string {
 
 /** The beginning and the end of a document with this root. */
 export function documentOf(root: string): [start: string, end: string] {
-  return [`${XML_HEAD}<D:${root} xmlns:D="${DAV}">`, `</D:${root}>`]
+  return [`${XML_HEAD}<d:${root}${DECLARATIONS}>`, `</d:${root}>`]
 }

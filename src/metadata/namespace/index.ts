@@ -167,7 +167,15 @@ export {
   type Scope,
   type ScopeOptions,
 } from './scope.js'
-export { entriesInScope, filesWith, fileWithId, newestFiles, searchEntries } from './search.js'
+export {
+  type EntryFilter,
+  entriesInScope,
+  filesWith,
+  fileWithId,
+  filterEntries,
+  newestFiles,
+  searchEntries,
+} from './search.js'
 export type { NumberedVersion } from './types.js'
 export {
   type DirectoryId,

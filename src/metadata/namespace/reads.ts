@@ -73,6 +73,8 @@ export interface EntryInfo {
   fileId?: FileId
   /** The SHA-256 of a file's bytes (32 bytes), if its put knew it. */
   sha256?: Uint8Array
+  /** The SHA-1 of a file's bytes (20 bytes), if it is known. */
+  sha1?: Uint8Array
   /** Only for a file. */
   policy?: string
   /** Whether this is the policy of the folder. */

@@ -63,6 +63,26 @@ export async function* filesWith(
   })
 }
 
+export interface EntryFilter {
+  accepts(info: EntryInfo): boolean
+  /** The length of its patterns together. */
+  characters: number
+}
+
+/** Yields the entries that a filter accepts, in no particular order. Reads the namespace or scope until there are enough. */
+export function filterEntries(
+  view: View,
+  filter: EntryFilter,
+  options: SearchOptions,
+): AsyncGenerator<SearchedEntry[]> {
+  const isWanted = (name: string, value: Uint8Array) => {
+    const entry = ENTRIES.decode(value)
+    if (entry.kind === 'directory' && !readDirectory(view, entry.directoryId)) return false
+    return filter.accepts(infoOf(view, name, entry))
+  }
+  return entriesWhere(view, options, isWanted, yieldEvery(WORK_PER_TURN / (filter.characters + 1)))
+}
+
 /** Finds a file by the id of its entry, not by its `fileId`. Reads the namespace or scope until it finds the file. */
 export async function fileWithId(
   view: View,

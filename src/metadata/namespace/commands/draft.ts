@@ -364,6 +364,11 @@ export class NamespaceDraft implements NamespaceTree {
     this.#set(this.#entry(directory, name), inheriting)
   }
 
+  /** The file keeps its version, and readers of the feed are not notified. */
+  setSha1(directory: DirectoryId, name: string, file: FileEntry, sha1: Uint8Array): void {
+    this.#set(this.#entry(directory, name), { ...file, sha1 })
+  }
+
   #indexExpiry(
     directory: DirectoryId,
     name: string,

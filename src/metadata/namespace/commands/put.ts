@@ -176,6 +176,7 @@ function putItem(
       ...(isInherited && { isInherited }),
       ...(details && { details }),
       ...(content.sha256 && { sha256: content.sha256 }),
+      ...(content.sha1 && { sha1: content.sha1 }),
     }
     // With other details, another mode or another owner it is another version, even if the bytes are the same.
     const isSame =

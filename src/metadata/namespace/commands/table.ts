@@ -3,6 +3,7 @@ import { setAttributes } from './attributes.js'
 import { bringBack } from './bring-back.js'
 import { copy } from './copy.js'
 import { expire, setExpiry } from './expiry.js'
+import { setFileHashes } from './file-hashes.js'
 import { firstMarker, stackMarker } from './markers.js'
 import { mkdir } from './mkdir.js'
 import { describeObject } from './objects.js'
@@ -57,4 +58,5 @@ export const NAMESPACE_COMMANDS = [
   bringBack,
   purge,
   settleConflict,
+  setFileHashes,
 ] as const

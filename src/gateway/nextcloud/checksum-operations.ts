@@ -1,0 +1,65 @@
+/** How rclone gets the SHA-1 of files that were not uploaded to these addresses. See docs/decisions/0155. */
+import { Deadline, DpsError } from '../../base/index.js'
+import { digestOf, UPLOAD_HASH_TYPES } from '../../drive/index.js'
+import { openOptionsOf } from '../routes/byte-transfer.js'
+import { DavError } from '../webdav/errors.js'
+import { keyOf, namedIn, type WantedProperties } from '../webdav/properties.js'
+import { type DavRequest, headerOf, notFound, sendStatus, statOf } from '../webdav/request.js'
+import { OC } from '../webdav/xml.js'
+
+/** Below the minute after which many proxies give up. rclone repeats the request. */
+const WAIT_MS = 45_000
+
+/** The form of `OC-Checksum` and `oc:checksum`. */
+export function checksumText(type: string, digest: Uint8Array): string {
+  return `${type}:${Buffer.from(digest).toString('hex')}`
+}
+
+/** PATCH with `X-Recalculate-Hash`. Reads the file, unless its hash is known. */
+export async function sendChecksum(request: DavRequest): Promise<void> {
+  const { namespace, http, call, path } = request
+  const type = headerOf(request, 'x-recalculate-hash')?.toUpperCase() ?? ''
+  if (!UPLOAD_HASH_TYPES.includes(type))
+    throw new DavError(400, `X-Recalculate-Hash must be one of ${UPLOAD_HASH_TYPES.join(', ')}`)
+  const found = await statOf(request, path)
+  if (found === undefined) throw notFound(path)
+  if (found.kind !== 'file') throw new DavError(405, `${path} is a folder`)
+  if (type === 'SHA1' && found.sha1 === undefined) await awaitSha1(request)
+  const info = await statOf(request, path)
+  const digest =
+    { SHA1: info?.sha1, SHA256: info?.sha256 }[type] ??
+    (await digestOf(
+      await namespace.open(path, openOptionsOf(http, call)),
+      type,
+      call.options.signal,
+    ))
+  http.response.setHeader('oc-checksum', checksumText(type, digest))
+  sendStatus(request, 204)
+}
+
+/** `rclone sync --checksum` takes a file without a SHA-1 for unchanged. So rclone gets a listing with them, or an error. */
+export async function prepareChecksums(
+  request: DavRequest,
+  wanted: WantedProperties,
+  depth: number,
+): Promise<void> {
+  if (!headerOf(request, 'user-agent')?.startsWith('rclone/')) return
+  if (!namedIn(wanted).some((property) => keyOf(property) === `${OC} checksums`)) return
+  const info = await statOf(request, request.path)
+  if (info?.kind === 'file' ? info.sha1 === undefined : info && depth > 0) await awaitSha1(request)
+}
+
+/**
+ * Waits until the file, or the files in the folder, have a SHA-1.
+ *
+ * @throws UNAVAILABLE if that takes too long. The work goes on
+ */
+async function awaitSha1({ namespace, call, path }: DavRequest): Promise<void> {
+  const work = namespace.sha1.complete(path, call.memory.party.name, call.scope)
+  const late = () =>
+    new DpsError('UNAVAILABLE', `the node is still computing the checksums of ${path}`, {
+      hint: 'try again later',
+    })
+  const deadline = new Deadline(WAIT_MS, late, call.options)
+  await deadline.race(work).finally(() => deadline.clear())
+}

@@ -1,0 +1,84 @@
+/** SEARCH, for the media page and the search of the apps, and REPORT, for their favourites. */
+import { isInScope } from '../../metadata/index.js'
+import { loginNameOf } from '../access/app-logins.js'
+import { LISTING_BYTES } from '../limits/budget.js'
+import type { PathInfo } from '../services.js'
+import { DavError } from '../webdav/errors.js'
+import { keyOf, wantedIn } from '../webdav/properties.js'
+import { sendProperties } from '../webdav/property-operations.js'
+import { type DavRequest, notFound, readDocument, statOf } from '../webdav/request.js'
+import { childrenOf, OC } from '../webdav/xml.js'
+import { type DialectComponents, dialectOf, FAVORITE, favoritesOf } from './dialect.js'
+import type { FilePaths } from './file-ids.js'
+import { type Candidate, queryIn, type SearchQuery } from './search-query.js'
+
+/** One scan finds so many results, and keeps at most twice as many in memory. */
+const RESULTS_PER_SCAN = 4000
+
+export interface SearchComponents extends DialectComponents {
+  filePaths: Pick<FilePaths, 'remember' | 'cached'>
+}
+
+export async function search(given: DavRequest, components: SearchComponents): Promise<void> {
+  const { call } = given
+  const document = await readDocument(given, 'searchrequest')
+  const favorites = await favoritesOf(given, call)
+  const query = queryIn(document, { name: loginNameOf(call.principal.user), favorites })
+  const dialect = await dialectOf(components, query.address, call)
+  const path = dialect.pathIn(query.address)
+  if (path === undefined) throw new DavError(400, 'the scope of a search must be below /files/')
+  call.usePaths([path], true)
+  const request = { ...given, dialect, path }
+  if ((await statOf(request, path))?.kind !== 'directory') throw notFound(path)
+  const known = query.fileId && (await components.filePaths.cached(query.fileId, call))
+  const info = known && isInScope([path], known) && (await statOf(request, known))
+  if (!info) await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+  await sendProperties(request, query.wanted, info ? [[info]] : resultsOf(request, query))
+}
+
+/** The namespace has no index for this. So each scan reads all names of the caller, and keeps the next results in the order. */
+export async function* resultsOf(
+  { namespace, call, path }: Pick<DavRequest, 'namespace' | 'call' | 'path'>,
+  { accepts, characters, compare, limit, fileId }: SearchQuery,
+  resultsPerScan = RESULTS_PER_SCAN,
+): AsyncGenerator<PathInfo[]> {
+  let after: Candidate | undefined
+  for (let left = limit; left > 0; left -= resultsPerScan) {
+    const wanted = Math.min(left, resultsPerScan)
+    let found: PathInfo[] = []
+    let before: Candidate | undefined
+    const trim = () => {
+      found = found.sort(compare).slice(0, wanted)
+      before = found[wanted - 1]
+    }
+    const isNext = (entry: Candidate) =>
+      !(after && compare(entry, after) <= 0) && !(before && compare(entry, before) > 0)
+    const pages = namespace.search('', path, {
+      ...call.options,
+      scope: call.scope,
+      limit: fileId === undefined ? Number.POSITIVE_INFINITY : 1,
+      filter: { accepts: (entry) => isNext(entry) && accepts(entry), characters },
+    })
+    for await (const page of pages) {
+      found.push(...page)
+      if (found.length >= 2 * wanted) trim()
+    }
+    trim()
+    yield found
+    if (found.length < wanted) return
+    after = found.at(-1)
+  }
+}
+
+export async function reportFavorites(request: DavRequest): Promise<void> {
+  const { namespace, call, path } = request
+  const document = await readDocument(request, 'filter-files', OC)
+  const rules = childrenOf(childrenOf(document).find(({ name }) => name === 'filter-rules'))
+  if (rules.map(keyOf).join() !== FAVORITE) throw new DavError(400, 'only favourites can be listed')
+  await call.memory.reserveAnswer(LISTING_BYTES, call.options)
+  async function* below() {
+    for await (const page of namespace.stars.list({ ...call.options, scope: call.scope }))
+      yield page.filter((info) => info.kind !== 'symlink' && isInScope([path], info.path))
+  }
+  await sendProperties(request, wantedIn(document), below())
+}

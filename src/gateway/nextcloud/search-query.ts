@@ -1,0 +1,166 @@
+/** Reads the query of a SEARCH: `basicsearch` of RFC 5323, with the properties that Nextcloud can search. */
+import { unescape as decode } from 'node:querystring'
+import { likeMatcher } from '../../base/index.js'
+import type { PathInfo } from '../services.js'
+import { DavError } from '../webdav/errors.js'
+import { keyOf, type WantedProperties, wantedIn } from '../webdav/properties.js'
+import { childOf, childrenOf, DAV, NC, OC, textIn, type XmlNode } from '../webdav/xml.js'
+import { FAVORITE, mediaTypeOf, modifiedSOf } from './dialect.js'
+import { fileIdOf } from './file-ids.js'
+
+/** As in Nextcloud. */
+const RESULTS = 100
+const OPERATORS_MAX = 100
+/** The most that the iOS app asks for. */
+const RESULTS_MAX = 100_000
+/** Of all patterns together. Bounds the work for each name. */
+const CHARACTERS_MAX = 1024
+
+export type Candidate = Pick<
+  PathInfo,
+  'name' | 'kind' | 'id' | 'attributes' | 'ctimeNs' | 'sizeBytes'
+>
+type Value = string | number
+type Test = (entry: Candidate) => boolean
+
+export interface SearchQuery {
+  /** The path in the address of the folder, like `/remote.php/dav/files/ann/photos`. */
+  address: string
+  wanted: WantedProperties
+  accepts: Test
+  /** The length of its patterns together. */
+  characters: number
+  /** No two entries are equal. */
+  compare(a: Candidate, b: Candidate): number
+  limit: number
+  /** Set if the query only asks for the entry with this `oc:fileid`. */
+  fileId?: number
+}
+
+/** What a query needs to know of its caller. */
+export interface Searcher {
+  name: string
+  favorites: ReadonlySet<number>
+}
+
+interface Field {
+  read(entry: Candidate, searcher: Searcher): Value
+  parse(literal: string): Value
+}
+
+const text = (read: Field['read']): Field => ({ read, parse: (literal) => literal })
+/** nc-py-api also gives `oc:id` as the id, which begins with it. */
+const count = (read: Field['read']): Field => ({
+  read,
+  parse: (literal) => Number.parseInt(literal, 10),
+})
+/** The Android app gives seconds, the iOS app a date. */
+const time = (read: Field['read']): Field => ({
+  read,
+  parse: (literal) => (/^-?\d+$/.test(literal) ? Number(literal) : Date.parse(literal) / 1000),
+})
+const changedSOf = ({ ctimeNs }: Candidate) => Number(ctimeNs / 1_000_000_000n)
+
+const FILE_ID = `${OC} fileid`
+const FIELDS: Readonly<Record<string, Field>> = {
+  [`${DAV} displayname`]: text(({ name }) => name),
+  [`${DAV} getcontenttype`]: text(mediaTypeOf),
+  [`${DAV} getlastmodified`]: time(modifiedSOf),
+  // The drive keeps only two times. Apps give a photo the time at which it was taken.
+  [`${DAV} creationdate`]: time(modifiedSOf),
+  [`${NC} metadata-photos-original_date_time`]: time(modifiedSOf),
+  [`${NC} upload_time`]: time(changedSOf),
+  [`${NC} last_activity`]: time(changedSOf),
+  [`${OC} size`]: count(({ sizeBytes }) => sizeBytes),
+  [FILE_ID]: count(fileIdOf),
+  [`${OC} owner-id`]: text((_, { name }) => name),
+  [FAVORITE]: {
+    read: ({ id }, { favorites }) => Number(favorites.has(id)),
+    parse: (literal) => Number(['1', 'yes', 'true'].includes(literal)),
+  },
+}
+
+const COMPARISONS = new Map<string, (a: Value, b: Value) => boolean>([
+  ['eq', (a, b) => a === b],
+  ['lt', (a, b) => a < b],
+  ['lte', (a, b) => a <= b],
+  ['gt', (a, b) => a > b],
+  ['gte', (a, b) => a >= b],
+])
+
+/** @param document a `searchrequest` @throws DavError if it is malformed, or asks for more than we can search */
+export function queryIn(document: XmlNode | undefined, searcher: Searcher): SearchQuery {
+  const search = childOf(document, 'basicsearch')
+  const scopes = childrenOf(childOf(search, 'from'))
+  if (scopes.length !== 1) throw new DavError(400, 'a search needs exactly one scope')
+  // Most clients don't encode it, and leave out the beginning.
+  const names = decode(textIn(childOf(scopes[0], 'href'))).replace(
+    /^.*?\/remote\.php\/dav\/|^\//,
+    '',
+  )
+  const conditions = childrenOf(childOf(search, 'where'))
+  const cost = { operators: 0, characters: 0 }
+  const tests = conditions.map((condition) => testOf(condition, searcher, cost))
+  const orders = childrenOf(childOf(search, 'orderby')).map((order) => ({
+    field: fieldIn(order),
+    sign: childOf(order, 'descending') === undefined ? 1 : -1,
+  }))
+  if (orders.length > Object.keys(FIELDS).length) throw tooLong()
+  const limit = textIn(childOf(childOf(search, 'limit'), 'nresults'))
+  if (!/^\d*$/.test(limit)) throw new DavError(400, 'the limit of a search must be a number')
+  const [only] = conditions
+  const isById = conditions.length === 1 && only?.name === 'eq' && fieldIn(only) === FIELDS[FILE_ID]
+  return {
+    address: `/remote.php/dav/${names.split('/').map(encodeURIComponent).join('/')}`,
+    wanted: wantedIn(childOf(search, 'select')),
+    accepts: (entry) => entry.kind !== 'symlink' && tests.every((test) => test(entry)),
+    characters: cost.characters,
+    compare: (a, b) => {
+      for (const { field, sign } of orders) {
+        const [first, second] = [field.read(a, searcher), field.read(b, searcher)]
+        if (first !== second) return first < second ? -sign : sign
+      }
+      return a.id - b.id
+    },
+    limit: Math.min(Number(limit) || RESULTS, RESULTS_MAX),
+    ...(isById && { fileId: Number.parseInt(textIn(childOf(only, 'literal')), 10) }),
+  }
+}
+
+function testOf(
+  operator: XmlNode,
+  searcher: Searcher,
+  cost: { operators: number; characters: number },
+): Test {
+  if (++cost.operators > OPERATORS_MAX) throw tooLong()
+  const { name } = operator
+  if (name === 'is-collection') return ({ kind }) => kind === 'directory'
+  if (name === 'and' || name === 'or' || name === 'not') {
+    const tests = childrenOf(operator).map((each) => testOf(each, searcher, cost))
+    if (name === 'or') return (entry) => tests.some((test) => test(entry))
+    return (entry) => tests.every((test) => test(entry)) === (name === 'and')
+  }
+  const { read, parse } = fieldIn(operator)
+  const literal = textIn(childOf(operator, 'literal'))
+  if (name === 'like') {
+    cost.characters += literal.length
+    if (cost.characters > CHARACTERS_MAX) throw tooLong()
+    const matches = likeMatcher(literal)
+    return (entry) => matches(`${read(entry, searcher)}`)
+  }
+  const [holds, value] = [COMPARISONS.get(name), parse(literal)]
+  if (holds === undefined) throw new DavError(400, `a search can't use ${name.slice(0, 100)}`)
+  if (Number.isNaN(value)) throw new DavError(400, `${literal.slice(0, 100)} is no number or date`)
+  return (entry) => holds(read(entry, searcher), value)
+}
+
+function fieldIn(parent: XmlNode): Field {
+  const [property] = childrenOf(childOf(parent, 'prop'))
+  const field = property && FIELDS[keyOf(property)]
+  if (field !== undefined) return field
+  throw new DavError(400, `a search can't use ${(property ?? parent).name.slice(0, 100)}`)
+}
+
+function tooLong(): DavError {
+  return new DavError(400, 'the search has too many conditions, or too long ones')
+}
