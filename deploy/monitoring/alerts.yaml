@@ -57,3 +57,11 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} needs more than a second to write to its disk'
           description: 'All changes wait for it. Move the data directory to a faster disk, or look for one that fails.'
+
+      - alert: DpsDeviceNeedsAttention
+        expr: max by (reason) (dps_devices_needing_attention) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Sync on a device needs a person: {{ $labels.reason }}'
+          description: 'See `dps-node status`.'

@@ -15,5 +15,6 @@ export {
   type DownloadOptions,
   type UploadOptions,
 } from './client.js'
+export { DeviceReporter, fittingReports } from './device-reporter.js'
 export { keptChunks } from './kept-chunks.js'
 export { trustedBy, trustedWithKey } from './trust.js'

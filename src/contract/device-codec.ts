@@ -12,6 +12,8 @@ export const NOTICE_EVERY_MS = 3_000
 export const REPORT_EVERY_MS = 30_000
 /** Largest size of the request in which a device reports the state of its pairs. */
 export const REPORT_BYTES_MAX = 16 * 1024
+/** The message of a pair is cut to this length. */
+export const REPORT_MESSAGE_CHARS = 200
 /** Largest number of nodes in a notice. More don't help a device to find one that answers. */
 export const DEVICE_NODES_MAX = 64
 /** Largest number of addresses of one node in a notice. */

@@ -5,12 +5,11 @@ import { rm } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Lifecycle, type Part } from '../base/index.js'
-import type { ApiClient } from '../client/index.js'
+import { type ApiClient, DeviceReporter } from '../client/index.js'
 import type { PairReport } from '../contract/index.js'
 import { createLog, type Log, type LogInit } from '../observability/index.js'
 import { DataDir, writeFileDurably } from '../store/index.js'
 import { DeviceLink, type DeviceLinkStatus } from './link.js'
-import { DeviceReporter } from './reporter.js'
 
 /** What a part of a running device gets. */
 export interface DevicePartInit {

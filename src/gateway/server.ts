@@ -193,7 +193,11 @@ export class ApiServer implements Part {
     const { sessions, people } = components
     this.#sessions = sessions
     const { clock = systemClock } = components
-    const principals = new Principals({ records: people, clock })
+    const principals = new Principals({
+      records: people,
+      clock,
+      onDevice: (id) => components.devices.heard(id),
+    })
     const names = { host: this.#host, allowedHosts, allowedOrigins, publicUrl }
     const isOnLan = () => this.#lan.isOn
     this.#access = new AccessControl({ token, ...names, isOnLan, sessions, principals })

@@ -51,6 +51,7 @@ import type {
   ScopeOptions,
   SetBackDetector,
   SpaceUse,
+  SyncQuestions,
 } from '../metadata/index.js'
 import type { CallOptions, OpenContent } from '../read/index.js'
 import type { HistoryArchive } from '../recovery/index.js'
@@ -177,7 +178,12 @@ export interface DeviceControl {
   nodes(): KnownNode[]
   contacts: DeviceContacts['list']
   reported: DeviceContacts['reported']
+  heard: DeviceContacts['heard']
+  /** The id under which the pairs of this node itself are reported. */
+  ownId(): string
 }
+
+export type QuestionControl = Pick<SyncQuestions, 'open' | 'answers' | 'change'>
 
 export type SetBackControl = Pick<SetBackDetector, 'latest' | 'record' | 'noteLostPosition'>
 

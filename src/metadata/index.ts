@@ -14,7 +14,13 @@
  * for await (const rows of view.range({ ...rangeOf(PREFIX.entries, folder), limit: 1000 })) show(rows)
  */
 export type { NodeKind, NodeRecord, PosixAttributes } from '../wire/state/types.js'
-export { AccessDirectory, AuthorityStore, S3Keys, type S3KeyWithSecret } from './access/index.js'
+export {
+  AccessDirectory,
+  AuthorityStore,
+  S3Keys,
+  type S3KeyWithSecret,
+  SyncQuestions,
+} from './access/index.js'
 export type { AuditRecord } from './audit/index.js'
 export * from './client/index.js'
 export * from './cluster/index.js'
@@ -177,7 +183,6 @@ export {
   listNodes,
   type MachineReport,
   type NodeReport,
-  type PairStatus,
   REPORTED_DISKS_MAX,
   REPORTED_LINKS_MAX,
   REPORTED_PATH_CHARS_MAX,
@@ -362,6 +367,9 @@ export {
   linkQuota,
   loginVersion,
   mayWrite,
+  nodeAsDevice,
+  noQuestion,
+  type PairStatus,
   type Passkey,
   type PasswordHash,
   personOf,

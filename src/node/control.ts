@@ -27,7 +27,13 @@ import type {
   PingResult,
   SwarmPeer,
 } from '../gateway/index.js'
-import type { AlertSender, ClusterWatch, PurgedContents, SpaceMeter } from '../healing/index.js'
+import {
+  type AlertSender,
+  type ClusterWatch,
+  isDeviceAlert,
+  type PurgedContents,
+  type SpaceMeter,
+} from '../healing/index.js'
 import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
@@ -249,7 +255,8 @@ export class Control implements NodeControl {
       : alerts.filter(({ id, node }) => node !== peerId && !REPEATED_ALERTS.includes(id))
     const isClusterHurt = ofOthers.some(({ level, node }) => level === 'critical' && node === '')
     const ok = problems.length === 0 && !isClusterHurt
-    for (const { message, hint } of ofOthers) add('cluster', message, hint)
+    for (const alert of ofOthers)
+      add(isDeviceAlert(alert) ? 'sync' : 'cluster', alert.message, alert.hint)
     // Copies that are being made are no problem. Unreadable files have an alert.
     const isShort = files && files.underReplicated > 0 && files.secondsLeft === undefined
     if (isShort && files.failuresTolerated >= 0 && !this.#init.settings.offline)

@@ -28,6 +28,7 @@ import {
   Failures,
   LastCopies,
   Monitor,
+  measureDevices,
   Policies,
   PurgedContents,
   refetcher,
@@ -298,6 +299,7 @@ export function durabilityPlane(
       clocks: () =>
         new Map(clock.deviations().map(({ nodeId, aheadMs }) => [peerOf(nodeId), aheadMs])),
       vaults: offSite.watched,
+      devices: () => metadataParts.deviceNotes.watched(),
       damagedBlocks: () => monitor.damagedBlocks,
       fullInMs: (freeBytes) => monitor.samples.fullInMs(freeBytes),
     },
@@ -325,6 +327,7 @@ export function durabilityPlane(
       backups: offSite.backups(),
       sealsByItself: settings.history.intervalMs > 0,
     })
+  measureDevices(metrics, () => metadataParts.deviceNotes.watched())
   const failures = new Failures(
     {
       cluster,

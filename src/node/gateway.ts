@@ -13,7 +13,7 @@ import {
   loadApiServer,
 } from '../gateway/index.js'
 import type { FailureScenario } from '../healing/index.js'
-import { namespaceTotals, type PairStatus } from '../metadata/index.js'
+import { namespaceTotals, nodeAsDevice, type PairStatus } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { Control } from './control.js'
 import type { DataPlane } from './data.js'
@@ -102,7 +102,10 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       nodes: () => facts.nodes(),
       contacts: (ids: string[], call?: CallOptions) => contacts.list(ids, call),
       reported: (id: string, pairs: PairStatus[]) => contacts.reported(id, pairs),
+      heard: (id: string) => contacts.heard(id),
+      ownId: () => nodeAsDevice(peerId),
     },
+    questions: metadataParts.questions,
     history,
     archive,
     vaults: durability.offSite.vaults,

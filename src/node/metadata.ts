@@ -20,6 +20,7 @@ import {
   ClusterServer,
   type CurrentReplica,
   DeviceContacts,
+  DeviceNotes,
   Drills,
   History,
   MemberKeys,
@@ -33,6 +34,7 @@ import {
   Replica,
   S3Keys,
   SetBackDetector,
+  SyncQuestions,
   sealSchedule,
   sessionSweeper,
   TimeKeeper,
@@ -196,14 +198,19 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     isolate: async (durationMs) => host?.isolate(durationMs),
   })
   const people = new AccessDirectory({ metadata, current })
-  const deviceContacts = new DeviceContacts({ members, network, clock })
+  const deviceNotes = new DeviceNotes({ metadata, members, clock, timers, log })
+  const deviceContacts = new DeviceContacts({ members, network, notes: deviceNotes, clock })
   const authorities = new AuthorityStore({ metadata, memberKeys })
   const reportedLost = () => members.records.flatMap((each) => reports.of(each.peerId)?.lost ?? [])
   const history = new History({ metadata, current, clock, peerId, memberKeys, reportedLost })
   const isJoining = () => automaticJoin?.isPending ?? false
   const s3Keys = new S3Keys({ clock, timers, log, metadata, memberKeys, isJoining }, settings.s3)
   if (!settings.offline) {
-    parts.push(s3Keys, sealSchedule({ clock, timers, log, metadata }, settings.history))
+    parts.push(
+      s3Keys,
+      deviceNotes,
+      sealSchedule({ clock, timers, log, metadata }, settings.history),
+    )
   }
   /** Started last, because joining replaces the state that the other parts use. */
   const { join } = settings.cluster
@@ -245,6 +252,8 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     people,
     history,
     deviceContacts,
+    deviceNotes,
+    questions: new SyncQuestions({ metadata, clock }),
     memberKeys,
     members,
     quorumContact,

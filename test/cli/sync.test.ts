@@ -92,7 +92,7 @@ test('a paused pair shows its plan, is resumed, synced, listed and removed', asy
   const all = await drive()
   const copy = Object.keys(all).find((name) => name.includes('conflict'))!
   expect([localTree(local), all]).toEqual([all, { ...own, ...theirs, [copy]: 'own' }])
-  expect(await ok('status')).toMatchInlineSnapshot(`
+  expect((await sync('status')).text).toMatchInlineSnapshot(`
     "~/docs <-> /docs
       not running: 4 files, 1 conflict copy; last synced TIME
       to sync all the time, start it with: dps-node
@@ -221,7 +221,7 @@ test('`run` exits with 3 and names the files that are left', async () => {
   const text = expect.stringContaining('not synced: large: no room in /docs')
   expect([await sync('run'), await sync('status')]).toMatchObject([
     { code: 3, text },
-    { code: 0, text },
+    { code: 3, text },
   ])
 })
 

@@ -36,6 +36,18 @@ async function userWithDevice({ client }: LocalPeer, name: string, paths: string
   return await pair(client, { user: name, name: `of-${name}` })
 }
 
+/** A client with a token that `maker` has created. */
+async function programOf(
+  { node }: LocalPeer,
+  maker: ApiClient,
+  role: 'reader' | 'writer' | 'admin' = 'writer',
+) {
+  const { secret } = await maker.access.createToken({ role })
+  const client = new ApiClient({ url: node.api.url, token: secret })
+  cleanUp(() => client.close())
+  return client
+}
+
 async function dialer() {
   const made = await Dialer.create()
   cleanUp(() => made.close())
@@ -92,7 +104,9 @@ test('a device has at most the rights of its user, is no admin, and ends with th
   expect(await mkdir(reader, '/b')).toBe('PERMISSION_DENIED')
   expect(await codeOf(owners.client.access.listUsers({}))).toBe('PERMISSION_DENIED')
   expect(await codeOf(reader.client.devices.reportDevice({}))).toBe('OK')
-  expect(await codeOf(client.devices.reportDevice({}))).toBe('PERMISSION_DENIED')
+  expect(await codeOf((await programOf(peer, client)).devices.reportDevice({}))).toBe(
+    'PERMISSION_DENIED',
+  )
 
   const invite = (by: ApiClient, what: Invitation) => codeOf(by.devices.inviteDevice(what))
   await client.access.setUser({ name: 'tom', isNew: true, paths: ['/mira'] })
@@ -197,4 +211,118 @@ test('each member shows what a device reports', async () => {
 
   await device.stop()
   expect(await eventually('offline', () => listed('offline'))).toMatchObject({ pairs })
+})
+
+const HALTED = { path: '/mira', state: 'asking', message: 'secret text' } as const
+
+async function syncProblems(client: ApiClient): Promise<string[]> {
+  const { problems } = (await client.node.status({})).health!
+  return problems.filter(({ serviceId }) => serviceId === 'sync').map(({ message }) => message)
+}
+
+test('the trouble of devices and of the node reaches admins only, and outlasts a restart', async () => {
+  const peer = await startPeer('a')
+  const { client, node } = peer
+  const miras = await userWithDevice(peer, 'mira', ['/mira'])
+  await miras.client.devices.reportDevice({ pairs: [{ ...HALTED, conflicts: 1 }] })
+  await client.devices.reportDevice({ pairs: [{ path: '/', state: 'incomplete', problems: 2 }] })
+  const expected = [
+    'Sync on of-mira of mira waits for an answer',
+    "Some files on a can't be synced",
+    'Sync on of-mira of mira has conflict copies',
+  ]
+  await expect.poll(() => syncProblems(client)).toEqual(expected)
+  const get = (path: string, token: string) =>
+    fetch(node.api.url + path, { headers: { authorization: `Bearer ${token}` } })
+  expect(await (await get('/metrics', node.api.token)).text()).toContain(
+    'dps_devices_needing_attention{reason="asking"} 1',
+  )
+  const { secret } = await client.access.createToken({ role: 'reader' })
+  for (const path of ['/health', '/admin/summary']) {
+    expect(await (await get(path, node.api.token)).text()).toContain('of-mira')
+    expect(await (await get(path, secret)).text()).not.toContain('of-mira')
+  }
+  for (const path of ['/ready', '/health']) expect((await get(path, secret)).status).toBe(200)
+  const reader = await programOf(peer, client, 'reader')
+  expect(await syncProblems(reader)).toEqual([])
+  for await (const { cluster } of reader.monitor.watchCluster({})) {
+    expect(cluster!.alerts).toEqual([])
+    break
+  }
+
+  await node.stop()
+  const { client: again } = await startPeer('a', {}, peer.dataDir)
+  await expect.poll(() => syncProblems(again)).toEqual(expected)
+  const [listed] = (await again.devices.listDevices({})).devices
+  expect(listed).toMatchObject({ state: 'offline', pairs: [HALTED] })
+  expect(listed!.lastContactMs).toBeGreaterThan(0)
+  await again.access.removeToken({ id: miras.id })
+  await again.devices.reportDevice({})
+  await expect.poll(() => syncProblems(again)).toEqual([])
+})
+
+test('only a person who may change the files answers, and only the changes that were shown', async () => {
+  const peer = await startPeer('a')
+  const { client, node } = peer
+  const { client: laptop } = await userWithDevice(peer, 'mira', ['/mira'])
+  const { client: toms } = await userWithDevice(peer, 'tom', ['/mira/a', '/tom'])
+  const places = ['/mira/a', '/mira/b'].map((path) => ({ path, isFolder: true, removed: 30 }))
+  const question = { pair: 'p', path: '/mira', changesId: 'c', places, fingerprints: 'f' }
+  const listed = async (by: ApiClient) => (await by.devices.listQuestions({})).questions
+  const ask = async () => {
+    await laptop.devices.askQuestion(question)
+    return (await eventually('the question', async () => (await listed(client))[0])).id
+  }
+  expect(await codeOf(toms.devices.askQuestion(question))).toBe('PERMISSION_DENIED')
+  expect(await codeOf(laptop.devices.askQuestion({ ...question, path: '/mira/a' }))).toBe(
+    'INVALID_ARGUMENT',
+  )
+  await laptop.devices.reportDevice({ pairs: [HALTED] })
+  const [outdated, id] = [await ask(), await ask()]
+  expect(await listed(toms)).toEqual([])
+
+  const answer = (by: ApiClient, id: string) =>
+    codeOf(by.devices.answerQuestion({ id, choice: 'apply' }))
+  expect(await answer(laptop, id)).toBe('PERMISSION_DENIED')
+  expect(await answer(await programOf(peer, laptop), id)).toBe('NOT_FOUND')
+  expect(await answer(await programOf(peer, client, 'admin'), id)).toBe('PERMISSION_DENIED')
+  expect(await answer(client, outdated)).toBe('NOT_FOUND')
+  const password = 'a long password of mira'
+  await client.access.setUser({ name: 'mira', password })
+  const post = (path: string, body: object, cookie = '') => {
+    const headers = { 'content-type': 'application/json', origin: node.api.url, cookie }
+    return fetch(node.api.url + path, { method: 'POST', headers, body: JSON.stringify(body) })
+  }
+  const [cookie] = (await post('/v1/session', { user: 'mira', password })).headers.getSetCookie()
+  const asMira = async (rights: { role: 'reader' | 'writer'; paths: string[] }) => {
+    await client.access.setUser({ name: 'mira', ...rights })
+    const body = { id, choice: 'SYNC_CHOICE_APPLY' }
+    return (await post('/dps.api.v1.DeviceService/AnswerQuestion', body, cookie!.split(';')[0]))
+      .status
+  }
+  expect(await asMira({ role: 'reader', paths: ['/mira'] })).toBe(403)
+  expect(await asMira({ role: 'writer', paths: ['/mira/a/x', '/mira/b'] })).toBe(403)
+  expect(await asMira({ role: 'writer', paths: ['/mira'] })).toBe(200)
+  expect(await answer(client, id)).toBe('NOT_FOUND')
+
+  const answers = async (by: ApiClient, path: string) => {
+    const found = []
+    for await (const one of by.devices.readAnswers({ path })) found.push(one)
+    return found
+  }
+  expect(await answers(toms, '/')).toMatchObject([{ choice: 'apply', places: [places[0]] }])
+  expect(await answers(toms, '/tom')).toEqual([])
+  const { entries } = await client.access.listAudit({})
+  expect(entries).toContainEqual(
+    expect.objectContaining({
+      who: 'mira',
+      method: 'answerQuestion',
+      subject: 'apply: 60 files removed',
+    }),
+  )
+
+  await ask()
+  await laptop.devices.reportDevice({ pairs: [{ ...HALTED, state: 'synced' }] })
+  await expect.poll(() => listed(client)).toEqual([])
+  expect(await answers(laptop, '/mira')).toHaveLength(1)
 })

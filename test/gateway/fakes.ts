@@ -143,6 +143,7 @@ export async function startApi(
       scrubber: scripted(fakes.scrubber),
       disks: scripted(fakes.disks),
       devices: scripted(fakes.devices),
+      questions: scripted(undefined),
       setBacks: scripted(fakes.setBacks),
       copiesCheck: scripted(fakes.copiesCheck),
       monitor: scripted(fakes.monitor),

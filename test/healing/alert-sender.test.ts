@@ -54,3 +54,29 @@ test('alerts: a receiver gets the beginning and the end, and again after a failu
   expect(sent, 'another node leads').toHaveLength(3)
   await sender.stop()
 })
+
+test('alerts: a device that flaps causes three messages a day, and what lasts is still told', async () => {
+  const time = new ManualTime()
+  const cluster = { clusterId: 'c', peerId: 'a', leader: 'a', alerts: [] as Alert[] }
+  const sent: string[] = []
+  const sender = new AlertSender({
+    cluster: () => cluster,
+    receiver: { setting: 'alerts.mail', send: async ({ event }) => void sent.push(event) },
+    clock: { now: () => time.nowMs, monotonicMs: () => time.nowMs },
+    timers: time.timers,
+    log: silentLog,
+  })
+  await sender.start()
+  for (let look = 0; look <= 100; look++) {
+    cluster.alerts = look % 10 < 6 ? [{ ...alert, id: 'sync/stopped/laptop' }] : []
+    time.goTo(time.nowMs + 10_000)
+    await new Promise(setImmediate)
+  }
+  expect(sent.join()).toBe('raised,cleared,raised,cleared,raised,cleared')
+  for (let hour = 0; hour < 25; hour++) {
+    time.goTo(time.nowMs + 3_600_000)
+    await new Promise(setImmediate)
+  }
+  expect(sent.slice(6)).toEqual(['raised'])
+  await sender.stop()
+})

@@ -160,7 +160,7 @@ test.skipIf(!canMount())(
     const theirs = randomBytes(MIB, 1)
     await node.ok(['put', '-', '/docs/theirs'], { input: theirs })
     await expect
-      .poll(async () => (await laptop.ok(['sync', 'status'])).stdout)
+      .poll(async () => (await laptop.run(['sync', 'status'])).stdout)
       .toMatch(/full|no room|no space/i)
     await laptop.kill()
     expect(localTree(docs)).toEqual({ ...before, own: 'new' })

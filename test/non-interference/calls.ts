@@ -232,8 +232,17 @@ const REQUESTS: Record<string, (draw: Draw) => Promise<Record<string, unknown>>>
   CheckFolderRequest: async (draw) => ({ path: draw.path() }),
   FileVersion: fileVersion,
   ReportDeviceRequest: async (draw) => ({
-    pairs: [{ path: draw.path(), state: draw.one(PAIR_STATES) }],
+    // Otherwise its question would end a moment later, and so at another call in each world.
+    pairs: [
+      { path: '/home', state: 'asking' },
+      { path: draw.path(), state: draw.one(PAIR_STATES) },
+    ],
   }),
+  AskQuestionRequest: async (draw) => ({
+    path: '/home',
+    places: [{ path: draw.path(), removed: 1 }],
+  }),
+  AnswerQuestionRequest: async (draw) => ({ id: await draw.world.askQuestion(), choice: 'merge' }),
   HashFileRequest: fileVersion,
   SettleConflictRequest: async (draw) => {
     const folder = draw.folder().replace(/\/$/, '')
@@ -261,7 +270,7 @@ async function callMethod(method: DescMethod, draw: Draw): Promise<Outcome> {
   const isAboutAccess = method.parent.name === 'AccessService'
   const stop = new AbortController()
   const options = {
-    headers: draw.credentials(isAboutAccess ? 0.7 : undefined),
+    headers: draw.credentials(isAboutAccess || method.name === 'AnswerQuestion' ? 0.7 : undefined),
     signal: stop.signal,
   }
   // The feed never ends. It is read up to a change that is made for this purpose.

@@ -3,12 +3,13 @@
  * test is here: what the clusters contain, and how they change between the user's calls.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { ApiClient } from '../../src/client/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import { isInScope, leadsToScope } from '../../src/metadata/index.js'
 import { randomBytes, seededRandom } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
 import { jpegTakenAt } from '../support/photos.js'
 import { S3Client, sendAsIs, valuesOf } from '../support/s3-client.js'
+import { eventually } from '../support/temp.js'
 
 /** `/pail` and `/keys` are buckets with keys of their own. Only the owner changes `/marks`, and only S3 makes `/fresh`. */
 const SCOPE = ['/home', '/team/ann', '/pail/ann', '/keys', '/fresh', '/marks']
@@ -158,7 +159,9 @@ export class World {
     await this.#put(`/poster-${this.side}?policy=public`, Buffer.from('poster'))
     // Her device is a namesake of the writer's.
     await access.setUser({ name: 'anna', isNew: true, paths: ['/team/anna'] })
-    await this.#owner.devices.addAppDevice({ user: 'anna', name: 'writer' })
+    const { secret } = await this.#owner.devices.addAppDevice({ user: 'anna', name: 'writer' })
+    const id = await this.#ask(secret, `/team/anna/${this.side}`)
+    if (this.side === 0) await this.#owner.devices.answerQuestion({ id, choice: 'apply' })
     this.links.drop = (await access.createToken({ share: 'drop', paths: ['/inbox'] })).secret
     const { peerId, cluster } = await node.status({})
     this.clusterId = cluster!.id
@@ -190,6 +193,23 @@ export class World {
         token = JSON.parse(text).secret
       }
       this.logins[role] = { cookie, token }
+    }
+  }
+
+  /** Lets the writer's device ask about a mass change. @returns the id of the question */
+  async askQuestion(): Promise<string> {
+    return await this.#ask(this.logins.writer.token, '/home')
+  }
+
+  async #ask(token: string, path: string): Promise<string> {
+    const client = new ApiClient({ url: this.url, token })
+    try {
+      await client.devices.reportDevice({ pairs: [{ path, state: 'asking' }] })
+      await client.devices.askQuestion({ pair: 'asked', path, places: [{ path, removed: 30 }] })
+      const listed = async () => (await client.devices.listQuestions({})).questions.at(-1)
+      return (await eventually('the question', listed)).id
+    } finally {
+      client.close()
     }
   }
 

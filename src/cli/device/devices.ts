@@ -98,7 +98,7 @@ function jsonOf(device: Device) {
 
 function rowsOf(device: Device): string[][] {
   const { id, name, user, readOnly, paths, state, pairs, lastContactMs, expiresAtMs } = device
-  const contact = lastContactMs === 0 ? 'none since the nodes started' : localMinute(lastContactMs)
+  const contact = lastContactMs === 0 ? 'none yet' : localMinute(lastContactMs)
   return [
     [
       name || '-',

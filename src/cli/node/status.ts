@@ -213,8 +213,9 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
     const waiting = providing.waiting > 0 ? `, ${left} waiting` : ''
     row('Announcing', `${count(providing.roots, 'root')}${waiting}`)
   }
-  const well: [string, number] =
-    health?.problems.length === 0 ? ['ok', 32] : ['ok, with warnings', 33]
+  const isAboutSync = health?.problems.some(({ serviceId }) => serviceId === 'sync')
+  const warning = isAboutSync ? 'sync needs attention' : 'ok, with warnings'
+  const well: [string, number] = health?.problems.length === 0 ? ['ok', 32] : [warning, 33]
   const [word, color] = health?.ok ? well : ['problems', 31]
   row('Health', context.colors.out ? `\x1b[${color}m${word}\x1b[0m` : word)
   const problems = (health?.problems ?? []).map(({ serviceId, message, hint: given }) => {

@@ -29,7 +29,12 @@ export function addSyncCommands({ program, act, leaf, group }: Build): void {
     async () => (await states()).syncList,
   )
   act(
-    leaf(sync, 'status [folder]', 'show what is synced, and what needs you', 'sync status'),
+    leaf(
+      sync,
+      'status [folder]',
+      'show what is synced; exit with 1 or 3 if it needs you',
+      'sync status',
+    ),
     async () => (await states()).syncStatus,
   )
   act(

@@ -9,24 +9,14 @@ import { machineName, pairFilesOf } from './select.js'
 export async function syncOfDevice(
   context: CommandContext,
   settings: Settings['log'],
-  { log, report }: DevicePartInit,
+  { client, log, report }: DevicePartInit,
 ): Promise<Part> {
   const { SyncDaemon } = await import('../../sync/index.js')
   return new SyncDaemon({
     ...(await processesOf(context, settings)),
     log,
-    report: (pairs) =>
-      report(
-        pairs.map(({ pair, status }) => ({
-          path: pair.remote,
-          state: pair.isPaused ? 'paused' : status.state,
-          files: status.files,
-          pending: status.pending,
-          conflicts: status.conflictCount,
-          problems: status.problemCount,
-          message: status.message,
-        })),
-      ),
+    client,
+    report,
   })
 }
 
@@ -35,9 +25,14 @@ export function superviseSync(context: CommandContext, log: Settings['log']): ()
   const files = new PairFiles(context.settings.dataDir)
   let daemon: Required<Part> | undefined
   const step = async () => {
-    if (daemon || files.ids().length === 0) return
+    // After the last pair was removed, a daemon must still report that its trouble is over.
+    if (daemon || (files.ids().length === 0 && files.readDaemon() === undefined)) return
+    const { client } = await context.running()
     const { SyncDaemon } = await import('../../sync/index.js')
-    const created = await SyncDaemon.withOwnLog(await processesOf(context, log), log)
+    const created = await SyncDaemon.withOwnLog(
+      { ...(await processesOf(context, log)), client },
+      log,
+    )
     await created.start()
     daemon = created
   }

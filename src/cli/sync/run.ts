@@ -28,7 +28,16 @@ export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) 
   const all = selectPairs(context, folder)
   if (all.length === 0)
     throw new DpsError('FAILED_PRECONDITION', 'no folder is synced', { hint: ADD_HINT })
-  const { expectAnswer, PairSync } = await import('../../sync/index.js')
+  const { expectAnswer, Messenger, PairSync } = await import('../../sync/index.js')
+  // Under cron, no daemon raises the alerts. Another machine's node would take the pairs for its own.
+  const tellDrive = async () => {
+    if (dryRun || context.remote !== undefined) return
+    const { signal } = context
+    await context
+      .running()
+      .then(({ client }) => Messenger.tellOnce(client, files, { signal }))
+      .catch(() => {})
+  }
   const codes: number[] = []
   for (const pair of all) {
     if (pair.isPaused && !dryRun) {
@@ -48,11 +57,13 @@ export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) 
       const { code, message } = toDpsError(thrown)
       const concernsAll =
         context.signal.aborted || ['UNAVAILABLE', 'UNAUTHENTICATED'].includes(code)
+      if (!concernsAll && all.length === 1) await tellDrive()
       if (concernsAll || all.length === 1) throw thrown
       context.noteAsIs(`warning: ${pairTitle(pair)}: ${message}`)
       codes.push(1)
     }
   }
+  await tellDrive()
   return codes.includes(1) ? 1 : Math.max(0, ...codes)
 }
 

@@ -6,7 +6,7 @@ import { toDpsError } from '../../base/index.js'
 import type { PairFiles, SyncPair, SyncStatus } from '../../sync/index.js'
 import type { CliCommand, CommandContext, Operand } from '../api/context.js'
 import { findRunningNode, isAlive } from '../api/node-process.js'
-import { tilde } from '../output/errors.js'
+import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { count, grouped, localTime, shown } from '../output/format.js'
 import {
   choicesOf,
@@ -105,6 +105,7 @@ export const syncList: CliCommand = async (context) => {
   }
 }
 
+/** Exits with 1 if a pair asks or has stopped, with 3 if one has problems or conflict copies, and otherwise with 0. */
 export const syncStatus: CliCommand = async (context, [folder]) => {
   const views = await viewsOf(context, folder)
   if (views.length === 0 && !context.json) context.note(`no folder is synced; ${ADD_HINT}`)
@@ -122,6 +123,9 @@ export const syncStatus: CliCommand = async (context, [folder]) => {
       context.line(`  ${context.hint('to sync all the time, start it with: dps-node')}`)
     for (const line of detailsOf(context, pair, status)) context.line(`  ${line}`)
   }
+  const statuses = views.filter(({ pair }) => !pair.isPaused).map(({ status }) => status)
+  if (statuses.some(({ state }) => state === 'asking' || state === 'stopped')) return 1
+  return statuses.some((one) => one.problemCount + one.conflictCount > 0) ? EXIT_PARTLY : 0
 }
 
 export const syncConflicts: CliCommand = async (context, [folder]) => {

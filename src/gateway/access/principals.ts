@@ -23,6 +23,8 @@ export type AccessRecords = Pick<AccessDirectory, 'user' | 'token' | 'onChange' 
 export interface PrincipalsComponents {
   records: AccessRecords
   clock: WallClock
+  /** Called whenever the token of a device is shown, by whichever protocol. */
+  onDevice?(id: string): void
 }
 
 const TOKEN = /^dps_([a-z0-9]{8,32})_([\w-]{43})$/
@@ -75,6 +77,7 @@ export class Principals {
     if (token === undefined || token.share !== undefined || token.device === 'invited')
       return undefined
     const principal = this.#ofRecord(token)
+    if (principal && token.device) this.#components.onDevice?.(token.id)
     return principal && this.#remember(`token ${token.id}`, principal)
   }
 

@@ -9,6 +9,7 @@ import {
   PAIR_STATES,
   type PairReport,
   REPORT_BYTES_MAX,
+  REPORT_MESSAGE_CHARS,
 } from '../../contract/index.js'
 import {
   type AccessToken,
@@ -22,18 +23,20 @@ import { APP_LOGIN_MS, type AppLogins, loginNameOf } from '../access/app-logins.
 import { mayUse, type Principal, roleOf } from '../access/principal.js'
 import { checkMayGive, newToken } from '../access/principals.js'
 import { isLoopbackAddr } from '../devices/cluster-facts.js'
-import type { DeviceControl, PeopleControl } from '../services.js'
+import type { DeviceControl, PeopleControl, QuestionControl } from '../services.js'
 import { checkCount, lifetimeFor, type NodeAddresses } from './access-service.js'
 import type { ApiCall } from './api-call.js'
 import { checkFolders, createFolders, type FolderMaker } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 import { ownTokens } from './own-tokens.js'
+import { computerOf, questionMethods } from './question-methods.js'
 import { LISTING_SIZE } from './sizes.js'
 
 export interface DeviceServiceComponents {
   people: PeopleControl
   namespace: FolderMaker
   devices: DeviceControl
+  questions: QuestionControl
   appLogins: Pick<AppLogins, 'find' | 'grant'>
   clock?: Clock
 }
@@ -42,7 +45,14 @@ const CODE_TTL_MS = 3_600_000
 const CODE_TTL_MS_MAX = 30 * 24 * 3_600_000
 
 export function deviceService(
-  { people, namespace, devices, appLogins, clock = systemClock }: DeviceServiceComponents,
+  {
+    people,
+    namespace,
+    devices,
+    questions,
+    appLogins,
+    clock = systemClock,
+  }: DeviceServiceComponents,
   { remote }: Pick<NodeAddresses, 'remote'>,
 ): ServiceMethods<typeof DeviceService> {
   const createToken = async (
@@ -143,14 +153,12 @@ export function deviceService(
       verb: 'read',
       paths: noPaths,
       size: { requestBytesMax: REPORT_BYTES_MAX },
-      run({ pairs }, { principal: { token = '', name } }) {
-        if (people.token(token)?.device !== 'joined') {
-          throw new DpsError('PERMISSION_DENIED', `${name} is no device`)
-        }
-        devices.reported(token, pairs.map(pairFromWire))
+      run({ pairs }, { principal }) {
+        devices.reported(computerOf(principal, { people, devices }), pairs.map(pairFromWire))
         return {}
       },
     },
+    ...questionMethods({ people, devices, questions }),
   }
 }
 
@@ -194,7 +202,15 @@ function addrsForCode(nodes: readonly KnownNode[]): string[] {
 function pairFromWire(pair: PairReport): PairStatus {
   const { path, state, message, files, pending, conflicts, problems } = pair
   if (state === '') throw new DpsError('INVALID_ARGUMENT', 'the state of a pair is missing')
-  return { path, state, message, files, pending, conflicts, problems }
+  return {
+    path,
+    state,
+    message: message.slice(0, REPORT_MESSAGE_CHARS),
+    files,
+    pending,
+    conflicts,
+    problems,
+  }
 }
 
 function deviceToWire(

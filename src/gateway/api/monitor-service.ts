@@ -2,6 +2,7 @@
 
 import { DpsError } from '../../base/index.js'
 import type { MonitorService } from '../../contract/index.js'
+import { clusterFor } from '../access/device-privacy.js'
 import type { AlertControl, ClusterMonitor } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 import { LISTING_SIZE } from './sizes.js'
@@ -11,7 +12,13 @@ export function monitorService(
   alerts: AlertControl,
 ): ServiceMethods<typeof MonitorService> {
   return {
-    watchCluster: { verb: 'read', run: (_, { options }) => monitor.watch(options) },
+    watchCluster: {
+      verb: 'read',
+      async *run(_, { options, principal }) {
+        for await (const { cluster, ...changes } of monitor.watch(options))
+          yield { ...changes, ...(cluster && { cluster: clusterFor(principal, cluster) }) }
+      },
+    },
     whatIf: {
       verb: 'read',
       run: ({ nodes, zone, disk }, { options }) => monitor.whatIf({ nodes, zone, disk }, options),

@@ -2,6 +2,7 @@
 
 import { parseCid } from '../../content/index.js'
 import type { NodeService } from '../../contract/index.js'
+import { healthFor } from '../access/device-privacy.js'
 import type { NodeControl } from '../services.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 
@@ -14,7 +15,10 @@ export function nodeService(node: NodeControl): ServiceMethods<typeof NodeServic
     status: {
       verb: 'read',
       paths: noPaths,
-      run: (_, { options, scope }) => node.status({ ...options, scope }),
+      async run(_, { options, scope, principal }) {
+        const status = await node.status({ ...options, scope })
+        return { ...status, health: healthFor(principal, status.health) }
+      },
     },
     stop: {
       verb: 'manage',

@@ -45,6 +45,7 @@ import type {
   PeopleControl,
   PinControl,
   PolicyControl,
+  QuestionControl,
   QuotaControl,
   S3KeyControl,
   ScrubControl,
@@ -105,6 +106,7 @@ export interface Services extends ContentServiceComponents {
   buckets: Pick<Buckets, 'public'>
   people: PeopleControl
   devices: DeviceControl
+  questions: QuestionControl
   setBacks: SetBackControl
   audit?: AuditLog
 }

@@ -3,27 +3,27 @@
  * `/admin/summary`. Sizes are bytes, times are ISO 8601 in UTC, and null means unknown.
  */
 
+import { clusterFor } from '../access/device-privacy.js'
+import type { ApiCall } from '../api/api-call.js'
 import { sendJson } from '../http/http.js'
 import type { ClusterMonitor } from '../services.js'
 import type { Route } from './routes.js'
 
 export function adminRoutes(monitor: ClusterMonitor): Route[] {
-  const route = (name: string, read: (call: CallOptions) => Promise<unknown>): Route => ({
+  const route = (name: string, read: (call: ApiCall) => Promise<unknown>): Route => ({
     method: 'GET',
     path: `/admin/${name}`,
     name: `Http/admin-${name}`,
     verb: 'read',
     hasDeadline: true,
-    handler: async ({ response }, { options }) => sendJson(response, 200, await read(options)),
+    handler: async ({ response }, call) => sendJson(response, 200, await read(call)),
   })
   return [
     route('nodes', async () => nodes(monitor)),
     route('rebalances', async () => rebalances(monitor)),
-    route('summary', (options) => summary(monitor, options)),
+    route('summary', (call) => summary(monitor, call)),
   ]
 }
-
-type CallOptions = Parameters<ClusterMonitor['files']>[0]
 
 function nodes(monitor: ClusterMonitor) {
   const contacts = new Map(monitor.contacts().map((contact) => [contact.peerId, contact]))
@@ -55,8 +55,8 @@ function rebalances(monitor: ClusterMonitor) {
   }))
 }
 
-async function summary(monitor: ClusterMonitor, options: CallOptions) {
-  const { files, leader = null, alerts } = monitor.cluster()
+async function summary(monitor: ClusterMonitor, { options, principal }: ApiCall) {
+  const { files, leader = null, alerts } = clusterFor(principal, monitor.cluster())
   const health: Record<string, number> = {}
   for (const { state } of monitor.nodes()) health[state] = (health[state] ?? 0) + 1
   return {

@@ -4,6 +4,7 @@
  */
 import { DpsError } from '../../base/index.js'
 import type { Metrics } from '../../observability/index.js'
+import { healthFor } from '../access/device-privacy.js'
 import { authorise, EVERYTHING, isKnown, seesEverything } from '../access/principal.js'
 import { send, sendJson } from '../http/http.js'
 import type { NodeControl, NodeHealth } from '../services.js'
@@ -50,7 +51,10 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
     }),
     probe('/health', 'health', async ({ response }, { options, principal }) => {
       try {
-        const { ok, failuresTolerated, summary, problems } = await node.health(options)
+        const { ok, failuresTolerated, summary, problems } = healthFor(
+          principal,
+          await node.health(options),
+        )
         const shown = seesEverything(principal) ? problems : withoutDetails(problems)
         sendJson(response, ok ? 200 : 503, { ok, failuresTolerated, summary, problems: shown })
       } catch (thrown) {

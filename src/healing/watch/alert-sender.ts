@@ -3,8 +3,16 @@
  * there is none, every node does, because nobody else could tell about it.
  */
 
-import { type Clock, PacedWorker, type Part, toDpsError, WorkerPart } from '../../base/index.js'
+import {
+  type Clock,
+  DAY_MS,
+  PacedWorker,
+  type Part,
+  toDpsError,
+  WorkerPart,
+} from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
+import { isDeviceAlert } from './device-alerts.js'
 import type { Alert, WatchedCluster } from './watched-cluster.js'
 
 export interface AlertMessage extends Alert {
@@ -36,6 +44,8 @@ export interface AlertSenderComponents extends WorkerComponents {
 const LOOK_EVERY_MS = 10_000
 /** Shorter troubles, such as an election or a restart, are not worth a message. */
 const LASTS_MS = 30_000
+/** A device decides itself when its alerts begin and end. If one begins more often, its message waits. */
+const DEVICE_ALERTS_A_DAY = 3
 const RETRY_MS_MAX = 10 * 60_000
 
 const TEST: Alert = {
@@ -62,6 +72,8 @@ export class AlertSender extends WorkerPart implements Part {
   readonly #components: AlertSenderComponents
   protected readonly worker: PacedWorker
   readonly #known = new Map<string, Known>()
+  /** The alerts about devices of the last day. */
+  #raised: { id: string; atMs: number }[] = []
   #isChecked = false
   #problem: SendProblem | undefined
   /** Unlike an alert, a test is not repeated. So this stays until a message is accepted. */
@@ -114,12 +126,15 @@ export class AlertSender extends WorkerPart implements Part {
     const { clusterId, peerId, leader, alerts } = cluster()
     const nowMs = clock.monotonicMs()
     const isResponsible = leader === undefined || leader === peerId
+    this.#raised = this.#raised.filter(({ atMs }) => nowMs - atMs < DAY_MS)
     const current = new Map(alerts.map((alert) => [alert.id, alert]))
     for (const [id, alert] of current) {
       const known = this.#known.get(id) ?? { alert, sinceMs: nowMs, isSent: false }
       this.#known.set(id, known)
       if (known.isSent || nowMs - known.sinceMs < LASTS_MS) continue
+      if (this.#raised.filter((one) => one.id === id).length >= DEVICE_ALERTS_A_DAY) continue
       if (isResponsible) await this.#send('raised', clusterId, alert, signal)
+      if (isDeviceAlert(alert)) this.#raised.push({ id, atMs: nowMs })
       // Other nodes remember it, so that they can tell the end if they lead by then.
       known.isSent = true
     }

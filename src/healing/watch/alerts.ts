@@ -18,6 +18,7 @@ export interface AlertsInput {
   /** Why this node doubts the time on which the voters agree. */
   timeDoubt?: { peerId: string; message: string; hint: string } | undefined
   ofVaults?: readonly Alert[] | undefined
+  ofDevices?: readonly Alert[] | undefined
   /** Set if a vault is the overflow. `relieved` has the nodes for which it makes room, so that their disks may be full. */
   overflow?: { name: string; relieved: ReadonlySet<string> } | undefined
 }
@@ -123,7 +124,7 @@ export function alertsOf(input: AlertsInput): Alert[] {
       }
     })
   }
-  alerts.push(...(input.ofVaults ?? []))
+  alerts.push(...(input.ofVaults ?? []), ...(input.ofDevices ?? []))
   return alerts.sort((a, b) => Number(b.level === 'critical') - Number(a.level === 'critical'))
 }
 

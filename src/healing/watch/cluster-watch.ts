@@ -8,6 +8,7 @@ import {
   type ExtentGroup,
   type NodeRecord,
   type NodeReport,
+  type WatchedDevice,
 } from '../../metadata/index.js'
 import { usableBytes } from '../../placement/index.js'
 import { bytesPerHolder } from '../copies/health.js'
@@ -16,6 +17,7 @@ import type { ExtentOverview } from '../copies/overview.js'
 import { disksOf } from '../copies/policies.js'
 import type { CopiesService } from '../copies/service.js'
 import { alertsOf } from './alerts.js'
+import { deviceAlerts } from './device-alerts.js'
 import {
   type Alert,
   machineOf,
@@ -38,6 +40,8 @@ export interface ClusterWatchComponents {
   damagedBlocks(): number
   /** @default none */
   vaults?(): { vaults: WatchedVault[]; alerts: Alert[] }
+  /** @default none */
+  devices?(): readonly WatchedDevice[]
   /** Time until the nodes are full, if it is known. */
   fullInMs(freeBytes: number): number | undefined
   clock: WallClock
@@ -142,6 +146,7 @@ export class ClusterWatch {
       failure,
       timeDoubt,
       ofVaults,
+      ofDevices: deviceAlerts(this.#components.devices?.() ?? []),
       damagedBlocks: damagedBlocks(),
     })
     const freeBytes = nodes.reduce((total, { freeBytes = 0 }) => total + freeBytes, 0)

@@ -2,3 +2,4 @@
 export { AuthorityStore } from './certificate-store.js'
 export { AccessDirectory } from './directory.js'
 export { S3Keys, type S3KeyWithSecret } from './s3-keys.js'
+export { SyncQuestions } from './sync-questions.js'

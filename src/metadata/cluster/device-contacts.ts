@@ -1,6 +1,7 @@
 /**
- * The last contact and report of each device. They are kept in memory only, because writing them would keep the disks
- * of an idle cluster awake. A device talks to one member, so a list asks all of them.
+ * The last contact and report of each device. They are kept in memory, because writing each would keep the disks of an
+ * idle cluster awake; {@link DeviceNotes} saves the little that must last. A device talks to one member, so a list asks
+ * all of them.
  */
 import type { AbortOptions, Clock } from '../../base/index.js'
 import { REPORT_EVERY_MS } from '../../contract/index.js'
@@ -13,13 +14,15 @@ import {
   encodeContacts,
   encodeContactsRequest,
   type LastContact,
-  type PairStatus,
 } from '../members/index.js'
+import type { PairStatus } from '../users/index.js'
+import type { DeviceNotes } from './device-notes.js'
 
 export interface DeviceContactsComponents {
   members: Pick<ClusterMembers, 'others'>
   /** Undefined without a network. */
   network: Pick<ClusterNetwork, 'call'> | undefined
+  notes: Pick<DeviceNotes, 'heard' | 'recordOf'>
   clock: Pick<Clock, 'now' | 'monotonicMs'>
 }
 
@@ -43,10 +46,16 @@ export class DeviceContacts {
     this.#components = components
   }
 
+  /** Records a contact with a device. Cheap. */
+  heard(id: string): void {
+    this.#entry(id).contactAtMs = Math.round(this.#components.clock.now())
+    this.#components.notes.heard(id)
+  }
+
   /** Records that a device has connected. @returns a function to call once, when the connection has ended */
   connected(id: string): () => void {
+    this.heard(id)
     const known = this.#entry(id)
-    known.contactAtMs = Math.round(this.#components.clock.now())
     known.connections++
     return () => {
       if (--known.connections === 0) known.reportedHereMs = undefined
@@ -59,6 +68,7 @@ export class DeviceContacts {
     const atMs = Math.round(clock.now())
     const report = { contactAtMs: atMs, reportAtMs: atMs, reportedHereMs: clock.monotonicMs() }
     Object.assign(this.#entry(id), report, { pairs })
+    this.#components.notes.heard(id, pairs)
   }
 
   /** Forgets the devices that were removed. */
@@ -78,7 +88,7 @@ export class DeviceContacts {
       if (reportAtMs > known.reportAtMs) Object.assign(known, { reportAtMs, pairs })
     }
     const online = new Set(heard.filter(({ isOnline }) => isOnline).map(({ id }) => id))
-    const contacts = ids.flatMap((id) => this.#contactOf(id) ?? [])
+    const contacts = ids.flatMap((id) => this.#withRecord(id) ?? [])
     return new Map(
       contacts.map((one) => [one.id, { ...one, isOnline: one.isOnline || online.has(one.id) }]),
     )
@@ -105,6 +115,21 @@ export class DeviceContacts {
       at += reply.answered
     }
     return found
+  }
+
+  /** Fills in what the members have forgotten by a restart. */
+  #withRecord(id: string): LastContact | undefined {
+    const [contact, record] = [this.#contactOf(id), this.#components.notes.recordOf(id)]
+    if (record === undefined) return contact
+    const { contactAtMs = 0, reportAtMs = 0, isOnline = false } = contact ?? {}
+    const pairs = reportAtMs > 0 ? contact!.pairs : [...record.pairs]
+    return {
+      id,
+      contactAtMs: Math.max(contactAtMs, record.contactAtMs),
+      reportAtMs,
+      isOnline,
+      pairs,
+    }
   }
 
   #contactOf(id: string): LastContact | undefined {

@@ -2,6 +2,7 @@
 export { AutomaticJoin } from './automatic-join.js'
 export { Cluster } from './cluster.js'
 export { DeviceContacts } from './device-contacts.js'
+export { DeviceNotes, type WatchedDevice } from './device-notes.js'
 export { Drills } from './drills.js'
 export { membershipWorker } from './membership-worker.js'
 export { NoTransport } from './no-transport.js'

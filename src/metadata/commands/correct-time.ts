@@ -35,7 +35,7 @@ import {
   TRANSACTIONS,
 } from '../namespace/index.js'
 import { RETAINED, RETAINED_KEY, RETENTION, RETENTION_KEY } from '../seals/index.js'
-import { LOGINS, TOKENS } from '../users/index.js'
+import { DEVICE_RECORDS, LOGINS, QUESTION_RECORDS, TOKENS } from '../users/index.js'
 
 const CORRECTION_KEY = keyOf(PREFIX.meta, 'time')
 /** The most records that one command corrects. */
@@ -136,6 +136,14 @@ export const DATED_RECORDS: Readonly<Record<KeyText, Correct>> = {
   [PREFIX.logins]: withCodec(LOGINS, (dates, logins) =>
     logins.map((login) => ({ ...login, createdAtMs: dates.past(login.createdAtMs) })),
   ),
+  [PREFIX.questions]: withCodec(QUESTION_RECORDS, (dates, questions) =>
+    questions.map((question) => ({ ...question, atMs: dates.past(question.atMs) })),
+  ),
+  [PREFIX.devices]: withCodec(DEVICE_RECORDS, (dates, device) => ({
+    ...device,
+    contactAtMs: dates.past(device.contactAtMs),
+    notedAtMs: dates.past(device.notedAtMs),
+  })),
   [PREFIX.invitations]: (dates, bytes) => {
     const invitation = INVITATION_RECORDS.decode(bytes)
     return INVITATION_RECORDS.encode({

@@ -6,7 +6,14 @@ import { type CommandHandler, noteSetBack, raiseLevel } from '../machine/index.j
 import { CLUSTER_COMMANDS, setAlertChannels } from '../members/index.js'
 import { NAMESPACE_COMMANDS } from '../namespace/index.js'
 import { HISTORY_COMMANDS } from '../seals/index.js'
-import { ACCESS_COMMANDS, LOGIN_COMMANDS, S3_COMMANDS, setStars } from '../users/index.js'
+import {
+  ACCESS_COMMANDS,
+  LOGIN_COMMANDS,
+  noteDevice,
+  QUESTION_COMMANDS,
+  S3_COMMANDS,
+  setStars,
+} from '../users/index.js'
 import { VAULT_COMMANDS } from '../vaults/index.js'
 import { TIME_COMMANDS } from './correct-time.js'
 import { finishRevocation } from './finish-revocation.js'
@@ -29,6 +36,8 @@ export const COMMANDS = [
   ...ACCESS_COMMANDS,
   ...LOGIN_COMMANDS,
   setStars,
+  noteDevice,
+  ...QUESTION_COMMANDS,
   finishRevocation,
   ...TIME_COMMANDS,
   ...VAULT_COMMANDS,

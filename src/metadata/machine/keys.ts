@@ -86,6 +86,12 @@ export const PREFIX = {
   stars: 'S/',
   /** Tokens of users and programs, by id. */
   tokens: 'T/',
+  /** The last contact and the trouble of each device, by the id of its token. */
+  devices: 'H/',
+  /** Questions about mass changes and their answers, by the name of the user whose device has asked. */
+  questions: 'F/',
+  /** The changes of each question, by its id. */
+  questionedChanges: 'Y/',
   /** Entries of the audit log, by journal and number. */
   audit: 'J/',
   /** The number of entries that each journal of the audit log has got. */

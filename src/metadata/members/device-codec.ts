@@ -1,21 +1,11 @@
 /** Converts the messages with which members tell each other about devices, see `protos/dps/device/v1`. */
 import { decodeMessage } from '../../base/index.js'
 import { ContactsReply, ContactsRequest, DeviceContact } from '../../wire/device/device.js'
+import type { PairStatus } from '../../wire/state/types.js'
 
 export const CONTACT_IDS_MAX = 1000
 /** A reply must fit into the payload of a call. */
 const REPLY_BYTES_MAX = 48 * 1024
-
-/** The state of a folder that a device syncs, as in `PairReport` of the API. */
-export interface PairStatus {
-  path: string
-  state: string
-  files: number
-  pending: number
-  conflicts: number
-  problems: number
-  message: string
-}
 
 /** What was last heard from a device. Times are those of the cluster's clock; 0 means never. */
 export interface LastContact {

@@ -20,6 +20,7 @@ import {
   limitText,
   withValues,
 } from '../machine/index.js'
+import { deviceKey, readDevice } from './devices.js'
 import {
   AUTHORITY_BYTES_MAX,
   checkDeviceName,
@@ -319,6 +320,7 @@ const removeTokens = defineCommand({
       if (readToken(view, id) === undefined) continue
       count(view, 'tokens', -1, TOKENS_MAX)
       view.delete(tokenKey(id))
+      if (readDevice(view, id) !== undefined) view.delete(deviceKey(id))
     }
     return {}
   },

@@ -2,9 +2,13 @@
 export type {
   AccessToken,
   AuthorityName,
+  DeviceRecord,
+  ListedPlace,
   LoginRecord,
+  PairStatus,
   Passkey,
   PasswordHash,
+  QuestionRecord,
   S3KeyRecord,
   ShareKind,
   Star,
@@ -12,6 +16,7 @@ export type {
   UserRole,
 } from '../../wire/state/types.js'
 export { ACCESS_COMMANDS, retireAuthority } from './commands.js'
+export * from './devices.js'
 export { checkDeviceName, checkPaths, TOKENS_REMOVED_MAX } from './limits.js'
 export { checkLinkRoom, linkQuota } from './link-quota.js'
 export {
@@ -20,6 +25,7 @@ export {
   LOGINS_MAX,
   readLogins,
 } from './logins.js'
+export * from './questions.js'
 export {
   ACCESS_TOTALS,
   ACCESS_TOTALS_KEY,

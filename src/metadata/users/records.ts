@@ -76,12 +76,12 @@ export function readTotals(state: Getter): AccessTotals {
 
 /** All users, in the order of their names. */
 export function listUsers(view: View, options?: AbortOptions): Promise<User[]> {
-  return list(view, PREFIX.users, (_, bytes) => USERS.decode(bytes), options)
+  return listRecords(view, PREFIX.users, (_, bytes) => USERS.decode(bytes), options)
 }
 
 /** All tokens, in the order of their ids. */
 export function listTokens(view: View, options?: AbortOptions): Promise<AccessToken[]> {
-  return list(view, PREFIX.tokens, (_, bytes) => TOKENS.decode(bytes), options)
+  return listRecords(view, PREFIX.tokens, (_, bytes) => TOKENS.decode(bytes), options)
 }
 
 /** All S3 keys, in the order of their ids. */
@@ -89,10 +89,16 @@ export function listS3Keys(
   view: View,
   options?: AbortOptions,
 ): Promise<(S3KeyRecord & { id: string })[]> {
-  return list(view, PREFIX.s3Keys, (id, bytes) => ({ id, ...S3_KEYS.decode(bytes) }), options)
+  return listRecords(
+    view,
+    PREFIX.s3Keys,
+    (id, bytes) => ({ id, ...S3_KEYS.decode(bytes) }),
+    options,
+  )
 }
 
-async function list<T>(
+/** All records with a prefix, in the order of their keys. `decode` gets the rest of the key. */
+export async function listRecords<T>(
   view: View,
   prefix: string,
   decode: (id: string, bytes: Uint8Array) => T,

@@ -1,7 +1,13 @@
-/** Runs on the leader: removes tokens and links that expired long ago. */
+/** Runs on the leader: removes tokens and links that expired long ago, and the questions and answers that have expired. */
 
 import { confirmedNow, type PacedWorker } from '../../base/index.js'
-import { type AccessToken, listTokens, TOKENS_REMOVED_MAX } from '../users/index.js'
+import {
+  type AccessToken,
+  hasQuestionExpired,
+  listQuestions,
+  listTokens,
+  TOKENS_REMOVED_MAX,
+} from '../users/index.js'
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 const INTERVAL_MS = 60 * 60_000
@@ -20,6 +26,11 @@ export function tokenSweeper(components: LeaderWorkerComponents): PacedWorker {
     const tokens = await listTokens(await metadata.read(options), options)
     const ids = unneededTokens(tokens, confirmedNow(clock) - KEPT_MS).slice(0, TOKENS_REMOVED_MAX)
     if (ids.length > 0) await metadata.execute({ type: 'removeTokens', ids }, options)
+    for (const [user, questions] of await listQuestions(await metadata.read(options), options)) {
+      const expired = questions.filter((one) => hasQuestionExpired(one, confirmedNow(clock)))
+      const ids = expired.map(({ id }) => id)
+      if (ids.length > 0) await metadata.execute({ type: 'removeQuestions', user, ids }, options)
+    }
     return INTERVAL_MS
   }
 }

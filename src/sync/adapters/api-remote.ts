@@ -45,7 +45,10 @@ const NS_PER_MS = 1_000_000n
 /** The cluster's times have 64 bits, from the year 1677 to 2262. */
 const TIME_MS_MAX = 9_223_372_036_854
 
-export type SyncClient = Pick<ApiClient, 'sync' | 'namespace' | 'uploadChange' | 'downloadPath'>
+export type SyncClient = Pick<
+  ApiClient,
+  'sync' | 'namespace' | 'devices' | 'uploadChange' | 'downloadPath'
+>
 
 export class ApiRemote implements SyncRemote {
   readonly batchBytes: number
@@ -89,8 +92,22 @@ export class ApiRemote implements SyncRemote {
     return (await this.#client.sync.checkFolder(request, callOf(options))).isIntact
   }
 
-  async decisions(): Promise<MassChangeDecision[]> {
-    return []
+  async decisions(known: readonly string[], options: AbortOptions): Promise<MassChangeDecision[]> {
+    const request = { path: this.#folder, knownIds: known }
+    const found: MassChangeDecision[] = []
+    for await (const answer of this.#client.devices.readAnswers(request, callOf(options))) {
+      const { changesId: id, choice, fingerprints } = answer
+      const places = answer.places.map(({ path, isFolder, removed, replaced }) => {
+        return {
+          path: path.slice(this.#folder.length).replace(/^\//, ''),
+          isFolder,
+          removed,
+          replaced,
+        }
+      })
+      if (choice !== '') found.push({ id, choice, places, fingerprints })
+    }
+    return found
   }
 
   async createFolder(options: AbortOptions): Promise<void> {

@@ -2,6 +2,7 @@
 export { ActivityLog, type SyncActivity } from './activity-log.js'
 export { expectAnswer } from './hung-folder.js'
 export { claimFolder, releaseFolder } from './local-state.js'
+export { Messenger } from './messenger.js'
 export { PairFiles, type SyncPair } from './pair-files.js'
 export { PairSync } from './pair-sync.js'
 export { pairsWatcher } from './pairs-watcher.js'

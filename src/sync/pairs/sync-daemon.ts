@@ -4,21 +4,22 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import type { PacedWorker, Part } from '../../base/index.js'
 import { createLog, type LogInit } from '../../observability/index.js'
+import { Messenger, type MessengerComponents } from './messenger.js'
 import type { SyncPair } from './pair-files.js'
 import { PairProcess, type PairProcessComponents } from './pair-process.js'
 import { isSamePair } from './pair-sync.js'
 import { pairsWatcher } from './pairs-watcher.js'
 import type { SyncStatus } from './status.js'
 
-export interface SyncDaemonComponents extends Omit<PairProcessComponents, 'onStatus'> {
-  /** Called with all pairs whenever the status of one may have changed. */
-  report?(pairs: readonly { pair: SyncPair; status: SyncStatus }[]): void
-}
+export interface SyncDaemonComponents
+  extends Omit<PairProcessComponents, 'onStatus'>,
+    Pick<MessengerComponents, 'client' | 'report'> {}
 
 export class SyncDaemon implements Part {
   readonly serviceId = 'sync'
   readonly #components: SyncDaemonComponents
   readonly #pairsWatcher: PacedWorker
+  readonly #messenger: Messenger
   /** By id. A paused pair has no `live`. */
   readonly #pairs = new Map<string, { pair: SyncPair; status: SyncStatus; live?: PairProcess }>()
   /** Ids of pairs whose settings can't be read. */
@@ -35,6 +36,7 @@ export class SyncDaemon implements Part {
   constructor(components: SyncDaemonComponents) {
     const { files, log } = components
     this.#components = components
+    this.#messenger = new Messenger({ ...components, wake: (id) => this.wake(id) })
     this.#pairsWatcher = pairsWatcher(
       files,
       () => this.#update(),
@@ -52,12 +54,14 @@ export class SyncDaemon implements Part {
 
   async start(): Promise<void> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening')
+    await this.#messenger.start()
     this.#pairsWatcher.start()
     await this.#pairsWatcher.settled()
   }
 
   async stop(): Promise<void> {
     this.#server.close()
+    await this.#messenger.stop()
     await this.#pairsWatcher.stop()
     await Promise.all([...this.#stops, ...this.#live().map((live) => live.stop())])
   }
@@ -123,6 +127,6 @@ export class SyncDaemon implements Part {
   }
 
   #report(): void {
-    this.#components.report?.([...this.#pairs.values()])
+    this.#messenger.look([...this.#pairs.values()])
   }
 }

@@ -43,3 +43,13 @@ export function forgetAppTicket(): void {
 export function inviteDevice(wanted: Question<'DeviceService/InviteDevice'>) {
   return call('DeviceService/InviteDevice', wanted)
 }
+
+export type SyncQuestion = Answer<'DeviceService/ListQuestions'>['questions'][number]
+
+export async function listQuestions(options: { signal: AbortSignal }): Promise<SyncQuestion[]> {
+  return (await call('DeviceService/ListQuestions', {}, options)).questions
+}
+
+export function answerQuestion(answer: Question<'DeviceService/AnswerQuestion'>) {
+  return call('DeviceService/AnswerQuestion', answer)
+}

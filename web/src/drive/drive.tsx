@@ -13,6 +13,7 @@ import { type Entry, joinPath, parentOf } from '../api/drive'
 import { Account } from '../pages/account'
 import { Devices } from '../pages/devices'
 import { Links } from '../pages/links'
+import { QuestionNotes } from '../pages/questions'
 import { Trash } from '../pages/trash'
 import { Viewer } from '../preview/viewer'
 import { duplicate, leaving, nameOf, newFolder, remove, rename } from '../state/actions'
@@ -205,6 +206,7 @@ export function Drive() {
       {!hasFiles ? (
         <main className="sheet">
           <ConnectionNote />
+          <QuestionNotes />
           {shown === 'trash' && <Trash />}
           {shown === 'links' && <Links />}
           {shown === 'devices' && <Devices />}
@@ -249,6 +251,7 @@ export function Drive() {
           </header>
           <ConnectionNote />
           <InterruptedNote />
+          <QuestionNotes />
           {isFolder && !mayUse(who, folder) && <OwnFolders />}
           <Buckets buckets={listing.buckets ?? []} />
           <QuotaLine folder={folder} entries={entries} />

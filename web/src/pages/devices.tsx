@@ -136,7 +136,7 @@ function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
 
 function contactOf({ state, lastContactMs, expiresAtMs }: Device): string {
   if (state === 'invited') return `The code works until ${formatTimeInSentence(expiresAtMs)}`
-  if (lastContactMs === 0) return 'No contact since the nodes started'
+  if (lastContactMs === 0) return 'No contact yet'
   return `Last contact: ${formatTimeInSentence(lastContactMs)}`
 }
 

@@ -23,6 +23,11 @@ export function Alerts({ alerts }: { alerts: readonly Alert[] }) {
               What to do
             </a>
           )}
+          {id.startsWith('sync/') && (
+            <a className="link" href={id.startsWith('sync/conflicts/') ? '#conflicts' : '#devices'}>
+              Show
+            </a>
+          )}
           {node && (
             <a className="link" href={`#system/nodes/${node}`}>
               Show

@@ -1,14 +1,19 @@
 /** Tells the cluster the state of a device: when it changes, and regularly. That also keeps the device connected. */
 import { PacedWorker, type Part, systemTime, toDpsError, WorkerPart } from '../base/index.js'
-import type { ApiClient } from '../client/index.js'
-import { type PairReport, REPORT_BYTES_MAX, REPORT_EVERY_MS } from '../contract/index.js'
+import {
+  PAIR_STATES,
+  type PairReport,
+  REPORT_BYTES_MAX,
+  REPORT_EVERY_MS,
+  REPORT_MESSAGE_CHARS,
+} from '../contract/index.js'
 import type { Log } from '../observability/index.js'
+import type { ApiClient } from './client.js'
 
 /** Changes within this time share a report. */
 const GATHER_MS = 1_000
 /** A drive that is restored may know the device again. */
 const REMOVED_RETRY_MS = 10 * 60_000
-const MESSAGE_CHARS_MAX = 200
 /** More than the numbers and the heads of the fields of a pair. */
 const PAIR_BYTES = 80
 
@@ -34,7 +39,7 @@ export class DeviceReporter extends WorkerPart implements Part {
 
   /** Cheap, and never throws. Pairs for which a report has no room are left out. */
   report(pairs: readonly PairReport[]): void {
-    const fitting = shortened(pairs)
+    const fitting = fittingReports(pairs)
     if (JSON.stringify(fitting) === JSON.stringify(this.#pairs)) return
     this.#pairs = fitting
     this.repeat()
@@ -56,9 +61,12 @@ export class DeviceReporter extends WorkerPart implements Part {
   }
 }
 
-function shortened(pairs: readonly PairReport[]): PairReport[] {
+/** Cuts the messages, and leaves out the pairs for which a report has no room: the least urgent first. */
+export function fittingReports(pairs: readonly PairReport[]): PairReport[] {
   let bytes = 0
+  const rank = ({ state }: PairReport) => (PAIR_STATES as readonly string[]).indexOf(state)
   return pairs
+    .toSorted((a, b) => rank(a) - rank(b))
     .map(({ path, state, files, pending, conflicts, problems, message }) => ({
       path,
       state,
@@ -66,7 +74,7 @@ function shortened(pairs: readonly PairReport[]): PairReport[] {
       pending,
       conflicts,
       problems,
-      message: message.slice(0, MESSAGE_CHARS_MAX),
+      message: message.slice(0, REPORT_MESSAGE_CHARS),
     }))
     .filter(({ path, message }) => {
       bytes += PAIR_BYTES + Buffer.byteLength(path + message)

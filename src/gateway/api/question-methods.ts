@@ -1,0 +1,99 @@
+/** The methods of `DeviceService` by which a pair asks about a mass change, and a person answers for all computers. */
+
+import { randomBytes } from 'node:crypto'
+import { DpsError } from '../../base/index.js'
+import type { DeviceService } from '../../contract/index.js'
+import { commonPaths, noQuestion, plainPath } from '../../metadata/index.js'
+import { canSee, OWNER, type Principal } from '../access/principal.js'
+import type { DeviceControl, PeopleControl, QuestionControl } from '../services.js'
+import type { ApiCall } from './api-call.js'
+import { itsPath, noPaths, type ServiceMethods } from './methods.js'
+import { ownTokens } from './own-tokens.js'
+import { KIB, LISTING_SIZE } from './sizes.js'
+
+interface QuestionComponents {
+  people: Pick<PeopleControl, 'token' | 'tokens'>
+  devices: Pick<DeviceControl, 'ownId'>
+  questions: QuestionControl
+}
+
+type QuestionMethods = Pick<
+  ServiceMethods<typeof DeviceService>,
+  'askQuestion' | 'listQuestions' | 'answerQuestion' | 'readAnswers'
+>
+
+/** The fingerprints, and a hundred long paths. */
+const QUESTION_BYTES_MAX = 320 * KIB
+
+/** The id of the device or node whose pairs the caller speaks for. @throws PERMISSION_DENIED if there is none */
+export function computerOf(
+  principal: Principal,
+  { people, devices }: Omit<QuestionComponents, 'questions'>,
+): string {
+  if (principal === OWNER) return devices.ownId()
+  const { token = '', name } = principal
+  if (people.token(token)?.device === 'joined') return token
+  throw new DpsError('PERMISSION_DENIED', `${name} is no device`)
+}
+
+export function questionMethods(components: QuestionComponents): QuestionMethods {
+  const { people, questions } = components
+  const visible = async (call: ApiCall) => {
+    const { principal, options } = call
+    if (principal.verbs.has('manage')) return await questions.open(() => true, options)
+    const own = new Set((await ownTokens(people, call)).map(({ id }) => id))
+    const found = await questions.open((asker) => own.has(asker), options)
+    return found.filter(({ places }) => places.every(({ path }) => canSee(principal, path)))
+  }
+  return {
+    askQuestion: {
+      // Also for read-only devices, which ask before they remove their own copies.
+      verb: 'read',
+      paths: ({ path, places }) => [path, ...places.map((place) => place.path)],
+      isScoped: true,
+      size: { requestBytesMax: QUESTION_BYTES_MAX },
+      async run(
+        { pair, path, isInDrive, changesId, fingerprints, ...request },
+        { principal, options },
+      ) {
+        const own = { id: randomBytes(8).toString('hex'), asker: computerOf(principal, components) }
+        const question = { ...own, pair, path: plainPath(path), isInDrive, changesId, atMs: 0 }
+        const places = request.places.map(({ path, isFolder, removed, replaced }) => {
+          return { path: plainPath(path), isFolder, removed, replaced }
+        })
+        const changes = { places, fingerprints }
+        await questions.change({ type: 'askQuestion', question, changes }, options)
+        return {}
+      },
+    },
+    listQuestions: {
+      verb: 'read',
+      paths: noPaths,
+      size: LISTING_SIZE,
+      async run(_, call) {
+        const found = await visible(call)
+        return { questions: found.map((question) => ({ ...question, askedAtMs: question.atMs })) }
+      },
+    },
+    answerQuestion: {
+      // The command checks the paths, and that the caller is a person.
+      verb: 'write',
+      paths: noPaths,
+      async run({ id, choice }, call) {
+        if (choice === '') throw new DpsError('INVALID_ARGUMENT', 'the choice is missing')
+        const { user } = (await visible(call)).find((question) => question.id === id) ?? {}
+        if (user === undefined) throw noQuestion()
+        await questions.change({ type: 'answerQuestion', user, id, choice }, call.options)
+        return {}
+      },
+    },
+    readAnswers: {
+      verb: 'read',
+      paths: itsPath,
+      isScoped: true,
+      size: { answerBytes: QUESTION_BYTES_MAX },
+      run: ({ path, knownIds }, { principal, options }) =>
+        questions.answers(commonPaths([plainPath(path)], principal.paths), knownIds, options),
+    },
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * Alerts about devices, and about the pairs that nodes sync themselves. A device may be stolen, so an alert contains none
+ * of its text but its name, and it shares its alerts with the devices that it has added.
+ */
+import { DAY_MS, plural } from '../../base/index.js'
+import type { WatchedDevice } from '../../metadata/index.js'
+import type { Metrics } from '../../observability/index.js'
+import type { Alert } from './watched-cluster.js'
+
+const ID_PREFIX = 'sync/'
+const SILENT_MS = 7 * DAY_MS
+
+interface DeviceTrouble {
+  has(device: WatchedDevice): boolean
+  message(who: string): string
+  hint(device: WatchedDevice): string
+}
+
+const seeWhy = ({ name }: WatchedDevice) => `see why on ${name}: dps-node sync status`
+
+const TROUBLES: Record<string, DeviceTrouble> = {
+  asking: {
+    has: ({ pairs }) => pairs.some(({ state }) => state === 'asking'),
+    message: (who) => `Sync on ${who} waits for an answer`,
+    hint: ({ name }) => `open Devices in the web app, or run on ${name}: dps-node sync status`,
+  },
+  stopped: {
+    has: ({ pairs }) => pairs.some(({ state }) => state === 'stopped'),
+    message: (who) => `Sync on ${who} has stopped`,
+    hint: seeWhy,
+  },
+  problems: {
+    has: ({ pairs }) => pairs.some(({ problems }) => problems > 0),
+    message: (who) => `Some files on ${who} can't be synced`,
+    hint: seeWhy,
+  },
+  conflicts: {
+    has: ({ pairs }) => pairs.some(({ conflicts }) => conflicts > 0),
+    message: (who) => `Sync on ${who} has conflict copies`,
+    hint: ({ name }) => `open Conflicts in the web app, or run on ${name}: dps-node sync conflicts`,
+  },
+  silent: {
+    has: ({ silentMs }) => silentMs >= SILENT_MS,
+    message: (who) => `Nothing was heard from ${who} for a week`,
+    hint: ({ id }) => `start its sync or its app, or remove it: dps-node device rm ${id}`,
+  },
+}
+
+/** All are warnings: the trouble of a laptop doesn't make a node unhealthy. */
+export function deviceAlerts(devices: readonly WatchedDevice[]): Alert[] {
+  return Object.entries(TROUBLES).flatMap(([reason, { has, message, hint }]) => {
+    const families = new Map<string, WatchedDevice[]>()
+    for (const device of devices.filter(has)) {
+      if (!families.get(device.firstId)?.push(device)) families.set(device.firstId, [device])
+    }
+    return [...families].map(([firstId, [device, ...others]]): Alert => {
+      const { name, user } = device!
+      const more = others.length > 0 ? ` and ${plural(others.length, 'other device')}` : ''
+      return {
+        id: `${ID_PREFIX}${reason}/${firstId}`,
+        level: 'warning',
+        message: message(`${name}${user && ` of ${user}`}${more}`),
+        hint: hint(device!),
+        node: '',
+      }
+    })
+  })
+}
+
+export function isDeviceAlert({ id }: Pick<Alert, 'id'>): boolean {
+  return id.startsWith(ID_PREFIX)
+}
+
+export function measureDevices(
+  metrics: Pick<Metrics, 'gauge'>,
+  devices: () => readonly WatchedDevice[],
+): void {
+  metrics.gauge({
+    name: 'dps_devices_needing_attention',
+    help: 'Number of devices, and of nodes with pairs, that need a person for this reason.',
+    labelNames: ['reason'],
+    collect: (gauge) => {
+      const all = devices()
+      for (const [reason, { has }] of Object.entries(TROUBLES))
+        gauge.set({ reason }, all.filter(has).length)
+    },
+  })
+}

@@ -1,0 +1,194 @@
+/**
+ * Tells people about the pairs of a computer: on its desktop, and through the drive, which raises alerts and shows
+ * questions in the web app. It also notices the answers that are given there.
+ */
+import {
+  type AbortOptions,
+  Lifecycle,
+  MINUTE_MS,
+  PacedWorker,
+  type Part,
+  systemClock,
+  systemTime,
+} from '../../base/index.js'
+import { type ApiClient, DeviceReporter, fittingReports } from '../../client/index.js'
+import type { PairReport } from '../../contract/index.js'
+import type { Log } from '../../observability/index.js'
+import type { MassChange } from '../engine/index.js'
+import { notifyDesktop } from './desktop.js'
+import { type PairWithStatus, SyncNotifier } from './notifier.js'
+import type { PairFiles, SyncPair } from './pair-files.js'
+
+type DevicesClient = Pick<ApiClient, 'devices'>
+
+export interface MessengerComponents {
+  client: DevicesClient
+  files: PairFiles
+  log: Log
+  /** Sends reports to the drive. @default a reporter of its own */
+  report?: ((pairs: readonly PairReport[]) => void) | undefined
+  /** Called when an answer has come that may concern this pair. */
+  wake(pairId: string): void
+}
+
+/** While a pair asks, the drive is asked for answers at this interval. */
+const POLL_MS = 3_000
+/** The drive doesn't list a question that has only just arrived, or whose answer the pair is still reading. */
+const REPEAT_MS = MINUTE_MS
+
+/** What the drive has got from a pair that asks, and has told it. */
+interface Exchange {
+  changesId: string
+  /** Monotonic time of the last question or answer. */
+  atMs: number
+  answerIds: string[]
+}
+
+export class Messenger implements Part {
+  readonly serviceId = 'sync-messenger'
+  readonly #components: MessengerComponents
+  readonly #report: (pairs: readonly PairReport[]) => void
+  readonly #desktop: PacedWorker
+  readonly #questions: PacedWorker
+  readonly #lifecycle: Lifecycle
+  #pairs: readonly PairWithStatus[] = []
+  /** By the id of the pair. */
+  readonly #exchanges = new Map<string, Exchange>()
+
+  constructor(components: MessengerComponents) {
+    const { client, files, log, report } = components
+    this.#components = components
+    const reporter = report ? undefined : new DeviceReporter(client, log)
+    this.#report = report ?? ((pairs) => reporter!.report(pairs))
+    const notifier = new SyncNotifier(notifyDesktop, systemClock)
+    const time = { ...systemTime, log: {} }
+    this.#desktop = new PacedWorker(time, (signal) => notifier.look(this.#pairs, { signal }), {
+      name: 'sync-notifications',
+    })
+    this.#questions = new PacedWorker(time, (signal) => this.#exchange({ signal }), {
+      name: 'sync-questions',
+      retryMinMs: POLL_MS,
+      retryMaxMs: 10 * POLL_MS,
+      onError: (err) => log.debug({ err }, 'could not pass a question on to the drive'),
+    })
+    const workers = [this.#desktop, this.#questions].map((worker) => ({
+      serviceId: worker.serviceId,
+      start: async () => worker.start(),
+      stop: () => worker.stop(),
+    }))
+    this.#lifecycle = new Lifecycle([...(reporter ? [reporter] : []), ...workers])
+    // A first report without the pairs would say that their trouble is over.
+    this.look(savedPairs(files))
+  }
+
+  /** For a computer on which nothing runs all the time: sends the report and the questions once. */
+  static async tellOnce(
+    client: DevicesClient,
+    files: PairFiles,
+    options: AbortOptions,
+  ): Promise<void> {
+    const pairs = savedPairs(files)
+    await client.devices.reportDevice({ pairs: fittingReports(pairs.map(reportOf)) }, options)
+    for (const { pair, question } of questionsOf(pairs)) {
+      if (!(await isListed(client, question, options))) await ask(client, pair, question, options)
+    }
+  }
+
+  start(): Promise<void> {
+    return this.#lifecycle.start()
+  }
+
+  stop(): Promise<void> {
+    return this.#lifecycle.stop()
+  }
+
+  /** Call it with all pairs whenever the status of one may have changed. Cheap. */
+  look(pairs: readonly PairWithStatus[]): void {
+    this.#pairs = pairs
+    this.#report(pairs.map(reportOf))
+    this.#desktop.wake()
+    if (this.#exchanges.size === 0) this.#questions.wake()
+  }
+
+  async #exchange(options: AbortOptions): Promise<number | undefined> {
+    const { client, wake } = this.#components
+    const asking = questionsOf(this.#pairs)
+    for (const id of this.#exchanges.keys())
+      if (!asking.some(({ pair }) => pair.id === id)) this.#exchanges.delete(id)
+    // The trouble of one pair, such as a folder that it may no longer use, holds up no other.
+    const results = await Promise.allSettled(
+      asking.map(async ({ pair, question }) => {
+        const known = this.#exchanges.get(pair.id) ?? { changesId: '', atMs: 0, answerIds: [] }
+        this.#exchanges.set(pair.id, known)
+        const request = { path: pair.remote, knownIds: known.answerIds }
+        for await (const { id } of client.devices.readAnswers(request, options)) {
+          known.answerIds.push(id)
+          known.atMs = performance.now()
+          wake(pair.id)
+        }
+        if (known.changesId === question.id && performance.now() - known.atMs < REPEAT_MS) return
+        if (!(await isListed(client, question, options))) await ask(client, pair, question, options)
+        Object.assign(known, { changesId: question.id, atMs: performance.now() })
+      }),
+    )
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+    return asking.length > 0 ? POLL_MS : undefined
+  }
+}
+
+/** Leaves out the pairs whose settings can't be read. */
+function savedPairs(files: PairFiles): PairWithStatus[] {
+  return files.ids().flatMap((id) => {
+    try {
+      const pair = files.read(id)
+      return pair ? { pair, status: files.readStatus(id) } : []
+    } catch {
+      return []
+    }
+  })
+}
+
+function reportOf({ pair, status }: PairWithStatus): PairReport {
+  const {
+    state,
+    files,
+    pending,
+    conflictCount: conflicts,
+    problemCount: problems,
+    message,
+  } = status
+  const counts = { files, pending, conflicts, problems }
+  return { path: pair.remote, state: pair.isPaused ? 'paused' : state, ...counts, message }
+}
+
+function questionsOf(pairs: readonly PairWithStatus[]): { pair: SyncPair; question: MassChange }[] {
+  return pairs.flatMap(({ pair, status: { halt } }) =>
+    // An earlier version has saved no places.
+    halt?.cause === 'mass-change' && halt.places?.length && !pair.isPaused
+      ? { pair, question: halt }
+      : [],
+  )
+}
+
+async function isListed(
+  client: DevicesClient,
+  { id }: MassChange,
+  options: AbortOptions,
+): Promise<boolean> {
+  const { questions } = await client.devices.listQuestions({}, options)
+  return questions.some(({ changesId }) => changesId === id)
+}
+
+async function ask(
+  client: DevicesClient,
+  { id: pair, remote: path }: SyncPair,
+  { id: changesId, side, fingerprints, ...question }: MassChange,
+  options: AbortOptions,
+): Promise<void> {
+  const places = question.places.map((place) => ({ ...place, path: `${path}/${place.path}` }))
+  const isInDrive = side === 'remote'
+  await client.devices.askQuestion(
+    { pair, path, isInDrive, changesId, places, fingerprints },
+    options,
+  )
+}

@@ -1,0 +1,126 @@
+/** Decides when the trouble of pairs is worth a desktop notification: soon after it begins, and again while it lasts. */
+import { basename } from 'node:path'
+import {
+  type AbortOptions,
+  DAY_MS,
+  HOUR_MS,
+  MINUTE_MS,
+  plural,
+  type WallClock,
+} from '../../base/index.js'
+import type { DesktopNotification } from './desktop.js'
+import type { SyncPair } from './pair-files.js'
+import type { SyncStatus } from './status.js'
+
+export interface PairWithStatus {
+  pair: SyncPair
+  status: SyncStatus
+}
+
+interface TroubleKind {
+  /** 0 if the pair doesn't have it. A larger number is news. */
+  count(status: SyncStatus): number
+  text(status: SyncStatus): string
+  /** The least time between two notifications, if it has come back or grown. */
+  againMs: number
+  /** The time after which it is told again if it has stayed. */
+  remindMs: number
+}
+
+const KINDS: readonly TroubleKind[] = [
+  {
+    count: ({ state }) => Number(state === 'asking' || state === 'stopped'),
+    text: ({ state, message }) =>
+      `${state === 'asking' ? 'waits for your answer' : 'has stopped'}: ${message}`,
+    againMs: 15 * MINUTE_MS,
+    remindMs: 4 * HOUR_MS,
+  },
+  {
+    count: ({ conflictCount }) => conflictCount,
+    text: ({ conflictCount, conflicts: [path = ''] }) =>
+      `has ${plural(conflictCount, 'conflict copy', 'conflict copies')}: ${path}`,
+    againMs: 15 * MINUTE_MS,
+    remindMs: DAY_MS,
+  },
+  {
+    count: ({ problemCount }) => problemCount,
+    text: ({ problemCount, problems: [first] }) =>
+      `has ${plural(problemCount, 'file')} that can't be synced${first ? `: ${first.path}: ${first.reason}` : ''}`,
+    // Programs that keep a file open cause these all day long.
+    againMs: 6 * HOUR_MS,
+    remindMs: DAY_MS,
+  },
+]
+
+/** Shorter trouble often ends by itself. */
+const LASTS_MS = 5_000
+/** The least time between any two notifications. */
+const GAP_MS = MINUTE_MS
+/** The user may log in later. */
+const NO_DESKTOP_MS = 10 * MINUTE_MS
+const LINES_MAX = 3
+
+interface Trouble {
+  /** Undefined while it is gone. */
+  sinceMs: number | undefined
+  /** Undefined: never. */
+  toldAtMs?: number
+  /** The smallest count since then. */
+  toldCount: number
+}
+
+export class SyncNotifier {
+  readonly #show: (notification: DesktopNotification, options: AbortOptions) => Promise<boolean>
+  /** The clock on the wall, because it goes on while a laptop sleeps. */
+  readonly #clock: WallClock
+  readonly #troubles = new Map<string, Trouble>()
+  #last = { atMs: 0, restMs: 0 }
+
+  constructor(
+    show: (notification: DesktopNotification, options: AbortOptions) => Promise<boolean>,
+    clock: WallClock,
+  ) {
+    this.#show = show
+    this.#clock = clock
+  }
+
+  /** Shows all that is due in one notification. @returns milliseconds until the next look; undefined without trouble */
+  async look(
+    pairs: readonly PairWithStatus[],
+    options: AbortOptions = {},
+  ): Promise<number | undefined> {
+    const nowMs = this.#clock.now()
+    // A clock that was set back must not silence it.
+    const ageOf = (atMs: number) => Math.abs(nowMs - atMs)
+    const due: { trouble: Trouble; count: number; line: string }[] = []
+    let hasTrouble = false
+    for (const { pair, status } of pairs) {
+      for (const [at, kind] of KINDS.entries()) {
+        const key = `${pair.id} ${at}`
+        const count = pair.isPaused ? 0 : kind.count(status)
+        const trouble = this.#troubles.get(key) ?? { sinceMs: undefined, toldCount: 0 }
+        this.#troubles.set(key, trouble)
+        trouble.toldCount = Math.min(trouble.toldCount, count)
+        trouble.sinceMs = count === 0 ? undefined : (trouble.sinceMs ?? nowMs)
+        if (trouble.sinceMs === undefined) continue
+        hasTrouble = true
+        const waitMs = count > trouble.toldCount ? kind.againMs : kind.remindMs
+        const isTold = trouble.toldAtMs !== undefined && ageOf(trouble.toldAtMs) < waitMs
+        if (isTold || ageOf(trouble.sinceMs) < LASTS_MS) continue
+        due.push({ trouble, count, line: `“${basename(pair.local)}” ${kind.text(status)}` })
+      }
+    }
+    if (due.length > 0 && ageOf(this.#last.atMs) >= this.#last.restMs) {
+      const more = due.length > LINES_MAX ? `${due.length - LINES_MAX} more. ` : ''
+      const lines = [
+        ...due.slice(0, LINES_MAX).map(({ line }) => line),
+        `${more}See: dps-node sync status`,
+      ]
+      const isShown = await this.#show({ title: 'Sync needs you', lines }, options)
+      this.#last = { atMs: nowMs, restMs: isShown ? GAP_MS : NO_DESKTOP_MS }
+      for (const { trouble, count } of isShown ? due : [])
+        Object.assign(trouble, { toldAtMs: nowMs, toldCount: count })
+    }
+    return hasTrouble ? LASTS_MS : undefined
+  }
+}

@@ -1,0 +1,143 @@
+/** The questions of sync about mass changes, which a person answers once for all computers. */
+import { useState } from 'react'
+import { answerQuestion, listQuestions, type SyncQuestion } from '../api/devices'
+import { report } from '../state/actions'
+import { mayChange, person } from '../state/person'
+import { page } from '../state/place'
+import { useStore } from '../state/store'
+import { showToast } from '../state/toasts'
+import { useAnswer } from '../state/use-answer'
+import { formatTimeInSentence, plural } from '../ui/format'
+import { Icon } from '../ui/icons'
+import { MessageBox } from '../ui/message-box'
+
+/** On the page of the devices, people wait for a question to appear. */
+const WATCHED_EVERY_MS = 3_000
+const READ_EVERY_MS = 30_000
+
+export function QuestionNotes() {
+  const everyMs = useStore(page) === 'devices' ? WATCHED_EVERY_MS : READ_EVERY_MS
+  const { value: questions = [], read } = useAnswer(
+    (signal) => listQuestions({ signal }),
+    '',
+    everyMs,
+  )
+  // It stays as it was opened, so that no change slips in just before the click.
+  const [opened, setOpened] = useState<SyncQuestion>()
+  const close = () => {
+    setOpened(undefined)
+    read()
+  }
+  return (
+    <>
+      {questions.map((question) => (
+        <div key={question.id} className="note warn question-note" role="status">
+          <Icon name="alert" small />
+          <p className="grow">
+            <b>{question.computer} waits for your answer.</b> {sentenceOf(question)}
+          </p>
+          <button
+            type="button"
+            className="btn line"
+            aria-label={`Answer ${question.computer}`}
+            onClick={() => setOpened(question)}
+          >
+            Answer
+          </button>
+        </div>
+      ))}
+      <MessageBox title="Answer a question of sync" isOpen={opened !== undefined} onClose={close}>
+        {opened && <Question question={opened} onDone={close} />}
+      </MessageBox>
+    </>
+  )
+}
+
+function Question({ question, onDone }: { question: SyncQuestion; onDone(): void }) {
+  const { id, computer, path: folder, places, isInDrive, askedAtMs } = question
+  const who = useStore(person)
+  const [isSending, setSending] = useState(false)
+  const counts = totalsOf(question)
+  const answer = (choice: 'apply' | 'merge') => {
+    setSending(true)
+    const told =
+      choice === 'apply'
+        ? 'Your computers carry out these changes'
+        : 'Your computers keep these files'
+    answerQuestion({ id, choice })
+      .then(() => showToast(told), report)
+      .finally(onDone)
+  }
+  const verbs = [counts.removed > 0 && 'remove', counts.replaced > 0 && 'replace']
+    .filter(Boolean)
+    .join(' and ')
+  const action = `${verbs.charAt(0).toUpperCase()}${verbs.slice(1)} ${plural(counts.removed + counts.replaced, 'file')}`
+  return (
+    <div className="link-box question">
+      <h2>{action}?</h2>
+      <p>
+        {isInDrive
+          ? `They have changed on ${computer}`
+          : `They have changed in the drive, but not yet on ${computer}`}
+        , in <bdi>{folder}</bdi>. Sync has waited since {formatTimeInSentence(askedAtMs)}.
+      </p>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
+      <ul className="places-changed small" aria-label="Changes" tabIndex={0}>
+        {places.map((place, at) => (
+          // biome-ignore lint/suspicious/noArrayIndexKey: a path may be there as a file and as a folder
+          <li key={at}>
+            <Icon name={place.isFolder ? 'folder' : 'file'} small />
+            <bdi className="grow">{place.path}</bdi>
+            <span className="muted">
+              {place.isFolder ? changesOf(place) : place.removed > 0 ? 'remove' : 'replace'}
+            </span>
+          </li>
+        ))}
+      </ul>
+      <p className="muted small">
+        Keeping brings removed files back, and keeps both versions of replaced ones. Your answer
+        holds for the drive and all computers, and only for these changes.
+      </p>
+      {places.every(({ path }) => mayChange(who, path)) ? (
+        <div className="choices">
+          <button
+            type="button"
+            className="btn main"
+            disabled={isSending}
+            onClick={() => answer('merge')}
+          >
+            Keep the files
+          </button>
+          <button
+            type="button"
+            className="btn line danger"
+            disabled={isSending}
+            onClick={() => answer('apply')}
+          >
+            {action}
+          </button>
+        </div>
+      ) : (
+        <p className="note">You may not change these files. Ask an admin to answer.</p>
+      )}
+    </div>
+  )
+}
+
+function totalsOf({ places }: SyncQuestion) {
+  const sum = (kind: 'removed' | 'replaced') => places.reduce((all, place) => all + place[kind], 0)
+  return { removed: sum('removed'), replaced: sum('replaced') }
+}
+
+/** `remove 30 files and replace 1 file` */
+function changesOf({ removed, replaced }: { removed: number; replaced: number }): string {
+  const parts = [
+    removed > 0 && `remove ${plural(removed, 'file')}`,
+    replaced > 0 && `replace ${plural(replaced, 'file')}`,
+  ]
+  return parts.filter(Boolean).join(' and ')
+}
+
+function sentenceOf(question: SyncQuestion): string {
+  return `Sync would ${changesOf(totalsOf(question))} ${question.isInDrive ? 'in the drive' : 'there'}.`
+}
