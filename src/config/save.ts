@@ -1,5 +1,5 @@
 /** Changes one setting in `config.toml`. */
-import { open, readFile, rename, rm } from 'node:fs/promises'
+import { promises } from 'node:fs'
 import { DpsError, SerialQueue } from '../base/index.js'
 import { configPathOf, defaultConfigFile, formatSetting, parseConfigFile } from './config.js'
 import { setInToml } from './set-in-toml.js'
@@ -14,6 +14,8 @@ const saves = new SerialQueue()
  */
 export function saveSetting(dataDir: string, key: string, value: unknown): Promise<void> {
   return saves.run(async () => {
+    // Every command loads this file, and most of them must not load `fs/promises`.
+    const { open, readFile, rename, rm } = promises
     const path = configPathOf(dataDir)
     const before = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return defaultConfigFile()

@@ -83,7 +83,12 @@ export class LanSwitch {
     await certificates?.start()
     await certificates?.ready(options)
     try {
-      await this.#move(true)
+      await this.#move(true).catch((cause) => {
+        const { code, message } = toDpsError(cause)
+        const hint =
+          'stop that program, or restart the node with another port: dps-node config set api.listen 127.0.0.1:4190'
+        throw code === 'FAILED_PRECONDITION' ? new DpsError(code, message, { cause, hint }) : cause
+      })
       await this.#init.save(true)
     } catch (error) {
       await this.#move(wasOn)

@@ -22,7 +22,7 @@ export const start: CliCommand = async (context) => {
   else if (hasLanFlag) context.refuseDevice('start --lan')
   if ((await findRunningNode(settings.dataDir)) !== undefined) {
     const hint = hasLanFlag
-      ? `change the running one with: dps-node web --${settings.api.lan ? '' : 'no-'}lan`
+      ? `change the running one with: ${settings.api.lan ? 'dps-node web --lan' : 'dps-node web --no-lan'}`
       : 'stop it with: dps-node stop, or choose another with: --data-dir DIR'
     throw new DpsError(
       'FAILED_PRECONDITION',

@@ -193,7 +193,7 @@ test('connect explorer: a node without TLS says how to get it, and keeps no toke
   const { run, json } = await node()
   const { code, stdout, stderr } = await run('connect explorer')
   expect({ code, stdout }).toEqual({ code: 1, stdout: '' })
-  expect(stderr).toMatch(/only over TLS.*config set api.listen 0.0.0.0:\d+/s)
+  expect(stderr).toMatch(/only over TLS.*dps-node web --lan/s)
   expect(await json('token ls')).toEqual([])
 })
 

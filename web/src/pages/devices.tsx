@@ -56,6 +56,7 @@ export function Devices() {
           Add a device
         </button>
       </header>
+      {!isAdding && <LanLine />}
       <div className="scroll">
         {error && <p className="note warn">{error}</p>}
         {devices?.length === 0 && (
@@ -70,7 +71,6 @@ export function Devices() {
             <Line key={device.id} device={device} onRemoved={read} />
           ))}
         </ul>
-        {!isAdding && <LanLine />}
       </div>
       <MessageBox title="Add a device" isOpen={isAdding} onClose={() => setAdding(false)}>
         <Invite devices={devices ?? []} onInvited={read} />

@@ -6,6 +6,7 @@ import { person } from '../state/person'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
+import { Failure, useAttempt } from '../system/attempt'
 import { Command } from './command'
 import { MessageBox } from './message-box'
 
@@ -43,23 +44,17 @@ interface AddressNoteProps {
 
 export function AddressNote({ address, onChange }: AddressNoteProps) {
   const isOwner = useStore(person).user === ''
-  const [isBusy, setBusy] = useState(false)
-  const [problem, setProblem] = useState('')
-  const open = () => {
-    setBusy(true)
-    setLan(true)
-      .then(onChange, ({ message }: Error) => setProblem(`It stays closed: ${message}.`))
-      .finally(() => setBusy(false))
-  }
+  const { isBusy, error, run } = useAttempt()
+  const open = () => run(() => setLan(true).then(onChange))
   if (!address.isForOthers) {
     return (
       <div className="note warn only-here">
         <b>Only browsers on this machine can open the drive.</b>
         {isOwner ? (
           <>
-            Others in your network would still need a login or a link. You can close it again under
-            Devices.
-            <button type="button" className="btn line" disabled={isBusy} onClick={open}>
+            If you open it to your network, others still need a login or a link. You can close it
+            again under Devices.
+            <button type="button" className="btn line" aria-disabled={isBusy} onClick={open}>
               Open it to my network
             </button>
           </>
@@ -68,7 +63,7 @@ export function AddressNote({ address, onChange }: AddressNoteProps) {
             Its owner can open it to the network: <Command words="web --lan" />
           </span>
         )}
-        {problem && <span role="alert">{problem}</span>}
+        <Failure error={error} />
       </div>
     )
   }
