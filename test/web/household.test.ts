@@ -218,8 +218,9 @@ test.skipIf(!canRun || !hasServer('minio')).for(['desktop', 'phone'])(
       () => existsSync(letters) && readdirSync(letters).length === 30,
     )
 
-    // The browser logs the two refusals of the backup.
-    expect(errors.filter((error) => !/status of [45]\d\d/.test(error))).toEqual([])
+    // The browser logs the refusals of the backup. It runs no service worker until it trusts the certificate.
+    const expected = /status of [45]\d\d|SSL certificate error occurred when fetching the script/
+    expect(errors.filter((error) => !expected.test(error))).toEqual([])
   },
 )
 
