@@ -3,8 +3,6 @@ import type { DeviceStatus } from '../../device/index.js'
 import type { CommandContext } from '../api/context.js'
 import { humanTime, shown } from '../output/format.js'
 import { showPairs } from '../sync/rows.js'
-import { pairFilesOf } from '../sync/select.js'
-import { askDaemon } from '../sync/status.js'
 import { askDevice } from './control.js'
 
 /** The exit code is 0 also if the device is offline, and 12 if it was removed. */
@@ -12,7 +10,11 @@ export async function deviceStatus(context: CommandContext): Promise<number> {
   const { signal } = context
   const found = await context.findNode()
   // The states in the device's answer are then up to date.
-  if (found && context.json) await askDaemon(pairFilesOf(context))
+  if (found && context.json) {
+    const { pairFilesOf } = await import('../sync/select.js')
+    const { askDaemon } = await import('../sync/status.js')
+    await askDaemon(pairFilesOf(context))
+  }
   const running =
     found?.isDevice === true
       ? ((await askDevice(found, 'GET /status', { signal })) as DeviceStatus)
