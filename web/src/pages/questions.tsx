@@ -88,9 +88,7 @@ function Question({ question, onDone }: { question: SyncQuestion; onDone(): void
           <li key={at}>
             <Icon name={place.isFolder ? 'folder' : 'file'} small />
             <bdi className="grow">{place.path}</bdi>
-            <span className="muted">
-              {place.isFolder ? changesOf(place) : place.removed > 0 ? 'remove' : 'replace'}
-            </span>
+            <span className="muted">{labelOf(place)}</span>
           </li>
         ))}
       </ul>
@@ -136,6 +134,12 @@ function changesOf({ removed, replaced }: { removed: number; replaced: number })
     replaced > 0 && `replace ${plural(replaced, 'file')}`,
   ]
   return parts.filter(Boolean).join(' and ')
+}
+
+/** The device says whether a place is a folder, so the numbers decide too. */
+function labelOf(place: SyncQuestion['places'][number]): string {
+  if (place.isFolder || place.removed + place.replaced !== 1) return changesOf(place)
+  return place.removed > 0 ? 'remove' : 'replace'
 }
 
 function sentenceOf(question: SyncQuestion): string {
