@@ -185,7 +185,6 @@ describe('a decision for all computers', () => {
     const more = manyFiles(25, 'more/')
     const { drive, a, b } = await syncedPair(peer, { ...OLD, ...more, ...letters(3) })
     a.remove('old')
-    await ask(a)
     a.write({ '0.txt': randomBytes(600 * 1024), '1.txt': '' })
     const question = await ask(a)
     expect(question.places).toContainEqual({

@@ -53,7 +53,7 @@ import {
 } from './report.js'
 import { FolderRevision } from './revision.js'
 import { type BothActions, ROUND_MS, Round } from './round.js'
-import { Samples } from './samples.js'
+import { FileSamples } from './samples.js'
 import { PairState } from './state.js'
 import { findRestoredFiles, prepareMerge } from './step-back.js'
 import { type TransferScope, Transfers } from './transfers.js'
@@ -329,7 +329,10 @@ export class SyncEngine {
     const { tree } = state
     const rules = this.#rules(pass)
     const { held, merged } = await guard.review(whole, {
-      samples: new Samples({ tree, local: this.#local, remote: this.#components.remote }, options),
+      samples: new FileSamples(
+        { tree, local: this.#local, remote: this.#components.remote },
+        options,
+      ),
       filter: this.#ignoreRules.filter,
       answer: options.isDryRun ? undefined : answer,
       options,
@@ -337,6 +340,7 @@ export class SyncEngine {
         rules.isHeld(item) ||
         (item.local !== undefined && item.local.content === undefined) ||
         SIDES.some((side) => !item[side] && !rules.isSurelyGone(item, side)),
+      unsure: (side) => pass.missing[side].unsure(),
       onOutdated: (item) => {
         markStale(pass, item, undefined)
         if (item.folder) stale.set(item, true)

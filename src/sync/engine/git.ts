@@ -5,7 +5,7 @@
 import { inflateSync } from 'node:zlib'
 import { isSameContent, otherSide, type Side, type SyncItem, type SyncTree } from '../plan/index.js'
 import type { PathFilter } from './filter.js'
-import type { Samples } from './samples.js'
+import type { FileSamples } from './samples.js'
 
 const LOOSE = /^objects\/([0-9a-f]{2})\/([0-9a-f]{38}|[0-9a-f]{62})$/
 const PACK = /^objects\/pack\/pack-[0-9a-f]+\.(pack|idx|rev|bitmap|mtimes|promisor)$/
@@ -21,7 +21,7 @@ const FILE_BYTES_MAX = 16 * 1024 * 1024
 export interface GitComponents {
   tree: SyncTree
   filter: PathFilter
-  samples: Samples
+  samples: FileSamples
 }
 
 /** The removals in a repository that lose nothing. `early`: that is unknown until its new objects have travelled. */
@@ -68,7 +68,7 @@ export class GitRepository {
     this.#source = source
   }
 
-  /** @param removals see {@link removalsByRepository} @throws like `Samples` */
+  /** @param removals see {@link removalsByRepository} @throws like `FileSamples` */
   async housekeeping(removals: ReadonlyMap<SyncItem, string>): Promise<Housekeeping> {
     if (this.#hasNewObjects()) return 'early'
     await this.#readIndexes()

@@ -30,7 +30,7 @@ import {
 import type { SyncRemote } from './ports.js'
 import { askedOn, changeOf, DecidedChanges, questionOf } from './question.js'
 import type { MassChange, SyncAnswer } from './report.js'
-import type { Samples } from './samples.js'
+import type { FileSamples } from './samples.js'
 import type { PairState } from './state.js'
 
 const READS_AT_ONCE = 8
@@ -50,12 +50,14 @@ export interface LossGuardComponents {
 
 /** What a review needs from its pass. */
 export interface ReviewScope {
-  samples: Samples
+  samples: FileSamples
   filter: PathFilter
   answer: SyncAnswer | undefined
   options: AbortOptions
   /** Whether a plan leaves the item out until a later scan, read or attempt. */
   isUndecided(item: SyncItem): boolean
+  /** The items that are missing on this side, and that the next scans may find again. */
+  unsure(side: Side): SyncItem[]
   /** The item is no longer as the last scan has found it. */
   onOutdated(item: SyncItem): void
 }
@@ -187,6 +189,7 @@ export class LossGuard {
       )
       this.#applyAnswers(side, scope, review)
     }
+    for (const item of this.#tooEarly(unmarked(), side, scope)) review.held.add(item)
     for (const item of losses) {
       const { harm, isNoise = false } = this.#findingsOf(item)
       if (tree.asked.has(item) || harm === 'edited') continue
@@ -200,6 +203,18 @@ export class LossGuard {
         isNoise,
       ])
     }
+  }
+
+  /** The losses that wait a moment, because removals that aren't certain yet may make them part of a mass change. */
+  #tooEarly(losses: SyncItem[], side: Side, scope: ReviewScope): SyncItem[] {
+    const { tree } = this.#components.state
+    const unsure = scope
+      .unsure(otherSide(side))
+      .filter((item) => item.base && item[side] && !item.folder && !tree.asked.has(item))
+    if (unsure.length === 0) return []
+    const counts = [...losses, ...unsure].map((item) => this.#countOf(item, side))
+    const patterns = tree.child(tree.root, side, IGNORE_FILE)
+    return this.#isMass(counts, side) ? losses.filter((item) => item !== patterns) : []
   }
 
   /** Marks the losses that begin a question, or belong to the open one. */

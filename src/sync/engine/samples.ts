@@ -10,7 +10,7 @@ import type { SyncRemote } from './ports.js'
 const WHOLE_BYTES = 256 * 1024
 const START_BYTES = 4096
 
-export interface SamplesComponents {
+export interface FileSamplesComponents {
   tree: SyncTree
   local: LocalFolder
   remote: Pick<SyncRemote, 'read' | 'download'>
@@ -20,11 +20,11 @@ export interface SamplesComponents {
  * Each method returns undefined if the file can't be read. It throws if the cluster can't be reached, and with an error
  * for which `isOutdated` is true if the file has changed since its scan.
  */
-export class Samples {
-  readonly #components: SamplesComponents
+export class FileSamples {
+  readonly #components: FileSamplesComponents
   readonly #options: AbortOptions
 
-  constructor(components: SamplesComponents, options: AbortOptions) {
+  constructor(components: FileSamplesComponents, options: AbortOptions) {
     this.#components = components
     this.#options = options
   }
