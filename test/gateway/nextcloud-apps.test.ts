@@ -4,7 +4,10 @@
  */
 import { hash } from 'node:crypto'
 import { beforeAll, describe, expect, test } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
+import { treeOf } from '../../src/gateway/webdav/property-operations.js'
 import { parseXmlTree, type XmlTag } from '../../src/parsing/index.js'
+import { collect } from '../support/files.js'
 import { type LocalPeer, startPeers } from '../support/nodes.js'
 
 const DAV = '/remote.php/dav'
@@ -372,6 +375,17 @@ describe('other clients', () => {
     expect((await send('PROPFIND', `${HOME}/ann`, { depth: '0' })).text).toMatch(
       /quota-used-bytes>\d/,
     )
+  })
+
+  test('a folder is not said to be missing because one below it goes away during the listing', async () => {
+    async function* list(path: string) {
+      if (path !== '/top') throw new DpsError('NOT_FOUND', path)
+      yield [{ path: '/top/gone', kind: 'directory' }]
+    }
+    const tree = (path: string) =>
+      collect(treeOf({ namespace: { list }, call: {} } as never, { path } as never, 2))
+    await expect(tree('/top')).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    await expect(tree('/top/gone')).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
   test.for(['/remote.php/webdav', HOME])(

@@ -1,6 +1,6 @@
 /** PROPFIND and PROPPATCH. */
 
-import { SerialQueue } from '../../base/index.js'
+import { DpsError, SerialQueue, toDpsError } from '../../base/index.js'
 import { mayUse } from '../access/principal.js'
 import { ResponseWriter } from '../http/body.js'
 import { LISTING_BYTES } from '../limits/budget.js'
@@ -76,8 +76,12 @@ function levelsOf(request: DavRequest): number {
   return Number(depthOf(request, 'infinity').replace('infinity', 'Infinity'))
 }
 
-/** An entry and so many levels below it. One page after the other, so that large folders need no memory. */
-async function* treeOf(
+/**
+ * An entry and so many levels below it. One page after the other, so that large folders need no memory.
+ *
+ * @throws UNAVAILABLE if a folder below it goes away meanwhile. With 404, a client would take the entry itself for deleted
+ */
+export async function* treeOf(
   { namespace, call }: DavRequest,
   top: PathInfo,
   depth: number,
@@ -87,10 +91,16 @@ async function* treeOf(
   const todo = depth > 0 ? [{ path: top.path, left: depth }] : []
   for (let folder = todo.pop(); folder !== undefined; folder = todo.pop()) {
     const left = folder.left - 1
-    for await (const page of namespace.list(folder.path, options)) {
-      for (const { kind, path } of page)
-        if (left > 0 && kind === 'directory') todo.push({ path, left })
-      yield page.filter(({ kind }) => kind !== 'symlink')
+    try {
+      for await (const page of namespace.list(folder.path, options)) {
+        for (const { kind, path } of page)
+          if (left > 0 && kind === 'directory') todo.push({ path, left })
+        yield page.filter(({ kind }) => kind !== 'symlink')
+      }
+    } catch (cause) {
+      if (folder.path === top.path || toDpsError(cause).code !== 'NOT_FOUND') throw cause
+      const message = `${folder.path} was moved or removed during the listing`
+      throw new DpsError('UNAVAILABLE', message, { cause, hint: 'try again' })
     }
   }
 }
