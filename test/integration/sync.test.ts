@@ -127,6 +127,8 @@ test.skipIf(!canMountExfat() || !hasProgram('pgrep'))(
     await laptop.ok(['sync', 'log', '/docs'])
     await untilSynced(docs)
     await laptop.ok(['stop'])
+    expect((await cli(['sync', 'run', '--data-dir', laptop.dataDir])).code).toBe(1)
+    expect(await shown(stick)).toMatchObject({ message: expect.stringContaining(stick) })
     goOn()
 
     await laptop.start()

@@ -9,7 +9,7 @@ import { MIB, randomBytes } from '../support/data.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { tempDir } from '../support/temp.js'
 import { contentOf } from '../support/trees.js'
-import { syncedPair } from './computer.js'
+import { syncedPair, systemError } from './computer.js'
 
 const ACL = 'system.posix_acl_access'
 /** In the format of Linux: the owner may read and write, the user 4321 may read, the group and others nothing. */
@@ -60,6 +60,37 @@ describe.runIf(process.platform === 'linux' && process.getuid?.() === 0)('as roo
     const tree = { ...changes, large: contentOf(large), [b.copyOf('conflict')]: 'own' }
     await drive.expectEverywhere([b], tree)
     expect(names.map((name) => accessOf(b.at(name)))).toEqual(before)
+  })
+
+  test('a secret stays one after a restart between the rename and the download of a conflict', async () => {
+    const { a, b } = await syncedPair(peer, { saved: 'old', unsaved: 'old' })
+    a.write({ saved: 'new', unsaved: 'new' })
+    await a.sync()
+    b.write({ saved: 'own', unsaved: 'own' })
+    for (const name of ['saved', 'unsaved']) fs.chmodSync(b.at(name), 0o600)
+    // As after a crash before the database had this rename.
+    b.move('unsaved', b.copyOf('unsaved'))
+    const write = vi.spyOn(b.disk, 'write').mockImplementation(async (path, ...rest) => {
+      if (path.includes('incoming')) throw systemError('EIO', 'i/o error')
+      await FolderDisk.prototype.write.call(b.disk, path, ...rest)
+    })
+    await b.sync()
+    expect(b.tree()).not.toHaveProperty('saved')
+    write.mockRestore()
+    b.restart()
+    await b.sync()
+    expect(b.tree()).toMatchObject({ saved: 'new' })
+    for (const name of Object.keys(b.tree())) expect(accessOf(b.at(name)).mode, name).toBe(0o600)
+  })
+
+  test('an old conflict copy gives a new secret of its name no readers', async () => {
+    const { a, b } = await syncedPair(peer, {})
+    b.write({ [b.copyOf('key')]: 'old' })
+    a.write({ key: 'new' })
+    fs.chmodSync(a.at('key'), 0o600)
+    await a.sync()
+    await b.sync()
+    expect(accessOf(b.at('key')).mode).toBe(0o600)
   })
 
   test('new bytes get neither the setuid bit, nor an ACL that the old file lacked', async () => {

@@ -69,6 +69,22 @@ test('a process that has crashed is named, and started again', async () => {
   expect(spawn).toHaveBeenCalledTimes(2)
 })
 
+test('a process that crashes again and again is started less often, until it has synced', async () => {
+  const { child, spawn, live, status } = await start()
+  const crash = () => {
+    child.emit('exit', null, 'SIGABRT')
+    live.start()
+  }
+  for (let crashes = 0; crashes < 3; crashes++) crash()
+  expect(spawn).toHaveBeenCalledTimes(3)
+  expect(status().message).toContain('after 1 minute')
+  await vi.advanceTimersByTimeAsync(60_000)
+  live.start()
+  child.emit('message', SYNCED)
+  crash()
+  expect(spawn).toHaveBeenCalledTimes(5)
+})
+
 test('the log keeps its newest lines in about 2 MiB, and skips a damaged one', () => {
   const files = pairFiles()
   const log = new ActivityLog(files, id)

@@ -51,7 +51,11 @@ export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) 
     const { client } = await context.node()
     const sync = new PairSync({ client, files, device: machineName(context) }, pair)
     try {
-      await expectAnswer(pair.local, context)
+      await expectAnswer(pair.local, context).catch((error) => {
+        // Otherwise the drive would be told the state after the last pass.
+        if (!dryRun && !context.signal.aborted) sync.noteError(error)
+        throw error
+      })
       codes.push(await (dryRun ? showPlan(context, sync) : runPair(context, sync)))
     } catch (thrown) {
       const { code, message } = toDpsError(thrown)

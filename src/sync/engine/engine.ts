@@ -20,7 +20,13 @@ import {
 import { BatchSize } from './batch-size.js'
 import { type FolderSelection, IGNORE_FILE, isLitter, patternOfPath } from './filter.js'
 import { type Exposure, IgnoreRules } from './ignore-rules.js'
-import { type DiskClaim, LocalActions, mayBeEqual, remoteVersionOf } from './local-actions.js'
+import {
+  type DiskClaim,
+  findConflictCopies,
+  LocalActions,
+  mayBeEqual,
+  remoteVersionOf,
+} from './local-actions.js'
 import {
   changedMeanwhile,
   isOutdated,
@@ -599,6 +605,7 @@ export class SyncEngine {
   async #act(pass: Pass, plan: SyncPlan): Promise<void> {
     const { state, progress, transfers } = pass
     const { tree } = state
+    findConflictCopies(tree, this.#local, this.#init.device)
     progress.totalItems = progress.doneItems + plan.pending.items
     progress.totalBytes = progress.doneBytes + plan.pending.sizeBytes - transfers.doneBytes
     pass.options.onProgress?.(progress)

@@ -9,7 +9,9 @@ import {
 } from '../../base/index.js'
 import {
   changed,
+  isCopyBy,
   isSameContent,
+  originalName,
   recordAction,
   type Side,
   type SyncAction,
@@ -75,6 +77,20 @@ export function mayBeEqual({ local, remote }: SyncItem): boolean {
     local!.kind === 'file' &&
     local!.sizeBytes === remote!.sizeBytes
   )
+}
+
+/** Finds the {@link LocalFolder.conflictCopies} that a restart has forgotten, by their names. The newest copy counts. */
+export function findConflictCopies(tree: SyncTree, local: LocalFolder, device: string): void {
+  const pending = [...tree.conflicts].flatMap((copy) => {
+    if (copy.local?.kind !== 'file') return []
+    const { parent, name, mode } = copy.local
+    const item = tree.child(parent, 'remote', originalName(name))
+    if (!item || item.local || local.conflictCopies.has(item) || !isCopyBy(device, name)) return []
+    // The copy may be from an earlier file of this name, so it must not add readers.
+    return (mode & ~item.remote!.mode & 0o044) === 0 ? { item, copy } : []
+  })
+  for (const { item, copy } of pending.sort((a, b) => a.copy.ctimeMs - b.copy.ctimeMs))
+    local.conflictCopies.set(item, copy)
 }
 
 /**

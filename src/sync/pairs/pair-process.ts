@@ -3,7 +3,7 @@
  * process with such a thread can't end. See docs/decisions/0154-a-process-for-each-pair.md.
  */
 import type { ChildProcess } from 'node:child_process'
-import { raceSignal, systemClock, toDpsError } from '../../base/index.js'
+import { MINUTE_MS, plural, raceSignal, systemClock, toDpsError } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import type { PairFiles, SyncPair } from './pair-files.js'
 import { doubted, isAtRest, type SyncStatus } from './status.js'
@@ -22,6 +22,8 @@ const LATE_SECONDS = 3
 const HUNG_SECONDS = 20
 /** The process is then killed. Sync may end at any moment. */
 const STOP_MS = 3_000
+/** The wait before a start, after so many failures without a synced state between them. The last one repeats. */
+const RESTART_MS = [0, 0, 0, MINUTE_MS, 5 * MINUTE_MS, 15 * MINUTE_MS]
 
 const LATE = 'waiting for the local folder, which does not answer'
 const HUNG =
@@ -52,6 +54,9 @@ export class PairProcess {
   #isReady = false
   #check: Check | undefined
   #isHung = false
+  #failures = 0
+  /** By `performance.now`. */
+  #restartAtMs = 0
 
   constructor(components: PairProcessComponents, pair: SyncPair) {
     this.#components = components
@@ -59,9 +64,9 @@ export class PairProcess {
     this.#status = new StatusWriter(components.files, pair.id, systemClock)
   }
 
-  /** Does nothing while the process is running. */
+  /** Does nothing while the process is running, or has just failed repeatedly. */
   start(): void {
-    if (this.#child) return
+    if (this.#child || performance.now() < this.#restartAtMs) return
     this.#setStatus((before) => ({ ...doubted(before), progress: undefined }))
     const child = this.#components.spawn(this.#pair.id)
     this.#child = child
@@ -130,6 +135,7 @@ export class PairProcess {
   #onReply(reply: PairReply): void {
     this.#isReady = true
     if (typeof reply !== 'string') {
+      if (isAtRest(reply)) this.#failures = 0
       this.#components.onStatus(reply)
       return
     }
@@ -146,8 +152,14 @@ export class PairProcess {
   #onEnd(child: ChildProcess, failure: string | undefined): void {
     if (this.#child !== child) return
     this.#forget()
-    if (failure === undefined) this.#setStatus(doubted)
-    else this.#stopWith(`the process that syncs it has failed (${failure}), and is started again`)
+    if (failure === undefined) {
+      this.#setStatus(doubted)
+      return
+    }
+    const waitMs = RESTART_MS[++this.#failures] ?? RESTART_MS.at(-1)!
+    this.#restartAtMs = performance.now() + waitMs
+    const when = waitMs > 0 ? ` after ${plural(waitMs / MINUTE_MS, 'minute', 'minutes')}` : ''
+    this.#stopWith(`the process that syncs it has failed (${failure}), and is started again${when}`)
   }
 
   #forget(): void {

@@ -133,8 +133,7 @@ export class PairSync {
       // No pass succeeds until the database has room again.
       if (!isDryRun && toDpsError(error).code === 'RESOURCE_EXHAUSTED')
         await this.#prune({ ...options, isFull: true })
-      if (!isDryRun && !stopping.signal.aborted && error !== CHANGED)
-        this.#setStatus((before) => statusAfterError(before, error))
+      if (!isDryRun && !stopping.signal.aborted && error !== CHANGED) this.noteError(error)
       throw error
     } finally {
       clearInterval(timer)
@@ -214,6 +213,11 @@ export class PairSync {
       this.#status.log.flush()
       if (answer && isAnswerUsed && files.readAnswer(id)?.id === answer.id) files.removeAnswer(id)
     }
+  }
+
+  /** Sets the status after a pass that has failed, or could not begin. */
+  noteError(error: unknown): void {
+    this.#setStatus((before) => statusAfterError(before, error))
   }
 
   /** See {@link doubted}. */

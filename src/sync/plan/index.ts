@@ -13,6 +13,13 @@ export {
   SyncItem,
   withExecutable,
 } from './entry.js'
-export { IGNORE_FILE, interimPrefix, isInterimName, withoutInterimNames } from './names.js'
+export {
+  IGNORE_FILE,
+  interimPrefix,
+  isCopyBy,
+  isInterimName,
+  originalName,
+  withoutInterimNames,
+} from './names.js'
 export { type PlanRules, planSync, type SyncPlan } from './planner.js'
 export { type AskedLoss, isKnown, SyncTree } from './tree.js'

@@ -15,6 +15,15 @@ export function isConflictName(name: string): boolean {
   return parseConflictName(name) !== undefined
 }
 
+/** Whether it is the name of a conflict copy that this computer has made. */
+export function isCopyBy(device: string, name: string): boolean {
+  return parseConflictName(name)?.device === deviceInName(device)
+}
+
+function deviceInName(device: string): string {
+  return shortened(device.replace(/[^\p{L}\p{N}_-]+/gu, '-'), 40)
+}
+
 /** The name of which this one is a conflict copy, or the name itself. */
 export function originalName(name: string): string {
   return parseConflictName(name)?.original ?? name
@@ -33,7 +42,7 @@ export function conflictName(
 ): string {
   const original = originalName(name)
   const extension = isFolder ? '' : (EXTENSION.exec(original)?.[0] ?? '')
-  const device = shortened(label.device.replace(/[^\p{L}\p{N}_-]+/gu, '-'), 40)
+  const device = deviceInName(label.device)
   const tail = ` (conflict, ${device}, ${label.day}${number > 1 ? `, ${number}` : ''})${extension}`
   const stem = original.slice(0, original.length - extension.length)
   return shortened(stem, NAME_BYTES_MAX - Buffer.byteLength(tail)) + tail
