@@ -1,5 +1,5 @@
 /** An admin sets up a vault through the API, as the web app does. */
-import { readdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'
@@ -32,10 +32,14 @@ test('vault: wrong input changes nothing, and a caller that goes away loses noth
   const request = { name: 'v', recipient: await recipientOfNew(home.words), options }
   const used = tempDir()
   writeFileSync(join(used, 'notes.txt'), '')
+  mkdirSync(join(used, 'sub', 'mine'), { recursive: true })
+  const link = join(used, 'link')
+  symlinkSync(mkdtempSync(join(tempDir(), 'empty')), link)
   for (const [wrong, why] of [
     [{ login: { ...login, secretAccessKey: 'planted' } }, 'refuses'],
     [{}, "there is no bucket 'friends'"],
     [{ location: used }, 'has other files'],
+    [{ location: `${link}/../sub` }, 'has other files'],
     [{ location: join(used, 'notes.txt', 'vault') }, "can't be used"],
     [{ location: join(used, 'usb', 'vault') }, 'is not there'],
     [{ isOverflow: true }, 'only the owner'],
@@ -48,7 +52,8 @@ test('vault: wrong input changes nothing, and a caller that goes away loses noth
     })
     await expect(adding).rejects.toThrow(why)
   }
-  expect(readdirSync(used)).toEqual(['notes.txt'])
+  expect(readdirSync(used).sort()).toEqual(['link', 'notes.txt', 'sub'])
+  expect(readdirSync(join(used, 'sub'))).toEqual(['mine'])
   expect(provider.passed.filter(({ method }) => method === 'PUT')).toEqual([])
   expect(await backupOf(admin)).toMatchObject({ state: 'missing' })
 
@@ -72,8 +77,16 @@ test('vault: wrong input changes nothing, and a caller that goes away loses noth
   expect(JSON.stringify((await home.restore()).tree)).toContain('a.txt')
   expect(JSON.stringify(await vaults.listVaults({}))).not.toContain(login.secretAccessKey)
   await vaults.setVault({ name: 'v', options: { login } })
-  for (const change of [{ endpoint: 'http://127.0.0.1:2' }, { isOverflow: true }, { lockMs: 0 }])
+  for (const change of [
+    { endpoint: 'http://127.0.0.1:2' },
+    { isOverflow: true },
+    { lockMs: 0 },
+    { paths: ['/files'] },
+    { limitBytesPerSecond: 1024 },
+  ])
     await expect(vaults.setVault({ name: 'v', options: change })).rejects.toThrow('only the owner')
+  const cold = { name: 'cold', needed: 1, shards: 1, cold: { vault: 'v', afterMs: 1000 } }
+  await expect(admin.durability.setPolicy(cold)).rejects.toThrow('only the owner')
 
   await home.ok('vault set v --overflow')
   expect(await backupOf(admin)).toMatchObject({ state: 'missing' })

@@ -17,6 +17,7 @@ import { itsPath, noPaths, type ServiceMethods } from './methods.js'
 import { versionFromWire } from './namespace-codec.js'
 import { map, throttleProgress } from './progress.js'
 import { LISTING_SIZE } from './sizes.js'
+import { checkOwnToken } from './vault-service.js'
 
 export interface DurabilityServiceComponents {
   copies: CopiesControl
@@ -91,7 +92,10 @@ export function durabilityService({
     },
     setPolicy: {
       verb: 'manage',
-      run: ({ name, ...policy }, { options }) => policies.set(name, policy, options),
+      run({ name, ...policy }, call) {
+        if (policy.cold) checkOwnToken(call, 'let a policy move files to a vault')
+        return policies.set(name, policy, call.options)
+      },
     },
     applyPolicy: {
       verb: 'write',

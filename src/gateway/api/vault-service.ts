@@ -26,8 +26,9 @@ export function vaultService(
       verb: 'manage',
       run: async ({ name, recipient, options, dryRun, needsBucket }, call) => {
         const changes = changesOf(options)
-        const needsEmptyFolder = !isLocal(call)
-        if (!isLocal(call)) refuseAny([changes.lockMs, changes.isOverflow].filter(Boolean))
+        if (changes.lockMs || changes.isOverflow)
+          checkOwnToken(call, 'lock a vault, or make it the overflow')
+        const needsEmptyFolder = !call.principal.verbs.has('local')
         const how = { ...call.options, dryRun, needsBucket, needsEmptyFolder }
         return setup.add(name, recipient, changes, how)
       },
@@ -36,8 +37,9 @@ export function vaultService(
       verb: 'manage',
       run: async ({ name, options }, call) => {
         const changes = changesOf(options)
-        const { login: _, paths: __, limitBytesPerSecond: ___, ...others } = changes
-        if (!isLocal(call)) refuseAny(Object.values(others))
+        const { login: _, ...others } = changes
+        if (Object.values(others).some((value) => value !== undefined))
+          checkOwnToken(call, 'change more of a vault than its login')
         return setup.set(name, changes, call.options).then(nothing)
       },
     },
@@ -87,18 +89,17 @@ export function vaultService(
   }
 }
 
-function isLocal({ principal }: ApiCall): boolean {
-  return principal.verbs.has('local')
-}
-
-/** A stolen login must not move the only copies of files to a store of its own, or lock objects for a year. */
-function refuseAny(values: readonly unknown[]): void {
-  if (values.every((value) => value === undefined)) return
-  throw new DpsError(
-    'PERMISSION_DENIED',
-    'only the owner of the node can move a vault, lock it, or make it the overflow',
-    { hint: 'run on the machine of this node: dps-node vault set --help' },
-  )
+/**
+ * A stolen login of an admin must not move the only copies of files to a store of its own, lock objects for a year, or
+ * take folders out of a backup.
+ *
+ * @throws PERMISSION_DENIED unless the caller has the token of this node
+ */
+export function checkOwnToken({ principal }: ApiCall, what: string): void {
+  if (principal.verbs.has('local')) return
+  throw new DpsError('PERMISSION_DENIED', `only the owner of the node can ${what}`, {
+    hint: 'run the command on the machine of this node, without a token',
+  })
 }
 
 function changesOf(options: VaultOptions | undefined): VaultChanges {

@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { realpath, rm } from 'node:fs/promises'
-import { basename, dirname, join, sep } from 'node:path'
+import { basename, dirname, join, normalize, sep } from 'node:path'
 import {
   type AbortOptions,
   DAY_MS,
@@ -478,7 +478,7 @@ export class VaultSetup {
     checkSettings(settings)
     if (isInS3(settings))
       return { settings, login: login ?? (await this.#components.repositories.loginOf(before)) }
-    await checkIsApart(settings.location, this.#components.dataDir)
+    await checkIsApart(normalize(settings.location), this.#components.dataDir)
     return {
       settings: { ...settings, endpoint: '', region: '', ca: '', login: DEFAULTS.login },
       login: undefined,

@@ -2,7 +2,7 @@
 
 import { setMaxListeners } from 'node:events'
 import { mkdir, open, readdir, rm, stat } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { basename, dirname, join, normalize } from 'node:path'
 import {
   type AbortOptions,
   BandwidthLimit,
@@ -52,7 +52,8 @@ export class FolderStore implements ObjectStore {
   #answering = childController()
 
   constructor(root: string) {
-    this.#root = root
+    // After a symlink, the system takes `..` for another folder than `join` does.
+    this.#root = normalize(root)
   }
 
   create({ isLocked, needsEmptyFolder, signal }: StoreCreateOptions): Promise<void> {
