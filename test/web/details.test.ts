@@ -70,37 +70,34 @@ test.skipIf(!hasBrowser)(
   },
 )
 
-test.skipIf(!hasBrowser)(
-  'cold files are marked, and the dashboard shows the off-site copy',
-  async () => {
-    const node = await spawnNode()
-    await putFiles(node, { '/old.zip': 'old'.repeat(500_000), '/warm.txt': 'warm' })
-    await new TestVault().addTo(node)
-    await node.ok([
-      'policy',
-      'set',
-      'archive',
-      '--replicas',
-      '1',
-      '--cold-after',
-      '1s',
-      '--vault',
-      VAULT,
-    ])
-    await node.ok(['policy', 'apply', '/old.zip', 'archive'])
-    await expect
-      .poll(async () => JSON.parse((await node.ok(['vault', 'ls', '--json'])).stdout).coldFiles)
-      .toBe(1)
-    const { page, errors } = await openDrive({ node })
-    await row(page, 'old.zip').getByText('Cold').click()
-    await page.getByText(`Only in the vault “${VAULT}”`).waitFor()
-    expect(await row(page, 'warm.txt').getByText('Cold').count()).toBe(0)
-    await page.goto(`${node.api}/#system`)
-    await page.getByRole('heading', { name: 'Off-site copies' }).waitFor()
-    await page.getByText('only the off-site copy is left').waitFor()
-    await page.getByText('1 cold file (').scrollIntoViewIfNeeded()
-    expect(await page.locator('body').innerText()).not.toMatch(/zone|\b1 (files|nodes|copies)/i)
-    expect(await barriers(page)).toEqual([])
-    expect(errors).toEqual([])
-  },
-)
+test.skipIf(!hasBrowser)('cold files are marked, and the dashboard shows the vault', async () => {
+  const node = await spawnNode()
+  await putFiles(node, { '/old.zip': 'old'.repeat(500_000), '/warm.txt': 'warm' })
+  await new TestVault().addTo(node)
+  await node.ok([
+    'policy',
+    'set',
+    'archive',
+    '--replicas',
+    '1',
+    '--cold-after',
+    '1s',
+    '--vault',
+    VAULT,
+  ])
+  await node.ok(['policy', 'apply', '/old.zip', 'archive'])
+  await expect
+    .poll(async () => JSON.parse((await node.ok(['vault', 'ls', '--json'])).stdout).coldFiles)
+    .toBe(1)
+  const { page, errors } = await openDrive({ node })
+  await row(page, 'old.zip').getByText('Cold').click()
+  await page.getByText(`Only in the vault “${VAULT}”`).waitFor()
+  expect(await row(page, 'warm.txt').getByText('Cold').count()).toBe(0)
+  await page.goto(`${node.api}/#system`)
+  await page.getByRole('heading', { name: 'Vaults' }).waitFor()
+  await page.getByText('only the copy in the vault is left').waitFor()
+  await page.getByText('1 cold file (').scrollIntoViewIfNeeded()
+  expect(await page.locator('body').innerText()).not.toMatch(/zone|\b1 (files|nodes|copies)/i)
+  expect(await barriers(page)).toEqual([])
+  expect(errors).toEqual([])
+})

@@ -1,4 +1,4 @@
-/** How old the off-site copies are, and what only the vaults have. */
+/** How old the copies in the vaults are, and what only these have. */
 import type { Watched } from '../state/cluster'
 import { formatBytes, formatTimeInSentence, plural } from '../ui/format'
 
@@ -6,7 +6,7 @@ export function Vaults({ vaults }: Pick<Watched['cluster'], 'vaults'>) {
   if (vaults.length === 0) return null
   return (
     <section>
-      <h2>Off-site copies</h2>
+      <h2>Vaults</h2>
       <table className="plain">
         <tbody>
           {vaults.map((vault) => (

@@ -14,7 +14,7 @@ export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched
       <p className="small">
         <b>There is only one node.</b> If it fails,{' '}
         {complete.length > 0
-          ? `only the off-site copy is left${unless}.`
+          ? `only the copy in the vault is left${unless}.`
           : 'your files are gone with it.'}
       </p>
     )
