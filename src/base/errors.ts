@@ -56,7 +56,7 @@ const ERROR_REASONS = {
   /** The store of a vault answers, but withholds an object or a part of a listing. Nothing is known to be damaged. */
   READ_REFUSED: 'any node',
   /** A path begins with the name of a bucket that an S3 client has made, and no folder has that name. */
-  IS_BUCKET: 'local',
+  IS_BUCKET: 'any node',
 } as const
 
 /**

@@ -7,7 +7,6 @@
  * const client = new ApiClient({ url, token })
  * const { peerId } = await client.node.id({})
  */
-export { refuseBucketName } from './bucket-names.js'
 export {
   ApiClient,
   type ApiClientInit,

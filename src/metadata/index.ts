@@ -199,6 +199,7 @@ export {
   BUDGETS,
   type BucketPolicy,
   basisOf,
+  bucketIsNoFolder,
   type ChangeNote,
   COPY_ITEMS_MAX,
   type CopyItem,

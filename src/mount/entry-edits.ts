@@ -250,6 +250,7 @@ function timeOf(timeNs: bigint | 'now'): bigint {
 function acceptIf(isRepeated: boolean, code: string) {
   return (thrown: unknown): undefined => {
     const error = toDpsError(thrown)
+    if (error.reason === 'IS_BUCKET') throw thrown
     // The kernel has checked the kinds of the entries already, so only a folder that isn't empty remains.
     if (error.code === 'FAILED_PRECONDITION') throw new Refusal('ENOTEMPTY')
     if (!isRepeated || error.code !== code) throw thrown

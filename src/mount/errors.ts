@@ -30,5 +30,7 @@ export class Refusal {
 }
 
 export function errnoOf(thrown: unknown): ErrnoName {
-  return thrown instanceof Refusal ? thrown.error : ERRNO_OF[toDpsError(thrown).code]
+  if (thrown instanceof Refusal) return thrown.error
+  const { code, reason } = toDpsError(thrown)
+  return code === 'FAILED_PRECONDITION' && reason === 'IS_BUCKET' ? 'EPERM' : ERRNO_OF[code]
 }

@@ -1,6 +1,5 @@
 /** The command `cp`. */
 import { DpsError, toDpsError } from '../../base/index.js'
-import { refuseBucketName } from '../../client/index.js'
 import type { CliCommand, Operand } from '../api/context.js'
 import { entryAt } from '../api/paths.js'
 import { clusterPath } from '../api/target.js'
@@ -22,7 +21,6 @@ export const copy: CliCommand = async (context, [source, target], options) => {
   }
   const { ifVersion, ifTargetVersion } = options as Record<string, number | undefined>
   const request = { from, to, versionFrom: ifVersion, versionTo: ifTargetVersion }
-  await refuseBucketName(client, to, { signal })
   context.progress.waiting('copying')
   const copied = await client.namespace
     .copy(request, { signal, timeoutMs: COPY_TIMEOUT_MS })

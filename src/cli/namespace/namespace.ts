@@ -3,7 +3,7 @@
 import { lstat } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
-import { type ApiClient, refuseBucketName } from '../../client/index.js'
+import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { CliCommand, CommandContext, Operand } from '../api/context.js'
 import { LastingNode } from '../api/lasting-node.js'
@@ -33,7 +33,6 @@ export const put: CliCommand = async (context, [source, target], options) => {
       throw usageError('a file from stdin needs a name', 'give one: dps-node put - /notes.txt')
     }
     const { client } = await context.node()
-    await refuseBucketName(client, path, { signal })
     context.progress.start('putting')
     await report.follow(client.put(context.io.stdin, path, { ...wire, progressHz, signal }))
     return report.finish()
@@ -60,7 +59,6 @@ export const put: CliCommand = async (context, [source, target], options) => {
   // A remote node has not answered yet. An attempt that was cut may have changed the version.
   const isRepeated = !offline && !context.isRemote && expected.version === undefined
   if (isRepeated) await node.notePosition(path)
-  await refuseBucketName(client, path === ROOT ? `/${basename(at)}` : path, { signal })
   try {
     await report.follow(isRepeated ? node.stream(putPath) : putPath(client))
   } catch (error) {
@@ -104,7 +102,6 @@ async function putContent(
   }
   const { client } = await context.node()
   const request = { cid, path: clusterPath(String(target)), ...how }
-  await refuseBucketName(client, request.path, { signal: context.signal })
   context.progress.waiting('fetching what is missing')
   const answer = await client.namespace.putContent(request, {
     signal: context.signal,
@@ -152,7 +149,6 @@ export const mkdir: CliCommand = async (context, [given], options) => {
   const { client } = await context.node()
   const { signal } = context
   for (const path of paths) {
-    await refuseBucketName(client, path, { signal })
     const made = await client.namespace.mkdir({ path, parents }, { signal }).catch((error) => {
       throw error instanceof DpsError && error.code === 'NOT_FOUND' && !parents
         ? new DpsError(error.code, error.message, { hint: 'make its parents too: -p' })
@@ -172,7 +168,6 @@ export const move: CliCommand = async (context, [from, to], options) => {
   const { client } = await context.node()
   const { ifVersion, ifTargetVersion } = options as Record<string, number | undefined>
   const request = { ...paths, versionFrom: ifVersion, versionTo: ifTargetVersion }
-  await refuseBucketName(client, paths.to, { signal: context.signal })
   const moved = await client.namespace.move(request, { signal: context.signal })
   if (context.json) {
     const { path, version, replaced } = moved

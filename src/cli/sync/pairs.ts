@@ -3,7 +3,6 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, statSync } from 'node:fs'
 import { isAbsolute, join, posix, relative, sep } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
-import { refuseBucketName } from '../../client/index.js'
 import { otherDisks } from '../../store/index.js'
 import type { SyncPair } from '../../sync/index.js'
 import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
@@ -354,7 +353,9 @@ async function checkRemote(
       throw new DpsError('PERMISSION_DENIED', 'this device may only read', {
         hint: 'add: --download-only',
       })
-    await refuseBucketName(client, remote, call)
+    await client.namespace.statPath({ path: remote, stale: true }, call).catch((error) => {
+      if (toDpsError(error).reason === 'IS_BUCKET') throw error
+    })
     // The first pass creates missing folders, unless a file is in the way.
     for (let path = remote; ; path = posix.dirname(path)) {
       const { folder } = await client.sync.checkFolder({ path }, call)

@@ -4,6 +4,7 @@ import type { CID } from 'multiformats/cid'
 import { DpsError, shellWord } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
+  bucketIsNoFolder,
   coldParts,
   type EntryInfo,
   entryIn,
@@ -87,20 +88,11 @@ export function namingBucket<T>(
   }
 }
 
-function checkNoBucket(view: View, path: string, scope: Scope | undefined): void {
+function checkNoBucket(view: View, path: string, scope?: Scope): void {
   const [name = ''] = namesOfPath(path)
-  const bucket = s3BucketName(name)
   const top = entryIn(view, ROOT_DIRECTORY, name)
   if (top !== undefined && isShown(scope, { path: `/${name}`, kind: top.kind })) return
-  if (entryIn(view, ROOT_DIRECTORY, bucket) === undefined) return
-  throw new DpsError(
-    'NOT_FOUND',
-    `/${name} is no folder: an S3 client has made the bucket ${bucket}`,
-    {
-      reason: 'IS_BUCKET',
-      hint: `open it with an S3 client; to list its objects: dps-node ls ${bucket}`,
-    },
-  )
+  if (entryIn(view, ROOT_DIRECTORY, s3BucketName(name))) throw bucketIsNoFolder('NOT_FOUND', name)
 }
 
 /** Where a new entry is created: its directory and its name there. */
@@ -116,6 +108,7 @@ export interface Destination {
  * @throws NOT_FOUND or FAILED_PRECONDITION when the directory doesn't exist
  */
 export function destinationOf(view: View, path: string, name: string): Destination {
+  checkNoBucket(view, path)
   const names = namesOfPath(path)
   const inside = path.endsWith('/')
   const there = inside ? existing(view, names) : lookUp(view, names)
@@ -138,6 +131,7 @@ export function destinationOf(view: View, path: string, name: string): Destinati
  * @throws NOT_FOUND or FAILED_PRECONDITION when the directory above doesn't exist
  */
 export function folderDestinationOf(view: View, path: string, name: string): Destination {
+  checkNoBucket(view, path === '/' ? `/${name}` : path)
   return path.endsWith('/') ? destinationOf(view, path, name) : namedDestination(view, path)
 }
 

@@ -4,6 +4,8 @@
  * slash, so listings of the root leave buckets out. Pure.
  */
 
+import { DpsError } from '../../base/index.js'
+
 const PREFIX = 's3://'
 /** The names that buckets can have in S3. */
 const NAME = '(?!xn--|[^/]*\\.\\.|\\d+\\.\\d+\\.\\d+\\.\\d+(?:/|$))[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]'
@@ -36,6 +38,22 @@ export function s3BucketName(bucket: string): string {
 /** The name of the bucket with this directory. Undefined if it is an ordinary folder. */
 export function nameOfS3Bucket(name: string): string | undefined {
   return isBucketName(name) ? name.slice(PREFIX.length) : undefined
+}
+
+/** The error for a caller who wants the folder `/photos`, where there is only the bucket `s3://photos`. */
+export function bucketIsNoFolder(
+  code: 'NOT_FOUND' | 'FAILED_PRECONDITION',
+  name: string,
+): DpsError {
+  const bucket = s3BucketName(name)
+  return new DpsError(
+    code,
+    `/${name} can't be a folder: an S3 client has made the bucket ${bucket}`,
+    {
+      reason: 'IS_BUCKET',
+      hint: `choose another name, or use an S3 client; to list its objects: dps-node ls ${bucket}`,
+    },
+  )
 }
 
 /** The folder of unfinished multipart uploads, below the root. */

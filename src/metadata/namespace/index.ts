@@ -21,6 +21,7 @@ export type {
 } from '../../wire/state/types.js'
 export { basisOf } from './basis.js'
 export {
+  bucketIsNoFolder,
   DRAFT_SUFFIX,
   isBucketName,
   isForS3Only,

@@ -10,7 +10,7 @@ import {
   noAnswer,
   toDpsError,
 } from '../../base/index.js'
-import { type ApiClient, keptChunks, refuseBucketName } from '../../client/index.js'
+import { type ApiClient, keptChunks } from '../../client/index.js'
 import { cutPieces, DIGEST_BYTES, fastCdcChunking, MIN_CHUNK_BYTES } from '../../content/index.js'
 import type {
   ApplyChangesResponse,
@@ -111,7 +111,6 @@ export class ApiRemote implements SyncRemote {
   }
 
   async createFolder(options: AbortOptions): Promise<void> {
-    await refuseBucketName(this.#client, this.#folder, callOf(options))
     await this.#client.namespace.mkdir({ path: this.#folder, parents: true }, callOf(options))
   }
 

@@ -121,6 +121,15 @@ test('commands name the buckets of S3 clients, and take none of them for a folde
     const { code, stderr } = await run(command, { cwd, stdin })
     expect([code > 0, stderr], command).toEqual([true, expect.stringContaining('ls s3://app')])
   }
+  // The node refuses, so the browser, WebDAV and mounts get the same answer.
+  const refusal = { code: 'FAILED_PRECONDITION', reason: 'IS_BUCKET' }
+  await expect(client.namespace.mkdir({ path: '/app' })).rejects.toMatchObject(refusal)
+  await expect(client.namespace.move({ from: '/tail', to: '/app' })).rejects.toMatchObject(refusal)
+  // A folder that was there before the bucket can still be brought back.
+  await run('rm -r /tail')
+  await s3.send('PUT', '/tail')
+  expect((await run('restore /tail')).code).toBe(0)
+  expect((await run('stat /tail')).stdout).toContain('directory')
   expect((await run('sync add app s3://app', { cwd })).stderr).toContain('sync needs a folder')
   expect((await run('get / -o all', { cwd })).stderr).toContain('s3://app is not saved')
   await s3.send('PUT', '/logs/a/b', { body: 'new' })

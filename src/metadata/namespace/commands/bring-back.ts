@@ -26,6 +26,7 @@ export const bringBack = namespaceCommand({
   audit: null,
   apply: (draft, { items, by }) => {
     checkAuthor(by)
+    draft.isRestoring = true
     return applyItems(draft, items, (item) => bringBackItem(draft, item, by))
   },
 })

@@ -46,7 +46,7 @@ import {
   type Span,
   sealedStates,
 } from '../../seals/index.js'
-import { isBucketName, UPLOADS_FOLDER } from '../bucket-names.js'
+import { bucketIsNoFolder, isBucketName, s3BucketName, UPLOADS_FOLDER } from '../bucket-names.js'
 import { identityOf, irreversibleKey, LOG_INDEX } from '../change-notes.js'
 import {
   DIRECTORIES,
@@ -136,6 +136,8 @@ export class NamespaceDraft implements NamespaceTree {
   author: { readonly by: string; readonly change: number } | undefined
   /** Set by a command that moves an entry. */
   move: { readonly from: EntryName; readonly to: EntryName } | undefined
+  /** Set by commands that bring back what was there. A bucket with the name of a folder must not prevent that. */
+  isRestoring = false
 
   constructor(context: ApplyContext) {
     const { view, timeMs, index, rights } = context
@@ -317,6 +319,7 @@ export class NamespaceDraft implements NamespaceTree {
     if (entry !== undefined && entry.kind !== 'file' && isBucketName(parent.name)) {
       throw new DpsError('FAILED_PRECONDITION', `a bucket can only contain files, no ${entry.kind}`)
     }
+    if (entry?.kind === 'directory' && before === undefined) this.#checkNoBucket(directory, name)
     if (before?.kind === 'directory') this.quotas.checkMovable(before.directoryId)
     this.usage.entryChanged(directory, before, entry)
     if (entry?.kind === 'directory') this.usage.folderPlaced(entry.directoryId, directory)
@@ -337,6 +340,13 @@ export class NamespaceDraft implements NamespaceTree {
       if (before !== undefined) this.#countKind(before, -1)
       if (entry !== undefined) this.#countKind(entry, 1)
     }
+  }
+
+  /** A new folder with the name of a bucket would not have its objects, and S3 clients would never see the folder. */
+  #checkNoBucket(directory: DirectoryId, name: string): void {
+    if (directory !== ROOT_DIRECTORY || this.isRestoring) return
+    if (this.entry(directory, s3BucketName(name)))
+      throw bucketIsNoFolder('FAILED_PRECONDITION', name)
   }
 
   /** Changes an entry without changing its directory's times. */

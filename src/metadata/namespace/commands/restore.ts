@@ -44,6 +44,7 @@ export const restore = namespaceCommand({
   audit: null,
   apply: (draft, { items, by }) => {
     checkAuthor(by)
+    draft.isRestoring = true
     return applyItems(draft, items, (item) => restoreItem(draft, item, by))
   },
 })
