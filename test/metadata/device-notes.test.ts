@@ -135,6 +135,17 @@ test('a device that flaps causes few writes, and shares its alerts with those th
   expect(alerts()).toEqual(['Sync on laptop and 2 other devices waits for an answer'])
 })
 
+test('a report that is too long, or that the state refuses, silences no other device', async () => {
+  const { addDevice, pass, start } = await world()
+  const { notes, alerts } = await start()
+  for (const id of ['aaaaaaaaaa', 'bbbbbbbbbb']) await addDevice(id)
+  notes.heard('aaaaaaaaaa', [{ ...pair('asking'), files: 2 ** 64 }])
+  notes.heard('bbbbbbbbbb', Array(2_000).fill(pair('asking')))
+  notes.heard(LAPTOP, [pair('stopped')])
+  await pass(5 * MINUTE_MS)
+  expect(alerts()).toEqual(['Sync on laptop waits for an answer', 'Sync on laptop has stopped'])
+})
+
 test('questions and answers are bounded, and expire', async () => {
   const { machine, components, pass } = await world()
   const questions = new SyncQuestions(components)

@@ -39,6 +39,8 @@ test('gc, repack and prune ask nothing, and the removal of the packed history do
     'for i in $(seq 25); do git tag t$i; echo $i | git hash-object -w --stdin; done',
     'git prune',
     'git gc',
+    'for i in $(seq 25); do echo x$i | git hash-object -w --stdin; done',
+    'git gc --prune=now',
     commits('b'),
     'git repack -ad',
   ]
@@ -69,6 +71,10 @@ test.each([
   [
     'rm -rf of all but the last commit',
     'find .git/objects -type f ! -name $(git rev-parse HEAD | cut -c3-) -delete',
+  ],
+  [
+    'rm -rf of the objects that a fetched pack needs',
+    'printf "HEAD\\n^HEAD~\\n" | git pack-objects --revs .git/objects/pack/pack; rm -rf .git/objects/??',
   ],
   [
     'ransomware with new names',

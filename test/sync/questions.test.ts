@@ -8,6 +8,7 @@ import { harmOf } from '../../src/sync/engine/harm.js'
 import type { MassChange, MassChangeDecision } from '../../src/sync/engine/index.js'
 import { changeOf, DecidedChanges, questionOf } from '../../src/sync/engine/question.js'
 import { newEntry, type SyncItem, SyncTree } from '../../src/sync/plan/index.js'
+import { collect } from '../support/files.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { manyFiles } from '../support/trees.js'
 import { ask, type Computer, Drive, expectNoQuestion, syncedPair } from './computer.js'
@@ -27,6 +28,9 @@ const letters = (count: number, seed = '') =>
 function decide(question: MassChange, choice: MassChangeDecision['choice']): void {
   vi.spyOn(ApiRemote.prototype, 'decisions').mockResolvedValue([{ ...question, choice }])
 }
+
+const removeOld = ({ path }: Drive) =>
+  peer.client.namespace.removePath({ path: `${path}/old`, recursive: true })
 
 /** Gives the files times that are an hour apart, from this many days ago on. */
 function spread(computer: Computer, paths: string[], days: number): void {
@@ -104,6 +108,16 @@ describe('while a pair asks', () => {
     expect(b.tree()).toEqual(files)
   })
 
+  test('files that come back here, and are removed in the drive, are asked about again', async () => {
+    const { drive, a } = await syncedPair(peer, OLD)
+    a.move('old', '../aside')
+    await ask(a)
+    a.remove('../aside')
+    a.write(OLD)
+    await removeOld(drive)
+    expect(await ask(a)).toMatchObject({ side: 'local', removed: 25 })
+  })
+
   test('about ignored files, the others travel', async () => {
     const { drive, a, b } = await syncedPair(peer, { '.dpsignore': 'private', plan: 'one' })
     b.write({ 'private/key': 'secret' })
@@ -137,6 +151,19 @@ describe('after a week', () => {
       a.write({ [name]: `${text}P.S.` })
     await expectNoQuestion(a, b)
     expect(b.tree()).toEqual(a.tree())
+  })
+
+  test('of edits, the removal of the same files still asks on each computer', async () => {
+    const { a, b } = await lastMonth()
+    const edited = letters(35, 'new')
+    a.write(edited)
+    spread(a, Object.keys(edited), 7)
+    await expectNoQuestion(a, b)
+    a.remove(...Object.keys(edited))
+    expect(await ask(a)).toMatchObject({ removed: 35 })
+    await a.answer('apply')
+    await expectNoQuestion(a)
+    expect(await ask(b)).toMatchObject({ removed: 35 })
   })
 
   test.each([
@@ -224,9 +251,41 @@ describe('a decision for all computers', () => {
     expect(await ask(b)).toMatchObject({ removed: 25 })
   })
 
+  test.each([
+    { path: 'tmp', isFolder: true, removed: 25, replaced: 0 },
+    { path: 'old', isFolder: false, removed: 25, replaced: 0 },
+  ])('allows nothing else by the id that another device has copied: $path', async (place) => {
+    const { a } = await syncedPair(peer, OLD)
+    a.remove('old')
+    decide({ ...(await ask(a)), places: [place] }, 'apply')
+    expect(await ask(a)).toMatchObject({ removed: 25 })
+  })
+
+  test('allows nothing again after an undo', async () => {
+    const { drive, a } = await syncedPair(peer, OLD)
+    a.remove('old')
+    decide(await ask(a), 'apply')
+    await expectNoQuestion(a)
+    await collect(a.client.versions.undo({ path: drive.path }))
+    await drive.expectEverywhere([a], OLD)
+    await removeOld(drive)
+    expect(await ask(a)).toMatchObject({ side: 'local', removed: 25 })
+  })
+
+  test('is needed again for the new places of files whose folder has moved', async () => {
+    const { a } = await syncedPair(peer, { ...OLD, 'old/stays': 'stays' })
+    a.remove(...Object.keys(OLD))
+    const before = await ask(a)
+    a.move('old', 'new')
+    const after = await ask(a)
+    expect(after.id).not.toBe(before.id)
+    decide(after, 'apply')
+    await expectNoQuestion(a)
+  })
+
   test('to keep the files is carried out by each computer that asks', async () => {
     const { drive, a, b } = await syncedPair(peer, OLD)
-    await peer.client.namespace.removePath({ path: `${drive.path}/old`, recursive: true })
+    await removeOld(drive)
     await ask(b)
     decide(await ask(a), 'merge')
     await drive.expectEverywhere([b, a], OLD)
@@ -268,7 +327,9 @@ describe('a decision for all computers', () => {
     expect(question.fingerprints.length).toBeLessThan(161_000)
     const decision = new DecidedChanges({ ...question, choice: 'apply' })
     const covered = (used: number[] = []) =>
-      [...tree.asked].filter(([item, loss]) => decision.covers(tree, item, loss, used)).length
+      [...tree.asked].filter(
+        ([item, loss]) => decision.names(item, loss) && decision.shows(tree, item, loss, used),
+      ).length
     expect([covered(), covered([11_000])]).toEqual([12_000, 1000])
     top.version++
     expect(covered()).toBe(9_999)

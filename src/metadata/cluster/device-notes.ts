@@ -52,6 +52,8 @@ const BURST = 20
 const PERIOD_MS = 15 * MINUTE_MS
 /** Changes of the state within this time share one reading. */
 const GATHER_MS = 100
+/** The most pairs in a record. */
+const PAIRS_MAX = 64
 
 interface Saved extends Omit<WatchedDevice, 'silentMs' | 'pairs'> {
   /** Undefined for a node. */
@@ -137,6 +139,10 @@ export class DeviceNotes extends WorkerPart implements Part {
         const nowMs = clock.monotonicMs()
         const pairs = unsaved.pairs ?? saved.record?.pairs ?? []
         const agoMs = Math.round(nowMs - unsaved.heardMs)
+        // If this fails, the others come first the next time.
+        const latest = this.#unsaved.get(id)!
+        this.#unsaved.delete(id)
+        this.#unsaved.set(id, latest)
         await metadata.execute({ type: 'noteDevice', id, agoMs, pairs }, options)
         this.#restedMs.set(id, Math.max(nowMs, this.#restedMs.get(id) ?? 0) + PERIOD_MS)
         saved.record = readDevice(await metadata.read(options), id)
@@ -200,6 +206,7 @@ function troubledOf(pairs: readonly PairStatus[], former: readonly PairStatus[])
     .filter(
       (pair) => isHalted(pair) || (pair.state !== 'paused' && pair.conflicts + pair.problems > 0),
     )
+    .slice(0, PAIRS_MAX)
 }
 
 /** Leaves out the numbers and messages, which change too often to be saved. */

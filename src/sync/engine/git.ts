@@ -60,7 +60,8 @@ export class GitRepository {
   readonly #components: GitComponents
   readonly #folder: SyncItem
   readonly #source: Side
-  readonly #indexes: Buffer[] = []
+  /** By the name of the pack. */
+  readonly #indexes = new Map<string, Buffer>()
 
   constructor(components: GitComponents, folder: SyncItem, source: Side) {
     this.#components = components
@@ -79,7 +80,7 @@ export class GitRepository {
     for (const [item, path] of removals) {
       const id = LOOSE.exec(path)?.slice(1).join('')
       if (id ? this.#isPacked(id) : packedNames.has(path)) harmless.add(item)
-      else if (id || (PACK.test(path) && this.#indexes.length > 0)) {
+      else if (id || (PACK.test(path) && this.#indexes.size > 0)) {
         isWhole ??= await this.#isWhole(packedRefs)
         if (isWhole) harmless.add(item)
       }
@@ -112,20 +113,20 @@ export class GitRepository {
       const end = await samples.localRange(pack, Math.max(0, pack.local!.sizeBytes - 20), 20)
       if (!index || index.length < INDEX_IDS_OFFSET || end?.length !== 20) continue
       if (index.toString('hex', 0, 8) === INDEX_SIGNATURE && index.subarray(-64).includes(end))
-        this.#indexes.push(index)
+        this.#indexes.set(pack[this.#source]!.name, index)
     }
   }
 
   #isPacked(hex: string): boolean {
     const id = Buffer.from(hex, 'hex')
-    return this.#indexes.some((index) => {
+    return [...this.#indexes.values()].some((index) => {
       const offsetAfter = (byte: number) =>
         INDEX_IDS_OFFSET + (byte < 0 ? 0 : index.readUInt32BE(8 + 4 * byte)) * id.length
       return index.subarray(offsetAfter(id[0]! - 1), offsetAfter(id[0]!)).includes(id)
     })
   }
 
-  /** Whether each object is there that the refs need. It follows only loose ones: a pack has all that its objects need. */
+  /** Whether each object is there that the refs need. It follows only loose ones. */
   async #isWhole(packedRefs: string): Promise<boolean> {
     const head = await this.#text('HEAD')
     const branch = /^ref: (\S+)\n$/.exec(head)?.[1]
@@ -141,8 +142,9 @@ export class GitRepository {
         .match(IDS)
         ?.map((id) => [id, true]),
     )
+    const isRepacked = await this.#isRepacked()
     for (const [id, hasLinks] of needed) {
-      if (this.#isPacked(id)) continue
+      if ((isRepacked || !hasLinks) && this.#isPacked(id)) continue
       const item = this.#at(`objects/${id.slice(0, 2)}/${id.slice(2)}`)
       if (!item || !isSynced(item)) return false
       const links = hasLinks ? linksOf(await this.#bytes(item), id.length / 2) : []
@@ -150,6 +152,12 @@ export class GitRepository {
       for (const [link, mayLink] of links) needed.set(link, mayLink)
     }
     return true
+  }
+
+  /** Whether the packs are those that `git repack` has left, which need no loose object. One from a fetch may need any. */
+  async #isRepacked(): Promise<boolean> {
+    const listed = (await this.#text('objects/info/packs')).match(/pack-\w+\.pack/g) ?? []
+    return listed.length === this.#indexes.size && listed.every((name) => this.#indexes.has(name))
   }
 
   #at(path: string): SyncItem | undefined {

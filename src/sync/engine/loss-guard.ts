@@ -111,7 +111,8 @@ export class LossGuard {
       const kept = new Set(losses)
       for (const [item, loss] of tree.asked) {
         const mayStay = kept.has(item) || review.held.has(item) || scope.isUndecided(item)
-        if (!asks || (loss.side === side && !mayStay)) tree.setAsked(item, undefined)
+        if (!asks || (loss.side === side ? !mayStay : kept.has(item)))
+          tree.setAsked(item, undefined)
       }
       if (asks) await this.#reviewSide(losses, side, scope, review)
     }
@@ -268,7 +269,7 @@ export class LossGuard {
     const { answer } = scope
     const own = [...this.#decisions.values()].filter(({ id }) => id.startsWith(`${facts.asking}.`))
     const id = answer || own.length > 0 ? questionOf(tree, side, facts.asking ?? '')?.id : undefined
-    let choice = own.find((decision) => decision.id === id)?.choice
+    let choice: DecidedChanges['choice'] | undefined
     if (answer?.choice === 'apply' && answer.question === id) choice = 'apply'
     if (answer?.choice === 'merge' && answer.cause === 'mass-change') choice = 'merge'
     const others = [...this.#decisions.values()].filter(
@@ -277,7 +278,7 @@ export class LossGuard {
     const decisions = [...new Set([...own, ...others])]
     let isAnswered = false
     for (const [item, loss] of askedOn(tree, side)) {
-      const decided = choice ?? decisions.find((each) => this.#covers(each, item, loss))?.choice
+      const decided = choice ?? decisions.find((each) => this.#covers(each, item, loss, id))?.choice
       if (decided === 'merge') merged.push(item)
       else if (decided === 'apply') tree.setAsked(item, { ...loss, isAllowed: true })
       isAnswered ||= decided !== undefined
@@ -308,11 +309,15 @@ export class LossGuard {
     if (isAny) this.#forgetRecent(side)
   }
 
-  #covers(decision: DecidedChanges, item: SyncItem, loss: AskedLoss): boolean {
+  /** @param question the id of the open question with this loss. A decision with that id needs no fingerprint of it */
+  #covers(decision: DecidedChanges, item: SyncItem, loss: AskedLoss, question?: string): boolean {
     const { tree, facts } = this.#components.state
+    if (decision.id !== question && !decision.names(item, loss)) return false
+    // A merge loses nothing, and must be possible again if this review is cut short.
+    if (decision.choice === 'merge') return decision.shows(tree, item, loss, [])
     const used = facts.decided?.find(([id]) => id === decision.id)
     const counts = used?.[1] ?? []
-    if (!decision.covers(tree, item, loss, counts)) return false
+    if (!decision.shows(tree, item, loss, counts)) return false
     if (!used)
       facts.decided = [...(facts.decided ?? []).slice(-DECISIONS_MAX), [decision.id, counts]]
     return true

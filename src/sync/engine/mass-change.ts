@@ -55,7 +55,15 @@ export function isMassChange(
       { key, weight: 1, editedAtMs: editedAtMs ?? undefined },
     ]),
   )
-  if (planned.every(({ key }) => losses.has(key))) return false
+  // A file that counts already adds nothing, unless it has counted at another time.
+  const isCounted = ({ key, editedAtMs = Number.POSITIVE_INFINITY }: CountedLoss) => {
+    const known = losses.get(key)
+    return (
+      known &&
+      (known.editedAtMs === undefined || Math.abs(editedAtMs - known.editedAtMs) < WINDOW_MS)
+    )
+  }
+  if (planned.every(isCounted)) return false
   for (const loss of planned) losses.set(loss.key, loss)
   let [count, total] = [0, files + recent.filter(([, , , isRemoval]) => isRemoval).length]
   const times: number[] = []

@@ -41,10 +41,11 @@ export function questionOf(
   const asked = askedOn(tree, side).sort(([a], [b]) => a.key - b.key)
   if (asked.length === 0) return undefined
   const hash = createHash('sha256').update(side)
-  for (const [{ key }, { change }] of asked) hash.update(`\0${key} ${change}`)
   const files = asked.map(([item, { change }]) => {
     const removed = Number(change === '')
-    return { path: tree.pathOf(item, side), isFolder: false, removed, replaced: 1 - removed }
+    const path = tree.pathOf(item, side)
+    hash.update(`\0${item.key} ${change} ${path}`)
+    return { path, isFolder: false, removed, replaced: 1 - removed }
   })
   const removed = files.reduce((sum, each) => sum + each.removed, 0)
   return {
@@ -147,25 +148,27 @@ export class DecidedChanges {
     }
   }
 
+  /** Whether the fingerprints have this change. */
+  names(item: SyncItem, { side, change }: AskedLoss): boolean {
+    const isRemoved = (at: SyncItem) => at.version <= this.#folderVersion && this.#has(at, FOLDER)
+    return this.#has(item, change) || (side === 'local' && removedAbove(item, side).some(isRemoved))
+  }
+
   /**
-   * Whether the person has decided about this change. The fingerprints come from a computer that may be infected, so the
-   * change must also fit into the places and numbers that the person has seen.
+   * Whether the change fits into the places and numbers that the person has seen. The id and the fingerprints are no
+   * proof of that, because they come from a computer that may be stolen.
    *
    * @param used for each place, the removals and the replacements that the decision has covered. This one is added
    */
-  covers(tree: SyncTree, item: SyncItem, { side, change }: AskedLoss, used: number[]): boolean {
-    const isInFolder = () =>
-      side === 'local' &&
-      removedAbove(item, side).some(
-        (at) => at.version <= this.#folderVersion && this.#has(at, FOLDER),
-      )
-    if (!this.#has(item, change) && !isInFolder()) return false
+  shows(tree: SyncTree, item: SyncItem, { side, change }: AskedLoss, used: number[]): boolean {
     const path = tree.pathOf(item, side)
     const slotOf = (at: number) => 2 * at + Number(change !== '')
     // They are sorted, so the last one is the innermost.
     const at = this.#places.findLastIndex(
       (place, index) =>
-        (place.path === '' || isAtOrBelow(path, place.path)) &&
+        (place.isFolder
+          ? place.path === '' || isAtOrBelow(path, place.path)
+          : path === place.path) &&
         (used[slotOf(index)] ?? 0) < (change === '' ? place.removed : place.replaced),
     )
     if (at >= 0) used[slotOf(at)] = (used[slotOf(at)] ?? 0) + 1

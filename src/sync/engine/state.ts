@@ -34,7 +34,7 @@ export interface PairFacts {
   savedAtMs?: number
   /** Begins the ids of the open question about a mass change. Each new question has another one. */
   asking?: string
-  /** For the latest decisions, by id: how many changes each has covered here. See `DecidedChanges.covers`. */
+  /** For the latest decisions, by id: how many changes each has covered here. See `DecidedChanges.shows`. */
   decided?: [id: string, used: number[]][]
   recentLosses: RecentLoss[]
   /** The id of the last answer of the user that was carried out. */

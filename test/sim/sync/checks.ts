@@ -49,15 +49,20 @@ const OBSTACLE = /forbids the name|is not synced|has ignored files|is not select
 export function checkArrived(world: CheckedWorld, device: Device, isOnlyWriter: boolean): void {
   const { name, disk, settings, patterns } = device
   const { pending } = device.report!
-  // These files hold up no others.
-  const problems = device.report!.problems.filter(
-    ({ reason }) => !/^its folder is not selected/.test(reason),
-  )
+  // These files hold up no others, so all that follows must be true in spite of them.
+  const isUnsent = ({ reason }: { reason: string }) => /^its folder is not selected/.test(reason)
+  const problems = device.report!.problems.filter((each) => !isUnsent(each))
   const fail = (what: string) => {
     const trees = `${treeOf(disk.entries(), true)}\nand the cluster has\n${treeOf(world.cluster.entries(), true)}`
     world.fail('arrived', `${name} ${what}: ${JSON.stringify(device.report)}. It has\n${trees}`)
   }
   if (pending > 0 || problems.some(({ reason }) => !OBSTACLE.test(reason))) fail('is not done')
+  if (
+    device.report!.problems.some(
+      (each) => isUnsent(each) && !isUnselected(settings, each.path, false),
+    )
+  )
+    fail('calls a selected folder unselected')
   const isSynced = ([path, { kind }]: Entry) =>
     !isIgnored(patterns, path, kind === 'folder') &&
     !isUnselected(settings, path, kind === 'folder') &&
