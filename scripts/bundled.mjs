@@ -41,9 +41,10 @@ export function bundledPackages(metafile, root) {
   return [...packages.keys()].sort().map((title) => packages.get(title))
 }
 
-/** The licence texts of all packages as one file. */
+/** The licence texts of all packages as one file. Packages with the same text share a section. */
 export function licenceTexts(packages) {
-  const sections = packages.map(({ name, version, licence, author, directory }) => {
+  const titlesByText = new Map()
+  for (const { name, version, licence, author, directory } of packages) {
     const texts = readdirSync(directory)
       .filter((file) => /^(licen[cs]e|copying|notice)/i.test(file))
       .sort()
@@ -53,8 +54,10 @@ export function licenceTexts(packages) {
         `Copyright ${author}. The package has no licence file; for Apache-2.0 see LICENSE-APACHE.`,
       )
     }
-    return `${name} ${version} (${licence})\n\n${texts.join('\n\n')}\n`
-  })
+    const text = texts.join('\n\n')
+    titlesByText.set(text, [...(titlesByText.get(text) ?? []), `${name} ${version} (${licence})`])
+  }
+  const sections = [...titlesByText].map(([text, titles]) => `${titles.join('\n')}\n\n${text}\n`)
   const intro = 'dps-node contains code of the following packages, under their licences.\n'
   return [intro, ...sections].join(`\n${'-'.repeat(80)}\n\n`)
 }
