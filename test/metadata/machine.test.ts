@@ -325,10 +325,10 @@ describe('machine: what stops it', () => {
     const machine = machineOn(new MemoryStateStore())
     await machine.open(0)
     const known = entryOf(1, open) as Entry & { kind: 'command' }
-    const data = encodeEntry(1, { ...decodeEntry(known.data).proposal, tag: 250 })
+    const data = encodeEntry(1, { ...decodeEntry(known.data).proposal, tag: 60_000 })
     await expect(machine.apply([{ ...known, data }])).rejects.toMatchObject({
       code: 'UNIMPLEMENTED',
-      message: 'unknown command 250 (version 1)',
+      message: 'unknown command 60000 (version 1)',
     })
     expect(machine.appliedIndex).toBe(0)
     await expect(machine.apply([known])).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
