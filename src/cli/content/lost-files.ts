@@ -106,17 +106,21 @@ async function findUnreadable(
   const unreadable: EndangeredFile[] = []
   for (let at = 0; at < listed.length; at += READS_AT_ONCE) {
     const batch = listed.slice(at, at + READS_AT_ONCE)
-    const reads = await Promise.all(batch.map(({ path }) => path !== '' && canRead(context, path)))
+    const reads = await Promise.all(batch.map((file) => file.path !== '' && canRead(context, file)))
     unreadable.push(...batch.filter((_, i) => !reads[i]))
   }
   return { files: unreadable, unlisted, waiting: all.length - listed.length }
 }
 
 /** Reads the whole file. @throws errors that say nothing about its bytes */
-async function canRead(context: CommandContext, path: string): Promise<boolean> {
+async function canRead(context: CommandContext, { path, cid }: EndangeredFile): Promise<boolean> {
   const { client } = await context.running()
   try {
-    const { body } = await client.downloadPath(path, { signal: context.signal })
+    const options = { signal: context.signal }
+    // An object of a bucket can't be read by its path.
+    const { body } = await (path.startsWith('s3://')
+      ? client.download(cid, options)
+      : client.downloadPath(path, options))
     for await (const _ of body);
     return true
   } catch (error) {
