@@ -30,7 +30,7 @@ export function checkAddresses(addresses: AlertAddresses): void {
     (![mail, mailSender || mail].every(isMailAddress) &&
       'a mail address must be like mira@example.org') ||
     (!isMailServer(mailServer) &&
-      'the mail server must be like smtps://NAME:PASSWORD@mail.example.org')
+      'the mail server must be like smtps://NAME:PASSWORD@mail.example.org; in a password, write / ? # % as %2F %3F %23 %25')
   const problem =
     (Buffer.byteLength(JSON.stringify(addresses)) > ADDRESSES_BYTES_MAX &&
       'the addresses can have at most 8 KiB') ||

@@ -176,7 +176,8 @@ export function isMailAddress(value: string): boolean {
 }
 
 export function isMailServer(value: string): boolean {
-  return /^smtps?:\/\/[^/]/.test(value) && URL.canParse(value)
+  // These characters in a password would make a part of it the host.
+  return /^smtps?:\/\/[^/?#]+\/?$/.test(value) && URL.canParse(value)
 }
 
 /** A copy of the settings for a report. */

@@ -68,6 +68,7 @@ test('alerts: a channel that fails says why, is not saved, and does not count', 
     [{ webhook: 'file:///planted' }, 'must be an address like https://'],
     [{ mail: 'mira', mailServer: 'smtp://127.0.0.1:2' }, 'must be like mira@example.org'],
     [{ mail }, 'the mail server must be like'],
+    [{ mail, mailServer: 'smtp://a:p@planted#1@127.0.0.1:2' }, 'as %2F %3F %23 %25'],
     [{ mail, mailServer: 'smtp://a:planted%@127.0.0.1:2' }, "can't be used to send mail"],
     [{ mail, mailServer: `smtps://a:planted@${webhook.host}` }, 'TLS fails at this port'],
   ] as const) {
