@@ -80,7 +80,9 @@ export const syncTrashRestore: CliCommand = async (context, [given, version], op
   const pair = allPairs(context).find(({ local }) => isWithin(absolute, local))
   const hint = 'list the trash with: dps-node sync trash ls'
   if (pair === undefined)
-    throw new DpsError('NOT_FOUND', `${tilde(absolute)} is in no synced folder`, { hint })
+    throw new DpsError('NOT_FOUND', `${tilde(absolute)} is in no synced folder of this computer`, {
+      hint: `name the local path, not that in the drive; ${hint}`,
+    })
   const inPair = (path: string) => relative(pair.local, path).replaceAll(sep, '/')
   const path = inPair(absolute)
   const to = options.to === undefined ? path : inPair(placeOf(context, String(options.to)))

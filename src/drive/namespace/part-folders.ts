@@ -185,7 +185,8 @@ export function uploadGone(): DpsError {
 export function withoutFigures(error: unknown, { caller }: CallOptions): unknown {
   const { code, reason } = toDpsError(error)
   if (reason !== 'QUOTA_EXCEEDED' || !caller?.skipsPathCheck) return error
-  const hint = 'wait until other uploads have ended, or ask an admin for more room'
+  const hint =
+    'ask an admin for more room. Failed uploads count too; to end them: dps-node quota cancel-uploads FOLDER'
   return new DpsError(code, 'no room for this upload: a quota is used up', { reason, hint })
 }
 

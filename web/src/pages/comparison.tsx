@@ -108,6 +108,15 @@ export function Comparison({ conflict, onClose }: { conflict: Conflict; onClose(
   )
 }
 
+/** Sync cuts the name of a copy to 255 bytes, at the start of a character. */
+const SHORTENED_BYTES_MIN = 252
+
+function withoutOriginal(copyName: string): string {
+  return new TextEncoder().encode(copyName).length < SHORTENED_BYTES_MIN
+    ? 'The original was moved or deleted. The version you keep gets its name.'
+    : 'The name of this copy may be shortened, so its original wasn’t found. Look for it in the same folder: it stays as it is.'
+}
+
 function summaryOf(path: string, sides: readonly Side[], maySettle: boolean): string {
   const { entry: first } = sides[0]!
   const isAlone = sides.length === 1
@@ -115,7 +124,7 @@ function summaryOf(path: string, sides: readonly Side[], maySettle: boolean): st
   const isSame = first.cid !== '' && sides.every(({ entry }) => entry.cid === first.cid)
   const isMarked = !isSame && sides.every(({ lines }) => lines !== undefined)
   return [
-    first.path !== path && 'The original was moved or deleted. The version you keep gets its name.',
+    first.path !== path && withoutOriginal(first.name),
     !isAlone && isSame && 'The contents are the same.',
     !isAlone && isMarked && 'Marked lines are missing in another version.',
     !maySettle && 'You may only read here, so somebody else has to choose.',
