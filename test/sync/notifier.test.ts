@@ -39,6 +39,16 @@ test('trouble is told soon, once, and again while it lasts', async () => {
   ])
 })
 
+test('a new question is told at once, and one that grows is not', async () => {
+  const { during } = desktop()
+  const told = []
+  for (const id of ['first.a', 'first.b', 'second.a']) {
+    const halt = { cause: 'mass-change', id } as SyncStatus['halt']
+    told.push((await during(2 * MINUTE_MS, { ...ASKING, halt })).length)
+  }
+  expect(told).toEqual([1, 0, 1])
+})
+
 test('trouble that flaps or grows is no flood', async () => {
   const { during } = desktop()
   const shown = []

@@ -195,6 +195,21 @@ describe('after a week', () => {
   })
 })
 
+test('encrypted files with new names do not raise the limit, and the question names them', async () => {
+  const files = letters(100)
+  const { drive, a } = await syncedPair(peer, files)
+  const names = Object.keys(files).slice(0, 70)
+  for (const name of names) a.write({ [`${name}.locked`]: randomBytes(400) })
+  for (const removed of [names.slice(0, 30), names.slice(30)]) {
+    a.remove(...removed)
+    a.nowMs += 3_000
+    await a.pass()
+  }
+  expect(await ask(a)).toMatchObject({ removed: 70, synced: 0 })
+  expect(a.files.readStatus(a.pair.id).message).toMatch(/; \d+ files look encrypted$/)
+  expect(await drive.tree()).toMatchObject(files)
+})
+
 test('the bytes tell what has happened to a file', () => {
   const [text, noise] = [Buffer.from(prose('ü')), () => randomBytes(600)]
   const zip = (body: Buffer) => Buffer.concat([Buffer.from('PK\x03\x04'), Buffer.alloc(99), body])

@@ -137,8 +137,17 @@ export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): 
   const where =
     halt.side === 'local'
       ? `their former contents are in ${localPathOf(pair, '.dps-sync/trash')}`
-      : context.hint(`to get them back: dps-node undo ${shellWord(pair.remote)} --since 15m`)
-  const earlier = `${count(halt.synced, 'other file')} went through before sync asked, which --merge doesn't take back; ${where}`
+      : context.hint('the drive keeps their former contents: dps-node trash ls --all')
+  const earlier = `${count(halt.synced, 'other removal or edit', 'other removals or edits')} went through in the last ten minutes, which --merge doesn't take back; ${where}`
+  const ransomware =
+    halt.side === 'local'
+      ? 'if this is ransomware, stop it on the other computer first; --merge then keeps your files as conflict copies'
+      : 'if this is ransomware, stop it and delete the files that it has overwritten here, or --merge uploads them as conflict copies'
   const examples = `for example: ${shown(halt.examples.join(', '))}`
-  return [examples, ...choices, ...(halt.synced > 0 ? [earlier] : [])]
+  return [
+    examples,
+    ...(halt.encrypted > 0 ? [ransomware] : []),
+    ...choices,
+    ...(halt.synced > 0 ? [earlier] : []),
+  ]
 }

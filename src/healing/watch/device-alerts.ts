@@ -16,7 +16,7 @@ interface DeviceTrouble {
   hint(device: WatchedDevice): string
 }
 
-const seeWhy = ({ name }: WatchedDevice) => `see why on ${name}: dps-node sync status`
+const seeWhy = ({ name }: WatchedDevice) => `to see why, run on ${name}: dps-node sync status`
 
 const TROUBLES: Record<string, DeviceTrouble> = {
   asking: {

@@ -259,7 +259,8 @@ export class LossGuard {
       facts.asking = newId()
     for (const item of asked) {
       const isSaved = asksSaved && !isDestructive(harmTo(item))
-      tree.setAsked(item, { side, change: changeOf(item, side), isSaved, isAllowed: false })
+      const loss = { side, change: changeOf(item, side), isSaved, isAllowed: false }
+      tree.setAsked(item, isEncrypted(item) ? { ...loss, isEncrypted: true } : loss)
     }
   }
 
@@ -401,10 +402,12 @@ export class LossGuard {
     const planned = losses.filter((item) => this.#findingsOf(item).isNoise)
     const recent = facts.recentLosses
       .filter((loss) => loss[0] === side && loss[5])
-      .map(([, key, atMs, isRemoval]): RecentLoss => [side, key, atMs, isRemoval])
+      .map(([, key, atMs]): RecentLoss => [side, key, atMs, false])
+    // A file that was encrypted under a new name must not count twice for the total.
+    const missing = [...tree.unsettled].filter((item) => item.base && !item.folder && !item.local)
     return isMassChange(
       planned.map(({ key }) => timeless(key)),
-      { recent, files: tree.files },
+      { recent, files: tree.files - missing.length },
     )
   }
 

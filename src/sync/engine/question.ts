@@ -54,6 +54,7 @@ export function questionOf(
     side,
     removed,
     replaced: files.length - removed,
+    encrypted: asked.filter(([, { isEncrypted }]) => isEncrypted).length,
     examples: files.slice(0, EXAMPLES).map(({ path }) => path),
     places: placesOf(files),
     fingerprints: fingerprintsOf(asked, side),

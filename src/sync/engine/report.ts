@@ -38,6 +38,8 @@ export interface MassChange {
   side: Side
   removed: number
   replaced: number
+  /** How many of them look encrypted now, in their places or under new names. */
+  encrypted: number
   examples: string[]
   /** At most 100, which have all changes: the files, or else their folders. */
   places: ChangedPlace[]

@@ -21,6 +21,8 @@ interface TroubleKind {
   /** 0 if the pair doesn't have it. A larger number is news. */
   count(status: SyncStatus): number
   text(status: SyncStatus): string
+  /** Another subject is told without waiting. */
+  subject?(status: SyncStatus): string | undefined
   /** The least time between two notifications, if it has come back or grown. */
   againMs: number
   /** The time after which it is told again if it has stayed. */
@@ -32,6 +34,8 @@ const KINDS: readonly TroubleKind[] = [
     count: ({ state }) => Number(state === 'asking' || state === 'stopped'),
     text: ({ state, message }) =>
       `${state === 'asking' ? 'waits for your answer' : 'has stopped'}: ${message}`,
+    // The beginning of the id stays while a question grows.
+    subject: ({ halt }) => (halt?.cause === 'mass-change' ? halt.id?.split('.')[0] : undefined),
     againMs: 15 * MINUTE_MS,
     remindMs: 4 * HOUR_MS,
   },
@@ -67,6 +71,8 @@ interface Trouble {
   toldAtMs?: number
   /** The smallest count since then. */
   toldCount: number
+  /** See {@link TroubleKind.subject}. */
+  toldSubject?: string | undefined
 }
 
 export class SyncNotifier {
@@ -92,7 +98,7 @@ export class SyncNotifier {
     const nowMs = this.#clock.now()
     // A clock that was set back must not silence it.
     const ageOf = (atMs: number) => Math.abs(nowMs - atMs)
-    const due: { trouble: Trouble; count: number; line: string }[] = []
+    const due: { trouble: Trouble; count: number; subject: string | undefined; line: string }[] = []
     let hasTrouble = false
     for (const { pair, status } of pairs) {
       for (const [at, kind] of KINDS.entries()) {
@@ -106,8 +112,15 @@ export class SyncNotifier {
         hasTrouble = true
         const waitMs = count > trouble.toldCount ? kind.againMs : kind.remindMs
         const isTold = trouble.toldAtMs !== undefined && ageOf(trouble.toldAtMs) < waitMs
-        if (isTold || ageOf(trouble.sinceMs) < LASTS_MS) continue
-        due.push({ trouble, count, line: `“${basename(pair.local)}” ${kind.text(status)}` })
+        const subject = kind.subject?.(status) ?? trouble.toldSubject
+        if ((isTold && subject === trouble.toldSubject) || ageOf(trouble.sinceMs) < LASTS_MS)
+          continue
+        due.push({
+          trouble,
+          count,
+          subject,
+          line: `“${basename(pair.local)}” ${kind.text(status)}`,
+        })
       }
     }
     if (due.length > 0 && ageOf(this.#last.atMs) >= this.#last.restMs) {
@@ -118,8 +131,8 @@ export class SyncNotifier {
       ]
       const isShown = await this.#show({ title: 'Sync needs you', lines }, options)
       this.#last = { atMs: nowMs, restMs: isShown ? GAP_MS : NO_DESKTOP_MS }
-      for (const { trouble, count } of isShown ? due : [])
-        Object.assign(trouble, { toldAtMs: nowMs, toldCount: count })
+      for (const { trouble, count, subject } of isShown ? due : [])
+        Object.assign(trouble, { toldAtMs: nowMs, toldCount: count, toldSubject: subject })
     }
     return hasTrouble ? LASTS_MS : undefined
   }

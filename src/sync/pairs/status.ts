@@ -125,10 +125,12 @@ export function haltMessage(halt: Halt): string {
     case 'unignored':
       return `sync would upload ${plural(halt.entries, 'entry', 'entries')} that this computer has ignored until now`
     case 'mass-change': {
-      const { removed, replaced, side } = halt
+      const { removed, replaced, encrypted, side } = halt
       const what = [removed > 0 && `remove ${removed}`, replaced > 0 && `replace ${replaced}`]
       const where = side === 'local' ? 'on this computer' : 'in the drive'
-      return `sync would ${what.filter(Boolean).join(' and ')} of the files ${where}`
+      const why =
+        encrypted > 0 ? `; ${plural(encrypted, 'file looks', 'files look')} encrypted` : ''
+      return `sync would ${what.filter(Boolean).join(' and ')} of the files ${where}${why}`
     }
   }
 }

@@ -19,6 +19,8 @@ export interface AskedLoss {
   change: string
   /** True if it may be a person's work, and is asked about only because there is so much of that. */
   isSaved: boolean
+  /** Set if what takes its place looks encrypted. */
+  isEncrypted?: true
   /** True once a person has allowed exactly this change. */
   isAllowed: boolean
 }
