@@ -22,7 +22,9 @@ export const start: CliCommand = async (context) => {
   else if (hasLanFlag) context.refuseDevice('start --lan')
   if ((await findRunningNode(settings.dataDir)) !== undefined) {
     const hint = hasLanFlag
-      ? `change the running one with: ${settings.api.lan ? 'dps-node web --lan' : 'dps-node web --no-lan'}`
+      ? settings.api.lan
+        ? 'open the running one with: dps-node web --lan'
+        : 'close the running one with: dps-node web --no-lan'
       : 'stop it with: dps-node stop, or choose another with: --data-dir DIR'
     throw new DpsError(
       'FAILED_PRECONDITION',
