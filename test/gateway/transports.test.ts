@@ -70,6 +70,7 @@ const REQUEST = {
   cids: [SOME_CID_TEXT],
   into: { path: '/x' },
   saved: [{ path: '/a' }],
+  kept: { path: '/a' },
 }
 
 /** A purge takes a path or a CID, not both. */
@@ -201,8 +202,14 @@ const TRANSPORTS: [string, Transported][] = [
   ['our own client', ownClient],
 ]
 
-/** These are answered before anything happens, or from a short file of this node. They don't wait for services. */
-const NEVER_WAITS = ['NodeService/Stop', 'AccessService/WhoAmI', 'AccessService/ListAudit']
+/** These are answered before anything happens, or by the server itself. They don't wait for services. */
+const NEVER_WAITS = [
+  'NodeService/Stop',
+  'AccessService/WhoAmI',
+  'AccessService/ListAudit',
+  'AccessService/ShowAddress',
+  'AccessService/SetLan',
+]
 
 interface Entered {
   name: string
