@@ -17,6 +17,7 @@ import {
   WorkerRegistry,
 } from '../base/index.js'
 import { SlabPool } from '../content/index.js'
+import type { DriveAddress } from '../contract/index.js'
 import { type ApiServer, AuditLog } from '../gateway/index.js'
 import {
   ClusterClock,
@@ -89,7 +90,7 @@ export class DpsNode {
   }
 
   /** How other machines open the drive. Undefined if they can't connect. Waits a few seconds for the first certificate. */
-  addressForOthers(): ReturnType<ApiServer['addressForOthers']> {
+  addressForOthers(): Promise<DriveAddress | undefined> {
     return this.#parts().api.addressForOthers()
   }
 

@@ -37,7 +37,7 @@ export async function search(given: DavRequest, components: SearchComponents): P
 }
 
 /** The namespace has no index for this. So each scan reads all names of the caller, and keeps the next results in the order. */
-export async function* resultsOf(
+async function* resultsOf(
   { namespace, call, path }: Pick<DavRequest, 'namespace' | 'call' | 'path'>,
   { accepts, characters, compare, limit, fileId }: SearchQuery,
   resultsPerScan = RESULTS_PER_SCAN,
