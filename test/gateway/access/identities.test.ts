@@ -1,6 +1,7 @@
 /** Names are labels: what one person or device has done never passes to a namesake. */
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'
+import { OpenFiles } from '../../../src/drive/index.js'
 import { collect } from '../../support/files.js'
 import { startPeer } from '../../support/nodes.js'
 import { sendAsIs } from '../../support/s3-client.js'
@@ -79,6 +80,9 @@ test('a new user gets neither the changes, open files, locks nor uploads of a re
   }
   expect(await lockBy(first)).toMatchObject({ state: 'LOCK_STATE_HELD' })
 
+  // Within seconds the node closes the files of a removed user. This test is about the time until then.
+  const closing = vi.spyOn(OpenFiles.prototype, 'close').mockResolvedValue()
+  cleanUp(() => closing.mockRestore())
   await owner.access.removeUser({ name: 'mira' })
   const second = await addUser('mira')
   expect(await foundBy(second)).toEqual([undefined, 404])
