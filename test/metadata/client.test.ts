@@ -386,7 +386,7 @@ describe('client: leaders', () => {
       metadata.receiveProposal({ ...there, clusterId: 'other' }, proposal(1)),
     ).rejects.toMatchObject({ code: 'UNAVAILABLE' })
     // A command that would stop every replica must not enter the log.
-    await expect(metadata.receiveProposal(there, proposal(250))).rejects.toMatchObject({
+    await expect(metadata.receiveProposal(there, proposal(60_000))).rejects.toMatchObject({
       code: 'UNIMPLEMENTED',
     })
     const raise = encodeCommand({ type: 'raiseLevel', level: 1_000 })
