@@ -82,11 +82,12 @@ function attributesOf(path: string): Map<string, Buffer> {
   return attributes
 }
 
+const require = createRequire(import.meta.url)
 let library: Xattr | undefined
 
 /** It has no compiled module for Windows. */
 function xattr(): Xattr {
-  library ??= createRequire(import.meta.url)('@napi-rs/xattr') as Xattr
+  library ??= require('@napi-rs/xattr') as Xattr
   return library
 }
 
