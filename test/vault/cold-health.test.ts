@@ -3,6 +3,7 @@ import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:
 import { expect, test } from 'vitest'
 import { jsonLines } from '../cli/support.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
+import { eventually } from '../support/temp.js'
 import { folderPlace, Home } from './home.js'
 
 const FILES = { a: randomBytes(MIB, 1), 'dir/b': randomBytes(MIB, 2), c: randomBytes(MIB, 3) }
@@ -89,6 +90,11 @@ test('cold files are unavailable, and never given up, while a vault that may hav
     expect(await listed(home)).toEqual(all('unavailable'))
     expect((await home.run('status')).code).toBe(3)
   }
+  // A task that loses its vault in the middle waits five minutes for it, and `vault run` waits for that task.
+  await eventually('the vaults rest', async () => {
+    const { vaults } = await home.peer.client.vaults.listVaults({})
+    return vaults.every(({ activity, summary }) => !activity && summary!.isCurrent)
+  })
   for (const place of [own, second]) renameSync(place, `${place}.away`)
   await expectUnavailable()
   renameSync(`${own}.away`, own)
