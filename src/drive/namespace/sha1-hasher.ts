@@ -91,7 +91,11 @@ export class Sha1Hasher {
     if (coldParts(await metadata.read({ signal, stale: true }), cid.bytes).length > 0)
       return undefined
     try {
-      return await digestOf(await files.open(cid, { signal, isBackground: true }), 'SHA1', signal)
+      return await hashContent(
+        await files.open(cid, { signal, isBackground: true }),
+        'SHA1',
+        signal,
+      )
     } catch {
       signal.throwIfAborted()
       return undefined
@@ -100,7 +104,7 @@ export class Sha1Hasher {
 }
 
 /** Reads a whole content, and closes it. @param type an algorithm of `node:crypto` */
-export async function digestOf(
+export async function hashContent(
   content: Awaited<ReturnType<FilesService['open']>>,
   type: string,
   signal: AbortSignal,

@@ -1,6 +1,6 @@
 /** How rclone gets the SHA-1 of files that were not uploaded to these addresses. See docs/decisions/0155. */
 import { Deadline, DpsError } from '../../base/index.js'
-import { digestOf, UPLOAD_HASH_TYPES } from '../../drive/index.js'
+import { hashContent, UPLOAD_HASH_TYPES } from '../../drive/index.js'
 import { openOptionsOf } from '../routes/byte-transfer.js'
 import { DavError } from '../webdav/errors.js'
 import { keyOf, namedIn, type WantedProperties } from '../webdav/properties.js'
@@ -28,7 +28,7 @@ export async function sendChecksum(request: DavRequest): Promise<void> {
   const info = await statOf(request, path)
   const digest =
     { SHA1: info?.sha1, SHA256: info?.sha256 }[type] ??
-    (await digestOf(
+    (await hashContent(
       await namespace.open(path, openOptionsOf(http, call)),
       type,
       call.options.signal,
