@@ -1,5 +1,5 @@
 /**
- * The path of a test file decides where it runs (docs/hacking.md#tests). `npm test` runs the projects `quick:*`, and
+ * The path of a test file decides where it runs (docs/internals/hacking.md#tests). `npm test` runs the projects `quick:*`, and
  * `npm run test:full` also `full:*`. Two projects have commands of their own: `npm run test:clients` needs a network,
  * and `npm run test:bugs` takes long and tests only the simulators.
  */

@@ -4,7 +4,7 @@
 # Guess:     the parts have 5 MiB.
 # Behaviour: they are smaller, so the server (here MinIO) refuses to complete the upload. With 6MiB it works.
 # Seen:      5MiB=EntityTooSmall 6MiB=ok
-# For us:    docs/s3.md says to choose a larger size.
+# For us:    docs/how-to/s3.md says to choose a larger size.
 #
 # Needs micromamba, curl and python3. Exits with 1 if the behaviour has changed.
 set -euo pipefail

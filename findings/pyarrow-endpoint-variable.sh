@@ -4,7 +4,7 @@
 # Guess:     both ways to get a file system use the endpoint of the environment, as both use its access key.
 # Behaviour: S3FileSystem() has no endpoint, so it sends its requests to AWS, without a warning.
 # Seen:      from_uri=http://127.0.0.1:9 constructor=None
-# For us:    docs/s3.md says to pass endpoint_override.
+# For us:    docs/how-to/s3.md says to pass endpoint_override.
 #
 # Needs python3 with venv. Sends no request. Exits with 1 if the behaviour has changed.
 set -euo pipefail

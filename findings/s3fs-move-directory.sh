@@ -4,7 +4,7 @@
 # Guess:     mv("bucket/a", "bucket/b", recursive=True) moves a/x to b/x, as on a local disk.
 # Behaviour: it raises FileNotFoundError, and afterwards both files exist. The server here is MinIO.
 # Seen:      FileNotFoundError bucket/a/x bucket/b/x
-# For us:    docs/s3.md says to copy and then remove.
+# For us:    docs/how-to/s3.md says to copy and then remove.
 #
 # Needs micromamba, curl, and python3 with venv. Exits with 1 if the behaviour has changed.
 set -euo pipefail

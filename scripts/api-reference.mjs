@@ -1,5 +1,5 @@
 /**
- * Writes `docs/api.md` from the comments in `protos/dps/api`.
+ * Writes `docs/reference/api.md` from the comments in `protos/dps/api`.
  *
  *   node scripts/api-reference.mjs
  */
@@ -60,7 +60,7 @@ def stream(method, request):
 const INTRO = `# API
 
 Everything that the commands and the web app do, other programs can do too. Each method is served as JSON over HTTP, as gRPC, gRPC-Web and Connect, on the port of the API (4180).
-[Formats](formats.md#local-api) describes this in detail, and the plain HTTP routes for the bytes of files.
+[Formats](../internals/formats.md#local-api) describes this in detail, and the plain HTTP routes for the bytes of files.
 
 In the examples, \`API\` is the address of the node, and \`TOKEN\` a token:
 
@@ -83,7 +83,7 @@ ${PYTHON_CLIENT}
 \`\`\`
 
 A method whose answer is a *stream* sends many messages. Over HTTP, each message follows five bytes: a flag for the last one, and the length. Libraries for gRPC do this for you, for example \`grpcio\` with the files in \`protos/\`. In JavaScript, use the \`ApiClient\`
-[of this package](getting-started.md#use-it-from-a-program).
+[of this package](../tutorial/getting-started.md#use-it-from-a-program).
 
 The JSON is [protobuf's own](https://protobuf.dev/programming-guides/json/):
 
@@ -198,5 +198,5 @@ function fieldsByMessage(text) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  writeFileSync(join(ROOT, 'docs/api.md'), apiReference())
+  writeFileSync(join(ROOT, 'docs/reference/api.md'), apiReference())
 }

@@ -74,7 +74,7 @@ export async function manPage(root) {
     '.I ~/.dps',
     'The data directory. It contains the settings in config.toml.',
     '.SH SEE ALSO',
-    'The folder docs of the package: manual.md, deployment.md, commands.md, settings.md.',
+    'The folder docs of the package.',
     '',
   ].join('\n')
 }

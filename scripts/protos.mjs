@@ -1,7 +1,7 @@
 /**
  * Generates `src/wire/` from `protos/`. Git ignores that folder: `npm ci` and every build make it.
  *
- *   node scripts/protos.mjs             writes src/wire/ and docs/api.md
+ *   node scripts/protos.mjs             writes src/wire/ and docs/reference/api.md
  *   node scripts/protos.mjs --if-stale  only src/wire/, and only if one of its sources has changed
  *
  * `protos/dps/api/**` becomes ConnectRPC messages and services (buf, protoc-gen-es) in
@@ -106,6 +106,6 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   await generateWire()
   if (!ifStale) {
     const { apiReference } = await import('./api-reference.mjs')
-    writeFileSync(join(ROOT, 'docs', 'api.md'), apiReference())
+    writeFileSync(join(ROOT, 'docs', 'reference', 'api.md'), apiReference())
   }
 }

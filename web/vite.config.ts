@@ -1,4 +1,4 @@
-/** Builds the web app into `dist/web`, and serves it during development: see docs/hacking.md. */
+/** Builds the web app into `dist/web`, and serves it during development: see docs/internals/hacking.md. */
 import { join } from 'node:path'
 import { defineConfig, type Plugin } from 'vite'
 

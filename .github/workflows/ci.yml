@@ -21,7 +21,7 @@ jobs:
       # As root, so that the tests can mount small disks and make network namespaces.
       - run: sudo --preserve-env=PATH,CI .ci/run
 
-  # What a new user does, on each platform. docs/hacking.md says which of these jobs have run.
+  # What a new user does, on each platform. docs/internals/hacking.md says which of these jobs have run.
   quick:
     name: npm test (${{ matrix.platform }})
     strategy:

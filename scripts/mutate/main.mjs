@@ -1,6 +1,6 @@
 /**
  * Mutation testing of the code that decides who gets in: makes small mistakes in it, one at a time, and lists those that no
- * test notices. All mutants run in one process, each only with the tests that reach it. See docs/hacking.md.
+ * test notices. All mutants run in one process, each only with the tests that reach it. See docs/internals/hacking.md.
  *
  *   npm run mutate                 all groups
  *   npm run mutate -- s3           one group

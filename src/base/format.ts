@@ -1,4 +1,4 @@
-/** The one number of all that dps-node stores and sends. See docs/formats.md#the-number-of-the-format. */
+/** The one number of all that dps-node stores and sends. See docs/internals/formats.md#the-number-of-the-format. */
 import { DpsError, shellWord } from './errors.js'
 
 /**
@@ -90,7 +90,7 @@ function hintFor(format: number, wayOut: WayOut | string): string {
   if (typeof wayOut === 'string') return wayOut
   const build = `git checkout ${LAST_COMMITS[format]} && npm ci && npm run build`
   return [
-    `${wayOut.goal} with the build that wrote it (see docs/recovery.md).`,
+    `${wayOut.goal} with the build that wrote it (see docs/how-to/recovery.md).`,
     `For the last build of format ${format}, run in a new clone of the project:`,
     `${build} && node bin/dps-node.cjs ${wayOut.args}`,
   ].join(' ')

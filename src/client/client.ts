@@ -176,7 +176,7 @@ const CARRIED_SOCKETS = { keepAlive: true, maxSockets: 32, maxFreeSockets: 8 }
 /**
  * The client of a node's API. It connects at the first call. Call {@link close} at the end.
  *
- * Each service has the methods of its definition in `protos/dps/api/v1/` (see docs/api.md). A method takes the request
+ * Each service has the methods of its definition in `protos/dps/api/v1/` (see docs/reference/api.md). A method takes the request
  * and, optionally, `{ signal, timeoutMs }`. It returns a promise, or an async iterable if it streams.
  *
  * Every call rejects with the reason of its signal, or with a `DpsError`. That is the node's own error, or:

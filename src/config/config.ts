@@ -82,7 +82,7 @@ export function configPathOf(dataDir: string): string {
 
 /**
  * Loads the settings of a data directory, which need not exist. Flags override the environment, which overrides
- * `config.toml`, which overrides the defaults. docs/settings.md lists all keys.
+ * `config.toml`, which overrides the defaults. docs/reference/settings.md lists all keys.
  *
  * @throws INVALID_ARGUMENT for an unknown key, or a wrong value in the file or the environment; PERMISSION_DENIED if
  * `config.toml` exists and can't be read

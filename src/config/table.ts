@@ -9,7 +9,7 @@ import { boolean, choice, duration, integer, list, type Shape, size, text } from
 
 /**
  * All settings of a node and its commands. Sizes are in bytes, durations in milliseconds. Get them from `loadSettings`.
- * docs/settings.md describes each one under its key, like `publish.chunk_size`.
+ * docs/reference/settings.md describes each one under its key, like `publish.chunk_size`.
  */
 export interface Settings extends NodeSettings {
   /** Defaults of the command `publish`. */
@@ -49,7 +49,7 @@ export type SectionName = Exclude<
 /** One setting. `key` is its name in the file and in commands (`network.max_connections`). */
 export interface Setting<T = unknown> {
   key: string
-  /** The description for users, in `config.toml` and docs/settings.md. */
+  /** The description for users, in `config.toml` and docs/reference/settings.md. */
   doc: string
   /** The default value. */
   fallback: T

@@ -65,7 +65,7 @@ const ENTRIES_MAX = 2 ** 48
 const KINDS = 3
 
 /**
- * Decodes a manifest. The format is Protocol Buffers in a canonical form: see docs/formats.md#manifests.
+ * Decodes a manifest. The format is Protocol Buffers in a canonical form: see docs/internals/formats.md#manifests.
  *
  * @returns a manifest. Its digests are views on a copy, so `bytes` may be reused
  * @throws INVALID_ARGUMENT unless the bytes are exactly those that {@link encodeManifest} writes

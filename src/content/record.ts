@@ -28,7 +28,7 @@ export interface RecordHeader {
 }
 
 /**
- * Returns the 48 bytes before a stored chunk. See docs/formats.md#chunk-records.
+ * Returns the 48 bytes before a stored chunk. See docs/internals/formats.md#chunk-records.
  *
  * @param header where to write them
  * @throws INVALID_ARGUMENT above 4 MiB, or if the digest doesn't have 32 bytes

@@ -2,7 +2,7 @@
  * Segments let holders keep parts of a file. A segment is a composed file that lists some of its chunks. The first
  * segment is the index: it lists a chunk that says which segment has which range of the file, and then the file's
  * manifests. These are listed as chunks, so that their holders need not have what they refer to.
- * docs/formats.md describes the layout.
+ * docs/internals/formats.md describes the layout.
  */
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
@@ -101,7 +101,7 @@ const RANGE_BYTES = 2 + SIZE_BYTES
 const RANGES_MAX = (MAX_CHUNK_BYTES - 2 ** 16 * SIZE_BYTES) / RANGE_BYTES
 
 /**
- * Encodes the first chunk of an index. See docs/formats.md#segments.
+ * Encodes the first chunk of an index. See docs/internals/formats.md#segments.
  *
  * @param fileIds of the segments after the index. Their hash is included, so the index changes whenever they do
  */

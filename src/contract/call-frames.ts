@@ -1,5 +1,5 @@
 /**
- * The frames with which unary calls of our own client share one connection. See docs/formats.md,
+ * The frames with which unary calls of our own client share one connection. See docs/internals/formats.md,
  * "Shared connections".
  *
  * ```

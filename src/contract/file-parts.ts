@@ -1,4 +1,4 @@
-/** The body of an upload by sync or `put`: the parts of a file, each with a head. docs/formats.md describes it. */
+/** The body of an upload by sync or `put`: the parts of a file, each with a head. docs/internals/formats.md describes it. */
 import { DpsError } from '../base/index.js'
 
 export type UploadPart =

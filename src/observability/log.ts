@@ -17,7 +17,7 @@ export const LOG_FORMATS = ['pretty', 'json'] as const
 export type LogFormat = (typeof LOG_FORMATS)[number]
 
 /**
- * Fields of a log line. The named ones are stable (docs/formats.md#logs). Others may be
+ * Fields of a log line. The named ones are stable (docs/internals/formats.md#logs). Others may be
  * added where a line needs them, in snake_case. `err` accepts any thrown value.
  */
 export interface LogFields {

@@ -1,4 +1,4 @@
-/** Fails if the format changes incompatibly and keeps its number. See docs/hacking.md#changing-the-format. */
+/** Fails if the format changes incompatibly and keeps its number. See docs/internals/hacking.md#changing-the-format. */
 import { createHash } from 'node:crypto'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'

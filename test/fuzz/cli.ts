@@ -1,7 +1,7 @@
 /**
  * `npm run fuzz -- [--seconds N] [--seed S] [--first NUMBER]`
  *
- * Attacks a real node with random and damaged frames, and watches that it goes on. See docs/hacking.md.
+ * Attacks a real node with random and damaged frames, and watches that it goes on. See docs/internals/hacking.md.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'

@@ -67,7 +67,9 @@ print(s3.get_object(Bucket='uploads', Key='a')['Body'].read().decode())
 test.skipIf(!canRun || pythonWithBoto === undefined || !hasProgram('restic'))(
   'containers: the service of "Coming from MinIO" serves boto3 and restic without a further step',
   async () => {
-    const [, diff = ''] = /```diff\n(.*?)```/s.exec(readFileSync(join(ROOT, 'docs/s3.md'), 'utf8'))!
+    const [, diff = ''] = /```diff\n(.*?)```/s.exec(
+      readFileSync(join(ROOT, 'docs/how-to/s3.md'), 'utf8'),
+    )!
     const { services } = parse(diff.replace(/^-.*\n/gm, '').replace(/^./gm, ''))
     const containers = new Containers(2)
     const volume = tempDir()

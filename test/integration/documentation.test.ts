@@ -20,16 +20,26 @@ function homeWithFiles(): string {
   return home
 }
 
-const PAGES = ['docs/manual.md', 'docs/api.md', 'docs/deployment.md', 'docs/vault.md']
+const PAGES = [
+  'docs/how-to/manual.md',
+  'docs/reference/api.md',
+  'docs/how-to/deployment.md',
+  'docs/how-to/vault.md',
+]
 /** Each has a test of its own below, or runs on one node. */
-const OTHER_PAGES = ['README.md', 'docs/getting-started.md', 'docs/s3.md', 'docs/mount.md']
+const OTHER_PAGES = [
+  'README.md',
+  'docs/tutorial/getting-started.md',
+  'docs/how-to/s3.md',
+  'docs/how-to/mount.md',
+]
 const ONE_NODE_PAGES = [
-  'docs/commands.md',
-  'docs/settings.md',
-  'docs/webdav.md',
-  'docs/devices.md',
-  'docs/sync.md',
-  'docs/recovery.md',
+  'docs/reference/commands.md',
+  'docs/reference/settings.md',
+  'docs/how-to/webdav.md',
+  'docs/how-to/devices.md',
+  'docs/how-to/sync.md',
+  'docs/how-to/recovery.md',
   'deploy/README.md',
 ]
 
@@ -39,7 +49,7 @@ const PATIENT = { timeoutMs: 60_000 }
 const replacing = (values: Record<string, string>) => (text: string) =>
   Object.entries(values).reduce((all, [from, to]) => all.replaceAll(from, () => to), text)
 
-/** The section of docs/recovery.md that needs a cluster whose majority was restored. */
+/** The section of docs/how-to/recovery.md that needs a cluster whose majority was restored. */
 const RESTORED = /^## When members were restored from backups$.*?(?=^## )/ms
 
 /** A node that answers by TLS too, and what its reader has. */
@@ -120,7 +130,7 @@ test('documentation: the steps of "Getting started" work', async () => {
       .replaceAll('/mnt/big', tempDir())
   }
   const nodes = { a: { dataDir: join(tmp, 'a'), home } }
-  expect(await runPage('docs/getting-started.md', { nodes, adapt })).toEqual([])
+  expect(await runPage('docs/tutorial/getting-started.md', { nodes, adapt })).toEqual([])
   expect(readFileSync(join(home, 'photos-copy', 'cat.jpg'), 'utf8')).toBe('a cat')
   expect(readFileSync(join(home, 'copy.jpg'), 'utf8')).toBe('a photo')
 })
@@ -197,7 +207,7 @@ test('documentation: restored members catch up or step aside, and a clone is nam
     diverged: { dataDir: c.dataDir, home: tempDir() },
   }
   const adapt = (page: string) => RESTORED.exec(page)![0]
-  expect(await runPage('docs/recovery.md', { nodes, adapt })).toEqual([])
+  expect(await runPage('docs/how-to/recovery.md', { nodes, adapt })).toEqual([])
   expect((await b.ok(['cat', '/rescued/letter.txt'])).stdout).toBe('a letter')
 })
 
@@ -217,7 +227,7 @@ test('documentation: the commands for S3 work', async ({ skip }) => {
       '--version-id 1043':
         '--version-id "$(aws s3api put-object --bucket backups --key db.dump --query VersionId --output text)"',
     })(page)
-  expect(await runPage('docs/s3.md', { nodes, adapt })).toEqual([])
+  expect(await runPage('docs/how-to/s3.md', { nodes, adapt })).toEqual([])
 })
 
 test('documentation: the commands for mounts work', async ({ skip }) => {
@@ -238,7 +248,7 @@ test('documentation: the commands for mounts work', async ({ skip }) => {
     [`ls ${mnt}/dps/.history`]: `dps-node mount ${mnt}/dps; ls ${mnt}/dps/.history`,
     '2026-12-22T09:00': `"$(ls ${mnt}/dps/.history | tail -1)"`,
   })
-  expect(await runPage('docs/mount.md', { nodes, adapt })).toEqual([])
+  expect(await runPage('docs/how-to/mount.md', { nodes, adapt })).toEqual([])
   expect(readFileSync(join(home, 'report.odt'), 'utf8')).toBe('a report')
 })
 

@@ -1,4 +1,4 @@
-/** A recorded disk with closed volumes can be read, changed and reclaimed. See docs/hacking.md#changing-the-format. */
+/** A recorded disk with closed volumes can be read, changed and reclaimed. See docs/internals/hacking.md#changing-the-format. */
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { expect, test } from 'vitest'

@@ -1,6 +1,6 @@
 /**
  * The recorded data of this format can be read and changed. That of the format before it is refused, with a way out.
- * See docs/hacking.md#changing-the-format.
+ * See docs/internals/hacking.md#changing-the-format.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'

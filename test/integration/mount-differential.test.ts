@@ -22,7 +22,7 @@ const TEAM = 2000
 const DIFFERENCES = new Map(
   [
     ...fs
-      .readFileSync(new URL('../../docs/mount.md', import.meta.url), 'utf8')
+      .readFileSync(new URL('../../docs/how-to/mount.md', import.meta.url), 'utf8')
       .matchAll(/^\| `(\w+)`( of a folder)?[^|]* \| (?:`(E[A-Z]+)` \|)?/gm),
   ].map(([, name, ofFolder, error]) => [`${ofFolder ? 'folder ' : ''}${name}`, error]),
 )

@@ -1,4 +1,4 @@
-"""Restores one file from the newest snapshot of a vault, written from docs/formats.md alone.
+"""Restores one file from the newest snapshot of a vault, written from docs/internals/formats.md alone.
 
     read_vault.py VAULT_FOLDER /path/in/cluster < words > file
 

@@ -1,4 +1,4 @@
-/** Samba serves a mount with the settings in `docs/mount.md`, and `smbclient` uses it. */
+/** Samba serves a mount with the settings in `docs/how-to/mount.md`, and `smbclient` uses it. */
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -27,7 +27,9 @@ test.skipIf(reason !== undefined)(
     fs.chmodSync(team, 0o2775)
 
     const [home, port] = [tempDir(), await freePort()]
-    const share = /^\[team\]\n[^`]*/m.exec(fs.readFileSync(join(ROOT, 'docs/mount.md'), 'utf8'))![0]
+    const share = /^\[team\]\n[^`]*/m.exec(
+      fs.readFileSync(join(ROOT, 'docs/how-to/mount.md'), 'utf8'),
+    )![0]
     const folders = [
       'private dir',
       'lock directory',

@@ -1,4 +1,4 @@
-/** A vault can be read without dps-node: `read_vault.py` knows only docs/formats.md. */
+/** A vault can be read without dps-node: `read_vault.py` knows only docs/internals/formats.md. */
 import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-"""Verifies a chain, written from docs/formats.md alone. Standard library only.
+"""Verifies a chain, written from docs/internals/formats.md alone. Standard library only.
 
 Reads an exported history from stdin. Prints "ok", or the height of the first bad block and what is wrong with it.
 """

@@ -34,7 +34,7 @@ test.each(STATE_MESSAGES)(
   },
 )
 
-test('an entry has the bytes that docs/formats.md shows', () => {
+test('an entry has the bytes that docs/internals/formats.md shows', () => {
   const entry = {
     kind: 'symlink',
     target: 'ä',

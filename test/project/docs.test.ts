@@ -121,7 +121,7 @@ test('docs: a changed constant is noticed', () => {
 test('docs: each direct dependency has its line, and only those', () => {
   const manifest = JSON.parse(read('package.json'))
   const names = [...Object.keys(manifest.dependencies), ...Object.keys(manifest.devDependencies)]
-  const lines = read('docs/dependencies.md').matchAll(/^\| `([^`]+)` \| (.+) \|$/gm)
+  const lines = read('docs/internals/dependencies.md').matchAll(/^\| `([^`]+)` \| (.+) \|$/gm)
   const described = [...lines].map(([, name, why]) => {
     expect(why!.length, name).toBeGreaterThan(10)
     return name
@@ -194,7 +194,7 @@ function decisions() {
 const numberOf = (file: string) => Number(/^(\d{4})-[a-z0-9-]+\.md$/.exec(file)?.[1])
 
 test('docs: examples of stored and sent data have the number of the current format', () => {
-  for (const page of ['docs/formats.md', 'docs/recovery.md']) {
+  for (const page of ['docs/internals/formats.md', 'docs/how-to/recovery.md']) {
     const numbers = readFileSync(join(ROOT, page), 'utf8').match(
       /(?<="(?:dataFormat|format)":)\d+/g,
     )
@@ -300,7 +300,7 @@ test('docs: the table of commands lists the commands of the program', () => {
       command.commands.map((child) => child.name()).sort(),
     ]),
   )
-  const rows = read('docs/commands.md').matchAll(/^\| `([^`]+)` \|/gm)
+  const rows = read('docs/reference/commands.md').matchAll(/^\| `([^`]+)` \|/gm)
   const shown = new Map(
     [...rows].map(([, cell]) => {
       const [name, below] = cell!.split(' ') as [string, string | undefined]
@@ -313,5 +313,5 @@ test('docs: the table of commands lists the commands of the program', () => {
 })
 
 test('docs: the table of settings equals that of the program', () => {
-  expect(read('docs/settings.md')).toContain(settingsMarkdown())
+  expect(read('docs/reference/settings.md')).toContain(settingsMarkdown())
 })

@@ -90,7 +90,7 @@ test('packing: the package contains the program, the schema and the licences, bu
     'dist/web/index.html',
     'dist/THIRD-PARTY-LICENSES',
     'dist/sbom.cdx.json',
-    'docs/recovery.md',
+    'docs/how-to/recovery.md',
     'protos/dps/api/v1/api.proto',
     'README.md',
     'SECURITY.md',

@@ -1,4 +1,4 @@
-/** A few seeds of each simulator. The full tests run others, and `npm run sim` runs thousands: docs/simulator.md. */
+/** A few seeds of each simulator. The full tests run others, and `npm run sim` runs thousands: docs/internals/simulator.md. */
 import { expect, test } from 'vitest'
 import { bundleFilesWorker, bundleWorker } from './bundle.js'
 import { runSeeds } from './launcher.js'

@@ -1,6 +1,6 @@
 /**
  * Simulates whole clusters with random faults. `npm run sim` runs more seeds. See
- * docs/simulator.md.
+ * docs/internals/simulator.md.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

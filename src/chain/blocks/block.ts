@@ -7,7 +7,7 @@ import { DpsError, majorityOf } from '../../base/index.js'
 import type { PageName } from '../tree/page.js'
 import { isSignedBy, type NoteSignature } from './note.js'
 
-/** A history block: it seals the metadata at one position of the log. See docs/formats.md#blocks. */
+/** A history block: it seals the metadata at one position of the log. See docs/internals/formats.md#blocks. */
 export interface Block {
   /** The id of the cluster. */
   readonly cluster: string

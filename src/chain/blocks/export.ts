@@ -3,7 +3,7 @@ import { DpsError, FORMAT } from '../../base/index.js'
 const START = `dps-history ${FORMAT}`
 
 /**
- * One line of an exported history (docs/formats.md#exported-histories). For an encrypted page, `key` is the key's id.
+ * One line of an exported history (docs/internals/formats.md#exported-histories). For an encrypted page, `key` is the key's id.
  */
 export type ExportItem =
   | { readonly format: string }

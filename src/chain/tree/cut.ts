@@ -27,7 +27,7 @@ export type CutRule = (
  * Content-defined page boundaries: a keyed hash (HalfSipHash-2-4) of a row's key decides whether the page ends after
  * this row. The chance grows with the cube of the page's size, so that most pages are about equally large. It is
  * certain at 16 KiB. Only whole numbers are used, because the last bits of powers and logarithms differ between
- * versions of Node.js. See docs/formats.md#where-pages-end.
+ * versions of Node.js. See docs/internals/formats.md#where-pages-end.
  *
  * @param secret 8 bytes, equal on all members of a cluster. An attacker who knows it could choose names
  * that make each change rewrite most of the tree

@@ -26,7 +26,7 @@ export interface StripedChunk {
   sizeBytes: number
 }
 
-/** Lists all shards of an erasure coded extent. See docs/formats.md#erasure-coding. */
+/** Lists all shards of an erasure coded extent. See docs/internals/formats.md#erasure-coding. */
 export interface StripeMap {
   code: ErasureCode
   /** The chunks of all files in the extent, in their order. */
@@ -154,7 +154,7 @@ export function slicesBytes(code: ErasureCode, chunks: readonly StripedChunk[]):
   return bytes
 }
 
-/** Encodes the map as one chunk (docs/formats.md#erasure-coding). It must have 1 to 16,384 chunks. */
+/** Encodes the map as one chunk (docs/internals/formats.md#erasure-coding). It must have 1 to 16,384 chunks. */
 export function encodeStripeMap(map: StripeMap): Uint8Array {
   const { code, chunks, manifests, parity, leavesOut } = map
   const isPossible = isErasureCode(code) && chunks.length > 0 && chunks.length <= STRIPED_CHUNKS_MAX

@@ -38,7 +38,7 @@ export interface CachedContentsComponents {
   metadata: Pick<Metadata, 'read' | 'onApplied'>
   store: Pick<ChunkStore, 'get' | 'has' | 'nextSequence'>
   references: Pick<References, 'onShare'>
-  /** See docs/formats.md#meta. */
+  /** See docs/internals/formats.md#meta. */
   table: Table
   clock?: MonotonicClock
 }

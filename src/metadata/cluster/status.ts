@@ -24,7 +24,7 @@ const STALLED_MS = 30_000
 
 /** The way back into the cluster for a node whose past differs from the majority's. */
 export const DIVERGED_HINT =
-  'read docs/recovery.md. Save the files of this node before it leaves the cluster and joins again: dps-node get --stale / -o rescued'
+  'read docs/how-to/recovery.md. Save the files of this node before it leaves the cluster and joins again: dps-node get --stale / -o rescued'
 
 export interface StatusInput {
   membership: ClusterMembership
@@ -229,7 +229,7 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
   if (status?.conflictWith !== undefined) {
     warnings.push({
       message: `this node and ${nameOf(membership, status.conflictWith)} have different pasts, and no majority has decided between them`,
-      hint: 'start all members; if that does not help, read docs/recovery.md',
+      hint: 'start all members; if that does not help, read docs/how-to/recovery.md',
       problem: true,
     })
   }
@@ -249,7 +249,7 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
   if (refusal !== undefined) {
     warnings.push({
       message: `this node can't catch up: ${refusal}`,
-      hint: 'if members were restored from backups, read docs/recovery.md; compare the blocks of all members with: dps-node history ls',
+      hint: 'if members were restored from backups, read docs/how-to/recovery.md; compare the blocks of all members with: dps-node history ls',
       problem: true,
     })
   }
@@ -357,7 +357,7 @@ function separateOnes(
     // A member that is only behind learns of the others from the leader, and is online meanwhile.
     if (!strangers.includes(peerId) || state === 'online' || state === 'joining') return []
     const message = `${who} runs, but does not know this node: it may have been restored from a backup that is older than this member`
-    return [{ message, hint: 'read docs/recovery.md', problem: false }]
+    return [{ message, hint: 'read docs/how-to/recovery.md', problem: false }]
   })
 }
 

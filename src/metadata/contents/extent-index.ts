@@ -95,7 +95,7 @@ export class ExtentIndex {
     return this.#pages.size * PAGE_BYTES
   }
 
-  /** For {@link fromBytes}. See docs/formats.md#meta. @param followed ends with a change that the index has followed */
+  /** For {@link fromBytes}. See docs/internals/formats.md#meta. @param followed ends with a change that the index has followed */
   toBytes(followed: LedgerPage): Uint8Array {
     const head: SavedHead = {
       position: endOfPage(followed),

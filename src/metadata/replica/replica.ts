@@ -273,7 +273,7 @@ export class Replica implements Part {
             `the state in ${path} is damaged, and no other member has a copy`,
             {
               cause,
-              hint: 'read docs/recovery.md; to see what would be lost: dps-node cluster recover',
+              hint: 'read docs/how-to/recovery.md; to see what would be lost: dps-node cluster recover',
             },
           )
         }

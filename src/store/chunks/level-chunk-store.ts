@@ -106,7 +106,7 @@ const CHECKPOINT_CHUNKS = 8192
 /** Number of candidates that are looked up, checked and freed together. */
 const COLLECT_BATCH = 256
 
-/** The chunks of one disk, in LevelDB databases. See docs/formats.md#chunk-records. */
+/** The chunks of one disk, in LevelDB databases. See docs/internals/formats.md#chunk-records. */
 export class LevelChunkStore implements ChunkStore, Part {
   readonly serviceId = 'store'
   readonly #init: LevelChunkStoreInit

@@ -18,7 +18,7 @@ import { writeFileDurably } from './write-file.js'
 const VERSION_TEXT = JSON.stringify({ dataFormat: FORMAT })
 const EXIT_NO_DATA_DIR = 10
 
-/** The absolute paths of the files and folders in a data directory. See docs/formats.md#data-directory. */
+/** The absolute paths of the files and folders in a data directory. See docs/internals/formats.md#data-directory. */
 export interface DataDirPaths {
   root: string
   config: string

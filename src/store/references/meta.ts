@@ -27,7 +27,7 @@ export const REPAIRED = '.repaired'
 /** Of the tables, a start checks this much. */
 const SCRUB_STEP_BYTES = 4 * 2 ** 20
 
-/** The `meta/` database of a node, with UTF-8 keys. See docs/formats.md#meta. */
+/** The `meta/` database of a node, with UTF-8 keys. See docs/internals/formats.md#meta. */
 export type MetaDb = ReopeningLevel<string, Uint8Array> & {
   /** The damage that was found, also before this start. No chunk may be freed until it is repaired. */
   damage(): DpsError | undefined

@@ -1,4 +1,4 @@
-/** What a pair has done lately, as JSON lines in two files of its state folder. docs/formats.md describes them. */
+/** What a pair has done lately, as JSON lines in two files of its state folder. docs/internals/formats.md describes them. */
 import { appendFileSync, readFileSync, renameSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { PlannedStep, SyncProblem } from '../engine/index.js'

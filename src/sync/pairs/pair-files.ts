@@ -1,6 +1,6 @@
 /**
  * The folder `sync` of a data directory. Commands and the process that syncs talk through its files, so each works without
- * the other. docs/formats.md describes them.
+ * the other. docs/internals/formats.md describes them.
  */
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

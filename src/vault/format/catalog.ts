@@ -1,6 +1,6 @@
 /**
  * A catalog tells every cluster what one cluster needs in a vault. It is the only protection of cold files that no
- * snapshot has, and listings are checked against it. See docs/formats.md#vaults.
+ * snapshot has, and listings are checked against it. See docs/internals/formats.md#vaults.
  */
 import * as z from 'zod/mini'
 import { cidOfBytes, formatCid, parseCid } from '../../content/index.js'

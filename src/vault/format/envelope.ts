@@ -1,6 +1,6 @@
 /**
  * The encryption of packs and snapshots: AES-256-GCM in parts of equal length, so that a range can be read alone, and
- * so that neither an object nor a read shows where a chunk ends. See docs/formats.md#vaults.
+ * so that neither an object nor a read shows where a chunk ends. See docs/internals/formats.md#vaults.
  */
 import { createCipheriv, createDecipheriv, createHash, hkdfSync, randomBytes } from 'node:crypto'
 import { DpsError, yieldEvery } from '../../base/index.js'

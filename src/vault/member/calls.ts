@@ -1,4 +1,4 @@
-/** `/dps/vault`: members ask the writer of a vault, because only it has an index, or the folder. See docs/formats.md. */
+/** `/dps/vault`: members ask the writer of a vault, because only it has an index, or the folder. See docs/internals/formats.md. */
 import {
   type AbortOptions,
   DAY_MS,

@@ -1,4 +1,4 @@
-/** What the bucket really has. It reads the objects as docs/formats.md describes them, with no code of `src/vault`. */
+/** What the bucket really has. It reads the objects as docs/internals/formats.md describes them, with no code of `src/vault`. */
 import { createDecipheriv, hash } from 'node:crypto'
 import { HistoryKey } from '../../../src/chain/index.js'
 import { PART_BYTES } from './patches.js'
