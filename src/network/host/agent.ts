@@ -5,7 +5,7 @@
 const NAME_TOKEN = ' name/'
 const NAME_CHARS_MAX = 64
 
-/** `dps-node/0.1.0 node/20.20.2 name/alice`; the name is percent-encoded. */
+/** `dps-node/0.2.0 node/20.20.2 name/alice`; the name is percent-encoded. */
 export function agentOf(version: string, name: string | undefined): string {
   const agent = `dps-node/${version} node/${process.versions.node}`
   return name === undefined || name === '' ? agent : agent + NAME_TOKEN + encodeURIComponent(name)

@@ -17,7 +17,7 @@ export interface ConnectedPeer {
   connectedAtMs: number
   /** Latest measured round trip. Absent for a moment after the connection was opened. */
   latencyMs?: number
-  /** The agent string that the peer reported: `dps-node/0.1.0 …`. */
+  /** The agent string that the peer reported: `dps-node/0.2.0 …`. */
   agent?: string
   /** The node name that the peer reported. Any peer can claim any name. */
   name?: string
