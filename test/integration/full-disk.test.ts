@@ -27,7 +27,7 @@ import {
   TestNode,
 } from '../support/processes.js'
 import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
-import { cleanUp, eventually, tempDir } from '../support/temp.js'
+import { cleanUp, endsWithTest, eventually, tempDir } from '../support/temp.js'
 
 const DISK_BYTES = 512 * MIB
 const FILE_BYTES = 40 * MIB
@@ -221,6 +221,7 @@ test.runIf(existsSync('/dev/full'))(
     const full = openSync('/dev/full', 'w')
     const flags = ['--mode', 'local_only', '--api', '127.0.0.1:0', '--log-level', 'debug']
     const child = spawn(process.execPath, [BIN, 'start', '--data-dir', dataDir, ...flags], {
+      env: { ...process.env, ...endsWithTest() },
       stdio: ['ignore', full, full],
     })
     closeSync(full)

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { beforeAll, expect, test } from 'vitest'
 import { ensureBuilt, ROOT } from '../support/processes.js'
-import { cleanUp } from '../support/temp.js'
+import { cleanUp, endsWithTest } from '../support/temp.js'
 
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 /** The packages that the bundle doesn't contain. */
@@ -30,8 +30,7 @@ beforeAll(async () => {
 })
 
 async function npm(args: string[]): Promise<{ code: number; log: string }> {
-  const child = spawn('npm', args, { cwd: ROOT })
-  cleanUp(() => void child.kill('SIGKILL'))
+  const child = spawn('npm', args, { cwd: ROOT, env: { ...process.env, ...endsWithTest() } })
   let log = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (log += text))
   const [code] = await once(child, 'close')

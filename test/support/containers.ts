@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { Hosts } from './hosts.js'
 import { ensureBuilt, ROOT } from './processes.js'
-import { cleanUp, eventually, tempDir } from './temp.js'
+import { cleanUp, endsWithTest, eventually, tempDir } from './temp.js'
 
 const dockerfile = readFileSync(join(ROOT, 'deploy/Dockerfile'), 'utf8').replaceAll('\\\n', '')
 const instruction = (pattern: RegExp) => pattern.exec(dockerfile)![1]!
@@ -94,7 +94,7 @@ export class Containers {
       HOME: '/home/node',
       TMPDIR: `${folder}/tmp`,
     }
-    const child = spawn(enter, [...args, ...IMAGE.command], { env })
+    const child = spawn(enter, [...args, ...IMAGE.command], { env: { ...env, ...endsWithTest() } })
     cleanUp(async () => void (await end(child, 'SIGKILL')))
     let log = ''
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (log += text))

@@ -12,13 +12,13 @@
  * - A command that starts a node returns when the node is ready, as if it ran in a terminal of its own.
  * - `<!-- repeated until the output fits -->` is for blocks that only read, and show what becomes true soon.
  */
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { BIN, ensureBuilt, ROOT } from './processes.js'
-import { cleanUp, tempDir } from './temp.js'
+import { endsWithTest, tempDir } from './temp.js'
 
 /** Longest time for which a block is repeated. */
 const REPEAT_MS = 60_000
@@ -106,6 +106,7 @@ export async function runPage(page: string, { nodes, adapt }: PageInit): Promise
     }
     const env = {
       ...apiOf(dataDir),
+      ...endsWithTest(),
       HOME: home,
       PATH: `${bin}:${process.env.PATH}`,
       DPS_PATH: dataDir,
@@ -149,7 +150,7 @@ function apiOf(dataDir: string): Record<string, string> {
   return { API: url, TOKEN: token }
 }
 
-/** Returns a folder with `dps-node`, `npx` and `npm`. The nodes that they start end with the test. */
+/** Returns a folder with `dps-node`, `npx` and `npm`. */
 function programs(): string {
   ensureBuilt()
   const bin = tempDir('dps-bin-')
@@ -160,7 +161,6 @@ function programs(): string {
     export DPS_NETWORK_LISTEN=/ip4/127.0.0.1/tcp/0 DPS_API_LISTEN=127.0.0.1:0
     log=$(mktemp "${bin}/log.XXXXXX")
     ${program} "$@" >"$log" 2>&1 &
-    echo $! >>"${bin}/pids"
     while ! grep -q '^Daemon is ready' "$log" && kill -0 $!; do sleep 0.05; done
     cat "$log"
     kill -0 $!`,
@@ -175,11 +175,6 @@ function programs(): string {
       *) exit 1 ;;
     esac`,
   )
-  writeFileSync(join(bin, 'pids'), '')
-  cleanUp(() => {
-    const pids = readFileSync(join(bin, 'pids'), 'utf8').match(/\d+/g)
-    if (pids !== null) spawnSync('sh', ['-c', `kill -KILL ${pids.join(' ')}`])
-  })
   return bin
 }
 
@@ -196,7 +191,6 @@ async function run(
     ...options,
     stdio: ['ignore', 'pipe', 'pipe'],
   })
-  cleanUp(() => void child.kill('SIGKILL'))
   let output = ''
   for (const stream of [child.stdout, child.stderr]) {
     stream.on('data', (text) => {

@@ -15,7 +15,7 @@ import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import type { Io } from '../../src/cli/output/io.js'
-import { cleanUp, eventually, isPolling, tempDir } from './temp.js'
+import { cleanUp, endsWithTest, eventually, isPolling, tempDir } from './temp.js'
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 export const BIN = join(ROOT, 'bin', 'dps-node.cjs')
@@ -137,7 +137,7 @@ export function spawnCli(
   ensureBuilt()
   const [command, ...before] = [...prefix, process.execPath]
   const child = spawn(command!, [...before, ...nodeFlags, bin, ...args], {
-    env: childEnv(env),
+    env: { ...childEnv(env), ...endsWithTest() },
     cwd: cwd ?? ROOT,
     stdio: ['pipe', 'pipe', 'pipe'],
   })

@@ -4,9 +4,9 @@
  */
 import { afterAll, afterEach, beforeEach } from 'vitest'
 import { nodeLogs } from './processes.js'
-import { cleanUpFile, removeUnusedFolders } from './temp.js'
+import { cleanUpFile, removeLeftovers } from './temp.js'
 
-beforeEach(removeUnusedFolders)
+beforeEach(removeLeftovers)
 afterEach(({ task }) => {
   if (task.result?.state === 'fail') for (const log of nodeLogs()) console.error(log)
 })

@@ -1,8 +1,9 @@
-/** Temporary folders that are gone when the test is. */
+/** Temporary folders and processes that are gone when the test is. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
+import { killMarked, newMark, type ProcessMark } from './descendants.js'
 
 /** `.ci/run` installs programs for the tests below this folder. */
 export const CACHE = process.env.XDG_CACHE_HOME || join(homedir(), '.cache')
@@ -24,8 +25,25 @@ const atEndOfFile: (() => void | Promise<void>)[] = []
 /** Folders of tests that ended. */
 const unused: string[] = []
 
+/** Marks of the processes of tests that ended. */
+const expired: ProcessMark[] = []
+
+/**
+ * Variables for the environment of a child. It and all its descendants are killed after the test (or file), when
+ * all cleaners have run, and before the folders are removed.
+ */
+export function endsWithTest(): ProcessMark {
+  const mark = newMark()
+  cleanUp(() => void expired.push(mark))
+  return mark
+}
+
 /** `setup.ts` calls this before each test and after each file. */
-export function removeUnusedFolders(): void {
+export async function removeLeftovers(): Promise<void> {
+  const marks = expired.splice(0)
+  if (marks.length > 0) {
+    await eventually('the processes of the last test end', () => killMarked(marks) === 0)
+  }
   for (const path of unused.splice(0)) {
     rmSync(path, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 })
   }
@@ -36,7 +54,7 @@ export async function cleanUpFile(): Promise<void> {
   for (let clean = atEndOfFile.pop(); clean !== undefined; clean = atEndOfFile.pop()) {
     await clean()
   }
-  removeUnusedFolders()
+  await removeLeftovers()
 }
 
 /**
