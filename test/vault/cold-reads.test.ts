@@ -1,4 +1,5 @@
 /** What reads of cold files cost in requests and bytes, and what needs none. */
+import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { MINUTE_MS } from '../../src/base/index.js'
@@ -17,6 +18,14 @@ function send({ node }: LocalPeer, path: string, method = 'GET', headers = {}) {
   const { url, token } = node.api
   const authorization = /^\/v1/.test(path) ? `Bearer ${token}` : `Basic ${btoa(`x:${token}`)}`
   return fetch(url + path, { method, headers: { authorization, ...headers } })
+}
+
+function listAsRclone({ node: { api } }: LocalPeer, path: string, headers = {}) {
+  return fetch(`${api.url}/remote.php/webdav${path}`, {
+    method: 'PROPFIND',
+    headers: { authorization: `Bearer ${api.token}`, 'user-agent': 'rclone/', ...headers },
+    body: '<propfind xmlns="DAV:"><prop><checksums xmlns="http://owncloud.org/ns"/></prop></propfind>',
+  })
 }
 
 /** Makes a composed file, which has no hash yet. */
@@ -84,12 +93,11 @@ test('looking at cold files fetches nothing, and is no use of them', async () =>
     PROPFIND: http(207, '/dav/files', 'PROPFIND', { depth: '1' }),
     'Nextcloud PROPFIND': http(207, '/remote.php/webdav/files', 'PROPFIND', { depth: '1' }),
     async 'listing of rclone'() {
-      const answer = await fetch(`${peer.node.api.url}/remote.php/webdav/files`, {
-        method: 'PROPFIND',
-        headers: { authorization: `Bearer ${peer.node.api.token}`, 'user-agent': 'rclone/' },
-        body: '<propfind xmlns="DAV:"><prop><checksums xmlns="http://owncloud.org/ns"/></prop></propfind>',
-      })
-      expect(await answer.text()).toContain('/files/video')
+      const answer = await listAsRclone(peer, '/files')
+      expect([answer.status, await answer.text()]).toEqual([
+        409,
+        expect.stringMatching(/files\/changed has no SHA-1.*--header X-Recalculate-Hash:SHA1/s),
+      ])
     },
     'S3 listing': object(200, '/files?list-type=2', 'GET'),
     'S3 HEAD': object(200, '/files/changed', 'HEAD'),
@@ -134,6 +142,15 @@ test('looking at cold files fetches nothing, and is no use of them', async () =>
   const changed = await send(peer, '/v1/files/files/video', 'GET', { 'if-none-match': '"other"' })
   expect(video.equals(Buffer.from(await changed.arrayBuffer()))).toBe(true)
   expect([traffic.readBytes > video.length, uses.mock.calls.length]).toEqual([true, 1])
+
+  // Without a SHA-1, `rclone move --checksum` would compare sizes, and delete an edit.
+  const sha1 = `SHA1:${createHash('sha1').update(video).digest('hex')}`
+  const asking = { 'x-recalculate-hash': 'SHA1' }
+  expect(await (await listAsRclone(peer, '/files', asking)).text()).toContain(sha1)
+  await dropCaches(home)
+  traffic.reset()
+  expect(await (await listAsRclone(peer, '/files')).text()).toContain(sha1)
+  expect(traffic.reads).toEqual([])
 })
 
 test('reads of a cold file fetch ahead in parallel, and little that they don’t need', async () => {

@@ -1,6 +1,6 @@
 /**
- * Computes the SHA-1 of files that lack one, when a client needs it. Each content is read once, and cold ones never.
- * See docs/decisions/0155.
+ * Computes the SHA-1 of files that lack one, when a client needs it. Each content is read once, and a cold one only on
+ * request. See docs/decisions/0155.
  */
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
@@ -28,29 +28,47 @@ export interface Sha1HasherComponents {
   namespace: { list(path: string, options: ListPathOptions): AsyncIterable<PathInfo[]> }
 }
 
+export interface Sha1Options {
+  /** Nobody waits for the files of another person. */
+  person: string
+  scope: Scope | undefined
+  /** Downloads cold files from their vault. */
+  readsCold: boolean
+}
+
+/** A file that got no SHA-1. */
+export interface Unhashed {
+  path: string
+  why: 'cold' | 'unreadable'
+}
+
 export class Sha1Hasher {
   readonly #components: Sha1HasherComponents
-  readonly #people = new Map<string, { limit: Limit; jobs: Map<string, Promise<void>> }>()
+  readonly #people = new Map<
+    string,
+    { limit: Limit; jobs: Map<string, Promise<Unhashed | undefined>> }
+  >()
 
   constructor(components: Sha1HasherComponents) {
     this.#components = components
   }
 
   /**
-   * Resolves when the file, or the files directly in the folder, have a SHA-1, except for cold and unreadable ones. The
-   * work goes on if the caller stops waiting, and a later call joins it.
+   * Gives a SHA-1 to the file, or to the files directly in the folder. The work goes on if the caller stops waiting, and
+   * a later call joins it.
    *
-   * @param person nobody waits for the files of another one
+   * @returns the first file that is left without one
    * @throws UNAVAILABLE without a quorum
    */
-  complete(path: string, person: string, scope: Scope | undefined): Promise<void> {
+  complete(path: string, options: Sha1Options): Promise<Unhashed | undefined> {
+    const { person, scope, readsCold } = options
     const own = this.#people.get(person) ?? { limit: new Limit(FILES_AT_ONCE), jobs: new Map() }
     this.#people.set(person, own)
-    const key = JSON.stringify([path, scope])
+    const key = JSON.stringify([path, scope, readsCold])
     const job =
       own.jobs.get(key) ??
       this.#components.running
-        .run(undefined, (signal) => this.#hashAll(path, own.limit, { scope, signal }))
+        .run(undefined, (signal) => this.#hashAll(path, own.limit, options, signal))
         .finally(() => {
           own.jobs.delete(key)
           if (own.jobs.size === 0) this.#people.delete(person)
@@ -62,9 +80,11 @@ export class Sha1Hasher {
   async #hashAll(
     path: string,
     limit: Limit,
-    { scope, signal }: { scope: Scope | undefined; signal: AbortSignal },
-  ): Promise<void> {
+    { scope, readsCold }: Sha1Options,
+    signal: AbortSignal,
+  ): Promise<Unhashed | undefined> {
     const { namespace, metadata } = this.#components
+    let unhashed: Unhashed | undefined
     for await (const page of namespace.list(path, { scope, signal, stale: true })) {
       const missing = page.filter(({ kind, sha1 }) => kind === 'file' && sha1 === undefined)
       if (missing.length === 0) continue
@@ -74,8 +94,9 @@ export class Sha1Hasher {
       let bytes = 0
       for (const info of missing) {
         const { name, cid, sizeBytes } = info
-        const sha1 = await limit.run(() => this.#hash(cid!, signal))
-        if (sha1 !== undefined) hashed.push({ name, fileId: cid!.bytes, sha1 })
+        const sha1 = await limit.run(() => this.#hash(cid!, readsCold, signal))
+        if (typeof sha1 === 'string') unhashed ??= { path: info.path, why: sha1 }
+        else hashed.push({ name, fileId: cid!.bytes, sha1 })
         bytes += sizeBytes
         if (hashed.length === 0 || (bytes < BATCH_BYTES && info !== missing.at(-1))) continue
         const files = hashed.splice(0)
@@ -83,13 +104,17 @@ export class Sha1Hasher {
         bytes = 0
       }
     }
+    return unhashed
   }
 
-  /** Undefined if the content is cold or can't be read. One such file must not keep its folder from being listed. */
-  async #hash(cid: CID, signal: AbortSignal): Promise<Buffer | undefined> {
+  async #hash(
+    cid: CID,
+    readsCold: boolean,
+    signal: AbortSignal,
+  ): Promise<Buffer | Unhashed['why']> {
     const { metadata, files } = this.#components
-    if (coldParts(await metadata.read({ signal, stale: true }), cid.bytes).length > 0)
-      return undefined
+    const view = await metadata.read({ signal, stale: true })
+    if (!readsCold && coldParts(view, cid.bytes).length > 0) return 'cold'
     try {
       return await hashContent(
         await files.open(cid, { signal, isBackground: true }),
@@ -98,7 +123,7 @@ export class Sha1Hasher {
       )
     } catch {
       signal.throwIfAborted()
-      return undefined
+      return 'unreadable'
     }
   }
 }

@@ -52,14 +52,29 @@ export async function prepareChecksums(
 /**
  * Waits until the file, or the files in the folder, have a SHA-1.
  *
- * @throws UNAVAILABLE if that takes too long. The work goes on
+ * @throws UNAVAILABLE if that takes too long (the work goes on), or if a file can't be read
+ * @throws DavError 409 if a file is cold, unless the request has `X-Recalculate-Hash`: providers charge for downloads
  */
-async function awaitSha1({ namespace, call, path }: DavRequest): Promise<void> {
-  const work = namespace.sha1.complete(path, call.memory.party.name, call.scope)
+async function awaitSha1(request: DavRequest): Promise<void> {
+  const { namespace, call, path } = request
+  const work = namespace.sha1.complete(path, {
+    person: call.memory.party.name,
+    scope: call.scope,
+    readsCold: headerOf(request, 'x-recalculate-hash') !== undefined,
+  })
   const late = () =>
     new DpsError('UNAVAILABLE', `the node is still computing the checksums of ${path}`, {
       hint: 'try again later',
     })
   const deadline = new Deadline(WAIT_MS, late, call.options)
-  await deadline.race(work).finally(() => deadline.clear())
+  const unhashed = await deadline.race(work).finally(() => deadline.clear())
+  if (unhashed === undefined) return
+  const withoutChecksums = 'use rclone with --webdav-vendor other, and without --checksum'
+  if (unhashed.why === 'unreadable')
+    throw new DpsError('UNAVAILABLE', `${unhashed.path} has no SHA-1 yet, and can't be read now`, {
+      hint: `try again later, or ${withoutChecksums}`,
+    })
+  throw new DavError(409, `${unhashed.path} has no SHA-1 yet, and its bytes are in a vault`, {
+    hint: `${withoutChecksums}; or let the node download such files once: --header X-Recalculate-Hash:SHA1`,
+  })
 }
