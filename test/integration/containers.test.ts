@@ -65,10 +65,10 @@ print(s3.get_object(Bucket='uploads', Key='a')['Body'].read().decode())
 `
 
 test.skipIf(!canRun || pythonWithBoto === undefined || !hasProgram('restic'))(
-  'containers: the service of "Coming from MinIO" serves boto3 and restic without a further step',
+  'containers: the service of "Move from MinIO" serves boto3 and restic without a further step',
   async () => {
     const [, diff = ''] = /```diff\n(.*?)```/s.exec(
-      readFileSync(join(ROOT, 'docs/how-to/s3.md'), 'utf8'),
+      readFileSync(join(ROOT, 'docs/how-to/minio.md'), 'utf8'),
     )!
     const { services } = parse(diff.replace(/^-.*\n/gm, '').replace(/^./gm, ''))
     const containers = new Containers(2)

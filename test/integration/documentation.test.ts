@@ -24,7 +24,9 @@ const PAGES = [
   'docs/how-to/manual.md',
   'docs/reference/api.md',
   'docs/how-to/deployment.md',
-  'docs/how-to/vault.md',
+  'docs/how-to/backup.md',
+  'docs/how-to/restore.md',
+  'docs/how-to/overflow.md',
 ]
 /** Each has a test of its own below, or runs on one node. */
 const OTHER_PAGES = [
@@ -40,6 +42,9 @@ const ONE_NODE_PAGES = [
   'docs/how-to/devices.md',
   'docs/how-to/sync.md',
   'docs/how-to/recovery.md',
+  'docs/how-to/purge.md',
+  'docs/how-to/history.md',
+  'docs/how-to/minio.md',
   'deploy/README.md',
 ]
 
@@ -70,7 +75,9 @@ test('documentation: the commands of the pages for users work as they stand', as
     ]),
   )
   const problems: string[] = []
-  for (const page of PAGES) problems.push(...(await runPage(page, { nodes })))
+  // Earlier pages remove nodes.
+  const adapt = (page: string) => page.replace(/--replicas 2(?= --keep| --cold)/g, '--replicas 1')
+  for (const page of PAGES) problems.push(...(await runPage(page, { nodes, adapt })))
   expect(problems).toEqual([])
 
   const metrics = await (await fetch(`${cluster.nodes[0]!.api}/metrics`)).text()
@@ -224,8 +231,6 @@ test('documentation: the commands for S3 work', async ({ skip }) => {
       // The page speaks of an object that was stored and removed before.
       '$ dps-node trash ls':
         '$ . ./s3.env; aws s3 mb s3://backups; aws s3 cp plan.txt s3://backups/2026/db.dump; aws s3 rm s3://backups/2026/db.dump; dps-node trash ls',
-      '--version-id 1043':
-        '--version-id "$(aws s3api put-object --bucket backups --key db.dump --query VersionId --output text)"',
     })(page)
   expect(await runPage('docs/how-to/s3.md', { nodes, adapt })).toEqual([])
 })
@@ -234,7 +239,7 @@ test('documentation: the commands for mounts work', async ({ skip }) => {
   if (noMountReason !== undefined) return skip(noMountReason)
   const { node, home, nodes } = await oneNode()
   const mnt = tempDir()
-  for (const name of ['dps', 'photos', 'look', 'monday']) {
+  for (const name of ['dps', 'photos']) {
     mkdirSync(join(mnt, name))
     cleanUp(async () => void (await node.run(['umount', '--lazy', join(mnt, name)])))
   }
@@ -243,9 +248,6 @@ test('documentation: the commands for mounts work', async ({ skip }) => {
   await node.ok(['history', 'seal'])
   const adapt = replacing({
     '/mnt/': `${mnt}/`,
-    '"2026-12-21"': '1',
-    // `umount` has ended this mount in the block before.
-    [`ls ${mnt}/dps/.history`]: `dps-node mount ${mnt}/dps; ls ${mnt}/dps/.history`,
     '2026-12-22T09:00': `"$(ls ${mnt}/dps/.history | tail -1)"`,
   })
   expect(await runPage('docs/how-to/mount.md', { nodes, adapt })).toEqual([])

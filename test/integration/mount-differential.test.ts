@@ -18,11 +18,12 @@ const SEED = Number(process.env.DPS_TEST_SEED ?? 1)
 const RUNS = Number(process.env.DPS_TEST_RUNS ?? 10)
 const TEAM = 2000
 
-/** The table "What is different from a disk": the error of a call that the mount refuses, or a field of `stat` that differs. */
+/** The table of differences from a disk: the error of a call that the mount refuses, or a field of `stat` that differs. */
 const DIFFERENCES = new Map(
   [
     ...fs
-      .readFileSync(new URL('../../docs/how-to/mount.md', import.meta.url), 'utf8')
+      .readFileSync(new URL('../../docs/internals/compatibility.md', import.meta.url), 'utf8')
+      .match(/^## Mount$.*?^## /ms)![0]
       .matchAll(/^\| `(\w+)`( of a folder)?[^|]* \| (?:`(E[A-Z]+)` \|)?/gm),
   ].map(([, name, ofFolder, error]) => [`${ofFolder ? 'folder ' : ''}${name}`, error]),
 )

@@ -29,8 +29,8 @@ test('each kind of record is backed up or listed as lacking, and the docs have t
   const sealed = Object.entries(COVERAGE).filter(([, fates]) => fates.includes('sealed'))
   expect(sealed.map(([kind]) => PREFIX[kind as keyof typeof PREFIX]).sort()).toEqual(SEALED)
 
-  const [, section] = /### What a vault lacks\n([^#]*)/.exec(
-    readFileSync('docs/how-to/vault.md', 'utf8'),
+  const [, section] = /## What a vault lacks\n([^#]*)/.exec(
+    readFileSync('docs/how-to/backup.md', 'utf8'),
   )!
   expect(section!.replaceAll('`', '').match(/(?<=^- ).*/gm)).toEqual(Object.values(NOT_IN_A_VAULT))
 })

@@ -1,4 +1,4 @@
-/** What a rebuild brings back from a vault, for every kind of record of the state. docs/how-to/vault.md repeats the omissions. */
+/** What a rebuild brings back from a vault, for every kind of record of the state. docs/how-to/backup.md repeats the omissions. */
 import type { PREFIX } from '../../metadata/index.js'
 
 /** All that a vault lacks. `vault rebuild` prints this list. */
