@@ -48,6 +48,8 @@ const OWN_BUNDLES = ['device', 'sync']
 /** Files that are large, or have large libraries. They are imported dynamically. Most nodes and commands never do. */
 const RARELY_USED = {
   age: 'src/vault/format/age.ts',
+  completion: 'src/cli/program/completion.ts',
+  'help-notes': 'src/cli/program/help-notes.ts',
   pairs: 'src/cli/sync/pairs.ts',
   'qr-code': 'src/cli/cluster/qr-code.ts',
   recent: 'src/cli/sync/recent.ts',

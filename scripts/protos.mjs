@@ -1,8 +1,8 @@
 /**
  * Generates `src/wire/` from `protos/`. Git ignores that folder: `npm ci` and every build make it.
  *
- *   node scripts/protos.mjs             writes src/wire/ and docs/reference/api.md
- *   node scripts/protos.mjs --if-stale  only src/wire/, and only if one of its sources has changed
+ *   node scripts/protos.mjs             writes src/wire/
+ *   node scripts/protos.mjs --if-stale  only if one of its sources has changed
  *
  * `protos/dps/api/**` becomes ConnectRPC messages and services (buf, protoc-gen-es) in
  * `src/wire/api/`. There, `schema.ts` is a short list of them, and `types.ts` has their plain types.
@@ -101,11 +101,6 @@ export async function generateWire() {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const ifStale = process.argv.includes('--if-stale')
-  if (!ifStale) rmSync(STAMP, { force: true })
+  if (!process.argv.includes('--if-stale')) rmSync(STAMP, { force: true })
   await generateWire()
-  if (!ifStale) {
-    const { apiReference } = await import('./api-reference.mjs')
-    writeFileSync(join(ROOT, 'docs', 'reference', 'api.md'), apiReference())
-  }
 }

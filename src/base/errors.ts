@@ -29,21 +29,21 @@ export const ERROR_CODES = {
 export type ErrorCode = keyof typeof ERROR_CODES
 
 /**
- * All reasons. The API passes every reason on. A `local` reason describes the node that the caller uses, so it is not
+ * All reasons. Their comments are the table in docs/reference/api.md. The API passes every reason on. A `local` reason describes the node that the caller uses, so it is not
  * accepted from a peer: if a peer stops, the caller need not wait for this node.
  */
 const ERROR_REASONS = {
-  /** The command needs a running node, and the data directory has none. */
+  /** Only from commands: the command needs a running node, and the data directory has none. */
   NODE_NOT_RUNNING: 'local',
-  /** The node refused or closed the connection. A call that was under way may have taken effect. */
+  /** Only from clients: the node refused or closed the connection. A call that was under way may have taken effect. */
   NODE_UNREACHABLE: 'local',
-  /** The node ended the call because it stops. */
+  /** The node ended the call because it stops. Repeat the call when it is back. */
   NODE_STOPPING: 'local',
   /** The node can't or may not read this path of its machine. The caller can send the bytes. */
   NEEDS_UPLOAD: 'local',
   /** Data or a peer has another format than this program. It is not damaged, and nothing was changed. */
   OTHER_FORMAT: 'any node',
-  /** A disk has no room for a write. Other limits, for example quotas, have the same code. */
+  /** A disk has no room for a write. The HTTP status is 507. Quotas and rate limits have the same code. */
   DISK_FULL: 'any node',
   /** A disk has no room yet, and its node is making some. Nodes tell each other so, and repeat the call. */
   MAKING_ROOM: 'any node',

@@ -46,9 +46,11 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
   let code = 0
   try {
     let invocation: Invocation | undefined
+    const asksForHelp = argv.some((word) => ['help', '--help', '-h'].includes(word))
     const program = buildProgram({
       first: argv[0],
       name: io.program,
+      notes: asksForHelp ? (await import('./program/help-notes.js')).HELP_NOTES : undefined,
       out,
       colors: { out: useColors(io.stdout, io), err: useColors(io.stderr, io) },
       invoke: (found) => {

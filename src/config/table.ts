@@ -443,13 +443,13 @@ const TABLE: Table = {
   alerts: {
     webhook: {
       key: 'alerts.webhook',
-      doc: 'Address that gets a POST with JSON when an alert begins or ends. Empty: none.',
+      doc: 'Address that gets a POST with JSON when an alert begins or ends, unless the cluster has a webhook. Empty: none.',
       fallback: '',
       shape: text.url,
     },
     mail: {
       key: 'alerts.mail',
-      doc: 'Address that gets a mail when an alert begins or ends. Empty: none.',
+      doc: 'Address that gets a mail when an alert begins or ends, unless the cluster has one. Empty: none.',
       fallback: '',
       shape: text.mail,
     },

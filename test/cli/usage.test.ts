@@ -1,86 +1,66 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { FORMAT } from '../../src/base/index.js'
+import { SUBJECTS } from '../../src/cli/program/help.js'
+import { HELP_NOTES } from '../../src/cli/program/help-notes.js'
+import { buildProgram } from '../../src/cli/program/program.js'
+import { commandsBelow, OTHER_NAMES, pathOf } from '../../src/cli/program/unknown-command.js'
 import { packageVersion } from '../../src/config/config.js'
+import { brokenCommands, knownOptions } from './hint-commands.js'
 import { cli, fakeNode, tempDir } from './support.js'
 
 const CID = 'zb2rhYSxw4ZjuzgCnWSt19Q94ERaeFhu9uSqRgjSdx9bsgM6f'
 
-/** The help of every command, in one text, as `golden/help.txt` has it. */
-async function allHelp(): Promise<string> {
-  const paths = ['', 'start', 'init', 'stop', 'status', 'id', 'config', 'config show', 'config get']
-  paths.push('config set', 'config check', 'swarm', 'swarm peers', 'swarm addrs', 'swarm connect')
-  paths.push('swarm disconnect', 'routing', 'routing findprovs', 'routing provide', 'ping', 'diag')
-  paths.push('service', 'service install', 'service remove', 'demo')
-  paths.push(
-    'bench',
-    'publish',
-    'get',
-    'cat',
-    'ls',
-    'stat',
-    'du',
-    'pin',
-    'pin add',
-    'pin rm',
-    'pin ls',
-  )
-  paths.push('gc', 'verify', 'put', 'mkdir', 'mv', 'cp', 'find', 'rm', 'cluster')
-  for (const name of ['status', 'invite', 'join', 'leave', 'promote', 'demote', 'remove']) {
-    paths.push(`cluster ${name}`)
-  }
-  paths.push(
-    'history',
-    'history ls',
-    'history show',
-    'history diff',
-    'history restore',
-    'history export',
-    'history verify',
-    'history seal',
-  )
-  paths.push('policy', 'policy ls', 'policy show', 'policy set', 'policy apply', 'policy rm')
-  paths.push('cluster transfer', 'cluster recover', 'version', 'completion', 'help')
-  let text = `$ dps-node help all\n${(await cli(['help', 'all'])).stdout}\n`
-  for (const path of paths) {
-    const words = path === '' ? [] : path.split(' ')
-    const { stdout, code, stderr } = await cli([...words, '--help'])
-    expect({ path, code, stderr }).toEqual({ path, code: 0, stderr: '' })
-    text += `$ dps-node ${[...words, '--help'].join(' ')}\n${stdout}\n`
-  }
-  return text
-}
+/** The words of each command with its help, as the reference has them. test/project/docs.test.ts checks that it is current. */
+const HELPS = new Map(
+  [
+    ...readFileSync(new URL('../../docs/reference/commands.md', import.meta.url), 'utf8').matchAll(
+      /^### ([^\n]+)\n\n```text\n(.*?)\n```/gms,
+    ),
+  ].map(([, words, help]) => [words!, help!]),
+)
 
 describe('help', () => {
-  // Set UPDATE_GOLDEN=1 to write it anew, then read the difference.
-  test('help: the help of every command is as recorded', async () => {
-    const path = new URL('golden/help.txt', import.meta.url)
-    const text = await allHelp()
-    if (process.env.UPDATE_GOLDEN === '1') writeFileSync(path, text)
-    expect(text).toBe(existsSync(path) ? readFileSync(path, 'utf8') : '')
-  })
-
-  test('help: every command has an example that its own parser knows', async () => {
-    const text = await allHelp()
-    const examples = [...text.matchAll(/^ {2}\$ dps-node (.*)$/gm)].map((match) => match[1]!)
-    expect(examples.length).toBeGreaterThan(25)
-    for (const example of examples) {
-      const argv = example.split(' > ')[0]!.split(' ')
-      const { code, stdout } = await cli([...argv, '--help'])
-      expect({ example, code, usage: stdout.startsWith('Usage: dps-node') }).toEqual({
-        example,
-        code: 0,
-        usage: true,
-      })
+  test('help: the reference has every command, and each one has an example that its parser accepts', async () => {
+    const program = buildProgram({
+      out: { write: () => {}, columns: 80 },
+      colors: { out: false, err: false },
+      invoke: () => {},
+    })
+    const all = commandsBelow(program).map((command) => pathOf(command).join(' '))
+    expect([...HELPS.keys()].sort()).toEqual(all.sort())
+    for (const [words, help] of HELPS) {
+      const [, example = ''] = /\nExample:\n {2}\$ dps-node ([^>]+)/.exec(help) ?? []
+      expect(`${example} `).toMatch(new RegExp(`^${words} `))
+      expect(await brokenCommands(`see: dps-node ${example.trim()}`)).toEqual([])
     }
   })
 
-  test('help: every command shows an example', async () => {
-    const parts = (await allHelp()).split(/^\$ dps-node /m).slice(3)
-    const without = parts.filter((part) => !part.includes('\nExample:\n'))
-    expect(without.map((part) => part.split('\n')[0])).toEqual([])
+  test('help: notes are shown, and name only commands and options that exist', async () => {
+    expect((await cli(['quota', '-h'])).stdout).toMatch(/\nNotes:\n {2}- A quota .*\n\nExample:/s)
+    for (const [words, notes] of Object.entries(HELP_NOTES)) {
+      const text = notes.join(' ')
+      const named = [...text.matchAll(/"([a-z -]+?)(?: --[a-z]+)?"/g)].map(([, name]) => name!)
+      expect([words, ...named].filter((name) => !HELPS.has(name))).toEqual([])
+      const flags = text.match(/--[a-z-]+/g) ?? []
+      expect(flags.filter((flag) => !knownOptions().has(flag))).toEqual([])
+    }
+  })
+
+  test('help: "help all" lists each command under its subject', async () => {
+    const lists = (await cli(['help', 'all'])).stdout.split('\n\n').slice(3)
+    const shown = lists.map((list) => [
+      list.split(':')[0],
+      list.match(/(?<=^ {2})\w+/gm)!.join(' '),
+    ])
+    expect(shown).toEqual(Object.entries(SUBJECTS))
+  })
+
+  test('help: the words of other programs lead to commands that exist', () => {
+    const exists = (name: string) => [...HELPS.keys()].some((all) => ` ${all}`.endsWith(` ${name}`))
+    expect(Object.keys(OTHER_NAMES).filter((name) => !exists(name))).toEqual([])
   })
 
   test('help: begins with ten commands that exist, in the words of the caller', async () => {
@@ -119,6 +99,16 @@ describe('usage errors', () => {
       'did you mean: dps-node cluster join TOKEN or dps-node device join CODE',
     ],
     ['drain nas', "unknown command 'drain'", 'did you mean: dps-node node drain nas'],
+    ['backup', "unknown command 'backup'", 'did you mean: dps-node help vault'],
+    ['backup run', "unknown command 'backup'", 'did you mean: dps-node vault run'],
+    ['login', "unknown command 'login'", 'did you mean: dps-node web or dps-node device join CODE'],
+    ['user create ann', "unknown command 'user create'", 'did you mean: dps-node user add ann'],
+    ['WebDAV', "unknown command 'WebDAV'", 'see: dps-node help connect'],
+    [
+      'upgrade',
+      "unknown command 'upgrade'",
+      'the program does not update itself; see docs/how-to/update.md',
+    ],
     ['upload a', "unknown command 'upload'", 'did you mean: dps-node put a'],
     [
       'node invite',

@@ -82,6 +82,8 @@ test('packing: the package contains the program, the schema and the licences, bu
     'dist/webauthn.cjs',
     'dist/qr-code.cjs',
     'dist/pairs.cjs',
+    'dist/help-notes.cjs',
+    'dist/completion.cjs',
     'dist/recent.cjs',
     'dist/write-saved.cjs',
     'dist/index.js',

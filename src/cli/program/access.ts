@@ -10,7 +10,6 @@ const ROLES = ['reader', 'writer', 'admin']
 export const repeated = (value: string, previous: string[] = []) => [...previous, value]
 
 export function addAccessCommands({ program, act, leaf, group }: Build): void {
-  program.commandsGroup('People:')
   const user = group('user', 'the people who may use the drive', 'user ls')
   const users = async () => await import('../access/users.js')
   const role = () =>
@@ -95,7 +94,7 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
   const share = leaf(
     program,
     'share [path]',
-    'print a link with which everybody can read a folder or file',
+    'print a link with which guests read a folder or file, or add files',
     'share /photos --ttl 7d',
   )
     .option('--upload', 'guests add files, and see none')

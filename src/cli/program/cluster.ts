@@ -3,8 +3,7 @@
 import { durationArgument, nodeKindOptions, removalOptions, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
-export function addClusterCommands({ program, act, leaf, group }: Build): void {
-  program.commandsGroup('Cluster:')
+export function addClusterCommands({ act, leaf, group }: Build): void {
   const cluster = group(
     'cluster',
     'join nodes to a cluster, which shares one tree of paths, and manage its members',

@@ -13,7 +13,6 @@ const FROM =
 const AT = 'for a path: as it was in a block, at a time (2026-12-22 09:00), or some time ago (2d)'
 
 export function addContentCommands({ program, act, leaf, group }: Build): void {
-  program.commandsGroup('Content:')
   act(
     leaf(
       program,

@@ -3,8 +3,7 @@ import { durationArgument } from '../options.js'
 import { repeated } from './access.js'
 import type { Build } from './build.js'
 
-export function addDeviceCommands({ program, act, leaf, group }: Build): void {
-  program.commandsGroup('Devices:')
+export function addDeviceCommands({ act, leaf, group }: Build): void {
   const device = group('device', 'computers that use the drive, and are no members', 'device ls')
   const devices = async () => await import('../device/devices.js')
   const pairing = async () => await import('../node/device-pairing.js')

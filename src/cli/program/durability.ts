@@ -13,7 +13,7 @@ import type { Build } from './build.js'
 
 export function addDurabilityCommands({ program, act, leaf, group }: Build): void {
   const durability = async () => await import('../cluster/durability.js')
-  const policy = group('policy', 'how files can be stored', 'policy ls')
+  const policy = group('policy', 'how files are stored: copies or erasure coding', 'policy ls')
   const policies = async () => await import('../cluster/policies.js')
   act(
     leaf(
@@ -148,7 +148,11 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     async () => (await durability()).nodeSet,
   )
   const scrubs = async () => await import('../cluster/scrub.js')
-  const scrub = group('scrub', 'the regular check of all chunks on this node', 'scrub status')
+  const scrub = group(
+    'scrub',
+    'the regular check of all chunks on this node for bit rot',
+    'scrub status',
+  )
   act(
     leaf(scrub, 'status', 'show how far the check is, and what it has found', 'scrub status'),
     async () => (await scrubs()).scrubStatus,
@@ -222,7 +226,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
     ),
     async () => (await balances()).balanceRun,
   )
-  const repair = group('repair', 'the copies that are missing', 'repair status')
+  const repair = group('repair', 'missing copies and lost files', 'repair status')
   act(
     leaf(
       repair,

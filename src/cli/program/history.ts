@@ -4,7 +4,6 @@ import { versionOption, wholeNumber } from '../options.js'
 import type { Build } from './build.js'
 
 export function addHistoryCommands({ program, act, leaf, group }: Build): void {
-  program.commandsGroup('History:')
   act(
     leaf(
       program,

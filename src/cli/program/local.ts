@@ -16,7 +16,7 @@ export function addLocalCommands({ program, act, leaf, group }: Build): void {
     leaf(
       program,
       'mount [folder]',
-      'show the files of the cluster in a folder of this machine; "ls" lists the mounts',
+      'show the files of the cluster in a local folder (Linux, FUSE); "ls" lists the mounts',
       'mount /mnt/dps',
     )
       .option('--path <path>', 'show only this folder of the cluster (default: /)')

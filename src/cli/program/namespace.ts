@@ -4,7 +4,6 @@ import { durationArgument, SettingOption, versionOption, wholeNumber } from '../
 import type { Build } from './build.js'
 
 export function addNamespaceCommands({ program, act, leaf }: Build): void {
-  program.commandsGroup('Files:')
   const namespace = async () => await import('../namespace/namespace.js')
   act(
     leaf(

@@ -14,7 +14,7 @@ import { addClusterCommands } from './cluster.js'
 import { addContentCommands } from './content.js'
 import { addDeviceCommands } from './devices.js'
 import { addDurabilityCommands } from './durability.js'
-import { firstHelp } from './first-help.js'
+import { allHelp, firstHelp, notesText } from './help.js'
 import { addHistoryCommands } from './history.js'
 import { addLocalCommands } from './local.js'
 import { addNamespaceCommands } from './namespace.js'
@@ -39,6 +39,8 @@ export interface ProgramInit {
   first?: string | undefined
   /** How the user has called the program. @default dps-node */
   name?: string
+  /** `HELP_NOTES`. Without them, the help of a command has only its options and its example. */
+  notes?: Readonly<Record<string, readonly string[]>> | undefined
 }
 
 /** Returns the command that argv names, for the hint "see: … --help". */
@@ -56,6 +58,7 @@ export function commandPath(program: Command, argv: readonly string[]): string {
 
 export function buildProgram(init: ProgramInit): Command {
   const program = new Command(init.name ?? 'dps-node')
+  const helpWidth = () => Math.min(init.out.columns, 100)
   program.helpInformation = () => firstHelp(program.name())
   program
     .description('Peer-to-peer storage. Without a command, it starts the node.')
@@ -68,7 +71,7 @@ export function buildProgram(init: ProgramInit): Command {
       writeOut: (text) => init.out.write(text),
       // The code that catches usage errors prints them.
       writeErr: () => {},
-      getOutHelpWidth: () => Math.min(init.out.columns, 100),
+      getOutHelpWidth: helpWidth,
       getOutHasColors: () => init.colors.out,
       getErrHasColors: () => init.colors.err,
     })
@@ -95,7 +98,10 @@ export function buildProgram(init: ProgramInit): Command {
     return parent
       .command(usage)
       .description(doc)
-      .addHelpText('after', exampleText(program, example))
+      .addHelpText('after', ({ command }) => {
+        const notes = init.notes?.[pathOf(command).join(' ')] ?? []
+        return notesText(notes, helpWidth()) + exampleText(program, example)
+      })
   }
   const group = (name: string, doc: string, example: string, parent = program): Command => {
     const command = leaf(parent, name, doc, example).helpCommand(false)
@@ -118,7 +124,6 @@ export function buildProgram(init: ProgramInit): Command {
 
   const build: Build = { program, act, leaf, group }
   const addAll = () => {
-    program.commandsGroup('Node:')
     if (only === undefined || only === 'start') addStart(build)
     addNodeCommands(build)
     addLocalCommands(build)
@@ -239,7 +244,12 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     async () => (await import('../node/reset.js')).reset,
   )
   act(
-    leaf(program, 'status', 'show the state of the node on one screen', 'status --json'),
+    leaf(
+      program,
+      'status',
+      'show whether your files are safe, and the state of the node',
+      'status --json',
+    ),
     async () => (await import('../node/status.js')).status,
   )
   act(
@@ -376,7 +386,6 @@ function versionLine(): string {
 }
 
 function addOtherCommands({ program, act, leaf }: Build, out: ProgramInit['out']): void {
-  program.commandsGroup('Other:')
   act(
     leaf(program, 'version', 'print the version', 'version'),
     async () => async (context) => {
@@ -412,7 +421,7 @@ function addOtherCommands({ program, act, leaf }: Build, out: ProgramInit['out']
   )
   help.action((words: string[]) => {
     if (words.join(' ') === 'all') {
-      out.write(Command.prototype.helpInformation.call(program))
+      out.write(allHelp(program))
       return
     }
     let at = program

@@ -3,7 +3,6 @@ import type { Command } from 'commander'
 import type { Build } from './build.js'
 
 export function addProgramCommands({ program, act, leaf, group }: Build): void {
-  program.commandsGroup('Other programs:')
   const withLimits = (command: Command) =>
     command
       .option('--path <path>', 'give access only to this folder or bucket (default: to everything)')
@@ -13,13 +12,13 @@ export function addProgramCommands({ program, act, leaf, group }: Build): void {
       leaf(
         program,
         'connect <program>',
-        'print a configuration for aws, rclone, restic, finder, explorer or davfs2',
+        'print a configuration for S3 (aws, rclone, restic) or WebDAV (finder, explorer, davfs2)',
         'connect rclone >> ~/.config/rclone/rclone.conf',
       ),
     ),
     async () => (await import('../programs/connect.js')).connect,
   )
-  const s3 = group('s3', 'access for programs that speak S3', 's3 key create')
+  const s3 = group('s3', 'access for S3 clients', 's3 key create')
   const keys = group('key', 'access keys', 's3 key ls', s3)
   const load = async () => await import('../programs/s3-keys.js')
   act(

@@ -4,8 +4,7 @@ import { pastTime, sizeArgument, wholeNumber } from '../options.js'
 import { repeated } from './access.js'
 import type { Build } from './build.js'
 
-export function addSyncCommands({ program, act, leaf, group }: Build): void {
-  program.commandsGroup('Sync:')
+export function addSyncCommands({ act, leaf, group }: Build): void {
   const sync = group(
     'sync',
     'keep local folders and folders of the drive equal, also offline',

@@ -4,22 +4,45 @@ import { type DpsError, shellWord } from '../../base/index.js'
 import { nearestOf } from '../../config/index.js'
 import { usageError } from '../output/errors.js'
 
-/** Words that other programs use, and what our commands are called. */
-const OTHER_NAMES = new Map([
-  ['add', 'put'],
-  ['copy', 'cp'],
-  ['search', 'find'],
-  ['upload', 'put'],
-  ['download', 'get'],
-  ['list', 'ls'],
-  ['move', 'mv'],
-  ['rename', 'mv'],
-  ['delete', 'rm'],
-  ['remove', 'rm'],
-  ['rm', 'remove'],
-  ['daemon', 'start'],
-  ['unmount', 'umount'],
-])
+/**
+ * Our commands, each with the words that other programs use for it. Inside a group, a command of one word is that of
+ * the group: `user create` means `user add`.
+ */
+export const OTHER_NAMES: Readonly<Record<string, string>> = {
+  put: 'add upload push store',
+  get: 'download fetch pull',
+  ls: 'list dir tree',
+  cp: 'copy',
+  mv: 'move rename',
+  rm: 'delete remove del revoke',
+  remove: 'rm delete uninstall',
+  add: 'create new',
+  create: 'add new',
+  find: 'search',
+  undo: 'revert rollback',
+  restore: 'undelete recover',
+  'vault restore': 'recover',
+  vault: 'backup backups',
+  'history seal': 'snapshot',
+  start: 'daemon serve server restart',
+  stop: 'quit exit shutdown restart',
+  status: 'info health doctor',
+  web: 'login open ui gui dashboard',
+  'device join': 'login',
+  'device invite': 'pair',
+  'device leave': 'logout unpair',
+  'service remove': 'uninstall',
+  'user set': 'passwd password',
+  'node ls': 'df members',
+  config: 'settings configure',
+  init: 'setup',
+  share: 'link',
+  verify: 'fsck',
+  audit: 'logs',
+  'sync log': 'logs',
+  id: 'whoami',
+  umount: 'unmount',
+}
 
 /**
  * @param program with all of its commands
@@ -32,24 +55,38 @@ export function unknownCommand(
   [word = '', ...rest]: readonly string[],
   { isHelp = false } = {},
 ): DpsError {
+  const message = `unknown command '${[...known, word].join(' ')}'`
+  if (known.length === 0 && /^(self-?)?up(date|grade)$/i.test(word)) {
+    return usageError(message, 'the program does not update itself; see docs/how-to/update.md')
+  }
   const all = meantBy(program, known, word)
   const flags = rest.filter((each) => each.startsWith('--')).map((flag) => flag.split('=')[0])
   // If the options are those of some of these commands, the others were not meant.
   const fitting = all.filter(({ options }) => options.some(({ long }) => flags.includes(long)))
   const lines = (fitting.length > 0 ? fitting : all).map((command) => {
     const path = pathOf(command)
-    if (isHelp) return ['help', ...path]
+    const names = command.commands.map((child) => child.name())
+    const isGroup = names.length > 0 && command.registeredArguments.length === 0
+    // A group can't be run without one of its commands.
+    if (isHelp || (isGroup && !names.includes(rest[0] ?? ''))) return ['help', ...path]
     return [...path, ...rest.map(shellWord), ...(rest.length === 0 ? placeholders(command) : [])]
   })
-  const listing =
-    known.length === 0
-      ? 'list all commands with: dps-node help all'
-      : `see: dps-node ${known.join(' ')} --help`
   const meant = lines.map((words) => ['dps-node', ...words].join(' ')).join(' or ')
   return usageError(
-    `unknown command '${[...known, word].join(' ')}'`,
-    meant === '' ? listing : `did you mean: ${meant}`,
+    message,
+    meant === '' ? otherHint(program, known, word) : `did you mean: ${meant}`,
   )
+}
+
+/** If no command has such a name, the word may be in a few descriptions. */
+function otherHint(program: Command, known: readonly string[], given: string): string {
+  if (known.length > 0) return `see: dps-node ${known.join(' ')} --help`
+  const word = given.toLowerCase()
+  const about = commandsBelow(program)
+    .filter((command) => command.description().toLowerCase().split(/\W+/).includes(word))
+    .map((command) => `dps-node help ${pathOf(command).join(' ')}`)
+  if (about.length > 0 && about.length <= 3) return `see: ${about.join(' or ')}`
+  return 'list all commands with: dps-node help all'
 }
 
 /** Returns the words of a command, for example `['trash', 'ls']`. */
@@ -68,7 +105,10 @@ function meantBy(program: Command, known: readonly string[], given: string): Com
     const names = commands.map((command) => command.name())
     return named(commands, nearestOf(word, names))
   }
-  const renamed = named(here, OTHER_NAMES.get(word))
+  const paths = Object.entries(OTHER_NAMES)
+    .filter(([, words]) => words.split(' ').includes(word))
+    .map(([name]) => [...known, name].join(' '))
+  const renamed = all.filter((command) => paths.includes(pathOf(command).join(' ')))
   const anywhere = named(all, word)
   const choices =
     known.length === 0
@@ -77,7 +117,7 @@ function meantBy(program: Command, known: readonly string[], given: string): Com
   return choices.find((commands) => commands.length > 0) ?? []
 }
 
-function commandsBelow(parent: Command): Command[] {
+export function commandsBelow(parent: Command): Command[] {
   return parent.commands.flatMap((command) => [command, ...commandsBelow(command)])
 }
 

@@ -131,7 +131,7 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
     withChoice(
       add(
         'rebuild <location>',
-        'bring back a whole cluster on this new node, with its people and policies. Needs the words',
+        'bring back the files, people and policies on this new node, but no passwords or tokens. Needs the words',
         'rebuild s3://bucket/home',
       ),
     ),

@@ -6,12 +6,7 @@ import type { Build } from './build.js'
 export function addVersionCommands({ program, act, leaf, group }: Build): void {
   const past = async () => await import('../namespace/past-versions.js')
   act(
-    leaf(
-      program,
-      'undo [path]',
-      'undo the last change that was made here',
-      'undo --since 2h /photos',
-    )
+    leaf(program, 'undo [path]', 'undo your last change', 'undo --since 2h /photos')
       .option(
         '--since <time>',
         'undo the changes of all nodes since then: 30m, 2d, 2026-12-24T18:00',

@@ -193,8 +193,8 @@ function Snapshots({ vault }: { vault: Vault }) {
             {' · '}
           </>
         )}
-        On any machine{!isInstalled(form) && ', in a clone of dps-node'}, the 24 words bring the
-        files back: <Command words={restoreWords(vault)} isElsewhere />
+        On any machine{!isInstalled(form) && ', in a clone of dps-node'}, the 24 words and access to
+        the store bring the files back: <Command words={restoreWords(vault)} isElsewhere />
       </p>
     </>
   )

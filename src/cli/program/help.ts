@@ -1,0 +1,71 @@
+/** The lists of commands: `--help` has those of daily use, and `help all` has all of them by subject. */
+import { Command, Help } from 'commander'
+import { columns } from '../output/format.js'
+
+const START_HERE = [
+  ['start', 'run the node of this machine, until Ctrl-C'],
+  ['web', 'open your drive in a browser'],
+  ['put <file> [path]', 'store a file in the drive; with -r, a folder'],
+  ['ls [path]', 'list a folder of the drive'],
+  ['get <path|cid>', 'save a file or folder here'],
+  ['sync add <dir> <path>', 'keep a local folder and a folder of the drive equal'],
+  ['undo', 'undo the last change'],
+  ['status', 'show whether your files are safe'],
+  ['device invite', 'let a laptop use the drive, and sync with it'],
+  ['cluster invite', 'let another machine join the drive, and keep copies'],
+]
+
+/** @param program how the user has called this program */
+export function firstHelp(program: string): string {
+  const more = [
+    [`${program} help all`, 'all commands, and the options that they share'],
+    [`${program} help put`, 'the options of one command, with an example'],
+  ]
+  const indented = (rows: string[][]) => columns(rows).map((line) => `  ${line}`)
+  return [
+    `Usage: ${program} [command] [options]`,
+    '',
+    'Peer-to-peer storage: one drive on all of your machines.',
+    'Without a command, it starts the node.',
+    '',
+    'Start here:',
+    ...indented(START_HERE),
+    '',
+    'More:',
+    ...indented(more),
+    '',
+  ].join('\n')
+}
+
+/** The headings of `help all`, each with its commands. */
+export const SUBJECTS: Readonly<Record<string, string>> = {
+  Files: 'put get cat ls stat du find mkdir mv cp rm expire events',
+  'Earlier versions and backup': 'undo versions restore trash history purge vault salvage',
+  'Devices and other programs': 'web sync device mount umount connect s3',
+  People: 'user token share quota audit',
+  'This node': 'start stop status service config disk init reset id gc diag bench',
+  Cluster: 'cluster node alerts',
+  'Copies and repair': 'policy repair rebalance scrub verify',
+  'Content and peers': 'publish pin swarm routing ping',
+  Other: 'demo version completion help',
+}
+
+/** The text of `help all`. It also sorts the commands of the program into this order. */
+export function allHelp(program: Command): string {
+  const lists = Object.entries(SUBJECTS).map(([title, names]) => [title, names.split(' ')] as const)
+  for (const command of program.commands) {
+    const [title] = lists.find(([, names]) => names.includes(command.name())) ?? []
+    if (title !== undefined) command.helpGroup(`${title}:`)
+  }
+  const order = lists.flatMap(([, names]) => names)
+  const commands = program.commands as Command[]
+  commands.sort((a, b) => order.indexOf(a.name()) - order.indexOf(b.name()))
+  return Command.prototype.helpInformation.call(program)
+}
+
+/** The notes of a command as a list. Empty if it has none. @param width in characters */
+export function notesText(notes: readonly string[], width: number): string {
+  const wrapped = notes.map((note) => new Help().boxWrap(note, width - 4))
+  const items = wrapped.map((note) => `  - ${note.replaceAll('\n', '\n    ')}\n`)
+  return items.length === 0 ? '' : `\nNotes:\n${items.join('')}`
+}
