@@ -1,4 +1,4 @@
-/** Counts what a small put and a small get cost in a cluster of three. docs/architecture.md has the same numbers. */
+/** Counts what a small put and a small get cost in a cluster of three. docs/internals/writing-and-reading.md has the same numbers. */
 
 import { randomBytes } from 'node:crypto'
 import { ClassicLevel } from 'classic-level'

@@ -1,11 +1,10 @@
+import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parse } from 'smol-toml'
 import { describe, expect, test } from 'vitest'
 import { FORMAT } from '../../src/base/format.js'
 import { ERROR_CODES } from '../../src/base/index.js'
-import { buildProgram } from '../../src/cli/program/program.js'
-import { settingsMarkdown } from '../../src/config/config.js'
 import { LAYERS, moduleEdges, sources } from '../support/architecture.js'
 import { constantAt, protoMessages } from '../support/definitions.js'
 import { ROOT } from '../support/processes.js'
@@ -155,10 +154,9 @@ test('docs: files and folders that are named in code style exist', () => {
 })
 
 test('docs: each place that deletes bytes names its code, and tests that exist', () => {
-  const [section] = /^## Where bytes are deleted for good.*?^## /ms.exec(
-    read('docs/architecture.md'),
-  )!
-  const rows = section.split('\n').filter((line) => /^\| (?!what goes)/.test(line))
+  const rows = read('docs/internals/deletion.md')
+    .split('\n')
+    .filter((line) => /^\| (?!what goes)/.test(line))
   expect(rows).not.toEqual([])
   for (const row of rows) {
     expect(row).toMatch(/\| `src\/[^`]+` \| .+ \| (`test\/[^`]+` "[^"]+",? )+\|$/)
@@ -249,7 +247,7 @@ Architecture decision records (ADRs): what was decided, why, and what was reject
 })
 
 test('docs: the table of layers equals the one that the code is checked with', () => {
-  const rows = [...read('docs/architecture.md').matchAll(/^\| (\d+) \| `([\w.]+)\/?` \|/gm)]
+  const rows = [...read('docs/internals/modules.md').matchAll(/^\| (\d+) \| `([\w.]+)\/?` \|/gm)]
   const shown = Object.fromEntries(rows.map(([, layer, module]) => [module, Number(layer)]))
   expect(shown).toEqual(LAYERS)
 })
@@ -288,30 +286,8 @@ test('docs: the map of dependencies equals the import graph', () => {
   expect(shown).toEqual(moduleEdges(sources()).filter((edge) => !left.test(edge)))
 })
 
-test('docs: the table of commands lists the commands of the program', () => {
-  const program = buildProgram({
-    out: { write: () => {}, columns: 80 },
-    colors: { out: false, err: false },
-    invoke: () => {},
-  })
-  const real = new Map(
-    program.commands.map((command) => [
-      command.name(),
-      command.commands.map((child) => child.name()).sort(),
-    ]),
-  )
-  const rows = read('docs/reference/commands.md').matchAll(/^\| `([^`]+)` \|/gm)
-  const shown = new Map(
-    [...rows].map(([, cell]) => {
-      const [name, below] = cell!.split(' ') as [string, string | undefined]
-      // `completion bash|zsh|fish`: words of an argument, not commands.
-      const isGroup = (real.get(name)?.length ?? 0) > 0
-      return [name, isGroup ? (below?.split('\\|').sort() ?? []) : []]
-    }),
-  )
-  expect(Object.fromEntries(shown)).toEqual(Object.fromEntries(real))
-})
-
-test('docs: the table of settings equals that of the program', () => {
-  expect(read('docs/reference/settings.md')).toContain(settingsMarkdown())
+test('docs: the reference is current (`npm run reference` writes it)', () => {
+  const script = join(ROOT, 'scripts', 'reference.mjs')
+  const { status, stderr } = spawnSync(process.execPath, [script, '--check'], { encoding: 'utf8' })
+  expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
 })
