@@ -7,6 +7,12 @@ import { DpsError, shellWord } from './errors.js'
  */
 export const FORMAT = 6
 
+/**
+ * Counts the releases that have added something to the format, which earlier ones must neither ignore nor drop. It is the
+ * number of `RELEASES` in `metadata/machine/feature-level.ts`. Stored data without a level has level 1.
+ */
+export const FEATURE_LEVEL = 1
+
 /** The last commit that reads each earlier format. Format 0 is that of the builds from before the number. */
 const LAST_COMMITS: Readonly<Record<number, string>> = {
   0: '5ca7d905',
@@ -25,6 +31,8 @@ export interface FormatStamp {
   format: number
   /** Hexadecimal digits, with `-dirty` if the sources had changes. Missing for a build without git. */
   commit?: string
+  /** The {@link FEATURE_LEVEL} that a program needs for the data. Missing for level 1. */
+  level?: number
 }
 
 /** The stamp that this build writes. */
@@ -40,11 +48,11 @@ export const OWN_STAMP: Readonly<FormatStamp> = {
  */
 export function parseStamp(json: string, field = 'format'): FormatStamp | undefined {
   try {
-    const { [field]: format, commit } = JSON.parse(json)
+    const { [field]: format, commit, level } = JSON.parse(json)
     if (!Number.isSafeInteger(format) || format < 0) return undefined
     // Others may have written it, and a terminal shows it.
     const isCommit = typeof commit === 'string' && /^[0-9a-f]{7,40}(-dirty)?$/.test(commit)
-    return isCommit ? { format, commit } : { format }
+    return { format, ...(isCommit && { commit }), ...(Number.isSafeInteger(level) && { level }) }
   } catch {
     return undefined
   }
@@ -96,15 +104,33 @@ function hintFor(format: number, wayOut: WayOut | string): string {
   ].join(' ')
 }
 
+/** The error for data of a higher {@link FEATURE_LEVEL}, with the code and reason of {@link otherFormat}. Undefined for other data. */
+export function newerData(subject: string, level = 1): DpsError | undefined {
+  if (level <= FEATURE_LEVEL) return undefined
+  return new DpsError(
+    'FAILED_PRECONDITION',
+    `${subject} needs a newer dps-node (feature level ${level}, not ${FEATURE_LEVEL}); nothing in it was changed`,
+    { reason: 'OTHER_FORMAT', hint: 'install the newest version; see docs/how-to/update.md' },
+  )
+}
+
+/** @throws the error of {@link newerData} */
+export function refuseNewerData(subject: string, level: number | undefined): void {
+  const error = newerData(subject, level)
+  if (error !== undefined) throw error
+}
+
 /**
- * Checks the text of a data directory's `version.json`. One that is empty or damaged passes.
+ * Checks the format in the text of a data directory's `version.json`. One that is empty or damaged passes.
  *
+ * @returns the feature level of the directory
  * @throws the error of {@link otherFormat}
  */
-export function checkVersionFile(text: string, dataDir: string, { isDevice = false } = {}): void {
+export function checkVersionFile(text: string, dataDir: string, { isDevice = false } = {}): number {
   // Builds from before the number wrote `{"format":1}`.
-  const stamp = parseStamp(text, 'dataFormat') ?? (parseStamp(text) && { format: 0 })
-  if (stamp === undefined || stamp.format === FORMAT) return
+  const stamp: FormatStamp | undefined =
+    parseStamp(text, 'dataFormat') ?? (parseStamp(text) && { format: 0 })
+  if (stamp === undefined || stamp.format === FORMAT) return stamp?.level ?? 1
   const flag = `--data-dir ${shellWord(dataDir)}`
   const wayOut = isDevice
     ? { goal: 'join again in a new data directory. First sync', args: `sync run ${flag}` }

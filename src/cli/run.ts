@@ -9,7 +9,7 @@ import {
   loadSettingsWithSources,
 } from '../config/index.js'
 import { CommandContext, dataDirFlag, type RemoteNode } from './api/context.js'
-import { checkDataFormat } from './api/node-process.js'
+import { admitCommand } from './api/node-process.js'
 import { settingFlags } from './options.js'
 import {
   EXIT_INTERRUPTED,
@@ -135,7 +135,7 @@ async function execute(invocation: Invocation, context: RunContext): Promise<num
   const name = pathOf(command).join(' ')
   const nodeUrl = globals.node ?? io.env.DPS_NODE
   // Before the settings are read: those of another format may look invalid.
-  if (!nodeUrl && !FOR_ANY_FORMAT.test(name)) checkDataFormat(dataDirOf(source))
+  if (!nodeUrl && !FOR_ANY_FORMAT.test(name)) await admitCommand(name, dataDirOf(source))
   // Commands that correct the settings must also run if these are invalid.
   const loaded: LoadedSettings = spec.lenient
     ? await loadSettingsWithSources(source).catch(() => loadDefaults(source))

@@ -16,15 +16,20 @@ const GATHER_MS = 1_000
 const REMOVED_RETRY_MS = 10 * 60_000
 /** More than the numbers and the heads of the fields of a pair. */
 const PAIR_BYTES = 80
+/** More than the field with the version. */
+const VERSION_BYTES = 64
 
 export class DeviceReporter extends WorkerPart implements Part {
   readonly serviceId = 'device-report'
   readonly #client: Pick<ApiClient, 'devices'>
   protected readonly worker: PacedWorker
+  readonly #version: string
   #pairs: PairReport[] = []
 
-  constructor(client: Pick<ApiClient, 'devices'>, log: Log) {
+  /** @param version of dps-node. A node that syncs folders itself needs none */
+  constructor(client: Pick<ApiClient, 'devices'>, log: Log, version = '') {
     super()
+    this.#version = version
     this.#client = client
     this.worker = new PacedWorker({ ...systemTime, log }, (signal) => this.#send(signal), {
       name: 'device-report',
@@ -52,7 +57,8 @@ export class DeviceReporter extends WorkerPart implements Part {
 
   async #send(signal: AbortSignal): Promise<number> {
     try {
-      await this.#client.devices.reportDevice({ pairs: this.#pairs }, { signal })
+      const report = { pairs: this.#pairs, version: this.#version }
+      await this.#client.devices.reportDevice(report, { signal })
       return REPORT_EVERY_MS
     } catch (error) {
       if (toDpsError(error).code === 'UNAUTHENTICATED') return REMOVED_RETRY_MS
@@ -63,7 +69,7 @@ export class DeviceReporter extends WorkerPart implements Part {
 
 /** Cuts the messages, and leaves out the pairs for which a report has no room: the least urgent first. */
 export function fittingReports(pairs: readonly PairReport[]): PairReport[] {
-  let bytes = 0
+  let bytes = VERSION_BYTES
   const rank = ({ state }: PairReport) => (PAIR_STATES as readonly string[]).indexOf(state)
   return pairs
     .toSorted((a, b) => rank(a) - rank(b))

@@ -29,6 +29,8 @@ export interface DeviceDaemonInit {
   /** See `DeviceLinkInit`. */
   addrs: readonly string[]
   mdns?: boolean
+  /** Of dps-node. The drive names devices that lag. */
+  version?: string
   /** Creates the parts that start after the link, and stop before it. They must also start without a network. */
   parts(init: DevicePartInit): Part[] | Promise<Part[]>
 }
@@ -68,7 +70,7 @@ export class DeviceDaemon {
     }
     try {
       dir = await DataDir.open(dataDir, { create: false })
-      const reporter = new DeviceReporter(client, log)
+      const reporter = new DeviceReporter(client, log, init.version)
       link.onChange = () => reporter.repeat()
       const { name } = link.status()
       const report = (pairs: readonly PairReport[]) => reporter.report(pairs)

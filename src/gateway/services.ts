@@ -181,6 +181,8 @@ export interface DeviceControl {
   heard: DeviceContacts['heard']
   /** The id under which the pairs of this node itself are reported. */
   ownId(): string
+  /** Of this node's dps-node. */
+  ownVersion: string
 }
 
 export type QuestionControl = Pick<SyncQuestions, 'open' | 'answers' | 'change'>

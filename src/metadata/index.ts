@@ -165,6 +165,7 @@ export {
   PREFIX,
   type Row,
   rangeOf,
+  readFeatureLevel,
   refusal,
   type StateGeneration,
   type StateStore,

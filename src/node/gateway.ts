@@ -101,8 +101,10 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       clusterId: () => facts.clusterId,
       nodes: () => facts.nodes(),
       contacts: (ids: string[], call?: CallOptions) => contacts.list(ids, call),
-      reported: (id: string, pairs: PairStatus[]) => contacts.reported(id, pairs),
+      reported: (id: string, pairs: PairStatus[], version?: string) =>
+        contacts.reported(id, pairs, version),
       heard: (id: string) => contacts.heard(id),
+      ownVersion: settings.version,
       ownId: () => nodeAsDevice(peerId),
     },
     questions: metadataParts.questions,

@@ -43,6 +43,7 @@ import {
 } from '../metadata/index.js'
 import { type Host, ownMacs } from '../network/index.js'
 import { Libp2pTransport, type Transport } from '../raft/index.js'
+import { DataDir } from '../store/index.js'
 import { type Environment, tableOf } from './environment.js'
 import { MachineReporter } from './machine-report.js'
 import { type NodeSettings, nodeNameOf } from './settings.js'
@@ -119,6 +120,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
             log,
             metrics,
             feed,
+            onLevel: (level) => DataDir.raiseLevel(dir.paths.root, level),
             isReplaceable: () => cluster.hasMajorityOfOthers(),
             makeTransport: () => transportOf({ clusterId, id }),
             sealing: { metadata: direct, signer, others: pageCalls, memberKeys },

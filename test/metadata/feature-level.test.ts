@@ -20,7 +20,7 @@ const handler = COMMANDS.find(({ type }) => type === COMMAND.type) as {
 }
 
 beforeEach(() => {
-  RELEASES.push({ commands: COMMANDS.map(({ tag }) => tag), versions: {} })
+  RELEASES.push({ name: 'next', commands: [], versions: { [handler.tag]: 2 } })
   handler.version = 2
   // The state machine has a copy of the handler, which also checks rights.
   const applied: { version?: number } = handlerOf({ tag: handler.tag, version: 1 })
@@ -59,7 +59,12 @@ test('feature level: a cluster uses a new command once all members are updated',
   await updated.metadata.execute(COMMAND)
   delete handler.leastVersion
 
-  await update('b')
+  const { root } = b!
+  await nodes.stop('b')
+  const messages = (await updated.cluster.status()).warnings.map(({ message }) => message)
+  expect(messages.join()).toContain('b does not answer, and may run an older dps-node')
+  nodes.older.delete('b')
+  await nodes.start('b', root)
   await expect(updated.metadata.execute(COMMAND)).rejects.toThrow('older dps-node')
   const last = await update('c')
   await eventually('the new command works', () =>
@@ -87,7 +92,7 @@ test('feature level: a program that is too old for the cluster stops', async () 
   const raise = (index: number, level: number) =>
     machine.apply([entryOf(index, { type: 'raiseLevel', level })])
   await raise(1, 2)
-  expect(readFeatureLevel(machine)).toBe(2)
+  expect([readFeatureLevel(machine), machine.mark.level]).toEqual([2, 2])
   await expect(raise(2, 3)).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
   await machine.close()
 })
@@ -99,7 +104,7 @@ test('feature level: commands are sent in the newest version that all members kn
   handler.leastVersion = () => 1
   expect(versionAt(1)).toBe(1)
   expect(requiredLevel({ tag: 50, version: 1 })).toBe(1)
-  expect(requiredLevel({ tag: 50, version: 2 })).toBe(2)
+  expect(requiredLevel({ tag: handler.tag, version: 2 })).toBe(2)
   expect(requiredLevel({ tag: 9999, version: 1 })).toBe(2)
 })
 

@@ -6,7 +6,8 @@ const START = `dps-history ${FORMAT}`
  * One line of an exported history (docs/internals/formats.md#exported-histories). For an encrypted page, `key` is the key's id.
  */
 export type ExportItem =
-  | { readonly format: string }
+  /** `level` is the feature level of the cluster. Missing for level 1. */
+  | { readonly format: string; readonly level?: number }
   /** A signed note, and whether the file contains the pages of its state. */
   | { readonly block: string; readonly hasState: boolean }
   | { readonly page: Uint8Array; readonly key?: string }
@@ -51,7 +52,10 @@ export function parseExportItem(line: string): ExportItem {
 function itemOf(line: string): ExportItem | undefined {
   try {
     const value = Object(JSON.parse(line)) as Record<string, unknown>
-    if (value.format === START) return EXPORT_START
+    if (value.format === START) {
+      const { level } = value
+      return typeof level === 'number' ? { format: START, level } : EXPORT_START
+    }
     if (typeof value.block === 'string') {
       return { block: value.block, hasState: value.hasState === true }
     }

@@ -1,7 +1,7 @@
 /** Reads and checks an exported history, without a node and without its cluster. */
 import { closeSync, openSync, readSync } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { DpsError, FORMAT, otherFormat, toDpsError } from '../../base/index.js'
+import { DpsError, FORMAT, otherFormat, refuseNewerData, toDpsError } from '../../base/index.js'
 import { type PageName, pageName } from '../tree/page.js'
 import type { PageSource } from '../tree/pages.js'
 import { type Block, parseBlock } from './block.js'
@@ -136,7 +136,8 @@ async function scan(path: string, keys: HistoryKeys | undefined): Promise<Scan> 
     const item = parsed(text, number)
     if ('format' in item !== (number === 1) || isComplete)
       throw damaged(number, 'it is out of order')
-    if ('block' in item) {
+    if ('format' in item) refuseNewerData('this exported history', item.level)
+    else if ('block' in item) {
       notes.push(item.block)
       if (item.hasState) states.add(notes.length)
     } else if ('page' in item) {

@@ -2,7 +2,14 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { type AbortOptions, checkVersionFile, DpsError, delay } from '../../base/index.js'
+import {
+  type AbortOptions,
+  checkVersionFile,
+  DpsError,
+  delay,
+  FEATURE_LEVEL,
+  refuseNewerData,
+} from '../../base/index.js'
 import { tilde } from '../output/errors.js'
 
 export interface RunningNode {
@@ -127,11 +134,33 @@ export function hasDataDir(dataDir: string): boolean {
   return existsSync(join(dataDir, 'version.json'))
 }
 
-/** Does without the store, which most commands don't load. @throws FAILED_PRECONDITION for another format */
-export function checkDataFormat(dataDir: string): void {
-  if (!hasDataDir(dataDir)) return
+/**
+ * Does without the store, which most commands don't load.
+ *
+ * @returns the feature level of the directory
+ * @throws FAILED_PRECONDITION for another format
+ */
+export function checkDataFormat(dataDir: string): number {
+  if (!hasDataDir(dataDir)) return FEATURE_LEVEL
   const text = readFileSync(join(dataDir, 'version.json'), 'utf8')
-  checkVersionFile(text, dataDir, { isDevice: isDevice(dataDir) })
+  return checkVersionFile(text, dataDir, { isDevice: isDevice(dataDir) })
+}
+
+/**
+ * Checks a data directory before a command uses it. A device gets the feature level of the newest program that has
+ * used it, and a node that of its cluster. Commands that only call a node, such as an older mount, work at any level.
+ *
+ * @param command its words, like "sync add"
+ * @throws FAILED_PRECONDITION for another format, or a higher level
+ */
+export async function admitCommand(command: string, dataDir: string): Promise<void> {
+  const level = checkDataFormat(dataDir)
+  const ofDevice = isDevice(dataDir)
+  if (ofDevice || /^(start|sync|config)/.test(command)) refuseNewerData(dataDir, level)
+  if (!ofDevice || level >= FEATURE_LEVEL) return
+  const { DataDir } = await import('../../store/index.js')
+  // On a full disk, the commands that free space must still run. The next command tries again.
+  await DataDir.raiseLevel(dataDir, FEATURE_LEVEL).catch(() => {})
 }
 
 /** Whether the data directory is that of a device, which runs no node. */

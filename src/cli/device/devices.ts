@@ -93,6 +93,7 @@ function jsonOf(device: Device) {
     expires: date(device.expiresAtMs),
     lastContact: date(device.lastContactMs),
     pairs: pairs.map(pairJson),
+    ...(device.version && { version: device.version, outdated: device.isOutdated }),
   }
 }
 
@@ -104,7 +105,7 @@ function rowsOf(device: Device): string[][] {
       name || '-',
       id,
       user || 'owner',
-      state,
+      device.isOutdated ? `${state}, outdated (${shown(device.version)})` : state,
       state === 'invited' ? `code ends ${localMinute(expiresAtMs)}` : contact,
       `${foldersOf(paths)}${readOnly ? ' (read-only)' : ''}`,
     ],

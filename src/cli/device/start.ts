@@ -18,6 +18,7 @@ export async function startDevice(context: CommandContext, log: Settings['log'])
     log: { level, format },
     addrs: network.bootstrap,
     mdns: network.mdns,
+    version: packageVersion(),
     parts,
   }
   const device = await DeviceDaemon.start(init)

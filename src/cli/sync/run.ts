@@ -33,9 +33,10 @@ export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) 
   const tellDrive = async () => {
     if (dryRun || context.remote !== undefined) return
     const { signal } = context
+    const version = context.isDevice ? context.settings.version : ''
     await context
       .running()
-      .then(({ client }) => Messenger.tellOnce(client, files, { signal }))
+      .then(({ client }) => Messenger.tellOnce(client, files, { version, signal }))
       .catch(() => {})
   }
   const codes: number[] = []

@@ -1,6 +1,6 @@
 /** The API methods that invite and list devices, and take their reports. */
 
-import { type Clock, DpsError, systemClock } from '../../base/index.js'
+import { type Clock, DpsError, isOlderVersion, isVersion, systemClock } from '../../base/index.js'
 import {
   type Device,
   type DeviceService,
@@ -145,7 +145,13 @@ export function deviceService(
           .sort((a, b) => a.createdAtMs - b.createdAtMs)
         const ids = tokens.filter(({ device }) => device === 'joined').map(({ id }) => id)
         const contacts = ids.length > 0 ? await devices.contacts(ids, call.options) : undefined
-        return { devices: tokens.map((token) => deviceToWire(token, contacts?.get(token.id))) }
+        return {
+          devices: tokens.map((token) => {
+            const contact = contacts?.get(token.id)
+            const isOutdated = isOlderVersion(contact?.version, devices.ownVersion)
+            return { ...deviceToWire(token, contact), isOutdated }
+          }),
+        }
       },
     },
     reportDevice: {
@@ -153,8 +159,9 @@ export function deviceService(
       verb: 'read',
       paths: noPaths,
       size: { requestBytesMax: REPORT_BYTES_MAX },
-      run({ pairs }, { principal }) {
-        devices.reported(computerOf(principal, { people, devices }), pairs.map(pairFromWire))
+      run({ pairs, version }, { principal }) {
+        const id = computerOf(principal, { people, devices })
+        devices.reported(id, pairs.map(pairFromWire), isVersion(version) ? version : '')
         return {}
       },
     },
@@ -228,6 +235,7 @@ function deviceToWire(
     createdAtMs,
     expiresAtMs,
     lastContactMs,
+    version: contact?.version ?? '',
     // Members pass states on as text. One that only a newer member knows is sent as unspecified.
     pairs: pairs as PairReport[],
     readOnly: role === 'reader',

@@ -1,5 +1,6 @@
 /** Finds what needs the attention of a person. Pure. */
 
+import { isOlderVersion, newestVersion } from '../../base/index.js'
 import type { FilesHealth } from '../copies/health.js'
 import { needsRepair } from '../copies/members.js'
 import { explainSpace } from '../space/explain.js'
@@ -123,6 +124,13 @@ export function alertsOf(input: AlertsInput): Alert[] {
         warn(`full/${disk.id}`, `${title} is nearly full${why}`, fullHint(node.space))
       }
     })
+  }
+  const newest = newestVersion(nodes)
+  const older = nodes.filter(({ version }) => isOlderVersion(version, newest))
+  if (older.length > 0) {
+    const names = older.map(({ name, peerId, version }) => `${name || peerId} (${version})`)
+    const message = `An older dps-node than ${newest} runs on ${names.sort().join(', ')}`
+    add('warning', 'outdated', message, 'update one after the other; see docs/how-to/update.md')
   }
   alerts.push(...(input.ofVaults ?? []), ...(input.ofDevices ?? []))
   return alerts.sort((a, b) => Number(b.level === 'critical') - Number(a.level === 'critical'))

@@ -1,7 +1,7 @@
 /** Sends the state of the cluster to dashboards, and then whatever changes. */
 
 import { isDeepStrictEqual } from 'node:util'
-import type { AbortOptions, Timers, WallClock } from '../../base/index.js'
+import { type AbortOptions, newestVersion, type Timers, type WallClock } from '../../base/index.js'
 import {
   type Cluster,
   DEFAULT_POLICY,
@@ -146,7 +146,7 @@ export class ClusterWatch {
       failure,
       timeDoubt,
       ofVaults,
-      ofDevices: deviceAlerts(this.#components.devices?.() ?? []),
+      ofDevices: deviceAlerts(this.#components.devices?.() ?? [], newestVersion(nodes)),
       damagedBlocks: damagedBlocks(),
     })
     const freeBytes = nodes.reduce((total, { freeBytes = 0 }) => total + freeBytes, 0)

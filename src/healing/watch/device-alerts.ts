@@ -2,7 +2,7 @@
  * Alerts about devices, and about the pairs that nodes sync themselves. A device may be stolen, so an alert contains none
  * of its text but its name, and it shares its alerts with the devices that it has added.
  */
-import { DAY_MS, plural } from '../../base/index.js'
+import { DAY_MS, isOlderVersion, plural } from '../../base/index.js'
 import type { WatchedDevice } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
 import type { Alert } from './watched-cluster.js'
@@ -46,9 +46,18 @@ const TROUBLES: Record<string, DeviceTrouble> = {
   },
 }
 
-/** All are warnings: the trouble of a laptop doesn't make a node unhealthy. */
-export function deviceAlerts(devices: readonly WatchedDevice[]): Alert[] {
-  return Object.entries(TROUBLES).flatMap(([reason, { has, message, hint }]) => {
+/**
+ * All are warnings: the trouble of a laptop doesn't make a node unhealthy.
+ *
+ * @param newestVersion of the members
+ */
+export function deviceAlerts(devices: readonly WatchedDevice[], newestVersion = ''): Alert[] {
+  const outdated: DeviceTrouble = {
+    has: ({ version }) => isOlderVersion(version, newestVersion),
+    message: (who) => `An older dps-node runs on ${who}`,
+    hint: () => 'update it; see docs/how-to/update.md',
+  }
+  return Object.entries({ ...TROUBLES, outdated }).flatMap(([reason, { has, message, hint }]) => {
     const families = new Map<string, WatchedDevice[]>()
     for (const device of devices.filter(has)) {
       if (!families.get(device.firstId)?.push(device)) families.set(device.firstId, [device])

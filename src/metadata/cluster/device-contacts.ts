@@ -62,13 +62,13 @@ export class DeviceContacts {
     }
   }
 
-  /** Records the state of the pairs that a device has just reported. */
-  reported(id: string, pairs: PairStatus[]): void {
+  /** Records the state of the pairs that a device has just reported. @param version of its dps-node */
+  reported(id: string, pairs: PairStatus[], version = ''): void {
     const { clock } = this.#components
     const atMs = Math.round(clock.now())
     const report = { contactAtMs: atMs, reportAtMs: atMs, reportedHereMs: clock.monotonicMs() }
-    Object.assign(this.#entry(id), report, { pairs })
-    this.#components.notes.heard(id, pairs)
+    Object.assign(this.#entry(id), report, { pairs, version })
+    this.#components.notes.heard(id, pairs, version)
   }
 
   /** Forgets the devices that were removed. */
@@ -82,10 +82,10 @@ export class DeviceContacts {
     const heard = (await Promise.all(others.map((peer) => this.#ask(peer, ids, options)))).flat()
     options.signal?.throwIfAborted()
     // Kept here too, so that it outlives a restart of the member that has heard it.
-    for (const { id, contactAtMs, reportAtMs, pairs } of heard) {
+    for (const { id, contactAtMs, reportAtMs, pairs, version } of heard) {
       const known = this.#entry(id)
       known.contactAtMs = Math.max(known.contactAtMs, contactAtMs)
-      if (reportAtMs > known.reportAtMs) Object.assign(known, { reportAtMs, pairs })
+      if (reportAtMs > known.reportAtMs) Object.assign(known, { reportAtMs, pairs, version })
     }
     const online = new Set(heard.filter(({ isOnline }) => isOnline).map(({ id }) => id))
     const contacts = ids.flatMap((id) => this.#withRecord(id) ?? [])
@@ -129,6 +129,7 @@ export class DeviceContacts {
       reportAtMs,
       isOnline,
       pairs,
+      version: contact?.version || (record.programVersion ?? ''),
     }
   }
 
@@ -137,7 +138,7 @@ export class DeviceContacts {
     if (known === undefined) return undefined
     const { contactAtMs, reportAtMs, pairs, reportedHereMs = Number.NEGATIVE_INFINITY } = known
     const isOnline = this.#components.clock.monotonicMs() - reportedHereMs < ONLINE_MS
-    return { id, contactAtMs, reportAtMs, pairs, isOnline }
+    return { id, contactAtMs, reportAtMs, pairs, isOnline, version: known.version }
   }
 
   #entry(id: string): Known {
@@ -145,6 +146,7 @@ export class DeviceContacts {
       contactAtMs: 0,
       reportAtMs: 0,
       pairs: [],
+      version: '',
       connections: 0,
     }
     this.#known.set(id, known)

@@ -1,6 +1,6 @@
 /**
- * Saves in the state what must outlast the restart of a node and the closing of a laptop: the trouble of each device
- * when it changes, and its last contact once a day. So every member knows both, and idle disks still rest.
+ * Saves in the state what must outlast the restart of a node and the closing of a laptop: the trouble and the version
+ * of each device when they change, and its last contact once a day. So every member knows both, and idle disks still rest.
  */
 import {
   type Clock,
@@ -45,6 +45,8 @@ export interface WatchedDevice {
   silentMs: number
   /** The pairs that need a person. */
   pairs: readonly PairStatus[]
+  /** Of its dps-node. Undefined for other apps, and for nodes. */
+  version?: string | undefined
 }
 
 /** A device may change its trouble this often at once, and then once in each period. */
@@ -66,6 +68,8 @@ interface Unsaved {
   heardMs: number
   /** Undefined without a report that has news. */
   pairs: readonly PairStatus[] | undefined
+  /** Empty without a report that has another version. */
+  version: string
 }
 
 export class DeviceNotes extends WorkerPart implements Part {
@@ -95,12 +99,16 @@ export class DeviceNotes extends WorkerPart implements Part {
     })
   }
 
-  /** Notes a contact, with all pairs if it was a report. Cheap. */
-  heard(id: string, pairs?: readonly PairStatus[]): void {
+  /** Notes a contact, with all pairs and the version if it was a report. Cheap. */
+  heard(id: string, pairs?: readonly PairStatus[], version = ''): void {
     const before = this.#unsaved.get(id)
     const heardMs = this.#components.clock.monotonicMs()
     const former = before?.pairs ?? this.recordOf(id)?.pairs ?? []
-    this.#unsaved.set(id, { heardMs, pairs: pairs ? troubledOf(pairs, former) : before?.pairs })
+    this.#unsaved.set(id, {
+      heardMs,
+      pairs: pairs ? troubledOf(pairs, former) : before?.pairs,
+      version: version || (before?.version ?? ''),
+    })
     if (before === undefined || pairs) this.worker.wakeWithin(GATHER_MS)
   }
 
@@ -116,7 +124,7 @@ export class DeviceNotes extends WorkerPart implements Part {
       if (token?.expiresAtMs && token.expiresAtMs <= nowMs) return []
       const contactAtMs = record?.contactAtMs ?? token?.createdAtMs ?? 0
       const silentMs = token ? confirmedNow(clock, contactAtMs) - contactAtMs : 0
-      return { ...device, silentMs, pairs: record?.pairs ?? [] }
+      return { ...device, silentMs, pairs: record?.pairs ?? [], version: record?.programVersion }
     })
   }
 
@@ -129,6 +137,7 @@ export class DeviceNotes extends WorkerPart implements Part {
       // An old report must not replace one that another member saves later.
       if (kindsOf(unsaved.pairs ?? []) === kindsOf(saved?.record?.pairs ?? []))
         unsaved.pairs = undefined
+      if (unsaved.version === saved?.record?.programVersion) unsaved.version = ''
       const waitMs = this.#waitMs(id, unsaved)
       if (saved !== undefined && waitMs > 0) {
         // Not for longer, because the date may change meanwhile.
@@ -143,7 +152,13 @@ export class DeviceNotes extends WorkerPart implements Part {
         const latest = this.#unsaved.get(id)!
         this.#unsaved.delete(id)
         this.#unsaved.set(id, latest)
-        await metadata.execute({ type: 'noteDevice', id, agoMs, pairs }, options)
+        const noted = {
+          id,
+          agoMs,
+          pairs,
+          ...(unsaved.version && { programVersion: unsaved.version }),
+        }
+        await metadata.execute({ type: 'noteDevice', ...noted }, options)
         this.#restedMs.set(id, Math.max(nowMs, this.#restedMs.get(id) ?? 0) + PERIOD_MS)
         saved.record = readDevice(await metadata.read(options), id)
       }
@@ -154,11 +169,11 @@ export class DeviceNotes extends WorkerPart implements Part {
   }
 
   /** The time until the state should get this contact. */
-  #waitMs(id: string, { pairs }: Unsaved): number {
+  #waitMs(id: string, { pairs, version }: Unsaved): number {
     const { clock } = this.#components
     const { record, token } = this.#saved.get(id) ?? {}
     const restMs = (this.#restedMs.get(id) ?? 0) - BURST * PERIOD_MS - clock.monotonicMs()
-    if (pairs) return restMs
+    if (pairs || version) return restMs
     // Other alerts tell of a silent node.
     if (token === undefined) return Number.POSITIVE_INFINITY
     return Math.max(restMs, record ? DAY_MS - Math.abs(clock.now() - record.notedAtMs) : 0)

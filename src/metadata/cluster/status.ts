@@ -4,6 +4,7 @@ import { type AbortOptions, DAY_MS, DpsError, toDpsError } from '../../base/inde
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type { NodeRecord } from '../../wire/state/types.js'
 import type { MemberClient } from '../client/index.js'
+import { readFeatureLevel } from '../machine/index.js'
 import type {
   ClusterMember,
   ClusterStatus,
@@ -75,7 +76,7 @@ export async function clusterStatus(
     ...known,
     ...(leaderId === undefined ? [] : separateOnes(shown, probes, strangers)),
     ...(own?.diverged ? [] : silentOnes(shown)),
-    ...olderOnes(shown, probes),
+    ...(client === undefined ? [] : olderOnes(membership, shown, probes)),
   ]
   if (client === undefined && shown.length > 1) {
     const message = 'no node is running here: this is its last known state'
@@ -361,19 +362,24 @@ function separateOnes(
   })
 }
 
-/** Members whose program doesn't know all commands that others know. The cluster can't use these yet. */
+/** Members that keep the cluster from using the commands of its newest program: older ones, and those that may be. */
 function olderOnes(
+  { replica }: ClusterMembership,
   members: readonly ClusterMember[],
   probes: ReadonlyMap<string, Probe>,
 ): ClusterWarning[] {
   const newest = Math.max(...[...probes.values()].map(({ level }) => level))
+  const least = replica === undefined ? newest : readFeatureLevel(replica.machine)
   return members
-    .filter(({ peerId }) => (probes.get(peerId)?.level ?? newest) < newest)
-    .map(({ name, peerId }) => ({
-      message: `${name || peerId} runs an older dps-node: new features wait until it is updated`,
-      hint: `update dps-node on ${name || peerId}`,
-      problem: false,
-    }))
+    .filter(({ peerId }) => (probes.get(peerId)?.level ?? least) < newest)
+    .map(({ name, peerId }) => {
+      const what = probes.has(peerId) ? 'runs' : 'does not answer, and may run'
+      return {
+        message: `${name || peerId} ${what} an older dps-node: new features wait until it is updated`,
+        hint: `update dps-node on ${name || peerId}`,
+        problem: false,
+      }
+    })
 }
 
 function silentOnes(members: readonly ClusterMember[]): ClusterWarning[] {

@@ -16,7 +16,7 @@ import {
   TreeCursor,
 } from '../../chain/index.js'
 import type { FileId } from '../contents/index.js'
-import type { Getter } from '../machine/index.js'
+import { type Getter, readFeatureLevel } from '../machine/index.js'
 import { ALL_ENTRIES, ENTRIES } from '../namespace/index.js'
 import type { PageStore } from '../replica/index.js'
 import { blockAt, lastHeight } from '../seals/index.js'
@@ -41,7 +41,8 @@ export async function* exportLines(
   store: PageStore,
   { key, signal }: ExportOptions,
 ): AsyncGenerator<string[], void, undefined> {
-  yield [formatExportItem(EXPORT_START)]
+  const level = readFeatureLevel(view)
+  yield [formatExportItem({ ...EXPORT_START, ...(level > 1 && { level }) })]
   const blocks = lastHeight(view)
   for (let height = 1; height <= blocks; height++) {
     const block = blockAt(view, height)

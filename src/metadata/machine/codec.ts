@@ -17,7 +17,7 @@ const PROPOSE_ID_CHARS_MAX = 256
 
 /** The log position, time and configuration that a state has reached. */
 export interface StateMark extends SnapshotMeta {
-  /** The highest feature level of the applied commands. Programs of a lower level can't read the records. */
+  /** The feature level of the cluster, or of an applied command if that is higher. Programs of a lower level can't read the records. */
   level: number
   timeMs: number
   /** The part of `timeMs` that the leader doubted. Missing if it is 0. */

@@ -15,6 +15,8 @@ import { recordCodec } from './state-codec.js'
 import type { Getter } from './view.js'
 
 interface Release {
+  /** The version of dps-node. */
+  name: string
   /** Numbers of commands that were new in this release. */
   commands: readonly number[]
   /** Highest versions, by the number of the command, if the release knows more than version 1. */
@@ -22,17 +24,30 @@ interface Release {
 }
 
 /**
- * What the program knew at each release, from level 1 on. An entry never changes. Commands and versions that are not
- * listed here belong to {@link programLevel}, so a new command needs no entry before the next release.
+ * What each release has added, from level 1 on. The entry of a published release never changes, because its programs
+ * claim that level. So the first addition after a release begins a new entry, and raises `FEATURE_LEVEL`. A test checks both.
  */
-export const RELEASES: Release[] = []
+export const RELEASES: Release[] = [
+  {
+    name: '0.2.0',
+    commands: [
+      1, 2, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 44, 45, 50, 51, 52,
+      53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 71, 72, 73, 90, 91,
+      92, 93, 94, 95, 96, 97, 98, 99, 100, 101, 102, 120, 121, 122, 123, 124, 125, 126, 127, 128,
+      140, 141, 142, 143, 144, 145, 146, 160, 161, 164, 166, 167, 168, 169, 180, 181, 200, 201, 202,
+      203, 210, 211, 212, 220, 221, 222, 223, 224, 225, 229, 230, 231, 232, 233, 234, 240, 245, 246,
+      250,
+    ],
+    versions: {},
+  },
+]
 
 /** The level of a new cluster. Every program has it. */
 export const FIRST_LEVEL = 1
 
 /** The level of this program. */
 export function programLevel(): number {
-  return FIRST_LEVEL + RELEASES.length
+  return RELEASES.length
 }
 
 /** The level that all members must have before this command may enter the log. */
@@ -72,7 +87,7 @@ export function checkKnownLevel(level: number): void {
     'UNIMPLEMENTED',
     `the cluster has feature level ${level}, not ${programLevel()}`,
     {
-      hint: 'the other members run a newer dps-node: update this one',
+      hint: 'the other members run a newer dps-node: update this one; see docs/how-to/update.md',
     },
   )
 }

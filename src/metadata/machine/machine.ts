@@ -24,7 +24,7 @@ import { apply } from './apply.js'
 import { decodeEntry, decodeMark, encodeMark, encodeOutcome, type StateMark } from './codec.js'
 import type { HandlerLookup } from './command.js'
 import { epochWrites } from './epochs.js'
-import { requiredLevel } from './feature-level.js'
+import { FIRST_LEVEL, raiseLevel, readFeatureLevel, requiredLevel } from './feature-level.js'
 import type { Change } from './feed.js'
 import { GenerationInstall, prepareInstall } from './install.js'
 import { bytesOfKey, type KeyText, keyAfter, STATE_RANGE } from './keys.js'
@@ -46,6 +46,8 @@ export interface MachineComponents {
   feed?: { restart(index: number, opened?: Getter): void; add(changes: readonly Change[]): void }
   /** Called with a complete state from another member. If it throws, this replica keeps its own. */
   checkReceived?(received: StateGeneration): Promise<void>
+  /** Called when the state needs a higher feature level than before. The machine waits, and stops if it throws. */
+  onLevel?: ((level: number) => Promise<void>) | undefined
   /** Adds rows to each batch that only this replica has. Their keys must be outside of `STATE_RANGE`. */
   journal?: { writesFor(batch: LocalBatch): StoreWrite[] }
 }
@@ -119,6 +121,8 @@ export class MetadataMachine implements StateMachine, View {
   /** Resolves when no install is being started. */
   readonly #beginning = new SerialQueue()
   #failure: DpsError | undefined
+  /** The level that `onLevel` has got. */
+  #reportedLevel = FIRST_LEVEL
 
   constructor(components: MachineComponents, init: MachineInit) {
     this.#components = components
@@ -181,6 +185,7 @@ export class MetadataMachine implements StateMachine, View {
     })
     try {
       this.#mark = await this.#readMark(current)
+      if (this.#mark.level > this.#reportedLevel) await this.#reportLevel(this.#mark)
     } catch (error) {
       await current.close()
       throw this.#fail(error)
@@ -188,6 +193,11 @@ export class MetadataMachine implements StateMachine, View {
     this.#durable = this.#mark
     this.#current = current
     this.#components.feed?.restart(this.#mark.index, this)
+  }
+
+  async #reportLevel({ level }: StateMark): Promise<void> {
+    await this.#components.onLevel?.(level)
+    this.#reportedLevel = level
   }
 
   #openGeneration(generation: number, options: AbortOptions): Promise<StateGeneration> {
@@ -337,6 +347,7 @@ export class MetadataMachine implements StateMachine, View {
         if (this.#failure !== undefined) throw this.#failure
         results.push(this.#applyOne(entry, keys))
       }
+      if (this.#mark.level > this.#reportedLevel) await this.#reportLevel(this.#mark)
     } catch (error) {
       throw this.#fail(error)
     }
@@ -383,7 +394,8 @@ export class MetadataMachine implements StateMachine, View {
     const logged = { index, term, timeMs, confirmedMs, isTimeEstimated, voters, proposal }
     const { writes, changes, result } = apply(this, logged, this.#components.handlerOf)
     this.#overlay.add(writes)
-    const level = Math.max(mark.level, requiredLevel(proposal))
+    const raised = proposal.tag === raiseLevel.tag ? readFeatureLevel(this) : FIRST_LEVEL
+    const level = Math.max(mark.level, requiredLevel(proposal), raised)
     const unconfirmedMs = timeMs - (confirmedMs ?? timeMs)
     this.#mark = markAt({ ...mark, level, unconfirmedMs }, index, term, timeMs)
     this.#components.feed?.add(changes)
@@ -553,6 +565,8 @@ export class MetadataMachine implements StateMachine, View {
     // From here on the install can't be aborted.
     this.#install = undefined
     this.#unfinished = undefined
+    if (mark.level > this.#reportedLevel)
+      await this.#reportLevel(mark).catch((error) => this.#fail(error))
     while (this.#flushing) await this.#flushOnce()
     if (this.#failure !== undefined) {
       await store.close()

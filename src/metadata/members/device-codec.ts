@@ -14,6 +14,8 @@ export interface LastContact {
   reportAtMs: number
   isOnline: boolean
   pairs: PairStatus[]
+  /** Of its dps-node. Empty if it is not known. */
+  version: string
 }
 
 export function encodeContactsRequest(ids: string[]): Uint8Array {

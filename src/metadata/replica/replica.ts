@@ -52,6 +52,7 @@ export interface ReplicaComponents {
   feed?: ChangeFeed
   /** Whether the cluster can go on while this replica is restored. Only then is a table with a bad sector given up. */
   isReplaceable?(): Promise<boolean>
+  onLevel?: MachineComponents['onLevel']
   /** Signs the blocks of this node. Without it, the replica seals nothing. */
   sealing?: Pick<StateSealerComponents, 'metadata' | 'signer' | 'others' | 'memberKeys'>
 }
@@ -151,12 +152,13 @@ export class Replica implements Part {
   }
 
   #makeMachine(): MetadataMachine {
-    const { timers, log, feed } = this.#components
+    const { timers, log, feed, onLevel } = this.#components
     const { path, boot, clusterId } = this.#init
     const store = new LevelStateStore(path, this.#openChecked)
     const sealer = this.#sealer
     const components: MachineComponents = {
       handlerOf,
+      onLevel,
       store,
       timers,
       log,

@@ -61,7 +61,7 @@ export const noteDevice = defineCommand({
   tag: 231,
   request: wire.NoteDevice,
   audit: null,
-  apply: ({ view, timeMs }, { id, agoMs, pairs }) => {
+  apply: ({ view, timeMs }, { id, agoMs, pairs, ...noted }) => {
     const computer = computerWithId(view, id)
     const before = readDevice(view, id)
     const contactAtMs = Math.max(0, timeMs - agoMs)
@@ -69,7 +69,14 @@ export const noteDevice = defineCommand({
     // A date in the future is from a wrong clock.
     const isOutdated = savedMs > contactAtMs + LATENCY_MS && savedMs <= timeMs
     if (computer === undefined || isOutdated) return {}
-    view.putRecord(deviceKey(id), { contactAtMs, notedAtMs: timeMs, pairs }, DEVICE_RECORDS)
+    const programVersion = noted.programVersion || before?.programVersion
+    const record = {
+      contactAtMs,
+      notedAtMs: timeMs,
+      pairs,
+      ...(programVersion && { programVersion }),
+    }
+    view.putRecord(deviceKey(id), record, DEVICE_RECORDS)
     removeQuestionsIf(
       view,
       computer.user,

@@ -7,6 +7,7 @@ import {
   FORMAT,
   OWN_STAMP,
   parseStamp,
+  refuseNewerData,
   shellWord,
   toDpsError,
 } from '../../base/index.js'
@@ -128,7 +129,7 @@ export class DataDir {
   }
 
   /**
-   * Checks the format version without changing anything. It also reads the marker of the disk, in case the version file
+   * Checks the format version and the feature level without changing anything. It also reads the marker of the disk, in case the version file
    * was lost or edited.
    *
    * @param path a data directory, or a single disk
@@ -136,9 +137,16 @@ export class DataDir {
    */
   static async checkFormat(path: string): Promise<void> {
     const { root, disk, version } = DataDir.pathsOf(path)
-    checkVersionFile(await readFile(version, 'utf8').catch(() => ''), root)
+    refuseNewerData(root, checkVersionFile(await readFile(version, 'utf8').catch(() => ''), root))
     await checkDiskFormat(disk)
     await checkDiskFormat(root)
+  }
+
+  /** From now on, programs of a lower feature level refuse the directory. The level never falls. */
+  static async raiseLevel(path: string, level: number): Promise<void> {
+    const { root, version } = DataDir.pathsOf(path)
+    if (checkVersionFile(await readFile(version, 'utf8'), root) < level)
+      await writeVersion(version, level)
   }
 
   /** Process id of another process that uses the directory. */
@@ -284,16 +292,17 @@ async function takeLock(paths: DataDirPaths): Promise<LockFile> {
   }
 }
 
+function writeVersion(path: string, level?: number): Promise<void> {
+  const stamp = { dataFormat: FORMAT, commit: OWN_STAMP.commit, level }
+  return writeFileDurably(path, `${JSON.stringify(stamp)}\n`)
+}
+
 async function checkVersion({ version }: DataDirPaths, create: boolean): Promise<void> {
   const text = await readFile(version, 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT' && create) return undefined
     throw error
   })
-  if (text === undefined) {
-    const stamp = { dataFormat: FORMAT, commit: OWN_STAMP.commit }
-    await writeFileDurably(version, `${JSON.stringify(stamp)}\n`)
-    return
-  }
+  if (text === undefined) return await writeVersion(version)
   if (parseStamp(text, 'dataFormat') === undefined) {
     throw new DpsError('DATA_LOSS', `${version} is damaged`, {
       hint: `restore it: ${VERSION_TEXT}`,

@@ -85,10 +85,11 @@ export class Messenger implements Part {
   static async tellOnce(
     client: DevicesClient,
     files: PairFiles,
-    options: AbortOptions,
+    { version = '', ...options }: AbortOptions & { version?: string },
   ): Promise<void> {
     const pairs = savedPairs(files)
-    await client.devices.reportDevice({ pairs: fittingReports(pairs.map(reportOf)) }, options)
+    const report = { pairs: fittingReports(pairs.map(reportOf)), version }
+    await client.devices.reportDevice(report, options)
     for (const { pair, question } of questionsOf(pairs)) {
       if (!(await isListed(client, question, options))) await ask(client, pair, question, options)
     }

@@ -39,6 +39,8 @@ const FIELDS = z.object({
   lockMs: whole,
   limitBytesPerSecond: whole,
   isOverflow: z.optional(z.boolean()),
+  /** The feature level of the cluster. Missing for level 1. */
+  level: z.optional(whole),
 })
 
 export type SnapshotFields = z.infer<typeof FIELDS>

@@ -1,5 +1,11 @@
 /** The objects of one vault, as blobs and snapshots. It knows nothing of a cluster, so an empty machine can use it too. */
-import { type AbortOptions, DpsError, readAhead, SerialQueue } from '../../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  readAhead,
+  refuseNewerData,
+  SerialQueue,
+} from '../../base/index.js'
 import { type NewPage, type PageName, TreeWalk } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
 import { type Catalog, decodeCatalog } from '../format/catalog.js'
@@ -364,11 +370,16 @@ export class Repository extends VaultObjects {
    * Reads the snapshots of the last listing. The oldest is first. `unreadable` has the names of the damaged ones.
    *
    * @param options.onRefusal without it, a snapshot that the store refuses ends the call
+   * @param options.onlyReads without it, a snapshot of a newer program ends the call: it may need unknown objects
    */
   async snapshots({
     onRefusal,
+    onlyReads = false,
     ...options
-  }: AbortOptions & { onRefusal?(name: string, error: DpsError): void }): Promise<{
+  }: AbortOptions & {
+    onlyReads?: boolean
+    onRefusal?(name: string, error: DpsError): void
+  }): Promise<{
     snapshots: VaultSnapshot[]
     unreadable: string[]
   }> {
@@ -383,6 +394,7 @@ export class Repository extends VaultObjects {
         unreadable.push(name)
       }
     })
+    if (!onlyReads) for (const { level } of snapshots) refuseNewerData('the vault', level)
     return { snapshots: snapshots.sort(compareSnapshots), unreadable }
   }
 

@@ -1,6 +1,13 @@
 /** A vault that was opened with its 24 words, without a cluster. It only reads. */
 
-import { type AbortOptions, DpsError, otherFormat, shellWord } from '../../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  newerData,
+  otherFormat,
+  refuseNewerData,
+  shellWord,
+} from '../../base/index.js'
 import { HistoryKey, type PageSource } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
 import { hashInName } from '../format/envelope.js'
@@ -47,7 +54,7 @@ export class UnlockedVault {
   readonly keys: { key: HistoryKey; wrapped: Uint8Array }[] = []
   /** The names of the objects in `keys/` that these words don't open. */
   readonly foreignKeys: string[] = []
-  /** Set if a program of another format has written here. Then nothing may be written or deleted. */
+  /** Set if a program of another format or a higher feature level has written here. Then nothing may be written or deleted. */
   formatError: DpsError | undefined
   /** The oldest first. */
   snapshots: VaultSnapshot[] = []
@@ -91,7 +98,10 @@ export class UnlockedVault {
       await vault.#readKeys(address, words, options)
       await vault.repository.list('snapshots', options)
       const onRefusal = (name: string, error: DpsError) => vault.#refused.set(name, error)
-      return Object.assign(vault, await vault.repository.snapshots({ ...options, onRefusal }))
+      const found = await vault.repository.snapshots({ ...options, onRefusal, onlyReads: true })
+      for (const { level } of found.snapshots)
+        vault.formatError ??= newerData(`the vault at ${address.location}`, level)
+      return Object.assign(vault, found)
     } catch (error) {
       await vault.close()
       throw error
@@ -167,7 +177,8 @@ export class UnlockedVault {
   /**
    * Without a choice, returns the newest snapshot.
    *
-   * @throws NOT_FOUND if none matches, or else like {@link checkAllSeen} if the store may have withheld it
+   * @throws NOT_FOUND if none matches, or else like {@link checkAllSeen} if the store may have withheld it;
+   * FAILED_PRECONDITION if a newer program has made it
    */
   choose({ snapshotId = '', atMs = Number.POSITIVE_INFINITY }: SnapshotChoice): VaultSnapshot {
     const found = this.snapshots.findLast(
@@ -175,7 +186,10 @@ export class UnlockedVault {
       ({ name, block }) =>
         hashInName(name).startsWith(snapshotId) && block.timeMs - (block.timeMs % 1000) <= atMs,
     )
-    if (found !== undefined) return found
+    if (found !== undefined) {
+      refuseNewerData(`the snapshot ${found.id}`, found.level)
+      return found
+    }
     this.checkAllSeen()
     const [oldest] = this.snapshots
     if (oldest === undefined)

@@ -22,6 +22,7 @@ import {
   keepingRulesOf,
   lastHeight,
   noteAt,
+  readFeatureLevel,
   type SignedBlock,
   type SnapshotMark,
   type VaultSettings,
@@ -178,7 +179,7 @@ async function copyState(
   const rules = await readChecked(view, keepingRulesOf)
   if (state.newest === undefined) await checkRestorable(turn, { block, paths: [...paths] })
   // A writer that was replaced must not add a snapshot: its packs may have been pruned.
-  await turn.view()
+  const level = readFeatureLevel(await turn.view())
   await turn.checkOwner()
   const shared = { sequence: sequence + 1, paths: [...paths], ...(isOverflow && { isOverflow }) }
   const snapshot = await packer.seal('snapshots', {
@@ -189,6 +190,7 @@ async function copyState(
     rules,
     lockMs,
     limitBytesPerSecond,
+    ...(level > 1 && { level }),
   })
   const { name } = snapshot
   await packer.put(snapshot)

@@ -95,6 +95,7 @@ function Line({ device, onRemoved }: { device: Device; onRemoved(): void }) {
     user !== useStore(person).user && `Belongs to ${user || 'the owner'}`,
     `${readOnly ? 'Reads' : 'Reads and changes'} ${folders}`,
     contactOf(device),
+    device.isOutdated && `Needs an update: it has dps-node ${device.version}`,
   ]
   return (
     <li>

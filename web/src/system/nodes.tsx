@@ -1,4 +1,5 @@
 /** All nodes as a table. */
+import { isOlderVersion, newestVersion } from '../../../src/base/versions'
 import { titleOf } from '../state/cluster'
 import { Bar } from '../ui/blocks'
 import { formatBytes } from '../ui/format'
@@ -51,7 +52,12 @@ export function Nodes({ watched, subject }: PageProps) {
                     )}
                   </td>
                   <td className="hide-phone">{absenceOf(node) ?? 'now'}</td>
-                  <td className="num hide-phone">{node.version}</td>
+                  <td className="num hide-phone">
+                    {isOlderVersion(node.version, newestVersion(nodes)) && (
+                      <span className="warn">Needs an update: </span>
+                    )}
+                    {node.version}
+                  </td>
                 </tr>
               )
             })}
