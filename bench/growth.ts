@@ -208,7 +208,7 @@ async function jobs({ dataDir, folders, folderFiles }: Store, bin: string) {
   }
   const put = (path: string, bytes: number) => {
     const pieces = Array.from({ length: bytes / MIB }, () => randomBytes(MIB))
-    return drain(node.client.put(Readable.from(pieces), path))
+    return node.client.put(Readable.from(pieces), path)
   }
   costs.start = await timedMs(start)
   const [peakBytes] = await peakRssAnon([node.pid], async () => {

@@ -5,7 +5,7 @@
  *   node scripts/protos.mjs --if-stale  only if one of its sources has changed
  *
  * `protos/dps/api/**` becomes ConnectRPC messages and services (buf, protoc-gen-es) in
- * `src/wire/api/`. There, `schema.ts` is a short list of them, and `types.ts` has their plain types.
+ * `src/wire/api/`. There, `schema.ts` is a short list of them, and `plain.ts` and `types.ts` have their plain types.
  * `protos/dps/state/**` becomes the types and codecs in `src/wire/state/`. Every other
  * `protos/dps/<package>/v1/<name>.proto` becomes a protons codec in `src/wire/<package>/<name>.ts`.
  */
@@ -63,9 +63,10 @@ async function generateApi() {
   const descriptors = join(WIRE, 'api.binpb')
   buf('build', '--path', 'dps/api', '--output', descriptors)
   const { apiSchema, apiTypesOf } = await import('./api-schema.mjs')
-  const { apiTypes } = await import('./api-types.mjs')
+  const { apiTypes, plainTypes } = await import('./api-types.mjs')
   const types = apiTypesOf(readFileSync(descriptors))
   writeFileSync(join(WIRE, 'api', 'schema.ts'), apiSchema(types))
+  writeFileSync(join(WIRE, 'api', 'plain.ts'), plainTypes(types))
   writeFileSync(join(WIRE, 'api', 'types.ts'), apiTypes(types))
   rmSync(descriptors)
 }

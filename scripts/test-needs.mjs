@@ -47,6 +47,7 @@ const NEEDS = [
   program('zip files as others unpack them', 'unzip'),
   program('certificates and keys as others read them', 'openssl'),
   program('clients and verifiers in Python', 'python3'),
+  apt('the Python client in examples/', 'python3-venv', () => pythonImports('ensurepip')),
   program('a vault as Python reads it', 'age'),
   ...['brotli', 'cryptography', 'mnemonic'].map((name) =>
     apt('a vault as Python reads it', `python3-${name}`, () => pythonImports(name)),
@@ -86,6 +87,7 @@ const NEEDS = [
   installed('IPFS', 'kubo', 'bin/ipfs'),
   installed('IPFS', 'helia', 'node_modules/helia'),
   installed('the Compose file in deploy/', 'compose', 'bin/docker-compose'),
+  installed('the Python client in examples/', 'grpc-python', 'installed.txt'),
   installed('the alerts in deploy/', 'promtool', 'usr/bin/promtool'),
   installed('vaults in MinIO, Garage and SeaweedFS', 's3-servers', 'bin/weed'),
   installed('the suites for file systems', 'suites', 'bin/pjdfstest'),

@@ -9,6 +9,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import {
+  cpSync,
   existsSync,
   mkdtempSync,
   readdirSync,
@@ -97,21 +98,39 @@ function checkManPage(home) {
   if (!page.includes('.SS dps-node history key create\n')) fail(`${man} lacks commands`)
 }
 
-/** A program in TypeScript needs no types but those of Node. */
-function checkTypes() {
+/** The declarations contain only types that a signature needs, so each of them must be exported. */
+function checkExports(home) {
+  const text = readFileSync(join(home, 'dist', 'index.d.ts'), 'utf8')
+  const namesIn = (pattern) => [...text.matchAll(pattern)].map(([, names]) => names)
+  const declared = namesIn(/^(?:declare )?(?:abstract )?(?:class|enum|interface|type) ([\w$]+)/gm)
+  const exported = namesIn(/^export (?:type )?\{([^}]*)\}/gm).flatMap((list) =>
+    list.match(/[\w$]+/g),
+  )
+  if (!declared.includes('PutResult')) fail('the declarations have an unknown form')
+  const hidden = declared.filter((name) => !exported.includes(name))
+  if (hidden.length > 0) fail(`these types are not exported: ${hidden.join(', ')}`)
+  say(`all ${declared.length} types of its signatures are exported`)
+}
+
+/** The examples, and the code in the library's page, need no types but those of Node. */
+function checkTypes(home) {
+  const page = readFileSync(join(home, 'docs', 'how-to', 'library.md'), 'utf8')
   const program = `
-    import { ApiClient, createNode, loadSettings } from 'dps-node'
-    const node = await createNode(await loadSettings({ dataDir: '/srv/dps' }))
-    const { peerId } = await new ApiClient(node.api).node.id({})
-    export const id: string = peerId
+    declare const url: string, token: string, ca: string
+    ${[...page.matchAll(/^```ts\n(.*?)^```/gms)].map(([, code]) => code).join('')}
+    await using other = await connect()
+    await other.put((await fetch(url)).body!, '/page')
     // @ts-expect-error It is a string, not just anything.
-    export const wrong: number = peerId`
+    export const wrong: number = (await other.node.id({})).peerId`
   writeFileSync(join(folder, 'program.mts'), program)
+  cpSync(join(home, 'examples'), join(folder, 'examples'), { recursive: true })
+  const examples = readdirSync(join(folder, 'examples')).filter((name) => name.endsWith('.mjs'))
   const nodeTypes = join(ROOT, 'node_modules', '@types')
   run(process.execPath, [
     join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc'),
-    ...['--strict', '--noEmit', '--target', 'es2022', '--module', 'nodenext'],
+    ...['--strict', '--noEmit', '--checkJs', '--target', 'es2022', '--module', 'nodenext'],
     ...['--typeRoots', nodeTypes, '--types', 'node', 'program.mts'],
+    ...examples.map((name) => join('examples', name)),
   ])
   say('its types are complete')
 }
@@ -166,7 +185,8 @@ try {
   run('npm', ['ls', '--all'])
   checkLinks(join(folder, 'node_modules', 'dps-node'))
   checkManPage(join(folder, 'node_modules', 'dps-node'))
-  checkTypes()
+  checkExports(join(folder, 'node_modules', 'dps-node'))
+  checkTypes(join(folder, 'node_modules', 'dps-node'))
   const help = run('npx', ['--no-install', 'dps-node', '--help']).toString()
   if (!/usage/i.test(help)) fail(`no usage in --help:\n${help}`)
 
@@ -198,13 +218,9 @@ try {
   const code = await ended
   if (code !== 0) fail(`the node ended with ${code}`)
   if (!cli('cat', cid).equals(bytes)) fail('the bytes were gone after the stop')
-  const names = run(NODE, [
-    '--input-type=module',
-    '-e',
-    "import * as api from 'dps-node'; console.log(Object.keys(api).join())",
-  ]).toString()
-  if (!names.includes('createNode')) fail(`the library exports: ${names}`)
-  say('stopped; the bytes are still there; the library imports')
+  const fetched = run(NODE, [join('examples', 'publish-and-fetch.mjs')]).toString()
+  if (!fetched.includes('Bob has fetched: Hello')) fail(`the example printed: ${fetched}`)
+  say('stopped; the bytes are still there; the library works')
 } catch (error) {
   process.stderr.write(`the package does not work: ${error.message}\n`)
   process.exitCode = 1

@@ -1,20 +1,19 @@
 /**
- * The package's public API: everything the binary does, as a library.
- *
- * Goals: a node inside another program, and a client for a node that runs elsewhere.
- * Non-goals: the command line's output and exit codes (see cli).
+ * The package's public API: a client for a node that runs elsewhere, and a peer inside another program. See
+ * docs/how-to/library.md. Every type in a signature is exported, also the messages of the API.
  *
  * Errors are {@link DpsError}s: compare their `code` and `reason`, not their message. A call whose `signal` aborts
  * rejects with the signal's reason. The name of a number ends with its unit: `sizeBytes`, `timeoutMs`, `mtimeNs`.
  *
  * @example
- * const node = await createNode(await loadSettings({ dataDir: '/srv/dps' }))
- * await node.start()
- * const client = new ApiClient(node.api)
- * const { peerId } = await client.node.id({})
- * await node.stop()
+ * const client = await connect()
+ * await client.put({ text: 'hello' }, '/hello.txt')
+ * const bytes = await client.read('/hello.txt')
+ * await client.close()
  */
 export {
+  type AbortOptions,
+  type CommandForm,
   DpsError,
   type DpsErrorOptions,
   ERROR_CODES,
@@ -24,17 +23,26 @@ export {
 export {
   ApiClient,
   type ApiClientInit,
+  type ChangesOptions,
   type Download,
+  type DownloadOptions,
+  type DraftOptions,
+  type DriveChange,
+  type DriveChanges,
+  type PublishResult,
+  type PutResult,
+  type PutUploadOptions,
+  type ReadFileOptions,
+  type SaveFileOptions,
+  type TransferOptions,
+  type TransferProgress,
+  type UploadChangeRequest,
   type UploadOptions,
+  type UploadSource,
 } from './client/index.js'
 export { type LoadOptions, loadSettings, type Settings } from './config/index.js'
-export {
-  CODEC_MANIFEST,
-  CODEC_RAW,
-  type Digest,
-  digestOf,
-  formatCid,
-  parseCid,
-  verifyChunk,
-} from './content/index.js'
-export { createNode, type DpsNode } from './node/index.js'
+export type { UploadPart } from './contract/index.js'
+export type * from './library/index.js'
+export { connect, EmbeddedPeer, startPeer } from './library/index.js'
+export { createNode, type DpsNode, type Mode, type NodeSettings } from './node/index.js'
+export type { LogLevel } from './observability/index.js'

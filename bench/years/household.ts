@@ -2,7 +2,6 @@
 import { createHash, randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { DAY_MS, MINUTE_MS } from '../../src/base/index.js'
 import type { ApiClient } from '../../src/client/index.js'
 import { claimFolder, PairFiles, PairSync, type SyncPair } from '../../src/sync/index.js'
@@ -83,10 +82,7 @@ export class Household {
   async #report(day: number): Promise<void> {
     const client = this.#client
     await client.namespace.mkdir({ path: `/reports/${day}`, parents: true })
-    for await (const _ of client.put(
-      Readable.from([randomBytes(SMALL_BYTES)]),
-      `/reports/${day}/report`,
-    ));
+    await client.put(randomBytes(SMALL_BYTES), `/reports/${day}/report`)
     if (day % 7 === 0) await client.access.createToken({ ttlMs: DAY_MS })
     if (day > REPORTS)
       await client.namespace.removePath({ path: `/reports/${day - REPORTS}`, recursive: true })

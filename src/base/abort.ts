@@ -1,6 +1,7 @@
 /** Cancellation with AbortSignals. An aborted function throws `signal.reason` unchanged. */
 import { setMaxListeners } from 'node:events'
 
+/** Options of a call that can be cancelled. */
 export interface AbortOptions {
   /** Cancels the call, which then rejects with `signal.reason`. */
   signal?: AbortSignal

@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events'
 import { type Command, CommanderError } from 'commander'
 import { DpsError, shellWord, toDpsError } from '../base/index.js'
+import { isNodeUrl } from '../client/index.js'
 import {
   dataDirOf,
   type LoadedSettings,
@@ -185,8 +186,7 @@ function nodeFlag(url: string | undefined, env: NodeJS.ProcessEnv, dataDir: stri
 /** The node on another machine that the command is for. */
 function remoteOf(url: string | undefined, env: NodeJS.ProcessEnv): RemoteNode | undefined {
   if (!url) return undefined
-  const isUrl = URL.canParse(url) && /^https?:\/\/[^/]+\/?$/.test(url)
-  if (!isUrl)
+  if (!isNodeUrl(url))
     throw usageError(
       `'${url}' is not the address of a node`,
       'for example: https://192.168.1.5:4180',

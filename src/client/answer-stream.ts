@@ -3,9 +3,8 @@
  * byte of flags and its length before it. The last one is JSON, and has the error if there is one.
  */
 import type { OutgoingHttpHeaders, RequestOptions } from 'node:http'
-import type { CallOptions as ConnectOptions } from '@connectrpc/connect'
 import { DpsError } from '../base/index.js'
-import type { ApiMessage, Method } from '../contract/index.js'
+import type { ApiCallOptions, ApiMessage, Method } from '../contract/index.js'
 import { decode, encode, errorFromConnect } from './codec.js'
 
 const HEAD_BYTES = 5
@@ -15,7 +14,7 @@ const END = 2
 export function connectRequest(
   method: Method,
   message: ApiMessage,
-  { timeoutMs, headers }: Pick<ConnectOptions, 'timeoutMs' | 'headers'>,
+  { timeoutMs, headers }: Pick<ApiCallOptions, 'timeoutMs' | 'headers'>,
 ): RequestOptions & { body: Buffer } {
   const bytes = encode(method.input, message)
   // The message of a unary call has no head.

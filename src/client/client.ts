@@ -3,9 +3,8 @@
  * HTTP.
  */
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
-import type { Duplex } from 'node:stream'
+import type { Duplex, Readable } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
-import type { CallOptions as ConnectOptions } from '@connectrpc/connect'
 import {
   type AbortOptions,
   childController,
@@ -17,6 +16,7 @@ import {
 import type * as api from '../contract/index.js'
 import {
   ACCEPT_ERROR_HEADER,
+  type ApiCallOptions,
   type ApiMessage,
   type ApplyChangesResponse,
   BODY_BYTES_HEADER,
@@ -35,10 +35,22 @@ import {
   type UploadPart,
 } from '../contract/index.js'
 import { answersOf, brokenOff, connectionClosed, connectRequest } from './answer-stream.js'
+import { awaitable } from './awaitable.js'
+import { type ChangesOptions, type DriveChange, type DriveChanges, openChanges } from './changes.js'
 import { decode, errorFromConnect } from './codec.js'
+import { isClusterPath, pathUrl, queryOf } from './paths.js'
+import { openSource, type UploadSource } from './sources.js'
+import {
+  outcomeOf,
+  readableOf,
+  splitOptions,
+  type TransferOptions,
+  type TransferProgress,
+} from './transfers.js'
 import { UnaryClient } from './unary-client.js'
 import { UploadRequest } from './upload-request.js'
 
+/** Options of the constructor of {@link ApiClient}. `connect()` finds them by itself. */
 export interface ApiClientInit {
   /** URL from `api.json`, for example `http://127.0.0.1:4180`. */
   url: string
@@ -57,8 +69,11 @@ export interface ApiClientInit {
    * @default reads are linearizable, and fail without a quorum
    */
   onStale?: ((since: string) => void) | undefined
+  /** Called by {@link ApiClient.close}, to close what belongs to this client. */
+  onClose?: (() => Promise<void>) | undefined
 }
 
+/** Options of {@link ApiClient.download}. Sizes and offsets are in bytes. */
 export interface DownloadOptions extends AbortOptions {
   /** First byte to read. Past the end of the file nothing is read, which is not an error. @default 0 */
   offset?: number
@@ -85,8 +100,8 @@ export interface Download {
   body: AsyncIterable<Uint8Array>
 }
 
-/** Options of {@link ApiClient.upload}. */
-export interface UploadOptions extends AbortOptions {
+/** Options of {@link ApiClient.publish}. */
+export interface UploadOptions extends TransferOptions<PublishEvent> {
   /** Name of the pin, and of the file in the `added` event. */
   name?: string
   /** Size of all chunks, from 64 KiB to 4 MiB. It can change the CID. @default 256 KiB, more in large files */
@@ -104,21 +119,19 @@ export interface UploadOptions extends AbortOptions {
   replicate?: number
   /** The pin expires after this time. @default never */
   ttlMs?: number
-  /** Largest number of progress events per second. @default 0: none */
-  progressHz?: number
 }
 
-/** Options of {@link ApiClient.put}. For `chunkSizeBytes`, `chunker` and `progressHz` see {@link UploadOptions}. */
-export interface PutUploadOptions extends AbortOptions {
+/** Options of {@link ApiClient.put}. For `chunkSizeBytes` and `chunker` see {@link UploadOptions}. A folder's entries keep their own names and attributes. */
+export interface PutUploadOptions extends TransferOptions<PutEvent> {
   /** Name of a policy, like `2-copies` or `4+2`. */
   policy?: string
   chunkSizeBytes?: number
   chunker?: api.Chunker
-  /** POSIX permission bits, like `0o644`. */
+  /** POSIX permission bits, like `0o644`. @default those of a local file */
   mode?: number
   uid?: number
   gid?: number
-  /** Modification time in nanoseconds since the epoch. */
+  /** Modification time in nanoseconds since the epoch. @default that of a local file, else now */
   mtimeNs?: bigint
   /** Milliseconds after which the file expires. */
   ttlMs?: number
@@ -126,7 +139,32 @@ export interface PutUploadOptions extends AbortOptions {
   name?: string
   /** The version that the entry must have (compare-and-swap). 0: the path must not exist. @default any */
   version?: number
-  progressHz?: number
+}
+
+/** What {@link ApiClient.publish} has stored. */
+export interface PublishResult extends Omit<api.PublishSummary, 'root' | 'failed'> {
+  /** Any peer that can reach the node can read the content by this CID. */
+  cid: string
+}
+
+/** What {@link ApiClient.put} has stored. */
+export interface PutResult extends Omit<api.PutSummary, 'failed'> {
+  /** Of the file. Empty for a folder. */
+  cid: string
+  /** Of the file, for {@link PutUploadOptions.version}. 0 for a folder. */
+  version: number
+}
+
+/** Options of {@link ApiClient.read} and {@link ApiClient.readStream}. */
+export interface ReadFileOptions extends Omit<DownloadOptions, 'path'> {
+  /** Called for each piece that arrives. If it throws, the download fails with that error. */
+  onProgress?: ((progress: TransferProgress) => void) | undefined
+}
+
+/** Options of {@link ApiClient.save}. */
+export interface SaveFileOptions extends ReadFileOptions {
+  /** Replaces a local file that exists. @default false */
+  force?: boolean
 }
 
 /** Lets an upload keep its progress, and end if the node is silent for a minute. It needs `sizeBytes`. */
@@ -170,6 +208,8 @@ const NO_WAY: ReadonlySet<string> = new Set([
   'EAI_AGAIN',
 ])
 
+const IPFS_PREFIX = /^(?:\/ipfs\/|ipfs:\/\/)/
+
 /** A node allows 128 connections for all devices of a person. */
 const CARRIED_SOCKETS = { keepAlive: true, maxSockets: 32, maxFreeSockets: 8 }
 
@@ -177,7 +217,7 @@ const CARRIED_SOCKETS = { keepAlive: true, maxSockets: 32, maxFreeSockets: 8 }
  * The client of a node's API. It connects at the first call. Call {@link close} at the end.
  *
  * Each service has the methods of its definition in `protos/dps/api/v1/` (see docs/reference/api.md). A method takes the request
- * and, optionally, `{ signal, timeoutMs }`. It returns a promise, or an async iterable if it streams.
+ * and, optionally, `{ signal, timeoutMs }`. It returns a promise, or `Answers` if it streams: await them, or iterate over them.
  *
  * Every call rejects with the reason of its signal, or with a `DpsError`. That is the node's own error, or:
  * - UNAVAILABLE with the reason NODE_UNREACHABLE if the node can't be reached, or refuses or closes the connection
@@ -223,9 +263,11 @@ export class ApiClient {
   readonly #tls: ConnectionOptions | undefined
   readonly #onStale: ApiClientInit['onStale']
   readonly #connect: ApiClientInit['connect']
+  readonly #onClose: ApiClientInit['onClose']
   #agent: Agent | undefined
 
-  constructor({ url, token, requestId, tls = {}, onStale, connect }: ApiClientInit) {
+  constructor({ url, token, requestId, tls = {}, onStale, onClose, connect }: ApiClientInit) {
+    this.#onClose = onClose
     this.#connect = connect
     this.#onStale = onStale
     this.url = url.replace(/\/$/, '')
@@ -273,8 +315,9 @@ export class ApiClient {
     const client: Record<string, unknown> = {}
     for (const [name, method] of clientMethodsOf(service)) {
       client[name] = method.isStream
-        ? (message: ApiMessage, options?: ConnectOptions) => this.#stream(method, message, options)
-        : (message: ApiMessage, options?: ConnectOptions) =>
+        ? (message: ApiMessage, options?: ApiCallOptions) =>
+            awaitable(this.#stream(method, message, options), name)
+        : (message: ApiMessage, options?: ApiCallOptions) =>
             this.#unary.call(method, message, options)
     }
     return client as C
@@ -283,7 +326,7 @@ export class ApiClient {
   async #callByHttp(
     method: Method,
     message: ApiMessage,
-    options: ConnectOptions = {},
+    options: ApiCallOptions = {},
   ): Promise<ApiMessage> {
     const { signal } = options
     try {
@@ -304,7 +347,7 @@ export class ApiClient {
   async *#stream(
     method: Method,
     message: ApiMessage,
-    { signal: given, timeoutMs, headers }: ConnectOptions = {},
+    { signal: given, timeoutMs, headers }: ApiCallOptions = {},
   ): AsyncGenerator<ApiMessage, void, void> {
     // Ends the call also when the caller stops iterating.
     const controller = childController(given)
@@ -323,15 +366,52 @@ export class ApiClient {
   }
 
   /**
-   * Downloads a file by its CID. Resolves when the node has found the content and knows its size.
+   * Returns the bytes of a file. They must fit into memory: for large files use {@link readStream} or {@link save}.
+   *
+   * @param file a path in the cluster, like `/photos/a.jpg`, or a CID. Names may follow the CID of a folder: `<cid>/a.jpg`
+   * @throws NOT_FOUND if the path doesn't exist or no peer has the content, FAILED_PRECONDITION for the path of a folder,
+   * INVALID_ARGUMENT for the CID of a folder or a malformed one, UNAVAILABLE if the peers that have the content can't be reached
+   */
+  async read(file: string, options: ReadFileOptions = {}): Promise<Buffer> {
+    return Buffer.concat(await (await this.readStream(file, options)).toArray())
+  }
+
+  /**
+   * Like {@link read}, and resolves as soon as the file is found. Read the stream to its end, or destroy it. If bytes are
+   * missing, it emits an error and doesn't end. `Readable.toWeb` makes a web stream of it.
+   */
+  async readStream(file: string, options: ReadFileOptions = {}): Promise<Readable> {
+    const [cid = '', ...path] = file.replace(IPFS_PREFIX, '').split('/')
+    const { body, lengthBytes } = await (isClusterPath(file)
+      ? this.downloadPath(file, options)
+      : this.download(cid, { ...options, path }))
+    return readableOf(body, (doneBytes) =>
+      options.onProgress?.({ doneBytes, totalBytes: lengthBytes }),
+    )
+  }
+
+  /**
+   * Like {@link read}, into a file of this machine. The file appears whole or not at all, and is on the disk when the call
+   * resolves.
+   *
+   * @param localPath the file to create, in a folder that exists
+   * @throws ALREADY_EXISTS if `localPath` exists, unless `options.force` is set
+   */
+  async save(file: string, localPath: string, options: SaveFileOptions = {}): Promise<void> {
+    const { saveStream } = await import('./local-files.js')
+    await saveStream(localPath, options.force ?? false, () => this.readStream(file, options))
+  }
+
+  /**
+   * Downloads a file by its CID, and tells its size. Resolves when the node has found the content.
    *
    * @param cid as text: bare, `/ipfs/<cid>` or `ipfs://<cid>`
    * @throws INVALID_ARGUMENT for a malformed CID or a directory, NOT_FOUND if no peer has the content or `options.path`
    * doesn't exist, UNAVAILABLE if the peers that have it can't be reached
    */
-  download(cid: string, options: DownloadOptions = {}): Promise<Download> {
+  async download(cid: string, options: DownloadOptions = {}): Promise<Download> {
     const { timeoutMs, path = [] } = options
-    const names = [cid.replace(/^(?:\/ipfs\/|ipfs:\/\/)/, ''), ...path].map(encodeURIComponent)
+    const names = [cid.replace(IPFS_PREFIX, ''), ...path].map(encodeURIComponent)
     return this.#download(`/v1/content/${names.join('/')}?${queryOf({ timeoutMs })}`, options)
   }
 
@@ -344,7 +424,7 @@ export class ApiClient {
    * @param options.cid the content that the file must have, in the form of `formatCid`
    * @throws NOT_FOUND if the path doesn't exist, FAILED_PRECONDITION if the file has another content than `options.cid`
    */
-  downloadPath(
+  async downloadPath(
     path: string,
     options: Omit<DownloadOptions, 'path'> & { stale?: boolean; at?: number; cid?: string } = {},
   ): Promise<Download> {
@@ -404,42 +484,83 @@ export class ApiClient {
   }
 
   /**
-   * Publishes the bytes of `source` as one file. The upload begins with the iteration. Its `added` event has the CID,
-   * and comes when the bytes are durable.
+   * Publishes a file or folder, so that other peers can read it by its CID. Resolves when the bytes are durable.
    *
-   * Nothing is published if `source` throws, `signal` aborts, or the iteration stops before all bytes are sent. An
-   * error of `source` is converted to a `DpsError`.
+   * Nothing is published if the source fails, or `signal` aborts before all bytes are sent.
    *
-   * @param source its pieces must not change after they were yielded
-   * @throws INVALID_ARGUMENT for a wrong option, RESOURCE_EXHAUSTED if the node's disk is full
+   * @throws INVALID_ARGUMENT for a wrong source or option, RESOURCE_EXHAUSTED if the node's disk is full, and the error of
+   * the source as a `DpsError`. FAILED_PRECONDITION if entries of a folder were left out: the others are stored
    */
-  upload(
-    source: AsyncIterable<Uint8Array>,
-    options: UploadOptions = {},
-  ): AsyncGenerator<PublishEvent, void, void> {
-    const { signal, ...parameters } = options
-    const request = { path: `/v1/content?${queryOf(parameters)}`, method: 'POST', signal }
-    return this.#upload<PublishEvent>(request, source, 'PublishEvent')
+  async publish(source: UploadSource, options: UploadOptions = {}): Promise<PublishResult> {
+    const { bytes, folder, sizeBytes, name } = await openSource(source)
+    const { signal, progressHz, parameters } = splitOptions(options)
+    const query = queryOf({ name, ...parameters, progressHz })
+    const events = folder
+      ? this.content.publishPaths(
+          { sources: [folder], recursive: true, options: parameters, progressHz },
+          { signal },
+        )
+      : this.#upload<PublishEvent>(
+          { path: `/v1/content?${query}`, method: 'POST', signal },
+          bytes,
+          'PublishEvent',
+        )
+    const { summary } = await outcomeOf(events, options, sizeBytes)
+    const { root, failed: _, ...sums } = summary as api.PublishSummary
+    return { cid: root, ...sums }
   }
 
   /**
-   * Stores the bytes of `source` at a path of the namespace. Runs and fails like {@link upload}.
+   * Stores a file or folder at a path of the cluster, and replaces a file that is there. Resolves and fails like
+   * {@link publish}.
    *
-   * @param path in the cluster, like `/photos/a.jpg`
+   * @param path like `/photos/a.jpg`. If it ends with a slash, a local file or folder goes into it
    * @throws ALREADY_EXISTS if `options.version` is 0 and the path exists, ABORTED if the entry has another version
    */
-  put(
-    source: AsyncIterable<Uint8Array>,
+  async put(
+    source: UploadSource,
     path: string,
     options: PutUploadOptions = {},
-  ): AsyncGenerator<PutEvent, void, void> {
-    const { signal, ...parameters } = options
-    const request = { path: `${pathUrl(path)}?${queryOf(parameters)}`, method: 'PUT', signal }
-    return this.#upload<PutEvent>(request, source, 'PutEvent')
+  ): Promise<PutResult> {
+    const { bytes, folder, sizeBytes, name, attributes } = await openSource(source)
+    const { signal, progressHz, parameters } = splitOptions(options)
+    const query = queryOf({ name, ...attributes, ...parameters, progressHz })
+    const events = folder
+      ? this.namespace.putPath(
+          { ...parameters, source: folder, path, recursive: true, progressHz },
+          { signal },
+        )
+      : this.#upload<PutEvent>(
+          { path: `${pathUrl(path)}?${query}`, method: 'PUT', signal },
+          bytes,
+          'PutEvent',
+        )
+    const { summary, added } = await outcomeOf(events, options, sizeBytes)
+    const { failed: _, ...sums } = summary as api.PutSummary
+    const { cid, version } = folder ? { cid: '', version: 0 } : (added as api.PutAdded)
+    return { cid, version, ...sums }
   }
 
   /**
-   * Like {@link put}, for a file that can be read again. If the upload is interrupted, the node keeps its chunks.
+   * Follows the changes of all files and folders that the caller may read. Iterate over the result. Or await it first:
+   * then the loop gets every change that is made from that moment on.
+   *
+   * The loop ends with `break`, or throws when `signal` aborts or the connection ends. Go on with `options.since`.
+   *
+   * @throws INVALID_ARGUMENT if `options.since` is no position
+   */
+  changes(options: ChangesOptions = {}): Promise<DriveChanges> & AsyncIterable<DriveChange> {
+    const opening = openChanges(this.namespace, options)
+    return Object.assign(opening, {
+      async *[Symbol.asyncIterator]() {
+        yield* await opening
+      },
+    })
+  }
+
+  /**
+   * Like {@link put}, for a file that can be read again. If the upload is interrupted, the node keeps its chunks. It answers
+   * with events, like `namespace.putPath`.
    *
    * @param parts new bytes, which must not change afterwards, and chunks of the draft
    * @param options with the fields of a position if the put is repeated. See `since` in `PutPathRequest`
@@ -448,13 +569,13 @@ export class ApiClient {
   putParts(
     parts: AsyncIterable<UploadPart>,
     path: string,
-    options: PutUploadOptions &
+    options: Omit<PutUploadOptions, 'onProgress' | 'onEvent'> &
       DraftOptions &
       Partial<api.LogPosition> & { draft: string; sizeBytes: number },
-  ): AsyncGenerator<PutEvent, void, void> {
+  ): api.Answers<PutEvent> {
     const { signal, ...parameters } = options
     const request = { path: `${pathUrl(path)}?${queryOf(parameters)}`, method: 'PUT', signal }
-    return this.#upload<PutEvent>(request, encodeParts(parts), 'PutEvent', true)
+    return awaitable(this.#upload<PutEvent>(request, encodeParts(parts), 'PutEvent', true))
   }
 
   /**
@@ -543,9 +664,15 @@ export class ApiClient {
    * Closes the connections. Unary calls on the shared connection finish first. Calls over HTTP, such as streams,
    * uploads and downloads, are broken off.
    */
-  close(): void {
+  async close(): Promise<void> {
     this.#unary.close()
     this.#agent?.destroy()
+    await this.#onClose?.()
+  }
+
+  /** Calls {@link close} at the end of a block with `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   async #request(options: RequestOptions): Promise<ClientRequest> {
@@ -626,26 +753,6 @@ export class ApiClient {
       hint: 'the token is in api.json in the data directory of the running node',
     })
   }
-}
-
-function queryOf(parameters: object): URLSearchParams {
-  const query = new URLSearchParams()
-  for (const [name, value] of Object.entries(parameters)) {
-    if (value !== undefined) query.set(name, String(value))
-  }
-  return query
-}
-
-/** Keeps a slash at the end. */
-function pathUrl(path: string, prefix = '/v1/files'): string {
-  if (path.startsWith('s3://')) {
-    throw new DpsError('INVALID_ARGUMENT', `${path} is in a bucket, not in a folder`, {
-      hint: 'use an S3 client for its bytes: dps-node connect rclone',
-    })
-  }
-  const names = path.split('/').filter((name) => name !== '')
-  const end = path.endsWith('/') && names.length > 0 ? '/' : ''
-  return `${prefix}/${names.map(encodeURIComponent).join('/')}${end}`
 }
 
 async function failureOf(response: IncomingMessage): Promise<DpsError> {

@@ -7,13 +7,12 @@
  * const client = new ApiClient({ url, token })
  * const { peerId } = await client.node.id({})
  */
-export {
-  ApiClient,
-  type ApiClientInit,
-  type Download,
-  type DownloadOptions,
-  type UploadOptions,
-} from './client.js'
+export { type ChangesOptions, type DriveChange, type DriveChanges, isPosition } from './changes.js'
+export * from './client.js'
 export { DeviceReporter, fittingReports } from './device-reporter.js'
 export { keptChunks } from './kept-chunks.js'
+export { isClusterPath, isNodeUrl } from './paths.js'
+export * from './running-node.js'
+export type { UploadSource } from './sources.js'
+export type { TransferOptions, TransferProgress } from './transfers.js'
 export { trustedBy, trustedWithKey } from './trust.js'

@@ -5,9 +5,9 @@
  */
 import type { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
-import type { CallOptions as ConnectOptions } from '@connectrpc/connect'
 import { DpsError } from '../base/index.js'
 import {
+  type ApiCallOptions,
   type ApiMessage,
   CALL_BYTES_MAX,
   CALLS_MAX,
@@ -53,7 +53,7 @@ export class UnaryClient {
    * Calls a method. Rejects with the error that `explain` returns, or with the signal's reason.
    * Of `headers` only `x-request-id` and `traceparent` are sent.
    */
-  call(method: Method, message: ApiMessage, options: ConnectOptions = {}): Promise<ApiMessage> {
+  call(method: Method, message: ApiMessage, options: ApiCallOptions = {}): Promise<ApiMessage> {
     if (this.#isHttpOnly) return this.#init.callByHttp(method, message, options)
     const { signal, timeoutMs, headers } = options
     return new Promise((resolve, reject) => {
@@ -140,7 +140,7 @@ export class UnaryClient {
     return this.#link
   }
 
-  #idsOf(headers: ConnectOptions['headers']): { requestId: string; traceparent: string } {
+  #idsOf(headers: ApiCallOptions['headers']): { requestId: string; traceparent: string } {
     const { requestId = '' } = this.#init
     if (headers === undefined) return { requestId, traceparent: '' }
     const own = new Headers(headers)

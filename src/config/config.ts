@@ -267,6 +267,18 @@ export function parseSetting(key: string, value: string, origin = key): unknown 
   throw badValue(row, origin, JSON.stringify(value), accepts)
 }
 
+/**
+ * Parses a value that has the form of `config.toml`: `'10GiB'`, `false` or a list.
+ *
+ * @throws INVALID_ARGUMENT naming the key, the value and what is accepted
+ */
+export function parseSettingValue(key: string, value: unknown): unknown {
+  const row = settingOf(key)
+  const parsed = row.shape.fromToml(value)
+  if (parsed === undefined) throw badValue(row, key, tomlText(value))
+  return parsed
+}
+
 /** Variables that say which node a command is for. */
 const NO_SETTINGS = ['DPS_PATH', 'DPS_COMMAND', 'DPS_NODE', 'DPS_TOKEN', 'DPS_CA', 'DPS_SHARED_KEY']
 const KEYS_HINT = 'list all settings with: dps-node config show'

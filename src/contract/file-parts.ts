@@ -1,6 +1,7 @@
 /** The body of an upload by sync or `put`: the parts of a file, each with a head. docs/internals/formats.md describes it. */
 import { DpsError } from '../base/index.js'
 
+/** A part of the body of `putParts` and `uploadChange`. */
 export type UploadPart =
   /** New bytes. */
   | Uint8Array

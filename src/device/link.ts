@@ -83,9 +83,9 @@ export class DeviceLink {
    * reason NODE_UNREACHABLE if no node answers or the node was lost, and with UNAUTHENTICATED if the device was
    * removed. The next call searches for a node again.
    */
-  client({ onStale }: Pick<ApiClientInit, 'onStale'> = {}): ApiClient {
+  client(init: Pick<ApiClientInit, 'onStale' | 'onClose'> = {}): ApiClient {
     const { token } = this.#file
-    return new ApiClient({ url: 'http://localhost', token, onStale, connect: () => this.#socket() })
+    return new ApiClient({ ...init, url: 'http://localhost', token, connect: () => this.#socket() })
   }
 
   status(): DeviceLinkStatus {

@@ -16,6 +16,7 @@ export {
   isHttpUrl,
   isMailAddress,
   isMailServer,
+  type Mode,
   type NodeSettings,
   splitHostPort,
 } from './settings.js'

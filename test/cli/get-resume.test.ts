@@ -3,13 +3,11 @@ import * as fs from 'node:fs'
 import { Agent } from 'node:http'
 import { Socket } from 'node:net'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DownloadParts } from '../../src/cli/local/parts.js'
 import { ApiClient } from '../../src/client/index.js'
 import { CountingProxy } from '../support/counting-proxy.js'
 import { MIB, randomBytes } from '../support/data.js'
-import { collect } from '../support/files.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { tempDir } from '../support/temp.js'
 import { contentOf, localTree } from '../support/trees.js'
@@ -21,8 +19,7 @@ const CLIPS = { a: contentOf(clips.a), b: contentOf(clips.b), note: 'note' }
 
 let peer: LocalPeer
 const tokens = { owner: '', 'a limited user': '' }
-const put = (path: string, bytes: Buffer, { client } = peer) =>
-  collect(client.put(Readable.from([bytes]), path))
+const put = (path: string, bytes: Buffer, { client } = peer) => client.put(bytes, path)
 
 beforeAll(async () => {
   peer = await startPeer('get')

@@ -3,7 +3,7 @@ import fs, { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
-import { LocalWriter, saveFile } from '../../src/cli/local/local-writer.js'
+import { LocalWriter, saveFile } from '../../src/localfs/index.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
 /** Runs `sync` in place of each fsync of a file. It may return an error. */

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join, sep } from 'node:path'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { staysInside, targetInside } from '../../src/cli/local/symlinks.js'
 import { fileNameProblem } from '../../src/content/index.js'
+import { staysInside, targetInside } from '../../src/localfs/index.js'
 
 function inside(link: string, platform: NodeJS.Platform = 'linux'): string | undefined {
   const [path, target = ''] = link.split(' -> ')

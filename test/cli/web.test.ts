@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs'
 import { chmod, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { readApiFile } from '../../src/cli/api/node-process.js'
+import { readApiFile } from '../../src/client/index.js'
 import { eventually } from '../support/temp.js'
 import { cli, fakeNode, tempDir } from './support.js'
 

@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'
 import { jsonLines, cli as runCli } from '../cli/support.js'
@@ -27,7 +26,7 @@ async function start() {
     stat: async (path: string) => (await client.namespace.statPath({ path })).entry!,
     async put(path: string, ...texts: (string | Uint8Array)[]) {
       await client.namespace.mkdir({ path: path.replace(/[^/]*$/, ''), parents: true })
-      for (const text of texts) await collect(client.put(Readable.from([Buffer.from(text)]), path))
+      for (const text of texts) await client.put(Buffer.from(text), path)
     },
     async writer(...paths: string[]) {
       const { secret: token } = await client.access.createToken({ role: 'writer', paths })

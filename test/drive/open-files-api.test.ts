@@ -72,7 +72,7 @@ test('open files: a node changes a large file that it does not have, without fet
   const source = (async function* () {
     yield Buffer.from(expected)
   })()
-  for await (const _ of first.client.put(source, '/large', { policy: 'two' }));
+  await first.client.put(source, '/large', { policy: 'two' })
   const holdersOf = async (path: string) =>
     (await first.client.namespace.statPath({ path })).holders.toSorted()
   const holders = await eventually('two nodes have the file', async () => {

@@ -42,7 +42,7 @@ async function start() {
     ok,
     async put(path: string, text: string) {
       await client.namespace.mkdir({ path: path.replace(/[^/]*$/, ''), parents: true })
-      for await (const _ of client.put(Readable.from([Buffer.from(text)]), path));
+      await client.put({ text }, path)
     },
     seal: async () => (await client.history.seal({})).block!.height,
     /** The text of a file in a sealed state, or `gone`. */
@@ -447,7 +447,7 @@ describe('the last copies of files', () => {
     const [, holder] = peers as [LocalPeer, LocalPeer]
     await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
     const [old, film] = [randomBytes(MIB, 1), randomBytes(MIB, 2)]
-    for (const bytes of [old, film]) await drain(holder.client.put(Readable.from([bytes]), '/film'))
+    for (const bytes of [old, film]) await holder.client.put(bytes, '/film')
     const [reader] = peers as [LocalPeer]
     expect(await isHeldBy(holder, '/film')).toBe(true)
     await read(reader, '/film')
@@ -492,8 +492,7 @@ describe('the last copies of files', () => {
     const exits = (line: string, code: number) =>
       eventually(`${line} exits with ${code}`, async () => (await cli(line)).code === code, slowly)
     await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
-    for (const path of ['/x', '/y'])
-      await drain(holder.client.put(Readable.from([Buffer.from(path)]), path))
+    for (const path of ['/x', '/y']) await holder.client.put({ text: path }, path)
     await holder.node.stop()
     await exits('repair ls', 3)
     await exits('repair give-up /x --unavailable --force', 0)
@@ -509,8 +508,7 @@ describe('the last copies of files', () => {
   test('an emptied disk: the history names removed files as lost, and a file that is put again is not lost', async () => {
     const [other, , holder] = (await startPeers(3)) as [LocalPeer, LocalPeer, LocalPeer]
     const cli = (line: string) => runCli(['--data-dir', other.dataDir, ...line.split(' ')])
-    const put = ({ client }: LocalPeer, path: string) =>
-      drain(client.put(Readable.from([Buffer.from(path)]), path))
+    const put = ({ client }: LocalPeer, path: string) => client.put({ text: path }, path)
     await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
     for (const path of ['/removed', '/again']) await put(holder, path)
     await holder.client.history.seal({})
@@ -537,7 +535,7 @@ describe('the last copies of files', () => {
     const { client } = survivor
     await client.durability.applyPolicy({ path: '/', policy: '2+1' })
     const film = randomBytes(4 * MIB, 1)
-    await drain(client.put(Readable.from([film]), '/film'))
+    await client.put(film, '/film')
     const placedMib = async () =>
       (await client.durability.listNodes({})).nodes.map(({ placedBytes }) => placedBytes / MIB)
     await eventually(

@@ -77,7 +77,7 @@ describe('door: the token', () => {
     async function* source() {
       yield bytesOf(100)
     }
-    await expect(stranger.upload(source()).next()).rejects.toMatchObject(expected)
+    await expect(stranger.publish(source())).rejects.toMatchObject(expected)
   })
 
   test('an empty one is no token', () => {

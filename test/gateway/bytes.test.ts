@@ -5,17 +5,18 @@ import { connect } from 'node:net'
 import { base32 } from 'multiformats/bases/base32'
 import { describe, expect, test } from 'vitest'
 import { DpsError, delay } from '../../src/base/index.js'
+import type { PublishEvent } from '../../src/contract/index.js'
 import { cleanUp } from '../support/temp.js'
 import {
   aborted,
   auth,
   bytesOf,
-  collectAll,
   collectBytes,
   contentOf,
   deferred,
   type Fakes,
   fileOf,
+  publishSummary,
   SOME_CID,
   SOME_CID_TEXT,
   startApi,
@@ -606,6 +607,7 @@ function publisher(): { files: NonNullable<Fakes['files']>; seen: UploadSeen } {
         }
         seen.published++
         yield added(doneBytes)
+        yield publishSummary(doneBytes)
       },
     },
   }
@@ -635,17 +637,17 @@ describe('upload', () => {
   test('the bytes and options arrive as they were, the events come back', async () => {
     const { files, seen } = publisher()
     const { client } = await startApi({ files })
-    const events = await collectAll(
-      client.upload(piecesOf(BYTES, 7001), {
-        name: 'a b&c=d',
-        chunkSizeBytes: 65536,
-        chunker: 'fastcdc',
-        onlyHash: true,
-        noPin: true,
-        replicate: 2,
-        ttlMs: 1000,
-      }),
-    )
+    const events: PublishEvent[] = []
+    const result = await client.publish(piecesOf(BYTES, 7001), {
+      onEvent: (event) => events.push(event),
+      name: 'a b&c=d',
+      chunkSizeBytes: 65536,
+      chunker: 'fastcdc',
+      onlyHash: true,
+      noPin: true,
+      replicate: 2,
+      ttlMs: 1000,
+    })
     expect(Buffer.concat(seen.pieces).equals(BYTES)).toBe(true)
     expect(seen.options).toEqual({
       name: 'a b&c=d',
@@ -656,8 +658,8 @@ describe('upload', () => {
       replicate: 2,
       ttlMs: 1000,
     })
-    expect(events.map(({ event }) => event.case)).toEqual(['added'])
-    expect(events[0]?.event.value).toMatchObject({ cid: SOME_CID_TEXT, sizeBytes: 300_000 })
+    expect(events.map(({ event }) => event.case)).toEqual(['added', 'summary'])
+    expect(result).toMatchObject({ cid: SOME_CID_TEXT, sizeBytes: 300_000 })
   })
 
   test('progress comes while the body goes', async () => {
@@ -670,19 +672,18 @@ describe('upload', () => {
       yield BYTES
     }
     let progressed = 0
-    for await (const { event } of client.upload(source(), { progressHz: 1000 })) {
-      if (event.case === 'progress') {
-        progressed++
-        gate.resolve()
-      }
+    const onProgress = () => {
+      progressed++
+      gate.resolve()
     }
+    await client.publish(source(), { progressHz: 1000, onProgress })
     expect(progressed).toBeGreaterThan(0)
   })
 
   test('an empty body is an empty file', async () => {
     const { files, seen } = publisher()
     const { client } = await startApi({ files })
-    await collectAll(client.upload(piecesOf(new Uint8Array(0), 1)))
+    await client.publish(piecesOf(new Uint8Array(0), 1))
     expect([seen.published, seen.pieces.length]).toEqual([1, 0])
   })
 
@@ -707,6 +708,7 @@ describe('upload', () => {
           newBytes: '300000',
         },
       },
+      { summary: expect.objectContaining({ root: SOME_CID_TEXT }) },
     ])
   })
 
@@ -758,12 +760,12 @@ describe('upload', () => {
     const post = () => fetch(`${url}/v1/content`, { method: 'POST', headers: auth(), body: BYTES })
     const first = await post()
     expect([first.status, await first.json()]).toMatchObject([429, { error: expected }])
-    await expect(collectAll(client.upload(piecesOf(BYTES, 1000)))).rejects.toMatchObject(expected)
+    await expect(client.publish(piecesOf(BYTES, 1000))).rejects.toMatchObject(expected)
     fails = 'later'
     const later = await post()
     const lines = (await later.text()).trimEnd().split('\n')
     expect([later.status, JSON.parse(lines.at(-1)!)]).toMatchObject([200, { error: expected }])
-    await expect(collectAll(client.upload(piecesOf(BYTES, 1000)))).rejects.toMatchObject(expected)
+    await expect(client.publish(piecesOf(BYTES, 1000))).rejects.toMatchObject(expected)
   })
 
   test('a failure reaches a client that would send for ever', async () => {
@@ -783,7 +785,7 @@ describe('upload', () => {
         released.resolve()
       }
     }
-    await expect(collectAll(client.upload(endless()))).rejects.toMatchObject({
+    await expect(client.publish(endless())).rejects.toMatchObject({
       code: 'RESOURCE_EXHAUSTED',
     })
     await released.promise
@@ -800,6 +802,7 @@ describe('upload', () => {
             bytes += piece.byteLength
           }
           yield added(bytes)
+          yield publishSummary(bytes)
         },
       },
     })
@@ -810,7 +813,7 @@ describe('upload', () => {
         yield PIECE
       }
     }
-    const uploading = collectAll(client.upload(source()))
+    const uploading = client.publish(source())
     let before = -1
     await expect
       .poll(
@@ -824,8 +827,7 @@ describe('upload', () => {
       .toBe(true)
     expect(produced).toBeLessThan(32)
     gate.resolve()
-    const [last] = await uploading
-    expect(last?.event.value).toMatchObject({ sizeBytes: 200 * PIECE.byteLength })
+    expect(await uploading).toMatchObject({ sizeBytes: 200 * PIECE.byteLength })
   })
 
   test('curl’s Expect: 100-continue is answered only after the door', async () => {
@@ -962,7 +964,7 @@ describe('upload: a client that goes away leaves nothing published', () => {
       await expect.poll(() => seen.pieces.length).toBeGreaterThan(0)
       throw new DpsError('DATA_LOSS', 'the file changed while it was read')
     }
-    await expect(collectAll(client.upload(source()))).rejects.toMatchObject({
+    await expect(client.publish(source())).rejects.toMatchObject({
       code: 'DATA_LOSS',
       message: 'the file changed while it was read',
     })
@@ -981,11 +983,11 @@ describe('upload: a client that goes away leaves nothing published', () => {
       await new Promise(() => {})
     }
     const { signal } = controller
-    await expect(collectAll(client.upload(source(), { signal }))).rejects.toBe(reason)
+    await expect(client.publish(source(), { signal })).rejects.toBe(reason)
     await expectCancelled(seen)
   })
 
-  test('our client, its iteration left early', async () => {
+  test('our client, its callback failing', async () => {
     const { files, seen } = publisher()
     const { client } = await startApi({ files })
     async function* source() {
@@ -994,7 +996,11 @@ describe('upload: a client that goes away leaves nothing published', () => {
         await delay(1)
       }
     }
-    for await (const _ of client.upload(source(), { progressHz: 100 })) break
+    const error = new Error('enough')
+    const onProgress = () => {
+      throw error
+    }
+    await expect(client.publish(source(), { progressHz: 100, onProgress })).rejects.toBe(error)
     await expectCancelled(seen)
   })
 })

@@ -274,3 +274,9 @@ export function auth(more: Record<string, string> = {}): Record<string, string> 
 export function partsOf(totalBytes: number): PartSizes {
   return (part) => (totalBytes / 24) * { calls: 5, requests: 6, answers: 4, picture: 9 }[part]
 }
+
+/** The last event of an upload. */
+export function publishSummary(sizeBytes: number) {
+  const counts = { files: 1, sizeBytes, newBytes: sizeBytes, failed: 0, copiesWanted: 0 }
+  return { type: 'summary' as const, root: SOME_CID_TEXT, announced: false, copies: [], ...counts }
+}

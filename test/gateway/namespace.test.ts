@@ -116,7 +116,7 @@ describe('files over HTTP', () => {
       yield Buffer.from('half of')
       throw new DpsError('UNAVAILABLE', 'the source broke')
     }
-    await expect(collect(client.put(broken(), '/a'))).rejects.toThrow('the source broke')
+    await expect(client.put(broken(), '/a')).rejects.toThrow('the source broke')
     await expect(namespace.stat('/a')).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 })
@@ -129,7 +129,7 @@ describe('the namespace service', () => {
       path: '/a/b',
       created: true,
     })
-    await collect(client.put(bytesOf('hello'), '/a/f', { policy: 'public' }))
+    await client.put(bytesOf('hello'), '/a/f', { policy: 'public' })
     const { entry, policy, holders } = await namespace.statPath({ path: '/a/f' })
     expect(entry).toMatchObject({ path: '/a/f', kind: 'file', sizeBytes: 5, mode: 0o644 })
     expect({ policy, holders }).toEqual({ policy: 'public', holders: ['me'] })

@@ -11,7 +11,16 @@ import { ApiListener } from '../../src/gateway/http/listener.js'
 import { ApiServer } from '../../src/gateway/server.js'
 import { Metrics, silentLog } from '../../src/observability/index.js'
 import { cleanUp } from '../support/temp.js'
-import { auth, bytesOf, fileOf, SOME_CID_TEXT, startApi, type TestApi, TOKEN } from './fakes.js'
+import {
+  auth,
+  bytesOf,
+  fileOf,
+  publishSummary,
+  SOME_CID_TEXT,
+  startApi,
+  type TestApi,
+  TOKEN,
+} from './fakes.js'
 
 const READY = { node: { ready: () => true } }
 
@@ -267,15 +276,7 @@ describe('sockets: slow clients are bounded', () => {
           async *publishStream(source) {
             let sizeBytes = 0
             for await (const piece of source) sizeBytes += piece.byteLength
-            yield {
-              type: 'added',
-              cid: 'c',
-              name: '',
-              kind: 'file',
-              sizeBytes,
-              chunks: 1,
-              newBytes: 0,
-            }
+            yield publishSummary(sizeBytes)
           },
         },
       },
@@ -286,9 +287,7 @@ describe('sockets: slow clients are bounded', () => {
       await new Promise((resolve) => setTimeout(resolve, 1500))
       yield bytesOf(10)
     }
-    for await (const { event } of api.client.upload(source())) {
-      expect(event.value).toMatchObject({ sizeBytes: 20 })
-    }
+    expect(await api.client.publish(source())).toMatchObject({ sizeBytes: 20 })
   })
 
   test('connections that show no token make room for those of the owner', async () => {

@@ -2,11 +2,9 @@
 import { chmodSync, writeFileSync } from 'node:fs'
 import { request as httpRequest } from 'node:http'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { beforeAll, expect, test } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'
 import { cli } from '../cli/support.js'
-import { collect } from '../support/files.js'
 import { type LocalPeer, startPeers } from '../support/nodes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
@@ -298,7 +296,7 @@ test('a replaced file keeps its owner, mode and attributes, and a new one gets t
     PUT: () => send('PUT', path, { body: 'PUT' }),
     COPY: other('COPY'),
     MOVE: other('MOVE'),
-    HTTP: () => collect(client.put(Readable.from([Buffer.from('HTTP')]), path)),
+    HTTP: () => client.put({ text: 'HTTP' }, path),
     local: () => cli(['--data-dir', peers[0]!.dataDir, 'put', local, path]),
   }
   for (const [name, replace] of Object.entries(ways)) {

@@ -1,7 +1,6 @@
 /** A purge that can't be finished at once, with a whole node in this process. */
 import { renameSync } from 'node:fs'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { expect, test, vi } from 'vitest'
 import { keptChunks } from '../../src/client/index.js'
 import { PurgedContents } from '../../src/healing/index.js'
@@ -15,7 +14,7 @@ import { cleanUp, eventually, tempDir } from '../support/temp.js'
 async function withSecret() {
   const peer = await startPeer('purge')
   const secret = randomChunk(100)
-  await all(peer.client.put(Readable.from([secret.bytes]), '/secret'))
+  await peer.client.put(secret.bytes, '/secret')
   const isOnDisk = () => hasBytes(join(peer.dataDir, 'disk'), secret)
   // LevelDB may delete a file meanwhile.
   const isErased = () =>

@@ -3,7 +3,6 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { inflateRawSync } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { keyIdOf } from '../../src/chain/index.js'
@@ -34,8 +33,7 @@ async function put(
   bytes: Buffer,
   policy = 'default',
 ): Promise<void> {
-  const events = cluster.client(node).put(Readable.from([bytes]), path, { policy })
-  for await (const _ of events);
+  await cluster.client(node).put(bytes, path, { policy })
 }
 
 async function read(cluster: TestCluster, node: TestNode, path: string): Promise<Buffer> {

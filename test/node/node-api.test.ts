@@ -1,4 +1,3 @@
-import { Readable } from 'node:stream'
 import { expect, onTestFinished, test } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'
 import { loadSettings } from '../../src/config/config.js'
@@ -51,10 +50,7 @@ test('node API: two nodes connect, see each other, find contents and disconnect'
   const itself = collect(a.client.node.ping({ peer: a.node.peerId, count: 1 }))
   await expect(itself).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
 
-  const events = await collect(
-    b.client.upload(Readable.from([Buffer.from('hello')]), { name: 'hello' }),
-  )
-  const cid = events.flatMap(({ event }) => (event.case === 'added' ? [event.value.cid] : []))[0]!
+  const { cid } = await b.client.publish({ text: 'hello' }, { name: 'hello' })
   await expect(a.client.node.provide({ cid })).rejects.toMatchObject({ code: 'NOT_FOUND' })
   await b.client.node.provide({ cid })
   const found = await collect(a.client.node.findProviders({ cid, limit: 1 }))
@@ -118,8 +114,7 @@ test('node API: a node that should have no network says so', async () => {
 test('node API: a member reads the private files of another one, also from its disk', async () => {
   const [a, b] = [await started('a'), await started('b')]
   const put = async (text: string, path: string) => {
-    for await (const _ of a.client.put(Readable.from([Buffer.from(text)]), path)) {
-    }
+    await a.client.put({ text }, path)
   }
   await put('before', '/before')
   const { token } = await a.client.cluster.invite({})
@@ -140,8 +135,7 @@ test('node API: an erasure coded file leaves a node that is drained', async () =
   const { token } = await a.client.cluster.invite({ uses: others.length })
   for (const { client } of others) await client.cluster.join({ token })
   const bytes = Buffer.alloc(1_000_000, 'slices ')
-  for await (const _ of a.client.put(Readable.from([bytes]), '/file', { policy: '2+1' })) {
-  }
+  await a.client.put(bytes, '/file', { policy: '2+1' })
   const holders = async () => (await a.client.namespace.statPath({ path: '/file' })).holders
   await expect.poll(async () => (await holders()).length).toBe(3)
   const status = async () => await a.client.durability.repairStatus({})

@@ -1,7 +1,6 @@
 /** A cluster whose disks are nearly full is rebuilt from its history. Whole nodes in this process. */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { expect, test } from 'vitest'
 import { cli, jsonLines } from '../cli/support.js'
@@ -33,7 +32,7 @@ test('a rebuild needs no room for large coded files, and says so if small ones l
   await ok(first, 'mkdir', '/small')
   for (const [path, bytes] of files) {
     const policy = path === '/large' ? 'saving' : 'default'
-    for await (const _ of first.client.put(Readable.from([bytes]), path, { policy }));
+    await first.client.put(bytes, path, { policy })
   }
   // Both small files are in one extent now, so they get their slices together.
   await ok(first, 'policy', 'apply', '/small', 'saving')

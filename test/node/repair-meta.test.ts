@@ -1,7 +1,6 @@
 /** What a whole node keeps when `verify --repair` replaces its `meta/`. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { expect, onTestFinished, test } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'
 import { loadSettings } from '../../src/config/config.js'
@@ -27,7 +26,7 @@ test('a repair of meta/ keeps the files and the used invitations, and forgets th
     return work(meta).finally(() => meta.close())
   }
   const look = { atMs: Date.now(), id: 0, version: 0, folders: [], files: 9, sizeBytes: 9 }
-  await withNode((client) => all(client.put(Readable.from([Buffer.from('text')]), '/file')))
+  await withNode((client) => client.put({ text: 'text' }, '/file'))
   await withMeta(async (meta) => {
     await meta.put('!automatic-join!used', new Uint8Array(0))
     await meta.put('!durability!unclean', Uint8Array.of(1))

@@ -39,11 +39,8 @@ test('private files: strangers get only pinned and public contents', async () =>
   const has = (cids: readonly CID[]) => chunks.has(node.peerId, cids)
   /** @returns what anybody can compute who guesses the text: the CIDs of its manifest and chunk */
   const put = async (text: string, path: string, policy = 'default') => {
-    const cids: CID[] = []
-    for await (const { event } of client.put(once(text), path, { policy })) {
-      if (event.case === 'added') cids.push(parseCid(event.value.cid))
-    }
-    return [...cids, cidOf('chunk', sha256(Buffer.from(text)))]
+    const { cid } = await client.put(once(text), path, { policy })
+    return [parseCid(cid), cidOf('chunk', sha256(Buffer.from(text)))]
   }
 
   const secret = await put('the code is 4711', '/secret')
@@ -60,8 +57,7 @@ test('private files: strangers get only pinned and public contents', async () =>
   const read = await chunks.retrieve(node.peerId, open[1]!, 1024)
   expect(Buffer.from(read.subarray()).toString()).toBe('for everybody')
 
-  for await (const _ of client.upload(once('the code is 4711'))) {
-  }
+  await client.publish(once('the code is 4711'))
   expect(await has(secret)).toEqual([true, true])
   await client.content.pinRemove({ cid: String(secret[0]) })
   await eventually('the pin no longer counts', async () => !(await has(secret)).includes(true))

@@ -26,9 +26,8 @@ async function putUntil(
   for (let i = 0; !until(); i++) {
     const bytes = randomBytes(SIZES[i % SIZES.length]!, i + 1)
     const path = `/${folder}-${i}`
-    for await (const { event } of client.put(once(bytes), path, {})) {
-      if (event.case === 'summary') put.set(path, sha256(bytes))
-    }
+    await client.put(once(bytes), path)
+    put.set(path, sha256(bytes))
   }
 }
 

@@ -19,7 +19,8 @@ export const LAYERS: Readonly<Record<string, number>> = {
   contract: 1,
   store: 2,
   network: 2,
-  client: 2,
+  localfs: 2,
+  client: 3,
   raft: 3,
   exchange: 3,
   metadata: 4,
@@ -37,12 +38,10 @@ export const LAYERS: Readonly<Record<string, number>> = {
   sync: 12,
   node: 12,
   config: 13,
-  'index.ts': 13,
+  library: 14,
   cli: 14,
+  'index.ts': 15,
 }
-
-/** The one import that is allowed within a layer: the public API re-exports the settings. */
-const ALLOWED_SIDEWAYS = new Set(['index.ts > config'])
 
 /** Code that decides without clock, chance, I/O or waiting. */
 const PURE = [
@@ -219,7 +218,7 @@ function checkImport(
   if (layerFrom !== undefined && layerTo > layerFrom) {
     add('layer', file, `layer ${layerFrom} imports ${target} in layer ${layerTo}`)
   }
-  if (layerTo === layerFrom && !ALLOWED_SIDEWAYS.has(`${from} > ${to}`)) {
+  if (layerTo === layerFrom) {
     add('sideways', file, `imports ${target}, in its own layer`)
   }
   if (!to.endsWith('.ts') && target !== `${to}/index.ts`) {

@@ -1,9 +1,9 @@
 import type { ApiClient } from '../../src/client/index.js'
 import { MIB, randomBytes } from './data.js'
-import { collect, pieces } from './files.js'
+import { pieces } from './files.js'
 
 export const put = (client: ApiClient, path: string, mib: number, seed: number, options = {}) =>
-  collect(client.put(pieces(randomBytes(mib * MIB, seed), MIB), path, options))
+  client.put(pieces(randomBytes(mib * MIB, seed), MIB), path, options)
 
 export async function partsOf(client: ApiClient): Promise<[string, number][]> {
   const { space = {} } = await client.node.status({})

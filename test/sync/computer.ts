@@ -2,7 +2,6 @@
 import { randomBytes, randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
-import { Readable } from 'node:stream'
 import { expect } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'
 import { FolderDisk } from '../../src/sync/adapters/index.js'
@@ -17,7 +16,6 @@ import {
   type SyncPair,
 } from '../../src/sync/index.js'
 import { CountingProxy, type Traffic } from '../support/counting-proxy.js'
-import { collect } from '../support/files.js'
 import type { LocalPeer } from '../support/nodes.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 import { driveTree, localTree, type Tree, writeTree } from '../support/trees.js'
@@ -70,7 +68,7 @@ export class Drive {
     for (const [name, content] of Object.entries(files)) {
       const path = `${this.path}/${name}`
       await client.namespace.mkdir({ path: dirname(path), parents: true })
-      await collect(client.put(Readable.from([Buffer.from(content)]), path))
+      await client.put(Buffer.from(content), path)
     }
   }
 

@@ -2,12 +2,10 @@
 import { once } from 'node:events'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { CallOptions } from '@connectrpc/connect'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
-import { readSteadily } from '../../src/cli/namespace/file-parts.js'
 import { ApiClient, keptChunks } from '../../src/client/index.js'
 import { sha256 } from '../../src/content/index.js'
 import {
@@ -17,6 +15,7 @@ import {
 } from '../../src/contract/index.js'
 import { Namespace } from '../../src/drive/index.js'
 import { Uploads } from '../../src/drive/namespace/uploads.js'
+import { readSteadily } from '../../src/localfs/index.js'
 import { ApiRemote, FolderDisk } from '../../src/sync/adapters/index.js'
 import type { DiskStat } from '../../src/sync/engine/index.js'
 import { Write } from '../../src/write/write.js'
@@ -341,8 +340,7 @@ describe('put', () => {
         `${Buffer.concat(await collect((await peer.client.downloadPath(`${top}/${name}`)).body))}`
       return { ...ran, top, text, reads: reads.mock.calls.length }
     }
-    const write = (path: string, text: string) =>
-      collect(peer.client.put(Readable.from([Buffer.from(text)]), path))
+    const write = (path: string, text: string) => peer.client.put({ text }, path)
 
     test('finishes, and stores no file twice', async () => {
       const { code, stdout, top, text, reads } = await putCut('alone', 'sub/z', async () => {})

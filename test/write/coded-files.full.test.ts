@@ -1,5 +1,3 @@
-/** Erasure coded files are changed in place and removed, on four nodes with real connections and databases. */
-import { Readable } from 'node:stream'
 import { expect, test } from 'vitest'
 import { delay } from '../../src/base/index.js'
 import { cidOf, formatCid, sha256 } from '../../src/content/index.js'
@@ -34,7 +32,7 @@ class Coded {
     await client.durability.applyPolicy({ path: '/', policy: '2+1' })
     const files = Object.entries({ '/image': SIZE_BYTES, ...others })
     for (const [i, [path, sizeBytes]] of files.entries()) {
-      await drain(client.put(Readable.from([randomBytes(sizeBytes, 1 + i)]), path))
+      await client.put(randomBytes(sizeBytes, 1 + i), path)
     }
     await it.untilCoded(files.reduce((sum, [, sizeBytes]) => sum + sizeBytes / MIB, 0))
     return it

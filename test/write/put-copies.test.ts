@@ -6,13 +6,7 @@ import { startPeers } from '../support/nodes.js'
 import { eventually } from '../support/temp.js'
 
 async function put(client: ApiClient, path: string, bytes: Uint8Array) {
-  async function* source() {
-    for (let at = 0; at < bytes.length; at += MIB) yield bytes.subarray(at, at + MIB)
-  }
-  for await (const { event } of client.put(source(), path, {})) {
-    if (event.case === 'summary') return event.value
-  }
-  throw new Error('no summary')
+  return await client.put(bytes, path)
 }
 
 async function read(client: ApiClient, path: string): Promise<Buffer> {

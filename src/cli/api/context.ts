@@ -7,7 +7,15 @@ import {
   shellWord,
   toDpsError,
 } from '../../base/index.js'
-import { ApiClient, type ApiClientInit, trustedBy, trustedWithKey } from '../../client/index.js'
+import {
+  ApiClient,
+  type ApiClientInit,
+  findRunningNode,
+  isDevice,
+  type RunningNode,
+  trustedBy,
+  trustedWithKey,
+} from '../../client/index.js'
 import type { Settings, Source } from '../../config/index.js'
 import type { DeviceLink } from '../../device/index.js'
 import { tilde, usageError } from '../output/errors.js'
@@ -15,14 +23,7 @@ import { columns, fittedColumns, localTime, peerPrefixes, shown } from '../outpu
 import { completeHint, type HintContext } from '../output/hints.js'
 import type { Io, Output } from '../output/io.js'
 import { ProgressBar } from '../output/progress.js'
-import {
-  awaitNode,
-  findRunningNode,
-  hasDataDir,
-  isDevice,
-  processUsing,
-  type RunningNode,
-} from './node-process.js'
+import { awaitNode, hasDataDir, processUsing } from './node-process.js'
 
 export type Operand = string | string[] | undefined
 export type Options = Readonly<Record<string, unknown>>
@@ -311,7 +312,7 @@ export class CommandContext {
   }
 
   #use(client: ApiClient, offline: boolean): Connection {
-    this.#closers.push(async () => client.close())
+    this.#closers.push(() => client.close())
     this.#connection = { client, offline, url: client.url }
     return this.#connection
   }

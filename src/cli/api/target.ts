@@ -1,5 +1,6 @@
 /** Parses the arguments `CID` and `CID|PATH`. A CID may have any notation, and names may follow it. */
 import { shellWord } from '../../base/index.js'
+import { isClusterPath } from '../../client/index.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 
@@ -10,11 +11,6 @@ export interface Target {
   names: string[]
   /** Both together, as the API accepts them: `<cid>/a/b`. */
   ref: string
-}
-
-/** Whether `given` is a path of the namespace. `/ipfs/<cid>` is a CID; `//ipfs/<cid>` is a path. */
-export function isClusterPath(given: string): boolean {
-  return /^(\/(?!ipfs\/[0-9A-Za-z]{40})|s3:\/\/)/.test(given)
 }
 
 /** A shorter text can't be a CID. It is probably the name of a file. */

@@ -1,10 +1,11 @@
 /** The commands `history retention show` and `set`, `history find`, and `purge`. */
 
 import { shellWord } from '../../base/index.js'
+import { isClusterPath } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { CheckSealedContentsResponse, PurgeResponse } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { isClusterPath, parseTarget } from '../api/target.js'
+import { parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { count, grouped, humanBytes, localMinute, localTime, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'

@@ -1,10 +1,11 @@
 /** The command `cat`. In a file of its own, because it needs none of the code that writes files. */
 
+import { isClusterPath } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { LastingNode } from '../api/lasting-node.js'
 import { readStateOf } from '../api/paths.js'
 import { type Opener, resuming } from '../api/resuming.js'
-import { isClusterPath, parseTarget, type Target } from '../api/target.js'
+import { parseTarget, type Target } from '../api/target.js'
 import { toStdout } from '../local/stdout.js'
 import { lookingFor } from './content.js'
 import type { IpfsTarget } from './ipfs-target.js'

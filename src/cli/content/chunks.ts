@@ -1,9 +1,10 @@
 /** `stat --chunks` lists the chunks of a file, and the nodes that have them. */
 
 import type { ApiClient } from '../../client/index.js'
+import { isClusterPath } from '../../client/index.js'
 import type { CommandContext, Options } from '../api/context.js'
 import { entryAt, readStateOf } from '../api/paths.js'
-import { isClusterPath, parseTarget } from '../api/target.js'
+import { parseTarget } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
 

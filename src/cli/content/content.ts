@@ -1,9 +1,10 @@
 /** The commands `ls`, `stat`, `pin`, `gc` and `verify`. */
 import { DpsError } from '../../base/index.js'
+import { isClusterPath } from '../../client/index.js'
 import type { FetchEvent, LeasedSpace, PinListResponse, VerifyEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { nodeNames } from '../api/node-names.js'
-import { canonicalCid, isClusterPath, parseTarget } from '../api/target.js'
+import { canonicalCid, parseTarget } from '../api/target.js'
 import { unfinished } from '../api/unfinished.js'
 import { listPath, statPath } from '../namespace/show.js'
 import { statJson, statScreen } from '../namespace/stat.js'

@@ -1,11 +1,12 @@
 /** `du` prints the sizes of folders, including everything below them. */
 import { toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
+import { isClusterPath } from '../../client/index.js'
 import { formatDuration } from '../../config/index.js'
 import type { StatusResponse_Past } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { isBucket } from '../api/paths.js'
-import { isClusterPath, parseTarget } from '../api/target.js'
+import { parseTarget } from '../api/target.js'
 import { grouped, humanBytes, localDay, shown } from '../output/format.js'
 
 interface Sized {

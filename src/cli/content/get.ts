@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path'
 import type { ApiClient } from '../../client/index.js'
+import type { FileAttributes } from '../../localfs/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { byCid, byPath } from '../api/downloaders.js'
 import { isCut, LastingNode } from '../api/lasting-node.js'
@@ -21,7 +22,6 @@ import {
   requireFileName,
   requireParentFolder,
 } from '../local/get-place.js'
-import type { FileAttributes } from '../local/local-writer.js'
 import { toStdout } from '../local/stdout.js'
 import { contentFolder, isMissing, reportSaved, writeFolder } from '../local/write-folder.js'
 import { getFolder, type PathFolder } from '../namespace/get.js'

@@ -38,7 +38,7 @@ export class PublishReport {
   /** Processes the events of one call. Rejects if they end without a summary. */
   async follow(events: AsyncIterable<PublishEvent>): Promise<void> {
     const before = this.#summaries
-    for await (const event of events) this.#process(event)
+    for await (const event of events) this.process(event)
     if (this.#summaries === before) throw unfinished()
   }
 
@@ -75,7 +75,7 @@ export class PublishReport {
     context.note(`only ${made} of ${count(this.#copiesWanted, 'copy', 'copies')} made`)
   }
 
-  #process({ event }: PublishEvent): void {
+  process({ event }: PublishEvent): void {
     const context = this.#context
     switch (event.case) {
       case 'progress': {

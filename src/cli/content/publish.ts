@@ -72,13 +72,12 @@ export const publish: CliCommand = async (context, [given], options) => {
   for (const path of paths) {
     if (path === '-') {
       await publishRun()
-      await report.follow(
-        connection.client.upload(context.io.stdin, {
-          ...wire,
-          progressHz: context.progressHz,
-          signal: context.signal,
-        }),
-      )
+      await connection.client.publish(context.io.stdin, {
+        ...wire,
+        progressHz: context.progressHz,
+        onEvent: (event) => report.process(event),
+        signal: context.signal,
+      })
     } else {
       pathsRun.push(sources.shift()!)
     }

@@ -1,6 +1,6 @@
 /** Talks to the device that runs on a data directory. */
 import { type AbortOptions, DpsError } from '../../base/index.js'
-import type { RunningNode } from '../api/node-process.js'
+import type { RunningNode } from '../../client/index.js'
 
 const ANSWER_MS = 10_000
 

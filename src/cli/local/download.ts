@@ -4,11 +4,11 @@ import { constants, writeFileSync } from 'node:fs'
 import { chmod, copyFile, type FileHandle, lstat, open, rename } from 'node:fs/promises'
 import { DpsError, toDpsError, WriteWatch, writeSparse } from '../../base/index.js'
 import { compareDigests, localPath, sha256 } from '../../content/index.js'
+import { type FileAttributes, NEW_FILE_MODE, saveFile, statOf } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { ChunkDigest, Downloader } from '../api/downloaders.js'
 import { isCut } from '../api/lasting-node.js'
 import { count } from '../output/format.js'
-import { type FileAttributes, NEW_FILE_MODE, saveFile, statOf } from './local-writer.js'
 import { DownloadParts, removeParts } from './parts.js'
 
 export interface WriteFileInit {

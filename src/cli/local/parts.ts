@@ -4,9 +4,9 @@ import type { Stats } from 'node:fs'
 import { lstat, readdir, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { DAY_MS } from '../../base/index.js'
+import { isAlive } from '../../client/index.js'
 import { localPath } from '../../content/index.js'
-import { isAlive } from '../api/node-process.js'
-import { temporaryBeside } from './local-writer.js'
+import { temporaryBeside } from '../../localfs/index.js'
 
 /** The end of a name has hashes of the target and of the source, the process, and a random text. */
 const NAME = /^\..*\.(\w{12})-(\w{8})-(\d+)-\w{4}\.dps-part$/s

@@ -4,7 +4,7 @@ import { lstat, mkdir, mkdtemp, readdir, readlink, rm } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
-import { isAlive } from '../api/node-process.js'
+import { isAlive } from '../../client/index.js'
 import { DownloadParts, removeParts } from './parts.js'
 
 const NAME = /^(dps-scratch-\w{8}-)(\d+)-\w{6}$/

@@ -8,6 +8,14 @@ import { dirname } from 'node:path'
 import { DpsError, Limit, syncFolder, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { fileNameProblem, localPath, nameOfBytes, readableName } from '../../content/index.js'
+import {
+  type FetchedSymlink,
+  type FileAttributes,
+  LocalWriter,
+  localError,
+  statOf,
+  temporaryBeside,
+} from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { Downloader } from '../api/downloaders.js'
 import { isCut, type LastingNode } from '../api/lasting-node.js'
@@ -15,17 +23,9 @@ import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, humanBytes, shown } from '../output/format.js'
 import { type DownloadInit, download, noteKept, writeBytes } from './download.js'
 import { displayPath } from './get-place.js'
-import {
-  type FileAttributes,
-  LocalWriter,
-  localError,
-  statOf,
-  temporaryBeside,
-} from './local-writer.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
 import { DownloadParts, pathsInParts, removeParts } from './parts.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
-import type { FetchedSymlink } from './symlinks.js'
 
 /** A folder that can be read, entry by entry. */
 export interface Folder {

@@ -23,6 +23,15 @@ import {
 } from '../../base/index.js'
 import { fileNameProblem, localPath, readableName } from '../../content/index.js'
 import { readTarget } from '../../ingest/index.js'
+import {
+  type FileAttributes,
+  inTheWay,
+  LocalWriter,
+  localError,
+  NEW_FILE_MODE,
+  NEW_FOLDER_MODE,
+  statOf,
+} from '../../localfs/index.js'
 import { isUploadPath, nameOfS3Bucket, namesOfPath } from '../../metadata/index.js'
 import type {
   FilePiece,
@@ -36,15 +45,6 @@ import type { CommandContext } from '../api/context.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 import { displayPath } from './get-place.js'
-import {
-  type FileAttributes,
-  inTheWay,
-  LocalWriter,
-  localError,
-  NEW_FILE_MODE,
-  NEW_FOLDER_MODE,
-  statOf,
-} from './local-writer.js'
 import { twinKey, WrittenNames } from './names.js'
 
 /** An entry, with its path in the cluster and its names below the local folder. */

@@ -1,5 +1,6 @@
 /** `events`: follows the changes of the namespace. */
 
+import { isPosition } from '../../client/index.js'
 import type { EntryChange } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { usageError } from '../output/errors.js'
@@ -7,25 +8,26 @@ import { shown } from '../output/format.js'
 
 /** Ends only with Ctrl-C, or when the node stops. */
 export const events: CliCommand = async (context, _args, options) => {
-  const since = options.since === undefined ? {} : { since: positionOf(String(options.since)) }
+  const since = options.since as string | undefined
+  if (since !== undefined && !isPosition(since))
+    throw usageError(`${shown(since)} is not a position`, 'take it from: dps-node events --json')
   const { client } = await context.running()
-  const { signal } = context
-  for await (const page of client.namespace.followChanges(since, { signal })) {
-    const { position, isReset, changes } = page
-    const at = `${position?.clusterId}:${position?.index}`
-    if (context.json && isReset) context.value({ event: 'reset', position: at })
-    else if (isReset && options.since !== undefined) {
+  const changes = await client.changes({ since, signal: context.signal })
+  let known = changes.since
+  if (context.json && since === undefined) context.value({ event: 'reset', position: known })
+  for await (const change of changes) {
+    const { position } = change
+    if (change.kind !== 'reset') {
+      const moved = position !== known && { position }
+      if (context.json) context.value({ ...changeJson(change), ...moved })
+      else context.line(changeLine(change))
+    } else if (context.json) context.value({ event: 'reset', position })
+    else {
       context.note(
         'warning: changes are missing here: this node no longer has all changes since that position',
       )
     }
-    const last = changes.at(-1)
-    for (const change of changes) {
-      // Only the last change of an answer gets a position. Continuing from there misses no change.
-      if (context.json)
-        context.value({ ...changeJson(change), ...(change === last && { position: at }) })
-      else context.line(changeLine(change))
-    }
+    known = position
     if (context.out.closed) return
   }
 }
@@ -36,10 +38,4 @@ export function changeJson({ kind, path, from, version }: EntryChange): Record<s
 
 export function changeLine({ kind, path, from }: EntryChange): string {
   return from === '' ? `${kind} ${shown(path)}` : `${kind} ${shown(from)} to ${shown(path)}`
-}
-
-function positionOf(text: string): { clusterId: string; index: number } {
-  const [, clusterId, index] = /^([^:]+):(\d+)$/.exec(text) ?? []
-  if (clusterId !== undefined) return { clusterId, index: Number(index) }
-  throw usageError(`${shown(text)} is not a position`, 'take it from: dps-node events --json')
 }

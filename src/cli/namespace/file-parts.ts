@@ -1,56 +1,7 @@
-/** Reads a local file for one attempt of its upload. */
+/** Leaves out of an upload what an earlier attempt has sent. */
 import { createHash } from 'node:crypto'
-import { type FileHandle, open } from 'node:fs/promises'
-import { DpsError } from '../../base/index.js'
-import { type Chunking, cutPieces, localPath, readableName } from '../../content/index.js'
+import { type Chunking, cutPieces } from '../../content/index.js'
 import type { UploadPart } from '../../contract/index.js'
-
-const PIECE_BYTES = 1024 * 1024
-
-/**
- * Yields the bytes that a file has had at one moment. If it changes while it is read, it is read again for comparison. So
- * it may grow.
- *
- * @throws FAILED_PRECONDITION after the last piece, if the pieces may be from different versions
- */
-export async function* readSteadily(path: string): AsyncGenerator<Uint8Array> {
-  const file = await open(localPath(path), 'r')
-  try {
-    const before = await stampOf(file)
-    const hash = createHash('sha256')
-    let sizeBytes = 0
-    for await (const piece of piecesOf(file, Infinity)) {
-      hash.update(piece)
-      sizeBytes += piece.length
-      yield piece
-    }
-    if ((await stampOf(file)) === before) return
-    const again = createHash('sha256')
-    for await (const piece of piecesOf(file, sizeBytes)) again.update(piece)
-    if (again.digest().equals(hash.digest())) return
-    throw new DpsError('FAILED_PRECONDITION', `${readableName(path)} changed while it was read`, {
-      hint: 'put it again when no program writes to it',
-    })
-  } finally {
-    await file.close()
-  }
-}
-
-async function stampOf(file: FileHandle): Promise<string> {
-  const { size, mtimeNs, ctimeNs } = await file.stat({ bigint: true })
-  return `${size} ${mtimeNs} ${ctimeNs}`
-}
-
-/** Ends at the first read that finds the end of the file. */
-async function* piecesOf(file: FileHandle, bytesMax: number): AsyncGenerator<Uint8Array> {
-  for (let offset = 0; offset < bytesMax; ) {
-    const piece = Buffer.allocUnsafe(Math.min(PIECE_BYTES, bytesMax - offset))
-    const { bytesRead } = await file.read(piece, 0, piece.length, offset)
-    if (bytesRead === 0) return
-    offset += bytesRead
-    yield piece.subarray(0, bytesRead)
-  }
-}
 
 /** Replaces the chunks that the node has kept by their indexes. @param kept see `keptChunks` */
 export async function* withoutKept(

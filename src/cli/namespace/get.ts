@@ -1,11 +1,11 @@
 /** `get` for paths of the namespace. */
 
+import type { FileAttributes } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
 import { byCid, byPath } from '../api/downloaders.js'
 import type { LastingNode } from '../api/lasting-node.js'
 import { checkKept, isBucket, ownFolders, type ReadMoment } from '../api/paths.js'
 import { refuseOverwrite } from '../local/get-place.js'
-import type { FileAttributes } from '../local/local-writer.js'
 import { type Folder, lastingEntries, reportSaved, writeFolder } from '../local/write-folder.js'
 
 export interface PathFolder {

@@ -5,6 +5,7 @@ import { basename, resolve } from 'node:path'
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
+import type { PutEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext, Operand } from '../api/context.js'
 import { LastingNode } from '../api/lasting-node.js'
 import { clusterPath, parseTarget } from '../api/target.js'
@@ -34,7 +35,8 @@ export const put: CliCommand = async (context, [source, target], options) => {
     }
     const { client } = await context.node()
     context.progress.start('putting')
-    await report.follow(client.put(context.io.stdin, path, { ...wire, progressHz, signal }))
+    const onEvent = (event: PutEvent) => report.process(event)
+    await client.put(context.io.stdin, path, { ...wire, progressHz, onEvent, signal })
     return report.finish()
   }
   const cid = await publishedAt(context, given)

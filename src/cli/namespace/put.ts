@@ -15,10 +15,11 @@ import {
   folderEntries,
   type Notice,
 } from '../../ingest/index.js'
+import { readSteadily } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
 import { LastingNode } from '../api/lasting-node.js'
 import { entryAt } from '../api/paths.js'
-import { readSteadily, withoutKept } from './file-parts.js'
+import { withoutKept } from './file-parts.js'
 import type { PutReport } from './report.js'
 
 /** A smaller file is simply sent again. */

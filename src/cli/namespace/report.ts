@@ -76,28 +76,32 @@ export class PutReport {
   /** Processes the events of one call. Rejects if they end without a summary. */
   async follow(events: AsyncIterable<PutEvent>): Promise<void> {
     let done = false
-    for await (const { event } of events) {
-      if (event.case === 'summary') {
-        done = true
-        const { path, files, directories, symlinks, sizeBytes, newBytes, failed } = event.value
-        const { copies, copiesWanted, members } = event.value
-        this.#places = { copies, copiesWanted, members }
-        this.#erasureCode = event.value.erasureCode
-        if (this.#path === '') this.#path = path
-        this.#add({ files, directories, symlinks, sizeBytes, newBytes, failed })
-      } else if (event.case === 'added') {
-        this.#print(event.value)
-      } else if (event.case === 'notice') {
-        const { code, message } = event.value
-        this.#context.noteAsIs(`note: ${message}`)
-        if (!HARMLESS.includes(code)) this.#partly = true
-      } else if (event.case === 'progress') {
-        const { doneBytes, totalBytes, files, unreadBytes } = event.value
-        const extra = files > 1 ? count(files, 'file') : ''
-        this.#context.progress.update(doneBytes, totalBytes, extra, unreadBytes)
-      }
+    for await (const each of events) {
+      done ||= each.event.case === 'summary'
+      this.process(each)
     }
     if (!done) throw unfinished()
+  }
+
+  process({ event }: PutEvent): void {
+    if (event.case === 'summary') {
+      const { path, files, directories, symlinks, sizeBytes, newBytes, failed } = event.value
+      const { copies, copiesWanted, members } = event.value
+      this.#places = { copies, copiesWanted, members }
+      this.#erasureCode = event.value.erasureCode
+      if (this.#path === '') this.#path = path
+      this.#add({ files, directories, symlinks, sizeBytes, newBytes, failed })
+    } else if (event.case === 'added') {
+      this.#print(event.value)
+    } else if (event.case === 'notice') {
+      const { code, message } = event.value
+      this.#context.noteAsIs(`note: ${message}`)
+      if (!HARMLESS.includes(code)) this.#partly = true
+    } else if (event.case === 'progress') {
+      const { doneBytes, totalBytes, files, unreadBytes } = event.value
+      const extra = files > 1 ? count(files, 'file') : ''
+      this.#context.progress.update(doneBytes, totalBytes, extra, unreadBytes)
+    }
   }
 
   /** Path of the file, or of the folder that contains the others. */

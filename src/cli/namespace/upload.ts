@@ -149,7 +149,9 @@ class PathUpload {
     const { signal, progressHz } = this.#context
     const bytes = createReadStream(localPath(path), { highWaterMark: 1024 * 1024 })
     const options = { ...this.#optionsFor(name, isRoot), progressHz, signal }
-    return this.#follow(this.#client.upload(bytes, options), name, isRoot)
+    return this.#follow(name, isRoot, (onEvent) =>
+      this.#client.publish(bytes, { ...options, onEvent }),
+    )
   }
 
   async folder(path: string, name: string, isRoot = false): Promise<NewEntry> {
@@ -168,7 +170,10 @@ class PathUpload {
       add: (entry) => void entries.push(entry),
     })
     const request = { entries: entries.map(entryToWire), options: this.#optionsFor(name, isRoot) }
-    return this.#follow(this.#client.content.publishDirectory(request, { signal }), name, isRoot)
+    return this.#follow(name, isRoot, async (onEvent) => {
+      for await (const event of this.#client.content.publishDirectory(request, { signal }))
+        await onEvent(event)
+    })
   }
 
   #optionsFor(name: string, isRoot: boolean): WireOptions {
@@ -180,12 +185,12 @@ class PathUpload {
 
   /** Replaces names in events by those that the user knows. Only the root has a summary, with all sums. */
   async #follow(
-    events: AsyncIterable<PublishEvent>,
     name: string,
     isRoot: boolean,
+    call: (onEvent: (event: PublishEvent) => Promise<void>) => Promise<unknown>,
   ): Promise<NewEntry> {
     let entry: NewEntry | undefined
-    for await (const event of events) {
+    await call(async (event) => {
       const { case: type, value } = event.event
       if (type === 'added') {
         const { cid, kind, sizeBytes } = value
@@ -194,13 +199,13 @@ class PathUpload {
         this.#added.push(event)
       } else if (type === 'summary') {
         for (const key of ['files', 'sizeBytes', 'newBytes'] as const) this.#sums[key] += value[key]
-        if (!isRoot) continue
+        if (!isRoot) return
         Object.assign(value, this.#sums, { failed: this.#walker.failed })
         for (const each of [...this.#added, event]) await this.#push(each)
       } else {
         await this.#push(event)
       }
-    }
+    })
     if (entry !== undefined) return entry
     throw new DpsError('UNAVAILABLE', `the node did not confirm that it stored ${name}`)
   }

@@ -1,9 +1,9 @@
 /** `start` runs a node until a signal or `dps-node stop` ends it. */
 import { commandIn, DpsError, isInstalled, raceSignal } from '../../base/index.js'
+import { findRunningNode, isDevice } from '../../client/index.js'
 import { envNameOf, packageVersion, type Settings, saveSetting } from '../../config/index.js'
 import type { DpsNode } from '../../node/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { findRunningNode, isDevice } from '../api/node-process.js'
 import { startDevice } from '../device/start.js'
 import { needsFolder } from '../output/called-as.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'

@@ -3,9 +3,9 @@
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { toDpsError } from '../../base/index.js'
+import { localError } from '../../localfs/index.js'
 import type { VaultLogin } from '../../vault/index.js'
 import type { CommandContext, Options } from '../api/context.js'
-import { localError } from '../local/local-writer.js'
 import { usageError } from '../output/errors.js'
 import { answerTo, isAsked } from '../questions.js'
 

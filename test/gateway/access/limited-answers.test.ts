@@ -1,5 +1,3 @@
-/** What the random calls in `non-interference/` can't reach: lost files, holders, long lists and full disks. */
-import { Readable } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DiskFullError } from '../../../src/base/index.js'
 import { ApiClient } from '../../../src/client/index.js'
@@ -60,8 +58,7 @@ test('the pages of the trash do not tell what others have removed in between', a
 test('a limited user sees no holders, and no file in the place of a folder above theirs', async () => {
   const { client, node } = await startPeer('node')
   await client.namespace.mkdir({ path: '/own' })
-  for (const path of ['/own/a', '/file'])
-    await all(client.put(Readable.from([Buffer.from(path)]), path))
+  for (const path of ['/own/a', '/file']) await client.put({ text: path }, path)
   const { secret: token } = await client.access.createToken({ paths: ['/own', '/file/own'] })
   const limited = new ApiClient({ url: node.api.url, token })
   onTestFinished(() => limited.close())

@@ -34,8 +34,7 @@ async function all<T>(stream: AsyncIterable<T>): Promise<T[]> {
   return found
 }
 
-const put = (client: ApiClient, path: string, text: string) =>
-  all(client.put(Readable.from([Buffer.from(text)]), path))
+const put = (client: ApiClient, path: string, text: string) => client.put({ text }, path)
 const mkdir = (path: string) => owner.namespace.mkdir({ path, parents: true })
 const move = (from: string, to: string) => owner.namespace.move({ from, to, exactly: true })
 const names = async (path: string) =>

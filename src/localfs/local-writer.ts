@@ -1,5 +1,5 @@
 /**
- * The one way in which commands save files, folders and symlinks on this machine. A file gets its final name only when it
+ * The one way in which commands and the library save files, folders and symlinks on this machine. A file gets its final name only when it
  * is written, nothing is written through a symlink, and everything is on the disk before a command says "saved".
  */
 
@@ -17,8 +17,8 @@ import {
 import { mkdir, rm, symlink } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { DpsError, syncFolder, toDpsError, withPath } from '../../base/index.js'
-import { localPath } from '../../content/index.js'
+import { DpsError, syncFolder, toDpsError, withPath } from '../base/index.js'
+import { localPath } from '../content/index.js'
 import { type FetchedSymlink, staysInside } from './symlinks.js'
 
 /** Attributes of a file in the namespace. */

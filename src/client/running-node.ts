@@ -1,0 +1,75 @@
+/** Finds the node that runs on a data directory. */
+import { existsSync, readFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { join } from 'node:path'
+
+export interface RunningNode {
+  url: string
+  token: string
+  pid: number
+  instanceId: string
+  /** True if it is no node, but a running device. Then `url` answers only what `device/control.ts` asks. */
+  isDevice?: true
+}
+
+// Loopback answers in microseconds, but a machine that swaps may take longer.
+const PROBE_MS = 2_000
+
+/** Returns the node that runs on `dataDir`. Undefined if none does, even if a crash left an `api.json`. */
+export async function findRunningNode(dataDir: string): Promise<RunningNode | undefined> {
+  const found = readApiFile(dataDir)
+  if (found === undefined || !isAlive(found.pid)) return undefined
+  return (await answers(found.url)) ? found : undefined
+}
+
+export function readApiFile(dataDir: string): RunningNode | undefined {
+  try {
+    const parsed: unknown = JSON.parse(readFileSync(join(dataDir, 'api.json'), 'utf8'))
+    if (typeof parsed !== 'object' || parsed === null) return undefined
+    const { url, token, pid, instanceId, isDevice } = parsed as Record<string, unknown>
+    if (typeof url !== 'string' || typeof token !== 'string') return undefined
+    if (typeof pid !== 'number' || !Number.isInteger(pid) || pid <= 0) return undefined
+    const kind = isDevice === true && ({ isDevice } as const)
+    return { url, token, pid, instanceId: String(instanceId ?? ''), ...kind }
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    // The node belongs to another user. The answer "no node is running" would be wrong.
+    if (code === 'EACCES' || code === 'EPERM') throw error
+    return undefined
+  }
+}
+
+export function isAlive(pid: number): boolean {
+  try {
+    process.kill(pid, 0)
+    return true
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EPERM'
+  }
+}
+
+/** Whether something listens at `url`. The process id alone may belong to another program by now. */
+function answers(url: string): Promise<boolean> {
+  let target: URL
+  try {
+    target = new URL(url)
+  } catch {
+    return Promise.resolve(false)
+  }
+  return new Promise((resolve) => {
+    const host = target.hostname.replace(/^\[(.*)\]$/, '$1')
+    const socket = connect({ host, port: Number(target.port || 80) })
+    const finish = (result: boolean) => {
+      socket.destroy()
+      resolve(result)
+    }
+    socket.setTimeout(PROBE_MS, () => finish(false))
+    socket.once('connect', () => finish(true))
+    socket.once('error', () => finish(false))
+  })
+}
+
+/** Whether the data directory is that of a device, which runs no node. */
+export function isDevice(dataDir: string): boolean {
+  return existsSync(join(dataDir, 'device.json'))
+}

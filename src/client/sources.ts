@@ -1,0 +1,79 @@
+/** Turns whatever a program wants to store into pieces of bytes. */
+import { Readable } from 'node:stream'
+import { DpsError } from '../base/index.js'
+
+/**
+ * What `put` and `publish` store:
+ *
+ * - bytes: a `Buffer`, any other typed array, an `ArrayBuffer` or a `Blob`
+ * - `{ text }`, as UTF-8
+ * - a stream of Node.js or the web, or any other iterable of bytes or strings
+ * - `{ path }`: a file or folder of this machine. The node reads a folder itself, so it must run on this machine
+ *
+ * A bare string is refused, because it could be a text or a path. Bytes must not change until the call has ended.
+ */
+export type UploadSource =
+  | ArrayBufferView
+  | ArrayBuffer
+  | Blob
+  | { text: string }
+  | ReadableStream<Uint8Array>
+  | AsyncIterable<Uint8Array | string>
+  | (Iterable<Uint8Array | string> & object)
+  | { path: string | URL }
+
+const PIECE_BYTES = 1024 * 1024
+
+interface OpenedBytes {
+  bytes: AsyncIterable<Uint8Array>
+  /** Undefined for a stream. */
+  sizeBytes?: number
+  name?: string
+  attributes?: { mode?: number; mtimeNs: bigint }
+  folder?: undefined
+}
+
+type OpenedFolder = { [K in Exclude<keyof OpenedBytes, 'folder'>]?: undefined } & {
+  folder: { path: string; dev: string; ino: string }
+}
+
+/** @throws INVALID_ARGUMENT for what is no source, and the errors of the file system */
+export async function openSource(source: UploadSource): Promise<OpenedBytes | OpenedFolder> {
+  if (typeof source === 'object' && source !== null) {
+    if (source instanceof ArrayBuffer) return ofBytes(new Uint8Array(source))
+    if (ArrayBuffer.isView(source))
+      return ofBytes(new Uint8Array(source.buffer, source.byteOffset, source.byteLength))
+    // Before `path`, which the stream of a file has too.
+    if (Symbol.asyncIterator in source || Symbol.iterator in source) return ofStream(source)
+    if (source instanceof Blob) return { ...ofStream(source.stream()), sizeBytes: source.size }
+    if ('text' in source && typeof source.text === 'string')
+      return ofBytes(Buffer.from(source.text))
+    if ('path' in source) return (await import('./local-files.js')).openLocal(source.path)
+  }
+  throw new DpsError('INVALID_ARGUMENT', 'the source must be bytes, a stream, { text } or { path }')
+}
+
+function ofBytes(bytes: Uint8Array): OpenedBytes {
+  async function* pieces() {
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES)
+      yield bytes.subarray(at, at + PIECE_BYTES)
+  }
+  return { bytes: pieces(), sizeBytes: bytes.length }
+}
+
+function ofStream(stream: AsyncIterable<unknown> | Iterable<unknown>): OpenedBytes {
+  const isOfNode = stream instanceof Readable
+  // It would replace a file with an empty one.
+  if (isOfNode ? stream.readableEnded : Readable.isDisturbed(stream as Readable))
+    throw new DpsError('INVALID_ARGUMENT', 'the stream was read already')
+  // An error before the first read would end the process. The loop below throws it.
+  if (isOfNode) stream.on('error', () => {})
+  async function* pieces() {
+    for await (const piece of stream) {
+      if (piece instanceof Uint8Array) yield piece
+      else if (typeof piece === 'string') yield Buffer.from(piece)
+      else throw new DpsError('INVALID_ARGUMENT', 'a stream must yield bytes or strings')
+    }
+  }
+  return { bytes: pieces() }
+}

@@ -1,0 +1,89 @@
+/** Reports the progress of uploads and downloads, and turns the events of an upload into its result. */
+import { Readable } from 'node:stream'
+import { type AbortOptions, DpsError, plural } from '../base/index.js'
+import type { PublishEvent, PutEvent } from '../contract/index.js'
+import { brokenOff } from './answer-stream.js'
+
+/** How far an upload or a download has come. */
+export interface TransferProgress {
+  doneBytes: number
+  /** Undefined while it is unknown, as for a stream. */
+  totalBytes: number | undefined
+}
+
+/** Options of all uploads. If a callback throws, the upload is broken off, and may have taken effect. */
+export interface TransferOptions<Event> extends AbortOptions {
+  /** Called while the node receives bytes, and once at the end. */
+  onProgress?: ((progress: TransferProgress) => void) | undefined
+  /** Gets each event of the node: progress, the entries of a folder, and notices. A promise that it returns is awaited. */
+  onEvent?: ((event: Event) => unknown) | undefined
+  /** Largest number of progress events per second. @default 10 with `onProgress`, else 0 */
+  progressHz?: number | undefined
+}
+
+/** `parameters` are the other options that have a value. The node gets them. */
+export function splitOptions<T extends TransferOptions<never>>(options: T) {
+  const { signal, onProgress, onEvent: _, progressHz = onProgress && 10, ...rest } = options
+  const given = Object.entries(rest).filter(([, value]) => value !== undefined)
+  return { signal, progressHz, parameters: Object.fromEntries(given) as typeof rest }
+}
+
+/**
+ * Reads all events. Returns the summary, and the last entry that was added.
+ *
+ * @param sizeBytes of the source, if it is known
+ * @throws FAILED_PRECONDITION if entries were left out
+ */
+export async function outcomeOf<Event extends PublishEvent | PutEvent>(
+  events: AsyncIterable<Event>,
+  { onEvent, onProgress }: TransferOptions<Event>,
+  sizeBytes: number | undefined,
+) {
+  let summary: { sizeBytes: number; failed: number } | undefined
+  let added: unknown
+  let problem: string | undefined
+  for await (const each of events) {
+    await onEvent?.(each)
+    const { event }: PublishEvent | PutEvent = each
+    if (event.case === 'summary') summary = event.value
+    else if (event.case === 'added') added = event.value
+    else if (event.case === 'notice' && event.value.code !== 'SKIPPED')
+      problem ??= event.value.message
+    else if (event.case === 'progress') {
+      const { doneBytes, totalBytes } = event.value
+      onProgress?.({ doneBytes, totalBytes: sizeBytes ?? (totalBytes || undefined) })
+    }
+  }
+  if (summary === undefined) throw brokenOff()
+  if (summary.failed > 0) {
+    const what = `all was stored but ${plural(summary.failed, 'entry', 'entries')}: ${problem}`
+    throw new DpsError('FAILED_PRECONDITION', what)
+  }
+  onProgress?.({ doneBytes: summary.sizeBytes, totalBytes: summary.sizeBytes })
+  return { summary, added }
+}
+
+/** Unlike `Readable.from`, it ends `body` also if the stream is destroyed while a read waits. */
+export function readableOf(
+  body: AsyncIterable<Uint8Array>,
+  onBytes: (doneBytes: number) => void,
+): Readable {
+  const pieces = body[Symbol.asyncIterator]()
+  let doneBytes = 0
+  return new Readable({
+    async read() {
+      try {
+        const { done, value } = await pieces.next()
+        if (!done) doneBytes += value.length
+        if (!done || doneBytes === 0) onBytes(doneBytes)
+        this.push(done ? null : value)
+      } catch (error) {
+        this.destroy(error as Error)
+      }
+    },
+    destroy(error, callback) {
+      void pieces.return?.()
+      callback(error)
+    },
+  })
+}

@@ -1,0 +1,2 @@
+/** The messages of the API as plain types, without the descriptors of protobuf. */
+export type * from '../wire/api/plain.js'

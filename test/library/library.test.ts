@@ -1,0 +1,235 @@
+/** The package's public API, against a peer in this process. */
+import {
+  createReadStream,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { pathToFileURL } from 'node:url'
+import { beforeAll, expect, test, vi } from 'vitest'
+import { joinCluster } from '../../src/device/index.js'
+import {
+  connect,
+  type DriveChange,
+  type EmbeddedPeer,
+  startPeer,
+  type TransferProgress,
+  type UploadSource,
+} from '../../src/index.js'
+import { MIB, randomBytes } from '../support/data.js'
+import { cleanUp, tempDir } from '../support/temp.js'
+
+const settings = { 'network.listen': ['/ip4/127.0.0.1/tcp/0'], 'network.mdns': false }
+const TEXT = 'grüße'
+const BYTES = Buffer.from(TEXT)
+const LARGE = Buffer.from(randomBytes(3 * MIB + 1, 1))
+let dataDir: string
+let peer: EmbeddedPeer
+
+beforeAll(async () => {
+  dataDir = mkdtempSync(join(tmpdir(), 'dps-library-'))
+  peer = await startPeer({ dataDir, settings })
+  return async () => {
+    await peer.close()
+    rmSync(dataDir, { recursive: true })
+  }
+})
+
+function localFile(bytes: Uint8Array = BYTES): string {
+  const path = join(tempDir(), 'local.txt')
+  writeFileSync(path, bytes, { mode: 0o600 })
+  return path
+}
+
+const refused = (call: PromiseLike<unknown>, code: string) =>
+  expect(call).rejects.toMatchObject({ name: 'DpsError', code })
+
+test.each<[string, () => UploadSource]>([
+  ['a Buffer', () => BYTES],
+  ['a view of a part', () => new DataView(Uint8Array.from([0, ...BYTES, 0]).buffer, 1, 7)],
+  ['an ArrayBuffer', () => Uint8Array.from(BYTES).buffer],
+  ['a Blob', () => new Blob([TEXT])],
+  ['a text', () => ({ text: TEXT })],
+  ['a stream of Node.js', () => createReadStream(localFile())],
+  ['a stream of strings', () => Readable.from(['grü', 'ße'])],
+  ['a web stream', () => new Blob([TEXT]).stream()],
+  ['a list of pieces', () => [BYTES.subarray(0, 3), BYTES.subarray(3)]],
+  ['a path', () => ({ path: localFile() })],
+  ['a file URL', () => ({ path: pathToFileURL(localFile()) })],
+])('library: put and publish store %s when they are awaited', async (what, source) => {
+  const stored = await peer.put(source(), `/${what}`)
+  const { entry } = await peer.namespace.statPath({ path: `/${what}` })
+  expect(stored).toMatchObject({ cid: entry!.cid, version: entry!.version, sizeBytes: 7 })
+  expect(await peer.read(`/${what}`)).toEqual(BYTES)
+  const { cid } = await peer.publish(source())
+  expect(cid).toBe(stored.cid)
+  expect(await peer.read(cid)).toEqual(BYTES)
+})
+
+test('library: a wrong source is refused, and the file at the path stays', async () => {
+  await peer.put(BYTES, '/kept')
+  const [used, usedWeb] = [Readable.from([BYTES]), new Blob([TEXT]).stream()]
+  await Promise.all([peer.publish(used), peer.publish(usedWeb)])
+  // @ts-expect-error It could be a text or a path.
+  await refused(peer.put('photo.jpg', '/kept'), 'INVALID_ARGUMENT')
+  for (const wrong of [undefined, 5, {}, [1], used, usedWeb])
+    await refused(peer.put(wrong as never, '/kept'), 'INVALID_ARGUMENT')
+  const missing = join(tempDir(), 'missing')
+  await refused(peer.put({ path: missing }, '/kept'), 'NOT_FOUND')
+  await refused(peer.put(createReadStream(missing), '/kept'), 'NOT_FOUND')
+  await refused(peer.put({ text: '' }, '/kept', { version: 0 }), 'ALREADY_EXISTS')
+  const signal = AbortSignal.abort('enough')
+  await expect(peer.put({ text: '' }, '/kept', { signal })).rejects.toBe('enough')
+  await expect(peer.read('/kept', { signal })).rejects.toBe('enough')
+  expect(await peer.read('/kept')).toEqual(BYTES)
+})
+
+test('library: a local file keeps its name and time, and a folder its entries', async () => {
+  const folder = join(tempDir(), 'album')
+  mkdirSync(join(folder, 'inner'), { recursive: true })
+  writeFileSync(join(folder, 'inner', 'a b'), BYTES)
+  const link = join(tempDir(), 'link')
+  symlinkSync(folder, link, 'junction')
+  expect(await peer.put({ path: link }, '/album')).toMatchObject({ path: '/album', files: 1 })
+  expect(await peer.read('/album/inner/a b')).toEqual(BYTES)
+  const { cid } = await peer.publish({ path: folder })
+  expect(await peer.read(`${cid}/inner/a b`)).toEqual(BYTES)
+  await refused(peer.read('/album'), 'FAILED_PRECONDITION')
+
+  const file = localFile()
+  const { path } = await peer.put({ path: file }, '/album/')
+  const { entry } = await peer.namespace.statPath({ path })
+  const { mtimeNs } = statSync(file, { bigint: true })
+  expect(entry).toMatchObject({ path: '/album/local.txt', mtimeNs })
+  if (process.platform !== 'win32') expect(entry!.mode).toBe(0o600)
+})
+
+test('library: transfers report their progress up to the last byte', async () => {
+  const target = join(tempDir(), 'saved')
+  for (const transfer of [
+    (options: object) => peer.put(LARGE, '/large', options),
+    (options: object) => peer.publish({ path: localFile(LARGE) }, options),
+    (options: object) => peer.read('/large', options),
+    (options: object) => peer.save('/large', target, options),
+  ]) {
+    const seen: TransferProgress[] = []
+    await transfer({ onProgress: (progress: TransferProgress) => seen.push(progress) })
+    expect(seen.at(-1)).toEqual({ doneBytes: LARGE.length, totalBytes: LARGE.length })
+    expect(seen.filter(({ totalBytes }) => totalBytes !== LARGE.length)).toEqual([])
+  }
+  expect(readFileSync(target).equals(LARGE)).toBe(true)
+  const range = await peer.readStream('/large', { offset: MIB, length: 3 })
+  expect(Buffer.concat(await range.toArray())).toEqual(LARGE.subarray(MIB, MIB + 3))
+})
+
+test('library: save replaces a file only with force, and only by a whole one', async () => {
+  await peer.put(LARGE, '/new')
+  const target = localFile()
+  await refused(peer.save('/new', target), 'ALREADY_EXISTS')
+  await refused(peer.save('/missing', target, { force: true }), 'NOT_FOUND')
+  const controller = new AbortController()
+  const options = {
+    force: true,
+    signal: controller.signal,
+    onProgress: () => controller.abort('enough'),
+  }
+  await expect(peer.save('/new', target, options)).rejects.toBe('enough')
+  expect(readFileSync(target)).toEqual(BYTES)
+  await peer.save('/new', target, { force: true })
+  expect(readFileSync(target).equals(LARGE)).toBe(true)
+  expect(readdirSync(join(target, '..'))).toEqual(['local.txt'])
+})
+
+test('library: awaiting a method that streams runs it, or says that it has no end', async () => {
+  const { cid } = await peer.publish({ text: 'to be pinned' }, { noPin: true })
+  const isPinned = async () => JSON.stringify(await peer.content.pinList({})).includes(cid)
+  expect(await isPinned()).toBe(false)
+  await peer.content.pinAdd({ cid })
+  expect(await isPinned()).toBe(true)
+  await peer.putParts(Readable.from([BYTES]), '/parts', { draft: '', sizeBytes: BYTES.length })
+  expect(await peer.read('/parts')).toEqual(BYTES)
+  await refused(peer.namespace.listPath({ path: '/missing' }), 'NOT_FOUND')
+  const { namespace, monitor, access } = peer
+  for (const call of [namespace.followChanges({}), monitor.watchCluster({}), access.webLogin({})])
+    await refused(call, 'INVALID_ARGUMENT')
+})
+
+test('library: every method of every service can be awaited', () => {
+  const services = Object.values(peer).filter((value) => typeof value === 'object')
+  const methods = services.flatMap((service) => Object.entries<CallableFunction>(service))
+  expect(methods.length).toBeGreaterThan(100)
+  for (const [name, method] of methods) {
+    const call = method({}, { signal: AbortSignal.abort() })
+    expect(call.then, name).toBeTypeOf('function')
+    call.catch(() => {})
+  }
+})
+
+test('library: changes begin at the await, and go on from a position', async () => {
+  const first = async (changes: AsyncIterable<DriveChange>) => {
+    for await (const change of changes) return change
+    throw new Error('the changes ended')
+  }
+  const changes = await peer.changes()
+  await peer.put(BYTES, '/followed')
+  const added = await first(changes)
+  expect(added).toMatchObject({ kind: 'added', path: '/followed' })
+  await peer.namespace.removePath({ path: '/followed' })
+  expect(await first(peer.changes({ since: changes.since }))).toMatchObject({ kind: 'added' })
+  expect(await first(peer.changes({ since: added.position }))).toMatchObject({ kind: 'removed' })
+  expect(await first(peer.changes({ since: 'other:1' }))).toMatchObject({ kind: 'reset' })
+  await refused(peer.changes({ since: 'yesterday' }), 'INVALID_ARGUMENT')
+})
+
+test('library: connect finds a node by its data directory, its address or the environment', async () => {
+  cleanUp(() => void vi.unstubAllEnvs())
+  const { url } = peer
+  await peer.namespace.mkdir({ path: '/own' })
+  const { secret: token } = await peer.access.createToken({ paths: ['/own'] })
+  vi.stubEnv('DPS_NODE', url)
+  vi.stubEnv('DPS_TOKEN', token)
+  for (const options of [{ dataDir }, { url, token }, {}]) {
+    const client = await connect(options)
+    expect((await client.node.id({})).peerId).toBe(peer.peerId)
+    await client.close()
+  }
+  await expect(connect({ dataDir: tempDir() })).rejects.toMatchObject({
+    reason: 'NODE_NOT_RUNNING',
+  })
+  await refused(connect({ url, token: 'wrong' }), 'UNAUTHENTICATED')
+  await refused(connect({ url: 'nas:4180', token }), 'INVALID_ARGUMENT')
+})
+
+test('library: on a device, connect uses its cluster', async () => {
+  const device = tempDir()
+  writeFileSync(join(device, 'config.toml'), '[network]\nmdns = false\n')
+  await joinCluster(device, (await peer.devices.inviteDevice({})).code, { defaultName: 'laptop' })
+  const client = await connect({ dataDir: device })
+  cleanUp(() => client.close())
+  await client.put(BYTES, '/from-laptop')
+  expect(await peer.read('/from-laptop')).toEqual(BYTES)
+  await client.close()
+  await expect(client.node.id({})).rejects.toThrow()
+  const version = join(device, 'version.json')
+  writeFileSync(
+    version,
+    JSON.stringify({ ...JSON.parse(readFileSync(version, 'utf8')), level: 999 }),
+  )
+  await refused(connect({ dataDir: device }), 'FAILED_PRECONDITION')
+})
+
+test('library: startPeer refuses wrong settings, and a data directory that is in use', async () => {
+  for (const wrong of [{ 'network.mdsn': false }, { 'network.listen': 4101 }]) {
+    const options = { dataDir: tempDir(), settings: { ...settings, ...wrong } }
+    await refused(startPeer(options), 'INVALID_ARGUMENT')
+  }
+  await refused(startPeer({ dataDir, settings }), 'FAILED_PRECONDITION')
+})
