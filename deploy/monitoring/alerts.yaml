@@ -8,7 +8,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} does not answer'
-          description: 'Start it. If it is lost, follow "A machine has died" in docs/how-to/deployment.md.'
+          description: 'Start it. If it is lost, follow "A machine has died" in docs/how-to/recovery.md.'
 
       - alert: DpsFilesUnreadable
         expr: max(dps_files_failures_tolerated) < 0

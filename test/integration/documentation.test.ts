@@ -1,11 +1,12 @@
 /** Runs the commands of the pages for users on a cluster, as its readers do. */
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { dataDirFixture } from '../format/fixtures.js'
 import { commandBlocks, completeWords, hasLine, runPage } from '../support/documented.js'
 import { noMountReason } from '../support/mounts.js'
+import { allPages, readPage } from '../support/pages.js'
 import { ROOT, spawnNode, type TestNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
@@ -20,33 +21,29 @@ function homeWithFiles(): string {
   return home
 }
 
-const PAGES = [
-  'docs/how-to/manual.md',
+/** The home directory of a laptop that syncs its documents. */
+function homeWithLetter(): string {
+  const home = tempDir('dps-home-')
+  mkdirSync(join(home, 'Documents'))
+  writeFileSync(join(home, 'Documents', 'letter.txt'), 'a letter')
+  return home
+}
+
+const howTo = (names: string) => names.split(' ').map((name) => `docs/how-to/${name}.md`)
+
+/** In this order: a page may use the files of an earlier one, and `machines` removes a node. */
+const CLUSTER_PAGES = [
+  ...howTo('files undo share people publish monitor policies'),
   'docs/reference/api.md',
-  'docs/how-to/deployment.md',
-  'docs/how-to/backup.md',
-  'docs/how-to/restore.md',
-  'docs/how-to/overflow.md',
-]
-/** Each has a test of its own below, or runs on one node. */
-const OTHER_PAGES = [
-  'README.md',
-  'docs/tutorial/getting-started.md',
-  'docs/how-to/s3.md',
-  'docs/how-to/mount.md',
+  ...howTo('remote-access network machines backup restore overflow'),
 ]
 const ONE_NODE_PAGES = [
   'docs/reference/commands.md',
   'docs/reference/settings.md',
-  'docs/how-to/webdav.md',
-  'docs/how-to/devices.md',
-  'docs/how-to/sync.md',
-  'docs/how-to/recovery.md',
-  'docs/how-to/purge.md',
-  'docs/how-to/history.md',
-  'docs/how-to/minio.md',
-  'deploy/README.md',
+  ...howTo('webdav devices sync recovery purge history minio disks'),
 ]
+/** Each has a test of its own below. */
+const OTHER_PAGES = ['README.md', 'docs/tutorial/getting-started.md', ...howTo('s3 mount')]
 
 const PATIENT = { timeoutMs: 60_000 }
 
@@ -75,9 +72,8 @@ test('documentation: the commands of the pages for users work as they stand', as
     ]),
   )
   const problems: string[] = []
-  // Earlier pages remove nodes.
-  const adapt = (page: string) => page.replace(/--replicas 2(?= --keep| --cold)/g, '--replicas 1')
-  for (const page of PAGES) problems.push(...(await runPage(page, { nodes, adapt })))
+  const adapt = replacing({ 'http://127.0.0.1:4180/ca.crt': `${cluster.nodes[0]!.api}/ca.crt` })
+  for (const page of CLUSTER_PAGES) problems.push(...(await runPage(page, { nodes, adapt })))
   expect(problems).toEqual([])
 
   const metrics = await (await fetch(`${cluster.nodes[0]!.api}/metrics`)).text()
@@ -105,10 +101,8 @@ test('documentation: the first steps in the README work', async () => {
     first: { dataDir: join(tempDir(), 'first'), home: homeWithFiles() },
     second: { dataDir: second.dataDir, home: tempDir() },
     other: { dataDir: join(tempDir(), 'other'), home: tempDir() },
-    laptop: { dataDir: join(tempDir(), 'laptop'), home: tempDir() },
+    laptop: { dataDir: join(tempDir(), 'laptop'), home: homeWithLetter() },
   }
-  mkdirSync(join(nodes.laptop.home, 'Documents'))
-  writeFileSync(join(nodes.laptop.home, 'Documents', 'letter.txt'), 'a letter')
   expect(await runPage('README.md', { nodes })).toEqual([])
   expect(readFileSync(join(nodes.second.home, 'photo.jpg'), 'utf8')).toBe('a photo')
   expect(readFileSync(join(nodes.other.home, 'plan.txt'), 'utf8')).toBe('a plan')
@@ -121,39 +115,33 @@ test('documentation: the first steps in the README work', async () => {
 })
 
 test('documentation: the steps of "Getting started" work', async () => {
-  const home = homeWithFiles()
-  mkdirSync(join(home, 'photos'))
-  writeFileSync(join(home, 'photos', 'cat.jpg'), 'a cat')
-  const [tmp, witness] = [tempDir(), await spawnNode()]
-  const adapt = (page: string) => {
-    // The reader stops the first two nodes, and the next section starts others in their place.
-    const [before, after] = page.split(/(?=## Join your machines)/) as [string, string]
-    return (before.replaceAll('/tmp/', '~/first-') + after.replaceAll('/tmp/', `${tmp}/`))
-      .replace(/\/tcp\/4101\/p2p\/12D3KooW…/, '/tcp/…')
-      .replace(/(\/tcp\/|127\.0\.0\.1:)41\d\d/g, (_, before) => `${before}0`)
-      .replace('--uses 2', '--uses 3')
-      .replace('… --witness', `… --witness --data-dir ${witness.dataDir}`)
-      .replace('add /mnt/big/dps', '$& --capacity 1G')
-      .replaceAll('/mnt/big', tempDir())
+  const machine = (home: string) => ({ dataDir: join(home, '.dps'), home })
+  const nodes = {
+    desktop: machine(homeWithFiles()),
+    laptop: machine(homeWithLetter()),
+    nas: machine(tempDir()),
   }
-  const nodes = { a: { dataDir: join(tmp, 'a'), home } }
+  const adapt = replacing({
+    // A file takes the place of the paper.
+    'add usb /media/usb/vault': 'add usb /media/usb/vault > words.txt',
+    '--to restored': '--to restored < words.txt',
+    '/media/usb': tempDir(),
+  })
   expect(await runPage('docs/tutorial/getting-started.md', { nodes, adapt })).toEqual([])
-  expect(readFileSync(join(home, 'photos-copy', 'cat.jpg'), 'utf8')).toBe('a cat')
-  expect(readFileSync(join(home, 'copy.jpg'), 'utf8')).toBe('a photo')
+  expect(readFileSync(join(nodes.nas.home, 'photo.jpg'), 'utf8')).toBe('a photo')
+  const restored = join(nodes.desktop.home, 'restored/documents/letter.txt')
+  expect(readFileSync(restored, 'utf8')).toBe('a letter')
 })
 
 test('documentation: the commands of the reference pages work', async () => {
-  const { node, home, address, nodes } = await oneNode()
-  writeFileSync(join(home, 'film.mp4'), Buffer.alloc(51 * 1024))
-  await node.ok(['mkdir', '/mira', '/letters'])
+  const { node, address, nodes } = await oneNode()
+  await node.ok(['mkdir', '/photos', '/letters'])
   await node.ok(['put', '-', '/letters/private.txt'], { input: 'private' })
   const adapt = replacing({
-    GiB: 'KiB',
-    // These need more nodes.
-    '--erasure 4+2': '--replicas 1',
-    '--replicas 2': '--replicas 1',
     'export DPS_NODE=https://192.168.1.5:4180 DPS_CA=4f1c… DPS_TOKEN=dps_…': `export DPS_NODE=https://${address} DPS_TOKEN=$(dps-node token create 2>told) $(grep -Eo 'DPS_CA=\\w+' told)`,
     '127.0.0.1:4180': address,
+    'add /mnt/big/dps': 'add /mnt/big/dps --capacity 1G',
+    '/mnt/big': tempDir(),
     'dps-node salvage /mnt/disk-a/.dps /mnt/disk-b/.dps': `mkdir disk-a; tar -xf ${dataDirFixture()} -C disk-a; dps-node salvage disk-a`,
   })
   const problems: string[] = []
@@ -264,10 +252,11 @@ test('documentation: wrong output and unknown words are noticed', () => {
 })
 
 test('documentation: each block of commands is run, or says why not', () => {
-  const run = [...PAGES, ...OTHER_PAGES, ...ONE_NODE_PAGES]
-  const docs = readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md'))
-  for (const page of new Set([...run, ...docs.map((name) => `docs/${name}`)])) {
-    for (const { notRun, line } of commandBlocks(readFileSync(join(ROOT, page), 'utf8'))) {
+  const run = [...CLUSTER_PAGES, ...ONE_NODE_PAGES, ...OTHER_PAGES]
+  for (const page of allPages()) {
+    const text = readPage(page)
+    expect(text, `${page}: commands need sh or console`).not.toMatch(/```(bash|shell|zsh)$/m)
+    for (const { notRun, line } of commandBlocks(text)) {
       if (notRun === undefined && run.includes(page)) continue
       expect(notRun?.length ?? 0, `${page}:${line}`).toBeGreaterThan(15)
     }

@@ -1,4 +1,4 @@
-/** The recipes for nginx and Caddy in `docs/how-to/deployment.md`, with clients on another host. Needs root on Linux. */
+/** The recipes for nginx and Caddy in `docs/how-to/reverse-proxy.md`, with clients on another host. Needs root on Linux. */
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -18,9 +18,8 @@ const PUBLIC = `https://${NAME}`
 const PASSWORD = 'the password of ann'
 const [SERVER, CLIENT] = [0, 1]
 
-const page = readFileSync(join(ROOT, 'docs/how-to/deployment.md'), 'utf8')
-const section = page.slice(page.indexOf('## Behind a reverse proxy'))
-const recipe = (language: string) => section.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!
+const page = readFileSync(join(ROOT, 'docs/how-to/reverse-proxy.md'), 'utf8')
+const recipe = (language: string) => page.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!
 
 /** Each writes its configuration into a folder that has the certificate, and returns its command. */
 const PROXIES: Record<string, (folder: string) => string[]> = {

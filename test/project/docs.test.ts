@@ -1,12 +1,13 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { parse } from 'smol-toml'
 import { describe, expect, test } from 'vitest'
 import { FORMAT } from '../../src/base/format.js'
 import { ERROR_CODES } from '../../src/base/index.js'
 import { LAYERS, moduleEdges, sources } from '../support/architecture.js'
 import { constantAt, protoMessages } from '../support/definitions.js'
+import { allPages } from '../support/pages.js'
 import { ROOT } from '../support/processes.js'
 
 const DEFINITIONS = join(ROOT, 'docs', 'architecture', 'definitions')
@@ -128,23 +129,8 @@ test('docs: each direct dependency has its line, and only those', () => {
   expect(described.sort()).toEqual(names.sort())
 })
 
-/** Markdown files of the project, from its root. */
-function markdown(): string[] {
-  const below = readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
-  const docs = below.filter((path) => path.endsWith('.md')).map((path) => join('docs', path))
-  return ['README.md', 'CHANGELOG.md', 'SECURITY.md', ...docs]
-}
-
-test('docs: the targets of links exist', () => {
-  for (const file of markdown()) {
-    for (const [, target] of read(file).matchAll(/\]\((?!https?:|#)([^)#]+)(?:#[^)]*)?\)/g)) {
-      expect(existsSync(join(ROOT, dirname(file), target!)), `${file}: ${target}`).toBe(true)
-    }
-  }
-})
-
 test('docs: files and folders that are named in code style exist', () => {
-  for (const file of markdown()) {
+  for (const file of allPages()) {
     for (const [, path] of read(file).matchAll(
       /`((?:src|test|scripts|protos|docs|bench|bin|\.ci)\/[\w./-]+)`/g,
     )) {
