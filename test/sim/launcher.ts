@@ -3,7 +3,7 @@
  * doesn't delay the rest.
  */
 import { type ChildProcess, fork } from 'node:child_process'
-import { availableParallelism } from 'node:os'
+import { availableParallelism, getPriority } from 'node:os'
 import type { CheckName } from './check-names.js'
 import type { Order, Progress, Report } from './orders.js'
 import type { RunResult } from './simulation.js'
@@ -15,6 +15,8 @@ export interface LaunchOptions {
   count: number
   /** Number of processes. @default one per core */
   workers?: number
+  /** Idle processes of this bundle, whose code is already compiled. They are used first, and return here. The caller ends them. */
+  idle?: ChildProcess[]
   /** Checks that are switched off. */
   off?: readonly CheckName[]
   /** Name of a scenario to run instead of random faults. */
@@ -84,7 +86,7 @@ export async function runSeeds(options: LaunchOptions): Promise<Totals> {
     Math.ceil(count / ORDER_SEEDS),
   )
   await Promise.all(
-    Array.from({ length: Math.max(1, workers) }, () => work(options.worker, takeOrder, add)),
+    Array.from({ length: Math.max(1, workers) }, () => work(options, takeOrder, add)),
   )
   totals.failures.sort((a, b) => a.seed - b.seed)
   return totals
@@ -94,11 +96,11 @@ export async function runSeeds(options: LaunchOptions): Promise<Totals> {
 const V8_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=64', '--single-threaded-gc']
 
 async function work(
-  bundle: string,
+  { worker: bundle, idle }: LaunchOptions,
   takeOrder: () => Order | undefined,
   add: (order: Order, report: Report) => void,
 ): Promise<void> {
-  let child: ChildProcess | undefined
+  let child = idle?.pop()
   try {
     for (let order = takeOrder(); order !== undefined; order = takeOrder()) {
       child ??= fork(bundle, { execArgv: V8_FLAGS, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
@@ -106,13 +108,17 @@ async function work(
       add(order, report)
       if (child.exitCode !== null || child.killed) child = undefined
     }
+    if (child !== undefined && idle !== undefined) {
+      idle.push(child)
+      child = undefined
+    }
   } finally {
     child?.kill()
   }
 }
 
-/** A seed that takes this long counts as stuck. Normally it takes at most some seconds, but other work can slow it. */
-const STUCK_MS = 300_000
+/** A seed that takes this long counts as stuck. Normally it takes at most some seconds, but other work can slow it, most of all at a low priority. */
+const STUCK_MS = getPriority() > 0 ? 1_200_000 : 300_000
 
 function ask(child: ChildProcess, order: Order): Promise<Report> {
   const { from, count } = order
