@@ -1,8 +1,8 @@
 /**
  * A reporter for vitest. After a run it names the skipped tests, and says what this machine lacks for them.
  *
- * For `.ci/run`, if `DPS_TEST_COUNTS` names a file: it also prints the slowest files, and writes one line into that
- * file, `passed failed skipped`.
+ * For `.ci/run`, if `DPS_TEST_COUNTS` names a file: it also prints the slowest files, and writes them into that file,
+ * after the line `passed failed skipped`.
  */
 import { writeFileSync } from 'node:fs'
 import { missingNeeds } from './test-needs.mjs'
@@ -22,11 +22,12 @@ export default class TestSummary {
     if (skipped.length > 0 && !this.vitest.config.testNamePattern) printSkipped(skipped)
     const { DPS_TEST_COUNTS: path } = process.env
     if (path === undefined) return
-    printSlowest(files)
+    const slowest = slowestOf(files)
+    console.log(slowest)
     // A file that couldn't be loaded has no tests. It must not count as an empty one.
     const broken = files.filter((file) => file.errors().length > 0)
     const failed = testsThat('failed').length + broken.length + unhandledErrors.length
-    writeFileSync(path, `${testsThat('passed').length} ${failed} ${skipped.length}\n`)
+    writeFileSync(path, `${testsThat('passed').length} ${failed} ${skipped.length}\n${slowest}\n`)
   }
 }
 
@@ -43,9 +44,16 @@ function printSkipped(tests) {
   console.log()
 }
 
-function printSlowest(files) {
-  const secondsOf = (file) => Math.round(file.diagnostic().duration / 1000)
-  for (const file of files.toSorted((a, b) => secondsOf(b) - secondsOf(a)).slice(0, SLOWEST)) {
-    console.log(`${String(secondsOf(file)).padStart(5)} s  ${file.relativeModuleId}`)
+/** A line for each: its time, its CPU time (from test/support/setup.ts), and its slowest test. */
+function slowestOf(files) {
+  const msOf = (task) => task.diagnostic()?.duration ?? 0
+  const sorted = (tasks) => [...tasks].sort((a, b) => msOf(b) - msOf(a))
+  const seconds = (ms = 0) => `${Math.round(ms / 1000)} s`
+  const lineOf = (file) => {
+    const tests = sorted(file.children.allTests())
+    const times = [msOf(file), file.meta().cpuMs].map((ms) => seconds(ms).padStart(7)).join(' ')
+    const first = tests[0] && `, ${seconds(msOf(tests[0]))} for "${tests[0].name.slice(0, 40)}"`
+    return `${times} CPU   ${file.relativeModuleId}: ${tests.length} tests${first ?? ''}`
   }
+  return sorted(files).slice(0, SLOWEST).map(lineOf).join('\n')
 }

@@ -18,7 +18,7 @@ import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { BIN, ensureBuilt, ROOT } from './processes.js'
-import { endsWithTest, tempDir } from './temp.js'
+import { CACHE, endsWithTest, tempDir } from './temp.js'
 
 /** Longest time for which a block is repeated. */
 const REPEAT_MS = 60_000
@@ -108,6 +108,8 @@ export async function runPage(page: string, { nodes, adapt }: PageInit): Promise
       ...apiOf(dataDir),
       ...endsWithTest(),
       HOME: home,
+      // With the code that was compiled in other tests.
+      XDG_CACHE_HOME: CACHE,
       PATH: `${bin}:${process.env.PATH}`,
       DPS_PATH: dataDir,
       DPS_COMMAND: 'dps-node',
