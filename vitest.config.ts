@@ -27,8 +27,11 @@ const quick = {
   testTimeout: 300_000,
 }
 
-/** Loading libp2p takes longer than most files run, so files share a process, one for each core. */
-const sharedProcesses = { isolate: false, maxWorkers: '100%' }
+/**
+ * Loading libp2p takes longer than most files run, so files share a process. There is one for each core, and one for the
+ * time in which the others wait for a timer or the disk.
+ */
+const sharedProcesses = { isolate: false, maxWorkers: availableParallelism() + 1 }
 
 /** These files start many programs. More than two at once would delay elections, and be no faster. */
 const realProcesses = { ...sharedProcesses, maxWorkers: 2 }
@@ -43,29 +46,32 @@ const projects = [
   },
   { name: 'quick:smoke', include: [tests('smoke')], ...quick, ...realProcesses },
   {
-    name: 'full:unit',
-    include: [FULL],
-    exclude: [FULL_SIM, OWN_PROJECTS],
+    name: 'full:integration',
+    include: [tests('{integration,interop}')],
     ...common,
     ...realProcesses,
     // Together with the next project, so that no worker idles at the end of either.
     sequence: { groupOrder: 4 },
   },
-  {
-    name: 'full:integration',
-    include: [tests('{integration,interop}')],
-    ...common,
-    ...realProcesses,
-  },
   { name: 'full:web', include: [tests('web')], ...common, ...realProcesses },
+  {
+    name: 'full:unit',
+    include: [FULL],
+    exclude: [FULL_SIM, OWN_PROJECTS],
+    ...common,
+    ...sharedProcesses,
+    maxWorkers: 3,
+  },
   {
     name: 'full:sim',
     include: [FULL_SIM],
     ...common,
     // Each file keeps all cores busy by itself.
     fileParallelism: false,
-    // `.ci/run` gives the simulations only the CPU time that other tests leave.
+    isolate: false,
+    // `.ci/run` gives the simulations little more than the CPU time that other tests leave.
     testTimeout: 3_600_000,
+    hookTimeout: 3_600_000,
   },
 ]
 
