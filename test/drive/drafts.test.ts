@@ -1,4 +1,4 @@
-/** Drafts on the node's side. test/sync/uploads.test.ts has their senders. */
+/** Drafts on the node's side. test/sync/uploads.full.test.ts has their senders. */
 import { createHash, randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
