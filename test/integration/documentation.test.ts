@@ -40,7 +40,7 @@ const CLUSTER_PAGES = [
 const ONE_NODE_PAGES = [
   'docs/reference/commands.md',
   'docs/reference/settings.md',
-  ...howTo('webdav devices sync recovery purge history minio disks'),
+  ...howTo('webdav devices sync recovery purge history minio disks update'),
 ]
 /** Each has a test of its own below. */
 const OTHER_PAGES = ['README.md', 'docs/tutorial/getting-started.md', ...howTo('s3 mount')]
