@@ -1,5 +1,8 @@
-# `npm run check` runs `buf lint` with these rules.
 version: v2
+# test/format/fingerprint.test.ts runs `buf breaking` against the protos of each release.
+breaking:
+  use: [FILE]
+# `npm run check` runs `buf lint` with these rules.
 lint:
   use: [STANDARD, COMMENT_RPC]
   # Copies of gRPC's own definitions.

@@ -2,8 +2,8 @@
 import { DpsError, shellWord } from './errors.js'
 
 /**
- * The format version of all stored and sent data. Raise it with every incompatible change, and add the last commit of
- * the former format to {@link LAST_COMMITS}.
+ * The format version of all stored and sent data. Format 6 is frozen: a program with a higher number must still read it,
+ * and speak it with its neighbours. See docs/internals/hacking.md#changing-the-format.
  */
 export const FORMAT = 6
 
@@ -13,7 +13,7 @@ export const FORMAT = 6
  */
 export const FEATURE_LEVEL = 1
 
-/** The last commit that reads each earlier format. Format 0 is that of the builds from before the number. */
+/** The last commit that reads each format from before release 0.2.0. Format 0 is that of the builds from before the number. */
 const LAST_COMMITS: Readonly<Record<number, string>> = {
   0: '5ca7d905',
   1: 'bb18ac4f',

@@ -1,47 +1,74 @@
-/** Fails if the format changes incompatibly and keeps its number. See docs/internals/hacking.md#changing-the-format. */
-import { createHash } from 'node:crypto'
-import { appendFileSync, existsSync, readFileSync } from 'node:fs'
+/** The format is frozen: docs/internals/formats.md#the-promise. These tests hold the fixtures, the records and the messages. */
+import { spawnSync } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { FORMAT } from '../../src/base/index.js'
-import { dataDirFixture, IS_RECORDING, SAMPLES_FILE } from './fixtures.js'
+import { sha256 } from '../support/data.js'
+import { ROOT } from '../support/processes.js'
+import {
+  ADVICE,
+  FIXTURES,
+  fixtureNames,
+  IS_RECORDING,
+  readLines,
+  recordLines,
+  releaseFixture,
+} from './fixtures.js'
 import { misreadings, newSamples, type Sample } from './samples.js'
 
 /**
- * For each format, a hash of its data directory and of the samples that it began with.
- * Never change a line that has reached the main branch: people have data of that format. Raise FORMAT, and add a line.
+ * The SHA-256 of each fixture. Never change or remove a line, also not with a higher FORMAT: people have such data, and
+ * every later version must read it. Something new gets a new file, and a new line.
  */
-const FINGERPRINTS: Record<number, { samples: number; sha256: string }> = {
-  2: { samples: 499, sha256: '09712a927812a22a' },
-  3: { samples: 694, sha256: '997729b9ea863dcc' },
-  4: { samples: 699, sha256: '49e94e55d6da104f' },
-  5: { samples: 701, sha256: 'ffcb1a0577fd2464' },
-  6: { samples: 714, sha256: 'd6849b886a981626' },
+const FINGERPRINTS: Record<string, string> = {
+  'cluster-0.2.tar.gz': 'e7f96fb5c78ddfe7b867f05bb87c071d85e1058139c100aaaaf82cf8f8244cd2',
+  'data-dir-format-5.tar.gz': '49bcba3aceccddf1817decc07d656ce4dd63366e4db3edfdc7185bf3f0fcb891',
+  'data-dir-format-6.tar.gz': '0b695be24de62ab590be0b11bbd98586a040b0a86c463ee4ade3326639f91dfe',
+  'log-1.jsonl': '55e72c2064ca6b5ae4321af9ec2629e65df25b695561e01ad546bca3084b8c11',
+  'protos-0.2.binpb.gz': '6af9f6fb139b5e1f3d662d0866c818a1a635b28b19e56c758503f5a27cfea026',
+  'samples-2.jsonl': 'adb3e3a256142afe5bd9858e995b55dfd67f85d2e2c2939c2d9357da10ff3547',
+  'samples-format-6.jsonl': '9819f94db2d5e31c68eaf5b05deba1c627bbef55bec77e8d54e3985b1b69b26a',
+  'volumes-format-6.tar.gz': 'b0a4d3c290e686f5e14db4f4a09832b09c3ba530fe2e4c18d0443ee5c3641c1e',
 }
 
-const RAISE = 'restore the former layout, or raise FORMAT in src/base/format.ts'
+const recorded = () => fixtureNames('samples').flatMap(readLines<Sample>)
 
-function recorded(): Sample[] {
-  const lines = existsSync(SAMPLES_FILE) ? readFileSync(SAMPLES_FILE, 'utf8').split('\n') : []
-  return lines.slice(0, -1).map((line) => JSON.parse(line))
+function buf(...args: string[]): { status: number | null; output: string } {
+  const program = createRequire(import.meta.url).resolve('@bufbuild/buf/bin/buf')
+  const options = { cwd: ROOT, encoding: 'utf8' } as const
+  const { status, stdout, stderr } = spawnSync(process.execPath, [program, ...args], options)
+  return { status, output: stdout + stderr }
 }
 
-test('format: recorded bytes and numbers still mean the same', () => {
-  expect([...new Set(recorded().flatMap(misreadings))], RAISE).toEqual([])
+const PASSED = { status: 0, output: '' }
+
+test.runIf(IS_RECORDING)('format: records new samples, and the protos of a new release', () => {
+  const samples = newSamples(recorded())
+  if (samples.length > 0) recordLines('samples', samples)
+  const image = releaseFixture('protos')
+  if (fixtureNames('protos').includes(image)) return
+  const to = join(FIXTURES, image)
+  expect(buf('build', 'protos', '--exclude-source-info', '--output', to)).toEqual(PASSED)
+})
+
+test('format: no fixture was changed or removed, and this release has its own', () => {
+  const names = readdirSync(FIXTURES)
+  const found = names.map((name) => [name, sha256(readFileSync(join(FIXTURES, name)))])
+  expect(Object.fromEntries(found), ADVICE).toEqual(FINGERPRINTS)
+  const own = [releaseFixture('cluster'), releaseFixture('protos')]
+  expect(names, 'run: npm run record-format').toEqual(expect.arrayContaining(own))
+})
+
+test('format: recorded bytes, numbers, names and limits still mean the same', () => {
+  expect([...new Set(recorded().flatMap(misreadings))], ADVICE).toEqual([])
 })
 
 test('format: every record, command and message has samples', () => {
-  if (IS_RECORDING) {
-    for (const sample of newSamples(recorded()))
-      appendFileSync(SAMPLES_FILE, `${JSON.stringify(sample)}\n`)
-  }
   const lacking = newSamples(recorded()).map(({ of }) => of)
   expect(lacking, 'run: npm run record-format').toEqual([])
 })
 
-test('format: nothing was recorded anew under the same number', () => {
-  const samples = recorded().slice(0, FINGERPRINTS[FORMAT]?.samples)
-  const hash = createHash('sha256').update(readFileSync(dataDirFixture()))
-  const sha256 = hash.update(JSON.stringify(samples)).digest('hex').slice(0, 16)
-  const advice = FORMAT in FINGERPRINTS ? RAISE : 'add the new format to FINGERPRINTS'
-  expect({ samples: samples.length, sha256 }, advice).toEqual(FINGERPRINTS[FORMAT])
+test.each(fixtureNames('protos'))('format: buf finds no breaking change since %s', (name) => {
+  expect(buf('breaking', 'protos', '--against', join(FIXTURES, name)), ADVICE).toEqual(PASSED)
 })

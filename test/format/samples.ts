@@ -5,13 +5,15 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import fc from 'fast-check'
+import { protocolId } from '../../src/base/index.js'
 import { COMMANDS } from '../../src/metadata/commands/table.js'
 import { decodeState, encodeState } from '../../src/metadata/machine/index.js'
 import { PREFIX } from '../../src/metadata/machine/keys.js'
 import { sources } from '../support/architecture.js'
 import { protoFields } from '../support/definitions.js'
 import { ROOT } from '../support/processes.js'
-import { STATE_MESSAGES, stateValues } from '../support/state-values.js'
+import { STATE_MESSAGES, STATE_WORDS, stateValues } from '../support/state-values.js'
+import { hexOf } from './fixtures.js'
 
 /** The leaves of a value as texts, by their paths. */
 type Fields = Record<string, string>
@@ -48,6 +50,15 @@ const CODE = [...sources().values()].join()
 const RECORDS = CODE.matchAll(/const (\w+) = recordCodec\(\s*'[^']+',\s*wire\.(\w+)/g)
 const MESSAGES = CODE.matchAll(/tag: (\w+),\s+request: wire\.(\w+),(?:\s+result: wire\.(\w+))?/g)
 
+/** The ids of the protocols between peers, and the names of their methods. */
+const PROTOCOLS = [...CODE.matchAll(/protocolId\('([\w-]+)'\)|'(\/dps\/[\w-]+\/[\d.]+)'/g)].map(
+  ([, name, id]) => id ?? protocolId(name!),
+)
+const METHODS = CODE.match(/const \w*METHOD = (\{[^}]*\}|'.*')/g)!
+  .join()
+  .match(/(?<=[:=] ')[\w-]+/g)!
+
+/** A row whose name begins with `#` must stay. The others may be renamed. */
 const TABLES = new Map<string, Fields>([
   ['prefixes', fieldsOf(PREFIX)],
   ['command numbers', Object.fromEntries(COMMANDS.map(({ type, tag }) => [type, String(tag)]))],
@@ -56,7 +67,24 @@ const TABLES = new Map<string, Fields>([
     'commands',
     Object.fromEntries([...MESSAGES].map(([, tag, ...names]) => [`#${tag}`, names.join(' ')])),
   ],
+  ['protocols', Object.fromEntries(PROTOCOLS.map((id) => [`#${id}`, 'spoken']))],
+  ['methods', Object.fromEntries(METHODS.map((name) => [`#${name}`, 'answered']))],
+  ['words', Object.fromEntries(STATE_WORDS.map(([value, word]) => [`#${value}`, word]))],
 ])
+// `buf breaking` ignores our options. A narrower limit refuses old records, and old members refuse what a wider one allows.
+for (const { name, type } of STATE_MESSAGES) {
+  const rows = type.fieldsArray.map(({ id, options = {} }) => {
+    const limits = Object.entries(options).filter(([key]) => /min|max|length|pattern/.test(key))
+    return [
+      `#${id}`,
+      limits
+        .map((limit) => limit.join(' '))
+        .sort()
+        .join() || 'unlimited',
+    ]
+  })
+  TABLES.set(`limits.${name}`, Object.fromEntries(rows))
+}
 for (const file of readdirSync(join(ROOT, 'protos/dps'), { recursive: true, encoding: 'utf8' })) {
   // The API has a version of its own.
   if (!file.endsWith('.proto') || file.startsWith('api')) continue
@@ -69,7 +97,7 @@ for (const file of readdirSync(join(ROOT, 'protos/dps'), { recursive: true, enco
   }
 }
 
-/** Says how this program misreads a sample. Fields may be added and renamed. */
+/** Says how this program misreads a sample. Fields may be added. */
 export function misreadings({ of, hex, fields }: Sample): string[] {
   const layout = LAYOUTS.get(of)
   const now = hex === undefined ? TABLES.get(of) : layout && roundTrip(layout, hex)
@@ -120,8 +148,4 @@ function fieldsOf(value: unknown, path = ''): Fields {
   if (typeof value !== 'object' || value === null) return { [path]: String(value) }
   const parts = Object.entries(value instanceof Map || value instanceof Set ? [...value] : value)
   return Object.assign({}, ...parts.map(([name, part]) => fieldsOf(part, `${path}.${name}`)))
-}
-
-function hexOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString('hex')
 }

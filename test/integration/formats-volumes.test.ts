@@ -1,14 +1,15 @@
 /** A recorded disk with closed volumes can be read, changed and reclaimed. See docs/internals/hacking.md#changing-the-format. */
 import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import type { ChunkStore, NewChunk } from '../../src/store/index.js'
-import { IS_RECORDING, VOLUMES_FIXTURE } from '../format/fixtures.js'
+import { FIXTURES } from '../format/fixtures.js'
 import { hasBytes, openStore, volumesOf } from '../store/level-support.js'
-import { all, each, newChunk } from '../support/chunk-store-suite.js'
+import { all, newChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
 const SIZES = [100, 5000, 140_000]
+/** They were put in this order. Then the first was freed, the second purged, and the third quarantined. */
 const CHUNKS = Array.from({ length: 18 }, (_, i) =>
   newChunk(Buffer.alloc(SIZES[i % SIZES.length]!, `chunk ${i}, `)),
 )
@@ -19,29 +20,15 @@ const [FREED, PURGED, QUARANTINED, ...KEPT] = CHUNKS as [
   ...NewChunk[],
 ]
 
-const free = (store: ChunkStore, { digest }: NewChunk, erases: boolean) =>
-  store.collect(each([digest]), { isGarbage: () => true, erases })
-
 async function expectChunks(store: ChunkStore, chunks: readonly NewChunk[]): Promise<void> {
   for (const { digest, bytes } of chunks) {
     expect(Buffer.compare((await store.get(digest))!.bytes, bytes)).toBe(0)
   }
 }
 
-test.runIf(IS_RECORDING && !existsSync(VOLUMES_FIXTURE))('records the volumes', async () => {
-  const path = tempDir()
-  const store = await openStore(path, { layout: { volumeBytes: 2 ** 18, tableBytes: 2 ** 17 } })
-  for (const chunk of CHUNKS) await store.put([chunk])
-  await free(store, FREED, false)
-  await free(store, PURGED, true)
-  await store.quarantine(QUARANTINED.digest, 'recorded so')
-  await store.stop()
-  execFileSync('tar', ['-czf', VOLUMES_FIXTURE, '-C', path, '.'])
-})
-
 test('format: recorded volumes are read, changed and reclaimed', async () => {
   const path = tempDir()
-  execFileSync('tar', ['-xzf', VOLUMES_FIXTURE, '-C', path])
+  execFileSync('tar', ['-xzf', join(FIXTURES, 'volumes-format-6.tar.gz'), '-C', path])
   const recorded = volumesOf(path)
   expect(recorded).toHaveLength(3)
   let store = await openStore(path)

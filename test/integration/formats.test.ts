@@ -1,9 +1,9 @@
 /**
- * The recorded data of this format can be read and changed. That of the format before it is refused, with a way out.
+ * The recorded node can be read and changed. Data from before the first release is refused, with a way out.
  * See docs/internals/hacking.md#changing-the-format.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { FORMAT } from '../../src/base/index.js'
@@ -11,62 +11,13 @@ import { MountJournal } from '../../src/mount/journal.js'
 import { PairDatabase } from '../../src/sync/adapters/index.js'
 import { PairState } from '../../src/sync/engine/state.js'
 import { PairFiles } from '../../src/sync/index.js'
-import { dataDirFixture, IS_RECORDING } from '../format/fixtures.js'
+import { dataDirFixture } from '../format/fixtures.js'
 import { ROOT, runCli, spawnNode, type TestNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 import { exactTree, localTree, writeTree } from '../support/trees.js'
 
-/** The fixture also has what is usually kept elsewhere: a vault with its words, and an export. */
+/** The fixture also has what is usually kept elsewhere: a vault with its words, an export, and the journal of a mount. */
 const elsewhere = (dataDir: string, name = '') => join(dataDir, 'elsewhere', name)
-
-/** Everything that a data directory can contain, each in the smallest form. */
-async function fill(node: TestNode): Promise<void> {
-  const home = tempDir()
-  const file = (name: string, text: string) => {
-    writeFileSync(join(home, name), text)
-    return join(home, name)
-  }
-  const steps = [
-    // The recording is opened for years, and nothing in it may expire.
-    ['trash', 'keep', '36500d'],
-    ['history', 'retention', 'set', '--all', '36500d'],
-    ['mkdir', '/letters'],
-    ['put', file('one.txt', 'first'), '/letters/a.txt'],
-    ['put', file('two.txt', 'second'), '/letters/a.txt'],
-    ['put', file('three.txt', 'removed'), '/b.txt'],
-    ['policy', 'apply', '/letters', '1-copies'],
-    ['history', 'seal'],
-    ['rm', '/b.txt'],
-    ['publish', file('four.txt', 'published')],
-    ['user', 'add', 'mira', '--path', '/letters'],
-  ]
-  for (const step of steps) await node.ok(step)
-}
-
-/** Adds a synced folder, a vault, an export, and the journal of a mount with a closed file. */
-async function fillOthers(node: TestNode): Promise<void> {
-  const [local, kept] = [tempDir(), tempDir()]
-  await node.ok(['sync', 'add', local, '/letters'])
-  await node.ok(['sync', 'run'])
-  await node.ok(['sync', 'pause', local])
-  const { stdout } = await node.ok(['vault', 'add', 'v', join(kept, 'vault'), '--json'])
-  writeTree(kept, { words: JSON.parse(stdout.trim().split('\n').at(-1)!).words })
-  await node.ok(['vault', 'run'])
-  await node.ok(['history', 'export', join(kept, 'export')])
-  const journal = new MountJournal(join(kept, 'journal'), false)
-  journal.addInode({ node: 2, parent: 1, ino: 2, name: 'c.txt', kind: 'file', height: 0 })
-  journal.addWriting({ node: 2, handle: 1, state: 'kept' })
-  journal.keep(2, Buffer.from('closed'), true, {
-    mode: 0o600,
-    uid: 1,
-    gid: 2,
-    mtimeNs: 3n,
-    version: 0,
-  })
-  journal.close()
-  await node.stop()
-  renameSync(kept, elsewhere(node.dataDir))
-}
 
 async function checkOthers(node: TestNode): Promise<void> {
   const { dataDir } = node
@@ -114,28 +65,14 @@ async function check(node: TestNode): Promise<void> {
   await node.ok(['verify'])
 }
 
-/** The ballast only reserves space. */
-const pack = (dir: string, to: string) =>
-  execFileSync('tar', ['-czf', to, '--exclude=./disk/ballast', '-C', dir, '.'])
-
-function unpack(format: number): string {
+function unpack(format: 5 | 6): string {
   const dataDir = tempDir()
   execFileSync('tar', ['-xzf', dataDirFixture(format), '-C', dataDir])
   return dataDir
 }
 
-if (IS_RECORDING) {
-  test('formats: records the data directory, if this format has none', async () => {
-    if (existsSync(dataDirFixture())) return
-    const node = await spawnNode()
-    await fill(node)
-    await fillOthers(node)
-    pack(node.dataDir, dataDirFixture())
-  })
-}
-
-test('formats: the data of this format opens, with its files', async () => {
-  const node = await spawnNode({ dataDir: unpack(FORMAT) })
+test('formats: the recorded node opens, with its files', async () => {
+  const node = await spawnNode({ dataDir: unpack(6) })
   await check(node)
   await checkOthers(node)
 })
@@ -158,10 +95,10 @@ const NPM = `npm() {
   esac
 }`
 
-test('formats: the former format is refused untouched, and the command in the hint gets its files', async ({
+test('formats: format 5 is refused untouched, and the command in the hint gets its files', async ({
   skip,
 }) => {
-  const dataDir = unpack(FORMAT - 1)
+  const dataDir = unpack(5)
   const before = exactTree(dataDir)
   const { code, stderr } = await runCli(['start', '--data-dir', dataDir])
   expect(code).toBe(1)

@@ -18,6 +18,15 @@ export const STATE_MESSAGES = TYPES.filter((type) => type instanceof protobuf.Ty
   message: (wire as Record<string, unknown>)[type.name] as wire.Message<unknown>,
 }))
 
+/** Each value of each enum, like `NodeKind 1`, with its word in TypeScript. */
+export const STATE_WORDS: [value: string, word: string][] = TYPES.filter(
+  (type) => type instanceof protobuf.Enum,
+).flatMap((type) =>
+  generator
+    .wordsOf(type)
+    .map(([word, number]: [string, number]) => [`${type.name} ${number}`, word]),
+)
+
 /** Values of a message as decoding gives them: a field with `omit_default` is missing, and never has its default. */
 export function stateValues(type: protobuf.Type | protobuf.Enum): fc.Arbitrary<unknown> {
   if (type instanceof protobuf.Enum) {
