@@ -109,6 +109,7 @@ describe('usage errors', () => {
       "unknown command 'upgrade'",
       'the program does not update itself; see docs/how-to/update.md',
     ],
+    ['unshare x', "unknown command 'unshare'", 'did you mean: dps-node share rm x'],
     ['upload a', "unknown command 'upload'", 'did you mean: dps-node put a'],
     [
       'node invite',
