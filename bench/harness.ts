@@ -148,17 +148,19 @@ export interface NodeOptions {
   api?: string
   /** The program, if it isn't that of this clone. */
   bin?: string | undefined
+  /** The words that start this clone's program. @default this Node.js and `bin` */
+  program?: readonly string[]
 }
 
 export async function startNode(options: NodeOptions = {}): Promise<BenchNode> {
   const dataDir = options.dataDir ?? tempPath('node')
   const { prefix = [], listen = '/ip4/127.0.0.1/tcp/0', api = '127.0.0.1:0' } = options
-  const { bin = BIN } = options
-  const args = [bin, 'start', '--json', '--data-dir', dataDir, '--api', api, '--no-mdns']
+  const { bin = BIN, program = [process.execPath, bin] } = options
+  const args = ['start', '--json', '--data-dir', dataDir, '--api', api, '--no-mdns']
   args.push('--listen', listen, '--log-level', process.env.BENCH_LOG ?? 'error')
   for (const addr of options.bootstrap ?? []) args.push('--bootstrap', addr)
   const startedAt = performance.now()
-  const [command, ...rest] = [...prefix, process.execPath, ...args] as [string, ...string[]]
+  const [command, ...rest] = [...prefix, ...program, ...args] as [string, ...string[]]
   const child = spawn(command, rest, {
     stdio: ['ignore', 'pipe', 'inherit'],
     env: { ...process.env, ...options.env },

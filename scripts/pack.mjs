@@ -1,7 +1,8 @@
 /**
  * Packs what is in `dist/` now, and prints the path of the tarball. `npm run package` builds first.
  *
- *   node scripts/pack.mjs [FOLDER]   writes the tarball there, or into the current folder
+ *   node scripts/pack.mjs [FOLDER]   writes the tarball and the executable there, or into the current folder
+ *   … --no-executable                only the tarball, which needs no download
  *
  * The program is bundled, so the package needs a shorter `package.json` than the repository. npm packs a staging
  * folder that has one. See docs/decisions/0030-short-list-of-dependencies.md.
@@ -11,7 +12,9 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
 import { EXTERNAL } from './bundled.mjs'
+import { buildExecutable } from './executable/build.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 /** Fields of `package.json` that only concern a clone. */
@@ -31,6 +34,11 @@ function publishedManifest() {
   }
 }
 
+const { values, positionals } = parseArgs({
+  options: { 'no-executable': { type: 'boolean' } },
+  allowPositionals: true,
+})
+const folder = positionals[0] ?? '.'
 const staging = mkdtempSync(join(tmpdir(), 'dps-staging-'))
 try {
   const manifest = publishedManifest()
@@ -41,9 +49,14 @@ try {
   }
   // Through a shell, because npm is a batch file on Windows.
   const name = execSync('npm pack --loglevel error', { cwd: staging, encoding: 'utf8' }).trim()
-  const tarball = resolve(process.argv[2] ?? '.', name)
+  const tarball = resolve(folder, name)
   cpSync(join(staging, name), tarball)
   console.log(tarball)
 } finally {
   rmSync(staging, { recursive: true, force: true })
+}
+if (!values['no-executable']) {
+  const path = buildExecutable(folder)
+  // Scripts take stdout as the path of the tarball.
+  console.error(path ? `built ${path}` : 'no executable: npm has no Node.js for this system')
 }

@@ -176,7 +176,7 @@ function say(line) {
 try {
   let tarball = args[0]
   if (tarball === undefined) {
-    const packing = ['run', '--silent', 'package', '--', folder]
+    const packing = ['run', '--silent', 'package', '--', folder, '--no-executable']
     tarball = run('npm', packing, { cwd: ROOT }).toString().trim()
     say(`packed ${tarball}: ${statSync(tarball).size} bytes`)
   }

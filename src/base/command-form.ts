@@ -9,16 +9,40 @@ export interface CommandForm {
   program: string
   /** ` --data-dir DIR` or ` --node URL`. Empty if a command finds the node without it. */
   nodeFlag: string
+  /** Only if the program is the single executable. `system` is for example `Linux x64`. */
+  executable?: { path: string; system: string }
 }
 
 /** The form for an installed program and the default data directory. */
 export const PLAIN_FORM: CommandForm = { program: 'dps-node', nodeFlag: '' }
 
 /**
- * Whether the program is in the `PATH`. If not, a command for another machine must say that it belongs in a clone:
- * elsewhere, `npx` would fetch whatever package has this name, and give it the arguments.
+ * Whether a command for another machine must say that it belongs in a clone. Elsewhere, `npx` would fetch whatever
+ * package has this name, and give it the arguments.
  */
-export const isInstalled = ({ program }: CommandForm) => program === PLAIN_FORM.program
+export const needsClone = ({ program, executable }: CommandForm) =>
+  executable === undefined && program !== PLAIN_FORM.program
+
+/** The form for a machine that gets the program as {@link howToGetProgram} says. */
+export function formOfNewMachine({ program, executable }: CommandForm): CommandForm {
+  if (executable === undefined) return { program, nodeFlag: '' }
+  return { program: executable.path.endsWith('.exe') ? '.\\dps-node' : './dps-node', nodeFlag: '' }
+}
+
+/** The shortest way to get the program onto another machine: a text that ends with a command. */
+export function howToGetProgram({ executable }: CommandForm): [text: string, command: string] {
+  if (executable === undefined) {
+    return [
+      'if dps-node is not there yet, copy it as one file, which a clone on the same system builds',
+      'npm run package',
+    ]
+  }
+  const { path, system } = executable
+  return [
+    `dps-node is one file; if that machine runs ${system} too, copy it there`,
+    `scp "${path}" HOST:dps-node${path.endsWith('.exe') ? '.exe' : ''}`,
+  ]
+}
 
 const QUOTED = `'[^']*'|"[^"]*"`
 const WORD = String.raw`(?:${QUOTED}|\\.|[^\s'",;\\])+`

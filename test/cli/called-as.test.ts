@@ -38,6 +38,13 @@ test('called as: a service names the installed command, or else the whole path',
   expect(calledAs({ script, cwd: '/', env: { PATH } })).toBe('dps-node')
 })
 
+test('called as: the executable is named as it was typed, and never after `node`', () => {
+  const launch = { script: '/opt/dps/dps-node', cwd: '/opt/dps', env: { PATH: '/usr/bin' } }
+  expect(calledAs({ ...launch, typed: './dps-node' })).toBe('./dps-node')
+  expect(calledAs({ ...launch, typed: launch.script })).toBe(launch.script)
+  expect(calledAs({ ...launch, typed: launch.script, env: { PATH: '/opt/dps' } })).toBe('dps-node')
+})
+
 test("signals: npm's copy of a Ctrl-C is no second one", () => {
   let [nowMs, heard] = [0, 0]
   const listener = withoutEchoes(

@@ -43,7 +43,7 @@ const ONE_NODE_PAGES = [
   ...howTo('webdav devices sync recovery purge history minio disks update'),
 ]
 /** Each has a test of its own below. */
-const OTHER_PAGES = ['README.md', 'docs/tutorial/getting-started.md', ...howTo('s3 mount')]
+const OTHER_PAGES = ['README.md', 'docs/tutorial/getting-started.md', ...howTo('s3 mount install')]
 
 const PATIENT = { timeoutMs: 60_000 }
 

@@ -25,7 +25,9 @@ beforeAll(async () => {
   await ensureBuilt()
   const folder = mkdtempSync(join(tmpdir(), 'dps-packing-'))
   const script = join(ROOT, 'scripts/pack.mjs')
-  tarball = execFileSync(process.execPath, [script, folder], { encoding: 'utf8' }).trim()
+  tarball = execFileSync(process.execPath, [script, folder, '--no-executable'], {
+    encoding: 'utf8',
+  }).trim()
   return () => rmSync(folder, { recursive: true })
 })
 

@@ -83,8 +83,8 @@ export function hasLine(output: string, line: string): boolean {
 }
 
 export interface PageInit {
-  /** Nodes by name. Commands start in the home directory. */
-  nodes: Record<string, { dataDir: string; home: string }>
+  /** Nodes by name. Commands start in the home directory, after the words of `prefix`. */
+  nodes: Record<string, { dataDir: string; home: string; prefix?: readonly string[] }>
   /** Replaces what this machine doesn't have, for example `/mnt` or a fixed port, in the text of the page. */
   adapt?: (page: string) => string
 }
@@ -98,7 +98,7 @@ export async function runPage(page: string, { nodes, adapt }: PageInit): Promise
   for (const block of commandBlocks(adapt?.(text) ?? text).flatMap(steps)) {
     if (block.notRun !== undefined) continue
     const name = block.on ?? Object.keys(nodes)[0]!
-    const { dataDir, home } = nodes[name]!
+    const { dataDir, home, prefix = [] } = nodes[name]!
     const commands = completeWords(block.commands, seen)
     if (block.savedAs !== undefined) {
       writeFileSync(join(home, block.savedAs), `${commands}\n`)
@@ -123,7 +123,7 @@ export async function runPage(page: string, { nodes, adapt }: PageInit): Promise
     let problem: string | undefined
     do {
       if (problem !== undefined) await sleep(REPEAT_PAUSE_MS)
-      const { code, output } = await run([...command, commands], { cwd: home, env })
+      const { code, output } = await run([...prefix, ...command, commands], { cwd: home, env })
       seen += output
       const missing = block.output.find((line) => !hasLine(output, line))
       const hasFailed = code !== 0 && !mayFail

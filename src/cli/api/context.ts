@@ -4,6 +4,8 @@ import {
   type CommandForm,
   completeCommands,
   DpsError,
+  isSingleExecutable,
+  ownExecutable,
   shellWord,
   toDpsError,
 } from '../../base/index.js'
@@ -121,7 +123,7 @@ export class CommandContext {
   /** How the user has to type a command for the same node. */
   get commandForm(): CommandForm {
     const { program, nodeFlag } = this.#hints
-    return { program, nodeFlag }
+    return { program, nodeFlag, ...(isSingleExecutable() && { executable: ownExecutable() }) }
   }
 
   get json(): boolean {

@@ -1,9 +1,10 @@
 /** The `cluster` commands. They call the API and print its answers. */
 
-import { DpsError, isInstalled, shellWord } from '../../base/index.js'
+import { DpsError, shellWord } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { ClusterStatusResponse, MemberOutcome } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
+import { noteNewMachine } from '../api/new-machine.js'
 import { tilde, usageError } from '../output/errors.js'
 import {
   count,
@@ -107,10 +108,7 @@ export const clusterInvite: CliCommand = async (context, _, options) => {
   context.line(answer.token)
   const who = answer.uses === 1 ? 'one node' : `${answer.uses} nodes`
   context.note(`lets ${who} join until ${localTime(answer.expires)}; keep it secret`)
-  const where = isInstalled(context.commandForm) ? '' : ' in a clone of dps-node,'
-  context.note(
-    `on the other machine,${where} start a node and give it this token: dps-node cluster join TOKEN`,
-  )
+  noteNewMachine(context, 'start a node and give it this token', 'cluster join TOKEN')
 }
 
 export const invitationList: CliCommand = async (context) => {

@@ -1,8 +1,9 @@
 /** `device invite`, `device ls` and `device rm`. */
-import { DpsError, isInstalled } from '../../base/index.js'
+import { DpsError } from '../../base/index.js'
 import type { Device } from '../../contract/index.js'
 import { noteCreated, plain } from '../access/users.js'
 import type { CliCommand } from '../api/context.js'
+import { noteNewMachine } from '../api/new-machine.js'
 import { localMinute, localTime, shown } from '../output/format.js'
 import { pairJson, pairLine } from './format.js'
 
@@ -27,8 +28,7 @@ export const deviceInvite: CliCommand = async (context, _, options) => {
     context.line(code)
     const until = localTime(device!.expiresAtMs)
     context.noteAsIs(`lets one device ${rightsOf(device!)}; use it by ${until}, and keep it secret`)
-    const where = isInstalled(context.commandForm) ? '' : ' in a clone of dps-node,'
-    context.note(`on the other computer,${where} run: dps-node device join CODE`)
+    noteNewMachine(context, 'run', 'device join CODE')
   }
   if (isLocalOnly) {
     context.note('warning: the nodes listen only on loopback, so other computers cannot connect')

@@ -1,21 +1,14 @@
 /** `mount` shows the cluster as a folder of this machine. */
 
 import { randomUUID } from 'node:crypto'
-import {
-  closeSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  statSync,
-  writeSync,
-} from 'node:fs'
+import { closeSync, mkdirSync, readdirSync, readFileSync, statSync, writeSync } from 'node:fs'
 import { access, constants } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { DpsError, delay, toDpsError } from '../../base/index.js'
 import { ApiClient, isAlive, readApiFile } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { checkDataFormat } from '../api/node-process.js'
+import { ownCommand } from '../api/own-command.js'
 import { entryAt, readStateOf } from '../api/paths.js'
 import { tilde, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
@@ -62,8 +55,7 @@ export const mount: CliCommand = async (context, [given], options) => {
     logPath,
     env: { [LOG_FILE_VARIABLE]: logPath },
     server: [
-      process.execPath,
-      realpathSync(process.argv[1]!),
+      ...ownCommand(),
       'mount',
       '--data-dir',
       resolve(dataDir),

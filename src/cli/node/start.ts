@@ -1,5 +1,5 @@
 /** `start` runs a node until a signal or `dps-node stop` ends it. */
-import { commandIn, DpsError, isInstalled, raceSignal } from '../../base/index.js'
+import { commandIn, DpsError, needsClone, raceSignal } from '../../base/index.js'
 import { findRunningNode, isDevice } from '../../client/index.js'
 import { envNameOf, packageVersion, type Settings, saveSetting } from '../../config/index.js'
 import type { DpsNode } from '../../node/index.js'
@@ -131,7 +131,7 @@ async function announceReady(context: CommandContext, node: DpsNode): Promise<vo
   lines.push(...columns(next), '')
   const bootstrap = mode === 'cluster_only' ? undefined : bootstrapAddress(addrs)
   if (bootstrap !== undefined) {
-    const where = isInstalled(form) ? '' : ' in their clone'
+    const where = needsClone(form) ? ' in their clone' : ''
     lines.push(
       `To fetch what you publish, without joining your drive, others start${where} with:`,
       `  ${form.program} --bootstrap ${bootstrap}`,

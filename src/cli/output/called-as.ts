@@ -6,6 +6,8 @@ import { shellWord } from '../../base/index.js'
 export interface Launch {
   /** Absolute path of the script, with its symbolic links: `process.argv[1]`. */
   script: string
+  /** For the single executable: its name as it was typed, `process.argv0`. */
+  typed?: string | undefined
   cwd: string
   env: Readonly<Record<string, string | undefined>>
 }
@@ -13,7 +15,7 @@ export interface Launch {
 const INSTALLED = /[\\/]node_modules[\\/]dps-node[\\/]bin[\\/]dps-node\.cjs$/
 
 /** Returns the words that start this program in a shell, for example `npx dps-node`. */
-export function calledAs({ script, cwd, env }: Launch): string {
+export function calledAs({ script, typed, cwd, env }: Launch): string {
   if (env.DPS_COMMAND) return env.DPS_COMMAND
   // npm extends the PATH, but only for this process.
   if (isStartedByNpm(env)) return 'npx dps-node'
@@ -21,6 +23,7 @@ export function calledAs({ script, cwd, env }: Launch): string {
   if (folders.some((folder) => path.resolve(cwd, folder) === path.dirname(script))) {
     return pathWord(path.basename(script))
   }
+  if (typed !== undefined) return pathWord(typed)
   // A service, and the command that npm installs on Windows, start the script inside the package.
   if (INSTALLED.test(script) && folders.some((each) => existsSync(path.join(each, 'dps-node')))) {
     return 'dps-node'

@@ -1,6 +1,6 @@
 /** The streams, environment and signals of the process. Tests pass their own. */
 import type { Readable, Writable } from 'node:stream'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, isSingleExecutable, toDpsError } from '../../base/index.js'
 import { calledAs, isStartedByNpm } from './called-as.js'
 
 export type OutStream = Writable & { isTTY?: boolean; columns?: number }
@@ -35,7 +35,12 @@ export function processIo(): Io {
     stderr: process.stderr,
     env: process.env,
     cwd: process.cwd(),
-    program: calledAs({ script: process.argv[1]!, cwd: process.cwd(), env: process.env }),
+    program: calledAs({
+      script: process.argv[1]!,
+      typed: isSingleExecutable() ? process.argv0 : undefined,
+      cwd: process.cwd(),
+      env: process.env,
+    }),
     hasBattery: async () => (await import('./battery.js')).hasBattery(),
     onSignal(given) {
       const listener = isStartedByNpm(process.env) ? withoutEchoes(given) : given

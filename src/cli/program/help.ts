@@ -1,5 +1,6 @@
 /** The lists of commands: `--help` has those of daily use, and `help all` has all of them by subject. */
 import { Command, Help } from 'commander'
+import { isSingleExecutable } from '../../base/index.js'
 import { columns } from '../output/format.js'
 
 const START_HERE = [
@@ -20,6 +21,7 @@ export function firstHelp(program: string): string {
   const more = [
     [`${program} help all`, 'all commands, and the options that they share'],
     [`${program} help put`, 'the options of one command, with an example'],
+    ...(isSingleExecutable() ? [[`${program} --licenses`, 'the licences of its parts']] : []),
   ]
   const indented = (rows: string[][]) => columns(rows).map((line) => `  ${line}`)
   return [

@@ -1,11 +1,11 @@
 /** `service install`, `service remove`: the system's service manager runs the node or the device. */
-import { realpath } from 'node:fs/promises'
 import { userInfo } from 'node:os'
 import { type AbortOptions, DpsError, delay } from '../../base/index.js'
 import { findRunningNode, isDevice, type RunningNode } from '../../client/index.js'
 import { HOW_TO_LET_OTHERS_IN } from '../access/shares.js'
 import { type CliCommand, type CommandContext, dataDirFlag } from '../api/context.js'
 import { processUsing } from '../api/node-process.js'
+import { ownCommand } from '../api/own-command.js'
 import { stopNode } from '../node/status.js'
 import { tilde, usageError } from '../output/errors.js'
 import { Launchd } from './launchd.js'
@@ -23,7 +23,7 @@ export const serviceInstall: CliCommand = async (context, _args, options) => {
   const service = await managerOf(context, user)
   const { dataDir } = context.settings
   const kind = isDevice(dataDir) ? 'device' : 'node'
-  const program = await installedProgram()
+  const program = installedCommand()
   // For the node of another user, only the service manager knows the state.
   const isOwn = user === undefined || user === userInfo().username
   if (isOwn && !(await service.isRunning()) && (await findRunningNode(dataDir)) !== undefined) {
@@ -32,7 +32,7 @@ export const serviceInstall: CliCommand = async (context, _args, options) => {
       hint: 'stop it, then install the service: dps-node stop',
     })
   }
-  const command = [process.execPath, program, 'start', ...dataDirArguments(dataDir)]
+  const command = [...program, 'start', ...dataDirArguments(dataDir)]
   const notes = await service.install(command)
   const onWait = () => context.note(`note: the ${kind} is starting; Ctrl-C ends only this wait`)
   const found = isOwn ? await untilReady(dataDir, { signal: context.signal, onWait }) : undefined
@@ -100,9 +100,9 @@ async function managerOf(
 }
 
 /** @throws FAILED_PRECONDITION when this program lies in npx's cache, which npm may empty */
-async function installedProgram(): Promise<string> {
-  const program = await realpath(process.argv[1]!)
-  if (!/[\\/]_npx[\\/]/.test(program)) return program
+function installedCommand(): string[] {
+  const command = ownCommand()
+  if (!/[\\/]_npx[\\/]/.test(command.at(-1)!)) return command
   throw new DpsError('FAILED_PRECONDITION', 'npx keeps this program only for a while', {
     hint: 'install its package with npm install -g, then repeat the command without npx',
   })

@@ -2,7 +2,7 @@
 
 import { homedir, userInfo } from 'node:os'
 import { join } from 'node:path'
-import { windowsWord } from '../../base/index.js'
+import { asNodeFlags, windowsWord } from '../../base/index.js'
 import { LOG_BYTES_MAX, LOG_FILE_VARIABLE } from '../output/log-rotation.js'
 import {
   type ManagerInit,
@@ -57,7 +57,7 @@ export class TaskScheduler implements ServiceManager {
   async install(command: readonly string[]): Promise<string[]> {
     await this.#end()
     await setFile(this.#keeperPath, keeperText(command, this.#logPath))
-    const task = taskText(this.#user, [command[0]!, this.#keeperPath])
+    const task = taskText(this.#user, [command[0]!, ...asNodeFlags(), this.#keeperPath])
     // `schtasks` expects UTF-16 with a byte order mark.
     await setFile(this.path, Buffer.from(`\ufeff${task}`, 'utf16le'))
     await this.#schtasks.must(['/Create', '/TN', this.#name, '/XML', this.path, '/F'])

@@ -4,6 +4,7 @@ import type { Settings } from '../../config/index.js'
 import type { DevicePartInit } from '../../device/index.js'
 import { PairFiles, pairsWatcher } from '../../sync/index.js'
 import type { CommandContext } from '../api/context.js'
+import { ownCommand } from '../api/own-command.js'
 import { machineName, pairFilesOf } from './select.js'
 
 export async function syncOfDevice(
@@ -46,7 +47,8 @@ export function superviseSync(context: CommandContext, log: Settings['log']): ()
 async function processesOf(context: CommandContext, log: Settings['log']) {
   const { spawn } = await import('node:child_process')
   const { dataDir, network } = context.settings
-  const words = [process.argv[1]!, 'sync', 'run', '--data-dir', dataDir, '--log-level', log.level]
+  const [program, ...script] = ownCommand()
+  const words = [...script, 'sync', 'run', '--data-dir', dataDir, '--log-level', log.level]
   const env = {
     ...context.io.env,
     DPS_NODE: '',
@@ -59,7 +61,7 @@ async function processesOf(context: CommandContext, log: Settings['log']) {
   return {
     files: new PairFiles(dataDir),
     spawn: (id: string) =>
-      spawn(process.execPath, [...words, '--serve', id], {
+      spawn(program, [...words, '--serve', id], {
         env,
         stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
         windowsHide: true,

@@ -8,7 +8,7 @@
  */
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { extname, join } from 'node:path'
 import { type CommandForm, DpsError, PLAIN_FORM } from '../../base/index.js'
 import type { AccessControl } from '../access/access-control.js'
 import { seesEverything } from '../access/principal.js'
@@ -80,11 +80,17 @@ export function commandFormRoute(form = PLAIN_FORM): Route {
 }
 
 /** The paths of this machine may tell the name of its user. */
-function withoutPaths({ program, nodeFlag }: CommandForm): CommandForm {
+function withoutPaths({ program, nodeFlag, executable }: CommandForm): CommandForm {
   const isGeneral = /^(npx dps-node|(node |\.\/)?bin[/\\]dps-node\.cjs)$/.test(program)
   return {
     program: isGeneral ? program : PLAIN_FORM.program,
     nodeFlag: nodeFlag === '' ? '' : ' --data-dir DIR',
+    ...(executable && {
+      executable: {
+        ...executable,
+        path: `dps-node${extname(executable.path) === '.exe' ? '.exe' : ''}`,
+      },
+    }),
   }
 }
 

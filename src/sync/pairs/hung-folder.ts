@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process'
-import { type AbortOptions, DpsError, raceSignal } from '../../base/index.js'
+import { type AbortOptions, asNodeFlags, DpsError, raceSignal } from '../../base/index.js'
 
 /** Enough for a network drive that has slept. */
 const ANSWER_MS = 10_000
@@ -12,7 +12,7 @@ const PROBE = `console.log(); try { require('node:fs').statfsSync(process.argv[1
  * @throws FAILED_PRECONDITION if it hangs
  */
 export async function expectAnswer(local: string, { signal }: AbortOptions): Promise<void> {
-  const child = spawn(process.execPath, ['-e', PROBE, local], {
+  const child = spawn(process.execPath, [...asNodeFlags(), '-e', PROBE, local], {
     env: {},
     stdio: ['ignore', 'pipe', 'ignore'],
     windowsHide: true,

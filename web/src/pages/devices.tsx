@@ -1,6 +1,6 @@
 /** The computers and phones that use the drive without being members: their state, and how another one joins. */
 import { type FormEvent, useState } from 'react'
-import { isInstalled } from '../../../src/base/command-form'
+import { formOfNewMachine, needsClone } from '../../../src/base/command-form'
 import { removeToken } from '../api/account'
 import {
   type AppDevice,
@@ -18,7 +18,7 @@ import { addressOf } from '../state/place'
 import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
-import { Command } from '../ui/command'
+import { GetProgram } from '../ui/command'
 import { CopiedText } from '../ui/copied-text'
 import { AddressNote, ForOthers, LanLine } from '../ui/for-others'
 import { formatTimeInSentence, plural } from '../ui/format'
@@ -281,19 +281,20 @@ function Steps({ invitation: { code, device, isLocalOnly }, joinedName }: StepsP
         <h2>{joinedName} has joined</h2>
         <p>
           To keep it running, also after a restart, run there:{' '}
-          <Command words="service install" isElsewhere />
+          <code>{formOfNewMachine(form).program} service install</code>
         </p>
       </div>
     )
   }
   return (
     <div className="link-box add-device">
-      <h2>Run this on the other computer{isInstalled(form) ? '' : ', in a clone of dps-node'}</h2>
-      <CopiedText name="command" text={`${form.program} device join ${code}`} />
+      <h2>Run this on the other computer{needsClone(form) && ', in a clone of dps-node'}</h2>
+      <CopiedText name="command" text={`${formOfNewMachine(form).program} device join ${code}`} />
       <p className="muted small">
         It works once, until {formatTimeInSentence(device?.expiresAtMs ?? 0)}, and is shown only
         now. Keep it secret.
       </p>
+      <GetProgram />
       {isLocalOnly && (
         <p className="note warn">
           The nodes listen only on their own machine, so other computers can’t connect.

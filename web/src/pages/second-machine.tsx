@@ -1,7 +1,7 @@
 /** Explains how another machine joins: with a command, or a QR code that contains it. */
 
 import { lazy, Suspense, useState } from 'react'
-import { isInstalled } from '../../../src/base/command-form'
+import { formOfNewMachine, needsClone } from '../../../src/base/command-form'
 import {
   createInvitation,
   type Invitation,
@@ -13,7 +13,7 @@ import { report, sentenceOf } from '../state/actions'
 import { useCommandForm } from '../state/commands'
 import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
-import { Command } from '../ui/command'
+import { GetProgram } from '../ui/command'
 import { copyText } from '../ui/copy-text'
 import { formatTime, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -41,7 +41,8 @@ export function SecondMachine() {
     invitation ? LOOK_EVERY_MS : 0,
   )
   const form = useCommandForm()
-  const command = invitation && `${form.program} cluster join ${invitation.token}`
+  const { program } = formOfNewMachine(form)
+  const command = invitation && `${program} cluster join ${invitation.token}`
   if (invitation && joined) {
     return (
       <div className="second" role="status">
@@ -63,22 +64,15 @@ export function SecondMachine() {
           <li>
             <span>1</span>
             <div>
-              {isInstalled(form) ? (
-                <>
-                  On the other computer, run <Command isElsewhere />
-                </>
-              ) : (
-                <>
-                  On the other computer, in a clone of dps-node, run{' '}
-                  <code>npm ci && npm start</code>
-                </>
-              )}
+              On the other computer, {needsClone(form) && 'in a clone of dps-node, '}run{' '}
+              <code>{needsClone(form) ? 'npm ci && npm start' : program}</code>
+              <GetProgram />
             </div>
           </li>
           <li>
             <span>2</span>
             <div>
-              Then, in a second terminal {isInstalled(form) ? 'there' : 'in that clone'}
+              Then, in a second terminal {needsClone(form) ? 'in that clone' : 'there'}
               {command ? (
                 <CopiedCommand text={command} />
               ) : (

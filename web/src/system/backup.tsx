@@ -1,6 +1,6 @@
 /** The vaults, with their state and snapshots. `#system/backup/new` sets one up. Only for admins. */
 import { useState } from 'react'
-import { isInstalled } from '../../../src/base/command-form'
+import { needsClone } from '../../../src/base/command-form'
 import { ApiError } from '../api/rpc'
 import {
   listSnapshots,
@@ -193,7 +193,7 @@ function Snapshots({ vault }: { vault: Vault }) {
             {' · '}
           </>
         )}
-        On any machine{!isInstalled(form) && ', in a clone of dps-node'}, the 24 words and access to
+        On any machine{needsClone(form) && ', in a clone of dps-node'}, the 24 words and access to
         the store bring the files back: <Command words={restoreWords(vault)} isElsewhere />
       </p>
     </>
