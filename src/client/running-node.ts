@@ -1,7 +1,8 @@
-/** Finds the node that runs on a data directory. */
+/** Tells what a data directory is, and finds the node that runs on it. */
 import { existsSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
+import { checkVersionFile, FEATURE_LEVEL } from '../base/index.js'
 
 export interface RunningNode {
   url: string
@@ -72,4 +73,20 @@ function answers(url: string): Promise<boolean> {
 /** Whether the data directory is that of a device, which runs no node. */
 export function isDevice(dataDir: string): boolean {
   return existsSync(join(dataDir, 'device.json'))
+}
+
+export function hasDataDir(dataDir: string): boolean {
+  return existsSync(join(dataDir, 'version.json'))
+}
+
+/**
+ * Does without the store, which most commands don't load.
+ *
+ * @returns the feature level of the directory
+ * @throws FAILED_PRECONDITION for another format
+ */
+export function checkDataFormat(dataDir: string): number {
+  if (!hasDataDir(dataDir)) return FEATURE_LEVEL
+  const text = readFileSync(join(dataDir, 'version.json'), 'utf8')
+  return checkVersionFile(text, dataDir, { isDevice: isDevice(dataDir) })
 }

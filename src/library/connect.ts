@@ -1,15 +1,8 @@
 /** Finds a node in the same ways as the commands do. */
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import {
-  type AbortOptions,
-  checkVersionFile,
-  DpsError,
-  refuseNewerData,
-  toDpsError,
-} from '../base/index.js'
+import { type AbortOptions, DpsError, refuseNewerData, toDpsError } from '../base/index.js'
 import {
   ApiClient,
+  checkDataFormat,
   findRunningNode,
   isDevice,
   isNodeUrl,
@@ -90,8 +83,7 @@ async function remote(
 async function local(dataDir: string): Promise<ApiClient> {
   if (isDevice(dataDir)) {
     // The link writes the device's list of nodes.
-    const version = readFileSync(join(dataDir, 'version.json'), 'utf8')
-    refuseNewerData(dataDir, checkVersionFile(version, dataDir, { isDevice: true }))
+    refuseNewerData(dataDir, checkDataFormat(dataDir))
     const { DeviceLink } = await import('../device/index.js')
     const { bootstrap: addrs, mdns } = (await loadSettings({ dataDir })).network
     const link = DeviceLink.open(dataDir, { addrs, mdns })

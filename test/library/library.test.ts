@@ -15,6 +15,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { pathToFileURL } from 'node:url'
 import { beforeAll, expect, test, vi } from 'vitest'
+import { FORMAT } from '../../src/base/index.js'
 import { joinCluster } from '../../src/device/index.js'
 import {
   connect,
@@ -218,11 +219,7 @@ test('library: on a device, connect uses its cluster', async () => {
   expect(await peer.read('/from-laptop')).toEqual(BYTES)
   await client.close()
   await expect(client.node.id({})).rejects.toThrow()
-  const version = join(device, 'version.json')
-  writeFileSync(
-    version,
-    JSON.stringify({ ...JSON.parse(readFileSync(version, 'utf8')), level: 999 }),
-  )
+  writeFileSync(join(device, 'version.json'), JSON.stringify({ dataFormat: FORMAT, level: 999 }))
   await refused(connect({ dataDir: device }), 'FAILED_PRECONDITION')
 })
 

@@ -13,6 +13,7 @@ import {
   ApiClient,
   type ApiClientInit,
   findRunningNode,
+  hasDataDir,
   isDevice,
   type RunningNode,
   trustedBy,
@@ -25,7 +26,7 @@ import { columns, fittedColumns, localTime, peerPrefixes, shown } from '../outpu
 import { completeHint, type HintContext } from '../output/hints.js'
 import type { Io, Output } from '../output/io.js'
 import { ProgressBar } from '../output/progress.js'
-import { awaitNode, hasDataDir, processUsing } from './node-process.js'
+import { awaitNode, processUsing } from './node-process.js'
 
 export type Operand = string | string[] | undefined
 export type Options = Readonly<Record<string, unknown>>

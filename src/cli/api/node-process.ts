@@ -1,15 +1,14 @@
-/** Tells what a data directory is, and waits for the process that uses it. */
+/** Checks a data directory for a command, and waits for the process that uses it. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   type AbortOptions,
-  checkVersionFile,
   DpsError,
   delay,
   FEATURE_LEVEL,
   refuseNewerData,
 } from '../../base/index.js'
-import { findRunningNode, isDevice, type RunningNode } from '../../client/index.js'
+import { checkDataFormat, findRunningNode, isDevice, type RunningNode } from '../../client/index.js'
 import { tilde } from '../output/errors.js'
 
 export interface AwaitOptions extends AbortOptions {
@@ -62,22 +61,6 @@ export async function processUsing(dataDir: string): Promise<number | undefined>
   if (!existsSync(join(dataDir, 'lock'))) return undefined
   const { DataDir } = await import('../../store/index.js')
   return DataDir.processUsing(dataDir)
-}
-
-export function hasDataDir(dataDir: string): boolean {
-  return existsSync(join(dataDir, 'version.json'))
-}
-
-/**
- * Does without the store, which most commands don't load.
- *
- * @returns the feature level of the directory
- * @throws FAILED_PRECONDITION for another format
- */
-export function checkDataFormat(dataDir: string): number {
-  if (!hasDataDir(dataDir)) return FEATURE_LEVEL
-  const text = readFileSync(join(dataDir, 'version.json'), 'utf8')
-  return checkVersionFile(text, dataDir, { isDevice: isDevice(dataDir) })
 }
 
 /**

@@ -8,9 +8,8 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { DpsError } from '../../base/index.js'
-import { findRunningNode } from '../../client/index.js'
+import { findRunningNode, hasDataDir } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { hasDataDir } from '../api/node-process.js'
 import { columns, humanBytes } from '../output/format.js'
 
 const MIB = 1024 * 1024

@@ -1,6 +1,7 @@
 /** `config show|get|set|check`. */
 import { readFile } from 'node:fs/promises'
 import type { DpsError } from '../../base/index.js'
+import { hasDataDir } from '../../client/index.js'
 import {
   configPathOf,
   formatSetting,
@@ -16,7 +17,6 @@ import {
   shownValue,
 } from '../../config/index.js'
 import { type CliCommand, noDataDirError } from '../api/context.js'
-import { hasDataDir } from '../api/node-process.js'
 import { reportOf, tilde } from '../output/errors.js'
 import { checkMode } from './start.js'
 

@@ -1,10 +1,9 @@
 /** `init` creates the data directory. */
 import { writeFile } from 'node:fs/promises'
 import { DpsError } from '../../base/index.js'
-import { findRunningNode } from '../../client/index.js'
+import { findRunningNode, hasDataDir } from '../../client/index.js'
 import { configPathOf, defaultConfigFile, type Settings } from '../../config/index.js'
 import type { CliCommand } from '../api/context.js'
-import { hasDataDir } from '../api/node-process.js'
 import { tilde } from '../output/errors.js'
 
 export const init: CliCommand = async (context) => {

@@ -1,8 +1,8 @@
 /** `reset` deletes the data of a node. Before that, it names the files whose only copy is here. */
 import { toDpsError } from '../../base/index.js'
+import { hasDataDir } from '../../client/index.js'
 import { DataDir } from '../../store/index.js'
 import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
-import { hasDataDir } from '../api/node-process.js'
 import { tilde } from '../output/errors.js'
 import { count, someOf } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
