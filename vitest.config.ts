@@ -71,7 +71,7 @@ const projects = [
     isolate: false,
     // `.ci/run` gives the simulations little more than the CPU time that other tests leave.
     testTimeout: 3_600_000,
-    hookTimeout: 3_600_000,
+    hookTimeout: 600_000,
   },
 ]
 

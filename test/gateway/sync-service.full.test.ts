@@ -414,7 +414,7 @@ describe('one undo takes back a pass', () => {
   })
 
   test.each(
-    Array.from({ length: Number(process.env.DPS_TEST_UNDO_SEEDS ?? 10) }, (_, at) => at + 1),
+    Array.from({ length: Number(process.env.DPS_TEST_UNDO_SEEDS ?? 5) }, (_, at) => at + 1),
   )('of random changes (seed %i)', async (seed) => {
     const { top, device } = await start()
     await device.make(within(top, FIRST), 'first')

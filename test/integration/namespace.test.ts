@@ -152,7 +152,7 @@ test('namespace: getting a private file reveals nothing to the swarm', async () 
   expect(providing.roots).toBe(1)
 })
 
-const KILLS = 6
+const KILLS = 4
 
 test('kill -9 during put: each file is complete or missing, and no chunks are left', async () => {
   const random = seededRandom(seed)

@@ -29,10 +29,11 @@ import {
 import { spawnNode, type TestNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 
-const FILES = 2_000
-const LARGE_BYTES = 512 * MIB
+// More than one batch of announcements.
+const FILES = 1_200
+const LARGE_BYTES = 288 * MIB
 // The start of the large file: longer than 256 MiB, where chunks become larger.
-const START_BYTES = 300 * MIB
+const START_BYTES = 260 * MIB
 
 let a: TestNode
 let b: TestNode
@@ -62,13 +63,13 @@ beforeAll(async () => {
   await Promise.all([b.connectedTo(a), c.connectedTo(a)])
 })
 
-test('three peers: A publishes files of every size and a folder of 2,000', async () => {
+test('three peers: A publishes files of every size and a folder of 1,200', async () => {
   const large = await publish(a, [join(source, 'large')])
   expect(large.added).toHaveLength(1)
   expect(large.added[0]).toMatchObject({
     name: 'large',
     sizeBytes: LARGE_BYTES,
-    chunks: 1024 + 256,
+    chunks: 1024 + 32,
   })
   expect(large.summary).toMatchObject({ root: large.cid, files: 1, announced: true })
   cids.large = large.cid

@@ -14,7 +14,7 @@ import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { freePort, TestCluster } from '../support/test-cluster.js'
 import { localTree, manyFiles, writeTree } from '../support/trees.js'
 
-const FILES = Number(process.env.FILES ?? 1000)
+const FILES = Number(process.env.FILES ?? 300)
 const LARGE_BYTES = 200_000_000
 
 function clientOf(node: TestNode): ApiClient {

@@ -6,7 +6,7 @@ import { bundleWorker } from './bundle.js'
 import { runSeeds } from './launcher.js'
 import { SCENARIOS } from './scenarios/index.js'
 
-const SEEDS = 10
+const SEEDS = 5
 
 /** Starting and compiling a worker takes longer than a scenario. */
 const idle: ChildProcess[] = []

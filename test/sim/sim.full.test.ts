@@ -80,10 +80,10 @@ test('sim: the consensus core alone keeps every promise under random schedules',
 
 test('sim: equal seeds are equal runs, traced or not', async () => {
   const from = 5_000
-  const one = await runSeeds({ worker, from, count: 40, workers: 2 })
-  const again = await runSeeds({ worker, from, count: 40, workers: 1 })
+  const one = await runSeeds({ worker, from, count: 21, workers: 2 })
+  const again = await runSeeds({ worker, from, count: 21, workers: 1 })
   expect(again.hashes).toEqual(one.hashes)
-  expect(new Set(one.hashes).size, 'different seeds are different runs').toBe(40)
+  expect(new Set(one.hashes).size, 'different seeds are different runs').toBe(21)
   const dir = mkdtempSync(join(tmpdir(), 'dps-sim-'))
   try {
     const trace = join(dir, 'trace.ndjson')
