@@ -43,9 +43,10 @@ const staging = mkdtempSync(join(tmpdir(), 'dps-staging-'))
 try {
   const manifest = publishedManifest()
   writeFileSync(join(staging, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`)
-  // npm applies the exclusions.
+  // npm applies the exclusions. Simulations that run meanwhile replace their files, so those can't even be copied.
+  const filter = (path) => path !== join(ROOT, 'dist', 'sim')
   for (const name of manifest.files.filter((name) => !name.startsWith('!'))) {
-    cpSync(join(ROOT, name), join(staging, name), { recursive: true })
+    cpSync(join(ROOT, name), join(staging, name), { recursive: true, filter })
   }
   // Through a shell, because npm is a batch file on Windows.
   const name = execSync('npm pack --loglevel error', { cwd: staging, encoding: 'utf8' }).trim()

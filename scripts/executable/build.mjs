@@ -70,7 +70,7 @@ function filesIn(folder) {
   return fs
     .readdirSync(join(ROOT, folder), { recursive: true })
     .map((name) => `${folder}/${name.replaceAll(sep, '/')}`)
-    .filter((path) => fs.statSync(join(ROOT, path)).isFile())
+    .filter((path) => fs.statSync(join(ROOT, path), { throwIfNoEntry: false })?.isFile())
 }
 
 /** What the bundles load from other packages, with the compiled modules of this system only. */

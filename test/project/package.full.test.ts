@@ -173,9 +173,11 @@ test('package: the build puts a null before leading spreads, and never into a te
 function installAlone(): string {
   const folder = tempDir('dps-alone-')
   const home = join(folder, 'node_modules', 'dps-node')
+  // Simulations that run meanwhile replace their files.
+  const filter = (path: string) => path !== join(ROOT, 'dist', 'sim')
   for (const name of ['bin', 'dist', 'package.json']) {
     mkdirSync(home, { recursive: true })
-    cpSync(join(ROOT, name), join(home, name), { recursive: true })
+    cpSync(join(ROOT, name), join(home, name), { recursive: true, filter })
   }
   const queue = [...EXTERNAL]
   const linked = new Set<string>()
