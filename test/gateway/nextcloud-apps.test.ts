@@ -342,6 +342,12 @@ describe('other clients', () => {
     expect(await sha1Of('/ann/sums')).toEqual(sums)
     expect(await filesOnIos(await list('/ann/sums'))).toEqual(before)
 
+    // The node hashes one level. So this file is like one that was written during the listing.
+    await upload('/ann/sums/sub/c')
+    await put('sub/c', 'new')
+    const deep = await list('/ann/sums', { ...RCLONE, depth: '2' }, prop('oc:checksums'))
+    expect([deep.status, deep.text]).toEqual([503, expect.stringContaining('sub/c has no SHA-1')])
+
     await put('a', 'six')
     for (const type of ['sha1', 'md5']) {
       const { status, headers } = await send('PATCH', `${HOME}/ann/sums/a`, {

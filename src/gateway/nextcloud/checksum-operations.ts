@@ -4,6 +4,7 @@ import { hashContent, UPLOAD_HASH_TYPES } from '../../drive/index.js'
 import { openOptionsOf } from '../routes/byte-transfer.js'
 import { DavError } from '../webdav/errors.js'
 import { keyOf, namedIn, type WantedProperties } from '../webdav/properties.js'
+import type { EntryCheck } from '../webdav/property-operations.js'
 import { type DavRequest, headerOf, notFound, sendStatus, statOf } from '../webdav/request.js'
 import { OC } from '../webdav/xml.js'
 
@@ -42,11 +43,16 @@ export async function prepareChecksums(
   request: DavRequest,
   wanted: WantedProperties,
   depth: number,
-): Promise<void> {
-  if (!headerOf(request, 'user-agent')?.startsWith('rclone/')) return
-  if (!namedIn(wanted).some((property) => keyOf(property) === `${OC} checksums`)) return
+): Promise<EntryCheck | undefined> {
+  if (!headerOf(request, 'user-agent')?.startsWith('rclone/')) return undefined
+  if (!namedIn(wanted).some((property) => keyOf(property) === `${OC} checksums`)) return undefined
   const info = await statOf(request, request.path)
   if (info?.kind === 'file' ? info.sha1 === undefined : info && depth > 0) await awaitSha1(request)
+  // A file may have been written meanwhile.
+  return ({ kind, sha1, path }) => {
+    if (kind === 'file' && sha1 === undefined)
+      throw new DpsError('UNAVAILABLE', `${path} has no SHA-1 yet`, { hint: 'try again' })
+  }
 }
 
 /**
@@ -69,10 +75,11 @@ async function awaitSha1(request: DavRequest): Promise<void> {
   const deadline = new Deadline(WAIT_MS, late, call.options)
   const unhashed = await deadline.race(work).finally(() => deadline.clear())
   if (unhashed === undefined) return
-  const withoutChecksums = 'use rclone with --webdav-vendor other, and without --checksum'
+  // With that vendor alone, rclone would compare only sizes.
+  const withoutChecksums = 'use rclone with --webdav-vendor other --ignore-times'
   if (unhashed.why === 'unreadable')
     throw new DpsError('UNAVAILABLE', `${unhashed.path} has no SHA-1 yet, and can't be read now`, {
-      hint: `try again later, or ${withoutChecksums}`,
+      hint: `if it is lost, remove it; else try again later, or ${withoutChecksums}`,
     })
   throw new DavError(409, `${unhashed.path} has no SHA-1 yet, and its bytes are in a vault`, {
     hint: `${withoutChecksums}; or let the node download such files once: --header X-Recalculate-Hash:SHA1`,

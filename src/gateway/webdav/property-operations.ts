@@ -47,15 +47,22 @@ const XML_TYPE = 'application/xml; charset=utf-8'
 /** One entry can have many properties, so a page of entries is not kept as a whole. */
 const WRITTEN_CHARACTERS = 64 * 1024
 
+/** Throws if an entry must not be sent as it is. That ends the answer. */
+export type EntryCheck = (info: PathInfo) => void
+
 /** @param prepare called before the entry is read */
 export async function propfind(
   request: DavRequest,
-  prepare?: (request: DavRequest, wanted: WantedProperties, depth: number) => Promise<void>,
+  prepare?: (
+    request: DavRequest,
+    wanted: WantedProperties,
+    depth: number,
+  ) => Promise<EntryCheck | undefined>,
 ): Promise<void> {
   const { call, path } = request
   const depth = levelsOf(request)
   const wanted = wantedIn(await readDocument(request, 'propfind'))
-  await prepare?.(request, wanted, depth)
+  const check = await prepare?.(request, wanted, depth)
   const info = await statOf(request, path)
   if (info === undefined) throw notFound(path)
   const isListing = depth > 0 && info.kind === 'directory'
@@ -65,7 +72,15 @@ export async function propfind(
     })
   }
   if (isListing) await call.memory.reserveAnswer(LISTING_BYTES, call.options)
-  await sendProperties(request, wanted, treeOf(request, info, isListing ? depth : 0))
+  const pages = treeOf(request, info, isListing ? depth : 0)
+  await sendProperties(request, wanted, check === undefined ? pages : checked(pages, check))
+}
+
+async function* checked(pages: AsyncIterable<PathInfo[]>, check: EntryCheck) {
+  for await (const page of pages) {
+    page.forEach(check)
+    yield page
+  }
 }
 
 /** The depth of a PROPFIND. @throws DavError */
