@@ -49,6 +49,8 @@ export interface RunOptions {
   cwd?: string
   /** A command that becomes the program, see {@link SpawnOptions}. */
   prefix?: readonly string[]
+  /** The program. @default that of this clone */
+  bin?: string
   /** Starts the built program also for a command that could run in this process. */
   ownProcess?: boolean
 }

@@ -1,10 +1,12 @@
-/** Vaults that a program of another format has written. */
+/** Vaults that a program of another format, or of a higher feature level, has written. */
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { FORMAT } from '../../src/base/index.js'
+import { FEATURE_LEVEL, FORMAT } from '../../src/base/index.js'
 import { Encrypter } from '../../src/vault/format/age.js'
 import { keyObject, recipientOf } from '../../src/vault/format/keys.js'
+import { sealBlob } from '../../src/vault/repository/packer.js'
+import { UnlockedVault } from '../../src/vault/repository/unlocked-vault.js'
 import { startPeer } from '../support/nodes.js'
 import { tempDir } from '../support/temp.js'
 import { exactTree } from '../support/trees.js'
@@ -41,4 +43,25 @@ test('a vault of another format is refused untouched, but one added key prevents
     }
     expect(exactTree(location)).toEqual(before)
   }
+})
+
+test('a node that was set back to an older program leaves a vault with a newer snapshot alone', async () => {
+  const home = await Home.with({ a: 'one' })
+  const { location } = home.place
+  const address = { location, endpoint: '', region: '', ca: '' }
+  const init = { address, login: undefined, words: home.words, indexPath: tempDir() }
+  const vault = await UnlockedVault.open(init, {})
+  await vault.close()
+  const last = vault.choose({})
+  const newer = { ...last, sequence: last.sequence + 1, level: FEATURE_LEVEL + 1 }
+  const object = await sealBlob('snapshots', vault.keys[0]!.key, Buffer.from(JSON.stringify(newer)))
+  writeFileSync(join(location, object.name), Buffer.concat(object.pieces))
+
+  await home.put({ b: 'two' })
+  const before = exactTree(location)
+  for (const command of ['run', 'check', 'prune --force', 'take-over v']) {
+    const { stdout, stderr } = await home.run(`vault ${command}`)
+    expect(stdout + stderr, command).toContain('needs a newer dps-node')
+  }
+  expect(exactTree(location)).toEqual(before)
 })
