@@ -654,7 +654,10 @@ export class ApiClient {
       }
     } catch (thrown) {
       if (signal?.aborted) throw signal.reason
-      throw this.#explain(upload.sourceError ?? thrown)
+      // A source that comes over the network fails with the same codes as the connection to the node.
+      throw upload.sourceError === undefined
+        ? this.#explain(thrown)
+        : toDpsError(upload.sourceError)
     } finally {
       await upload.close()
     }

@@ -10,7 +10,8 @@ import { DpsError } from '../base/index.js'
  * - a stream of Node.js or the web, or any other iterable of bytes or strings
  * - `{ path }`: a file or folder of this machine. The node reads a folder itself, so it must run on this machine
  *
- * A bare string is refused, because it could be a text or a path. Bytes must not change until the call has ended.
+ * A bare string is refused, because it could be a text or a path. Bytes must not change until the call has ended. A stream
+ * or a generator serves one call: to try again, make a new one.
  */
 export type UploadSource =
   | ArrayBufferView
@@ -23,6 +24,9 @@ export type UploadSource =
   | { path: string | URL }
 
 const PIECE_BYTES = 1024 * 1024
+
+/** Streams and iterators that a call has taken. They would give another call only their rest. */
+const taken = new WeakSet<object>()
 
 interface OpenedBytes {
   bytes: AsyncIterable<Uint8Array>
@@ -63,11 +67,14 @@ function ofBytes(bytes: Uint8Array): OpenedBytes {
 
 function ofStream(stream: AsyncIterable<unknown> | Iterable<unknown>): OpenedBytes {
   const isOfNode = stream instanceof Readable
+  const isRead = isOfNode ? stream.readableEnded : Readable.isDisturbed(stream as Readable)
   // It would replace a file with an empty one.
-  if (isOfNode ? stream.readableEnded : Readable.isDisturbed(stream as Readable))
+  if (isRead || taken.has(stream))
     throw new DpsError('INVALID_ARGUMENT', 'the stream was read already')
-  // An error before the first read would end the process. The loop below throws it.
-  if (isOfNode) stream.on('error', () => {})
+  if ('next' in stream || 'pipe' in stream) taken.add(stream)
+  // Before the first read, a stream with a `data` listener would lose bytes, and an error would end the process. The
+  // loop below throws that error.
+  if (isOfNode) stream.pause().on('error', () => {})
   async function* pieces() {
     for await (const piece of stream) {
       if (piece instanceof Uint8Array) yield piece

@@ -60,6 +60,7 @@ test.each<[string, () => UploadSource]>([
   ['a Blob', () => new Blob([TEXT])],
   ['a text', () => ({ text: TEXT })],
   ['a stream of Node.js', () => createReadStream(localFile())],
+  ['a stream that flows', () => Readable.from([BYTES]).on('data', () => {})],
   ['a stream of strings', () => Readable.from(['grü', 'ße'])],
   ['a web stream', () => new Blob([TEXT]).stream()],
   ['a list of pieces', () => [BYTES.subarray(0, 3), BYTES.subarray(3)]],
@@ -78,10 +79,15 @@ test.each<[string, () => UploadSource]>([
 test('library: a wrong source is refused, and the file at the path stays', async () => {
   await peer.put(BYTES, '/kept')
   const [used, usedWeb] = [Readable.from([BYTES]), new Blob([TEXT]).stream()]
-  await Promise.all([peer.publish(used), peer.publish(usedWeb)])
+  const usedIterator = [BYTES].values()
+  await Promise.all([used, usedWeb, usedIterator].map((source) => peer.publish(source)))
+  const cut = new Readable({
+    read: () => void cut.destroy(Object.assign(new Error('aborted'), { code: 'ECONNRESET' })),
+  })
+  await expect(peer.put(cut, '/kept')).rejects.toMatchObject({ message: 'aborted' })
   // @ts-expect-error It could be a text or a path.
   await refused(peer.put('photo.jpg', '/kept'), 'INVALID_ARGUMENT')
-  for (const wrong of [undefined, 5, {}, [1], used, usedWeb])
+  for (const wrong of [undefined, 5, {}, [1], used, usedWeb, usedIterator, cut])
     await refused(peer.put(wrong as never, '/kept'), 'INVALID_ARGUMENT')
   const missing = join(tempDir(), 'missing')
   await refused(peer.put({ path: missing }, '/kept'), 'NOT_FOUND')
