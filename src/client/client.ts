@@ -489,7 +489,8 @@ export class ApiClient {
    * Nothing is published if the source fails, or `signal` aborts before all bytes are sent.
    *
    * @throws INVALID_ARGUMENT for a wrong source or option, RESOURCE_EXHAUSTED if the node's disk is full, and the error of
-   * the source as a `DpsError`. FAILED_PRECONDITION if entries of a folder were left out: the others are stored
+   * the source as a `DpsError`. FAILED_PRECONDITION if entries of a folder were left out, or changed while they were read:
+   * the others are stored
    */
   async publish(source: UploadSource, options: UploadOptions = {}): Promise<PublishResult> {
     const { bytes, folder, sizeBytes, name } = await openSource(source)

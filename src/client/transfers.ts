@@ -32,7 +32,7 @@ export function splitOptions<T extends TransferOptions<never>>(options: T) {
  * Reads all events. Returns the summary, and the last entry that was added.
  *
  * @param sizeBytes of the source, if it is known
- * @throws FAILED_PRECONDITION if entries were left out
+ * @throws FAILED_PRECONDITION if entries were left out, or changed while they were read
  */
 export async function outcomeOf<Event extends PublishEvent | PutEvent>(
   events: AsyncIterable<Event>,
@@ -42,14 +42,17 @@ export async function outcomeOf<Event extends PublishEvent | PutEvent>(
   let summary: { sizeBytes: number; failed: number } | undefined
   let added: unknown
   let problem: string | undefined
+  let changed: string | undefined
   for await (const each of events) {
     await onEvent?.(each)
     const { event }: PublishEvent | PutEvent = each
     if (event.case === 'summary') summary = event.value
     else if (event.case === 'added') added = event.value
-    else if (event.case === 'notice' && event.value.code !== 'SKIPPED')
-      problem ??= event.value.message
-    else if (event.case === 'progress') {
+    else if (event.case === 'notice') {
+      const { code, message } = event.value
+      if (code === 'CHANGED') changed ??= message
+      else if (code !== 'SKIPPED') problem ??= message
+    } else if (event.case === 'progress') {
       const { doneBytes, totalBytes } = event.value
       onProgress?.({ doneBytes, totalBytes: sizeBytes ?? (totalBytes || undefined) })
     }
@@ -58,6 +61,11 @@ export async function outcomeOf<Event extends PublishEvent | PutEvent>(
   if (summary.failed > 0) {
     const what = `all was stored but ${plural(summary.failed, 'entry', 'entries')}: ${problem}`
     throw new DpsError('FAILED_PRECONDITION', what)
+  }
+  if (changed !== undefined) {
+    throw new DpsError('FAILED_PRECONDITION', `the folder was stored, but ${changed}`, {
+      hint: 'store it again when no program writes to it',
+    })
   }
   onProgress?.({ doneBytes: summary.sizeBytes, totalBytes: summary.sizeBytes })
   return { summary, added }

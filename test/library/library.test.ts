@@ -16,6 +16,7 @@ import { Readable } from 'node:stream'
 import { pathToFileURL } from 'node:url'
 import { beforeAll, expect, test, vi } from 'vitest'
 import { FORMAT } from '../../src/base/index.js'
+import { outcomeOf } from '../../src/client/transfers.js'
 import { joinCluster } from '../../src/device/index.js'
 import {
   connect,
@@ -117,6 +118,18 @@ test('library: a local file keeps its name and time, and a folder its entries', 
   const { mtimeNs } = statSync(file, { bigint: true })
   expect(entry).toMatchObject({ path: '/album/local.txt', mtimeNs })
   if (process.platform !== 'win32') expect(entry!.mode).toBe(0o600)
+})
+
+test('library: a folder is no success if a file changed while it was read', async () => {
+  const outcome = (code: string) => {
+    const events = [
+      { event: { case: 'notice', value: { code, message: 'a', path: 'a' } } },
+      { event: { case: 'summary', value: { sizeBytes: 1, failed: 0 } } },
+    ]
+    return outcomeOf(Readable.from(events), {}, undefined)
+  }
+  await outcome('SKIPPED')
+  await refused(outcome('CHANGED'), 'FAILED_PRECONDITION')
 })
 
 test('library: transfers report their progress up to the last byte', async () => {
