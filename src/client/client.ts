@@ -434,6 +434,10 @@ export class ApiClient {
 
   async #download(url: string, options: DownloadOptions, cid?: string): Promise<Download> {
     const { offset = 0, length, signal } = options
+    for (const [name, bytes = 0] of Object.entries({ offset, length })) {
+      if (!Number.isSafeInteger(bytes) || bytes < 0)
+        throw new DpsError('INVALID_ARGUMENT', `the ${name} ${bytes} is not a number of bytes`)
+    }
     const headers: Record<string, string> = { [ACCEPT_ERROR_HEADER]: 'accept' }
     if (cid !== undefined) headers['if-match'] = `"${cid}"`
     const ranged = offset > 0 || length !== undefined
@@ -459,6 +463,11 @@ export class ApiClient {
     if (length === 0 || statusCode === 416) {
       response.resume()
       return { cid: sent, sizeBytes, lengthBytes: 0, body: noBytes() }
+    }
+    if (statusCode === 200 && (offset > 0 || bodyBytes > (length ?? bodyBytes))) {
+      response.destroy()
+      const what = `a proxy at ${this.url} ignores ranges, so a part of a file can't be read`
+      throw new DpsError('FAILED_PRECONDITION', what)
     }
     return {
       cid: sent,

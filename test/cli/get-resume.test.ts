@@ -1,6 +1,6 @@
 /** `get` and `cat` keep their progress, with a real node in this process. */
 import * as fs from 'node:fs'
-import { Agent } from 'node:http'
+import { Agent, OutgoingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -175,12 +175,13 @@ test('it waits while this machine has no network', async () => {
 
 test('it fails if a proxy answers a range with the whole file', async () => {
   const { line, get } = await remote()
-  const { download } = ApiClient.prototype
-  const spy = vi.spyOn(ApiClient.prototype, 'download').mockImplementation(function (
-    this: ApiClient,
-    cid,
+  const { setHeader } = OutgoingMessage.prototype
+  const spy = vi.spyOn(OutgoingMessage.prototype, 'setHeader').mockImplementation(function (
+    this: OutgoingMessage,
+    name,
+    value,
   ) {
-    return download.call(this, cid)
+    return name === 'range' ? this : setHeader.call(this, name, value)
   })
   onTestFinished(() => spy.mockRestore())
   line.cutEvery(MIB, 1)

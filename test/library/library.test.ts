@@ -148,6 +148,8 @@ test('library: transfers report their progress up to the last byte', async () =>
   expect(readFileSync(target).equals(LARGE)).toBe(true)
   const range = await peer.readStream('/large', { offset: MIB, length: 3 })
   expect(Buffer.concat(await range.toArray())).toEqual(LARGE.subarray(MIB, MIB + 3))
+  for (const wrong of [{ offset: -1 }, { offset: 0.5 }, { length: Number.NaN }])
+    await refused(peer.read('/large', wrong), 'INVALID_ARGUMENT')
 })
 
 test('library: save replaces a file only with force, and only by a whole one', async () => {

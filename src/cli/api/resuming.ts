@@ -1,5 +1,4 @@
 /** A download that goes on after a cut, at the byte where it was. */
-import { DpsError } from '../../base/index.js'
 import type { ApiClient, Download, DownloadOptions } from '../../client/index.js'
 import type { LastingNode } from './lasting-node.js'
 
@@ -23,16 +22,9 @@ export function resuming(
   const end = offset + (options?.length ?? Number.POSITIVE_INFINITY)
   const body = node.stream(async function* (client) {
     const range = { ...options, offset, ...(Number.isFinite(end) && { length: end - offset }) }
-    const { body, sizeBytes, lengthBytes } = first ?? (await open(client, range))
+    const { body } = first ?? (await open(client, range))
     first = undefined
-    const isRangeIgnored = offset > 0 && lengthBytes === sizeBytes
     for await (const piece of body) {
-      // Thrown in the loop, which then closes the body.
-      if (isRangeIgnored)
-        throw new DpsError(
-          'FAILED_PRECONDITION',
-          `a proxy at ${client.url} ignores ranges, so the download can't go on`,
-        )
       offset += piece.length
       yield piece
     }
