@@ -35,11 +35,17 @@ export async function saveStream(
 ): Promise<void> {
   const path = resolve(given)
   await saveFile(path, { force }, async (temporary) => {
-    if (!force && statOf(path) !== undefined) {
+    const former = statOf(path)
+    if (!force && former !== undefined) {
       const hint = 'replace it with the option `force`'
       throw new DpsError('ALREADY_EXISTS', `${path} exists`, { hint })
     }
-    const file = await open(temporary, 'wx')
+    // A private file stays private.
+    const file = await open(
+      temporary,
+      'wx',
+      former?.isFile() ? (former.mode & 0o777) | 0o600 : 0o666,
+    )
     try {
       await writeFile(file, await download())
     } finally {

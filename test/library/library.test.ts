@@ -167,6 +167,7 @@ test('library: save replaces a file only with force, and only by a whole one', a
   expect(readFileSync(target)).toEqual(BYTES)
   await peer.save('/new', target, { force: true })
   expect(readFileSync(target).equals(LARGE)).toBe(true)
+  if (process.platform !== 'win32') expect(statSync(target).mode & 0o777).toBe(0o600)
   expect(readdirSync(join(target, '..'))).toEqual(['local.txt'])
 })
 
