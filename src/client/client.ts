@@ -561,6 +561,8 @@ export class ApiClient {
    */
   changes(options: ChangesOptions = {}): Promise<DriveChanges> & AsyncIterable<DriveChange> {
     const opening = openChanges(this.namespace, options)
+    // The loop may begin later. An unhandled rejection would end the process.
+    opening.catch(() => {})
     return Object.assign(opening, {
       async *[Symbol.asyncIterator]() {
         yield* await opening

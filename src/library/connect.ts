@@ -32,16 +32,21 @@ export interface RemoteNodeOptions extends AbortOptions {
  * Connects to a node that runs, and checks that it answers. Call `close` on the client at the end.
  *
  * With neither `url` nor `dataDir`, the environment decides, as for commands: `DPS_NODE` with `DPS_TOKEN`, `DPS_CA` and
- * `DPS_SHARED_KEY`, else `DPS_PATH`.
+ * `DPS_SHARED_KEY`, else `DPS_PATH`. The token in a node's data directory lasts until the node stops: then connect again.
  *
  * @throws UNAVAILABLE with the reason NODE_NOT_RUNNING or NODE_UNREACHABLE, UNAUTHENTICATED if the token is refused or the
- * certificate is not trusted, INVALID_ARGUMENT for a malformed `url` or a missing token, FAILED_PRECONDITION if a newer
- * program has used the device's data directory
+ * certificate is not trusted, INVALID_ARGUMENT for a malformed `url`, or if only one of `url` and `token` is given,
+ * FAILED_PRECONDITION if a newer program has used the device's data directory
  */
 export async function connect(
   options: LocalNodeOptions | RemoteNodeOptions = {},
 ): Promise<ApiClient> {
   const { signal } = options
+  if ('token' in options && !('url' in options))
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      "a token needs a url: without one, the client has the owner's rights",
+    )
   const named = 'url' in options || options.dataDir ? options : (fromEnvironment() ?? options)
   const client = await ('url' in named ? remote(named, signal) : local(dataDirOf(named)))
   try {

@@ -1,6 +1,6 @@
 /** A whole peer inside another program. */
 import { DpsError } from '../base/index.js'
-import { ApiClient } from '../client/index.js'
+import { ApiClient, isDevice } from '../client/index.js'
 import { loadSettingsWithSources, parseSettingValue } from '../config/index.js'
 import { createNode, type DpsNode } from '../node/index.js'
 
@@ -41,7 +41,7 @@ export class EmbeddedPeer extends ApiClient {
  * warnings and errors, to stderr. Like any node, it listens for peers on all interfaces and looks for them with mDNS.
  *
  * @throws INVALID_ARGUMENT for an unknown setting or a wrong value, FAILED_PRECONDITION if the data directory is in use or
- * a port is taken, DATA_LOSS if stored data is damaged
+ * that of a device, or a port is taken; DATA_LOSS if stored data is damaged
  */
 export async function startPeer(options: EmbeddedPeerOptions): Promise<EmbeddedPeer> {
   // Otherwise the peer would take over ~/.dps.
@@ -51,6 +51,12 @@ export async function startPeer(options: EmbeddedPeerOptions): Promise<EmbeddedP
     given.map(([key, value]) => [key, parseSettingValue(key, value)]),
   )
   const { settings, sources } = await loadSettingsWithSources({ dataDir: options.dataDir, flags })
+  // The peer would keep its files in a cluster of its own, which no command opens.
+  if (isDevice(settings.dataDir)) {
+    throw new DpsError('FAILED_PRECONDITION', `${settings.dataDir} belongs to a device`, {
+      hint: 'use its drive with connect(), or choose another dataDir',
+    })
+  }
   const isUnset = (key: string) => sources.get(key) === 'default'
   if (isUnset('network.listen')) settings.network.listen = ['/ip4/0.0.0.0/tcp/0']
   if (isUnset('api.listen')) settings.api.listen = '127.0.0.1:0'

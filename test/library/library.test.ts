@@ -209,7 +209,10 @@ test('library: changes begin at the await, and go on from a position', async () 
   expect(await first(peer.changes({ since: changes.since }))).toMatchObject({ kind: 'added' })
   expect(await first(peer.changes({ since: added.position }))).toMatchObject({ kind: 'removed' })
   expect(await first(peer.changes({ since: 'other:1' }))).toMatchObject({ kind: 'reset' })
-  await refused(peer.changes({ since: 'yesterday' }), 'INVALID_ARGUMENT')
+  const wrong = peer.changes({ since: 'yesterday' })
+  // Meanwhile nobody handles its error.
+  await peer.node.id({})
+  await refused(first(wrong), 'INVALID_ARGUMENT')
 })
 
 test('library: connect finds a node by its data directory, its address or the environment', async () => {
@@ -229,6 +232,7 @@ test('library: connect finds a node by its data directory, its address or the en
   })
   await refused(connect({ url, token: 'wrong' }), 'UNAUTHENTICATED')
   await refused(connect({ url: 'nas:4180', token }), 'INVALID_ARGUMENT')
+  await refused(connect({ dataDir, token }), 'INVALID_ARGUMENT')
 })
 
 test('library: on a device, connect uses its cluster', async () => {
@@ -241,6 +245,7 @@ test('library: on a device, connect uses its cluster', async () => {
   expect(await peer.read('/from-laptop')).toEqual(BYTES)
   await client.close()
   await expect(client.node.id({})).rejects.toThrow()
+  await refused(startPeer({ dataDir: device, settings }), 'FAILED_PRECONDITION')
   writeFileSync(join(device, 'version.json'), JSON.stringify({ dataFormat: FORMAT, level: 999 }))
   await refused(connect({ dataDir: device }), 'FAILED_PRECONDITION')
 })
