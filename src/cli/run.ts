@@ -135,8 +135,10 @@ async function execute(invocation: Invocation, context: RunContext): Promise<num
   }
   const name = pathOf(command).join(' ')
   const nodeUrl = globals.node ?? io.env.DPS_NODE
+  // Pairs keep their state there, also if their node is elsewhere.
+  const usesDataDir = !nodeUrl || name.startsWith('sync')
   // Before the settings are read: those of another format may look invalid.
-  if (!nodeUrl && !FOR_ANY_FORMAT.test(name)) await admitCommand(name, dataDirOf(source))
+  if (usesDataDir && !FOR_ANY_FORMAT.test(name)) await admitCommand(name, dataDirOf(source))
   // Commands that correct the settings must also run if these are invalid.
   const loaded: LoadedSettings = spec.lenient
     ? await loadSettingsWithSources(source).catch(() => loadDefaults(source))

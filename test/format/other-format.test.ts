@@ -2,7 +2,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { FORMAT, parseStamp, protocolId } from '../../src/base/index.js'
+import { FEATURE_LEVEL, FORMAT, parseStamp, protocolId } from '../../src/base/index.js'
 import { findNode } from '../../src/device/search.js'
 import { decodeToken, encodeToken } from '../../src/metadata/members/calls-codec.js'
 import { MountJournal } from '../../src/mount/journal.js'
@@ -23,6 +23,18 @@ async function ok(dataDir: string, command: string): Promise<void> {
   const { code, stderr } = await run(dataDir, command)
   expect(code, `${command}: ${stderr}`).toBe(0)
 }
+
+test('beside a node of a higher feature level, commands only call it', async () => {
+  const { dataDir, node } = await startPeer('a')
+  const stamp = { dataFormat: FORMAT, level: FEATURE_LEVEL + 1 }
+  writeFileSync(join(dataDir, 'version.json'), JSON.stringify(stamp))
+  const env = { DPS_TOKEN: node.api.token }
+  for (const command of ['reset --force', `sync add ${tempDir()} /a --node ${node.api.url}`]) {
+    const { stderr } = await cli([...command.split(' '), '--data-dir', dataDir], { env })
+    expect(stderr, command).toContain('needs a newer dps-node')
+  }
+  await ok(dataDir, 'ls /')
+})
 
 describe.each([1, FORMAT + 1])('format %i', (format) => {
   const said = `has format ${format}`

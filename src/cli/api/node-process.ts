@@ -20,6 +20,8 @@ export interface AwaitOptions extends AbortOptions {
 
 const POLL_MS = 25
 const NOTICED_MS = 1_000
+/** Commands that write into a node's data directory themselves, or stop the node in order to open it. */
+const CHANGES_DATA_DIR = /^(start|sync|config|reset|service install)/
 
 /**
  * As {@link findRunningNode}. But while another process uses the data directory (a node that starts or stops,
@@ -73,7 +75,7 @@ export async function processUsing(dataDir: string): Promise<number | undefined>
 export async function admitCommand(command: string, dataDir: string): Promise<void> {
   const level = checkDataFormat(dataDir)
   const ofDevice = isDevice(dataDir)
-  if (ofDevice || /^(start|sync|config)/.test(command)) refuseNewerData(dataDir, level)
+  if (ofDevice || CHANGES_DATA_DIR.test(command)) refuseNewerData(dataDir, level)
   if (!ofDevice || level >= FEATURE_LEVEL) return
   const { DataDir } = await import('../../store/index.js')
   // On a full disk, the commands that free space must still run. The next command tries again.
