@@ -19,6 +19,26 @@ async function addKey({ words, place }: Home, stamp: string): Promise<void> {
   writeFileSync(join(place.location, keyObject({ wrapped }).name), wrapped)
 }
 
+test('a newer snapshot that this program cannot decode is not taken for a damaged one', async () => {
+  const home = await Home.with({ a: 'one' })
+  const { location } = home.place
+  const address = { location, endpoint: '', region: '', ca: '' }
+  const init = { address, login: undefined, words: home.words, indexPath: tempDir() }
+  const vault = await UnlockedVault.open(init, {})
+  await vault.close()
+  const newer = JSON.stringify({ level: FEATURE_LEVEL + 1, blocks: ['of another form'] })
+  const object = await sealBlob('snapshots', vault.keys[0]!.key, Buffer.from(newer))
+  writeFileSync(join(location, object.name), Buffer.concat(object.pieces))
+
+  const before = exactTree(location)
+  for (const command of ['prune --force --abandoned', 'take-over v', `snapshots ${location}`]) {
+    const { stdout, stderr } = await home.run(`vault ${command}`)
+    expect(stdout + stderr, command).toContain('needs a newer dps-node')
+  }
+  expect(exactTree(location)).toEqual(before)
+  expect((await home.restore()).tree).toMatchObject({ 'files/a': 'one' })
+})
+
 test('a vault of another format is refused untouched, but one added key prevents no restore', async () => {
   const home = await Home.with({ a: 'one' })
   const { location } = home.place

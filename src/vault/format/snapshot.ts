@@ -1,5 +1,6 @@
 /** A snapshot names one sealed state. It is written last, so the vault has everything that it refers to. */
 import * as z from 'zod/mini'
+import { newerData } from '../../base/index.js'
 import { type Block, parseBlock, parseNote } from '../../chain/index.js'
 import { damagedObject, hashInName } from './envelope.js'
 
@@ -56,13 +57,16 @@ export interface VaultSnapshot extends SnapshotFields {
   storedAtMs: number
 }
 
-/** @throws DATA_LOSS */
+/** @throws DATA_LOSS, or the error of `newerData` if only a newer program can decode it */
 export function decodeSnapshot(
   { name, storedAtMs }: { name: string; storedAtMs: number },
   bytes: Buffer,
 ): VaultSnapshot {
+  let level: number | undefined
   try {
-    const fields = FIELDS.parse(JSON.parse(bytes.toString()))
+    const json = JSON.parse(bytes.toString())
+    level = FIELDS.shape.level.parse(json.level)
+    const fields = FIELDS.parse(json)
     return {
       ...fields,
       name,
@@ -71,7 +75,7 @@ export function decodeSnapshot(
       block: parseBlock(parseNote(fields.blocks.at(-1)!).text),
     }
   } catch (cause) {
-    throw damagedObject(name, cause)
+    throw newerData('the vault', level) ?? damagedObject(name, cause)
   }
 }
 

@@ -2,9 +2,10 @@
 import {
   type AbortOptions,
   DpsError,
+  newerData,
   readAhead,
-  refuseNewerData,
   SerialQueue,
+  toDpsError,
 } from '../../base/index.js'
 import { type NewPage, type PageName, TreeWalk } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
@@ -370,14 +371,16 @@ export class Repository extends VaultObjects {
    * Reads the snapshots of the last listing. The oldest is first. `unreadable` has the names of the damaged ones.
    *
    * @param options.onRefusal without it, a snapshot that the store refuses ends the call
-   * @param options.onlyReads without it, a snapshot of a newer program ends the call: it may need unknown objects
+   * @param options.onNewer without it, a snapshot of a newer program ends the call: it may need unknown objects
    */
   async snapshots({
     onRefusal,
-    onlyReads = false,
+    onNewer = (error) => {
+      throw error
+    },
     ...options
   }: AbortOptions & {
-    onlyReads?: boolean
+    onNewer?(error: DpsError): void
     onRefusal?(name: string, error: DpsError): void
   }): Promise<{
     snapshots: VaultSnapshot[]
@@ -390,11 +393,15 @@ export class Repository extends VaultObjects {
         snapshots.push(await this.snapshot(name, options))
       } catch (error) {
         if (onRefusal && isRefusal(error)) return onRefusal(name, error)
-        unlessDamaged(error)
+        if (toDpsError(error).reason === 'OTHER_FORMAT') onNewer(toDpsError(error))
+        else unlessDamaged(error)
         unreadable.push(name)
       }
     })
-    if (!onlyReads) for (const { level } of snapshots) refuseNewerData('the vault', level)
+    for (const { level } of snapshots) {
+      const error = newerData('the vault', level)
+      if (error !== undefined) onNewer(error)
+    }
     return { snapshots: snapshots.sort(compareSnapshots), unreadable }
   }
 

@@ -3,7 +3,6 @@
 import {
   type AbortOptions,
   DpsError,
-  newerData,
   otherFormat,
   refuseNewerData,
   shellWord,
@@ -98,9 +97,10 @@ export class UnlockedVault {
       await vault.#readKeys(address, words, options)
       await vault.repository.list('snapshots', options)
       const onRefusal = (name: string, error: DpsError) => vault.#refused.set(name, error)
-      const found = await vault.repository.snapshots({ ...options, onRefusal, onlyReads: true })
-      for (const { level } of found.snapshots)
-        vault.formatError ??= newerData(`the vault at ${address.location}`, level)
+      const onNewer = (error: DpsError) => {
+        vault.formatError ??= error
+      }
+      const found = await vault.repository.snapshots({ ...options, onRefusal, onNewer })
       return Object.assign(vault, found)
     } catch (error) {
       await vault.close()
