@@ -61,10 +61,10 @@ class Voters {
     this.#sleptMs += ms
   }
 
-  restart(stoppedMs: number, { isRebooted = true } = {}): void {
+  restart(stoppedMs: number, { isRebooted = true, uptimeMs = 0 } = {}): void {
     const saved = JSON.parse(JSON.stringify(this.leader.save()))
     this.elapsedMs += stoppedMs
-    if (isRebooted) this.#bootedMs = this.elapsedMs
+    if (isRebooted) this.#bootedMs = this.elapsedMs - uptimeMs
     this.leader = this.#start(saved)
   }
 
@@ -192,6 +192,13 @@ describe.each([
     voters.restart(0)
     voters.after(DAY_MS)
     expect([voters.confirmedAheadMs, voters.leader.doubt()]).toEqual([0, undefined])
+  })
+
+  test.each([50, 300])('stay right after a move to machines that have run for %d days', (days) => {
+    const voters = start()
+    voters.restart(HOUR_MS, { uptimeMs: days * DAY_MS })
+    expect([voters.after(0), voters.confirmedAheadMs]).toEqual([0, 0])
+    expect(voters.leader.doubt()).toBeUndefined()
   })
 
   test('are not doubted after sleep, or after a stop of the node alone', () => {

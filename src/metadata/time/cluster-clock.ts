@@ -102,7 +102,10 @@ export class ClusterClock implements Clock {
     if (saved !== undefined) {
       // At least this much time has passed, whether the machine was started again or not.
       const isRebooted = uptimeMs < saved.uptimeMs - UPTIME_ERROR_MS
-      steadyMs = saved.steadyMs + (isRebooted ? uptimeMs : Math.max(0, uptimeMs - saved.uptimeMs))
+      const byUptimeMs = isRebooted ? uptimeMs : uptimeMs - saved.uptimeMs
+      // Unless the data has moved to a machine that has run for longer. So the clock must agree.
+      const byClockMs = machine.now() - (saved.timeline.offsetMs + saved.steadyMs)
+      steadyMs = saved.steadyMs + Math.max(0, Math.min(byUptimeMs, byClockMs))
     }
     this.#steadyOffsetMs = steadyMs - monotonicMs
     this.#looked = saved ?? { steadyMs }
