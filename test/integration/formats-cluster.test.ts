@@ -1,8 +1,11 @@
 /** The recorded cluster of each release, with its device and its vault, is read, changed and restored. */
 import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
+import os from 'node:os'
 import { join } from 'node:path'
-import { describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
+import { DAY_MS } from '../../src/base/index.js'
 import { parseConfigFile } from '../../src/config/config.js'
 import { nodesAt, readDeviceFile, writeDeviceFile } from '../../src/device/file.js'
 import { PairDatabase } from '../../src/sync/adapters/index.js'
@@ -17,7 +20,7 @@ import {
 } from '../format/record-cluster.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
-import { eventually, tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { driveTree, localTree, writeTree } from '../support/trees.js'
 import { Home } from '../vault/home.js'
 
@@ -25,6 +28,21 @@ test.runIf(IS_RECORDING)('format: records the cluster of a new release', async (
   const name = releaseFixture('cluster')
   if (!fixtureNames('cluster').includes(name)) await recordCluster(join(FIXTURES, name))
 })
+
+/**
+ * Three years later, on a machine that has run for even longer. So the nodes believe the date, and all that can expire
+ * has expired, whatever the date and the uptime of this machine are.
+ */
+function openYearsLater(): void {
+  const [now, uptime] = [Date.now, os.uptime]
+  vi.spyOn(Date, 'now').mockImplementation(() => now() + 3 * 365 * DAY_MS)
+  vi.spyOn(os, 'uptime').mockImplementation(() => uptime() + (36_500 * DAY_MS) / 1000)
+  syncBuiltinESMExports()
+  cleanUp(() => {
+    vi.restoreAllMocks()
+    syncBuiltinESMExports()
+  })
+}
 
 function unpack(name: string) {
   const root = tempDir()
@@ -83,6 +101,8 @@ async function restoredFiles(home: Home) {
 }
 
 describe.each(fixtureNames('cluster'))('format: %s', (name) => {
+  beforeEach(openYearsLater)
+
   test('the members and the device go on where they have stopped', async () => {
     const { root, facts, vault } = unpack(name)
     const a = await startMember(root, 'a')
