@@ -1,10 +1,11 @@
 /** Vaults that a program of another format, or of a higher feature level, has written. */
-import { rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { FEATURE_LEVEL, FORMAT } from '../../src/base/index.js'
+import { HistoryKey } from '../../src/chain/index.js'
 import { Encrypter } from '../../src/vault/format/age.js'
-import { keyObject, recipientOf } from '../../src/vault/format/keys.js'
+import { keyObject, recipientOf, unwrapKey } from '../../src/vault/format/keys.js'
 import { sealBlob } from '../../src/vault/repository/packer.js'
 import { UnlockedVault } from '../../src/vault/repository/unlocked-vault.js'
 import { startPeer } from '../support/nodes.js'
@@ -84,4 +85,26 @@ test('a node that was set back to an older program leaves a vault with a newer s
     expect(stdout + stderr, command).toContain('needs a newer dps-node')
   }
   expect(exactTree(location)).toEqual(before)
+})
+
+test('a prune gives up an intact object that it cannot read only if it lacks its key', async () => {
+  const home = await Home.with({ a: 'one' })
+  const own = (await unwrapKey(readFileSync(home.objects('keys')[0]!), home.words)) as HistoryKey
+  const add = async (folder: 'snapshots' | 'catalogs', key: HistoryKey) => {
+    const { name, pieces } = await sealBlob(folder, key, Buffer.from('{"layout":"newer"}'))
+    const path = join(home.place.location, name)
+    writeFileSync(path, Buffer.concat(pieces))
+    return path
+  }
+  for (const folder of ['snapshots', 'catalogs'] as const) {
+    const path = await add(folder, own)
+    const { stderr } = await home.run('vault prune --force --abandoned --yes')
+    expect(stderr).toMatch(/is intact, but.*newest version/s)
+    expect(home.objects(folder)).toContain(path)
+    rmSync(path)
+  }
+  const foreign = await add('catalogs', new HistoryKey(Buffer.alloc(32)))
+  expect((await home.run('vault prune')).stderr).toMatch(/only a former cluster.*--abandoned/s)
+  await home.ok('vault prune --abandoned --yes')
+  expect(home.objects('catalogs')).not.toContain(foreign)
 })

@@ -109,10 +109,17 @@ export function partsIn({ name, sizeBytes }: { name: string; sizeBytes: number }
   return parts
 }
 
+/** @param end an object, or its last bytes. @returns undefined if it has no trailer */
+export function keyIdInTrailer(end: Buffer): string | undefined {
+  const trailer = end.subarray(-TRAILER_BYTES)
+  if (!trailer.subarray(0, MARK.length).equals(MARK)) return undefined
+  return trailer.toString('hex', MARK.length, MARK.length + KEY_ID_BYTES)
+}
+
 /** @throws DATA_LOSS */
 export function envelopeOf(name: string, parts: number, trailer: Buffer): ObjectEnvelope {
-  if (!trailer.subarray(0, MARK.length).equals(MARK)) throw damagedObject(name)
-  const keyId = trailer.toString('hex', MARK.length, MARK.length + KEY_ID_BYTES)
+  const keyId = keyIdInTrailer(trailer)
+  if (keyId === undefined) throw damagedObject(name)
   return { name, parts, keyId, salt: trailer.toString('hex', MARK.length + KEY_ID_BYTES) }
 }
 

@@ -13,6 +13,7 @@ import {
   retentionOf,
 } from '../../metadata/index.js'
 import { type Catalog, decodeHoldList } from '../format/catalog.js'
+import { keyIdInTrailer } from '../format/envelope.js'
 import { compareSnapshots, type VaultSnapshot } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { coldContents, foreignCatalogs } from './catalog.js'
@@ -35,7 +36,10 @@ export interface PrunePlan {
   holdsPurged: boolean
 }
 
-/** @throws DATA_LOSS if damage hides what is needed, unless the request gives it up; and the errors of the store */
+/**
+ * @throws DATA_LOSS if damage hides what is needed, unless the request gives it up; FAILED_PRECONDITION if an intact
+ * object can't be read; and the errors of the store
+ */
 export async function planPrune(
   turn: VaultTurn,
   { force = false, abandoned = false }: TaskOptions,
@@ -56,9 +60,11 @@ export async function planPrune(
     losses.push(what)
   }
   for (const name of [...unreadable, ...foreign.unreadable]) {
-    const isIntact = (await repository.readWhole(name, options)) !== undefined
-    if (isIntact) abandon(`${name} has a key that only a former cluster knows`)
-    else if (unreadable.includes(name)) giveUp(`${name} is damaged`)
+    const intact = await repository.readWhole(name, options)
+    if (intact !== undefined) {
+      if (!hasForeignKey(turn, intact)) throw notUnderstood(turn, name)
+      abandon(`${name} has a key that only a former cluster knows`)
+    } else if (unreadable.includes(name)) giveUp(`${name} is damaged`)
     else abandon(`${name}, which may hold cold files of a former cluster, is missing or damaged`)
   }
   const dropped = [...unreadable, ...foreign.unreadable]
@@ -273,6 +279,22 @@ async function keepColdFiles(
   await survey.keep(catalogs, [...fileIds, ...heldIds])
   await survey.hold(heldIds)
   return held
+}
+
+function hasForeignKey({ vault }: VaultTurn, object: Buffer): boolean {
+  const keyId = keyIdInTrailer(object)
+  return keyId !== undefined && vault.state.keys.every(({ id }) => id !== keyId)
+}
+
+/** No option gives such an object up. A newer program has written it, or the store has sent wrong bytes only once. */
+function notUnderstood({ vault }: VaultTurn, name: string): DpsError {
+  return new DpsError(
+    'FAILED_PRECONDITION',
+    `${name} in the vault '${vault.name}' is intact, but this program could not read it`,
+    {
+      hint: 'try again. If this lasts, install the newest version. To give it up, with the files that only it lists, move it out of the vault',
+    },
+  )
 }
 
 function described({ id, block }: VaultSnapshot): string {
