@@ -203,4 +203,5 @@ test('node remove --lost: moves no files, asks a person, and says what has ended
     'current authority "new", SHA-256 bb\nformer authority "old", SHA-256 aa\n',
   )
   expect(stdout).toMatch(/A thief can still read.*start attic soon.*dps-node s3 key create/s)
+  expect(stdout).toMatch(/What to do now.*dps-node vault set NAME --login/s)
 })

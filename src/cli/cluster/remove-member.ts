@@ -143,6 +143,7 @@ function reportLockOut(
   const steps = [
     away.length > 0 &&
       `start ${away.join(', ')} soon: a member trusts the lost machine until it has caught up`,
+    'for each vault in a bucket, replace the access key at its store, and enter the new one: dps-node vault set NAME --login',
     authorities.former.length > 0 &&
       'on each device, remove the former certificate authority and trust the new one; change DPS_CA',
     hasRevoked('user') &&
