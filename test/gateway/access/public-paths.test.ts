@@ -63,6 +63,13 @@ test('a device gives no path a public policy, and writes to those that have one'
   expect((await owner.publicPaths()).paths).toEqual(['/flyer'])
 })
 
+test('a device gives neither a folder nor a file fewer copies', async () => {
+  const { owner, device } = await drive()
+  await owner.put('/docs/letter')
+  for (const path of ['/docs', '/docs/letter'])
+    await expect(device.apply(path, '1-copies'), path).rejects.toMatchObject(DENIED)
+})
+
 test('a public policy follows the moves, copies and restores of an admin, but not of a device', async () => {
   const { owner, device } = await drive()
   await owner.client.namespace.move({ from: '/web', to: '/www' })

@@ -35,7 +35,8 @@ export const applyPolicy = namespaceCommand({
     draft.setFilePolicy(directoryId, name, entry, policy)
     const after = (draft.entry(directoryId, name) as FileEntry).policy
     draft.policies.checkMayGive(after, [entry.policy])
-    if (hasObjectLock(draft, directoryId)) checkNotWeaker(draft, entry.policy, after)
+    if (draft.isDevice || hasObjectLock(draft, directoryId))
+      checkNotWeaker(draft, entry.policy, after)
     return {}
   },
 })
