@@ -165,7 +165,10 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
       'read and check every chunk; exit 3 if something is damaged',
       'verify --repair',
     )
-      .option('--repair', 'fetch damaged chunks from other peers')
+      .option(
+        '--repair',
+        'fetch damaged chunks from other peers; rebuild damaged volumes without their unreadable blocks',
+      )
       .option(
         '--quick',
         'ask all nodes of the cluster whether they have their files, without reading them, and repair what is missing',

@@ -12,7 +12,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   ],
   find: ['It exits with 0 also if nothing matches.'],
   rm: [
-    'Removed files go to the trash. Those of a removed folder with the policy public stay public until "trash empty", or until the folder expires.',
+    'Removed files go to the trash, unless it is off. Those of a removed folder with the policy public stay public until "trash empty", or until the folder expires.',
     'With --if-version, a change below a folder counts too.',
   ],
   undo: [
