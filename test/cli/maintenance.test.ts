@@ -1,5 +1,5 @@
 /** Commands that change how a node or the cluster takes care of its data. */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, renameSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -31,6 +31,19 @@ test('reset: names what exists only here, and deletes nothing without a confirma
 
   await run(['reset', '--identity', '--force'])
   expect(readdirSync(dataDir)).toEqual(['config.toml'])
+})
+
+test('a data directory that has lost its key is refused, and works again with it', async () => {
+  const dataDir = await tempDir()
+  const run = (...args: string[]) =>
+    cli([...args, '--data-dir', dataDir], { stdin: [Buffer.from('a letter')] })
+  await run('init')
+  expect((await run('put', '-', '/letter')).code).toBe(0)
+  const [key, kept] = [join(dataDir, 'identity.key'), join(await tempDir(), 'key')]
+  renameSync(key, kept)
+  expect((await run('gc')).stderr).toMatch(/identity.key was lost or replaced.*salvage/s)
+  renameSync(kept, key)
+  expect((await run('cat', '/letter')).stdout).toBe('a letter')
 })
 
 test('history retention set: changes only what is given', async () => {

@@ -16,7 +16,14 @@ import { basename, dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { base58btc } from 'multiformats/bases/base58'
 import { DpsError } from '../../base/index.js'
-import { type Configuration, configurationOf, type NodeId, nodeIdOf } from '../../raft/index.js'
+import { LOST_IDENTITY_HINT } from '../../network/index.js'
+import {
+  type Configuration,
+  configurationOf,
+  type NodeId,
+  nodeIdOf,
+  peerOf,
+} from '../../raft/index.js'
 import { writeFileDurably } from '../../store/index.js'
 import type { MemberAddress } from '../members/index.js'
 
@@ -62,7 +69,8 @@ export class MemberDir {
    * Completes a change that a crash interrupted, then reads the membership. Without one it creates a cluster
    * of one.
    *
-   * @throws DATA_LOSS if the membership is unreadable: with a guess this node might vote twice
+   * @throws DATA_LOSS if the membership is unreadable: with a guess this node might vote twice. Also if it is that of
+   * another peer id: the state gives no file to this one, so the node would free all its chunks
    */
   static async open(path: string, founder: { peerId: string; mode: string }): Promise<MemberDir> {
     const aside = `${path}.new`
@@ -79,6 +87,16 @@ export class MemberDir {
     } else {
       // Discards an unfinished change. The caller that began it was never told that it succeeded.
       await rm(aside, { recursive: true, force: true })
+    }
+    const member = peerOf(current.nodeId)
+    if (member !== founder.peerId) {
+      throw new DpsError(
+        'DATA_LOSS',
+        `the data in ${dirname(path)} belongs to the peer ${member}, but its identity.key was lost or replaced`,
+        {
+          hint: LOST_IDENTITY_HINT,
+        },
+      )
     }
     return new MemberDir(path, current)
   }

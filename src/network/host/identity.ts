@@ -18,6 +18,9 @@ export interface Identity {
   wasOpenToOthers: boolean
 }
 
+export const LOST_IDENTITY_HINT =
+  'restore the key from a copy. Without one, read docs/how-to/recovery.md, and save the files with: dps-node salvage --help'
+
 /** No key type of libp2p needs more, so a larger file is not a key. */
 const KEY_FILE_BYTES_MAX = 16 * 1024
 const OWNER_ONLY = 0o600
@@ -89,7 +92,7 @@ function decodeKey(path: string, bytes: Uint8Array): Omit<Identity, 'wasOpenToOt
 function damaged(path: string, why: string, cause?: unknown): DpsError {
   return new DpsError('DATA_LOSS', `identity key ${path} is damaged: ${why}`, {
     cause,
-    hint: 'restore it from a copy, or move it away to start with a new peer id',
+    hint: LOST_IDENTITY_HINT,
   })
 }
 
