@@ -20,13 +20,14 @@ const handler = COMMANDS.find(({ type }) => type === COMMAND.type) as {
 }
 
 beforeEach(() => {
+  const released = RELEASES.length
   RELEASES.push({ name: 'next', commands: [], versions: { [handler.tag]: 2 } })
   handler.version = 2
   // The state machine has a copy of the handler, which also checks rights.
   const applied: { version?: number } = handlerOf({ tag: handler.tag, version: 1 })
   applied.version = 2
   onTestFinished(() => {
-    RELEASES.pop()
+    RELEASES.length = released
     delete handler.version
     delete applied.version
     delete handler.leastVersion
