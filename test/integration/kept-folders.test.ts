@@ -19,16 +19,18 @@ test('pin add PATH: a folder stays readable without all other nodes', async () =
 
   const added = await laptop.ok(['pin', 'add', '/photos'])
   expect(added.stdout).toBe('pinned /photos: 2 files on this node\n')
-  await write('/photos/2026/second.jpg', 'second')
-  await first.ok(['rm', '/photos/old.jpg'])
   const kept = async () =>
     jsonLines<{ path?: string; files: number; missingFiles: number }>(
       (await laptop.ok(['pin', 'ls', '--json'])).stdout,
     ).find(({ path }) => path === '/photos')
-  await eventually('the new file is here, too', async () => {
+  const keeps = async (count: number) => {
     const { files, missingFiles } = (await kept())!
-    return files === 2 && missingFiles === 0
-  })
+    return files === count && missingFiles === 0
+  }
+  await write('/photos/2026/second.jpg', 'second')
+  await eventually('the new file is here, too', () => keeps(3))
+  await first.ok(['rm', '/photos/old.jpg'])
+  await eventually('the removed file is no longer kept', () => keeps(2))
   // Only what is kept survives this.
   await laptop.ok(['gc', '--all'])
   await laptop.kill()

@@ -34,8 +34,8 @@ const CLI = '../../src/cli/run.js'
 /** These commands start, end or describe processes, or open a data directory themselves. */
 const NEEDS_PROCESS = /^(start|stop|reset|salvage|mount|umount|sync|service|bench|demo)$/
 
-/** These commands only call the node, and touch no local file. */
-const SETS_UP = /^(mkdir|mv|cp|rm|ls|token|user|s3|quota|policy|trash|stat|status|gc|verify)$/
+/** These commands only read or change the replicated state. */
+const SETS_UP = /^(mkdir|mv|cp|rm|ls|token|user|s3|quota)$/
 
 /** `NODE_EXTRA_CA_CERTS` makes Node.js parse all its certificates at the start, which takes as long as a command. */
 const NOT_INHERITED = /^(DPS_|VITEST|NODE_OPTIONS$|NODE_EXTRA_CA_CERTS$)/
