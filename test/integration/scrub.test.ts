@@ -61,7 +61,9 @@ test('verify --quick and scrub: find flipped bytes in 100 random records, and re
   // Random parts that the node can't prove to have reveal some of the damage.
   const checks = jsonLines<NodeCheck>((await first.ok(['verify', '--quick', '--json'])).stdout)
   const { asked, failed, missing, repaired } = checks.find((each) => each.peerId === second.peerId)!
-  expect([asked, failed]).toEqual([64, expect.any(Number)])
+  // Up to four extents share the 64 ranges, and a small one gives fewer. A slow holder splits the put into more extents.
+  expect(asked).toBeGreaterThan(0)
+  expect(asked).toBeLessThanOrEqual(64)
   expect(failed).toBeGreaterThan(0)
   expect(repaired).toBe(missing)
   expect(checks.at(-1)).toMatchObject({ event: 'summary', damaged: missing, repaired })
