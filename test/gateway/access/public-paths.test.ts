@@ -68,6 +68,8 @@ test('a device gives neither a folder nor a file fewer copies', async () => {
   await owner.put('/docs/letter')
   for (const path of ['/docs', '/docs/letter'])
     await expect(device.apply(path, '1-copies'), path).rejects.toMatchObject(DENIED)
+  const sameBytes = '/v1/files/docs/letter'
+  expect(await device.put('/docs/letter?policy=1-copies', sameBytes)).toContain('fewer copies')
 })
 
 test('a public policy follows the moves, copies and restores of an admin, but not of a device', async () => {

@@ -51,8 +51,8 @@ function setFolderPolicy(draft: NamespaceDraft, id: DirectoryId, policy: string)
     checkNotWeaker(draft, before, after)
 }
 
-/** With fewer copies, the next failure of a disk could destroy locked objects. @throws PERMISSION_DENIED */
-function checkNotWeaker(draft: NamespaceDraft, before: string, after: string): void {
+/** With fewer copies, the next failure of a disk could destroy files that the caller can't. @throws PERMISSION_DENIED */
+export function checkNotWeaker(draft: NamespaceDraft, before: string, after: string): void {
   const failuresTolerated = (name: string) => {
     const { shards, needed } = policiesOf(draft.ledger.view)(name)
     return shards - needed

@@ -35,6 +35,7 @@ import { checkMayExpire, expireAfter } from './expiry.js'
 import { makeDirectories, makeDirectory, makeExplicit } from './implicit-directories.js'
 import { applyItems } from './items.js'
 import { checkAuthor, endEntry, originOf } from './past.js'
+import { checkNotWeaker } from './policies.js'
 import { open } from './transactions.js'
 
 const ACCESS = ['mode', 'uid', 'gid'] as const
@@ -164,6 +165,8 @@ function putItem(
     const written = writtenOf(draft, content, target.placements)
     const ofFolder = draft.policies.nearest(directoryId).policy
     draft.policies.checkMayGive(policy, [ofFolder, ownPolicy(before)])
+    if (draft.isDevice && before !== undefined && policy !== DEFAULT_POLICY)
+      checkNotWeaker(draft, before.policy, policy)
     const inherited = policy === DEFAULT_POLICY ? ofFolder : policy
     const isInherited = inherited !== policy
     const reference = { sizeBytes, policy: inherited, ...target, written }
