@@ -65,10 +65,16 @@ function ofBytes(bytes: Uint8Array): OpenedBytes {
   return { bytes: pieces(), sizeBytes: bytes.length }
 }
 
+/** Bytes that the caller took with `read()`, such as a header, are left out on purpose. Those that flowed away are not. */
+function hasFlowed(stream: Readable): boolean {
+  const flows = stream.readableFlowing === true || stream.listenerCount('data') > 0
+  return stream.readableEnded || (stream.readableDidRead && flows)
+}
+
 function ofStream(stream: AsyncIterable<unknown> | Iterable<unknown>): OpenedBytes {
   const isOfNode = stream instanceof Readable
-  const isRead = isOfNode ? stream.readableEnded : Readable.isDisturbed(stream as Readable)
-  // It would replace a file with an empty one.
+  const isRead = isOfNode ? hasFlowed(stream) : Readable.isDisturbed(stream as Readable)
+  // It would replace a file with an empty one, or with its own end.
   if (isRead || taken.has(stream))
     throw new DpsError('INVALID_ARGUMENT', 'the stream was read already')
   if ('next' in stream || 'pipe' in stream) taken.add(stream)

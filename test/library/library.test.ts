@@ -86,9 +86,14 @@ test('library: a wrong source is refused, and the file at the path stays', async
     read: () => void cut.destroy(Object.assign(new Error('aborted'), { code: 'ECONNRESET' })),
   })
   await expect(peer.put(cut, '/kept')).rejects.toMatchObject({ message: 'aborted' })
+  const begun = new Readable({ read: () => {} }).on('data', () => {})
+  begun.push(BYTES)
+  await new Promise((resolve) => begun.once('data', resolve))
+  begun.pause().push(BYTES)
+  begun.push(null)
   // @ts-expect-error It could be a text or a path.
   await refused(peer.put('photo.jpg', '/kept'), 'INVALID_ARGUMENT')
-  for (const wrong of [undefined, 5, {}, [1], used, usedWeb, usedIterator, cut])
+  for (const wrong of [undefined, 5, {}, [1], used, usedWeb, usedIterator, cut, begun])
     await refused(peer.put(wrong as never, '/kept'), 'INVALID_ARGUMENT')
   const missing = join(tempDir(), 'missing')
   await refused(peer.put({ path: missing }, '/kept'), 'NOT_FOUND')
