@@ -206,8 +206,17 @@ test('encrypted files with new names do not raise the limit, and the question na
     await a.pass()
   }
   expect(await ask(a)).toMatchObject({ removed: 70, synced: 0 })
-  expect(a.files.readStatus(a.pair.id).message).toMatch(/; \d+ files look encrypted$/)
+  expect(a.files.readStatus(a.pair.id).message).toMatch(/; at least \d+ files look encrypted$/)
   expect(await drive.tree()).toMatchObject(files)
+})
+
+test('a question about more files than are examined also says that they look encrypted', async () => {
+  const names = Array.from({ length: 1001 }, (_, at) => `${at}.txt`)
+  const { a } = await syncedPair(peer, Object.fromEntries(names.map((name) => [name, 'text'])))
+  const noise = randomBytes(4000)
+  for (const name of names.slice(0, 30)) a.write({ [`${name}.locked`]: noise })
+  a.remove(...names)
+  expect((await ask(a)).encrypted).toBeGreaterThan(0)
 })
 
 test('the bytes tell what has happened to a file', () => {

@@ -373,7 +373,7 @@ export class LossGuard {
   async #findNoise(losses: readonly SyncItem[], { samples }: ReviewScope): Promise<void> {
     const { tree } = this.#components.state
     // Otherwise the plain count decides.
-    if (losses.length > MASS_FILES || tree.files <= MASS_FILES_MIN) return
+    if (tree.files <= MASS_FILES_MIN) return
     const stemOf = (name: string) => name.slice(0, `${name}.`.indexOf('.', 1))
     const newest = new Map<SyncItem, Map<string, SyncItem>>()
     const successorOf = ({ key, remote }: SyncItem) => {
@@ -385,7 +385,8 @@ export class LossGuard {
       const found = newest.get(parent)!.get(stemOf(name))
       return found && found.key > key && !COMPRESSED.test(found.local!.name) ? found : undefined
     }
-    for (const item of losses) {
+    // Among more, the count decides too, and these only show the person what has happened.
+    for (const item of losses.slice(0, MASS_FILES)) {
       const findings = this.#findingsOf(item)
       if (findings.isNoise !== undefined) continue
       const file = item.local ? item : successorOf(item)

@@ -38,7 +38,7 @@ export interface MassChange {
   side: Side
   removed: number
   replaced: number
-  /** How many of them look encrypted now, in their places or under new names. */
+  /** How many of them look encrypted now, in their places or under new names. Only about 1,000 are examined. */
   encrypted: number
   examples: string[]
   /** At most 100, which have all changes: the files, or else their folders. */

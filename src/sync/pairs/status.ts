@@ -129,7 +129,7 @@ export function haltMessage(halt: Halt): string {
       const what = [removed > 0 && `remove ${removed}`, replaced > 0 && `replace ${replaced}`]
       const where = side === 'local' ? 'on this computer' : 'in the drive'
       const why =
-        encrypted > 0 ? `; ${plural(encrypted, 'file looks', 'files look')} encrypted` : ''
+        encrypted > 0 ? `; at least ${plural(encrypted, 'file looks', 'files look')} encrypted` : ''
       return `sync would ${what.filter(Boolean).join(' and ')} of the files ${where}${why}`
     }
   }
