@@ -9,7 +9,7 @@ import { keyObject, recipientOf, unwrapKey } from '../../src/vault/format/keys.j
 import { sealBlob } from '../../src/vault/repository/packer.js'
 import { UnlockedVault } from '../../src/vault/repository/unlocked-vault.js'
 import { startPeer } from '../support/nodes.js'
-import { tempDir } from '../support/temp.js'
+import { eventually, tempDir } from '../support/temp.js'
 import { exactTree } from '../support/trees.js'
 import { Home } from './home.js'
 
@@ -36,6 +36,11 @@ test('a newer snapshot that this program cannot decode is not taken for a damage
     const { stdout, stderr } = await home.run(`vault ${command}`)
     expect(stdout + stderr, command).toContain('needs a newer dps-node')
   }
+  const empty = new Home(await startPeer('empty'), home)
+  expect(await empty.run(`vault rebuild ${location}`)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('needs a newer dps-node'),
+  })
   expect(exactTree(location)).toEqual(before)
   expect((await home.restore()).tree).toMatchObject({ 'files/a': 'one' })
 })
@@ -84,6 +89,11 @@ test('a node that was set back to an older program leaves a vault with a newer s
     const { stdout, stderr } = await home.run(`vault ${command}`)
     expect(stdout + stderr, command).toContain('needs a newer dps-node')
   }
+  await home.ok('policy set cold --replicas 1 --cold-after 1s --vault v')
+  await home.ok('policy apply /files cold')
+  await eventually('the cooling is refused', async () =>
+    (await home.run('vault status')).stdout.includes('take cold files'),
+  )
   expect(exactTree(location)).toEqual(before)
 })
 

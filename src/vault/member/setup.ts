@@ -372,10 +372,12 @@ export class VaultSetup {
     const { settings, login } = await this.#changed(DEFAULTS, changes)
     const rebuild = async (vault: UnlockedVault, indexId: string) => {
       // Unless a person has chosen one, the snapshot must be the newest.
-      if (!choice.snapshotId)
+      if (!choice.snapshotId) {
+        if (vault.formatError && vault.unreadable.length > 0) throw vault.formatError
         vault.checkAllSeen(
           'try again later. If the store withholds this for good, choose a snapshot: --snapshot ID',
         )
+      }
       const snapshot = vault.choose(choice)
       const pages = await vault.pagesOf(snapshot, options)
       const notes = await vault.repository.chainOf(snapshot, options)

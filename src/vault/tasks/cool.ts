@@ -58,6 +58,7 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
       hint: 'if it is an older copy, connect the right disk. List the files: dps-node repair ls',
     })
   }
+  await turn.checkNothingNewer()
   if (!turn.isShared) await mergeTreePacks(turn).catch(unlessKept)
   const stages = new CoolingStages(turn, overflow, failed)
   try {

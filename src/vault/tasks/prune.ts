@@ -55,7 +55,7 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
   // It lists all packs, so a lost one is noticed within a day.
   await turn.look()
   await turn.checkNothingRefused()
-  await refuseNewerSnapshots(turn)
+  await turn.checkNothingNewer()
   if (isUrgent || (await hasEnoughToGain(turn))) {
     const { store: states, done } = await turn.member.history.openStates(turn.options)
     return surveyAndPrune(turn, request, (name) => states.intact(name)).finally(() => {
@@ -66,14 +66,6 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
   await deleteRetired(turn)
   await turn.repository.removeFormerPointers(turn.options)
   await turn.note({ prunedAtMs: turn.member.clock.now() })
-}
-
-/** Before anything is written or deleted. Reads the snapshots only if they aren't those that the cluster has noted. */
-async function refuseNewerSnapshots({ repository, vault, options }: VaultTurn): Promise<void> {
-  const { newest, snapshots } = vault.state
-  const names = repository.names('snapshots')
-  const areNoted = names.length === snapshots && (!newest || names.includes(newest.name))
-  if (!areNoted) await repository.snapshots({ ...options, onRefusal: () => {} })
 }
 
 async function surveyAndPrune(

@@ -308,7 +308,10 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
     }
   }
   // Their snapshot may expire.
-  if (cold.size > 0 && !vault.settings.isReadOnly) await writeCatalog(turn, { held: cold.values() })
+  if (cold.size > 0 && !vault.settings.isReadOnly) {
+    await turn.checkNothingNewer()
+    await writeCatalog(turn, { held: cold.values() })
+  }
   for await (const fileIds of batches(cold.values(), CONTENTS_AT_ONCE)) await release(turn, fileIds)
   // Lost files sort first, because the room may not suffice for the cold ones.
   for (const key of [...byPolicies.keys()].sort()) {

@@ -236,6 +236,19 @@ export class VaultTurn {
   }
 
   /**
+   * For a task that writes or deletes without reading the snapshots. Reads them only if they aren't those that the cluster has noted.
+   *
+   * @throws FAILED_PRECONDITION if a newer program has made one
+   */
+  async checkNothingNewer(): Promise<void> {
+    const { repository, options } = this
+    const { newest, snapshots } = this.#vault.state
+    const names = repository.names('snapshots')
+    const areNoted = names.length === snapshots && (!newest || names.includes(newest.name))
+    if (!areNoted) await repository.snapshots({ ...options, onRefusal: () => {} })
+  }
+
+  /**
    * Each cluster that takes a vault over adds a key. So an unknown key means that this cluster must stop writing.
    *
    * @throws FAILED_PRECONDITION if another cluster has the vault, UNAVAILABLE if a listing may be incomplete
