@@ -37,6 +37,8 @@ test('a device uses the drive, runs also while it is offline, and is told that i
   await laptop.ok(['put', path, '/film'])
   await laptop.ok(['get', '/film', '-o', `${path}.copy`])
   expect(readFileSync(`${path}.copy`).equals(bytes)).toBe(true)
+  for (const command of ['share /film', 'connect davfs2'])
+    expect((await laptop.run(command.split(' '))).stderr, command).toContain('has no web address')
 
   await node.stop()
   const offline = await laptop.run(['ls', '--json'])

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { pairDevice } from '../support/devices.js'
 import { canMakeHosts, Hosts } from '../support/hosts.js'
 import { spawnNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -49,6 +50,9 @@ test.skipIf(!canMakeHosts() || !hasCurl)(
     const isServed = (at: string, ...flags: string[]) =>
       curl(laptop, '--cacert', trusted, ...flags, `${at}/ca.crt`) !== ''
     expect([isServed(url), isServed(url, '--interface', '203.0.113.9')]).toEqual([true, false])
+    const device = await pairDevice(node, { prefix: server })
+    const connected = await device.ok(['connect', 'davfs2'])
+    expect(connected.stderr).toContain(`https://${hosts.control(0)}:4180/ca.crt`)
 
     // Without the flag, as a service starts it, and with a new address from DHCP.
     await node.restart()

@@ -1,8 +1,8 @@
 /** The commands of `share`. */
 
-import { DAY_MS, LINK_DAYS } from '../../base/index.js'
+import { DAY_MS, DpsError, LINK_DAYS } from '../../base/index.js'
 import type { CreateTokenRequest, Init, Token } from '../../contract/index.js'
-import type { CliCommand } from '../api/context.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, localTime, shown } from '../output/format.js'
 import { plain } from './users.js'
@@ -28,8 +28,8 @@ export const share: CliCommand = async (context, [path], options) => {
   if (!upload && Object.keys(limits).length > 0) {
     throw usageError('only guests who add files have limits', 'add: --upload')
   }
-  const connection = await context.running()
-  const { client } = connection
+  const { client } = await context.running()
+  const ownUrl = await reachableUrl(context)
   const { signal } = context
   const { entry } = await client.namespace.statPath({ path: plain(String(path)) }, { signal })
   const request = {
@@ -40,7 +40,7 @@ export const share: CliCommand = async (context, [path], options) => {
     ...limits,
   } satisfies Init<CreateTokenRequest>
   const { secret, token, url, ca, password } = await client.access.createToken(request, { signal })
-  const link = `${url || connection.url}/#share=${secret}`
+  const link = `${url || ownUrl}/#share=${secret}`
   if (context.json) {
     context.value({ ...jsonOf(token!), link, ...(password !== '' && { password }) })
     return
@@ -65,6 +65,21 @@ export const share: CliCommand = async (context, [path], options) => {
 }
 
 export const HOW_TO_LET_OTHERS_IN = 'open the drive to your network with: dps-node web --lan'
+
+/**
+ * Where other programs on this computer reach the drive.
+ *
+ * @throws FAILED_PRECONDITION on a device whose node listens only on loopback. The device's own link has no address
+ */
+export async function reachableUrl(context: CommandContext): Promise<string> {
+  const { client, url: connected } = await context.running()
+  if (!context.isDevice) return connected
+  const { url } = await client.access.showAddress({}, { signal: context.signal })
+  if (url !== '') return url
+  throw new DpsError('FAILED_PRECONDITION', 'the node has no web address for other machines', {
+    hint: `on each node, ${HOW_TO_LET_OTHERS_IN}`,
+  })
+}
 
 export const shareList: CliCommand = async (context) => {
   const { client } = await context.running()

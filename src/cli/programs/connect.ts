@@ -1,6 +1,6 @@
 /** `connect` prints a configuration with which another program can use the files of the cluster. */
 import { DpsError, shellWord } from '../../base/index.js'
-import { HOW_TO_LET_OTHERS_IN } from '../access/shares.js'
+import { HOW_TO_LET_OTHERS_IN, reachableUrl } from '../access/shares.js'
 import { plain } from '../access/users.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
@@ -130,7 +130,7 @@ export const connect: CliCommand = async (context, [given], options) => {
   if (context.json) context.value({ program, config })
   else context.line(config)
   if (trust !== undefined) {
-    const { url } = await context.running()
+    const url = await reachableUrl(context)
     context.note(`note: first save the cluster's certificate from ${url}/ca.crt, and ${trust}`)
   }
   context.note(`note: to take the access away again: dps-node ${remove}`)
@@ -167,7 +167,8 @@ async function connectDav(
   const { config, trust, needsTls } = DAV_PROGRAMS[program]!
   const folder = plain(clusterPath(path))
   if (folder.startsWith('s3:')) throw usageError('WebDAV shows folders, not buckets')
-  const { client, url: ownUrl } = await context.running()
+  const { client } = await context.running()
+  const ownUrl = await reachableUrl(context)
   const { signal } = context
   // The program keeps the token in a file, so it must not manage the cluster.
   const request = { label: 'WebDAV', paths: [folder], readOnly, role: 'writer' as const }
