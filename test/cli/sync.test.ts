@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
+import { PairFiles } from '../../src/sync/pairs/index.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { driveTree, localTree, manyFiles, type Tree, writeTree } from '../support/trees.js'
@@ -235,6 +236,17 @@ test('`run` exits with 3 while a backup lacks files, or a pair is paused', async
   await peer.client.namespace.removePath({ path: `${remote}/plan` })
   expect((await sync('run')).code).toBe(3)
   expect(await json('run')).toMatchObject([{ state: 'incomplete', diverged: 1 }])
+})
+
+test('a paused pair does not repeat its last failure, which may be over', async () => {
+  const { remote, ok, json } = start()
+  await ok('add', 'docs', remote)
+  const files = new PairFiles(peer.dataDir)
+  const [id] = files.ids() as [string]
+  files.writeStatus(id, { ...files.readStatus(id), state: 'stopped', message: 'removed' })
+  expect(await json('status')).toMatchObject([{ message: 'removed' }])
+  await ok('pause')
+  expect(await json('status')).toMatchObject([{ state: 'paused', message: null }])
 })
 
 test('a mistyped folder changes no pair', async () => {

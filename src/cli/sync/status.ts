@@ -45,6 +45,8 @@ async function viewsOf(context: CommandContext, folder?: Operand): Promise<PairV
       status = { ...status, state: 'stopped', halt: undefined, message: FROZEN }
     else if (status.halt !== undefined && files.readAnswer(pair.id) !== undefined)
       status = { ...status, state: 'syncing', halt: undefined, message: '' }
+    // The last failure may be over: a paused pair doesn't try again.
+    else if (pair.isPaused && status.halt === undefined) status = { ...status, message: '' }
     // The process id alone may belong to another program by now.
     const isFresh = Math.abs(Date.now() - (status.progressAtMs ?? 0)) < PROGRESS_MS
     const isInPass = !pair.isPaused && (daemon === 'answers' || (isFresh && isAlive(status.pid)))
