@@ -68,7 +68,10 @@ export const deviceRemove: CliCommand = async (context, [argument]) => {
   await client.access.removeToken({ id }, { signal })
   if (context.json) context.value({ event: 'removed', id, name: name || null })
   else if (state === 'invited') context.line(`removed the invitation ${id}`)
-  else context.line(`removed the device ${name}; the files that it has stay on it`)
+  else
+    context.line(
+      `removed the device ${name}, with the links, tokens and devices that it has made; the files that it has stay on it`,
+    )
 }
 
 function rightsOf({ readOnly, paths }: Device): string {

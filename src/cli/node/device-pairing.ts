@@ -66,10 +66,11 @@ export const deviceLeave: CliCommand = async (context, _, options) => {
     }
     isRevoked = false
   }
-  await stopNode(context)
+  const wasRunning = await stopNode(context)
   await forgetCluster(dataDir)
   if (context.json) context.value({ event: 'left', name, revoked: isRevoked })
   else context.line('left the drive; the files on this computer stay')
+  if (wasRunning) context.note('the device that ran on this computer was stopped')
   await (await import('../sync/pairs.js')).pauseAll(context)
   if (isRevoked) return
   context.note(
