@@ -31,9 +31,16 @@ const LOADS = IS_FULL
   : { rclone: [2, 0.125], mount: [0.5, 0], sync: [0.5, 0] }
 const SMALL_FILES = IS_FULL ? 300 : 20
 
-const GARAGE = { name: 'a Garage of three nodes', command: 'garage', start: () => startGarage(3) }
-const MINIO = { name: 'MinIO', command: 'minio', start: startMinio }
-const STORES = IS_FULL ? [GARAGE, MINIO] : [GARAGE]
+/** Another member takes the place of the vault's writer only after half a minute. So the small trial waits for that once. */
+const STORES = [
+  {
+    name: 'a Garage of three nodes',
+    command: 'garage',
+    start: () => startGarage(3),
+    killsWriter: IS_FULL,
+  },
+  { name: 'MinIO', command: 'minio', start: startMinio, killsWriter: true },
+]
 
 const skipReason =
   noMountReason ??
@@ -93,7 +100,7 @@ async function coldBytes({ vaults }: ApiClient): Promise<number> {
   return (await vaults.listVaults({})).vaults[0]!.summary!.coldBytes
 }
 
-for (const { name, command, start } of STORES) {
+for (const { name, command, start, killsWriter } of STORES) {
   test.skipIf(skipReason || !hasServer(command))(
     `three small disks take many times their size while nodes fail, and ${name} gives the drive back`,
     async () => {
@@ -102,7 +109,7 @@ for (const { name, command, start } of STORES) {
       const [victim, door, third] = cluster.nodes as [TestNode, TestNode, TestNode]
       const line = await CountingProxy.to(store.endpoint)
       const vault = new TestVault('s3://overflow/home', { ...store, endpoint: line.url })
-      await vault.addTo(victim, '--overflow')
+      await vault.addTo(killsWriter ? victim : third, '--overflow')
       const drive = new Drive()
 
       await door.ok(['mkdir', '/rclone'])

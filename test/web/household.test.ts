@@ -118,9 +118,7 @@ async function setUpBackup(page: Page, minio: S3Server): Promise<void> {
   expect(await stored()).toBe(true)
 }
 
-test
-  .skipIf(!canRun || !hasServer('minio'))
-  .for(process.env.DPS_TEST_SCREENS?.split(',') ?? ['phone'])(
+test.skipIf(!canRun || !hasServer('minio')).for(['desktop', 'phone'])(
   'after `start --lan`, a household needs no command on the server (%s)',
   async (size) => {
     const hosts = new Hosts(2, cleanUp)
