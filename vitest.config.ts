@@ -10,6 +10,11 @@ const tests = (folder: string) => `test/${folder}/**/*.test.ts`
 /** A file with this ending is left to the full tests, although the other files of its folder are not. */
 const FULL = 'test/**/*.full.test.ts'
 const FULL_SIM = 'test/sim/**/*.full.test.ts'
+/**
+ * Test hosts add interfaces to this machine, and Chromium then aborts its requests with ERR_NETWORK_CHANGED. So no hosts
+ * are made while `full:web` runs. This file makes some, and starts its browsers on them.
+ */
+const WEB_ON_HOSTS = 'test/web/household.test.ts'
 const OWN_PROJECTS = tests('{smoke,integration,interop,web,clients,sim/bugs}')
 
 // Limits of time only end a test that hangs. They are far above what a busy machine needs.
@@ -47,13 +52,11 @@ const projects = [
   { name: 'quick:smoke', include: [tests('smoke')], ...quick, ...realProcesses },
   {
     name: 'full:integration',
-    include: [tests('{integration,interop}')],
+    include: [tests('{integration,interop}'), WEB_ON_HOSTS],
     ...common,
     ...realProcesses,
-    // Together with the next project, so that no worker idles at the end of either.
-    sequence: { groupOrder: 4 },
   },
-  { name: 'full:web', include: [tests('web')], ...common, ...realProcesses },
+  { name: 'full:web', include: [tests('web')], exclude: [WEB_ON_HOSTS], ...common, ...realProcesses },
   {
     name: 'full:unit',
     include: [FULL],

@@ -38,6 +38,11 @@ test('suites: a test that needs root is not in npm test, but in a file *.full.te
   expect(quick.filter((path) => needsRoot.test(read(path)))).toEqual([])
 })
 
+test('suites: no test changes the interfaces of this machine while browsers use them', () => {
+  const makesHosts = /support\/(hosts|mounts|containers)\.js'/
+  expect(listed('--project', 'full:web').filter((path) => makesHosts.test(read(path)))).toEqual([])
+})
+
 test('suites: the scripts of package.json use nothing that cmd.exe lacks', () => {
   const scripts = Object.values<string>(JSON.parse(read(join(ROOT, 'package.json'))).scripts)
   expect(scripts.filter((script) => /['$;`]|(^|&& )(\w+=|exec |rm |\.)/.test(script))).toEqual([])
