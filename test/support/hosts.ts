@@ -96,18 +96,23 @@ export class Hosts {
     ip('netns', 'add', name)
     const inside = (...args: string[]) => ip('-n', name, ...args)
     inside('link', 'set', 'lo', 'up')
+    const bringUp = (link: string) => {
+      // A link-local address of IPv6 would appear seconds later, and make a browser on this host abort its requests.
+      tryIp('-n', name, 'link', 'set', link, 'addrgenmode', 'none')
+      inside('link', 'set', link, 'up')
+    }
     const data = `${name}d`
     ip('link', 'add', data, 'type', 'veth', 'peer', 'name', 'data', 'netns', name)
     ip('link', 'set', data, 'master', this.#bridge(0))
     ip('link', 'set', data, 'up')
     inside('addr', 'add', `${this.address(at)}/24`, 'dev', 'data')
-    inside('link', 'set', 'data', 'up')
+    bringUp('data')
     const control = `${name}c`
     ip('link', 'add', control, 'type', 'veth', 'peer', 'name', 'control', 'netns', name)
     ip('addr', 'add', `10.214.${this.#subnet}.${4 * at + 1}/30`, 'dev', control)
     ip('link', 'set', control, 'up')
     inside('addr', 'add', `${this.control(at)}/30`, 'dev', 'control')
-    inside('link', 'set', 'control', 'up')
+    bringUp('control')
   }
 
   /** Runs `ip` with these words on a host. Its interfaces are `data` and `control`. */
