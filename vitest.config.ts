@@ -56,7 +56,13 @@ const projects = [
     ...common,
     ...realProcesses,
   },
-  { name: 'full:web', include: [tests('web')], exclude: [WEB_ON_HOSTS], ...common, ...realProcesses },
+  {
+    name: 'full:web',
+    include: [tests('web')],
+    exclude: [WEB_ON_HOSTS],
+    ...common,
+    ...realProcesses,
+  },
   {
     name: 'full:unit',
     include: [FULL],
