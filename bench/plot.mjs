@@ -45,7 +45,7 @@ function bar(label, { unit, ratio }) {
   // A figure never looks better than it was.
   const [text, color, place] =
     speed >= 1
-      ? [`${Math.floor(10 * speed) / 10} × faster`, '#0072b2', 'dx="6"']
+      ? [speed < 1.1 ? 'equal' : `${Math.floor(10 * speed) / 10} × faster`, '#0072b2', 'dx="6"']
       : [`${Math.ceil(10 / speed) / 10} × slower`, '#d55e00', 'dx="-6" text-anchor="end"']
   return `<text x="28">${label}</text><path d="M${MIDDLE} -4H${end}" stroke="${color}" stroke-width="14"/><text x="${end}" ${place}>${text}</text>`
 }
@@ -61,7 +61,7 @@ const height = (rows.length + 2) * ROW
 console.log(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" font-family="sans-serif" font-size="13">
 <title>The speed of dps-node beside other programs</title>
 <rect width="100%" height="100%" fill="#fff"/>
-<text x="${MIDDLE}" y="${ROW}" text-anchor="middle" fill="#555">dps-node is as fast as the other program</text>
+<text x="${MIDDLE}" y="${ROW}" text-anchor="middle" fill="#555">equal speed</text>
 ${rows.map((row, at) => `<g transform="translate(0 ${(at + 2) * ROW})">${row}</g>`).join('\n')}
 <path d="M${MIDDLE} ${ROW + 8}V${height - 12}" stroke="#555"/>
 </svg>`)
