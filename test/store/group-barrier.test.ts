@@ -1,6 +1,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { GroupBarrier } from '../../src/store/chunks/group-barrier.js'
+
+// Time passes only when a test says so. The turns of the event loop are real.
+beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }))
+afterEach(() => void vi.useRealTimers())
 
 function harness() {
   const state = { runs: 0, idle: true, bytes: 0 }
@@ -44,9 +48,8 @@ test('group barrier: callers that arrive during a sync share the next one', asyn
 test('group barrier: waits at most 20 ms for other writers', async () => {
   const { state, gates, barrier } = harness()
   state.idle = false
-  vi.useFakeTimers()
-  onTestFinished(() => void vi.useRealTimers())
   const waits = [barrier.wait(), barrier.wait()]
+  await nextTurn()
   vi.advanceTimersByTime(19)
   expect(state.runs).toBe(0)
   vi.advanceTimersByTime(1)
@@ -60,8 +63,11 @@ test('group barrier: starts earlier after 64 MiB, or when all writers wait', asy
   state.idle = false
   barrier.wait()
   await nextTurn()
+  state.bytes = 64 * 1024 * 1024 - 1
+  barrier.startIfReady()
+  await nextTurn()
   expect(state.runs).toBe(0)
-  state.bytes = 64 * 1024 * 1024
+  state.bytes++
   barrier.startIfReady()
   await nextTurn()
   expect(state.runs).toBe(1)
@@ -69,6 +75,7 @@ test('group barrier: starts earlier after 64 MiB, or when all writers wait', asy
   other.state.idle = false
   other.barrier.wait()
   await nextTurn()
+  expect(other.state.runs).toBe(0)
   other.state.idle = true
   other.barrier.startIfReady()
   await nextTurn()
@@ -98,8 +105,11 @@ test('group barrier: patient callers wait for others, until one of them has no p
   gates[0]!.open()
   await Promise.all(waits)
   const last = barrier.wait(5)
+  await nextTurn()
+  vi.advanceTimersByTime(4)
   expect(state.runs).toBe(1)
-  await expect.poll(() => state.runs, { interval: 1 }).toBe(2)
+  vi.advanceTimersByTime(1)
+  expect(state.runs).toBe(2)
   gates[1]!.open()
   await last
 })
