@@ -13,6 +13,8 @@ import { chunksOf, clientOf, serve, session, swarm, type TestChunk } from './sup
 
 const KIB = 1024
 const MIB = 1024 * 1024
+/** On a busy machine any request may be overdue. The session would then ask another peer too. */
+const NO_HEDGING = { hedgeMsMin: PATIENCE_MS }
 
 async function failure(promise: Promise<unknown>): Promise<DpsError> {
   return promise.then(
@@ -73,7 +75,7 @@ test('session: chunks come from several peers at once, verified, into the buffer
   const from = session(
     client,
     peers.map(({ peerId }) => peerId),
-    { hedgeMsMin: 60_000 },
+    NO_HEDGING,
   )
   await fetchAll(from, chunks)
   expect(from.peers().sort()).toEqual(peers.map(({ peerId }) => peerId).sort())
@@ -133,7 +135,7 @@ test('session: a chunk is requested from its known holder, and from others only 
   const chunks = chunksOf(9, 64 * KIB)
   provider.store.addAll(chunks)
   holder.store.addAll(chunks.slice(1))
-  const from = session(client, [provider.peerId], { hedgeMsMin: 60_000 })
+  const from = session(client, [provider.peerId], NO_HEDGING)
   await Promise.all(chunks.map(({ cid }) => from.fetch({ cid, holders: [holder.peerId] })))
   expect(provider.store.reads).toBe(1)
 })
@@ -167,6 +169,7 @@ test('session: a provider that is found late is used too', async () => {
   peers[1]!.store.addAll(chunks)
   let found: (() => void) | undefined
   const from = session(client, [], {
+    ...NO_HEDGING,
     findProviders: async function* () {
       yield { peerId: peers[0]!.peerId, addrs: [] }
       await new Promise<void>((resolve) => {
@@ -227,11 +230,11 @@ test('session: a peer that sent wrong bytes is not asked again, in this session 
   const client = clientOf(node!)
   const reputation = new Reputation()
   const both = [evil!.peerId, honest.peerId]
-  await fetchAll(session(client, both, {}, reputation), chunks, 1)
+  await fetchAll(session(client, both, NO_HEDGING, reputation), chunks, 1)
   expect(asked).toBe(1)
   expect(reputation.trusted(evil!.peerId)).toBe(false)
   expect(reputation.trusted(honest.peerId)).toBe(true)
-  await fetchAll(session(client, both, {}, reputation), chunks, 1)
+  await fetchAll(session(client, both, NO_HEDGING, reputation), chunks, 1)
   expect(asked).toBe(1)
 })
 
@@ -389,25 +392,46 @@ test('session: two peers with the same upload limit share the work equally', asy
   const chunks = chunksOf(48, 64 * KIB)
   for (const peer of peers) peer.store.addAll(chunks)
   const ids = peers.map(({ peerId }) => peerId)
-  await fetchAll(session(client, ids, { hedgeMsMin: 60_000 }), chunks, 32)
+  await fetchAll(session(client, ids, NO_HEDGING), chunks, 32)
   for (const { store } of peers) expect(store.reads).toBeGreaterThan(chunks.length / 4)
 })
 
 test('session: of a fast and a slow peer, the fast one does most of the work', async () => {
-  const { client, peers } = await swarm(2, (index) => ({
-    rateBytesPerSecondMax: index === 0 ? 2 * MIB : 30 * MIB,
-  }))
+  // The peers are simulated, because a busy machine would make both of them slow.
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const slow = { bytesPerSecond: 2 * MIB, busyUntilMs: 0, reads: 0 }
+  const fast = { ...slow, bytesPerSecond: 30 * MIB }
   const chunks = chunksOf(80, 128 * KIB)
-  for (const peer of peers) peer.store.addAll(chunks)
-  await fetchAll(
-    session(
-      client,
-      peers.map(({ peerId }) => peerId),
-    ),
-    chunks,
-    16,
+  const from = new FetchSession(
+    {
+      client: {
+        async retrieve(peerId, cid, _, options) {
+          const peer = peerId === 'slow' ? slow : fast
+          const { bytes } = chunks.find((chunk) => chunk.cid.equals(cid))!
+          const startMs = Math.max(performance.now(), peer.busyUntilMs)
+          peer.busyUntilMs = startMs + (1000 * bytes.length) / peer.bytesPerSecond
+          peer.reads++
+          await delay(peer.busyUntilMs - performance.now(), options)
+          return new Uint8ArrayList(bytes)
+        },
+        retrieveInto: () => Promise.reject(new Error('the test gives no buffer')),
+        receivedBytes: () => 0,
+      },
+      reputation: new Reputation(),
+      hashes: { digest: async (bytes) => sha256(bytes) },
+    },
+    {
+      root: chunks[0]!.cid,
+      findProviders: async function* () {
+        for (const peerId of ['slow', 'fast']) yield { peerId, addrs: [] }
+      },
+    },
   )
-  expect(peers[1]!.store.reads).toBeGreaterThan(2 * peers[0]!.store.reads)
+  onTestFinished(() => from.close())
+  const fetching = chunks.map(({ cid, bytes }) => from.fetch({ cid, sizeBytes: bytes.length }))
+  await Promise.all([...fetching, vi.advanceTimersByTimeAsync(10_000)])
+  expect(fast.reads).toBeGreaterThan(2 * slow.reads)
 })
 
 test('session: a provider may send the first block together with its answer', async () => {

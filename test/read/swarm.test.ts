@@ -1,6 +1,6 @@
 import type { CID } from 'multiformats/cid'
 import { Uint8ArrayList } from 'uint8arraylist'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import {
   cidOf,
@@ -90,8 +90,12 @@ test('swarm: while a connected holder sends a file, nobody else is asked', async
     await new Promise((resolve) => setTimeout(resolve, 200))
     return new Uint8ArrayList(new Uint8Array(1))
   }
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
   const session = swarm.openSession(root, { timeoutMs: 10_000 })
-  expect(await session.fetch({ cid: root })).toEqual(new Uint8Array(1))
+  const fetching = session.fetch({ cid: root })
+  await vi.advanceTimersByTimeAsync(200)
+  expect(await fetching).toEqual(new Uint8Array(1))
   session.close()
   expect([...asked]).toEqual(['holder'])
 })
