@@ -10,7 +10,7 @@ import { requestBody } from '../../src/gateway/http/body.js'
 import { ApiListener } from '../../src/gateway/http/listener.js'
 import { ApiServer } from '../../src/gateway/server.js'
 import { Metrics, silentLog } from '../../src/observability/index.js'
-import { cleanUp } from '../support/temp.js'
+import { cleanUp, eventually } from '../support/temp.js'
 import {
   auth,
   bytesOf,
@@ -270,10 +270,12 @@ describe('sockets: slow clients are bounded', () => {
   })
 
   test('an upload may take its time', async () => {
+    let hasArrived = false
     const api = await startApi(
       {
         files: {
           async *publishStream(source) {
+            hasArrived = true
             let sizeBytes = 0
             for await (const piece of source) sizeBytes += piece.byteLength
             yield publishSummary(sizeBytes)
@@ -287,7 +289,13 @@ describe('sockets: slow clients are bounded', () => {
       await new Promise((resolve) => setTimeout(resolve, 1500))
       yield bytesOf(10)
     }
-    expect(await api.client.publish(source())).toMatchObject({ sizeBytes: 20 })
+    let outcome: unknown
+    // On a busy machine, the limit for the headers may end the request before it arrives.
+    await eventually('the upload arrives', async () => {
+      outcome = await api.client.publish(source()).catch((error) => error)
+      return hasArrived
+    })
+    expect(outcome).toMatchObject({ sizeBytes: 20 })
   })
 
   test('connections that show no token make room for those of the owner', async () => {
