@@ -247,6 +247,7 @@ test('calls: requests above the limit wait in the client', async () => {
       work: async () => {
         running++
         most = Math.max(most, running)
+        await until(() => most >= 7, 'the limit')
         await delay(2)
         running--
         return { payload: new Uint8Array(0) }
@@ -267,6 +268,7 @@ test('calls: the client limits the bytes in flight too', async () => {
       work: async () => {
         running++
         most = Math.max(most, running)
+        await until(() => most >= 3, 'the limit')
         await delay(5)
         running--
         return { payload: new Uint8Array(0) }
@@ -295,6 +297,7 @@ test('calls: a server at its limit stops reading, so that the client has to wait
         bytes += body.byteLength
         most = Math.max(most, running)
         mostBytes = Math.max(mostBytes, bytes)
+        await until(() => (body.byteLength === 0 ? most >= 5 : mostBytes >= 2 * MIB), 'the limit')
         await delay(2)
         running--
         bytes -= body.byteLength

@@ -2,7 +2,7 @@ import { chmod, readdir, readFile, stat, truncate, writeFile } from 'node:fs/pro
 import os from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { agentOf, nameOfAgent } from '../../src/network/host/agent.js'
 import { loadIdentity } from '../../src/network/host/identity.js'
@@ -281,35 +281,42 @@ const target = (key: string, keep: DialTarget['keep'] = 'always'): DialTarget =>
   addrs: () => ['/ip4/192.0.2.1/tcp/1'],
 })
 
+function freezeTime(): void {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+  onTestFinished(() => void vi.useRealTimers())
+}
+
+const pausesOf = (dials: Dialled['dials']) =>
+  dials.slice(1).map(({ atMs }, at) => atMs - dials[at]!.atMs)
+
 test('redial: retries continue for ever, with growing pauses up to the limit', async () => {
+  freezeTime()
   const { redial, dials, up, connected } = redialler()
   redial.add(target('a'))
-  await eventually('ten attempts', () => dials.length >= 10)
-  const gaps = dials.slice(1).map(({ atMs }, n) => atMs - dials[n]!.atMs)
-  expect(gaps[0]).toBeGreaterThanOrEqual(19)
-  expect(Math.min(...gaps.slice(3))).toBeGreaterThanOrEqual(75)
+  await vi.advanceTimersByTimeAsync(680)
+  expect(pausesOf(dials)).toEqual([40, ...Array(8).fill(80)])
   up.add('a')
-  await eventually('connected', () => connected.has('a'))
+  await vi.advanceTimersByTimeAsync(80)
+  expect(connected.has('a')).toBe(true)
   connected.delete('a')
   const before = dials.length
   redial.disconnected('a')
-  await eventually('dialled again', () => dials.length > before)
+  await vi.advanceTimersByTimeAsync(20)
+  expect(dials).toHaveLength(before + 1)
 })
 
 test('redial: a peer that keeps closing its connections is dialled less and less often', async () => {
+  freezeTime()
   const { redial, dials, connected, up } = redialler()
   up.add('a')
   redial.add(target('a'))
   for (let count = 1; count <= 5; count++) {
-    await eventually('connected', () => connected.has('a'), { everyMs: 1 })
+    await vi.advanceTimersToNextTimerAsync()
     expect(dials.length).toBe(count)
     connected.delete('a')
     redial.disconnected('a')
   }
-  const pauses = dials.slice(1).map(({ atMs }, at) => atMs - dials[at]!.atMs)
-  // A timer never fires early, so only the shortest possible pause is checked.
-  expect(pauses[1]).toBeGreaterThanOrEqual(19)
-  expect(pauses[3]).toBeGreaterThanOrEqual(75)
+  expect(pausesOf(dials)).toEqual([20, 40, 80, 80])
 })
 
 test('redial: known peers are not dialled while there are enough connections', async () => {
