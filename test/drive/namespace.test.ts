@@ -286,7 +286,7 @@ describe('namespace: what is kept', () => {
     }
     Object.assign(state, { checkFiles })
     metadata.replaced()
-    await vi.waitFor(() => expect(checks).toBeGreaterThan(0), 10_000)
+    await expect.poll(() => checks).toBeGreaterThan(0)
     state.get = get
     expect(await collect(node.references.placed())).toHaveLength(1)
     expect(await collected(node)).toBe(0)

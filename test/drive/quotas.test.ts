@@ -104,7 +104,7 @@ test('refused and aborted writes of all protocols leave a bounded amount of garb
   ]
   const unending = new ReadableStream({ start: (stream) => stream.enqueue(Buffer.from('1')) })
   const interrupted = ann.append(running, unending).catch(() => {})
-  await vi.waitUntil(() => began.mock.calls.length === 3, 60_000)
+  await expect.poll(() => began.mock.calls.length).toBe(3)
   await began.mock.results[2]!.value
   const wrongChecksum = async () => {
     const headers = { 'content-md5': randomBytes(16).toString('base64') }

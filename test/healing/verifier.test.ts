@@ -14,7 +14,7 @@ import { Verifier, type VerifyEvent } from '../../src/healing/index.js'
 import { type NewChunk, openMeta, References } from '../../src/store/index.js'
 import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
-import { cleanUp, tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
 const CHUNK = 64 * 1024
 
@@ -219,7 +219,7 @@ test('verify --repair: waits for many chunks at once, and for each only once', a
   const refetch = vi.fn(async (cid: CID) => {
     const kind = kindOf(cid)
     waiting[kind]++
-    await vi.waitUntil(() => waiting[kind] >= (kind === 'chunk' ? 3 : 5), { timeout: 5000 })
+    await eventually('the others wait too', () => waiting[kind] >= (kind === 'chunk' ? 3 : 5))
     throw new Error('nobody has it')
   })
   await all(new Verifier({ store, references, refetch }).verify({ repair: true }))

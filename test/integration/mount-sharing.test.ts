@@ -3,7 +3,7 @@ import { execFile, execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { beforeAll, describe, expect, test, vi } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { MIB, randomBytes } from '../support/data.js'
 import { mountNode, mountServerOf, noMountReason } from '../support/mounts.js'
 import { spawnNode } from '../support/processes.js'
@@ -153,7 +153,7 @@ describe.skipIf(noMountReason !== undefined)(
       const victims = [['node'], ['server'], ['node', 'server'], ['node', 'keeper', 'server']]
       for (const [round, killed] of victims.entries()) {
         // The cluster may have had all files before the keeper has started the next server.
-        const server = await vi.waitFor(() => mountServerOf(folder), 30_000)
+        const server = await eventually('a server runs', () => mountServerOf(folder))
         const keeper = /PPid:\s+(\d+)/.exec(fs.readFileSync(`/proc/${server}/status`, 'utf8'))![1]
         const pids: Record<string, number> = { node: node.pid, server, keeper: Number(keeper) }
         const files = writeFiles(folder, round)

@@ -7,7 +7,7 @@ import { MEMORY_BYTES_MIN, setMemoryBudget } from '../../src/base/index.js'
 import { sha256 } from '../../src/content/index.js'
 import { ChunkLog, type NewRecord } from '../../src/store/chunks/chunk-log.js'
 import { sequenceOfKey } from '../../src/store/chunks/keys.js'
-import { cleanUp, tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { withLevel } from './level-support.js'
 
 const MIB = 1024 * 1024
@@ -131,7 +131,7 @@ test('chunk log: a record that a marker has overtaken is synced by the next barr
     options,
   ) {
     const isMarker = (value as Uint8Array).length === 0
-    if (!isMarker) await vi.waitUntil(() => order.length > 0)
+    if (!isMarker) await eventually('the marker is written', () => order.length > 0)
     await put.call(this, key, value, options)
     order.push(isMarker ? 'marker' : 'record')
   })

@@ -162,7 +162,7 @@ describe.each(['upload', 'download'] as const)('while a large %s runs', (directi
       photo: contentOf(photo),
     }
     const receiver = async () => (direction === 'upload' ? await drive.tree() : a.tree())
-    await expect.poll(receiver, { timeout: 20_000 }).toEqual(small)
+    await expect.poll(receiver).toEqual(small)
     release()
     await pass
     await drive.expectEverywhere([a], { ...small, 'in/film': contentOf(film) })
@@ -237,9 +237,7 @@ describe('while a very large file is hashed', () => {
     enlarge(a)
     a.write({ photo })
     livePass(a)
-    await expect
-      .poll(() => drive.tree(), { timeout: 10_000 })
-      .toEqual({ film: 'film', photo: contentOf(photo) })
+    await expect.poll(() => drive.tree()).toEqual({ film: 'film', photo: contentOf(photo) })
   })
 
   test('nothing is removed if it may come from a backup', async () => {
@@ -325,13 +323,13 @@ describe('on a disk with little room, beside a download of 4 MiB that has 3', ()
   test('another large file that fits arrives', async () => {
     const { drive, a } = await downloading()
     await drive.put({ photo: randomBytes(600 * KIB, 9) })
-    await expect.poll(() => a.disk.names(''), { timeout: 10_000 }).toContain('photo')
+    await expect.poll(() => a.disk.names('')).toContain('photo')
   })
 
   test("small files don't take the room that it needs", async () => {
     const { drive, a, looks } = await downloading()
     await drive.put({ first: randomBytes(400 * KIB, 10) })
-    await expect.poll(() => a.disk.names(''), { timeout: 10_000 }).toContain('first')
+    await expect.poll(() => a.disk.names('')).toContain('first')
     await drive.put({ second: randomBytes(400 * KIB, 11) })
     await looks(3)
     expect(a.disk.names('')).not.toContain('second')
