@@ -267,7 +267,14 @@ test('only a person who may change the files answers, and only the changes that 
   const { client: laptop } = await userWithDevice(peer, 'mira', ['/mira'])
   const { client: toms } = await userWithDevice(peer, 'tom', ['/mira/a', '/tom'])
   const places = ['/mira/a', '/mira/b'].map((path) => ({ path, isFolder: true, removed: 30 }))
-  const question = { pair: 'p', path: '/mira', changesId: 'c', places, fingerprints: 'f' }
+  const question = {
+    pair: 'p',
+    path: '/mira',
+    changesId: 'c',
+    places,
+    fingerprints: 'f',
+    encrypted: 7,
+  }
   const listed = async (by: ApiClient) => (await by.devices.listQuestions({})).questions
   const ask = async () => {
     await laptop.devices.askQuestion(question)
@@ -280,6 +287,7 @@ test('only a person who may change the files answers, and only the changes that 
   await laptop.devices.reportDevice({ pairs: [HALTED] })
   const [outdated, id] = [await ask(), await ask()]
   expect(await listed(toms)).toEqual([])
+  expect(await listed(client)).toMatchObject([{ encrypted: 7 }])
 
   const answer = (by: ApiClient, id: string) =>
     codeOf(by.devices.answerQuestion({ id, choice: 'apply' }))
@@ -310,7 +318,9 @@ test('only a person who may change the files answers, and only the changes that 
     for await (const one of by.devices.readAnswers({ path })) found.push(one)
     return found
   }
-  expect(await answers(toms, '/')).toMatchObject([{ choice: 'apply', places: [places[0]] }])
+  expect(await answers(toms, '/')).toMatchObject([
+    { choice: 'apply', places: [places[0]], fingerprints: 'f' },
+  ])
   expect(await answers(toms, '/tom')).toEqual([])
   const { entries } = await client.access.listAudit({})
   expect(entries).toContainEqual(

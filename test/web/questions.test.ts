@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
+import { randomBytes } from '../support/data.js'
 import { pairDevice } from '../support/devices.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { barriers, closeBrowser, hasBrowser, openDrive, putFiles } from './browser.js'
@@ -40,20 +41,25 @@ test.skipIf(!hasBrowser)('a person answers once, also for a computer that is off
   )
   await page.getByRole('button', { name: 'Answer laptop' }).click()
   await page.getByRole('list', { name: 'Changes' }).getByText('/thesis/a/chapter 7.md').waitFor()
-  expect(await barriers(page)).toEqual([])
+  expect(await page.getByText('encrypted.').count()).toBe(0)
   await page.getByRole('button', { name: 'Remove 30 files' }).click()
   await page.getByText('Up to date', { exact: true }).waitFor()
   await desktop.ok(['sync', 'run'])
   expect(readdirSync(there).sort()).toEqual(['.dps-sync', 'b'])
 
   // The answer doesn't cover these. This computer has no daemon.
-  rmSync(join(there, 'b'), { recursive: true })
+  for (const [at, name] of names.entries()) {
+    rmSync(join(there, 'b', name))
+    writeFileSync(join(there, 'b', `${name}.locked`), randomBytes(4000, at + 1))
+  }
   expect((await desktop.run(['sync', 'run'])).code).toBe(1)
   await page.getByRole('button', { name: 'Answer desktop' }).click()
+  await page.getByText('At least 30 files look encrypted. If this is ransomware').waitFor()
+  expect(await barriers(page)).toEqual([])
   await page.getByRole('button', { name: 'Keep the files' }).click()
   await page.getByText('Your computers keep these files').waitFor()
   await desktop.ok(['sync', 'run'])
-  expect(readdirSync(join(there, 'b'))).toHaveLength(30)
+  expect(readdirSync(join(there, 'b'))).toEqual(expect.arrayContaining(names))
   await expect.poll(async () => (await node.ok(['status'])).stdout).toMatch(/Health +ok\n/)
   expect(errors).toEqual([])
 })

@@ -22,6 +22,13 @@ export interface SyncQuestionsComponents {
   clock: WallClock
 }
 
+interface OpenQuestion extends QuestionRecord {
+  user: string
+  computer: string
+  places: readonly ListedPlace[]
+  encrypted: number
+}
+
 export class SyncQuestions {
   readonly #components: SyncQuestionsComponents
 
@@ -33,20 +40,15 @@ export class SyncQuestions {
   async open(
     isShown: (asker: string) => boolean,
     options: AbortOptions = {},
-  ): Promise<
-    (QuestionRecord & { user: string; computer: string; places: readonly ListedPlace[] })[]
-  > {
+  ): Promise<OpenQuestion[]> {
     const { view, questions } = await this.#read(options)
     return questions.flatMap((question) => {
       const { id, choice, asker, path } = question
       const isOpen = !choice && isShown(asker) && isAsking(readDevice(view, asker), path)
       const computer = isOpen && computerWithId(view, asker)
       if (!computer) return []
-      return {
-        ...question,
-        computer: computer.name,
-        places: readQuestionedChanges(view, id).places,
-      }
+      const { places, encrypted } = readQuestionedChanges(view, id)
+      return { ...question, computer: computer.name, places, encrypted }
     })
   }
 

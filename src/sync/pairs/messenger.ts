@@ -183,13 +183,13 @@ async function isListed(
 async function ask(
   client: DevicesClient,
   { id: pair, remote: path }: SyncPair,
-  { id: changesId, side, fingerprints, ...question }: MassChange,
+  { id: changesId, side, fingerprints, encrypted, ...question }: MassChange,
   options: AbortOptions,
 ): Promise<void> {
   const places = question.places.map((place) => ({ ...place, path: `${path}/${place.path}` }))
   const isInDrive = side === 'remote'
   await client.devices.askQuestion(
-    { pair, path, isInDrive, changesId, places, fingerprints },
+    { pair, path, isInDrive, changesId, places, fingerprints, encrypted },
     options,
   )
 }

@@ -54,7 +54,7 @@ export function QuestionNotes() {
 }
 
 function Question({ question, onDone }: { question: SyncQuestion; onDone(): void }) {
-  const { id, computer, path: folder, places, isInDrive, askedAtMs } = question
+  const { id, computer, path: folder, places, isInDrive, askedAtMs, encrypted } = question
   const who = useStore(person)
   const [isSending, setSending] = useState(false)
   const counts = totalsOf(question)
@@ -81,6 +81,15 @@ function Question({ question, onDone }: { question: SyncQuestion; onDone(): void
           : `They have changed in the drive, but not yet on ${computer}`}
         , in <bdi>{folder}</bdi>. Sync has waited since {formatTimeInSentence(askedAtMs)}.
       </p>
+      {encrypted > 0 && (
+        <div className="note bad">
+          <Icon name="alert" small />
+          <p>
+            <b>{encryptedText(encrypted)}</b> If this is ransomware, first stop it on{' '}
+            {isInDrive ? computer : 'the computer that has changed them'}. Then keep the files.
+          </p>
+        </div>
+      )}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
       <ul className="places-changed small" aria-label="Changes" tabIndex={0}>
         {places.map((place, at) => (
@@ -143,5 +152,11 @@ function labelOf(place: SyncQuestion['places'][number]): string {
 }
 
 function sentenceOf(question: SyncQuestion): string {
-  return `Sync would ${changesOf(totalsOf(question))} ${question.isInDrive ? 'in the drive' : 'there'}.`
+  const { isInDrive, encrypted } = question
+  const sentence = `Sync would ${changesOf(totalsOf(question))} ${isInDrive ? 'in the drive' : 'there'}.`
+  return encrypted > 0 ? `${sentence} ${encryptedText(encrypted)}` : sentence
+}
+
+function encryptedText(files: number): string {
+  return `At least ${plural(files, 'file')} ${files === 1 ? 'looks' : 'look'} encrypted.`
 }
