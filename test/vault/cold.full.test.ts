@@ -4,8 +4,8 @@ import { expect, test } from 'vitest'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer, startPeers } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
-import { eventually } from '../support/temp.js'
-import { driveTree } from '../support/trees.js'
+import { eventually, tempDir } from '../support/temp.js'
+import { driveTree, localTree } from '../support/trees.js'
 import { bucketAt, flipByte, folderPlace, Home } from './home.js'
 
 const VIDEO = randomBytes(6 * MIB, 1)
@@ -156,7 +156,9 @@ test('a cluster that takes over keeps the cold files of the former one, which no
   await next.ok('vault run')
   expect(await next.ok('vault prune --all --force --yes')).toContain('kept 1 cold file')
   expect(await next.run('vault prune --abandoned')).toMatchObject({
-    stdout: expect.stringContaining('1 cold file of a former cluster'),
+    stdout: expect.stringMatching(
+      /1 cold file of a former cluster.*\n.*1 cold .* no snapshot names/,
+    ),
     stderr: expect.stringContaining('--yes'),
   })
   for (const path of catalogs) rmSync(path, { force: true })
@@ -166,6 +168,107 @@ test('a cluster that takes over keeps the cold files of the former one, which no
   await next.ok('vault prune --abandoned --yes')
   expect(home.storedBytes()).toBeLessThan(VIDEO.length)
   expect(await next.ok('cat /files/note')).toBe('text')
+})
+
+test('a prune names the cold file of a former cluster with the last snapshot that has its name', async () => {
+  const home = await Home.with({ note: 'text' })
+  await home.keepOnlyNewest()
+  await home.cool(1)
+  await home.ok('vault run')
+  const next = new Home(await startPeer('next'), home)
+  await next.ok(`vault rebuild ${home.place.location}`)
+  await next.ok('vault take-over v')
+  expect((await next.run('vault run')).stderr).not.toContain('the drive lacks')
+  await next.ok('rm /files/note')
+  await next.ok('trash empty --all --force')
+  await next.ok('vault run')
+  expect((await next.run('vault prune --abandoned')).stdout).toContain('/files/note: neither')
+})
+
+/** Copies the data directory, lets `work` go on with the original, and then starts the copy. */
+async function setBack(first: Home, work: (later: Home) => Promise<void>): Promise<Home> {
+  const { dataDir, node } = first.peer
+  await node.stop()
+  const saved = tempDir()
+  cpSync(dataDir, saved, { recursive: true })
+  const later = new Home(await startPeer('home', {}, dataDir), first)
+  await work(later)
+  await later.peer.node.stop()
+  return new Home(await startPeer('home', {}, saved), first)
+}
+
+test('after a set-back, a warning names the files that only the vault has, until they are back or given up', async () => {
+  const first = await Home.with({ note: 'text' }, { flags: '--overflow' })
+  await first.cool(1)
+  const names = Array.from({ length: 102 }, (_, at) => `new/${100 + at}`)
+  const home = await setBack(first, async (later) => {
+    await later.put({
+      'new/video': VIDEO,
+      ...Object.fromEntries(names.map((name) => [name, name])),
+    })
+    await later.coldFiles(104)
+    await later.ok('vault run')
+  })
+  await home.run('vault run')
+  await home.ok('vault check --all')
+  const warning = '103 files (/files/new/100, /files/new/101, /files/new/102 and 100 more);'
+  expect((await home.run('vault prune --all')).stderr).toContain(warning)
+  expect(await home.ok('status')).toContain('the drive lacks')
+  const { stdout } = await home.run('vault status')
+  expect(stdout).toContain(warning)
+  expect(stdout).toContain('files move to v')
+
+  const cwd = tempDir()
+  const [, restore, to] = /(vault restore .* --to ([\w-]+))/.exec(stdout)!
+  expect((await home.run(restore!, { cwd })).code).toBe(0)
+  const rescued = localTree(`${cwd}/${to}`)
+  expect(Object.keys(rescued)).toHaveLength(103)
+  expect(rescued).toMatchObject({ 'files/new/video': sha256(VIDEO), 'files/new/201': 'new/201' })
+
+  const asked = (await home.run('vault prune --abandoned')).stdout
+  expect(asked).toMatch(/\/files\/new\/199: neither.*\nv: and 3 more files\n$/)
+  expect(asked).not.toMatch(/\/files\/note|no snapshot names/)
+  const confirmation = async () => {
+    const request = { name: 'v', task: 'prune', abandoned: true } as const
+    for await (const { report } of home.peer.client.vaults.runVaultTask(request))
+      if (report) return report.confirmation
+    return ''
+  }
+  // The lists are equal, and the files beyond them are not.
+  const confirmations = []
+  for (const name of ['new/200', 'new/201']) {
+    await home.put({ [name]: name }, '/spare')
+    confirmations.push(await confirmation())
+    await home.ok('rm -r /spare')
+    await home.ok('trash empty --all --force')
+  }
+  expect(confirmations[0]).not.toBe(confirmations[1])
+
+  await home.ok(`put ${cwd}/${to}/files/new/video /files/video`)
+  await home.ok('vault run')
+  await home.ok('vault prune --abandoned --yes')
+  await home.ok('vault status')
+  expect((await home.restore()).tree).toEqual({
+    'files/note': 'text',
+    'files/video': sha256(VIDEO),
+  })
+})
+
+test('after a set-back, cold files that no snapshot has stay, with a warning', async () => {
+  const first = await Home.with({ note: 'text' })
+  await first.cool(1)
+  const home = await setBack(first, async (later) => {
+    await later.put({ video: VIDEO })
+    await later.coldFiles(2)
+  })
+  expect((await home.run('vault run')).stderr).toContain('no snapshot names')
+  await home.ok('vault check --all')
+  await home.ok('vault prune --all')
+  expect(home.storedBytes()).toBeGreaterThan(VIDEO.length)
+  expect((await home.run('vault status')).stdout).toMatch(/1 cold file .* no snapshot names/)
+  await home.ok('vault prune --abandoned --yes')
+  await home.ok('vault status')
+  expect(home.storedBytes()).toBeLessThan(VIDEO.length)
 })
 
 test('the former cluster reads its cold file after the next one has pruned the rest of its pack', async () => {

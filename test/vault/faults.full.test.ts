@@ -10,7 +10,7 @@ import { startPeer, startPeers } from '../support/nodes.js'
 import { S3Client, valuesOf } from '../support/s3-client.js'
 import { savedBytes } from '../support/saved-bytes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
-import { driveTree } from '../support/trees.js'
+import { driveTree, localTree } from '../support/trees.js'
 import { bucketAt, flipByte, Home } from './home.js'
 
 const LARGE = randomBytes(3 * MIB, 1)
@@ -242,6 +242,16 @@ test('a cluster that was set back makes the newest snapshot again, and keeps the
   await home.ok('vault prune --all')
   expect((await home.restore()).tree).toEqual({ 'files/a': 'one', 'files/b': 'three' })
   expect((await home.restore(`--snapshot ${snapshot}`)).tree['files/forgotten']).toBe('two')
+  const { stdout } = await home.run('vault status')
+  expect(stdout).toContain('2 files (/files/also, /files/forgotten)')
+  const cwd = tempDir()
+  for (const [restore, to] of stdout.matchAll(/vault restore [^;]* --to ([\w-]+)/g)) {
+    await home.run(restore, { cwd })
+    await home.put(localTree(join(cwd, to!)), '/rescued')
+  }
+  await home.ok('vault run')
+  await home.ok('vault check')
+  await home.ok('vault status')
 })
 
 test('a file that is put again after its purge stays in later snapshots', async () => {

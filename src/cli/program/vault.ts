@@ -86,7 +86,10 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
     add('prune [name]', 'free what no kept snapshot needs; also runs by itself each day', 'prune')
       .option('--all', 'also rewrite packs that are mostly needed')
       .option('--force', 'give up what is damaged; lists it, and asks')
-      .option('--abandoned', 'give up what only a former cluster needs; lists it, and asks')
+      .option(
+        '--abandoned',
+        'give up what only a former cluster or a lost past has; lists it, and asks',
+      )
       .option('--yes', "don't ask"),
     async () => (await tasks()).vaultPrune,
   )

@@ -80,6 +80,13 @@ async function runConfirmed(
   })
 }
 
+/** The task itself has succeeded, so this doesn't change the exit code. */
+async function warnOfLostBranch(context: CommandContext, name: string): Promise<void> {
+  const [vault] = await chosenVaults(context, name)
+  for (const { id, message, hint } of vault!.alerts)
+    if (id.endsWith('/lost-branch')) context.noteAsIs(`warning: ${message}; ${context.hint(hint)}`)
+}
+
 function isClean({ findings, problemCount }: Report): boolean {
   return findings.length + problemCount === 0
 }
@@ -107,6 +114,7 @@ function taskCommand(
             problems: report.problemCount,
           })
         else context.line(`${name}: ${text}`)
+        await warnOfLostBranch(context, name)
         if (isPartial || !isClean(report)) exitCode = EXIT_PARTLY
       } catch (error) {
         context.signal.throwIfAborted()

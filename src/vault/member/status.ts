@@ -1,6 +1,6 @@
 /** What people and dashboards are told about vaults. Every member reads it from its replica. */
 
-import { DAY_MS, plural } from '../../base/index.js'
+import { DAY_MS, plural, shellWord } from '../../base/index.js'
 import type { Alert, Backup, WatchedVault } from '../../healing/index.js'
 import {
   blockAt,
@@ -16,6 +16,7 @@ import {
   type VaultRecord,
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
+import { splitDamage } from '../format/damage.js'
 import { isInS3 } from '../stores/store.js'
 import type { VaultTask } from '../tasks/report.js'
 import { CHECK_EVERY_MS } from './schedule.js'
@@ -23,6 +24,8 @@ import { CHECK_EVERY_MS } from './schedule.js'
 /** Sealed changes may wait this long for their copy before there is an alert. */
 const BEHIND_MS = DAY_MS
 const CHECK_GRACE_MS = 5 * DAY_MS
+
+const LOST_BRANCH = 'lost-branch'
 
 const PURPOSES: Record<VaultTask, string> = {
   backup: 'take a copy',
@@ -73,7 +76,8 @@ function waitingSinceMs(view: Getter, { state }: VaultRecord): number | undefine
 /** The current alerts about a vault. Their ids are like `vault/<name>/behind`. @param nowMs the cluster's time */
 export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Alert[] {
   const { name, settings, state } = vault
-  const { complete, newest, damage, checkedAtMs } = state
+  const { complete, newest, checkedAtMs } = state
+  const { damage, warning } = splitDamage(state.damage)
   const alerts: Alert[] = []
   const add = (what: string, message: string, hint: string, isCritical = false) => {
     const level = isCritical ? 'critical' : 'warning'
@@ -152,6 +156,17 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
     const since = checkedAtMs > 0 ? `since ${minuteOf(checkedAtMs)}` : 'yet'
     add('unchecked', `has had no trial restore ${since}`, `try one: dps-node vault check ${name}`)
   }
+  if (warning !== undefined) {
+    const { location, endpoint, region, ca } = settings
+    const place = [
+      `restore ${shellWord(location)}`,
+      endpoint && `--endpoint ${shellWord(endpoint)}`,
+      region && `--region ${shellWord(region)}`,
+      ca && '--endpoint-ca FILE',
+    ]
+    const hint = warning.hint.replaceAll('restore LOCATION', () => place.filter(Boolean).join(' '))
+    add(LOST_BRANCH, warning.message, hint)
+  }
   return alerts
 }
 
@@ -171,7 +186,8 @@ export function shortcomingOf(view: Getter, { name, settings, state }: VaultReco
 export function backupOf(view: Getter, vault: VaultRecord, nowMs: number): Backup {
   const { name, settings } = vault
   const isOverflow = settings.isOverflow === true
-  const [alert] = isOverflow ? [] : vaultAlerts(view, vault, nowMs)
+  const alerts = isOverflow ? [] : vaultAlerts(view, vault, nowMs)
+  const alert = alerts.find(({ id }) => !id.endsWith(`/${LOST_BRANCH}`))
   const doubt = alert ? `${alert.message}.` : shortcomingOf(view, vault)
   return { name, doubt, isOverflow, isFolder: !isInS3(settings) }
 }

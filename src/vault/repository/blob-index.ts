@@ -53,6 +53,8 @@ export interface IndexNotes {
   surveyed: { atMs: number; treePacks: number }
   /** The snapshots of this node, the oldest first. `replacedBytes` is a running sum of what each has made unnecessary. */
   snapshots: { id: string; timeMs: number; replacedBytes: number }[]
+  /** Stands for the snapshots and catalogs of others at the last review of lost branches. */
+  branches: string
 }
 
 const COPY_FIELDS = [

@@ -34,6 +34,7 @@ import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { treePages } from '../repository/repository.js'
 import { isInS3 } from '../stores/store.js'
+import { hasUnreviewedBranch, reviewBranches } from './branches.js'
 import { writeCatalog } from './catalog.js'
 import { checkRestorable, damageOf, findingsOf, isOfChain, rollbackOf } from './check.js'
 import { reviewColdFiles } from './cold-faults.js'
@@ -69,14 +70,18 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
       repository.names('snapshots').length === state.snapshots &&
       rollbackOf(turn) === undefined
     if (!isVerified && !repository.isAllListed) await turn.look()
-    const found = isVerified
+    const local: LocalPages = (name) => states.intact(name)
+    const found: Found = isVerified
       ? { base: state.newest, sequence: state.newest?.sequence ?? 0 }
-      : await repair(turn, (name) => states.intact(name))
+      : await repair(turn, local)
     const losses = repository.losses
     await copyState(turn, states, found, isAsked)
     await reviewColdFiles(turn)
     if (repository.losses === losses)
       await repository.index.setNote('verified', turn.vault.state.newest!.name)
+    // A person may have put the files of a lost branch back.
+    if (!isVerified || hasUnreviewedBranch(turn) || (isAsked && turn.branchWarning))
+      await reviewBranches(turn, local, found.snapshots)
   } finally {
     done()
   }
@@ -95,6 +100,8 @@ interface Found {
   base: SnapshotMark | undefined
   /** The highest one in the vault. */
   sequence: number
+  /** Set if they were read. */
+  snapshots?: readonly VaultSnapshot[]
 }
 
 /** Compares all snapshots with the packs, and copies again what is missing and the cluster still has. */
@@ -112,7 +119,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   const last = snapshots.at(-1)
   if (newest !== undefined && sequence > newest.sequence && !isOfChain(view, last!)) {
     report.findings.push(
-      `the cluster doesn't know its snapshot ${last!.id}, and may have been set back. That snapshot is kept; get its files with: dps-node vault restore LOCATION --snapshot ${last!.id} --to FOLDER`,
+      `the cluster doesn't know its snapshot ${last!.id}, and may have been set back. That snapshot is kept`,
     )
   }
   const packer = await turn.packer()
@@ -120,7 +127,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
     if (damage !== undefined && isTreated())
       await turn.note({ damage: { ...damage, isTreated: true, hasLosses: false } })
     const isKnown = sequence === newest?.sequence && snapshots.length === turn.vault.state.snapshots
-    return { base: isKnown ? newest : undefined, sequence }
+    return { base: isKnown ? newest : undefined, sequence, snapshots }
   }
   await turn.note({ damage: damageOf(report.findings, before, false) })
   await copyChain(turn, view, lastHeight(view), [])
@@ -137,7 +144,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
     addProblem(report, path, "the vault has lost it, and the cluster can't send it again")
   // The next prune gets rid of the damaged packs.
   await turn.note({ damage: damageOf(report.findings, after, isTreated()), prunedAtMs: 0 })
-  return { base: undefined, sequence }
+  return { base: undefined, sequence, snapshots }
 }
 
 async function copyState(

@@ -28,7 +28,7 @@ const SAMPLE_FILE_BYTES = 64 * 2 ** 20
 /** The first backup reads only the beginnings of files. The first check follows a day later. */
 const FIRST_FILE_BYTES = 2 ** 20
 /** Paths in an alert. */
-const NAMED_MAX = 3
+export const NAMED_MAX = 3
 
 export async function check(turn: VaultTurn, { all = false }: TaskOptions): Promise<void> {
   const { repository, report, options, member } = turn
@@ -193,7 +193,8 @@ export function damageOf(
   return findings.length === 0 ? undefined : { message: findings.join('; '), isTreated, hasLosses }
 }
 
-function some(names: readonly string[]): string {
-  const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : ''
+/** @param count of all, if `names` has only the first ones */
+export function some(names: readonly string[], count = names.length): string {
+  const more = count > NAMED_MAX ? ` and ${count - NAMED_MAX} more` : ''
   return names.slice(0, NAMED_MAX).join(', ') + more
 }

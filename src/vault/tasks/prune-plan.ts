@@ -1,7 +1,6 @@
 /** Decides what a prune deletes, and what a person must give up for it. It changes nothing. */
 import { hash } from 'node:crypto'
 import { confirmedNow, DpsError, plural } from '../../base/index.js'
-import { formatBlock } from '../../chain/index.js'
 import { cidOfBytes, digestOf } from '../../content/index.js'
 import {
   contentOf,
@@ -16,6 +15,7 @@ import { type Catalog, decodeHoldList } from '../format/catalog.js'
 import { keyIdInTrailer } from '../format/envelope.js'
 import { compareSnapshots, type VaultSnapshot } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
+import { findBranchFiles, historyEnds, namelessText } from './branches.js'
 import { coldContents, foreignCatalogs } from './catalog.js'
 import { isOfChain, rollbackOf } from './check.js'
 import type { TaskOptions } from './report.js'
@@ -31,6 +31,10 @@ export interface PrunePlan {
   spared: ReadonlySet<string>
   /** What goes only because a person gives it up: one line for each thing. */
   losses: string[]
+  /** Of the lost files, of which `losses` names only the first ones. */
+  lostDigest: string
+  /** Those that could be read, also the dropped ones. */
+  snapshots: readonly VaultSnapshot[]
   /** The number of cold files that stay only for other clusters, and whether one of them was purged here. */
   heldFiles: number
   holdsPurged: boolean
@@ -69,7 +73,7 @@ export async function planPrune(
   }
   const dropped = [...unreadable, ...foreign.unreadable]
 
-  const { survey, expired, unreplaced } = await surveyKept(turn, snapshots, {
+  const { survey, expired, unreplaced, early } = await surveyKept(turn, snapshots, {
     force,
     abandoned,
     local,
@@ -77,7 +81,10 @@ export async function planPrune(
   losses.push(
     ...unreplaced.map((each) => `${described(each)}, which may have files that later ones lack`),
   )
-  dropped.push(...expired, ...foreign.obsolete)
+  const earlier = early.filter((each) => !unreplaced.includes(each))
+  if (earlier.length > 0)
+    losses.push(`${plural(earlier.length, 'earlier snapshot')} of a past that the drive has left`)
+  dropped.push(...expired.map(({ name }) => name), ...foreign.obsolete)
   if (abandoned) dropped.push(...foreign.valid.map(({ name }) => name))
   const held = await keepColdFiles(turn, survey, foreign.valid, dropped)
   if (abandoned && held.files > 0)
@@ -105,10 +112,24 @@ export async function planPrune(
       )
     for (const name of doubtful) losses.push(`${name} is damaged`)
   }
+  const isGivenUp = (each: VaultSnapshot) => unreplaced.includes(each) || early.includes(each)
+  const sources = {
+    kept: snapshots.filter((each) => !expired.includes(each)),
+    ends: expired.filter(isGivenUp),
+    others: expired.filter((each) => !isGivenUp(each)),
+    catalogs: abandoned ? foreign.valid : [],
+  }
+  const { count, paths, nameless, digest } = await findBranchFiles(turn, sources, local)
+  if (nameless > 0) losses.push(namelessText(nameless))
+  for (const path of paths)
+    losses.push(`${path}: neither the drive nor a kept snapshot has this content`)
+  if (count > paths.length) losses.push(`and ${plural(count - paths.length, 'more file')}`)
   return {
     dropped,
     survey,
     losses,
+    lostDigest: digest,
+    snapshots,
     spared: new Set(force ? [] : doubtful),
     heldFiles: abandoned ? 0 : held.files,
     holdsPurged: !abandoned && held.hasPurged,
@@ -155,8 +176,8 @@ export function followOthers(turn: VaultTurn): (survey: Survey) => Promise<void>
 }
 
 /** Binds a person's answer to the losses that this person has seen. */
-export function confirmationOf({ losses }: PrunePlan): string {
-  return hash('sha256', JSON.stringify(losses.toSorted()), 'hex')
+export function confirmationOf({ losses, lostDigest }: PrunePlan): string {
+  return hash('sha256', JSON.stringify([losses.toSorted(), lostDigest]), 'hex')
 }
 
 /**
@@ -181,12 +202,16 @@ export function expiredSnapshots(
   })
 }
 
-/** Chooses the snapshots that have expired, and surveys the others. */
+/**
+ * Chooses the snapshots that have expired, and surveys the others.
+ *
+ * @returns two parts of `expired` that need consent: `unreplaced`, and `early`, which the retention would still keep
+ */
 async function surveyKept(
   turn: VaultTurn,
   snapshots: readonly VaultSnapshot[],
   { force, abandoned, local }: { force: boolean; abandoned: boolean; local: LocalPages },
-): Promise<{ survey: Survey; expired: string[]; unreplaced: VaultSnapshot[] }> {
+): Promise<{ survey: Survey } & Record<'expired' | 'unreplaced' | 'early', VaultSnapshot[]>> {
   const { member, repository } = turn
   const { newest, complete, damage } = turn.vault.state
   const view = await turn.view()
@@ -196,15 +221,21 @@ async function surveyKept(
   const ends = await historyEnds(turn, snapshots)
   // After a take-over, the state knows no complete snapshot.
   const lastComplete = snapshots.findLast(({ missing }) => missing.length === 0)
-  const due = expiredSnapshots(timesMs, nowMs, retentionOf(view))
-    .map((at) => snapshots[at]!)
-    .filter((snapshot) => !ends.includes(snapshot) || (abandoned && !isOfChain(view, snapshot)))
+  const old = new Set(
+    expiredSnapshots(timesMs, nowMs, retentionOf(view)).map((at) => snapshots[at]),
+  )
+  // A lost branch goes at any age. Otherwise a person could not end the warning about it.
+  const due = snapshots
+    .filter(
+      (each) => (abandoned && !isOfChain(view, each)) || (old.has(each) && !ends.includes(each)),
+    )
     .filter(({ name }) => ![newest, complete, lastComplete].some((kept) => kept?.name === name))
   const without = async (expired: VaultSnapshot[]) => {
     const kept = snapshots.filter((each) => !expired.includes(each))
     return {
       survey: await Survey.of(turn, kept, local),
-      expired: expired.map(({ name }) => name),
+      expired,
+      early: expired.filter((snapshot) => !old.has(snapshot)),
       unreplaced: expired.filter((snapshot) => ends.includes(snapshot)),
     }
   }
@@ -214,32 +245,6 @@ async function surveyKept(
   const isUnsafe = damage?.isTreated === false || (outcome.survey.hasLosses && !isTreated)
   if (!isUnsafe || due.length === 0) return outcome
   return force ? { ...outcome, unreplaced: due } : await without([])
-}
-
-/**
- * The last snapshot, and the last complete one, of each branch of the history. Rebuilds and set-backs make branches.
- * These snapshots may have files that no other one has, although nobody has removed them.
- */
-async function historyEnds(
-  turn: VaultTurn,
-  snapshots: readonly VaultSnapshot[],
-): Promise<VaultSnapshot[]> {
-  const { repository, options } = turn
-  const view = await turn.view()
-  /** `notes` are the blocks of another branch. They are undefined for this cluster's own. */
-  const ends: { end: VaultSnapshot; notes: string[] | undefined }[] = []
-  for (const snapshot of snapshots.toSorted((a, b) => a.block.height - b.block.height).reverse()) {
-    const { block, missing } = snapshot
-    const isOwn = isOfChain(view, snapshot)
-    // Another branch may be given up, so it replaces no snapshot of this cluster's own.
-    const later = ends.filter(({ notes }) =>
-      isOwn ? notes === undefined : notes?.[block.height - 1]?.startsWith(formatBlock(block)),
-    )
-    if (later.some(({ end }) => end.missing.length === 0 || missing.length > 0)) continue
-    const read = () => repository.chainOf(snapshot, options).catch(unlessDamaged)
-    ends.push({ end: snapshot, notes: isOwn ? undefined : ((await read()) ?? []) })
-  }
-  return ends.map(({ end }) => end)
 }
 
 /**

@@ -21,6 +21,7 @@ import { notKept, REQUESTS_AT_ONCE } from '../repository/objects.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { PACK_BYTES, type Packer } from '../repository/packer.js'
 import { StoreFullError } from '../stores/store.js'
+import { hasUnreviewedBranch, reviewBranches } from './branches.js'
 import { ownCatalog, writeCatalog } from './catalog.js'
 import { renewLocks } from './locks.js'
 import { beginSurvey, endSurvey, hasEnoughToGain } from './prune-gain.js'
@@ -56,7 +57,7 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
   await turn.look()
   await turn.checkNothingRefused()
   await turn.checkNothingNewer()
-  if (isUrgent || (await hasEnoughToGain(turn))) {
+  if (isUrgent || hasUnreviewedBranch(turn) || (await hasEnoughToGain(turn))) {
     const { store: states, done } = await turn.member.history.openStates(turn.options)
     return surveyAndPrune(turn, request, (name) => states.intact(name)).finally(() => {
       turn.repository.newlyCold = undefined
@@ -114,6 +115,7 @@ async function surveyAndPrune(
   const isThorough =
     decided.length === packs.length &&
     wasteful.every(({ pack }) => !repository.index.pack(pack.name))
+  await reviewBranches(turn, local, plan.snapshots)
   if (isPurging && !isThorough) throw uncertain(turn, 'damaged packs may still have purged bytes')
   if (isPurging && plan.holdsPurged)
     throw neededByOthers(turn, 'a purged file stays, as a cold file of a former cluster')

@@ -15,6 +15,7 @@ import {
 } from '../../content/index.js'
 import {
   CoveredFiles,
+  contentOf,
   type FileId,
   isUploadPath,
   pathsOf,
@@ -133,6 +134,48 @@ export class Survey {
         unlessDamaged(error)
       }
     }
+  }
+
+  /**
+   * Yields the files of further snapshots that the vault has, and neither the drive nor this survey. It marks only
+   * their pages. A file that a snapshot shares with the one before it may be left out, and lost pages hide files.
+   */
+  async *unneededFiles(
+    snapshots: readonly VaultSnapshot[],
+  ): AsyncGenerator<{ snapshot: VaultSnapshot; fileId: FileId; path: string }> {
+    const { repository, options } = this.#turn
+    let base = this.#base
+    for (const snapshot of snapshots) {
+      const pages = await this.#pages(snapshot)
+      try {
+        const files = new CoveredFiles(pages, snapshot.block, snapshot.paths)
+        for await (const { fileId, path } of files.since(base, options)) {
+          const digest = digestOf(cidOfBytes(fileId))
+          await this.#turn.pass()
+          if (contentOf(this.#view, fileId) || this.#has(digest, NEEDED)) continue
+          if (repository.copiesOf(digest).length === 0 || isUploadPath(path())) continue
+          if (!files.isPurgedSince(this.#view, fileId)) yield { snapshot, fileId, path: path() }
+        }
+        base = files
+      } catch (error) {
+        unlessDamaged(error)
+      }
+    }
+  }
+
+  /** Whether all chunks that the vault has of a content are marked. A segment has those of its file, but other manifests. */
+  async needsAllOf(fileId: FileId): Promise<boolean> {
+    const { repository } = this.#turn
+    try {
+      for await (const { kind, digest } of blobsInVault(this.#turn, fileId)) {
+        await this.#pace()
+        const isStored = kind === 'chunk' && repository.copiesOf(digest).length > 0
+        if (isStored && !this.#has(digest, NEEDED)) return false
+      }
+    } catch (error) {
+      unlessDamaged(error)
+    }
+    return true
   }
 
   /** @returns the base for the next snapshot, if all files of this one were followed */

@@ -155,7 +155,7 @@ export class Checker {
   }
 
   /**
-   * A snapshot ages from the next one. It stays until a complete one continues its history.
+   * A snapshot ages from the next one. It stays until a complete one continues its history, or the user gives it up.
    *
    * @returns the one that takes its place. Undefined while it must stay
    */
@@ -165,7 +165,7 @@ export class Checker {
     const isOld = ({ state }: Snapshot) => state.block.timeMs + this.#retentionMs <= Date.now()
     const hasExpired =
       isOld(snapshot) && others.some((each) => each.sequence >= snapshot.sequence && isOld(each))
-    if (!hasExpired) return undefined
+    if (!hasExpired && !snapshot.isAbandoned) return undefined
     const able = others.filter(
       (each) =>
         each.isComplete &&

@@ -1,0 +1,201 @@
+/**
+ * Finds the files that only a lost branch of the history has. Such a branch is a past that this cluster has left,
+ * because it was set back, or rebuilt from an earlier snapshot.
+ */
+import { createHash, hash } from 'node:crypto'
+import { plural, posixWord } from '../../base/index.js'
+import { formatBlock } from '../../chain/index.js'
+import { contentOf, type FileId } from '../../metadata/index.js'
+import { type Catalog, decodeHoldList } from '../format/catalog.js'
+import type { BranchWarning } from '../format/damage.js'
+import type { VaultSnapshot } from '../format/snapshot.js'
+import { unlessDamaged } from '../repository/pack-reader.js'
+import { foreignCatalogs } from './catalog.js'
+import { isOfChain, NAMED_MAX, some } from './check.js'
+import { type LocalPages, Survey } from './survey.js'
+import type { VaultTurn } from './turn.js'
+
+/** Paths in a list of losses. */
+const PATHS_MAX = 100
+/** Limits the record of the vault. */
+const HINTED_CHARS_MAX = 500
+
+/** Files that neither the drive nor a kept snapshot has. */
+export interface BranchFiles {
+  count: number
+  /** The first {@link PATHS_MAX}, sorted. */
+  paths: string[]
+  /** By the id of a snapshot: the deepest path that contains those of its files which no later one has. */
+  tops: Map<string, string>
+  /** The number of cold files and segments that only a catalog holds. Their paths are in no snapshot. */
+  nameless: number
+  /** Of all of them, also those that are not listed. */
+  digest: string
+}
+
+interface Sources {
+  kept: readonly VaultSnapshot[]
+  /** All files of these snapshots count. */
+  ends: readonly VaultSnapshot[]
+  /** The files of these count only if a catalog holds them. */
+  others?: readonly VaultSnapshot[]
+  /** The files of these don't count. */
+  ignored?: readonly VaultSnapshot[]
+  catalogs: readonly Catalog[]
+}
+
+/** Surveys the kept snapshots, unless there is nothing to look for. All lists of snapshots have the oldest first. */
+export async function findBranchFiles(
+  turn: VaultTurn,
+  { kept, ends, others = [], ignored = [], catalogs }: Sources,
+  local: LocalPages,
+): Promise<BranchFiles> {
+  const found: BranchFiles = { count: 0, paths: [], tops: new Map(), nameless: 0, digest: '' }
+  const held = await heldContents(turn, catalogs)
+  if (ends.length + held.size === 0) return found
+  const survey = await Survey.of(turn, kept, local)
+  const digest = createHash('sha256')
+  const seen = turn.repository.index.scratch.table<true>()
+  const searched = [...(held.size > 0 ? others : []), ...ends].reverse()
+  for await (const { snapshot, fileId, path } of survey.unneededFiles(searched)) {
+    if (!ends.includes(snapshot) && !held.has(hexOf(fileId))) continue
+    digest.update(`${hexOf(fileId)} ${path}\0`)
+    found.tops.set(snapshot.id, commonPath(found.tops.get(snapshot.id) ?? path, path))
+    const key = hash('sha256', path)
+    if (seen.get(key)) continue
+    await seen.set(key, true)
+    found.count++
+    if (found.paths.push(path) > 2 * PATHS_MAX) found.paths.sort().splice(PATHS_MAX)
+  }
+  found.paths.sort().splice(PATHS_MAX)
+  await seen.drop()
+  if (held.size > 0) await survey.addSnapshots([...others, ...ignored, ...ends])
+  for (const [hex, fileId] of held) {
+    if (await survey.needsAllOf(fileId)) continue
+    found.nameless++
+    digest.update(hex)
+  }
+  return { ...found, digest: digest.digest('hex') }
+}
+
+/** Whether the vault has snapshots or catalogs of others that {@link reviewBranches} has not seen. It sends no request. */
+export function hasUnreviewedBranch(turn: VaultTurn): boolean {
+  return (turn.repository.index.note('branches') ?? '') !== foreignWork(turn)
+}
+
+/**
+ * Begins, renews or ends the warning about files that only a lost branch has.
+ *
+ * @param known the snapshots, if the task has read them
+ */
+export async function reviewBranches(
+  turn: VaultTurn,
+  local: LocalPages,
+  known?: readonly VaultSnapshot[],
+): Promise<void> {
+  const { repository, options } = turn
+  // After an interruption, the next task does it again.
+  await repository.index.setNote('branches', 'due')
+  const listed = new Set(repository.names('snapshots'))
+  const snapshots = (known ?? (await repository.snapshots(options)).snapshots).filter(({ name }) =>
+    listed.has(name),
+  )
+  const view = await turn.view()
+  const kept = snapshots.filter((each) => isOfChain(view, each))
+  const lost = snapshots.filter((each) => !kept.includes(each))
+  // A file that only an earlier snapshot of a branch has was removed there, and expires as usual.
+  const last = await historyEnds(turn, lost)
+  const ends = lost.filter((each) => last.includes(each))
+  const ignored = lost.filter((each) => !last.includes(each))
+  const catalogs = foreignCatalogs(turn).valid
+  const files = await findBranchFiles(turn, { kept, ends, ignored, catalogs }, local)
+  await turn.noteBranchWarning(warningOf(turn.vault.name, files))
+  await repository.index.setNote('branches', foreignWork(turn))
+}
+
+export function namelessText(count: number): string {
+  return `${plural(count, 'cold file or part of one', 'cold files or parts of them')} that no snapshot names`
+}
+
+function warningOf(
+  vault: string,
+  { count, paths, tops, nameless }: BranchFiles,
+): BranchWarning | undefined {
+  if (count + nameless === 0) return undefined
+  const examples = paths.map((path) => path.slice(0, HINTED_CHARS_MAX))
+  const what = [
+    count > 0 && `${plural(count, 'file')} (${some(examples, count)})`,
+    nameless > 0 && `${namelessText(nameless)}, which no restore brings back`,
+  ]
+  const restores = [...tops].slice(0, NAMED_MAX).map(([id, top], at) => {
+    const path = top.startsWith('/') && top.length <= HINTED_CHARS_MAX ? ` ${posixWord(top)}` : ''
+    return `${at === 0 ? 'save the files' : 'and'} with: dps-node vault restore LOCATION${path} --snapshot ${id} --to rescued-${id}`
+  })
+  const giveUp = `to list them and give them up: dps-node vault prune ${vault} --abandoned`
+  return {
+    message: `keeps files that the drive lacks, from before it was set back or rebuilt: ${what.filter(Boolean).join(', and ')}`,
+    hint: [...restores, giveUp].join('; '),
+  }
+}
+
+/** Empty if the vault has only the work of this cluster. */
+function foreignWork(turn: VaultTurn): string {
+  const unknown = turn.repository.names('snapshots').length - turn.vault.state.snapshots
+  const holders = foreignCatalogs(turn).valid.filter(({ holds }) => holds.length > 0)
+  return [...holders.map(({ name }) => name).sort(), ...(unknown === 0 ? [] : [unknown])].join()
+}
+
+/** The contents that the catalogs hold and the drive lacks, by their ids in hexadecimal digits. */
+async function heldContents(
+  turn: VaultTurn,
+  catalogs: readonly Catalog[],
+): Promise<Map<string, FileId>> {
+  const view = await turn.view()
+  const held = new Map<string, FileId>()
+  for (const digest of catalogs.flatMap(({ holds }) => holds)) {
+    const list = await turn.repository
+      .read(Buffer.from(digest, 'hex'), turn.options)
+      .then(decodeHoldList)
+      .catch(unlessDamaged)
+    for (const fileId of list ?? [])
+      if (contentOf(view, fileId) === undefined) held.set(hexOf(fileId), fileId)
+  }
+  return held
+}
+
+function hexOf(fileId: FileId): string {
+  return Buffer.from(fileId).toString('hex')
+}
+
+/** Empty for the root. */
+function commonPath(a: string, b: string): string {
+  const [names, others] = [a.split('/'), b.split('/')]
+  const end = names.findIndex((name, at) => name !== others[at])
+  return end === -1 ? a : names.slice(0, end).join('/')
+}
+
+/**
+ * The last snapshot, and the last complete one, of each branch of the history. Rebuilds and set-backs make branches.
+ * These snapshots may have files that no other one has, although nobody has removed them.
+ */
+export async function historyEnds(
+  turn: VaultTurn,
+  snapshots: readonly VaultSnapshot[],
+): Promise<VaultSnapshot[]> {
+  const { repository, options } = turn
+  const view = await turn.view()
+  /** `notes` are the blocks of another branch. They are undefined for this cluster's own. */
+  const ends: { end: VaultSnapshot; notes: string[] | undefined }[] = []
+  for (const snapshot of snapshots.toSorted((a, b) => a.block.height - b.block.height).reverse()) {
+    const { block, missing } = snapshot
+    const isOwn = isOfChain(view, snapshot)
+    // Another branch may be given up, so it replaces no snapshot of this cluster's own.
+    const later = ends.filter(({ notes }) =>
+      isOwn ? notes === undefined : notes?.[block.height - 1]?.startsWith(formatBlock(block)),
+    )
+    if (later.some(({ end }) => end.missing.length === 0 || missing.length > 0)) continue
+    const read = () => repository.chainOf(snapshot, options).catch(unlessDamaged)
+    ends.push({ end: snapshot, notes: isOwn ? undefined : ((await read()) ?? []) })
+  }
+  return ends.map(({ end }) => end)
+}
