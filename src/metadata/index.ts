@@ -386,7 +386,6 @@ export {
   tokenFrom,
   type User,
   type UserRole,
-  withEncrypted,
 } from './users/index.js'
 export * from './vaults/index.js'
 export type { LeaderWorkerComponents } from './workers/index.js'

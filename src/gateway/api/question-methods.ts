@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { DpsError } from '../../base/index.js'
 import type { DeviceService } from '../../contract/index.js'
-import { commonPaths, noQuestion, plainPath, withEncrypted } from '../../metadata/index.js'
+import { commonPaths, noQuestion, plainPath } from '../../metadata/index.js'
 import { canSee, OWNER, type Principal } from '../access/principal.js'
 import type { DeviceControl, PeopleControl, QuestionControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
@@ -61,7 +61,7 @@ export function questionMethods(components: QuestionComponents): QuestionMethods
         const places = request.places.map(({ path, isFolder, removed, replaced }) => {
           return { path: plainPath(path), isFolder, removed, replaced }
         })
-        const changes = { places, fingerprints: withEncrypted(fingerprints, request.encrypted) }
+        const changes = { places, fingerprints, encrypted: request.encrypted }
         await questions.change({ type: 'askQuestion', question, changes }, options)
         return {}
       },

@@ -47,7 +47,7 @@ export class SyncQuestions {
       const isOpen = !choice && isShown(asker) && isAsking(readDevice(view, asker), path)
       const computer = isOpen && computerWithId(view, asker)
       if (!computer) return []
-      const { places, encrypted } = readQuestionedChanges(view, id)
+      const { places, encrypted = 0 } = readQuestionedChanges(view, id)
       return { ...question, computer: computer.name, places, encrypted }
     })
   }

@@ -39,23 +39,9 @@ export function listQuestions(
   return listRecords(view, PREFIX.questions, (user, bytes) => [user, decode(bytes)], options)
 }
 
-/**
- * The record has no field for the number of files that look encrypted, so it follows the fingerprints. An older node
- * passes it on to computers, where it is a fingerprint that matches no file.
- */
-export function withEncrypted(fingerprints: string, encrypted: number): string {
-  return encrypted > 0 ? `${fingerprints}#${Math.min(encrypted, 10 ** 9 - 1)}` : fingerprints
-}
-
-export function readQuestionedChanges(
-  state: Getter,
-  id: string,
-): QuestionedChanges & { encrypted: number } {
-  const { places = [], fingerprints = '' } =
-    state.get(keyOf(PREFIX.questionedChanges, id))?.record(CHANGES) ?? {}
-  const found = /#(\d{1,9})$/.exec(fingerprints)
-  const encrypted = Number(found?.[1] ?? 0)
-  return { places, fingerprints: fingerprints.slice(0, found?.index), encrypted }
+export function readQuestionedChanges(state: Getter, id: string): QuestionedChanges {
+  const found = state.get(keyOf(PREFIX.questionedChanges, id))?.record(CHANGES)
+  return found ?? { places: [], fingerprints: '' }
 }
 
 export function hasQuestionExpired({ atMs }: QuestionRecord, nowMs: number): boolean {

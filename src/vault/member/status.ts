@@ -16,7 +16,6 @@ import {
   type VaultRecord,
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
-import { splitDamage } from '../format/damage.js'
 import { isInS3 } from '../stores/store.js'
 import type { VaultTask } from '../tasks/report.js'
 import { CHECK_EVERY_MS } from './schedule.js'
@@ -76,8 +75,7 @@ function waitingSinceMs(view: Getter, { state }: VaultRecord): number | undefine
 /** The current alerts about a vault. Their ids are like `vault/<name>/behind`. @param nowMs the cluster's time */
 export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Alert[] {
   const { name, settings, state } = vault
-  const { complete, newest, checkedAtMs } = state
-  const { damage, warning } = splitDamage(state.damage)
+  const { complete, newest, damage, checkedAtMs, branchWarning: warning } = state
   const alerts: Alert[] = []
   const add = (what: string, message: string, hint: string, isCritical = false) => {
     const level = isCritical ? 'critical' : 'warning'

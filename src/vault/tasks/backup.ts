@@ -80,7 +80,7 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
     if (repository.losses === losses)
       await repository.index.setNote('verified', turn.vault.state.newest!.name)
     // A person may have put the files of a lost branch back.
-    if (!isVerified || hasUnreviewedBranch(turn) || (isAsked && turn.branchWarning))
+    if (!isVerified || hasUnreviewedBranch(turn) || (isAsked && turn.vault.state.branchWarning))
       await reviewBranches(turn, local, found.snapshots)
   } finally {
     done()

@@ -3,11 +3,11 @@
  * because it was set back, or rebuilt from an earlier snapshot.
  */
 import { createHash, hash } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import { plural, posixWord } from '../../base/index.js'
 import { formatBlock } from '../../chain/index.js'
-import { contentOf, type FileId } from '../../metadata/index.js'
+import { contentOf, type FileId, type VaultState } from '../../metadata/index.js'
 import { type Catalog, decodeHoldList } from '../format/catalog.js'
-import type { BranchWarning } from '../format/damage.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { foreignCatalogs } from './catalog.js'
@@ -109,7 +109,9 @@ export async function reviewBranches(
   const ignored = lost.filter((each) => !last.includes(each))
   const catalogs = foreignCatalogs(turn).valid
   const files = await findBranchFiles(turn, { kept, ends, ignored, catalogs }, local)
-  await turn.noteBranchWarning(warningOf(turn.vault.name, files))
+  const branchWarning = warningOf(turn.vault.name, files)
+  if (!isDeepStrictEqual(branchWarning, turn.vault.state.branchWarning))
+    await turn.note({ branchWarning })
   await repository.index.setNote('branches', foreignWork(turn))
 }
 
@@ -120,7 +122,7 @@ export function namelessText(count: number): string {
 function warningOf(
   vault: string,
   { count, paths, tops, nameless }: BranchFiles,
-): BranchWarning | undefined {
+): VaultState['branchWarning'] {
   if (count + nameless === 0) return undefined
   const examples = paths.map((path) => path.slice(0, HINTED_CHARS_MAX))
   const what = [

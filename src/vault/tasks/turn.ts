@@ -31,7 +31,6 @@ import {
 import type { NodePressure } from '../../placement/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { Writes } from '../../write/index.js'
-import { type BranchWarning, joinDamage, splitDamage } from '../format/damage.js'
 import { keyObject, wrapKey } from '../format/keys.js'
 import { snapshotIdOf } from '../format/snapshot.js'
 import { Packer } from '../repository/packer.js'
@@ -89,9 +88,7 @@ export class VaultTurn {
   /** How often the task has paused, and by how much the vault has grown meanwhile. */
   pauses = 0
   grownBytes = 0
-  /** Its `damage` is without the warning. */
   #vault: VaultRecord
-  #branchWarning: BranchWarning | undefined
   readonly #sharing: TurnSharing
   /** The tables that were made in its earlier turns. */
   readonly #tables: Pick<ScratchTable<unknown>, 'drop'>[] = []
@@ -113,22 +110,12 @@ export class VaultTurn {
     this.member = member
     this.repository = repository
     this.options = { signal }
-    this.#vault = this.#adopt(vault)
+    this.#vault = vault
     this.#limit = new BandwidthLimit(vault.settings.limitBytesPerSecond)
   }
 
   get vault(): VaultRecord {
     return this.#vault
-  }
-
-  get branchWarning(): BranchWarning | undefined {
-    return this.#branchWarning
-  }
-
-  #adopt(vault: VaultRecord): VaultRecord {
-    const { damage, warning } = splitDamage(vault.state.damage)
-    this.#branchWarning = warning
-    return { ...vault, state: { ...vault.state, damage } }
   }
 
   /** For a task that keeps its progress in the state: whether it should end now, because others wait. */
@@ -158,7 +145,7 @@ export class VaultTurn {
     this.#isPaused = true
     this.pauses++
     await this.#notes.settled()
-    this.#vault = this.#adopt(await this.#sharing.pause())
+    this.#vault = await this.#sharing.pause()
     this.#isPaused = false
     this.grownBytes += repository.storedBytes - storedBytes
   }
@@ -304,13 +291,6 @@ export class VaultTurn {
     })
   }
 
-  /** Records it if it has changed. After a failure, the task must end. */
-  async noteBranchWarning(warning: BranchWarning | undefined): Promise<void> {
-    if (JSON.stringify(warning) === JSON.stringify(this.#branchWarning)) return
-    this.#branchWarning = warning
-    await this.note({})
-  }
-
   async #note(changes: Partial<VaultState>, retired: string[], isDeleted: boolean): Promise<void> {
     const damagedPacks = [...this.repository.damaged].slice(0, DAMAGED_PACKS_MAX)
     const state = {
@@ -328,9 +308,8 @@ export class VaultTurn {
 
   async #record(state: VaultState, retired: string[] = [], isDeleted = false): Promise<void> {
     const { id, turn } = this.#vault
-    const stored = { ...state, damage: joinDamage(state.damage, this.#branchWarning) }
     await this.member.metadata.execute(
-      { type: 'noteVault', id, turn, state: stored, retired, isDeleted },
+      { type: 'noteVault', id, turn, state, retired, isDeleted },
       this.options,
     )
     this.#vault = { ...this.#vault, state }
