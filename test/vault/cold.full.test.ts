@@ -254,6 +254,19 @@ test('after a set-back, a warning names the files that only the vault has, until
   })
 })
 
+test('a lost branch stays while it has the last complete snapshot, and the prune says so', async () => {
+  const first = await Home.with({ note: 'text' }, { flags: '--path /files' })
+  await first.ok('mv /files /moved')
+  const home = await setBack(first, async (later) => {
+    await later.put({ late: 'only here' })
+    await later.ok('vault run')
+  })
+  expect((await home.run('vault run')).stdout).toContain('is incomplete')
+  const { stderr } = await home.run('vault prune --abandoned --yes')
+  const [, id] = /the snapshot (\w+) .* stays until a later one is complete/.exec(stderr) ?? []
+  expect((await home.restore(`--snapshot ${id}`)).tree).toEqual({ 'files/late': 'only here' })
+})
+
 test('after a set-back, cold files that no snapshot has stay, with a warning', async () => {
   const first = await Home.with({ note: 'text' })
   await first.cool(1)

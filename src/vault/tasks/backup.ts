@@ -79,8 +79,10 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
     await reviewColdFiles(turn)
     if (repository.losses === losses)
       await repository.index.setNote('verified', turn.vault.state.newest!.name)
+    // A review that fails must not fail each later backup. The daily prune repeats it.
+    const isUnreviewed = !isVerified || hasUnreviewedBranch(turn, { retries: isAsked === true })
     // A person may have put the files of a lost branch back.
-    if (!isVerified || hasUnreviewedBranch(turn) || (isAsked && turn.vault.state.branchWarning))
+    if (isUnreviewed || (isAsked && turn.vault.state.branchWarning))
       await reviewBranches(turn, local, found.snapshots)
   } finally {
     done()

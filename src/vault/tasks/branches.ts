@@ -19,6 +19,8 @@ import type { VaultTurn } from './turn.js'
 const PATHS_MAX = 100
 /** Limits the record of the vault. */
 const HINTED_CHARS_MAX = 500
+/** The note of a review that has not ended. */
+const BEGUN = 'begun'
 
 /** Files that neither the drive nor a kept snapshot has. */
 export interface BranchFiles {
@@ -31,6 +33,8 @@ export interface BranchFiles {
   nameless: number
   /** Of all of them, also those that are not listed. */
   digest: string
+  /** False if damage may hide further files. */
+  isExhaustive: boolean
 }
 
 interface Sources {
@@ -50,7 +54,14 @@ export async function findBranchFiles(
   { kept, ends, others = [], ignored = [], catalogs }: Sources,
   local: LocalPages,
 ): Promise<BranchFiles> {
-  const found: BranchFiles = { count: 0, paths: [], tops: new Map(), nameless: 0, digest: '' }
+  const found: BranchFiles = {
+    count: 0,
+    paths: [],
+    tops: new Map(),
+    nameless: 0,
+    digest: '',
+    isExhaustive: true,
+  }
   const held = await heldContents(turn, catalogs)
   if (ends.length + held.size === 0) return found
   const survey = await Survey.of(turn, kept, local)
@@ -75,12 +86,17 @@ export async function findBranchFiles(
     found.nameless++
     digest.update(hex)
   }
-  return { ...found, digest: digest.digest('hex') }
+  return { ...found, digest: digest.digest('hex'), isExhaustive: survey.isExhaustive }
 }
 
-/** Whether the vault has snapshots or catalogs of others that {@link reviewBranches} has not seen. It sends no request. */
-export function hasUnreviewedBranch(turn: VaultTurn): boolean {
-  return (turn.repository.index.note('branches') ?? '') !== foreignWork(turn)
+/**
+ * Whether the vault has snapshots or catalogs of others that {@link reviewBranches} has not seen. It sends no request.
+ *
+ * @param retries false if a review that was interrupted doesn't count
+ */
+export function hasUnreviewedBranch(turn: VaultTurn, { retries = true } = {}): boolean {
+  const reviewed = turn.repository.index.note('branches') ?? ''
+  return reviewed === BEGUN ? retries : reviewed !== foreignWork(turn)
 }
 
 /**
@@ -94,8 +110,7 @@ export async function reviewBranches(
   known?: readonly VaultSnapshot[],
 ): Promise<void> {
   const { repository, options } = turn
-  // After an interruption, the next task does it again.
-  await repository.index.setNote('branches', 'due')
+  await repository.index.setNote('branches', BEGUN)
   const listed = new Set(repository.names('snapshots'))
   const snapshots = (known ?? (await repository.snapshots(options)).snapshots).filter(({ name }) =>
     listed.has(name),
@@ -110,7 +125,8 @@ export async function reviewBranches(
   const catalogs = foreignCatalogs(turn).valid
   const files = await findBranchFiles(turn, { kept, ends, ignored, catalogs }, local)
   const branchWarning = warningOf(turn.vault.name, files)
-  if (!isDeepStrictEqual(branchWarning, turn.vault.state.branchWarning))
+  const isKnown = branchWarning !== undefined || files.isExhaustive
+  if (isKnown && !isDeepStrictEqual(branchWarning, turn.vault.state.branchWarning))
     await turn.note({ branchWarning })
   await repository.index.setNote('branches', foreignWork(turn))
 }
@@ -133,7 +149,7 @@ function warningOf(
     const path = top.startsWith('/') && top.length <= HINTED_CHARS_MAX ? ` ${posixWord(top)}` : ''
     return `${at === 0 ? 'save the files' : 'and'} with: dps-node vault restore LOCATION${path} --snapshot ${id} --to rescued-${id}`
   })
-  const giveUp = `to list them and give them up: dps-node vault prune ${vault} --abandoned`
+  const giveUp = `${count > 0 ? 'after that, or ' : ''}to give them up, run: dps-node vault prune ${vault} --abandoned`
   return {
     message: `keeps files that the drive lacks, from before it was set back or rebuilt: ${what.filter(Boolean).join(', and ')}`,
     hint: [...restores, giveUp].join('; '),

@@ -119,11 +119,23 @@ export async function planPrune(
     others: expired.filter((each) => !isGivenUp(each)),
     catalogs: abandoned ? foreign.valid : [],
   }
-  const { count, paths, nameless, digest } = await findBranchFiles(turn, sources, local)
+  const { count, paths, nameless, digest, isExhaustive } = await findBranchFiles(
+    turn,
+    sources,
+    local,
+  )
   if (nameless > 0) losses.push(namelessText(nameless))
   for (const path of paths)
     losses.push(`${path}: neither the drive nor a kept snapshot has this content`)
   if (count > paths.length) losses.push(`and ${plural(count - paths.length, 'more file')}`)
+  if (!isExhaustive) losses.push('and files whose names are in damaged lists')
+  if (abandoned) {
+    const view = await turn.view()
+    for (const each of sources.kept.filter((each) => !isOfChain(view, each)))
+      turn.report.findings.push(
+        `${described(each)} stays until a later one is complete and undamaged`,
+      )
+  }
   return {
     dropped,
     survey,

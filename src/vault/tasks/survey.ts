@@ -138,7 +138,8 @@ export class Survey {
 
   /**
    * Yields the files of further snapshots that the vault has, and neither the drive nor this survey. It marks only
-   * their pages. A file that a snapshot shares with the one before it may be left out, and lost pages hide files.
+   * their pages. A file that a snapshot shares with the one before it may be left out. Lost pages hide files, and
+   * end {@link isExhaustive}.
    */
   async *unneededFiles(
     snapshots: readonly VaultSnapshot[],
@@ -159,6 +160,7 @@ export class Survey {
         base = files
       } catch (error) {
         unlessDamaged(error)
+        this.isExhaustive = false
       }
     }
   }
