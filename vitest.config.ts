@@ -17,9 +17,13 @@ const FULL_SIM = 'test/sim/**/*.full.test.ts'
 const WEB_ON_HOSTS = 'test/web/household.test.ts'
 const OWN_PROJECTS = tests('{smoke,integration,interop,web,clients,sim/bugs}')
 
+/** Long trials with real processes. `.ci/run` skips them on a machine that is too slow for all tests. */
+const LONG = { name: 'long', ...(process.env.DPS_TEST_LONG === 'off' && { skip: true }) }
+
 // Limits of time only end a test that hangs. They are far above what a busy machine needs.
 const common = {
   setupFiles: ['test/support/setup.ts'],
+  tags: [LONG],
   expect: { poll: { timeout: 60_000 } },
   testTimeout: 600_000,
   hookTimeout: 180_000,

@@ -14,7 +14,9 @@ import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
 import { cleanUp, eventually } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
-test('a cluster of five continues after losing its leader and another member', async () => {
+test('a cluster of five continues after losing its leader and another member', {
+  tags: 'long',
+}, async () => {
   const cluster = await TestCluster.start(5)
   const load = new Load(cluster)
   await load.begin(cluster)

@@ -119,6 +119,7 @@ function newVolume(fsGroup: number): string {
 
 test.skipIf(!canRun)(
   'containers: pods join by the Secret, and return at new addresses',
+  { tags: 'long' },
   async () => {
     const { metadata, spec } = documentsOf('kubernetes.yaml').find(
       ({ kind }) => kind === 'StatefulSet',

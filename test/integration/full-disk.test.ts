@@ -77,6 +77,7 @@ function expectFull(result: RunResult): void {
 
 test.skipIf(!CAN_MOUNT)(
   'full disk: reports it, loses nothing, and works again after gc',
+  { tags: 'long' },
   async () => {
     const node = await spawnNode({
       dataDir: join(smallDisk(DISK_BYTES)!, 'dps'),

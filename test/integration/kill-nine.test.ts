@@ -147,7 +147,7 @@ const IN_FLIGHT_BYTES_MAX = 48 * MIB
 // Of manifests.
 const EXTRA_BYTES_MAX = MIB
 
-test('kill -9: an interrupted get continues', async () => {
+test('kill -9: an interrupted get continues', { tags: 'long' }, async () => {
   const random = seededRandom(seed + 1)
   const source = tempDir('dps-source-')
   const out = tempDir('dps-out-')

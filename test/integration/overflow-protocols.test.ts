@@ -219,6 +219,7 @@ test.each(Object.keys(WAYS_IN))('%s: a file streams through a smaller disk', asy
 
 test.skipIf(noMountReason !== undefined || !canMount())(
   'two files at once stream through the mount of a node whose disk is really small',
+  { tags: 'long' },
   async () => {
     const node = await spawnNode({ dataDir: join(smallDisk(256 * MIB)!, 'node') })
     await new TestVault().addTo(node, '--overflow')

@@ -103,6 +103,7 @@ async function coldBytes({ vaults }: ApiClient): Promise<number> {
 for (const { name, command, start, killsWriter } of STORES) {
   test.skipIf(skipReason || !hasServer(command))(
     `three small disks take many times their size while nodes fail, and ${name} gives the drive back`,
+    { timeout: TIMEOUT_MS, tags: command === 'minio' ? ['long'] : [] },
     async () => {
       const slowly = { timeoutMs: TIMEOUT_MS }
       const [store, cluster] = await Promise.all([start(), TestCluster.start(3, onSmallDisk)])
@@ -169,6 +170,5 @@ for (const { name, command, start, killsWriter } of STORES) {
       expect(downloadedBytes).toBeLessThan((IS_FULL ? 0.02 : 0.06) * drive.sizeBytes)
       await drive.expectAt(client, IS_FULL ? '/' : '/mount')
     },
-    TIMEOUT_MS,
   )
 }

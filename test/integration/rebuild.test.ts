@@ -118,7 +118,9 @@ test('rebuild: all files are read again after every node has lost its metadata',
   expect(previous).toBe(before[0]!.hash)
 })
 
-test('rebuild: erasure coded and changed files are read again, also without one of the nodes', async () => {
+test('rebuild: erasure coded and changed files are read again, also without one of the nodes', {
+  tags: 'long',
+}, async () => {
   const cluster = await TestCluster.start(4)
   const first = cluster.nodes[0]!
   const original = join(tempDir(), 'original')

@@ -1,4 +1,8 @@
-/** Programs use S3 while nodes are killed: nothing acknowledged is lost, nothing is half there. */
+/**
+ * Programs use S3 while nodes are killed: nothing acknowledged is lost, nothing is half there.
+ *
+ * @module-tag long
+ */
 import { createHash, randomBytes } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { MIB } from '../support/data.js'

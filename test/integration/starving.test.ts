@@ -1,4 +1,8 @@
-/** One limited user can't starve the owner. */
+/**
+ * One limited user can't starve the owner.
+ *
+ * @module-tag long
+ */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'

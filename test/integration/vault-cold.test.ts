@@ -1,4 +1,8 @@
-/** The cold tier on a disk that is really small. `DPS_TEST_COLD_MIB=2048` stores more. */
+/**
+ * The cold tier on a disk that is really small. `DPS_TEST_COLD_MIB=2048` stores more.
+ *
+ * @module-tag long
+ */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'

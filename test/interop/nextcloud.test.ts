@@ -78,7 +78,9 @@ async function computerAt(node: TestNode, user = '') {
 }
 
 describe.skipIf(!hasProgram('nextcloudcmd'))('nextcloudcmd', () => {
-  test('two folders at two nodes and one of dps-node sync converge, also after a node was killed', async () => {
+  test('two folders at two nodes and one of dps-node sync converge, also after a node was killed', {
+    tags: 'long',
+  }, async () => {
     const cluster = await TestCluster.start(3)
     const [one, two, three] = cluster.nodes as [TestNode, TestNode, TestNode]
     await one.ok(['mkdir', '-p', '/home', '/secret'])

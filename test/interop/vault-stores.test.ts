@@ -31,7 +31,7 @@ const SERVERS = [
 ]
 
 for (const { name, command, start, hasLock, hasQuota } of SERVERS) {
-  describe.skipIf(!hasServer(command))(name, () => {
+  describe.skipIf(!hasServer(command))(name, { tags: command === 'weed' ? ['long'] : [] }, () => {
     let server: S3Server
     beforeAll(async () => {
       server = await start()
