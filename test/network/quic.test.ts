@@ -85,10 +85,10 @@ describe.skipIf(!(await canLoadQuic()))('QUIC', () => {
     expect(closed.host.peers()).toEqual([])
 
     await first.host.connect(full.addr)
-    await eventually('the first peer', () => full.host.isConnected(first.host.peerId))
-    const evicted = new Promise((resolve) => full.host.onDisconnect(resolve))
-    await second.host.connect(full.addr)
-    expect(await evicted).toBe(first.host.peerId)
+    const oldest = await eventually('the first peer', () => full.host.libp2p.getConnections()[0])
+    // The DHT of the first peer may dial again, and take the only place back before this call returns.
+    await second.host.connect(full.addr).catch(() => {})
+    await eventually('the first connection has made room', () => oldest.status !== 'open')
   })
 
   test('in a private cluster, only members take part in the DHT', async () => {
