@@ -6,11 +6,16 @@ import type { CommandContext } from './api/context.js'
 const LINE_CHARACTERS_MAX = 64 * 1024
 
 /** Reads one line from stdin. Secrets are read this way, because other users can see arguments. */
-export async function firstLine(stdin: CommandContext['io']['stdin']): Promise<string> {
+export async function firstLine({ io, signal }: CommandContext): Promise<string> {
+  const { addAbortSignal } = await import('node:stream')
   let text = ''
-  for await (const piece of stdin) {
-    text += String(piece)
-    if (text.includes('\n') || text.length > LINE_CHARACTERS_MAX) break
+  try {
+    for await (const piece of addAbortSignal(signal, io.stdin)) {
+      text += String(piece)
+      if (text.includes('\n') || text.length > LINE_CHARACTERS_MAX) break
+    }
+  } finally {
+    signal.throwIfAborted()
   }
   return text.split('\n', 1)[0]!.trim()
 }
@@ -62,15 +67,13 @@ export async function isAccepted(
   question: string,
 ): Promise<boolean | undefined> {
   if (!isAsked(context)) return undefined
-  context.io.stderr.write(`${question} [Y/n] `)
-  return /^(y(es)?)?$/i.test(await firstLine(context.io.stdin))
+  return /^(y(es)?)?$/i.test(await answerTo(context, `${question} [Y/n] `))
 }
 
 /** Asks for a confirmation on the terminal. Returns false if stdin is not a terminal. */
 export async function isConfirmed(context: CommandContext, question: string): Promise<boolean> {
   if (!isAsked(context)) return false
-  context.io.stderr.write(`${question} [y/N] `)
-  return /^y(es)?$/i.test(await firstLine(context.io.stdin))
+  return /^y(es)?$/i.test(await answerTo(context, `${question} [y/N] `))
 }
 
 /**

@@ -41,5 +41,7 @@ test('cluster join: a laptop becomes a part-time node only if a person accepts i
   await join('\n', ['--full-time'])
   await join('\n', [], { stdinTty: false })
   await join('\n', [], { hasBattery: false })
+  // Ctrl-D accepts nothing.
+  await join('', [])
   expect(kinds).toEqual(['part-time', 'full-time', 'full-time', 'full-time', 'full-time'])
 })

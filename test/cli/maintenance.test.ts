@@ -3,7 +3,27 @@ import { readdirSync, readFileSync, renameSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { cli, fakeNode, jsonLines, tempDir } from './support.js'
+import { type CliOptions, cli, fakeNode, jsonLines, tempDir } from './support.js'
+
+test.each([['reset'], ['cluster', 'join', '-']])(
+  '%s: Ctrl-C ends the wait for an answer',
+  async (...argv) => {
+    const node = await fakeNode({})
+    const dataDir = await tempDir()
+    await cli(['init', '--data-dir', dataDir])
+    let signal: (name: NodeJS.Signals) => void
+    const next = () => new Promise<never>(() => signal('SIGINT'))
+    const options: CliOptions = {
+      stdinTty: true,
+      stdin: { [Symbol.asyncIterator]: () => ({ next }) },
+      onStart: (send) => (signal = send),
+    }
+    const running = argv.includes('reset')
+      ? cli([...argv, '--data-dir', dataDir], options)
+      : node.cli(argv, options)
+    expect(await running).toMatchObject({ code: 130, exits: [] })
+  },
+)
 
 test('reset: names what exists only here, and deletes nothing without a confirmation', async () => {
   const dataDir = await tempDir()

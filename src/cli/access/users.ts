@@ -158,8 +158,8 @@ export function noteCreated(context: CommandContext, answer: { createdFolders: s
   for (const path of answer.createdFolders) context.note(`created the folder ${shown(path)}`)
 }
 
-async function passwordFrom({ io }: CommandContext): Promise<string> {
-  const password = await firstLine(io.stdin)
+async function passwordFrom(context: CommandContext): Promise<string> {
+  const password = await firstLine(context)
   if (password !== '') return password
   throw usageError(
     'there is no password on stdin',

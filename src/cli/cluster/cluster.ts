@@ -142,7 +142,7 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
   context.refuseDevice('cluster join')
   const { client } = await context.running()
   const importUnder = (options.importUnder as string | undefined) ?? ''
-  const token = argument === '-' ? await firstLine(context.io.stdin) : String(argument)
+  const token = argument === '-' ? await firstLine(context) : String(argument)
   if (token === '') throw usageError('no token came from stdin')
   const { kind: given, capacityBytes = 0 } = nodeKindOf(options)
   const isLaptop = given === undefined && !context.isRemote && (await context.io.hasBattery())

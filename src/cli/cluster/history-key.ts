@@ -27,7 +27,7 @@ export const keyShow: CliCommand = async (context) => {
 }
 
 export const keyAdd: CliCommand = async (context) => {
-  const words = await firstLine(context.io.stdin)
+  const words = await firstLine(context)
   const { client } = await context.node()
   const { id } = await client.history.addHistoryKey({ words }, { signal: context.signal })
   if (context.json) context.value({ id })

@@ -21,7 +21,7 @@ export const deviceJoin: CliCommand = async (context, [argument], options) => {
     })
   }
   context.requireOwnNode('device join', 'run it without --node and DPS_NODE')
-  const code = argument === '-' ? await firstLine(context.io.stdin) : String(argument)
+  const code = argument === '-' ? await firstLine(context) : String(argument)
   if (code === '') throw usageError('no code came from stdin')
   const { checkCode, joinCluster } = await import('../../device/index.js')
   const name = options.name as string | undefined
