@@ -122,7 +122,9 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
   }
   if (damage !== undefined) {
     const isMended = damage.isTreated && !damage.hasLosses
-    const what = isMended ? 'had a fault, and has got again what the cluster has' : 'is damaged'
+    const hasFailed = state.failures.some(({ task }) => task === 'backup')
+    const mended = hasFailed ? 'had a fault' : 'had a fault, and has got again what the cluster has'
+    const what = isMended ? mended : 'is damaged'
     add(
       'damage',
       `${what}: ${damage.message}`,

@@ -121,7 +121,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   const last = snapshots.at(-1)
   if (newest !== undefined && sequence > newest.sequence && !isOfChain(view, last!)) {
     report.findings.push(
-      `the cluster doesn't know its snapshot ${last!.id}, and may have been set back. That snapshot is kept`,
+      `the cluster doesn't know its snapshot ${last!.id}, and may have been set back. That snapshot is kept until a person gives it up`,
     )
   }
   const packer = await turn.packer()

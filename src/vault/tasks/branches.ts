@@ -22,6 +22,8 @@ const HINTED_CHARS_MAX = 500
 /** The note of a review that has not ended. */
 const BEGUN = 'begun'
 
+export const HIDDEN_TEXT = 'perhaps files whose names are in damaged lists'
+
 /** Files that neither the drive nor a kept snapshot has. */
 export interface BranchFiles {
   count: number
@@ -33,8 +35,8 @@ export interface BranchFiles {
   nameless: number
   /** Of all of them, also those that are not listed. */
   digest: string
-  /** False if damage may hide further files. */
-  isExhaustive: boolean
+  /** True if lost pages may hide further files. */
+  hidesFiles: boolean
 }
 
 interface Sources {
@@ -60,7 +62,7 @@ export async function findBranchFiles(
     tops: new Map(),
     nameless: 0,
     digest: '',
-    isExhaustive: true,
+    hidesFiles: false,
   }
   const held = await heldContents(turn, catalogs)
   if (ends.length + held.size === 0) return found
@@ -86,7 +88,7 @@ export async function findBranchFiles(
     found.nameless++
     digest.update(hex)
   }
-  return { ...found, digest: digest.digest('hex'), isExhaustive: survey.isExhaustive }
+  return { ...found, digest: digest.digest('hex'), hidesFiles: survey.hidesFiles }
 }
 
 /**
@@ -125,8 +127,7 @@ export async function reviewBranches(
   const catalogs = foreignCatalogs(turn).valid
   const files = await findBranchFiles(turn, { kept, ends, ignored, catalogs }, local)
   const branchWarning = warningOf(turn.vault.name, files)
-  const isKnown = branchWarning !== undefined || files.isExhaustive
-  if (isKnown && !isDeepStrictEqual(branchWarning, turn.vault.state.branchWarning))
+  if (!isDeepStrictEqual(branchWarning, turn.vault.state.branchWarning))
     await turn.note({ branchWarning })
   await repository.index.setNote('branches', foreignWork(turn))
 }
@@ -137,13 +138,14 @@ export function namelessText(count: number): string {
 
 function warningOf(
   vault: string,
-  { count, paths, tops, nameless }: BranchFiles,
+  { count, paths, tops, nameless, hidesFiles }: BranchFiles,
 ): VaultState['branchWarning'] {
-  if (count + nameless === 0) return undefined
+  if (count + nameless === 0 && !hidesFiles) return undefined
   const examples = paths.map((path) => path.slice(0, HINTED_CHARS_MAX))
   const what = [
     count > 0 && `${plural(count, 'file')} (${some(examples, count)})`,
     nameless > 0 && `${namelessText(nameless)}, which no restore brings back`,
+    hidesFiles && HIDDEN_TEXT,
   ]
   const restores = [...tops].slice(0, NAMED_MAX).map(([id, top], at) => {
     const path = top.startsWith('/') && top.length <= HINTED_CHARS_MAX ? ` ${posixWord(top)}` : ''

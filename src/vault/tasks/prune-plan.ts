@@ -15,7 +15,7 @@ import { type Catalog, decodeHoldList } from '../format/catalog.js'
 import { keyIdInTrailer } from '../format/envelope.js'
 import { compareSnapshots, type VaultSnapshot } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
-import { findBranchFiles, historyEnds, namelessText } from './branches.js'
+import { findBranchFiles, HIDDEN_TEXT, historyEnds, namelessText } from './branches.js'
 import { coldContents, foreignCatalogs } from './catalog.js'
 import { isOfChain, rollbackOf } from './check.js'
 import type { TaskOptions } from './report.js'
@@ -88,7 +88,9 @@ export async function planPrune(
   if (abandoned) dropped.push(...foreign.valid.map(({ name }) => name))
   const held = await keepColdFiles(turn, survey, foreign.valid, dropped)
   if (abandoned && held.files > 0)
-    losses.push(`${plural(held.files, 'cold file')} of a former cluster, which has no other copy`)
+    losses.push(
+      `the protection of ${plural(held.files, 'cold file')} of a former cluster or a lost past`,
+    )
   if (!held.isKnown) abandon("a list of a former cluster's cold files is missing or damaged")
   if (!survey.isExhaustive) giveUp('some of its lists of files are missing or damaged')
 
@@ -119,16 +121,12 @@ export async function planPrune(
     others: expired.filter((each) => !isGivenUp(each)),
     catalogs: abandoned ? foreign.valid : [],
   }
-  const { count, paths, nameless, digest, isExhaustive } = await findBranchFiles(
-    turn,
-    sources,
-    local,
-  )
+  const { count, paths, nameless, digest, hidesFiles } = await findBranchFiles(turn, sources, local)
   if (nameless > 0) losses.push(namelessText(nameless))
   for (const path of paths)
     losses.push(`${path}: neither the drive nor a kept snapshot has this content`)
   if (count > paths.length) losses.push(`and ${plural(count - paths.length, 'more file')}`)
-  if (!isExhaustive) losses.push('and files whose names are in damaged lists')
+  if (hidesFiles) losses.push(HIDDEN_TEXT)
   if (abandoned) {
     const view = await turn.view()
     for (const each of sources.kept.filter((each) => !isOfChain(view, each)))
@@ -278,7 +276,8 @@ async function keepColdFiles(
     for await (const fileId of coldContents(turn, name))
       if (repository.copiesOf(digestOf(cidOfBytes(fileId))).length > 0) fileIds.push(fileId)
   const heldIds: FileId[] = []
-  const held = { files: 0, hasPurged: false, isKnown: true }
+  const unknownIds = new Set<string>()
+  const held = { hasPurged: false, isKnown: true }
   for (const { name, holds } of foreign) {
     for (const digest of holds) {
       const list = await repository
@@ -287,7 +286,7 @@ async function keepColdFiles(
         .catch(unlessDamaged)
       const unknown = list?.filter((fileId) => contentOf(view, fileId) === undefined) ?? []
       held.isKnown &&= list !== undefined
-      held.files += unknown.length
+      for (const fileId of unknown) unknownIds.add(Buffer.from(fileId).toString('hex'))
       held.hasPurged ||= unknown.some((fileId) => purgeOf(view, fileId) !== undefined)
       if (!dropped.includes(name)) for (const fileId of list ?? []) heldIds.push(fileId)
     }
@@ -295,7 +294,7 @@ async function keepColdFiles(
   const catalogs = [...repository.catalogs.values()].filter(({ name }) => !dropped.includes(name))
   await survey.keep(catalogs, [...fileIds, ...heldIds])
   await survey.hold(heldIds)
-  return held
+  return { ...held, files: unknownIds.size }
 }
 
 function hasForeignKey({ vault }: VaultTurn, object: Buffer): boolean {

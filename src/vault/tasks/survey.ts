@@ -63,6 +63,8 @@ export class Survey {
   readonly heldPacks = new Set<string>()
   /** False if a page or a manifest could not be read. Then blobs without a mark may be needed all the same. */
   isExhaustive = true
+  /** Whether {@link unneededFiles} has met a lost page. */
+  hidesFiles = false
   /** Whether a needed blob has no sound copy, also one that only another cluster needs. */
   lacksBlobs = false
   readonly #turn: VaultTurn
@@ -138,8 +140,8 @@ export class Survey {
 
   /**
    * Yields the files of further snapshots that the vault has, and neither the drive nor this survey. It marks only
-   * their pages. A file that a snapshot shares with the one before it may be left out. Lost pages hide files, and
-   * end {@link isExhaustive}.
+   * their pages. A file that a snapshot shares with the one before it may be left out. Lost pages set
+   * {@link hidesFiles}.
    */
   async *unneededFiles(
     snapshots: readonly VaultSnapshot[],
@@ -160,7 +162,7 @@ export class Survey {
         base = files
       } catch (error) {
         unlessDamaged(error)
-        this.isExhaustive = false
+        this.hidesFiles = true
       }
     }
   }
