@@ -173,14 +173,21 @@ async function heldContents(
   const view = await turn.view()
   const held = new Map<string, FileId>()
   for (const digest of catalogs.flatMap(({ holds }) => holds)) {
-    const list = await turn.repository
-      .read(Buffer.from(digest, 'hex'), turn.options)
-      .then(decodeHoldList)
-      .catch(unlessDamaged)
-    for (const fileId of list ?? [])
+    for (const fileId of (await readHoldList(turn, digest)) ?? [])
       if (contentOf(view, fileId) === undefined) held.set(hexOf(fileId), fileId)
   }
   return held
+}
+
+/** @returns the contents of one list of a catalog's `holds`. Undefined if the list is missing or damaged */
+export function readHoldList(
+  { repository, options }: VaultTurn,
+  digest: string,
+): Promise<FileId[] | undefined> {
+  return repository
+    .read(Buffer.from(digest, 'hex'), options)
+    .then(decodeHoldList)
+    .catch(unlessDamaged)
 }
 
 function hexOf(fileId: FileId): string {

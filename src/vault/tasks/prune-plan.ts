@@ -11,11 +11,16 @@ import {
   releasedBlocks,
   retentionOf,
 } from '../../metadata/index.js'
-import { type Catalog, decodeHoldList } from '../format/catalog.js'
+import type { Catalog } from '../format/catalog.js'
 import { keyIdInTrailer } from '../format/envelope.js'
 import { compareSnapshots, type VaultSnapshot } from '../format/snapshot.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
-import { findBranchFiles, HIDDEN_TEXT, historyEnds, namelessText } from './branches.js'
+import {
+  findBranchFiles,
+  HIDDEN_TEXT,
+  historyEnds,
+  namelessText,
+  readHoldList,
+} from './branches.js'
 import { coldContents, foreignCatalogs } from './catalog.js'
 import { isOfChain, rollbackOf } from './check.js'
 import type { TaskOptions } from './report.js'
@@ -269,7 +274,7 @@ async function keepColdFiles(
   foreign: readonly Catalog[],
   dropped: readonly string[],
 ): Promise<{ files: number; hasPurged: boolean; isKnown: boolean }> {
-  const { repository, options } = turn
+  const { repository } = turn
   const view = await turn.view()
   const fileIds: FileId[] = []
   for (const { name } of listVaults(view).filter(({ id }) => id !== turn.vault.id))
@@ -280,10 +285,7 @@ async function keepColdFiles(
   const held = { hasPurged: false, isKnown: true }
   for (const { name, holds } of foreign) {
     for (const digest of holds) {
-      const list = await repository
-        .read(Buffer.from(digest, 'hex'), options)
-        .then(decodeHoldList)
-        .catch(unlessDamaged)
+      const list = await readHoldList(turn, digest)
       const unknown = list?.filter((fileId) => contentOf(view, fileId) === undefined) ?? []
       held.isKnown &&= list !== undefined
       for (const fileId of unknown) unknownIds.add(Buffer.from(fileId).toString('hex'))
