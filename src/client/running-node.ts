@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { checkVersionFile, FEATURE_LEVEL } from '../base/index.js'
+import { checkVersionFile, FEATURE_LEVEL, isAlive } from '../base/index.js'
 
 export interface RunningNode {
   url: string
@@ -37,15 +37,6 @@ export function readApiFile(dataDir: string): RunningNode | undefined {
     // The node belongs to another user. The answer "no node is running" would be wrong.
     if (code === 'EACCES' || code === 'EPERM') throw error
     return undefined
-  }
-}
-
-export function isAlive(pid: number): boolean {
-  try {
-    process.kill(pid, 0)
-    return true
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'EPERM'
   }
 }
 

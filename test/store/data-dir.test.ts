@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import fs, { chmod, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { FORMAT } from '../../src/base/index.js'
+import { FORMAT, startTimeOf } from '../../src/base/index.js'
 import { DataDir, openMeta } from '../../src/store/index.js'
 import { tempDir } from '../support/temp.js'
 
@@ -100,6 +101,30 @@ test('data dir: a lock of a process id that belongs to another process by now is
   await (await DataDir.open(path, { create: true })).close()
   // The parent process of this test is alive, but it has another start time.
   await writeFile(join(path, 'lock'), JSON.stringify({ pid: process.ppid, started: 'boot:1' }))
+  await (await DataDir.open(path, { create: false })).close()
+})
+
+test('data dir: the lock of a killed process is stale before its parent has waited for it', async ({
+  skip,
+}) => {
+  if (process.platform !== 'linux') skip('only Linux tells zombies apart')
+  const path = tempDir()
+  await (await DataDir.open(path, { create: true })).close()
+  // Its event loop is blocked until its input ends, so it doesn't wait for its child.
+  const parent = spawn(process.execPath, [
+    '-e',
+    `const child = child_process.spawn(process.execPath, ['-e', 'process.stdin.resume()'])
+     fs.writeSync(1, String(child.pid))
+     fs.readFileSync(0)
+     process.exit()`,
+  ])
+  onTestFinished(() => void parent.stdin.end())
+  const pid = Number(await once(parent.stdout, 'data'))
+  await writeFile(join(path, 'lock'), JSON.stringify({ pid, started: startTimeOf(pid) }))
+  await expect(DataDir.open(path, { create: false })).rejects.toMatchObject({ exitCode: 11 })
+
+  process.kill(pid, 'SIGKILL')
+  await expect.poll(() => readFile(`/proc/${pid}/status`, 'utf8')).toMatch(/zombie.*Threads:\t1\n/s)
   await (await DataDir.open(path, { create: false })).close()
 })
 

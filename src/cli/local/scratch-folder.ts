@@ -3,8 +3,7 @@ import { createHash } from 'node:crypto'
 import { lstat, mkdir, mkdtemp, readdir, readlink, rm } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DpsError, toDpsError } from '../../base/index.js'
-import { isAlive } from '../../client/index.js'
+import { DpsError, isAlive, toDpsError } from '../../base/index.js'
 import { DownloadParts, removeParts } from './parts.js'
 
 const NAME = /^(dps-scratch-\w{8}-)(\d+)-\w{6}$/

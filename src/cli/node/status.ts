@@ -2,8 +2,8 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { DpsError, delay } from '../../base/index.js'
-import { ApiClient, isAlive, readApiFile } from '../../client/index.js'
+import { DpsError, delay, isAlive } from '../../base/index.js'
+import { ApiClient, readApiFile } from '../../client/index.js'
 import type { StatusResponse, StatusResponse_Past } from '../../contract/index.js'
 import { type CliCommand, type CommandContext, noNodeError } from '../api/context.js'
 import { pastLine } from '../content/du.js'

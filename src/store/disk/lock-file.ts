@@ -7,7 +7,7 @@
  * another process by now), the lock is replaced. If two processes replace it at the same time,
  * only one of them can create the link, and the other one fails.
  */
-import { closeSync, constants, openSync, readFileSync } from 'node:fs'
+import { closeSync, constants, openSync } from 'node:fs'
 import {
   copyFile,
   type FileHandle,
@@ -18,7 +18,7 @@ import {
   rm,
   writeFile,
 } from 'node:fs/promises'
-import { DpsError } from '../../base/index.js'
+import { DpsError, isAlive, startTimeOf } from '../../base/index.js'
 
 const EXIT_IN_USE = 11
 const TRIES_MAX = 10
@@ -69,7 +69,7 @@ export class LockFile {
    */
   static async holder(path: string): Promise<number | undefined> {
     const holder = parse(await readFile(path, 'utf8').catch(() => ''))
-    return holder !== undefined && isAlive(path, holder) ? holder.pid : undefined
+    return holder !== undefined && holdsLock(path, holder) ? holder.pid : undefined
   }
 
   async release(): Promise<void> {
@@ -85,19 +85,19 @@ export class LockFile {
 async function take(path: string, what: string): Promise<boolean> {
   let wasLeft = false
   const mine = `${path}.${process.pid}`
-  const self: Holder = { pid: process.pid, started: startedAt(process.pid) ?? '' }
+  const self: Holder = { pid: process.pid, started: startTimeOf(process.pid) ?? '' }
   try {
     await writeFile(mine, `${JSON.stringify(self)}\n`, { mode: 0o600 }).catch(async (error) => {
       // The disk may be full. Reading the lock needs no space, so a holder can still be reported.
       const holder = parse(await readFile(path, 'utf8').catch(() => ''))
-      throw holder !== undefined && isAlive(path, holder) ? inUse(what, holder.pid) : error
+      throw holder !== undefined && holdsLock(path, holder) ? inUse(what, holder.pid) : error
     })
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       if (await linkOrCopy(mine, path)) return wasLeft
       const text = await readFile(path, 'utf8').catch(() => undefined)
       if (text === undefined) continue
       const holder = parse(text)
-      if (holder !== undefined && isAlive(path, holder)) throw inUse(what, holder.pid)
+      if (holder !== undefined && holdsLock(path, holder)) throw inUse(what, holder.pid)
       await removeStale(path, text)
       wasLeft = true
     }
@@ -161,32 +161,12 @@ function hasSignOfLife(path: string, pid: number): boolean {
   }
 }
 
-function isAlive(path: string, { pid, started }: Holder): boolean {
+function holdsLock(path: string, { pid, started }: Holder): boolean {
   if (pid === process.pid) return false
   if (process.platform === 'win32') return hasSignOfLife(path, pid)
-  try {
-    process.kill(pid, 0)
-  } catch (error) {
-    // EPERM: the process belongs to another user, and it is alive.
-    if ((error as NodeJS.ErrnoException).code !== 'EPERM') return false
-  }
-  const now = startedAt(pid)
+  if (!isAlive(pid)) return false
+  const now = startTimeOf(pid)
   return now === undefined || started === '' || now === started
-}
-
-/**
- * On Linux: the 22nd field of /proc/pid/stat (start time in clock ticks since boot), and the
- * boot's id.
- */
-function startedAt(pid: number): string | undefined {
-  try {
-    const fields = readFileSync(`/proc/${pid}/stat`, 'utf8')
-    const ticks = fields.slice(fields.lastIndexOf(')') + 2).split(' ')[19]
-    const boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
-    return ticks === undefined ? undefined : `${boot}:${ticks}`
-  } catch {
-    return undefined
-  }
 }
 
 function parse(text: string): Holder | undefined {

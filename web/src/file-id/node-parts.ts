@@ -29,3 +29,6 @@ export const promises = {}
 /** Only imported, for watching a file that is written. */
 export const fstatSync = undefined
 export const lstatSync = undefined
+
+/** Only imported, for looking at other processes. */
+export const readFileSync = undefined
