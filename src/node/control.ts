@@ -38,7 +38,7 @@ import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 import type { NamespaceParts } from './namespace.js'
-import { type Mode, type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
+import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
 import type { SpaceParts } from './space.js'
 
 /** Default number of pings, sent one after the other as ping(8) does. */
@@ -149,8 +149,7 @@ export class Control implements NodeControl {
     // When no node is running, the command itself opens the cluster data here, to show its last
     // known state.
     await this.#unlessDisksFail(call, () => cluster.open())
-    const { mode, ...place } = cluster.brief()
-    const isLocal = settings.node.mode === 'local_only'
+    const place = cluster.brief()
     const space = await ofEverybody(() => this.#components.space.meter.current())
     // The last report may be older than the losses that are listed.
     if (paths.problems().length > 0) await this.#components.renewReport?.()
@@ -174,8 +173,7 @@ export class Control implements NodeControl {
       peerId,
       name: nodeNameOf(settings),
       version: settings.version,
-      // Without a network the mode is always local_only, whatever the cluster's state says.
-      mode: isLocal ? settings.node.mode : (mode as Mode),
+      mode: settings.node.mode,
       cluster: place,
       peers: host?.peers().length ?? 0,
       disks: ownDisks,

@@ -52,7 +52,7 @@ describe('cluster status', () => {
     expect(plain).not.toMatch(/Term|Committed|as voter|learner/)
     expect(stdout).toBe(
       [
-        'Cluster    c1 (hybrid)',
+        'Cluster    c1',
         'Leader     peerA (nas)',
         'Term       3',
         'Committed  20',

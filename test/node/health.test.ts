@@ -33,7 +33,7 @@ async function controlWith(given: Partial<Record<keyof ControlComponents, object
 function clusterWith(failure: DpsError | undefined) {
   return {
     open: async () => {},
-    brief: () => ({ id: 'c1', leader: 'p', role: 'voter', mode: 'hybrid' }),
+    brief: () => ({ id: 'c1', leader: 'p', role: 'voter' }),
     problems: () => (failure === undefined ? [] : [{ message: failure.message, hint: '' }]),
     timeWarnings: () => [],
     failure,

@@ -118,7 +118,7 @@ test('node: only stored content is announced', async () => {
       },
       cluster: {
         open: async () => {},
-        brief: () => ({ id: 'c1', leader: 'p', role: 'voter', mode: 'hybrid' }),
+        brief: () => ({ id: 'c1', leader: 'p', role: 'voter' }),
         timeWarnings: () => [],
         problems: () => [],
         failure: undefined,

@@ -24,3 +24,12 @@ test('cluster_only: published files are found by members, and by nobody else', a
   const { cid: foreign } = await publish(stranger, [other])
   expect((await first.run(['cat', foreign, '--timeout', '3s'])).code).not.toBe(0)
 })
+
+test('a member reports its own mode, not that of the founder', async () => {
+  const modes = ['cluster_only', 'hybrid']
+  const { nodes } = await TestCluster.start(2, (at) => ({ flags: ['--mode', modes[at]!] }))
+  for (const command of [['status'], ['cluster', 'status']]) {
+    const answers = await Promise.all(nodes.map((node) => node.run([...command, '--json'])))
+    expect(answers.map(({ stdout }) => JSON.parse(stdout).mode)).toEqual(modes)
+  }
+})

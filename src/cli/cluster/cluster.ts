@@ -58,7 +58,7 @@ function statusJson(answer: ClusterStatusResponse): Record<string, unknown> {
 function statusScreen(context: CommandContext, answer: ClusterStatusResponse): void {
   const row = (label: string, text: string) => context.line(`${label.padEnd(11)}${text}`)
   const { members, leader, commitIndex } = answer
-  row('Cluster', `${answer.clusterId} (${answer.mode})`)
+  row('Cluster', answer.clusterId)
   const led = members.find(({ peerId }) => peerId === leader)
   const name = led === undefined || led.name === '' ? '' : ` (${shown(led.name)})`
   const labelOf = context.peerLabels(members.map(({ peerId }) => peerId))

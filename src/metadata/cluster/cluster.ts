@@ -95,7 +95,7 @@ export interface ClusterInit extends MembershipInit {
   /** Returns the name if it can change while the node runs. */
   currentName?(): string
   zone: string
-  /** The mode of a cluster that this node creates. */
+  /** The setting `node.mode`. A cluster records that of its founder, but each member follows its own. */
   mode: string
   /** Opens the replica on first use instead of at the start. */
   lazy: boolean
@@ -249,13 +249,12 @@ export class Cluster implements Part {
   }
 
   /** For the node's own status. Sends no requests. */
-  brief(): { id: string; leader: string | undefined; role: ClusterStatus['role']; mode: string } {
+  brief(): { id: string; leader: string | undefined; role: ClusterStatus['role'] } {
     const { current, leader } = this.#membership
     return {
       id: current.clusterId,
       leader: leader === undefined ? undefined : peerOf(leader),
       role: current.removed ? 'removed' : roleOf(this.#membership, current.nodeId),
-      mode: this.#mode(),
     }
   }
 
@@ -318,7 +317,7 @@ export class Cluster implements Part {
     const input = {
       membership: this.#membership,
       peerId,
-      mode: this.#mode(),
+      mode: this.#init.mode,
       own,
       client: this.#client,
       warnings: this.#warnings(),
@@ -653,18 +652,6 @@ export class Cluster implements Part {
         throw new DpsError('DEADLINE_EXCEEDED', late, { hint: 'see: dps-node cluster status' })
       }
       await delay(POLL_MS, signal === undefined ? {} : { signal })
-    }
-  }
-
-  #mode(): string {
-    const view = this.#membership.replica?.machine
-    try {
-      const cluster = view === undefined ? undefined : readCluster(view)
-      return cluster?.mode ?? this.#membership.current.mode
-    } catch (error) {
-      // The status must also work when the state is damaged.
-      if (toDpsError(error).code === 'INTERNAL') throw error
-      return this.#membership.current.mode
     }
   }
 

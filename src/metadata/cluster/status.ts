@@ -30,7 +30,7 @@ export const DIVERGED_HINT =
 export interface StatusInput {
   membership: ClusterMembership
   peerId: string
-  /** The mode of the cluster, or of this node's membership if the cluster's is unknown. */
+  /** The setting `node.mode` of this node. */
   mode: string
   /** The same answer that this node gives to other members. Undefined without a replica. */
   own: Probe | undefined
