@@ -16,7 +16,7 @@ export interface ChangesOptions {
 }
 
 /**
- * A change of a file or folder. `reset` means that changes are missing here, for example after a restart of the node: read
+ * A change of a file or folder. `reset` means that changes are missing here, for example after a restart or a restore of the node: read
  * again what you know.
  *
  * Store `position` to go on later. Then no change is missed, but those that arrived together with this one may come again.
@@ -29,20 +29,23 @@ export interface DriveChanges extends AsyncIterable<DriveChange> {
   readonly since: string
 }
 
-const POSITION = /^([^:]+):(\d+)$/
+const POSITION = /^([^:]+):(\d+)(?::([^:]*))?$/
 
 export const isPosition = (text: string) => POSITION.test(text)
 
-const textOf = ({ position }: FollowChangesResponse) => `${position?.clusterId}:${position?.index}`
+function textOf({ position }: FollowChangesResponse): string {
+  const { clusterId, index, epoch } = position!
+  return epoch ? `${clusterId}:${index}:${epoch}` : `${clusterId}:${index}`
+}
 
 export async function openChanges(
   namespace: Pick<NamespaceServiceClient, 'followChanges'>,
   { since, signal }: ChangesOptions,
 ): Promise<DriveChanges> {
-  const [, clusterId, index] = POSITION.exec(since ?? '') ?? []
+  const [, clusterId, index, epoch] = POSITION.exec(since ?? '') ?? []
   if (since !== undefined && clusterId === undefined)
     throw new DpsError('INVALID_ARGUMENT', `${JSON.stringify(since)} is not a position`)
-  const request = since === undefined ? {} : { since: { clusterId, index: Number(index) } }
+  const request = since === undefined ? {} : { since: { clusterId, index: Number(index), epoch } }
   const pages = namespace.followChanges(request, { signal })[Symbol.asyncIterator]()
   if (since === undefined) {
     // The first page tells only where the changes begin.

@@ -155,6 +155,7 @@ export {
   type FeedPosition,
   type Getter,
   hasPassed,
+  hasPassedBoth,
   isForgotten,
   type KeyRange,
   type KeyText,

@@ -14,15 +14,12 @@ import type { UploadPart } from '../../contract/index.js'
 import { type KnownFiles, type PublishSource, SLAB_BYTES } from '../../ingest/index.js'
 import {
   type Attributes,
-  type Change,
   type ChangeFeed,
-  changeInScope,
   contentOf,
   currentPathOf,
   type EntryFilter,
   type EntryInfo,
   type FeedPage,
-  type FeedPosition,
   FolderSizes,
   fileAt,
   filesWith,
@@ -64,6 +61,7 @@ import { ChunkedUploads } from './chunked-uploads.js'
 import type { ContentHasher } from './content-hasher.js'
 import { type CopiedPath, type CopyOptions, copyPath } from './copier.js'
 import { Drafts } from './drafts.js'
+import { type FollowOptions, followChanges } from './follow.js'
 import { type JoinedFile, type JoinedItem, joinFiles } from './joined-files.js'
 import { isLargeFolder } from './large-folder.js'
 import { type NamedContent, nameContent } from './named-content.js'
@@ -245,15 +243,8 @@ export class Namespace {
    *
    * @throws UNAVAILABLE at the start without a quorum, unless `onStale` is set. A sync client would take the silence for "no changes"
    */
-  async *follow(
-    options: CallOptions & ScopeOptions & { since?: FeedPosition } = {},
-  ): AsyncIterable<FeedPage> {
-    const { since, signal, onStale, scope } = options
-    const view = onStale === undefined ? await this.#read(options) : undefined
-    // A cluster that was set back to a backup uses log indexes again, so a later position tells nothing.
-    const isKnown = since !== undefined && since.index <= (view?.appliedIndex ?? since.index)
-    const seen = scope && { seenAs: (change: Change) => changeInScope(scope, change) }
-    yield* this.#components.feed.read({ ...(isKnown && { since }), ...seen, ...abortOf(signal) })
+  follow(options: FollowOptions = {}): AsyncIterable<FeedPage> {
+    return followChanges(this.#components, options)
   }
 
   /**

@@ -250,10 +250,13 @@ export function namespaceService({
       paths: topFolder,
       isScoped: true,
       async *run({ since }, call) {
-        const position = since && { clusterId: since.clusterId, index: since.index }
-        const options = { ...(position && { since: position }), scope: call.scope, ...call.options }
-        for await (const { changes, ...page } of namespace.follow(options)) {
-          yield { ...page, changes: changes.map((change) => ({ from: '', ...change })) }
+        const options = { since, scope: call.scope, ...call.options }
+        for await (const { position, isReset, changes } of namespace.follow(options)) {
+          yield {
+            position: { epoch: '', ...position },
+            isReset,
+            changes: changes.map((change) => ({ from: '', ...change })),
+          }
         }
       },
     },

@@ -113,6 +113,14 @@ export function hasPassed(
   return index >= found.first && index <= (found.last || view.appliedIndex)
 }
 
+/** Like {@link hasPassed}, for an index that may be from before the epoch began. */
+export function hasPassedBoth(
+  view: Pick<View, 'get' | 'appliedIndex'>,
+  { index, epoch }: EpochPosition,
+): boolean {
+  return hasPassed(view, { index: Math.max(index, firstOf(epoch)), epoch })
+}
+
 /** 0 for a malformed name. */
 function firstOf(epoch: string): number {
   return Number(/^(\d{1,15})\./.exec(epoch)?.[1] ?? 0)

@@ -17,6 +17,8 @@ export interface FeedPosition {
   readonly clusterId: string
   /** All changes up to this index are known. */
   readonly index: number
+  /** An epoch that the state had reached, at this index or later. Only readers outside of the node get one. */
+  readonly epoch?: string
 }
 
 export interface FeedPage {

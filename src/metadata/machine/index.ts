@@ -38,6 +38,7 @@ export {
   epochPosition,
   generationOf,
   hasPassed,
+  hasPassedBoth,
   isForgotten,
 } from './epochs.js'
 export {
