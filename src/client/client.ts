@@ -447,7 +447,7 @@ export class ApiClient {
     if (ranged) headers.range = `bytes=${offset}-${last}`
     const response = await this.#send({
       path: url,
-      method: length === 0 ? 'HEAD' : 'GET',
+      method: 'GET',
       headers,
       ...(signal && { signal }),
     })
@@ -461,7 +461,8 @@ export class ApiClient {
     const sizeBytes = total === undefined ? bodyBytes : Number(total)
     const sent = /"(.+)"/.exec(response.headers.etag ?? '')?.[1]
     if (length === 0 || statusCode === 416) {
-      response.resume()
+      if (statusCode === 200) response.destroy()
+      else response.resume()
       return { cid: sent, sizeBytes, lengthBytes: 0, body: noBytes() }
     }
     if (statusCode === 200 && (offset > 0 || bodyBytes > (length ?? bodyBytes))) {
@@ -537,7 +538,13 @@ export class ApiClient {
     const query = queryOf({ name, ...attributes, ...parameters, progressHz })
     const events = folder
       ? this.namespace.putPath(
-          { ...parameters, source: folder, path, recursive: true, progressHz },
+          {
+            ...parameters,
+            source: folder,
+            path: path.endsWith('/') ? path + name : path,
+            recursive: true,
+            progressHz,
+          },
           { signal },
         )
       : this.#upload<PutEvent>(
@@ -677,10 +684,17 @@ export class ApiClient {
 
   /**
    * Closes the connections. Unary calls on the shared connection finish first. Calls over HTTP, such as streams,
-   * uploads and downloads, are broken off.
+   * uploads and downloads, are broken off with UNAVAILABLE.
    */
   async close(): Promise<void> {
     this.#unary.close()
+    // Otherwise these calls would blame the node.
+    for (const socket of Object.values(this.#agent?.sockets ?? {}).flat())
+      socket
+        ?.on('error', () => {})
+        .destroy(
+          new DpsError('UNAVAILABLE', 'the client was closed', { reason: 'NODE_UNREACHABLE' }),
+        )
     this.#agent?.destroy()
     await this.#onClose?.()
   }

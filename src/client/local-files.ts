@@ -11,15 +11,19 @@ export async function openLocal(given: string | URL) {
   try {
     const path = given instanceof URL ? fileURLToPath(given) : given
     const stats = await stat(path, { bigint: true })
+    const name = basename(resolve(path))
     if (stats.isDirectory())
-      return { folder: { path: await realpath(path), dev: `${stats.dev}`, ino: `${stats.ino}` } }
+      return {
+        name,
+        folder: { path: await realpath(path), dev: `${stats.dev}`, ino: `${stats.ino}` },
+      }
     if (!stats.isFile()) throw new DpsError('INVALID_ARGUMENT', `${path} is no file or folder`)
     // Windows has no permission bits.
     const mode = process.platform !== 'win32' && { mode: Number(stats.mode) & 0o777 }
     return {
       bytes: readSteadily(path),
       sizeBytes: Number(stats.size),
-      name: basename(path),
+      name,
       attributes: { ...mode, mtimeNs: stats.mtimeNs },
     }
   } catch (error) {

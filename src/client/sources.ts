@@ -10,8 +10,8 @@ import { DpsError } from '../base/index.js'
  * - a stream of Node.js or the web, or any other iterable of bytes or strings
  * - `{ path }`: a file or folder of this machine. The node reads a folder itself, so it must run on this machine
  *
- * A bare string is refused, because it could be a text or a path. Bytes must not change until the call has ended. A stream
- * or a generator serves one call: to try again, make a new one.
+ * A bare string is refused, because it could be a text or a path. Bytes must not change until the call has ended, but a
+ * generator may reuse its buffer. A stream or a generator serves one call: to try again, make a new one.
  */
 export type UploadSource =
   | ArrayBufferView
@@ -37,7 +37,9 @@ interface OpenedBytes {
   folder?: undefined
 }
 
-type OpenedFolder = { [K in Exclude<keyof OpenedBytes, 'folder'>]?: undefined } & {
+type OpenedFolder = { [K in Exclude<keyof OpenedBytes, 'folder' | 'name'>]?: undefined } & {
+  /** As the caller has named it. `folder.path` is the target of a symlink. */
+  name: string
   folder: { path: string; dev: string; ino: string }
 }
 
@@ -83,7 +85,8 @@ function ofStream(stream: AsyncIterable<unknown> | Iterable<unknown>): OpenedByt
   if (isOfNode) stream.pause().on('error', () => {})
   async function* pieces() {
     for await (const piece of stream) {
-      if (piece instanceof Uint8Array) yield piece
+      // The source may fill the same buffer again while this piece waits to be sent.
+      if (piece instanceof Uint8Array) yield Buffer.from(piece)
       else if (typeof piece === 'string') yield Buffer.from(piece)
       else throw new DpsError('INVALID_ARGUMENT', 'a stream must yield bytes or strings')
     }
