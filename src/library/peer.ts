@@ -1,11 +1,11 @@
 /** A whole peer inside another program. */
 import { DpsError } from '../base/index.js'
-import { ApiClient, isDevice } from '../client/index.js'
+import { ApiClient, type ApiClientInit, isDevice } from '../client/index.js'
 import { loadSettingsWithSources, parseSettingValue } from '../config/index.js'
 import { createNode, type DpsNode } from '../node/index.js'
 
 /** Options of {@link startPeer}. */
-export interface EmbeddedPeerOptions {
+export interface EmbeddedPeerOptions extends Pick<ApiClientInit, 'onStale'> {
   /** Where the peer keeps its identity and its data. It is created if it is missing. */
   dataDir: string
   /**
@@ -22,8 +22,8 @@ export class EmbeddedPeer extends ApiClient {
   readonly #node: DpsNode
 
   /** Takes over a node that has started. {@link startPeer} does both. */
-  constructor(node: DpsNode) {
-    super({ ...node.api, onClose: () => node.stop() })
+  constructor(node: DpsNode, { onStale }: Pick<ApiClientInit, 'onStale'> = {}) {
+    super({ ...node.api, onStale, onClose: () => node.stop() })
     this.peerId = node.peerId
     this.#node = node
     // `dps-node stop` only asks. `close` reports the errors.
@@ -63,5 +63,5 @@ export async function startPeer(options: EmbeddedPeerOptions): Promise<EmbeddedP
   if (isUnset('log.level')) settings.log.level = 'warn'
   const node = await createNode(settings)
   await node.start()
-  return new EmbeddedPeer(node)
+  return new EmbeddedPeer(node, options)
 }

@@ -1,5 +1,8 @@
 /** The package's public API, against a peer in this process. */
+
+import { once } from 'node:events'
 import {
+  cpSync,
   createReadStream,
   mkdirSync,
   mkdtempSync,
@@ -10,6 +13,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
@@ -65,6 +69,13 @@ test.each<[string, () => UploadSource]>([
   ['a stream of strings', () => Readable.from(['grü', 'ße'])],
   ['a web stream', () => new Blob([TEXT]).stream()],
   ['a list of pieces', () => [BYTES.subarray(0, 3), BYTES.subarray(3)]],
+  [
+    'a generator that reuses its buffer',
+    function* () {
+      const buffer = new Uint8Array(1)
+      for (const byte of BYTES) yield buffer.fill(byte)
+    },
+  ],
   ['a path', () => ({ path: localFile() })],
   ['a file URL', () => ({ path: pathToFileURL(localFile()) })],
 ])('library: put and publish store %s when they are awaited', async (what, source) => {
@@ -113,6 +124,7 @@ test('library: a local file keeps its name and time, and a folder its entries', 
   symlinkSync(folder, link, 'junction')
   expect(await peer.put({ path: link }, '/album')).toMatchObject({ path: '/album', files: 1 })
   expect(await peer.read('/album/inner/a b')).toEqual(BYTES)
+  expect(await peer.put({ path: link }, '/')).toMatchObject({ path: '/link', files: 1 })
   const { cid } = await peer.publish({ path: folder })
   expect(await peer.read(`${cid}/inner/a b`)).toEqual(BYTES)
   await refused(peer.read('/album'), 'FAILED_PRECONDITION')
@@ -153,6 +165,8 @@ test('library: transfers report their progress up to the last byte', async () =>
   expect(readFileSync(target).equals(LARGE)).toBe(true)
   const range = await peer.readStream('/large', { offset: MIB, length: 3 })
   expect(Buffer.concat(await range.toArray())).toEqual(LARGE.subarray(MIB, MIB + 3))
+  expect(await peer.read('/large', { length: 0 })).toHaveLength(0)
+  await refused(peer.read('/missing', { length: 0 }), 'NOT_FOUND')
   for (const wrong of [{ offset: -1 }, { offset: 0.5 }, { length: Number.NaN }])
     await refused(peer.read('/large', wrong), 'INVALID_ARGUMENT')
 })
@@ -201,11 +215,12 @@ test('library: every method of every service can be awaited', () => {
   }
 })
 
+async function first(changes: AsyncIterable<DriveChange>): Promise<DriveChange> {
+  for await (const change of changes) return change
+  throw new Error('the changes ended')
+}
+
 test('library: changes begin at the await, and go on from a position', async () => {
-  const first = async (changes: AsyncIterable<DriveChange>) => {
-    for await (const change of changes) return change
-    throw new Error('the changes ended')
-  }
   const changes = await peer.changes()
   await peer.put(BYTES, '/followed')
   const added = await first(changes)
@@ -218,6 +233,40 @@ test('library: changes begin at the await, and go on from a position', async () 
   // Meanwhile nobody handles its error.
   await peer.node.id({})
   await refused(first(wrong), 'INVALID_ARGUMENT')
+})
+
+test('library: changes go on after a restart, but begin with a reset after a restore', async () => {
+  const [original, backup] = [tempDir(), tempDir()]
+  const start = async (dataDir: string, ...folders: string[]) => {
+    const peer = await startPeer({ dataDir, settings })
+    cleanUp(() => peer.close())
+    for (const name of folders) await peer.namespace.mkdir({ path: `/${name}` })
+    return peer
+  }
+  const closeAtPosition = async (peer: EmbeddedPeer) => {
+    const { since } = await peer.changes()
+    await peer.close()
+    return { since }
+  }
+  await (await start(original, 'kept')).close()
+  // The epoch of this position begins after the last change of a file.
+  const idle = await start(original)
+  await idle.versions.setUndoWindow({ windowMs: 1000 })
+  const before = await closeAtPosition(idle)
+  cpSync(original, backup, { recursive: true })
+
+  const restarted = await start(original, 'lost')
+  expect(await first(restarted.changes(before))).toMatchObject({ kind: 'added', path: '/lost' })
+  const lost = await closeAtPosition(restarted)
+
+  // These changes use the index of the lost position again.
+  await start(backup, ...'abcdefghijklmnop')
+  for (const onStale of [undefined, () => {}]) {
+    const client = await connect({ dataDir: backup, onStale })
+    cleanUp(() => client.close())
+    expect(await first(client.changes(lost))).toMatchObject({ kind: 'reset' })
+    expect(await first(client.changes(before))).toMatchObject({ kind: 'added', path: '/a' })
+  }
 })
 
 test('library: connect finds a node by its data directory, its address or the environment', async () => {
@@ -238,6 +287,21 @@ test('library: connect finds a node by its data directory, its address or the en
   await refused(connect({ url, token: 'wrong' }), 'UNAUTHENTICATED')
   await refused(connect({ url: 'nas:4180', token }), 'INVALID_ARGUMENT')
   await refused(connect({ dataDir, token }), 'INVALID_ARGUMENT')
+})
+
+test('library: connect gives up on a silent node, and leaves no connection open', async () => {
+  const server = createServer((socket) => socket.on('error', () => {}).resume())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  await refused(connect({ url, token: 'any', timeoutMs: 100 }), 'DEADLINE_EXCEEDED')
+  await once(server.close(), 'close')
+})
+
+test("library: a stream that close ends doesn't blame the node", async () => {
+  const client = await connect({ dataDir })
+  const ended = expect(first(await client.changes())).rejects.toThrow('the client was closed')
+  await client.close()
+  await ended
 })
 
 test('library: on a device, connect uses its cluster', async () => {

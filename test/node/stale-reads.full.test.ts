@@ -1,7 +1,7 @@
 /** What a node serves while it has no quorum, and which clusters keep theirs while a laptop is closed. */
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { READING_COMMANDS } from '../../src/cli/program/reading.js'
-import { ApiClient } from '../../src/client/index.js'
+import { connect } from '../../src/index.js'
 import { cli } from '../cli/support.js'
 import { type LocalPeer, startPeer, startPeers } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
@@ -101,7 +101,7 @@ test('without a quorum, a node serves its replica to people, says since when, an
   const { stderr } = await run(peer, 'stat', '/docs/a.txt', '--json')
   expect(Date.parse(JSON.parse(stderr).staleSince)).toBeLessThanOrEqual(cutMs)
 
-  const accepting = new ApiClient({ ...peer.node.api, onStale: () => {} })
+  const accepting = await connect({ dataDir: peer.dataDir, onStale: () => {} })
   const { handle } = await accepting.edit.openRead({ client: 'test', path: '/docs/a.txt' })
   const lock = { handle, owner: 'me', isExclusive: true }
   const codeOf = (call: Promise<unknown>) =>
