@@ -19,6 +19,11 @@ export function isAlive(pid: number): boolean {
   }
 }
 
+/** Whether a process is stopped, for example by Ctrl-Z. Only Linux tells that. */
+export function isSuspended(pid: number): boolean {
+  return linuxStat(pid)?.state === 'T'
+}
+
 /**
  * The start time of a process, as a text that is only good for comparing. It tells apart two processes that had the
  * same id, also across a reboot. Undefined if the system doesn't tell it: only Linux and macOS do.

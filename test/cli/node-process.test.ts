@@ -45,6 +45,19 @@ test('commands wait for a node that is starting', async () => {
   child.kill('SIGKILL')
 })
 
+test('a command says that its node is suspended', async ({ skip }) => {
+  if (process.platform !== 'linux') skip('only Linux tells that')
+  const node = await fakeNode({ node: { id: async () => IDENTITY } })
+  const apiFile = join(node.dataDir, 'api.json')
+  const child = await lockedBy(node.dataDir)
+  const api = JSON.parse(await readFile(apiFile, 'utf8'))
+  await writeFile(apiFile, JSON.stringify({ ...api, pid: child.pid }))
+  const notes = async () => (await node.cli(['id'])).stderr
+  expect(await notes()).toBe('')
+  child.kill('SIGSTOP')
+  await expect.poll(notes).toContain(`resume it with: kill -CONT ${child.pid}`)
+})
+
 test('a waiting command continues when the other process has ended', async () => {
   const dataDir = await tempDir()
   const child = await lockedBy(dataDir)

@@ -5,6 +5,7 @@ import {
   completeCommands,
   DpsError,
   isSingleExecutable,
+  isSuspended,
   ownExecutable,
   shellWord,
   toDpsError,
@@ -225,15 +226,20 @@ export class CommandContext {
   }
 
   /** Finds the node or device that runs on this data directory. Waits for a node that is starting. */
-  findNode(): Promise<RunningNode | undefined> {
+  async findNode(): Promise<RunningNode | undefined> {
     const { dataDir } = this.settings
-    return awaitNode(dataDir, {
+    const found = await awaitNode(dataDir, {
       signal: this.signal,
       onWait: (pid) => {
         if (!this.progress.enabled) return
         this.note(`note: waiting for process ${pid}, which uses ${tilde(dataDir)}`)
       },
     })
+    if (found !== undefined && isSuspended(found.pid))
+      this.note(
+        `note: process ${found.pid} is suspended and can't answer; resume it with: kill -CONT ${found.pid}`,
+      )
+    return found
   }
 
   /** Connects to the running node. Rejects with UNAVAILABLE if none runs on this data directory. */
