@@ -150,7 +150,10 @@ async function buildNode(build) {
     outdir: undefined,
     outfile: join(OUT, 'node.cjs'),
     ...COMMON_JS,
+    // Of an ES module, only the used algorithms are bundled.
+    alias: { 'hash-wasm': 'hash-wasm/dist/index.esm.js' },
     plugins: [
+      { name: 'no-translations', setup: dropTranslations },
       { name: 'no-cluster', setup: replaceCluster },
       { name: 'level-binding', setup: keepLevelBinding },
       { name: 'rarely-used', setup: keepRarelyUsedApart },
@@ -178,6 +181,11 @@ function replaceCluster({ onResolve, onLoad }) {
   onLoad({ filter: /^/, namespace: 'no-cluster' }, () => ({
     contents: 'export default { isPrimary: true, on() {} }',
   }))
+}
+
+/** Zod has its messages in 60 languages. They are unused, but esbuild keeps them in a module that runs lazily. */
+function dropTranslations({ onLoad }) {
+  onLoad({ filter: /zod[/\\]v4[/\\]locales[/\\]index\.js$/ }, () => ({ contents: 'export {}' }))
 }
 
 /** `classic-level` finds its compiled module beside `binding.js`, so this file must stay in its package. */
