@@ -56,7 +56,10 @@ export async function buildWeb(root, out) {
     .flatMap((chunk) => chunk.moduleIds ?? [])
     .map((id) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id)?.[0])
     .filter((folder) => folder !== undefined)
-  const inputs = [...new Set(folders)].map((folder) => relative(root, join(folder, 'package.json')))
+  // With slashes also on Windows, like the inputs of esbuild.
+  const inputs = [...new Set(folders)].map((folder) =>
+    relative(root, join(folder, 'package.json')).replaceAll('\\', '/'),
+  )
   inputs.sort()
   writeFileSync(stamp, JSON.stringify({ hash, inputs }))
   return inputs
