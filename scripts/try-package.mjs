@@ -83,11 +83,15 @@ function sizeOf(path) {
     .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0)
 }
 
-/** What the README links to must be in the package too. */
+/** What a page links to must be in the package too. */
 function checkLinks(home) {
-  const readme = readFileSync(join(home, 'README.md'), 'utf8')
-  for (const [, target] of readme.matchAll(/\]\((?!https?:|#)([^)#]+)/g)) {
-    if (!existsSync(join(home, target))) fail(`the README links to ${target}, which is not there`)
+  const isPage = (path) => path.endsWith('.md') && !path.startsWith('node_modules')
+  for (const page of readdirSync(home, { recursive: true }).filter(isPage)) {
+    const text = readFileSync(join(home, page), 'utf8')
+    for (const [, target] of text.matchAll(/\]\((?!https?:|#)([^)#]+)/g)) {
+      if (!existsSync(join(home, page, '..', target)))
+        fail(`${page} links to ${target}, which is not there`)
+    }
   }
 }
 
@@ -220,6 +224,7 @@ try {
   if (!cli('cat', cid).equals(bytes)) fail('the bytes were gone after the stop')
   const fetched = run(NODE, [join('examples', 'publish-and-fetch.mjs')]).toString()
   if (!fetched.includes('Bob has fetched: Hello')) fail(`the example printed: ${fetched}`)
+  run(NODE, ['-e', `assert(require('dps-node').connect)`])
   say('stopped; the bytes are still there; the library works')
 } catch (error) {
   process.stderr.write(`the package does not work: ${error.message}\n`)

@@ -105,7 +105,8 @@ test('packing: the package contains the program, the schema and the licences, bu
     expect(files).toContain(path)
   }
   const strange = files.filter(
-    (path) => !/^(bin|dist|docs|examples|protos)\/|^[A-Z-]+(\.md)?$|^package\.json$/.test(path),
+    (path) =>
+      !/^(bin|deploy|dist|docs|examples|protos)\/|^[A-Z-]+(\.md)?$|^package\.json$/.test(path),
   )
   expect(strange).toEqual([])
 })
