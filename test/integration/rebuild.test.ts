@@ -118,9 +118,7 @@ test('rebuild: all files are read again after every node has lost its metadata',
   expect(previous).toBe(before[0]!.hash)
 })
 
-test('rebuild: erasure coded and changed files are read again, also without one of the nodes', {
-  tags: 'long',
-}, async () => {
+test('rebuild: erasure coded and changed files are read again, also without one of the nodes', async () => {
   const cluster = await TestCluster.start(4)
   const first = cluster.nodes[0]!
   const original = join(tempDir(), 'original')

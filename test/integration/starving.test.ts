@@ -1,8 +1,4 @@
-/**
- * One limited user can't starve the owner.
- *
- * @module-tag long
- */
+/** One limited user can't starve the owner. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
