@@ -126,6 +126,8 @@ export class Checker {
       return
     }
     snapshot.isPromised = true
+    // A cluster that was rebuilt from an abandoned snapshot has made that past its own again.
+    for (const each of this.#snapshots.values()) each.isAbandoned &&= !isInPastOf(cluster, each)
     // From now on, a cluster also answers for the cold files that it has got from a snapshot or an image.
     for (const file of snapshot.state.files.map((each) => ({ ...each, cluster })))
       if (isCold(file) && !this.isPromised(file)) this.#coldFiles.push(file)
@@ -148,10 +150,8 @@ export class Checker {
   /** The user gives up what only the clusters need that are gone. */
   abandon(survivor: SimCluster): void {
     this.#coldFiles = this.#coldFiles.map((file) => ({ ...file, cluster: survivor })).filter(isCold)
-    for (const snapshot of this.#snapshots.values()) {
-      const { height, hash } = snapshot.state.block
-      snapshot.isAbandoned ||= blockAt(survivor.state, height)?.hash !== hash
-    }
+    for (const snapshot of this.#snapshots.values())
+      snapshot.isAbandoned ||= !isInPastOf(survivor, snapshot)
   }
 
   /**
@@ -278,4 +278,8 @@ export class Checker {
 
 function isCold({ cluster, fileId }: Omit<ColdFile, 'sizeBytes'>): boolean {
   return contentOf(cluster.state, fileId)?.vault !== undefined
+}
+
+function isInPastOf(cluster: SimCluster, { state: { block } }: Snapshot): boolean {
+  return blockAt(cluster.state, block.height)?.hash === block.hash
 }
