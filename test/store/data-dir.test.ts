@@ -7,6 +7,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { FORMAT, startTimeOf } from '../../src/base/index.js'
 import { DataDir, openMeta } from '../../src/store/index.js'
 import { tempDir } from '../support/temp.js'
+import { openStore } from './level-support.js'
 
 test('data dir: a missing directory gives exit code 10 and a hint', async () => {
   const path = join(tempDir(), 'none')
@@ -126,6 +127,24 @@ test('data dir: the lock of a killed process is stale before its parent has wait
   process.kill(pid, 'SIGKILL')
   await expect.poll(() => readFile(`/proc/${pid}/status`, 'utf8')).toMatch(/zombie.*Threads:\t1\n/s)
   await (await DataDir.open(path, { create: false })).close()
+})
+
+test.skipIf(process.platform === 'win32').each([
+  [
+    'a data directory',
+    async (path: string) => (await DataDir.open(path, { create: true })).close(),
+  ],
+  ['a disk', async (path: string) => (await openStore(path)).stop()],
+])('%s is closed to other users at each start, unless only a group shares it', async (_, use) => {
+  const path = tempDir()
+  const modeAfter = async (mode: number) => {
+    await chmod(path, mode)
+    await use(path)
+    return (await stat(path)).mode & 0o777
+  }
+  expect(await modeAfter(0o755), 'new').toBe(0o700)
+  expect(await modeAfter(0o755), 'copied').toBe(0o700)
+  expect(await modeAfter(0o750)).toBe(0o750)
 })
 
 test('data dir: of ten processes, one gets a stale lock', async () => {

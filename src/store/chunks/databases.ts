@@ -10,6 +10,7 @@ import { damagedLevelFiles } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
 import { checkDiskFormat } from '../disk/disk-list.js'
 import { BALLAST_BYTES, type DiskSpace, diskBytesOf } from '../disk/disk-space.js'
+import { makePrivate } from '../disk/private-folder.js'
 import { writeFileDurably } from '../disk/write-file.js'
 import { ChunkIndex, type IndexEntry, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
 import { ChunkLog, type SharedSequence } from './chunk-log.js'
@@ -96,6 +97,7 @@ export class Databases {
 
   async open(): Promise<void> {
     await this.#checkMarker()
+    await makePrivate(this.#path)
     const { scratch } = this.#init
     await this.#removeCopy()
     this.#diskBytes = await diskBytesOf(this.#path)

@@ -14,6 +14,7 @@ import {
 import { checkDiskFormat, diskIdOf, eraseDisk, otherDisks } from './disk-list.js'
 import { makeRoom } from './disk-space.js'
 import { LockFile } from './lock-file.js'
+import { makePrivate } from './private-folder.js'
 import { writeFileDurably } from './write-file.js'
 
 const VERSION_TEXT = JSON.stringify({ dataFormat: FORMAT })
@@ -121,6 +122,7 @@ export class DataDir {
     try {
       await makeRoom(paths.disk)
       await checkVersion(paths, create)
+      await makePrivate(paths.root)
     } catch (error) {
       await lock.release()
       throw error
