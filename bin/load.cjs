@@ -49,7 +49,7 @@ function load(name) {
     })
   let script
   try {
-    script = withFile(path, compile)
+    script = withFile(path, (bytes) => compile(intactCode(bytes)))
   } catch {
     script = compile()
   }
@@ -57,6 +57,15 @@ function load(name) {
   const module = { exports: {} }
   script.runInThisContext()(module.exports, requireHere, module, file, dirname(file))
   return module.exports
+}
+
+/**
+ * V8 doesn't check compiled code, and may crash on it. So the file has the code twice: comparing the halves is faster than
+ * loading a module for a checksum. Returns undefined if they differ.
+ */
+function intactCode(bytes) {
+  const code = bytes.subarray(0, bytes.length >>> 1)
+  return code.equals(bytes.subarray(code.length)) ? code : undefined
 }
 
 function cacheFolder() {
@@ -108,11 +117,9 @@ function writeCode(script, path) {
   const folder = dirname(path)
   fs.mkdirSync(folder, { recursive: true, mode: 0o700 })
   const temporary = `${path}.${process.pid}`
-  const file = fs.openSync(temporary, 'w', 0o600)
-  fs.writeFileSync(file, script.createCachedData())
-  // V8 doesn't notice wrong bytes, so a power cut must not leave half a file.
-  fs.fsyncSync(file)
-  fs.closeSync(file)
+  const code = script.createCachedData()
+  fs.writeFileSync(temporary, code, { mode: 0o600 })
+  fs.appendFileSync(temporary, code, { flush: true })
   fs.renameSync(temporary, path)
   const names = fs.readdirSync(folder).filter((name) => /\.bin(\.\d+)?$/.test(name))
   const files = names.map((name) => join(folder, name))

@@ -2,7 +2,7 @@
  * Limits the modules that commands load. Each module of Node.js makes every command slower by milliseconds.
  */
 import { spawnSync } from 'node:child_process'
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { BIN, spawnNode } from '../support/processes.js'
@@ -98,10 +98,15 @@ test('startup: compiled code is kept, and replaced if it is damaged', () => {
   }
   const expected = version()
   const code = readFileSync(kept())
+  const { ino } = statSync(kept())
   expect(version()).toBe(expected)
-  for (const damaged of ['', code.subarray(0, code.length / 2), Buffer.alloc(100)]) {
+  expect(statSync(kept()).ino, 'intact code is used').toBe(ino)
+  // In the second copy, which is only compared.
+  const flipped = Buffer.concat([code.subarray(0, -1), Buffer.of(code.at(-1)! ^ 1)])
+  for (const damaged of ['', code.subarray(0, code.length / 2), Buffer.alloc(100), flipped]) {
     writeFileSync(kept(), damaged)
     expect(version()).toBe(expected)
+    expect(readFileSync(kept()).equals(Buffer.from(damaged))).toBe(false)
     expect(readFileSync(kept()).length).toBeGreaterThan(code.length / 2)
   }
 })
