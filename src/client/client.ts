@@ -779,7 +779,7 @@ export class ApiClient {
     if (error.code !== 'UNAUTHENTICATED' || error.hint !== undefined) return error
     return new DpsError('UNAUTHENTICATED', `the node at ${this.url} refuses the token`, {
       cause: thrown,
-      hint: 'the token is in api.json in the data directory of the running node',
+      hint: 'take the token from api.json in the data directory of the running node, or create one there with: dps-node token create',
     })
   }
 }

@@ -106,7 +106,7 @@ export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): 
   const choices = {
     'marker-missing': [
       'if it is on a disk, plug that in; sync then goes on by itself',
-      `if you have moved it: dps-node sync set ${word} --local FOLDER`,
+      `if you have moved it within its disk: dps-node sync set ${word} --local FOLDER`,
       merge,
     ],
     'folder-missing': [`if it was moved: dps-node sync set ${word} --remote FOLDER`, merge],

@@ -216,7 +216,7 @@ export function canSee({ paths }: Pick<Principal, 'paths'>, path: string): boole
 function unknownCaller(principal: Principal): DpsError {
   const what = principal === STRANGER ? 'the token is not valid here' : 'no bearer token'
   return new DpsError('UNAUTHENTICATED', `api: ${what}`, {
-    hint: 'the token is in api.json in the data directory of the running node',
+    hint: 'take the token from api.json in the data directory of the running node, or create one there with: dps-node token create',
   })
 }
 
@@ -248,7 +248,7 @@ function forbidden(principal: Principal, verb: Verb): DpsError {
       ? [`${name} is not an admin`, 'an admin can change this: dps-node user set NAME --role admin']
       : [`${name} may only read`, 'an admin can change this: dps-node user set NAME --role writer']
   const hintForToken =
-    'a token keeps its rights; an admin can create another: dps-node token create'
+    'a device or token keeps its rights; do this on a node, or ask an admin for another token: dps-node token create'
   return new DpsError('PERMISSION_DENIED', message, {
     hint: principal.token === undefined ? hintForUser : hintForToken,
   })
