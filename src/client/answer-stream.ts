@@ -76,3 +76,7 @@ export function connectionClosed(when = '', cause?: unknown): DpsError {
   const message = `the node closed the connection ${when}`.trimEnd()
   return new DpsError('UNAVAILABLE', message, { reason: 'NODE_UNREACHABLE', cause })
 }
+
+export function clientClosed(): DpsError {
+  return new DpsError('UNAVAILABLE', 'the client was closed', { reason: 'NODE_UNREACHABLE' })
+}

@@ -34,7 +34,13 @@ import {
   STALE_SINCE_HEADER,
   type UploadPart,
 } from '../contract/index.js'
-import { answersOf, brokenOff, connectionClosed, connectRequest } from './answer-stream.js'
+import {
+  answersOf,
+  brokenOff,
+  clientClosed,
+  connectionClosed,
+  connectRequest,
+} from './answer-stream.js'
 import { awaitable } from './awaitable.js'
 import { type ChangesOptions, type DriveChange, type DriveChanges, openChanges } from './changes.js'
 import { decode, errorFromConnect } from './codec.js'
@@ -220,7 +226,7 @@ const CARRIED_SOCKETS = { keepAlive: true, maxSockets: 32, maxFreeSockets: 8 }
  * and, optionally, `{ signal, timeoutMs }`. It returns a promise, or `Answers` if it streams: await them, or iterate over them.
  *
  * Every call rejects with the reason of its signal, or with a `DpsError`. That is the node's own error, or:
- * - UNAVAILABLE with the reason NODE_UNREACHABLE if the node can't be reached, or refuses or closes the connection
+ * - UNAVAILABLE with the reason NODE_UNREACHABLE if the node can't be reached, or either side closes the connection
  * - UNAUTHENTICATED if the node refuses the token, or its certificate is not trusted
  * - DEADLINE_EXCEEDED if the node works, or is silent, for longer than the `timeoutMs` of a service's method.
  *   A method that stores bytes may work for longer, while it waits for room
@@ -265,6 +271,8 @@ export class ApiClient {
   readonly #connect: ApiClientInit['connect']
   readonly #onClose: ApiClientInit['onClose']
   #agent: Agent | undefined
+  /** How often {@link close} was called. A later call connects again. */
+  #closings = 0
 
   constructor({ url, token, requestId, tls = {}, onStale, onClose, connect }: ApiClientInit) {
     this.#onClose = onClose
@@ -445,14 +453,14 @@ export class ApiClient {
     // the size.
     const last = length === undefined ? '' : offset + Math.max(length, 1) - 1
     if (ranged) headers.range = `bytes=${offset}-${last}`
-    const response = await this.#send({
-      path: url,
-      method: 'GET',
-      headers,
-      ...(signal && { signal }),
-    })
+    const send = (method: string) =>
+      this.#send({ path: url, method, headers, ...(signal && { signal }) })
+    const hasFailed = ({ statusCode }: IncomingMessage) => ![200, 206, 416].includes(statusCode!)
+    let response = await send(length === 0 ? 'HEAD' : 'GET')
+    // The answer to HEAD lacks the error.
+    if (length === 0 && hasFailed(response.resume())) response = await send('GET')
     const { statusCode } = response
-    if (statusCode !== 200 && statusCode !== 206 && statusCode !== 416) {
+    if (hasFailed(response)) {
       throw await failureOf(response)
     }
     const total = /\/(\d+)$/.exec(response.headers['content-range'] ?? '')?.[1]
@@ -461,8 +469,7 @@ export class ApiClient {
     const sizeBytes = total === undefined ? bodyBytes : Number(total)
     const sent = /"(.+)"/.exec(response.headers.etag ?? '')?.[1]
     if (length === 0 || statusCode === 416) {
-      if (statusCode === 200) response.destroy()
-      else response.resume()
+      response.resume()
       return { cid: sent, sizeBytes, lengthBytes: 0, body: noBytes() }
     }
     if (statusCode === 200 && (offset > 0 || bodyBytes > (length ?? bodyBytes))) {
@@ -687,14 +694,11 @@ export class ApiClient {
    * uploads and downloads, are broken off with UNAVAILABLE.
    */
   async close(): Promise<void> {
+    this.#closings++
     this.#unary.close()
     // Otherwise these calls would blame the node.
     for (const socket of Object.values(this.#agent?.sockets ?? {}).flat())
-      socket
-        ?.on('error', () => {})
-        .destroy(
-          new DpsError('UNAVAILABLE', 'the client was closed', { reason: 'NODE_UNREACHABLE' }),
-        )
+      socket?.on('error', () => {}).destroy(clientClosed())
     this.#agent?.destroy()
     await this.#onClose?.()
   }
@@ -705,8 +709,10 @@ export class ApiClient {
   }
 
   async #request(options: RequestOptions): Promise<ClientRequest> {
+    const closings = this.#closings
     // Loaded at the first request, because most commands make none.
     const { Agent, request } = await (this.#tls ? import('node:https') : import('node:http'))
+    if (closings !== this.#closings) throw clientClosed()
     const connect = this.#connect
     // Further calls wait, because a node closes connections when there are too many.
     this.#agent ??=

@@ -299,9 +299,12 @@ test('library: connect gives up on a silent node, and leaves no connection open'
 
 test("library: a stream that close ends doesn't blame the node", async () => {
   const client = await connect({ dataDir })
-  const ended = expect(first(await client.changes())).rejects.toThrow('the client was closed')
+  const openAndOpening = [await client.changes(), client.changes()]
+  const ended = openAndOpening.map((changes) =>
+    expect(first(changes)).rejects.toThrow('the client was closed'),
+  )
   await client.close()
-  await ended
+  await Promise.all(ended)
 })
 
 test('library: on a device, connect uses its cluster', async () => {
