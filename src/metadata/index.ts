@@ -155,7 +155,7 @@ export {
   type FeedPosition,
   type Getter,
   hasPassed,
-  hasPassedBoth,
+  hasPassedIndexAndEpoch,
   isForgotten,
   type KeyRange,
   type KeyText,

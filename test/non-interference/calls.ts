@@ -191,6 +191,8 @@ function requestFor(message: DescMessage, draw: Draw): Record<string, unknown> {
 }
 
 function valueFor(field: DescField, draw: Draw): unknown {
+  // A random epoch would only get a reset, which shows no changes.
+  if (field.parent.name === 'FeedPosition' && field.localName === 'epoch') return undefined
   const known = FIELDS.find(([name]) => name.test(field.localName))
   if (known !== undefined) return known[1](draw, field.parent.name, field.localName)
   if (field.message !== undefined)

@@ -6,7 +6,7 @@ import {
   epochPosition,
   type FeedPage,
   type FeedPosition,
-  hasPassedBoth,
+  hasPassedIndexAndEpoch,
   type MetadataClient,
   type ScopeOptions,
   type View,
@@ -47,5 +47,5 @@ export async function* followChanges(
 
 /** A cluster that was set back to a backup uses log indexes again. Only the epoch tells them apart. */
 function isInPast(view: View, { index, epoch }: FeedPosition): boolean {
-  return epoch ? hasPassedBoth(view, { index, epoch }) : index <= view.appliedIndex
+  return epoch ? hasPassedIndexAndEpoch(view, { index, epoch }) : index <= view.appliedIndex
 }

@@ -95,7 +95,7 @@ export interface ClusterInit extends MembershipInit {
   /** Returns the name if it can change while the node runs. */
   currentName?(): string
   zone: string
-  /** The setting `node.mode`. A cluster records that of its founder, but each member follows its own. */
+  /** The setting `node.mode`. Each member follows its own. */
   mode: string
   /** Opens the replica on first use instead of at the start. */
   lazy: boolean

@@ -114,7 +114,7 @@ export function hasPassed(
 }
 
 /** Like {@link hasPassed}, for an index that may be from before the epoch began. */
-export function hasPassedBoth(
+export function hasPassedIndexAndEpoch(
   view: Pick<View, 'get' | 'appliedIndex'>,
   { index, epoch }: EpochPosition,
 ): boolean {

@@ -38,7 +38,7 @@ export {
   epochPosition,
   generationOf,
   hasPassed,
-  hasPassedBoth,
+  hasPassedIndexAndEpoch,
   isForgotten,
 } from './epochs.js'
 export {
