@@ -8,6 +8,7 @@ import { MetadataMachine } from '../../src/metadata/index.js'
 import { CallClient } from '../../src/network/index.js'
 import { RaftRunner } from '../../src/raft/index.js'
 import { QuickReads } from '../../src/store/chunks/quick-reads.js'
+import { LevelChunkStore } from '../../src/store/index.js'
 import { type LocalPeer, startPeers } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
 import { eventually } from '../support/temp.js'
@@ -19,7 +20,33 @@ const NONE = { reads: 0, entries: 0, calls: 0, syncs: 0, otherWrites: 0, readsIn
 type Steps = typeof NONE
 type Request = () => Promise<unknown>
 
-const REQUESTS = 9
+const REQUESTS = 15
+/** Timers from this length on start work in the background. */
+const BACKGROUND_MS = 50
+/** A request that has to wait for such a timer, as after an election, still ends. */
+const POSTPONED_MS_MAX = 3000
+
+/**
+ * On a slow machine, a request lasts longer than the timers of the work that should follow its answer.
+ *
+ * @returns a function that makes a request, and postpones these timers meanwhile
+ */
+function postponingTimers(): (request: Request) => Promise<void> {
+  let untilMs = 0
+  const realTimeout = setTimeout
+  vi.spyOn(globalThis, 'setTimeout').mockImplementation((run, delayMs = 0, ...args) => {
+    const timer: NodeJS.Timeout = realTimeout(() => {
+      if (delayMs >= BACKGROUND_MS && performance.now() < untilMs) timer.refresh()
+      else run(...args)
+    }, delayMs)
+    return timer
+  })
+  return async (request) => {
+    untilMs = performance.now() + POSTPONED_MS_MAX
+    await request()
+    untilMs = 0
+  }
+}
 
 /**
  * @param settled resolves when the work that earlier requests have left for later is done
@@ -29,6 +56,7 @@ function countSteps(
   settled: () => Promise<unknown>,
 ): (request: Request, wanted: Partial<Steps>) => Promise<void> {
   let steps = { ...NONE }
+  const undisturbed = postponingTimers()
   const watch = (object: object, method: string, step: (...args: never[]) => keyof Steps) => {
     const methods = object as Record<string, (...args: never[]) => unknown>
     const original = methods[method]!
@@ -56,7 +84,7 @@ function countSteps(
     while (counts.length < REQUESTS) {
       await settled()
       steps = { ...NONE }
-      await request()
+      await undisturbed(request)
       counts.push({ ...steps })
     }
     const median = (name: string) =>
@@ -68,6 +96,7 @@ function countSteps(
 
 test('a small put takes one round to the holders and one entry, and a small get no thread', async () => {
   const placementSyncs = vi.spyOn(PlacementSync.prototype, 'start').mock.contexts as PlacementSync[]
+  const stores = vi.spyOn(LevelChunkStore.prototype, 'start').mock.contexts as LevelChunkStore[]
   const applying = vi.spyOn(MetadataMachine.prototype, 'apply').mock.contexts as MetadataMachine[]
   // On a busy machine, an interrupted read looks like a slow disk, and the next ones would go to threads.
   vi.spyOn(QuickReads.prototype, 'run').mockImplementation((read) => read())
@@ -84,6 +113,8 @@ test('a small put takes one round to the holders and one entry, and a small get 
     // After a read through the quorum, each node has applied all commands.
     await Promise.all(peers.map(({ client }) => client.namespace.statPath({ path: '/' })))
     await Promise.all(placementSyncs.map((each) => each.settled()))
+    // A listing first adds the new chunks to the index.
+    await Promise.all(stores.map((each) => each.damaged().next()))
     // A snapshot writes the state to the disk, which a timer would do during a later request.
     for (const machine of new Set(applying.splice(0))) await (await machine.snapshot()).close()
   })
