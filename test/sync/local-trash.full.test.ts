@@ -8,18 +8,26 @@ import { ApiRemote, FolderDisk } from '../../src/sync/adapters/index.js'
 import { LocalTrash } from '../../src/sync/pairs/local-trash.js'
 import { KIB, MIB, randomBytes } from '../support/data.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
-import { tempDir } from '../support/temp.js'
+import { eventually, tempDir } from '../support/temp.js'
 import { contentOf, localTree } from '../support/trees.js'
 import { type Computer, syncedPair } from './computer.js'
 
 let peer: LocalPeer
 beforeAll(async () => {
   peer = await startPeer('local-trash')
+  await untilIntact(peer)
 })
 afterEach(() => void vi.restoreAllMocks())
 
 /** What a download leaves free. */
 const RESERVE_BYTES = 16 * MIB
+
+/** Right after its start, a node doesn't know that yet, and the trash gives nothing up. */
+function untilIntact({ client }: LocalPeer): Promise<unknown> {
+  return eventually('the drive is known to be intact', async () => {
+    return (await client.sync.checkFolder({ path: '/', withHealth: true })).isIntact
+  })
+}
 
 function bytesIn(folder: string): number {
   const paths = fs.readdirSync(folder, { recursive: true, encoding: 'utf8' })
@@ -299,6 +307,7 @@ describe('on a full disk', () => {
     expect((await a.sync()).halt).toEqual({ cause: 'set-back' })
     await a.answer('merge')
     await a.sync()
+    await untilIntact(drive.peer)
     await fill(a)
     expect(a.trash()).toEqual(lines('log', SECOND, THIRD))
   })
