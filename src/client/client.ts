@@ -469,7 +469,9 @@ export class ApiClient {
     const sizeBytes = total === undefined ? bodyBytes : Number(total)
     const sent = /"(.+)"/.exec(response.headers.etag ?? '')?.[1]
     if (length === 0 || statusCode === 416) {
-      response.resume()
+      // A proxy that ignores the range would send the whole file.
+      if (statusCode === 200 && !response.complete) response.destroy()
+      else response.resume()
       return { cid: sent, sizeBytes, lengthBytes: 0, body: noBytes() }
     }
     if (statusCode === 200 && (offset > 0 || bodyBytes > (length ?? bodyBytes))) {

@@ -13,6 +13,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -20,6 +21,7 @@ import { Readable } from 'node:stream'
 import { pathToFileURL } from 'node:url'
 import { beforeAll, expect, test, vi } from 'vitest'
 import { FORMAT } from '../../src/base/index.js'
+import { ApiClient } from '../../src/client/index.js'
 import { outcomeOf } from '../../src/client/transfers.js'
 import { joinCluster } from '../../src/device/index.js'
 import {
@@ -296,6 +298,29 @@ test('library: connect gives up on a silent node, and leaves no connection open'
   await refused(connect({ url, token: 'any', timeoutMs: 100 }), 'DEADLINE_EXCEEDED')
   await once(server.close(), 'close')
 })
+
+test.each([
+  { headStatus: 200, expected: ['HEAD'] },
+  { headStatus: 405, expected: ['HEAD', 'GET'] },
+])(
+  'library: an empty read takes no file from a proxy that ignores ranges and answers HEAD with $headStatus',
+  async ({ headStatus, expected }) => {
+    const ended: unknown[] = []
+    const proxy = createHttpServer(({ method }, response) => {
+      response.on('close', () => ended.push(method))
+      response.writeHead(method === 'HEAD' ? headStatus : 200, { 'content-length': MIB })
+      if (method === 'HEAD') response.end()
+      else response.write('only the client can end this answer')
+    })
+    await once(proxy.listen(0, '127.0.0.1'), 'listening')
+    cleanUp(() => void proxy.close())
+    const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`
+    const client = new ApiClient({ url, token: 'any' })
+    cleanUp(() => client.close())
+    expect(await client.read('/large', { length: 0 })).toHaveLength(0)
+    await expect.poll(() => ended).toEqual(expected)
+  },
+)
 
 test("library: a stream that close ends doesn't blame the node", async () => {
   const client = await connect({ dataDir })
