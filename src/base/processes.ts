@@ -31,8 +31,13 @@ export function isSuspended(pid: number): boolean {
 export function startTimeOf(pid: number): string | undefined {
   if (process.platform === 'darwin') return startTimeFromPs(pid)
   const ticks = linuxStat(pid)?.startTicks
-  const boot = readProc('sys/kernel/random/boot_id')
+  const boot = bootId()
   return ticks && boot ? `${boot}:${ticks}` : undefined
+}
+
+/** A UUID that changes with each start of the system. Only Linux tells it. */
+export function bootId(): string | undefined {
+  return readProc('sys/kernel/random/boot_id')
 }
 
 function startTimeFromPs(pid: number): string | undefined {

@@ -86,8 +86,7 @@ function ofStream(stream: AsyncIterable<unknown> | Iterable<unknown>): OpenedByt
   async function* pieces() {
     for await (const piece of stream) {
       // The source may fill the same buffer again while this piece waits to be sent.
-      if (piece instanceof Uint8Array) yield Buffer.from(piece)
-      else if (typeof piece === 'string') yield Buffer.from(piece)
+      if (piece instanceof Uint8Array || typeof piece === 'string') yield Buffer.from(piece)
       else throw new DpsError('INVALID_ARGUMENT', 'a stream must yield bytes or strings')
     }
   }

@@ -6,8 +6,8 @@
  * rows may be lost at any time, and no write is synced.
  */
 import { createHash, randomInt } from 'node:crypto'
-import { type BigIntStats, readFileSync } from 'node:fs'
-import { type AbortOptions, SerialQueue, toDpsError } from '../base/index.js'
+import type { BigIntStats } from 'node:fs'
+import { type AbortOptions, bootId, SerialQueue, toDpsError } from '../base/index.js'
 import { type Chunking, cidOf, type Digest, digestOf, treeBlocks } from '../content/index.js'
 import type { ChunkStore, Lease, MetaDb } from '../store/index.js'
 import type { Ingested } from './ingest.js'
@@ -200,12 +200,8 @@ const ANY_BOOT = 0
 
 /** Identifies this boot of the system, or this process where the system has no id for it. */
 function currentBoot(): number {
-  try {
-    const id = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8')
-    return Number.parseInt(id.slice(0, 8), 16) || 1
-  } catch {
-    return randomInt(1, 2 ** 32)
-  }
+  const id = bootId()
+  return id === undefined ? randomInt(1, 2 ** 32) : Number.parseInt(id.slice(0, 8), 16) || 1
 }
 
 /** Key of the number of rows written since the table was empty. All other keys are longer. */

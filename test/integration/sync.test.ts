@@ -9,6 +9,7 @@ import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { expect, onTestFailed, test } from 'vitest'
+import { isAlive } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { PairFiles, type SyncStatus } from '../../src/sync/index.js'
 import { cli } from '../cli/support.js'
@@ -45,16 +46,6 @@ function untilTree(folder: string, tree: Tree): Promise<void> {
   return expect.poll(() => localTree(folder)).toEqual(tree)
 }
 
-/** A process whose parent was killed may stay as a zombie. */
-function hasEnded(pid: number): boolean {
-  try {
-    process.kill(pid, 0)
-    return process.platform === 'linux' && / Z /.test(fs.readFileSync(`/proc/${pid}/stat`, 'utf8'))
-  } catch {
-    return true
-  }
-}
-
 test('pairs run with a node and with a device, follow both sides, and end and start with them', async () => {
   const node = await spawnNode({ listen: `/ip4/127.0.0.1/tcp/${await freePort()}` })
   const laptop = await pairDevice(node)
@@ -86,9 +77,9 @@ test('pairs run with a node and with a device, follow both sides, and end and st
   await expect.poll(listed).toMatchObject([{ name: 'laptop', state: 'synced', pairs }])
 
   const { pid } = statusOf(node)
-  expect([pid === node.pid, hasEnded(pid)]).toEqual([false, false])
+  expect([pid === node.pid, isAlive(pid)]).toEqual([false, true])
   await node.kill()
-  await eventually('the end of the process that syncs', () => hasEnded(pid))
+  await eventually('the end of the process that syncs', () => !isAlive(pid))
   await eventually('the device is offline', () => statusOf(laptop).state === 'offline')
   const both = { 'renamed/deep/plan': 'offline', added: 'while the node was down' }
   writeTree(away, { 'renamed/deep/plan': 'offline' })
@@ -97,7 +88,7 @@ test('pairs run with a node and with a device, follow both sides, and end and st
   await Promise.all([untilTree(home, both), untilTree(away, both)])
   const second = statusOf(node).pid
   await node.stop()
-  expect([hasEnded(second), await laptop.kill('SIGTERM')]).toEqual([true, 0])
+  expect([isAlive(second), await laptop.kill('SIGTERM')]).toEqual([false, 0])
 })
 
 test.skipIf(!canMountExfat() || !hasProgram('pgrep'))(
