@@ -443,12 +443,10 @@ describe('the last copies of files', () => {
   }
 
   test('cluster remove names them and asks, and a cached one is saved', async () => {
-    const peers = await startPeers(3)
-    const [, holder] = peers as [LocalPeer, LocalPeer]
+    const [reader, holder, other] = (await startPeers(3)) as [LocalPeer, LocalPeer, LocalPeer]
     await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
     const [old, film] = [randomBytes(MIB, 1), randomBytes(MIB, 2)]
     for (const bytes of [old, film]) await holder.client.put(bytes, '/film')
-    const [reader] = peers as [LocalPeer]
     expect(await isHeldBy(holder, '/film')).toBe(true)
     await read(reader, '/film')
 
@@ -459,11 +457,14 @@ describe('the last copies of files', () => {
     expect(refused.code).toBe(1)
     expect(refused.stdout.replace(/^revoke invitation .*\n/, '')).toBe(named)
     await expect(reader.client.cluster.remove({ peer: 'n1' })).rejects.toThrow('/film')
-    expect((await remove('--force')).code).toBe(0)
+    // A running holder could hand the file over while it leaves.
     await holder.node.stop()
+    expect((await remove('--force')).code).toBe(0)
     await drain(reader.client.content.collect({ all: true }))
-    await eventually('the reader holds the file', () => isHeldBy(reader, '/film'))
-    expect((await read(reader, '/film')).equals(film)).toBe(true)
+    // The leader may have planned the new copy on the other node. Then the reader passes it on.
+    const isSaved = async () => (await isHeldBy(reader, '/film')) || isHeldBy(other, '/film')
+    await eventually('a member holds the file', isSaved)
+    expect((await read(other, '/film')).equals(film)).toBe(true)
   })
 
   test('repair ls names a lost object of a bucket as S3 does, and give-up removes it', async () => {
