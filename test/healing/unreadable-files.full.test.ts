@@ -13,10 +13,6 @@ test('while a holder is off, a limited token lists its own files, and give-up sp
     'cluster.offline_after': 4000,
   })
   const [reader, , holder] = peers as [LocalPeer, LocalPeer, LocalPeer]
-  await eventually('all vote', async () => {
-    const { members } = await reader.client.cluster.clusterStatus({})
-    return members.every(({ role }) => role === 'voter')
-  })
   await holder.client.namespace.mkdir({ path: '/mira' })
   for (const path of ['/mira/cached', '/other']) {
     await run(holder, `put - ${path} --policy 1-copies`, path)

@@ -40,10 +40,6 @@ test('without a quorum, a node serves its replica to people, says since when, an
   const unknownLink = `/v1/share/dps_0123456789_${'a'.repeat(43)}`
   expect((await send(peer, unknownLink)).status).toBe(401)
   expect((await send(peer, '/v1/files/docs/a.txt')).headers.has(SINCE)).toBe(false)
-  await eventually('both vote', async () => {
-    const { members } = await peer.client.cluster.clusterStatus({})
-    return members.every(({ role }) => role === 'voter')
-  })
   await other.node.stop()
   const cutMs = Date.now()
 

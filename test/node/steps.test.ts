@@ -11,7 +11,6 @@ import { QuickReads } from '../../src/store/chunks/quick-reads.js'
 import { LevelChunkStore } from '../../src/store/index.js'
 import { type LocalPeer, startPeers } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
-import { eventually } from '../support/temp.js'
 
 afterEach(() => vi.restoreAllMocks())
 
@@ -101,10 +100,6 @@ test('a small put takes one round to the holders and one entry, and a small get 
   // On a busy machine, an interrupted read looks like a slow disk, and the next ones would go to threads.
   vi.spyOn(QuickReads.prototype, 'run').mockImplementation((read) => read())
   const peers = await startPeers(3)
-  await eventually('all vote', async () => {
-    const { members } = await peers[0]!.client.cluster.clusterStatus({})
-    return members.every(({ role }) => role === 'voter')
-  })
   const key = await peers[0]!.client.s3.createKey({})
   const s3At = ({ node }: LocalPeer) => new S3Client({ ...key, endpoint: node.api.url })
   await s3At(peers[0]!).send('PUT', '/bucket')

@@ -2,6 +2,7 @@
 
 import { ApiClient } from '../../src/client/index.js'
 import { loadSettings } from '../../src/config/config.js'
+import { votersWanted } from '../../src/metadata/cluster/plan.js'
 import { createNode, type DpsNode } from '../../src/node/index.js'
 import { cleanUp, eventually, tempDir } from './temp.js'
 
@@ -35,7 +36,7 @@ export async function startPeer(
   return { node, client, dataDir }
 }
 
-/** Starts nodes that are members of one cluster, and connected to each other. */
+/** Starts nodes that are members of one cluster, and connected to each other. Of three or more, any one may stop. */
 export async function startPeers(count: number, flags = {}): Promise<LocalPeer[]> {
   const peers: LocalPeer[] = []
   for (let at = 0; at < count; at++) peers.push(await startPeer(`n${at}`, flags))
@@ -49,7 +50,12 @@ export async function startPeers(count: number, flags = {}): Promise<LocalPeer[]
           client.cluster.clusterStatus({}),
           client.node.swarmPeers({}),
         ])
-        return status.members.length === count && swarm.peers.length === count - 1
+        const voters = status.members.filter(({ role }) => role === 'voter').length
+        return (
+          status.members.length === count &&
+          voters === votersWanted(count) &&
+          swarm.peers.length === count - 1
+        )
       }),
     )
     return all.every(Boolean)
