@@ -61,7 +61,7 @@ test('salvage: reads killed nodes, joins what damaged and old disks have, and co
     { event: 'summary', files: 3, incomplete: 1, leftOut: 0 },
   ])
   const found = await describeTree(join(out, 'folder'))
-  found.delete('late.incomplete')
+  found.delete('late.dps-incomplete')
   expect(found).toEqual(early)
 
   const all = await runCli(['salvage', ...dirs, '--to', out, '--json'])

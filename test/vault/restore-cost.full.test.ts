@@ -22,7 +22,7 @@ import { PackReader } from '../../src/vault/repository/pack-reader.js'
 import { KIB, MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
 import { cleanUp, tempDir } from '../support/temp.js'
-import { driveTree, manyFiles } from '../support/trees.js'
+import { driveTree, manyFiles, writeTree } from '../support/trees.js'
 import { Home } from './home.js'
 import { Traffic } from './traffic.js'
 
@@ -124,10 +124,10 @@ test('an interrupted restore gives only complete files their names, and goes on 
   const to = tempDir()
   const first = await home.restore('', to)
   expect(first.stderr).toContain('the line is down')
-  expect(Object.keys(first.tree).sort()).toEqual(['files/a', 'files/large.incomplete'])
+  expect(Object.keys(first.tree).sort()).toEqual(['files/a', 'files/large.dps-incomplete'])
 
   // As after a power cut.
-  const unfinished = join(to, 'files/large.incomplete')
+  const unfinished = join(to, 'files/large.dps-incomplete')
   writeFileSync(unfinished, 'wrong', { flag: 'r+' })
   chmodSync(unfinished, 0o400)
   traffic.beforeRead = () => {}
@@ -198,7 +198,7 @@ test('a plan keeps only the attributes that are restored, because extended ones 
 })
 
 test('a plan that is too large for the memory restores the same', async () => {
-  const files = { ...manyFiles(40, 'a/'), x: 'one', 'x.incomplete': 'two' }
+  const files = { ...manyFiles(40, 'a/'), x: 'one', 'x.dps-incomplete': 'two' }
   const home = await Home.with({ ...files, large: randomBytes(8 * CHUNK_BYTES, 1) })
   const { open } = BlobIndex
   const spy = vi.spyOn(BlobIndex, 'open').mockImplementation((path) => open(path, 5 * KIB))
@@ -242,7 +242,8 @@ test.each([
       for await (const piece of read.call(this, options)) {
         yield piece
         // Both have their first chunk now. One is closed, and one is open.
-        if (++pieces === 2) for (const name of 'ab') disturb(join(to, `files/${name}.incomplete`))
+        if (++pieces === 2)
+          for (const name of 'ab') disturb(join(to, `files/${name}.dps-incomplete`))
       }
     })
     const whole = { 'files/a': sha256(large), 'files/b': sha256(large) }
@@ -284,12 +285,20 @@ test('a restore removes the temporary folders that dead processes have left, and
 test('files whose names could meet on the disk are written one after the other', async () => {
   const home = await Home.with({
     x: 'one',
-    'x.incomplete': 'two',
-    'y.incomplete/z': 'three',
+    'x.dps-incomplete': 'two',
+    'y.dps-incomplete/z': 'three',
     y: '',
   })
   expect(await home.restore()).toMatchObject({
     code: 0,
     tree: await driveTree(home.peer.client, ''),
   })
+})
+
+test("a restore doesn't take another program's unfinished file for its own", async () => {
+  const home = await Home.with({ x: 'one' })
+  const to = tempDir()
+  writeTree(to, { 'files/x.incomplete': 'mine' })
+  expect((await home.restore('', to)).code).toBe(0)
+  expect(readFileSync(join(to, 'files/x.incomplete'), 'utf8')).toBe('mine')
 })

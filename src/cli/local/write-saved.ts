@@ -523,7 +523,7 @@ function statOfUnfinished(path: string): Stats {
 function disturbed(): DpsError {
   return new DpsError(
     'DATA_LOSS',
-    'its .incomplete file was removed or changed meanwhile; repeat the command',
+    'its .dps-incomplete file was removed or changed meanwhile; repeat the command',
   )
 }
 
@@ -543,8 +543,9 @@ function flatName(key: string): string {
   return fitted(encodeURIComponent(key).replace(/^\./, '%2E'))
 }
 
+/** A file with this name is taken for that of an earlier attempt, and overwritten. So no other program may use the ending. */
 function unfinishedPath(path: string): string {
-  return join(dirname(path), fitted(basename(path), '.incomplete'))
+  return join(dirname(path), fitted(basename(path), '.dps-incomplete'))
 }
 
 /** A name that is too long is replaced by its beginning and its hash. */
