@@ -22,7 +22,7 @@ const QrCode = lazy(() => import('../ui/qr-code'))
 
 const LOOK_EVERY_MS = 2_000
 
-export function SecondMachine() {
+export function SecondMachine({ title = 'Add a second machine' }) {
   // `before` has the peer ids of the members at the time of the invitation.
   const [invitation, setInvitation] = useState<Invitation & { before: string[] }>()
   const invite = async () => {
@@ -59,7 +59,7 @@ export function SecondMachine() {
   return (
     <div className={command ? 'second with-code' : 'second'}>
       <div>
-        <h2>Add a second machine</h2>
+        <h2>{title}</h2>
         <ol>
           <li>
             <span>1</span>

@@ -43,7 +43,7 @@ export function Checklist({ watched: { nodes } }: { watched: Watched }) {
   }
   return (
     <section aria-labelledby="checklist">
-      <h2 id="checklist">{isDone ? 'What protects your files' : 'What your files still lack'}</h2>
+      <h2 id="checklist">{isDone ? 'What protects your files' : 'Protect your files'}</h2>
       <ul className="checklist">
         {safeguards.map((safeguard) => {
           const { id, state, message } = safeguard

@@ -116,7 +116,7 @@ function AddNode() {
         Add a node
       </button>
       <MessageBox title="Add a node" isOpen={isOpen} onClose={() => setOpen(false)}>
-        <SecondMachine />
+        <SecondMachine title="Add a node" />
       </MessageBox>
     </>
   )
