@@ -95,7 +95,7 @@ async function managerOf(
   const problem = await manager.problem()
   if (problem === undefined) return manager
   throw new DpsError('UNIMPLEMENTED', `services need ${problem}`, {
-    hint: `run this at the start of the machine: dps-node start${dataDirFlag(context.settings.dataDir)}`,
+    hint: `no service can be installed or removed here. To have the node start with the machine, let the system run: dps-node start${dataDirFlag(context.settings.dataDir)}`,
   })
 }
 

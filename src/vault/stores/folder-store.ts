@@ -266,7 +266,10 @@ export class FolderStore implements ObjectStore {
       const what = code === 'NOT_FOUND' ? 'is not there' : `can't be used: ${message}`
       throw new DpsError('UNAVAILABLE', `${this.#root} ${what}`, {
         cause,
-        hint: 'connect and mount its disk. A bucket is written as s3://BUCKET/PREFIX',
+        hint:
+          errno === 'EROFS'
+            ? 'mount its disk for writing. The system may have made it read-only after an error: then check the disk first'
+            : 'connect and mount its disk. A bucket is written as s3://BUCKET/PREFIX',
       })
     }
   }
