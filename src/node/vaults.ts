@@ -38,7 +38,9 @@ export function vaultReadingParts(
   const { settings, dir, peerId, clock } = environment
   const { metadata, memberKeys, state } = metadataParts
   const log = environment.log.child({ component: 'vault', service_id: 'vaults' })
-  const isConnected = (other: string) => host?.isConnected(other) === true
+  // A removed node may still be connected, but it serves no vault.
+  const isConnected = (other: string) =>
+    host?.isConnected(other) === true && !metadataParts.members.wasMember(other)
   const meter = new TrafficMeter({ metadata, log })
   const repositories = new Repositories({ metadata, memberKeys, meter, path: dir.paths.vaults })
   const client = host && new WriterClient({ streams: host, log })

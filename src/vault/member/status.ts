@@ -106,14 +106,8 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
   }
   const writer = readNode(view, vault.writer)
   if (writer === undefined || writer.state === 'offline' || writer.state === 'removed') {
-    const hint = `start that node, or run on another one: dps-node vault set ${name} --location FOLDER`
-    if (!isInS3(settings))
-      add(
-        'writer',
-        `is a folder of ${writer?.name || 'a node'}, which is away.${cold} ${copy}`,
-        hint,
-        hasCold,
-      )
+    const { what, hint } = absenceOfFolder(view, vault)
+    if (!isInS3(settings)) add('writer', `${what}.${cold} ${copy}`, hint, hasCold)
   }
   const { lost } = coldHealthOf(view, [vault])
   if (lost > 0) {
@@ -264,4 +258,13 @@ export function vaultMetrics(
     'Number of alerts about the vault',
     (vault, view) => vaultAlerts(view, vault, nowMs()).length,
   )
+}
+
+/** Explains that the node with the folder of a vault can't be asked. `what` continues a sentence about the vault. */
+export function absenceOfFolder(view: Getter, { name, writer }: VaultRecord) {
+  const { name: node, state = 'removed' } = readNode(view, writer) ?? {}
+  const move = `bring the folder to another node, and run there: dps-node vault set ${name} --location FOLDER`
+  const [absence, hint] =
+    state === 'removed' ? ['no longer a member', move] : ['away', `start that node, or ${move}`]
+  return { what: `is a folder of ${node || 'a node'}, which is ${absence}`, hint }
 }

@@ -34,7 +34,7 @@ import {
 import type { WriterClient } from './calls.js'
 import type { VaultReads } from './reads.js'
 import type { Repositories, SnapshotList } from './repositories.js'
-import { shortcomingOf, vaultAlerts, watchedVault } from './status.js'
+import { absenceOfFolder, shortcomingOf, vaultAlerts, watchedVault } from './status.js'
 import type { TrafficMeter } from './traffic-meter.js'
 import { notWriter, VaultWriter, type VaultWriterComponents } from './writer.js'
 
@@ -244,9 +244,7 @@ export class Vaults implements Part {
   }
 }
 
-function folderIsAway(view: Getter, { name, writer }: VaultRecord): DpsError {
-  const node = readNode(view, writer)?.name || 'a node'
-  return new DpsError('UNAVAILABLE', `the vault '${name}' is a folder of ${node}, which is away`, {
-    hint: `start that node, or bring the disk here: dps-node vault set ${name} --location FOLDER`,
-  })
+function folderIsAway(view: Getter, vault: VaultRecord): DpsError {
+  const { what, hint } = absenceOfFolder(view, vault)
+  return new DpsError('UNAVAILABLE', `the vault '${vault.name}' ${what}`, { hint })
 }
