@@ -335,6 +335,7 @@ export function durabilityPlane(
       overview,
       watch,
       members,
+      state: metadataParts.state,
       drills: metadataParts.drills,
       clock: systemClock,
     },

@@ -156,6 +156,7 @@ test('node remove: names the files that cannot be moved and exist nowhere else, 
       yield { peerId: 'p2', leftBytes: 1, isEmpty: false }
       throw stuck
     },
+    undrain: async () => ({ peerId: 'p2' }),
   }
   const id = { peerId: '12D3KooWself', name: 'desk', addrs: [], protocols: [] }
   const node = { id: async () => ({ ...id, version: '1', instanceId: 'i', nodeVersion: 'v20' }) }

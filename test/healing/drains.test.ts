@@ -10,7 +10,7 @@ test('drain: gives up if other nodes fetch a file for a long time and never get 
   ]
   let nowMs = 0
   const drains = new Drains({
-    metadata: { read: async () => {}, execute: async () => {} },
+    metadata: { read: async () => new Map(), execute: async () => {} },
     members: {
       resolve: () => ({ peerId: 'a', incarnation: 1 }),
       records: ['a', 'b'].map((peerId) => ({ ...node, peerId })),

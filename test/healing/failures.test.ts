@@ -33,6 +33,7 @@ function failures(drilled: string[] = []) {
         },
       },
       overview: { index: { groups: () => [group], policies: { of } }, rate: {} } as never,
+      state: () => undefined,
       watch: {
         nodes: () => [
           {

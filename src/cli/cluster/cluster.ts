@@ -19,7 +19,13 @@ import {
 import { confirmLoss, firstLine, isAccepted } from '../questions.js'
 import { availabilityOf } from './availability.js'
 import { nodeKindOf } from './durability.js'
-import { printCredentials, removalChoices, removeMember } from './remove-member.js'
+import {
+  howToMoveFiles,
+  printCredentials,
+  removalChoices,
+  removeMember,
+  warnOfFolderVaults,
+} from './remove-member.js'
 
 /** Without a running node, it shows what is on the disk of this node. */
 export const clusterStatus: CliCommand = async (context) => {
@@ -226,12 +232,13 @@ export const clusterLeave: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
   const leave = (force: boolean) => client.cluster.leave({ force }, longCall(context))
   let answer = await leave(options.force === true)
+  warnOfFolderVaults(context, 'this node', answer.folderVaults)
   if (!answer.left) {
     const files = count(answer.onlyCopies, 'file')
     await confirmLoss(context, {
       warning: `the only copies of ${files} are on this node: ${someOf(answer.examples, answer.onlyCopies)}`,
       force: false,
-      hint: `the cluster can't read them without this node; to leave anyway: dps-node cluster leave --force`,
+      hint: `the cluster can't read them without this node; ${howToMoveFiles('NAME', answer.folderVaults)}; to leave anyway: dps-node cluster leave --force`,
     })
     answer = await leave(true)
   }

@@ -1,12 +1,12 @@
 /** The commands `node` and `repair`: they list, drain and remove nodes, and show how many nodes may fail. */
 
 import { DpsError, toDpsError } from '../../base/index.js'
-import type { ClusterNode, NodeKind } from '../../contract/index.js'
+import type { ClusterNode, DrainNodeResponse, NodeKind } from '../../contract/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { grouped, humanBytes, humanTime, shown } from '../output/format.js'
-import { planRemoval, removalChoices, removeMember } from './remove-member.js'
+import { planRemoval, removalChoices, removeMember, warnOfFolderVaults } from './remove-member.js'
 
 export const repairStatus: CliCommand = async (context) => {
   const { client } = await context.running()
@@ -122,7 +122,8 @@ export function nodeKindOf(options: Options): { kind?: NodeKind; capacityBytes?:
 const KINDS = { witness: 'witness', partTime: 'part-time', fullTime: 'full-time' } as const
 
 export const nodeDrain: CliCommand = async (context, [node]) => {
-  await drain(context, String(node))
+  const { folderVaults } = await drain(context, String(node))
+  warnOfFolderVaults(context, shown(String(node)), folderVaults)
 }
 
 export const nodeUndrain: CliCommand = async (context, [node]) => {
@@ -146,34 +147,47 @@ export const nodeRemove: CliCommand = async (context, [given], options) => {
       hint: 'use: dps-node cluster leave',
     })
   }
-  const peer = await drain(context, node).catch(async (error) => {
+  let hasBegunDrain = false
+  const { peerId: peer } = await drain(context, node, ({ wasDraining }) => {
+    hasBegunDrain = !wasDraining
+  }).catch(async (error) => {
     // Files that can't be moved are a reason to ask, if only this node has them.
     const isStuck = ['RESOURCE_EXHAUSTED', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)
     if (!isStuck || (await planRemoval(context, node)).onlyCopies === 0) throw error
     context.note(toDpsError(error).message)
-    return node
+    return { peerId: node }
   })
-  await removeMember(context, peer, choices)
+  await removeMember(context, peer, choices).catch(async (error) => {
+    // The node stays. If it went on draining, files would have one copy less.
+    if (hasBegunDrain && toDpsError(error).code === 'FAILED_PRECONDITION')
+      await client.durability.undrainNode({ node: peer }, { signal })
+    throw error
+  })
 }
 
 /** A shorter text is always a node name, never the beginning of a peer id. */
 const PREFIX_CHARS_MIN = 6
 
-/** @returns the peer id of the node, once it holds no files of the cluster */
-async function drain(context: CommandContext, node: string): Promise<string> {
+/** @returns the last event, once the node holds no files of the cluster */
+async function drain(
+  context: CommandContext,
+  node: string,
+  onEvent?: (event: DrainNodeResponse) => void,
+): Promise<DrainNodeResponse> {
   const { client } = await context.running()
   const { signal } = context
   context.progress.start('moving files')
   let totalBytes = 0
-  let peerId = ''
   for await (const event of client.durability.drainNode({ node }, { signal })) {
-    peerId = event.peerId
+    onEvent?.(event)
     totalBytes = Math.max(totalBytes, event.leftBytes)
     context.progress.update(totalBytes - event.leftBytes, totalBytes)
     if (!event.isEmpty) continue
+    const { peerId, folderVaults } = event
+    const but = folderVaults.map((name) => `the vault '${shown(name)}'`).join(' and ')
     if (context.json) context.value({ event: 'drained', peerId })
-    else context.line(`nothing is left on ${shown(node)}`)
-    return peerId
+    else context.line(`${but && `except for ${but}, `}nothing is left on ${shown(node)}`)
+    return event
   }
   throw unfinished()
 }

@@ -42,6 +42,7 @@ export async function removeMember(
 ): Promise<undefined> {
   const plan = await planRemoval(context, peer, choices)
   printCredentials(context, 'revoke', plan.revoked)
+  if (!choices.lost) warnOfFolderVaults(context, 'that node', plan.folderVaults)
   await confirmRemoval(context, peer, plan, choices)
   const { client } = await context.running()
   const call = { signal: context.signal, timeoutMs: TIMEOUT_MS }
@@ -68,10 +69,32 @@ export async function removeMember(
   )
 }
 
+/** No command moves a vault, and people erase the disks of a machine that they have removed. */
+export function warnOfFolderVaults(
+  context: CommandContext,
+  node: string,
+  vaults: readonly string[],
+): void {
+  for (const name of vaults) {
+    context.note(
+      `warning: the vault '${shown(name)}' is a folder of ${node}, and no other node can reach its backups or cold files`,
+    )
+    context.note(
+      `don't erase that folder; bring it to another node, and run there: dps-node vault set ${shellWord(name)} --location FOLDER`,
+    )
+  }
+}
+
+/** What to do about the only copies on a node that should go. */
+export function howToMoveFiles(node: string, folderVaults: readonly string[]): string {
+  const vaults = folderVaults.length > 0 ? 'its vaults, and then ' : ''
+  return `first move ${vaults}its files: dps-node node drain ${shellWord(node)}`
+}
+
 async function confirmRemoval(
   context: CommandContext,
   peer: string,
-  { names, onlyCopies: files, revoked, wasLost }: MemberOutcome,
+  { names, onlyCopies: files, revoked, wasLost, folderVaults }: MemberOutcome,
   { force, lost }: RemovalChoices,
 ): Promise<void> {
   if (files > 0) {
@@ -86,7 +109,7 @@ async function confirmRemoval(
       force,
       hint: lost
         ? 'to lock it out anyway, add --force'
-        : `if the node still runs, move its files first: dps-node node drain ${shellWord(peer)}; to remove it anyway, add --force`,
+        : `if the node still runs, ${howToMoveFiles(peer, folderVaults)}; to remove it anyway, add --force`,
     })
   }
   // Scripts go on without a question: access that ends can be given again.

@@ -1,6 +1,11 @@
 /** Empties nodes: moves all files that the cluster has placed on a node to others. */
 import { type AbortOptions, DpsError, delay, type MonotonicClock } from '../../base/index.js'
-import { type ClusterMembers, extentsPlacedOn, type StateClient } from '../../metadata/index.js'
+import {
+  type ClusterMembers,
+  extentsPlacedOn,
+  folderVaultsOf,
+  type StateClient,
+} from '../../metadata/index.js'
 import { bytesPerHolder } from './health.js'
 import type { ExtentOverview } from './overview.js'
 
@@ -16,6 +21,10 @@ export interface DrainProgress {
   leftBytes: number
   /** True when the node holds no files of the cluster any more. */
   isEmpty: boolean
+  /** The names of the vaults that are folders of the node. They stay there, with their cold files. */
+  folderVaults?: readonly string[]
+  /** True if the drain had begun before this call. */
+  wasDraining?: boolean
 }
 
 const LOOK_MS = 500
@@ -42,14 +51,15 @@ export class Drains {
    * node that is away
    */
   async *drain(node: string, options: AbortOptions = {}): AsyncGenerator<DrainProgress> {
-    const { clock, members } = this.#components
-    const peerId = await this.#set(node, true, options)
+    const { clock, members, metadata } = this.#components
+    const { peerId, wasDraining } = await this.#set(node, true, options)
     let latest = Number.POSITIVE_INFINITY
     let movedMs = clock.monotonicMs()
     while (true) {
       const { leftBytes, isFetched } = this.#leftOn(peerId)
       const isEmpty = leftBytes === 0 && (await this.#isEmpty(peerId, options))
-      yield { peerId, leftBytes, isEmpty }
+      const folderVaults = folderVaultsOf(await metadata.read({ ...options, stale: true }), peerId)
+      yield { peerId, leftBytes, isEmpty, folderVaults, wasDraining }
       if (isEmpty) return
       if (members.records.every((each) => each.peerId === peerId || !canTake(each))) {
         throw new DpsError('FAILED_PRECONDITION', `no other node can take the files of ${node}`, {
@@ -71,15 +81,16 @@ export class Drains {
    * @throws NOT_FOUND if no member matches `node`, INVALID_ARGUMENT if several do
    */
   async undrain(node: string, options: AbortOptions = {}): Promise<{ peerId: string }> {
-    return { peerId: await this.#set(node, false, options) }
+    const { peerId } = await this.#set(node, false, options)
+    return { peerId }
   }
 
-  async #set(node: string, draining: boolean, options: AbortOptions): Promise<string> {
+  async #set(node: string, draining: boolean, options: AbortOptions) {
     const { metadata, members } = this.#components
     await metadata.read(options)
-    const { peerId, incarnation } = members.resolve(node)
+    const { peerId, incarnation, draining: wasDraining } = members.resolve(node)
     await metadata.execute({ type: 'drainNode', peerId, incarnation, draining }, options)
-    return peerId
+    return { peerId, wasDraining }
   }
 
   /** @returns `isFetched`: true while other nodes must fetch files that this node holds */

@@ -2,7 +2,7 @@
 import { majorityOf } from '../../base/index.js'
 import { DEFAULT_POLICY, type ExtentGroup, type PolicyLookup } from '../../metadata/index.js'
 import { usableBytes } from '../../placement/index.js'
-import { filesHealth } from './health.js'
+import { filesHealth, withColdFiles } from './health.js'
 import type { CopyMember } from './members.js'
 import { failuresToleratedBy } from './plan.js'
 import { disksOf } from './policies.js'
@@ -24,6 +24,8 @@ export interface WhatIfInput {
   graceMs: number
   /** Peer ids of the nodes that fail. */
   failed: ReadonlySet<string>
+  /** The size of the cold contents in vaults that are folders of these nodes. @default 0 */
+  coldBytes?: number
   /** A disk that fails. Its node goes on. */
   disk?: LostDisk | undefined
 }
@@ -50,11 +52,12 @@ export interface FailureOutcome {
 }
 
 export function whatIf(input: WhatIfInput): FailureOutcome {
-  const { members: now, policyOf, rateBytesPerSecond, failed, disk, leader } = input
+  const { members: now, policyOf, rateBytesPerSecond, failed, disk, leader, coldBytes = 0 } = input
   const members = membersAfter(input)
   // Nobody knows which files are on the disk, so all files of its node count as incomplete there.
   const groups = input.groups.map((group) => (disk ? withoutCopiesOn(group, disk.peerId) : group))
-  const health = filesHealth({ groups, members, policyOf, rateBytesPerSecond })
+  const onNodes = filesHealth({ groups, members, policyOf, rateBytesPerSecond })
+  const health = withColdFiles(onNodes, { lost: 0, past: 0, unavailable: Math.sign(coldBytes) })
   const lost = groups.filter(
     (group, at) =>
       failuresToleratedBy(group, members) < 0 && failuresToleratedBy(input.groups[at]!, now) >= 0,
@@ -69,7 +72,7 @@ export function whatIf(input: WhatIfInput): FailureOutcome {
   const room = (of: WhatIfInput['members']) => usableBytes(disksOf(of), policyOf(DEFAULT_POLICY))
   const outcome = {
     failed: [...failed],
-    unreadableBytes: Math.min(unreadableBytes, disk?.usedBytes ?? Infinity),
+    unreadableBytes: Math.min(unreadableBytes, disk?.usedBytes ?? Infinity) + coldBytes,
     votersLeft,
     votersNeeded,
     electsLeader: leader !== undefined && failed.has(leader),

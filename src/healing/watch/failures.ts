@@ -1,6 +1,13 @@
 /** Answers the question what would happen if nodes, a zone or a disk failed. */
 import { type AbortOptions, DpsError, type WallClock } from '../../base/index.js'
-import type { Cluster, ClusterMembers, Drills } from '../../metadata/index.js'
+import {
+  type Cluster,
+  type ClusterMembers,
+  coldTotalsOf,
+  type Drills,
+  folderVaultsOf,
+  type Getter,
+} from '../../metadata/index.js'
 import type { CopyMember } from '../copies/members.js'
 import type { ExtentOverview } from '../copies/overview.js'
 import { type FailureOutcome, type LostDisk, whatIf } from '../copies/what-if.js'
@@ -12,6 +19,8 @@ export interface FailuresComponents {
   overview: Pick<ExtentOverview, 'index' | 'rate'>
   watch: Pick<ClusterWatch, 'nodes'>
   members(): ReadonlyMap<string, CopyMember>
+  /** This node's replica, if it has one. */
+  state(): Getter | undefined
   drills: Pick<Drills, 'run'>
   clock: WallClock
 }
@@ -72,8 +81,17 @@ export class Failures {
       rateBytesPerSecond: rate.bytesPerSecond,
       graceMs: this.#graceMs,
       failed,
+      coldBytes: this.#coldBytesOn(failed),
       disk: lost?.isOnly ? undefined : lost,
     })
+  }
+
+  #coldBytesOn(peerIds: Iterable<string>): number {
+    const state = this.#components.state()
+    if (state === undefined) return 0
+    return [...peerIds]
+      .flatMap((peerId) => folderVaultsOf(state, peerId))
+      .reduce((sum, vault) => sum + coldTotalsOf(state, vault).sizeBytes, 0)
   }
 
   /**

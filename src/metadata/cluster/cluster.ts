@@ -48,6 +48,7 @@ import {
 import { historyKeyId, newSeal } from '../seals/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import { mayManage } from '../users/index.js'
+import { folderVaultsOf } from '../vaults/index.js'
 import { checkMajorityWithout, hasMajorityOfOthers } from './majority.js'
 import { MemberServer } from './member-server.js'
 import { ClusterMembership, type ClusterMembershipComponents } from './membership.js'
@@ -115,6 +116,8 @@ export interface Removal extends MemberOutcome, OnlyCopies, RevocationPlan {
   wasLost: boolean
   /** True if the history is encrypted. It gets a new key when a node is lost. */
   hasHistoryKey: boolean
+  /** The names of the vaults that are folders of the node. */
+  folderVaults?: readonly string[]
 }
 
 const INVITATION_TTL_MS = 3_600_000
@@ -419,8 +422,9 @@ export class Cluster implements Part {
     const own = { peerId: this.#init.peerId, revocation: 'owner' } as const
     // Without a leader the cluster doesn't learn of it.
     const plan = replica && leader ? await planRevocation(replica.machine, own, options) : undefined
+    const folderVaults = replica ? folderVaultsOf(replica.machine, this.#init.peerId) : []
     const outcome = await this.#moves.leave(options)
-    return { ...outcome, revoked: (outcome.left && plan?.revoked) || [] }
+    return { ...outcome, folderVaults, revoked: (outcome.left && plan?.revoked) || [] }
   }
 
   /** Counts the files of which no other node has a copy, as far as this node's replica knows. */
@@ -567,6 +571,7 @@ export class Cluster implements Part {
     const removal = {
       peerId,
       ...files,
+      folderVaults: folderVaultsOf(view, peerId),
       revoked: isDone ? [] : revoked,
       kept,
       wasLost,
@@ -576,7 +581,7 @@ export class Cluster implements Part {
     if (files.onlyCopies > 0 && !force) {
       const some = files.names.slice(0, EXAMPLES).join(', ')
       throw new DpsError('FAILED_PRECONDITION', `files can't be read without ${peer}: ${some}`, {
-        hint: `move them to other nodes first: dps-node node remove ${peerId}`,
+        hint: `move them first; this also names the vaults that must move: dps-node node drain ${peerId}`,
       })
     }
     // So that the history has the state from before.

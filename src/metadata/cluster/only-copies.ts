@@ -1,11 +1,19 @@
 /** Finds the files that the cluster can't read any more if one node leaves. */
 import type { AbortOptions } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
-import { contentsPlacedOn, copiesCount, type FileId, isSlice } from '../contents/index.js'
+import {
+  coldParts,
+  contentsPlacedOn,
+  copiesCount,
+  type FileId,
+  hasColdContents,
+  isSlice,
+} from '../contents/index.js'
 import { KeptFiles } from '../history/index.js'
 import type { Getter, View } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 import { clusterPins } from '../namespace/index.js'
+import { folderVaultsOf } from '../vaults/index.js'
 
 export interface OnlyCopies {
   /** The number of current files, past versions and pins. */
@@ -19,13 +27,21 @@ export const EXAMPLES = 5
 const NAMED_MAX = 1000
 const SUFFIXES = { file: '', version: ' (earlier version)', removed: ' (in the trash)', pin: '' }
 
-/** Reads all entries and past versions, unless the other members have all contents of this node. */
+/**
+ * Includes the cold files in vaults that are folders of the node. Reads all entries and past versions, unless there is no
+ * such file and the other members have all contents of the node.
+ */
 export async function onlyCopiesOf(
   view: View,
   peerId: string,
   options: AbortOptions = {},
 ): Promise<OnlyCopies> {
-  if (!(await hasOnlyCopy(view, peerId, options))) return { onlyCopies: 0, names: [] }
+  const vaults = folderVaultsOf(view, peerId).filter((name) => hasColdContents(view, name))
+  if (vaults.length === 0 && !(await hasOnlyCopy(view, peerId, options)))
+    return { onlyCopies: 0, names: [] }
+  const needsNode = (fileId: FileId) =>
+    isOnlyCopy(view, peerId, fileId) ||
+    (vaults.length > 0 && coldParts(view, fileId).some(({ vault }) => vaults.includes(vault)))
   const [current, others]: [string[], string[]] = [[], []]
   let onlyCopies = 0
   const add = (names: string[], name: string) => {
@@ -34,12 +50,12 @@ export async function onlyCopiesOf(
   }
   for await (const page of (await KeptFiles.read(view, options)).all()) {
     for (const { fileId, kind, names, path } of page) {
-      if (names.length > 0 && isOnlyCopy(view, peerId, fileId))
+      if (names.length > 0 && needsNode(fileId))
         add(kind === 'file' ? current : others, path + SUFFIXES[kind])
     }
   }
   for await (const { fileId } of clusterPins(view, options)) {
-    if (isOnlyCopy(view, peerId, fileId)) add(others, formatCid(cidOfBytes(fileId)))
+    if (needsNode(fileId)) add(others, formatCid(cidOfBytes(fileId)))
   }
   return { onlyCopies, names: [...current, ...others].slice(0, NAMED_MAX) }
 }

@@ -97,6 +97,8 @@ export interface LeaveOutcome {
   onlyCopies: number
   /** Paths of some of these files. */
   examples: readonly string[]
+  /** The names of the vaults that are folders of the node. */
+  folderVaults?: readonly string[]
 }
 
 export interface MemberOutcome {

@@ -3,7 +3,7 @@ import type { VaultRecord } from '../../wire/state/types.js'
 import { coldParts, coldTotalsOf, type FileId, listVaults } from '../contents/index.js'
 import type { Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
-import { vaultNamed } from './records.js'
+import { isFolderVault, vaultNamed } from './records.js'
 
 /** Numbers of cold contents. */
 export interface ColdHealth {
@@ -69,7 +69,6 @@ export function takesOverflow(state: Getter, vault: VaultRecord | undefined): bo
 
 function isAway(view: Getter, { settings, state, writer }: VaultRecord): boolean {
   if (state.failures.some(({ isUnreadable }) => isUnreadable)) return true
-  // Only its writer can read a folder.
   const { state: presence = 'removed' } = readNode(view, writer) ?? {}
-  return !settings.location.startsWith('s3://') && ['offline', 'removed'].includes(presence)
+  return isFolderVault({ settings }) && ['offline', 'removed'].includes(presence)
 }

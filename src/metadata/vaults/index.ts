@@ -21,6 +21,7 @@ export {
   checkOverflow,
   checkTakesColdFiles,
   emptyVaultState,
+  folderVaultsOf,
   retiredObjects,
   vaultNamed,
 } from './records.js'

@@ -32,6 +32,18 @@ export function vaultNamed(state: Getter, name: string): VaultRecord {
   })
 }
 
+/** Whether the vault is a folder. Then only its writer can reach it. */
+export function isFolderVault({ settings }: Pick<VaultRecord, 'settings'>): boolean {
+  return !settings.location.startsWith('s3://')
+}
+
+/** The names of the vaults that are folders on the machine of a node. The cluster loses them with that node. */
+export function folderVaultsOf(state: Getter, peerId: string): string[] {
+  return listVaults(state)
+    .filter((vault) => vault.writer === peerId && isFolderVault(vault))
+    .map(({ name }) => name)
+}
+
 /** The names of the objects that wait for their deletion, in the batches in which they were retired. The oldest is first. */
 export function retiredObjects(
   state: Getter,

@@ -77,7 +77,7 @@ function Draining({ node }: { node: NodeState }) {
           </>
         ) : (
           <>
-            <b>Nothing is left on {titleOf(node)}.</b> It can be removed.
+            <b>{titleOf(node)} is drained.</b> “Remove” first shows what else depends on it.
           </>
         )}
       </p>
@@ -168,7 +168,7 @@ const NAMED_MAX = 10
 function RemovalQuestion({ node, onClose }: Pick<RemovalProps, 'node' | 'onClose'>) {
   const name = titleOf(node)
   const { value, error } = useAnswer((signal) => onlyCopiesOn(node.peerId, { signal }), node.peerId)
-  const { onlyCopies = 0, names = [], revoked = [] } = value ?? {}
+  const { onlyCopies = 0, names = [], revoked = [], folderVaults = [] } = value ?? {}
   const remove = () => {
     onClose()
     location.hash = '#system/nodes'
@@ -190,6 +190,13 @@ function RemovalQuestion({ node, onClose }: Pick<RemovalProps, 'node' | 'onClose
             ? harm
             : harmless}
       </p>
+      {folderVaults.map((vault) => (
+        <p key={vault} className="warn">
+          The vault {vault} is a folder of {name}, and no other node can reach its backups or cold
+          files. Don’t erase that folder. Bring it to another node, and run there:{' '}
+          <Command words={`vault set ${vault} --location FOLDER`} isElsewhere />
+        </p>
+      ))}
       {revoked.length > 0 && (
         <p className="muted">
           These stop working:{' '}
