@@ -66,7 +66,7 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
   act(
     nodeKindOptions(join).option(
       '--import-under <path>',
-      "import this node's files into this folder of the cluster",
+      "import this node's files into this folder of the cluster, without trash and earlier versions",
     ),
     async () => (await clusters()).clusterJoin,
   )

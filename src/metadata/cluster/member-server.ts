@@ -113,7 +113,7 @@ export class MemberServer {
         'FAILED_PRECONDITION',
         'the joining node has files or other members that it would lose',
         {
-          hint: 'import its files with: --import-under /imported',
+          hint: 'import its current files, without trash and earlier versions, with: --import-under /imported',
         },
       )
     }
