@@ -248,7 +248,7 @@ export interface DiskControl {
   retire(
     disk: string,
     call?: CallOptions,
-  ): AsyncIterable<{ path: string; movedBytes: number; isEmpty: boolean }>
+  ): AsyncIterable<{ path: string; movedBytes: number; isEmpty: boolean; folderVaults?: string[] }>
 }
 export type PolicyControl = Pick<
   Policies,

@@ -42,6 +42,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   const { files, ipfs, paths, discovery, reputation } = data
   const { collector, verifier, scrubber, copiesCheck, copies, drains, policies } = durability
   const { balancer, monitor, watch, failures, alerts } = durability
+  // Without a network, the replica is opened only on demand.
+  const state = () => cluster.open().then(metadataParts.state)
   const control = new Control(
     {
       host,
@@ -163,7 +165,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
         return { disk, usableBytes: await usable }
       },
       retire: (disk: string, call?: CallOptions) =>
-        retireDisk({ disks, balancer, collector, peerId }, disk, call),
+        retireDisk({ disks, balancer, collector, state, peerId }, disk, call),
     },
   }
   const { certificate, key } = settings.api

@@ -1,7 +1,8 @@
 /** Retires a disk of this node. If its other disks have too little room, files of the cluster move to other nodes first. */
 import type { AbortOptions } from '../base/index.js'
 import type { Balancer, Collector } from '../healing/index.js'
-import type { Disks, RetireProgress } from '../store/index.js'
+import { folderVaultsOf, type Getter, vaultNamed } from '../metadata/index.js'
+import { type Disks, isOnDriveOf, type RetireProgress } from '../store/index.js'
 
 /** Not all chunks are freed at once, and their records need some space too. */
 const MARGIN = 1.1
@@ -10,15 +11,17 @@ export interface RetireDiskParts {
   disks: Pick<Disks, 'lackingBytes' | 'retire'>
   balancer: Pick<Balancer, 'moveBytesFrom'>
   collector: Pick<Collector, 'collect'>
+  /** This node's replica, if it has one. */
+  state(): Promise<Getter | undefined>
   peerId: string
 }
 
 /** @throws NOT_FOUND, RESOURCE_EXHAUSTED if the other nodes have too little room as well */
 export async function* retireDisk(
-  { disks, balancer, collector, peerId }: RetireDiskParts,
+  { disks, balancer, collector, state, peerId }: RetireDiskParts,
   name: string,
   options: AbortOptions = {},
-): AsyncGenerator<RetireProgress> {
+): AsyncGenerator<RetireProgress & { folderVaults?: string[] }> {
   const lackingBytes = await disks.lackingBytes(name)
   let relievedBytes = 0
   if (lackingBytes > 0) {
@@ -29,6 +32,23 @@ export async function* retireDisk(
     for await (const _ of collector.collect(options));
   }
   for await (const progress of disks.retire(name, options)) {
-    yield { ...progress, movedBytes: relievedBytes + progress.movedBytes }
+    const folderVaults = progress.isEmpty
+      ? await vaultsBeside(progress.path, await state(), peerId)
+      : []
+    yield { ...progress, folderVaults, movedBytes: relievedBytes + progress.movedBytes }
   }
+}
+
+/** The names of the vaults that would be unplugged together with a disk. */
+async function vaultsBeside(
+  disk: string,
+  state: Getter | undefined,
+  peerId: string,
+): Promise<string[]> {
+  if (state === undefined) return []
+  const names = folderVaultsOf(state, peerId)
+  const isBeside = await Promise.all(
+    names.map((name) => isOnDriveOf(vaultNamed(state, name).settings.location, [disk])),
+  )
+  return names.filter((_, at) => isBeside[at])
 }

@@ -11,7 +11,13 @@ import {
   SpaceMeter,
   WaitingPuts,
 } from '../healing/index.js'
-import { overflowVaultOf, PAGES_DIRECTORY, type SpaceUse, type View } from '../metadata/index.js'
+import {
+  isFolderAway,
+  overflowVaultOf,
+  PAGES_DIRECTORY,
+  type SpaceUse,
+  type View,
+} from '../metadata/index.js'
 import { type DataDirPaths, isAlmostFull, type Lease, TIGHT_BYTES } from '../store/index.js'
 import { canRelieve } from '../vault/index.js'
 import { isEnded } from '../write/index.js'
@@ -66,7 +72,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     if (vault === undefined || vault.settings.isReadOnly) return undefined
     const failure = vault.state.failures.find((each) => each.task === 'cool' || each.isUnreadable)
     const canMove = await canRelieve(view, vault, peerId)
-    return { name: vault.name, failure: failure?.message, canMove }
+    const away = isFolderAway(view, vault) ? 'the node with its folder is away' : undefined
+    return { name: vault.name, failure: away ?? failure?.message, canMove }
   }
   let reportedMs = Number.NEGATIVE_INFINITY
   const room = new WaitingPuts({

@@ -1,13 +1,16 @@
 /** A vault in a folder leaves the cluster together with the node that has the folder. */
-import { cpSync, rmSync } from 'node:fs'
+import { cpSync, rmSync, truncateSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { startPeers } from '../support/nodes.js'
-import { folderPlace, Home } from './home.js'
+import { MIB, randomBytes, sha256 } from '../support/data.js'
+import { collect } from '../support/files.js'
+import { startPeer, startPeers } from '../support/nodes.js'
+import { tempDir } from '../support/temp.js'
+import { flipByte, folderPlace, Home } from './home.js'
 
 const MOVE = 'vault set v --location FOLDER'
 
-async function start() {
-  const [owner, other] = (await startPeers(2)).map((peer) => new Home(peer)) as [Home, Home]
+async function start(flags = {}) {
+  const [owner, other] = (await startPeers(2, flags)).map((peer) => new Home(peer)) as [Home, Home]
   await owner.put({ a: 'only in the vault' })
   await owner.add()
   return { owner, other }
@@ -28,6 +31,9 @@ test('a node whose folder has cold files stays, until the vault has moved', asyn
     failuresTolerated: -1,
   })
   expect(await owner.json('node what-if n1')).toMatchObject({ unreadableBytes: 0 })
+  const machines = async () =>
+    (await owner.peer.client.monitor.listSafeguards({})).safeguards[0]!.message
+  await expect.poll(machines).toContain('only in the vault v')
   await expect(other.peer.client.cluster.remove({ peer: 'n0' })).rejects.toThrow('/files/a')
   for (const [home, command] of [
     [other, 'node remove n0'],
@@ -41,10 +47,12 @@ test('a node whose folder has cold files stays, until the vault has moved', asyn
 
   // A refused removal ends only a drain that it has begun.
   await expect.poll(() => other.ok('node ls')).not.toContain('draining')
-  expect(await other.ok('node drain n0')).toBe("except for the vault 'v', nothing is left on n0\n")
+  expect(await other.ok('node drain n0')).toBe("n0 still has the vault 'v'\n")
   expect((await other.run('node remove n0')).code).toBe(1)
-  await other.ok('ls /')
-  expect(await other.ok('node ls')).toContain('draining')
+  const [{ wasDraining } = {}] = await collect(
+    other.peer.client.durability.drainNode({ node: 'n0' }),
+  )
+  expect(wasDraining).toBe(true)
 
   await moveVault(owner, other)
   expect(await other.run('node remove n0')).toMatchObject({
@@ -69,4 +77,85 @@ test('a node whose folder has only backups is removed with a warning, and errors
   await owner.peer.node.stop()
   await moveVault(owner, other)
   await other.ok('vault run')
+})
+
+const VIDEO = randomBytes(MIB, 1)
+
+function copyOf(home: Home): Home {
+  const copy = new Home(home.peer)
+  cpSync(home.place.location, copy.place.location, { recursive: true })
+  return copy
+}
+
+test("a vault doesn't move to a copy with a cut pack, also at the same path of another node", async () => {
+  const { owner, other } = await start()
+  await owner.cool(1)
+  await owner.ok('vault run')
+  const copy = copyOf(owner)
+  for (const home of [owner, copy]) truncateSync(home.objects('packs')[0]!, 4096)
+  for (const [home, command] of [
+    [owner, `vault set v --location ${copy.place.location}`],
+    [owner, `vault take-over v ${copy.place.location}`],
+    [other, `vault set v --location ${owner.place.location}`],
+  ] as const)
+    expect((await home.run(command)).stderr, command).toContain('lacks packs')
+})
+
+test("a rebuilt cluster doesn't take over a copy that lacks a pack", async () => {
+  const home = await Home.with({ a: VIDEO })
+  await home.cool(1)
+  await home.ok('vault run')
+  await home.peer.node.stop()
+  const [whole, partial] = [copyOf(home), copyOf(home)]
+  rmSync(partial.objects('packs')[0]!)
+  const next = new Home(await startPeer('next'), home)
+  await next.ok(`vault rebuild ${home.place.location}`)
+  expect((await next.run(`vault take-over v ${partial.place.location}`)).stderr).toContain(
+    'lacks packs',
+  )
+  await next.ok(`vault take-over v ${whole.place.location}`)
+})
+
+test('the check after a move finds wrong bytes, and a take-over leads back to the original', async () => {
+  const home = await Home.with({ a: VIDEO })
+  await home.cool(1)
+  for (const command of ['vault run', 'gc']) await home.ok(command)
+  const copy = copyOf(home)
+  flipByte(copy.objects('packs')[0]!, MIB / 2)
+  const moved = await home.run(`vault set v --location ${copy.place.location}`)
+  expect(moved).toMatchObject({ code: 0, stderr: expect.stringContaining('vault check v --all') })
+  expect((await home.run('vault check v --all')).code).toBe(3)
+  await home.put({ later: 'only in the copy' }, '/warm')
+  await home.run('vault run')
+
+  const back = `vault set v --location ${home.place.location}`
+  expect((await home.run(back)).stderr).toContain('take-over')
+  await home.ok(`vault take-over v ${home.place.location} --force`)
+  for (const command of ['vault check v --all', 'vault run']) await home.run(command)
+  await home.ok('repair ls')
+  expect((await home.restore()).tree).toMatchObject({
+    'files/a': sha256(VIDEO),
+    'warm/later': expect.anything(),
+  })
+})
+
+test('disk retire and reset name the vault, also without a running node', async () => {
+  const home = await Home.with({ a: VIDEO })
+  await home.cool(1)
+  const disks = [tempDir(), tempDir()]
+  for (const disk of disks) await home.ok(`disk add ${disk} --capacity 1G`)
+  for (const disk of disks) {
+    expect(await home.ok(`disk retire ${disk}`)).toContain("still has the vault 'v'")
+    expect((await home.run('reset')).stderr).toContain("the cold files in the vault 'v'")
+    await home.peer.node.stop()
+  }
+})
+
+test('a put to a full disk says that the node of the overflow is away', async () => {
+  const { other } = await start({ 'store.capacity': 20 * MIB })
+  for (const command of ['node remove n0', 'vault set v --overflow']) await other.ok(command)
+  const fill = async () => {
+    for (let at = 0; at < 4; at++) await other.peer.client.put(randomBytes(8 * MIB, at), `/${at}`)
+  }
+  await expect(fill()).rejects.toThrow('the node with its folder is away')
 })

@@ -19,13 +19,8 @@ import {
 import { confirmLoss, firstLine, isAccepted } from '../questions.js'
 import { availabilityOf } from './availability.js'
 import { nodeKindOf } from './durability.js'
-import {
-  howToMoveFiles,
-  printCredentials,
-  removalChoices,
-  removeMember,
-  warnOfFolderVaults,
-} from './remove-member.js'
+import { howToMoveFiles, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
+import { printCredentials, removalChoices, removeMember } from './remove-member.js'
 
 /** Without a running node, it shows what is on the disk of this node. */
 export const clusterStatus: CliCommand = async (context) => {
@@ -245,7 +240,14 @@ export const clusterLeave: CliCommand = async (context, _, options) => {
   const { clusterId, leftClusterId, keptAside, onlyCopies } = answer
   printCredentials(context, 'revoke', answer.revoked)
   if (context.json) {
-    context.value({ event: 'left', clusterId, leftClusterId, keptAside, onlyCopies })
+    context.value({
+      event: 'left',
+      clusterId,
+      leftClusterId,
+      keptAside,
+      onlyCopies,
+      ...vaultsField(answer.folderVaults),
+    })
     return
   }
   context.line(`left ${leftClusterId}; this node is now ${clusterId}, a cluster of one`)

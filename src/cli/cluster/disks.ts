@@ -6,6 +6,7 @@ import { unfinished } from '../api/unfinished.js'
 import { tilde } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
+import { leftOn, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 
 const MIB = 1024 * 1024
 /** As many characters of an id as tables show. */
@@ -78,11 +79,19 @@ export const diskRetire: CliCommand = async (context, [given], options) => {
   }
   context.progress.start('moving')
   for await (const event of client.disks.retireDisk({ disk }, { signal })) {
-    const { path, movedBytes, isEmpty } = event
+    const { path, movedBytes, isEmpty, folderVaults } = event
     context.progress.update(movedBytes, 0)
     if (!isEmpty) continue
-    if (context.json) context.value({ event: 'retired', path, movedBytes })
-    else context.line(`${unread ? 'gave up' : 'nothing is left on'} ${shown(tilde(path))}`)
+    const place = shown(tilde(path))
+    if (context.json)
+      context.value({ event: 'retired', path, movedBytes, ...vaultsField(folderVaults) })
+    else
+      context.line(
+        unread
+          ? `gave up ${place}`
+          : leftOn(folderVaults.length > 0 ? `the drive of ${place}` : place, folderVaults),
+      )
+    warnOfFolderVaults(context, 'that drive', folderVaults)
     return
   }
   throw unfinished()

@@ -6,7 +6,8 @@ import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { grouped, humanBytes, humanTime, shown } from '../output/format.js'
-import { planRemoval, removalChoices, removeMember, warnOfFolderVaults } from './remove-member.js'
+import { leftOn, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
+import { planRemoval, removalChoices, removeMember } from './remove-member.js'
 
 export const repairStatus: CliCommand = async (context) => {
   const { client } = await context.running()
@@ -122,8 +123,7 @@ export function nodeKindOf(options: Options): { kind?: NodeKind; capacityBytes?:
 const KINDS = { witness: 'witness', partTime: 'part-time', fullTime: 'full-time' } as const
 
 export const nodeDrain: CliCommand = async (context, [node]) => {
-  const { folderVaults } = await drain(context, String(node))
-  warnOfFolderVaults(context, shown(String(node)), folderVaults)
+  await drain(context, String(node))
 }
 
 export const nodeUndrain: CliCommand = async (context, [node]) => {
@@ -148,16 +148,16 @@ export const nodeRemove: CliCommand = async (context, [given], options) => {
     })
   }
   let hasBegunDrain = false
-  const { peerId: peer } = await drain(context, node, ({ wasDraining }) => {
+  const peer = await drain(context, node, ({ wasDraining }) => {
     hasBegunDrain = !wasDraining
   }).catch(async (error) => {
     // Files that can't be moved are a reason to ask, if only this node has them.
     const isStuck = ['RESOURCE_EXHAUSTED', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)
     if (!isStuck || (await planRemoval(context, node)).onlyCopies === 0) throw error
     context.note(toDpsError(error).message)
-    return { peerId: node }
+    return node
   })
-  await removeMember(context, peer, choices).catch(async (error) => {
+  await removeMember(context, peer, choices, { namesVaults: false }).catch(async (error) => {
     // The node stays. If it went on draining, files would have one copy less.
     if (hasBegunDrain && toDpsError(error).code === 'FAILED_PRECONDITION')
       await client.durability.undrainNode({ node: peer }, { signal })
@@ -168,26 +168,28 @@ export const nodeRemove: CliCommand = async (context, [given], options) => {
 /** A shorter text is always a node name, never the beginning of a peer id. */
 const PREFIX_CHARS_MIN = 6
 
-/** @returns the last event, once the node holds no files of the cluster */
+/** @returns the peer id of the node, once it holds no files of the cluster */
 async function drain(
   context: CommandContext,
   node: string,
-  onEvent?: (event: DrainNodeResponse) => void,
-): Promise<DrainNodeResponse> {
+  onBegun?: (first: DrainNodeResponse) => void,
+): Promise<string> {
   const { client } = await context.running()
   const { signal } = context
   context.progress.start('moving files')
-  let totalBytes = 0
+  let totalBytes: number | undefined
   for await (const event of client.durability.drainNode({ node }, { signal })) {
-    onEvent?.(event)
-    totalBytes = Math.max(totalBytes, event.leftBytes)
+    const { peerId, folderVaults } = event
+    if (totalBytes === undefined) {
+      onBegun?.(event)
+      warnOfFolderVaults(context, shown(node), folderVaults)
+    }
+    totalBytes = Math.max(totalBytes ?? 0, event.leftBytes)
     context.progress.update(totalBytes - event.leftBytes, totalBytes)
     if (!event.isEmpty) continue
-    const { peerId, folderVaults } = event
-    const but = folderVaults.map((name) => `the vault '${shown(name)}'`).join(' and ')
-    if (context.json) context.value({ event: 'drained', peerId })
-    else context.line(`${but && `except for ${but}, `}nothing is left on ${shown(node)}`)
-    return event
+    if (context.json) context.value({ event: 'drained', peerId, ...vaultsField(folderVaults) })
+    else context.line(leftOn(shown(node), folderVaults))
+    return peerId
   }
   throw unfinished()
 }

@@ -1,5 +1,5 @@
 /** The last step of `cluster remove` and `node remove`. */
-import { DpsError, shellWord } from '../../base/index.js'
+import { DpsError } from '../../base/index.js'
 import type { Credential, MemberOutcome } from '../../contract/index.js'
 import type { CommandContext, Options } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
@@ -7,6 +7,7 @@ import { usageError } from '../output/errors.js'
 import { count, grouped, shown } from '../output/format.js'
 import { confirmLoss, isAsked, isConfirmed } from '../questions.js'
 import { printAuthorities } from './authority.js'
+import { howToMoveFiles, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 
 /** Elections and snapshots can delay the call, and so does reading all paths. */
 const TIMEOUT_MS = 10 * 60_000
@@ -34,15 +35,20 @@ export async function planRemoval(
   return client.cluster.remove({ peer, ...choices, dryRun: true }, call)
 }
 
-/** Names the files and the credentials that go with the member, and asks unless `force` is set. */
+/**
+ * Names the files, vaults and credentials that go with the member, and asks unless `force` is set.
+ *
+ * @param options.namesVaults false if the caller has named them
+ */
 export async function removeMember(
   context: CommandContext,
   peer: string,
   choices: RemovalChoices,
+  { namesVaults = !choices.lost } = {},
 ): Promise<undefined> {
   const plan = await planRemoval(context, peer, choices)
   printCredentials(context, 'revoke', plan.revoked)
-  if (!choices.lost) warnOfFolderVaults(context, 'that node', plan.folderVaults)
+  if (namesVaults) warnOfFolderVaults(context, shown(peer), plan.folderVaults)
   await confirmRemoval(context, peer, plan, choices)
   const { client } = await context.running()
   const call = { signal: context.signal, timeoutMs: TIMEOUT_MS }
@@ -57,38 +63,25 @@ export async function removeMember(
     'revoke',
     revoked.filter(({ id }) => !planned.has(id)),
   )
-  if (context.json) context.value({ event: 'removed', peerId, role, onlyCopies })
+  if (context.json)
+    context.value({
+      event: 'removed',
+      peerId,
+      role,
+      onlyCopies,
+      ...vaultsField(removal.folderVaults),
+    })
   else context.line(`removed ${peerId}`)
   if (status !== undefined) {
     const others = status.members.filter((member) => member.peerId !== peerId)
     return reportLockOut(context, removal, others)
   }
   printCredentials(context, 'keep', kept)
+  for (const name of removal.folderVaults)
+    context.note(`don't erase the folder of the vault '${shown(name)}' with it`)
   context.note(
     `its disk still has the keys of the cluster; if you can't erase it, run: dps-node node remove --lost ${peerId}`,
   )
-}
-
-/** No command moves a vault, and people erase the disks of a machine that they have removed. */
-export function warnOfFolderVaults(
-  context: CommandContext,
-  node: string,
-  vaults: readonly string[],
-): void {
-  for (const name of vaults) {
-    context.note(
-      `warning: the vault '${shown(name)}' is a folder of ${node}, and no other node can reach its backups or cold files`,
-    )
-    context.note(
-      `don't erase that folder; bring it to another node, and run there: dps-node vault set ${shellWord(name)} --location FOLDER`,
-    )
-  }
-}
-
-/** What to do about the only copies on a node that should go. */
-export function howToMoveFiles(node: string, folderVaults: readonly string[]): string {
-  const vaults = folderVaults.length > 0 ? 'its vaults, and then ' : ''
-  return `first move ${vaults}its files: dps-node node drain ${shellWord(node)}`
 }
 
 async function confirmRemoval(
@@ -166,6 +159,10 @@ function reportLockOut(
   const steps = [
     away.length > 0 &&
       `start ${away.join(', ')} soon: a member trusts the lost machine until it has caught up`,
+    ...removal.folderVaults.map(
+      (name) =>
+        `the vault '${name}' was a folder on it. Add a new vault, or if you still have that folder: dps-node vault set ${name} --location FOLDER`,
+    ),
     'for each vault in a bucket, replace the access key at its store, and enter the new one: dps-node vault set NAME --login',
     authorities.former.length > 0 &&
       'on each device, remove the former certificate authority and trust the new one; change DPS_CA',

@@ -62,6 +62,14 @@ async function lossesOf(context: CommandContext): Promise<string[]> {
       const pins = count(onlyCopies, 'pin')
       losses.push(`${pins} here may have no copy elsewhere: ${someOf(examples, onlyCopies)}`)
     }
+    // Other members would keep the names and the keys of cold files.
+    const { vaults = [] } = members.length > 1 ? {} : await client.vaults.listVaults({}, { signal })
+    for (const { summary } of vaults) {
+      if (!summary?.coldBytes) continue
+      losses.push(
+        `the cold files in the vault '${summary.name}' come back only with its 24 words, and only if a snapshot has them; make one with: dps-node vault run`,
+      )
+    }
   } catch (error) {
     context.signal.throwIfAborted()
     losses.push(`it is unknown which files are only here: ${toDpsError(error).message}`)

@@ -147,7 +147,10 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
         'go on copying to an existing vault, after "vault rebuild" or "vault rm". Needs the words',
         'take-over offsite',
       ),
-    ).option('--force', 'also if the vault has newer snapshots than this cluster'),
+    ).option(
+      '--force',
+      'also if the vault has newer snapshots than this cluster, or its new location lacks cold files',
+    ),
     async () => (await setup()).vaultTakeOver,
   )
 }

@@ -120,6 +120,7 @@ export const vaultSet: CliCommand = async (context, [name], flags) => {
   )
   if (context.json) context.value({ event: 'changed', name })
   else context.line(`changed the vault ${shown(String(name))}`)
+  if (flags.location !== undefined) noteMove(context, String(name))
   if (options.isOverflow) noteOverflow(context)
   if (options.isOverflow === false)
     context.note(
@@ -152,4 +153,12 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
   if (context.json) context.value({ event: 'takenOver', name })
   else context.line(`this cluster now copies to the vault ${shown(String(name))}`)
   context.note('its settings come from a snapshot; check them: dps-node vault status')
+  if (place !== undefined) noteMove(context, String(name))
+}
+
+/** The node has only listed the new place. */
+function noteMove(context: CommandContext, name: string): void {
+  context.note(
+    `if this is a copy, keep the original until this finds no damage: dps-node vault check ${name} --all`,
+  )
 }

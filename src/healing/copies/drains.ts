@@ -4,6 +4,7 @@ import {
   type ClusterMembers,
   extentsPlacedOn,
   folderVaultsOf,
+  readNode,
   type StateClient,
 } from '../../metadata/index.js'
 import { bytesPerHolder } from './health.js'
@@ -87,8 +88,9 @@ export class Drains {
 
   async #set(node: string, draining: boolean, options: AbortOptions) {
     const { metadata, members } = this.#components
-    await metadata.read(options)
-    const { peerId, incarnation, draining: wasDraining } = members.resolve(node)
+    const view = await metadata.read(options)
+    const { peerId, incarnation } = members.resolve(node)
+    const wasDraining = readNode(view, peerId)?.draining === true
     await metadata.execute({ type: 'drainNode', peerId, incarnation, draining }, options)
     return { peerId, wasDraining }
   }

@@ -5,8 +5,9 @@ import {
   type ClusterMembers,
   coldTotalsOf,
   type Drills,
-  folderVaultsOf,
   type Getter,
+  isInS3,
+  listVaults,
 } from '../../metadata/index.js'
 import type { CopyMember } from '../copies/members.js'
 import type { ExtentOverview } from '../copies/overview.js'
@@ -81,17 +82,21 @@ export class Failures {
       rateBytesPerSecond: rate.bytesPerSecond,
       graceMs: this.#graceMs,
       failed,
-      coldBytes: this.#coldBytesOn(failed),
+      coldBytes: this.#coldBytesOn(failed, lost),
       disk: lost?.isOnly ? undefined : lost,
     })
   }
 
-  #coldBytesOn(peerIds: Iterable<string>): number {
+  /** A vault on any disk of its node counts for each of them, like the other files of that node. */
+  #coldBytesOn(failed: ReadonlySet<string>, disk: LostDisk | undefined): number {
     const state = this.#components.state()
     if (state === undefined) return 0
-    return [...peerIds]
-      .flatMap((peerId) => folderVaultsOf(state, peerId))
-      .reduce((sum, vault) => sum + coldTotalsOf(state, vault).sizeBytes, 0)
+    return listVaults(state)
+      .filter(({ settings }) => !isInS3(settings))
+      .filter(
+        ({ writer, state }) => failed.has(writer) || (writer === disk?.peerId && state.isOnOwnDisk),
+      )
+      .reduce((sum, { name }) => sum + coldTotalsOf(state, name).sizeBytes, 0)
   }
 
   /**

@@ -18,6 +18,8 @@ export interface Backup {
   /** True for the overflow, which has the only copy of some files. */
   isOverflow: boolean
   isFolder: boolean
+  /** True for a folder with cold files, unless a vault at another place copies them. */
+  isOnlyMachine?: boolean
 }
 
 export interface SafeguardsInput {
@@ -41,7 +43,7 @@ export function safeguardsOf(input: SafeguardsInput): Safeguard[] {
   ]
 }
 
-function machines({ nodes, failuresTolerated }: SafeguardsInput): Finding {
+function machines({ nodes, failuresTolerated, backups }: SafeguardsInput): Finding {
   const has = (kind: WatchedNode['kind']) => nodes.filter((node) => node.kind === kind).length
   if (has('full-time') < 2) {
     if (has('part-time') > 0)
@@ -52,6 +54,9 @@ function machines({ nodes, failuresTolerated }: SafeguardsInput): Finding {
   if (failuresTolerated === undefined) return ['weak', 'The copies are not counted yet.']
   if (failuresTolerated < 1)
     return ['weak', 'Some files don’t have a copy on a second machine that answers.']
+  const only = backups.find(({ isOnlyMachine }) => isOnlyMachine)
+  if (only !== undefined)
+    return ['weak', `Cold files are only in the vault ${only.name}, a folder of one machine.`]
   return ['done', 'No file is lost if one machine fails.']
 }
 

@@ -160,6 +160,7 @@ function warningsOf(
       `${answering} of ${plural(voters.length, 'voter')} ${answering === 1 ? 'is' : 'are'} reachable, this one included; changes that only the others have are lost`,
       `no longer members: ${lost.join(', ')}; if one of them still runs, don't use it until it has joined again by invitation`,
       'files whose only copies are on lost nodes stay listed, but cannot be read until these nodes are back',
+      "if a lost node has the folder of a vault, don't erase it: it may have the only copies of cold files",
     )
   }
   const unsure = own.lastIndex - own.committed

@@ -3,7 +3,7 @@ import type { VaultRecord } from '../../wire/state/types.js'
 import { coldParts, coldTotalsOf, type FileId, listVaults } from '../contents/index.js'
 import type { Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
-import { isFolderVault, vaultNamed } from './records.js'
+import { isInS3, vaultNamed } from './records.js'
 
 /** Numbers of cold contents. */
 export interface ColdHealth {
@@ -67,8 +67,12 @@ export function takesOverflow(state: Getter, vault: VaultRecord | undefined): bo
   )
 }
 
-function isAway(view: Getter, { settings, state, writer }: VaultRecord): boolean {
-  if (state.failures.some(({ isUnreadable }) => isUnreadable)) return true
-  const { state: presence = 'removed' } = readNode(view, writer) ?? {}
-  return isFolderVault({ settings }) && ['offline', 'removed'].includes(presence)
+function isAway(view: Getter, vault: VaultRecord): boolean {
+  return vault.state.failures.some(({ isUnreadable }) => isUnreadable) || isFolderAway(view, vault)
+}
+
+/** Whether the vault is a folder of a node that is offline or removed. */
+export function isFolderAway(view: Getter, { settings, writer }: VaultRecord): boolean {
+  const { state = 'removed' } = readNode(view, writer) ?? {}
+  return !isInS3(settings) && ['offline', 'removed'].includes(state)
 }

@@ -13,6 +13,7 @@ export {
   type ColdHealth,
   coldHealthOf,
   coldStateOf,
+  isFolderAway,
   isVaultSound,
   takesOverflow,
 } from './cold-health.js'
@@ -22,6 +23,7 @@ export {
   checkTakesColdFiles,
   emptyVaultState,
   folderVaultsOf,
+  isInS3,
   retiredObjects,
   vaultNamed,
 } from './records.js'

@@ -32,15 +32,15 @@ export function vaultNamed(state: Getter, name: string): VaultRecord {
   })
 }
 
-/** Whether the vault is a folder. Then only its writer can reach it. */
-export function isFolderVault({ settings }: Pick<VaultRecord, 'settings'>): boolean {
-  return !settings.location.startsWith('s3://')
+/** False for a vault in a folder, which only its writer can reach. */
+export function isInS3({ location }: { location: string }): boolean {
+  return location.startsWith('s3://')
 }
 
 /** The names of the vaults that are folders on the machine of a node. The cluster loses them with that node. */
 export function folderVaultsOf(state: Getter, peerId: string): string[] {
   return listVaults(state)
-    .filter((vault) => vault.writer === peerId && isFolderVault(vault))
+    .filter((vault) => vault.writer === peerId && !isInS3(vault.settings))
     .map(({ name }) => name)
 }
 

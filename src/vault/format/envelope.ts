@@ -102,11 +102,15 @@ export function sealedBytes({ parts }: Pick<ObjectEnvelope, 'parts'>): number {
   return parts * SEALED_PART_BYTES + TRAILER_BYTES
 }
 
+/** False for nearly every object that was cut. */
+export function isObjectSize(sizeBytes: number): boolean {
+  return sizeBytes > TRAILER_BYTES && (sizeBytes - TRAILER_BYTES) % SEALED_PART_BYTES === 0
+}
+
 /** The number of parts of an object. @throws DATA_LOSS if no object has this size */
 export function partsIn({ name, sizeBytes }: { name: string; sizeBytes: number }): number {
-  const parts = (sizeBytes - TRAILER_BYTES) / SEALED_PART_BYTES
-  if (!Number.isInteger(parts) || parts < 1) throw damagedObject(name)
-  return parts
+  if (!isObjectSize(sizeBytes)) throw damagedObject(name)
+  return (sizeBytes - TRAILER_BYTES) / SEALED_PART_BYTES
 }
 
 /** @param end an object, or its last bytes. @returns undefined if it has no trailer */

@@ -11,6 +11,7 @@ import {
   type FileId,
   firstStoredAs,
   holdersOf,
+  isInS3,
   isVaultSound,
   listVaults,
   type StateReader,
@@ -22,7 +23,7 @@ import {
 import type { BlockRef, ContentSession } from '../../read/index.js'
 import { unlessUnreadable } from '../repository/pack-reader.js'
 import type { Repository } from '../repository/repository.js'
-import { isInS3, isRefusal } from '../stores/store.js'
+import { isRefusal } from '../stores/store.js'
 import type { WriterClient } from './calls.js'
 import type { Repositories } from './repositories.js'
 

@@ -26,6 +26,7 @@ import {
   coldRuleOf,
   emptyVaultState,
   hasColdContents,
+  isInS3,
   isVaultSound,
   listVaults,
   type MemberKeys,
@@ -33,6 +34,7 @@ import {
   placeOf,
   plainPath,
   type RebuildOutcome,
+  retiredObjects,
   type StateClient,
   statEntry,
   storedPolicies,
@@ -42,7 +44,7 @@ import {
   type View,
   vaultNamed,
 } from '../../metadata/index.js'
-import { PART_BYTES, VAULT_FOLDERS } from '../format/envelope.js'
+import { isObjectName, isObjectSize, PART_BYTES, VAULT_FOLDERS } from '../format/envelope.js'
 import { keyObject } from '../format/keys.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import { notKept, VaultObjects } from '../repository/objects.js'
@@ -54,13 +56,12 @@ import {
   type UnlockInit,
 } from '../repository/unlocked-vault.js'
 import { openStore } from '../stores/open-store.js'
-import {
-  isInS3,
-  type NewObject,
-  type ObjectStore,
-  type StoreCreateOptions,
-  type VaultAddress,
-  type VaultLogin,
+import type {
+  NewObject,
+  ObjectStore,
+  StoreCreateOptions,
+  VaultAddress,
+  VaultLogin,
 } from '../stores/store.js'
 import { isOfChain } from '../tasks/check.js'
 import { lockEnd } from '../tasks/locks.js'
@@ -242,10 +243,11 @@ export class VaultSetup {
     if (isOverflow && settings.isReadOnly) throw onlyReads(name)
     if (isOverflow === false) await this.#checkRoomToReturn(view, name, options)
     if (lockMs || Object.values(ofAccess).some((value) => value !== undefined))
-      await checkAccess(vault, access, { ...options, hasColdFiles })
+      await checkAccess(vault, access, options)
     const login =
       changes.login === undefined ? settings.login : await repositories.encryptLogin(access.login)
     const writer = changes.location === undefined ? vault.writer : peerId
+    await this.#checkMove(vault, access, writer, options)
     await metadata.execute(
       {
         type: 'putVault',
@@ -257,6 +259,49 @@ export class VaultSetup {
       },
       options,
     )
+  }
+
+  /**
+   * Other files would be copied again, but cold ones would be lost with the former place. Only lists the new one.
+   *
+   * @throws FAILED_PRECONDITION if a vault with cold files moves to an unfinished or older copy
+   */
+  async #checkMove(
+    from: VaultRecord,
+    to: Access,
+    writer: string,
+    options: AbortOptions,
+  ): Promise<void> {
+    const { location, endpoint } = to.settings
+    // On another machine, the same path is another folder.
+    const isSameMachine = isInS3(to.settings) || writer === from.writer
+    if (isSameMachine && location === from.settings.location && endpoint === from.settings.endpoint)
+      return
+    const isWhole = await withStore(to, async (store) => {
+      const listed = await store.list('packs/', options)
+      // Read after the listing, during which the former writer may have made more files cold.
+      const view = await this.#components.metadata.read(options)
+      if (!hasColdContents(view, from.name)) return true
+      const { id, state } = vaultNamed(view, from.name)
+      const retired = new Set(retiredObjects(view, id).flat())
+      const packs = listed.filter(({ name }) => isObjectName('packs', name) && !retired.has(name))
+      const copied = new Set(
+        packs.flatMap(({ name, sizeBytes }) =>
+          isObjectSize(sizeBytes) || state.damagedPacks.includes(name) ? name : [],
+        ),
+      )
+      return (
+        copied.size >= state.packs &&
+        packs.every(({ name }) => copied.has(name)) &&
+        (state.catalog === '' || (await store.find(state.catalog, options)) !== undefined)
+      )
+    })
+    if (isWhole) return
+    const message = `${location} lacks packs or parts of them, or is an older copy, and the vault has cold files`
+    throw new DpsError('FAILED_PRECONDITION', message, {
+      // Only a take-over forgets the retired packs, which an older copy still needs.
+      hint: `copy the rest of it first. If there is no better copy, give up the cold files that it lacks: dps-node vault take-over ${from.name} LOCATION --force`,
+    })
   }
 
   /**
@@ -302,7 +347,7 @@ export class VaultSetup {
   /**
    * Makes this cluster the one that writes to an existing vault. Another one stops when it sees the new key.
    *
-   * @param options.force also if the cluster doesn't know the newest snapshot
+   * @param options.force also if the cluster doesn't know the newest snapshot, or a new location is incomplete
    * @throws FAILED_PRECONDITION if the vault has the files of an unrelated cluster, and the errors of `UnlockedVault.open`
    */
   async takeOver(
@@ -311,7 +356,7 @@ export class VaultSetup {
     changes: VaultChanges,
     { force = false, ...options }: AbortOptions & { force?: boolean } = {},
   ): Promise<void> {
-    const { metadata, memberKeys, clock } = this.#components
+    const { metadata, memberKeys, clock, peerId } = this.#components
     const view = await metadata.read(options)
     const former =
       changes.location === undefined
@@ -343,6 +388,7 @@ export class VaultSetup {
         view,
       )
       checkOverflow(view, { name, settings: access.settings })
+      if (former !== undefined && !force) await this.#checkMove(former, access, peerId, options)
       const found = await this.#stateOf(vault)
       const key = await newKey(memberKeys, view, access.settings)
       await vault.repository.put(keyObject(key), options)
@@ -351,7 +397,8 @@ export class VaultSetup {
         former?.state.keys.filter(({ id }) => !found.keys.some((each) => each.id === id)) ?? []
       const { catalog, pendingCatalogs } = former?.state ?? emptyVaultState()
       const keys = [...lacking, ...found.keys, key]
-      const state = { ...found, keys, catalog, pendingCatalogs, prunedAtMs: clock.now() }
+      const packs = former?.state.packs ?? found.packs
+      const state = { ...found, keys, packs, catalog, pendingCatalogs, prunedAtMs: clock.now() }
       await this.#put({ name, formerId: former?.id ?? '', access, state }, options)
     })
   }
@@ -444,6 +491,7 @@ export class VaultSetup {
       })),
       foreignKeys,
       snapshots: snapshots.length,
+      packs: repository.index.counters.packs,
       storedBytes: repository.storedBytes,
     }
   }
@@ -498,12 +546,12 @@ function settingsIn(snapshot: VaultSnapshot | undefined): Partial<VaultSettings>
   return { paths, lockMs, limitBytesPerSecond, isOverflow }
 }
 
-async function withStore(
+async function withStore<T>(
   { settings, login }: Access,
-  use: (store: ObjectStore) => Promise<void>,
-): Promise<void> {
+  use: (store: ObjectStore) => Promise<T>,
+): Promise<T> {
   const store = await openStore(settings, login)
-  await use(store).finally(() => store.close())
+  return use(store).finally(() => store.close())
 }
 
 function checkSettings({ limitBytesPerSecond, lockMs, login: _, ...texts }: VaultSettings): void {
@@ -604,9 +652,9 @@ async function lockKey(
 }
 
 async function checkAccess(
-  { name, settings, state }: VaultRecord,
+  { name, state }: VaultRecord,
   access: Access,
-  { hasColdFiles, ...options }: AbortOptions & { hasColdFiles: boolean },
+  options: AbortOptions,
 ): Promise<void> {
   const { location, lockMs, isReadOnly } = access.settings
   await withStore(access, async (store) => {
@@ -616,20 +664,6 @@ async function checkAccess(
       throw new DpsError('NOT_FOUND', `the vault '${name}' is not at ${location}`, {
         hint: 'copy all of its folders there first',
       })
-    }
-    // Other files would be copied again. These would be lost with the former place.
-    const isMoved = location !== settings.location || access.settings.endpoint !== settings.endpoint
-    const isWhole = async () =>
-      (await store.list('packs/', options)).length >= state.packs &&
-      (state.catalog === '' || (await store.find(state.catalog, options)) !== undefined)
-    if (isMoved && hasColdFiles && !(await isWhole())) {
-      throw new DpsError(
-        'FAILED_PRECONDITION',
-        `${location} lacks packs or is an older copy, and the vault has cold files`,
-        {
-          hint: 'copy the rest of it first',
-        },
-      )
     }
     if (lockMs > 0 && !isReadOnly) await lockKey(store, key.name, store.now() + lockMs, options)
   })

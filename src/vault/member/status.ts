@@ -8,6 +8,8 @@ import {
   coldTotalsOf,
   type Getter,
   hasColdContents,
+  isFolderAway,
+  isInS3,
   lastHeight,
   listVaults,
   readNode,
@@ -16,7 +18,6 @@ import {
   type VaultRecord,
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
-import { isInS3 } from '../stores/store.js'
 import type { VaultTask } from '../tasks/report.js'
 import { CHECK_EVERY_MS } from './schedule.js'
 
@@ -104,10 +105,9 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
       hasCold && state.failures.some(({ isUnreadable }) => isUnreadable),
     )
   }
-  const writer = readNode(view, vault.writer)
-  if (writer === undefined || writer.state === 'offline' || writer.state === 'removed') {
+  if (isFolderAway(view, vault)) {
     const { what, hint } = absenceOfFolder(view, vault)
-    if (!isInS3(settings)) add('writer', `${what}.${cold} ${copy}`, hint, hasCold)
+    add('writer', `${what}.${cold} ${copy}`, hint, hasCold)
   }
   const { lost } = coldHealthOf(view, [vault])
   if (lost > 0) {
@@ -183,7 +183,15 @@ export function backupOf(view: Getter, vault: VaultRecord, nowMs: number): Backu
   const alerts = isOverflow ? [] : vaultAlerts(view, vault, nowMs)
   const alert = alerts.find(({ id }) => !id.endsWith(`/${LOST_BRANCH}`))
   const doubt = alert ? `${alert.message}.` : shortcomingOf(view, vault)
-  return { name, doubt, isOverflow, isFolder: !isInS3(settings) }
+  const isFolder = !isInS3(settings)
+  const worksElsewhere = (other: VaultRecord) =>
+    (isInS3(other.settings) || other.writer !== vault.writer) &&
+    vaultAlerts(view, other, nowMs).length === 0
+  const isOnlyMachine =
+    isFolder &&
+    hasColdContents(view, name) &&
+    !listVaults(view).filter(worksElsewhere).some(copiesAll)
+  return { name, doubt, isOverflow, isFolder, isOnlyMachine }
 }
 
 function minuteOf(timeMs: number): string {

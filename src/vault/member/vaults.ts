@@ -14,6 +14,7 @@ import {
 import type { Alert, WatchedVault } from '../../healing/index.js'
 import {
   type Getter,
+  isInS3,
   isLeading,
   listVaults,
   type Metadata,
@@ -24,7 +25,6 @@ import {
   vaultNamed,
 } from '../../metadata/index.js'
 import { snapshotIdOf } from '../format/snapshot.js'
-import { isInS3 } from '../stores/store.js'
 import {
   VAULT_TASKS,
   type VaultActivity,

@@ -1,13 +1,8 @@
 import { isAbsolute } from 'node:path'
 import { DpsError } from '../../base/index.js'
+import { isInS3 } from '../../metadata/index.js'
 import { FolderStore } from './folder-store.js'
-import {
-  type CountTraffic,
-  isInS3,
-  type ObjectStore,
-  type VaultAddress,
-  type VaultLogin,
-} from './store.js'
+import type { CountTraffic, ObjectStore, VaultAddress, VaultLogin } from './store.js'
 
 /** Sends no request yet. The caller must close the store. @throws INVALID_ARGUMENT */
 export async function openStore(

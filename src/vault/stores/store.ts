@@ -107,10 +107,6 @@ export function bytesOfVersions(versions: readonly StoredVersion[]): number {
   return versions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
 }
 
-export function isInS3({ location }: Pick<VaultAddress, 'location'>): boolean {
-  return location.startsWith('s3://')
-}
-
 export interface StoreCreateOptions extends AbortOptions {
   isLocked: boolean
   /** Throws NOT_FOUND instead of creating a bucket. */

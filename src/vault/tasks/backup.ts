@@ -18,6 +18,7 @@ import {
   CoveredFiles,
   type FileId,
   type History,
+  isInS3,
   isUploadPath,
   keepingRulesOf,
   lastHeight,
@@ -33,7 +34,6 @@ import { BLOCKS_PER_BLOB, type SnapshotFields, type VaultSnapshot } from '../for
 import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { treePages } from '../repository/repository.js'
-import { isInS3 } from '../stores/store.js'
 import { hasUnreviewedBranch, reviewBranches } from './branches.js'
 import { writeCatalog } from './catalog.js'
 import { checkRestorable, damageOf, findingsOf, isOfChain, rollbackOf } from './check.js'

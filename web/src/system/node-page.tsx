@@ -145,7 +145,7 @@ function Removal({ node, isOwn, hasFiles, onDrain, onClose }: RemovalProps) {
         <h2>Empty {name} first</h2>
         <p className="muted">
           {formatBytes(node.placedBytes)} of files are on it. They move to the other nodes, and stay
-          readable all the time. Then it can be removed.
+          readable all the time. Then choose “Remove” again.
         </p>
         <button
           type="button"
