@@ -27,6 +27,7 @@ const FINGERPRINTS: Record<string, string> = {
   'data-dir-format-6.tar.gz': '0b695be24de62ab590be0b11bbd98586a040b0a86c463ee4ade3326639f91dfe',
   'log-1.jsonl': '55e72c2064ca6b5ae4321af9ec2629e65df25b695561e01ad546bca3084b8c11',
   'protos-0.2.0-2.binpb.gz': 'ae5482eab8940e6a1ed2aa0b84a2b6c67858eef2e50324aa2cebcda794f7accc',
+  'protos-0.2.0-3.binpb.gz': '723a43a7fd57f73ab743c4837774dab1b6dfa0b500843570fd010782c06c066a',
   'protos-0.2.0.binpb.gz': '703b7e620e356be16be16ded968787a97ed02d30bd70e9a7b12e3f3dc7a29ef9',
   'protos-0.2.binpb.gz': '6af9f6fb139b5e1f3d662d0866c818a1a635b28b19e56c758503f5a27cfea026',
   'samples-2.jsonl': 'adb3e3a256142afe5bd9858e995b55dfd67f85d2e2c2939c2d9357da10ff3547',
