@@ -269,7 +269,11 @@ export class SimCluster {
       clock: systemClock,
       log: silentLog,
     }
-    const reading = vaultReadingParts(environment as never, { host, metadataParts } as never)
+    const members = {
+      wasMember: (other: string) => readNode(replica.state, other)?.state === 'removed',
+    }
+    const init = { host, metadataParts: { ...metadataParts, members } }
+    const reading = vaultReadingParts(environment as never, init as never)
     reading.repositories.loginOf = async () => login
     Object.assign(reading.client!, writerClient(node, life))
     return { reading, metadataParts, rebuild: (history) => this.#rebuild(peerId, history) }
