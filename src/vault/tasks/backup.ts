@@ -36,14 +36,14 @@ import type { Packer } from '../repository/packer.js'
 import { treePages } from '../repository/repository.js'
 import { hasUnreviewedBranch, reviewBranches } from './branches.js'
 import { writeCatalog } from './catalog.js'
-import { checkRestorable, damageOf, findingsOf, isOfChain, rollbackOf } from './check.js'
+import { checkRestorable, damageOf, findingsOf, isOfChain } from './check.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { copyFiles } from './copy-files.js'
 import { renewLocks } from './locks.js'
 import { noteSnapshot } from './prune-gain.js'
 import { addProblem, type TaskOptions } from './report.js'
 import { type LocalPages, Survey } from './survey.js'
-import { readChecked, type VaultTurn } from './turn.js'
+import { readChecked, rollbackOf, type VaultTurn } from './turn.js'
 
 type States = Awaited<ReturnType<History['openStates']>>['store']
 

@@ -7,11 +7,12 @@ import { isDeepStrictEqual } from 'node:util'
 import { plural, posixWord } from '../../base/index.js'
 import { formatBlock } from '../../chain/index.js'
 import { contentOf, type FileId, type VaultState } from '../../metadata/index.js'
-import { type Catalog, decodeHoldList } from '../format/catalog.js'
+import type { Catalog } from '../format/catalog.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { foreignCatalogs } from './catalog.js'
 import { isOfChain, NAMED_MAX, some } from './check.js'
+import { readHoldList } from './holds.js'
 import { type LocalPages, Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
@@ -177,17 +178,6 @@ async function heldContents(
       if (contentOf(view, fileId) === undefined) held.set(hexOf(fileId), fileId)
   }
   return held
-}
-
-/** @returns the contents of one list of a catalog's `holds`. Undefined if the list is missing or damaged */
-export function readHoldList(
-  { repository, options }: VaultTurn,
-  digest: string,
-): Promise<FileId[] | undefined> {
-  return repository
-    .read(Buffer.from(digest, 'hex'), options)
-    .then(decodeHoldList)
-    .catch(unlessDamaged)
 }
 
 function hexOf(fileId: FileId): string {

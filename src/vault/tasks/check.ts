@@ -19,7 +19,7 @@ import { reviewColdFiles } from './cold-faults.js'
 import { readBack } from './copy-files.js'
 import { addProblem, type TaskOptions } from './report.js'
 import { Survey } from './survey.js'
-import type { VaultTurn } from './turn.js'
+import { rollbackOf, type VaultTurn } from './turn.js'
 
 /** About 1 GiB. Most providers charge for downloads. */
 const SAMPLE_PACKS = 64
@@ -143,20 +143,6 @@ async function sampleOf<T>(items: AsyncIterable<T> | Iterable<T>, count: number)
 /** False for a snapshot of a past that this cluster has left, because it was set back or rebuilt from an earlier one. */
 export function isOfChain(view: Getter, { block }: VaultSnapshot): boolean {
   return blockAt(view, block.height)?.hash === blockHash(formatBlock(block))
-}
-
-/** Says if the store lacks snapshots that the cluster has made. Only a member can know this. */
-export function rollbackOf({ repository, vault }: VaultTurn): string | undefined {
-  const { newest, snapshots } = vault.state
-  // Another cluster may be pruning it.
-  if (vault.settings.isReadOnly) return undefined
-  const listed = repository.names('snapshots')
-  if (newest !== undefined && !listed.includes(newest.name)) {
-    return `it serves an old state: its newest snapshot (${new Date(newest.timeMs).toISOString()}) is gone`
-  }
-  return listed.length < snapshots
-    ? `it has lost ${plural(snapshots - listed.length, 'snapshot')}`
-    : undefined
 }
 
 /** @param unreadable the names of snapshots */

@@ -1,31 +1,16 @@
 /** Decides what a prune deletes, and what a person must give up for it. It changes nothing. */
 import { hash } from 'node:crypto'
 import { confirmedNow, DpsError, plural } from '../../base/index.js'
-import { cidOfBytes, digestOf } from '../../content/index.js'
-import {
-  contentOf,
-  type FileId,
-  listVaults,
-  purgeOf,
-  type RetentionRule,
-  releasedBlocks,
-  retentionOf,
-} from '../../metadata/index.js'
-import type { Catalog } from '../format/catalog.js'
+import { type RetentionRule, releasedBlocks, retentionOf } from '../../metadata/index.js'
 import { keyIdInTrailer } from '../format/envelope.js'
 import { compareSnapshots, type VaultSnapshot } from '../format/snapshot.js'
-import {
-  findBranchFiles,
-  HIDDEN_TEXT,
-  historyEnds,
-  namelessText,
-  readHoldList,
-} from './branches.js'
-import { coldContents, foreignCatalogs } from './catalog.js'
-import { isOfChain, rollbackOf } from './check.js'
+import { findBranchFiles, HIDDEN_TEXT, historyEnds, namelessText } from './branches.js'
+import { foreignCatalogs } from './catalog.js'
+import { isOfChain } from './check.js'
+import { keepColdFiles } from './holds.js'
 import type { TaskOptions } from './report.js'
 import { type LocalPages, Survey } from './survey.js'
-import type { VaultTurn } from './turn.js'
+import { rollbackOf, type VaultTurn } from './turn.js'
 
 export interface PrunePlan {
   /** The names of the snapshots and catalogs that go. */
@@ -260,43 +245,6 @@ async function surveyKept(
   const isUnsafe = damage?.isTreated === false || (outcome.survey.hasLosses && !isTreated)
   if (!isUnsafe || due.length === 0) return outcome
   return force ? { ...outcome, unreplaced: due } : await without([])
-}
-
-/**
- * Marks the cold files that other clusters hold, and those that this cluster has in its other vaults, which may fail.
- *
- * @param dropped the holds of these catalogs are only counted
- * @returns the number of held contents that this cluster doesn't have
- */
-async function keepColdFiles(
-  turn: VaultTurn,
-  survey: Survey,
-  foreign: readonly Catalog[],
-  dropped: readonly string[],
-): Promise<{ files: number; hasPurged: boolean; isKnown: boolean }> {
-  const { repository } = turn
-  const view = await turn.view()
-  const fileIds: FileId[] = []
-  for (const { name } of listVaults(view).filter(({ id }) => id !== turn.vault.id))
-    for await (const fileId of coldContents(turn, name))
-      if (repository.copiesOf(digestOf(cidOfBytes(fileId))).length > 0) fileIds.push(fileId)
-  const heldIds: FileId[] = []
-  const unknownIds = new Set<string>()
-  const held = { hasPurged: false, isKnown: true }
-  for (const { name, holds } of foreign) {
-    for (const digest of holds) {
-      const list = await readHoldList(turn, digest)
-      const unknown = list?.filter((fileId) => contentOf(view, fileId) === undefined) ?? []
-      held.isKnown &&= list !== undefined
-      for (const fileId of unknown) unknownIds.add(Buffer.from(fileId).toString('hex'))
-      held.hasPurged ||= unknown.some((fileId) => purgeOf(view, fileId) !== undefined)
-      if (!dropped.includes(name)) for (const fileId of list ?? []) heldIds.push(fileId)
-    }
-  }
-  const catalogs = [...repository.catalogs.values()].filter(({ name }) => !dropped.includes(name))
-  await survey.keep(catalogs, [...fileIds, ...heldIds])
-  await survey.hold(heldIds)
-  return { ...held, files: unknownIds.size }
 }
 
 function hasForeignKey({ vault }: VaultTurn, object: Buffer): boolean {

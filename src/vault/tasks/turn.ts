@@ -9,6 +9,7 @@ import {
   type Clock,
   DpsError,
   delay,
+  plural,
   SerialQueue,
   wireBytes,
 } from '../../base/index.js'
@@ -366,6 +367,20 @@ export class VaultTurn {
     const made = this.#isPaused ? [] : this.repository.index.scratch.takeNewTables()
     await this.repository.dropTemporary(isLast ? undefined : [...this.#tables, ...made])
   }
+}
+
+/** Says if the store lacks snapshots that the cluster has made. Only a member can know this. */
+export function rollbackOf({ repository, vault }: VaultTurn): string | undefined {
+  const { newest, snapshots } = vault.state
+  // Another cluster may be pruning it.
+  if (vault.settings.isReadOnly) return undefined
+  const listed = repository.names('snapshots')
+  if (newest !== undefined && !listed.includes(newest.name)) {
+    return `it serves an old state: its newest snapshot (${new Date(newest.timeMs).toISOString()}) is gone`
+  }
+  return listed.length < snapshots
+    ? `it has lost ${plural(snapshots - listed.length, 'snapshot')}`
+    : undefined
 }
 
 /**

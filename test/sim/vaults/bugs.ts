@@ -27,7 +27,7 @@ export const VAULTS_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a prune ignores the cold files of other clusters',
-    patches: patch('vault/tasks/prune-plan.ts', 'of list ?? []) heldIds', 'of []) heldIds'),
+    patches: patch('vault/tasks/holds.ts', 'of list ?? []) heldIds', 'of []) heldIds'),
   },
   {
     name: 'a prune drops the last snapshot of another cluster',
