@@ -299,7 +299,6 @@ export class VaultSetup {
     if (isWhole) return
     const message = `${location} lacks packs or parts of them, or is an older copy, and the vault has cold files`
     throw new DpsError('FAILED_PRECONDITION', message, {
-      // Only a take-over forgets the retired packs, which an older copy still needs.
       hint: `copy the rest of it first. If there is no better copy, give up the cold files that it lacks: dps-node vault take-over ${from.name} LOCATION --force`,
     })
   }

@@ -242,6 +242,18 @@ export class VaultObjects {
     return read()
   }
 
+  /** Asks for the first byte of an object that was listed or put. A refusal is no loss. */
+  async hasLost(name: string, options: AbortOptions): Promise<boolean> {
+    const [version] = this.versionsOf(name)
+    if (version === undefined) return true
+    try {
+      return (await this.readRange(version, 0, 1, options).catch(unlessDamaged)) === undefined
+    } catch (error) {
+      if (isRefusal(error)) return false
+      throw error
+    }
+  }
+
   /**
    * Resolves when the store has sent the end of the new object back.
    *

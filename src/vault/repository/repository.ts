@@ -79,7 +79,7 @@ export class Repository extends VaultObjects {
   #kept: KeptFrames | undefined
   readonly #location: string
   readonly #retired: RepositoryComponents['retired']
-  /** Packs that a cluster has begun to delete. Its requests may arrive after a take-over. */
+  /** Packs that a cluster has begun to delete. Its requests may arrive after a take-over, or after the packs were reinstated. */
   readonly #doomed = new Set<string>()
   readonly #refreshing = new SerialQueue()
 
@@ -152,8 +152,14 @@ export class Repository extends VaultObjects {
   }
 
   async #hideRetired(): Promise<void> {
-    const retired = (await this.#retired?.()) ?? []
-    this.expect(retired.filter((name) => !this.hidden.has(name)))
+    const retired = new Set(await this.#retired?.())
+    this.expect([...retired].filter((name) => !this.hidden.has(name)))
+    for (const name of this.hidden) {
+      if (retired.has(name)) continue
+      // It was reinstated, or another member has deleted it.
+      this.hidden.delete(name)
+      if (this.versionsOf(name).length > 0) this.#doomed.add(name)
+    }
     for (const name of retired) {
       this.hidden.add(name)
       this.blindSpots.delete(name)
@@ -220,7 +226,7 @@ export class Repository extends VaultObjects {
     const isGone = (name: string) =>
       this.hidden.has(name) || (this.versionsOf(name).length === 0 && blindSpot === undefined)
     const gone = indexed.filter(isGone)
-    if (gone.length > 0) await this.#noteLoss()
+    if (gone.length > 0) await this.noteLoss()
     await index.remove(gone)
     for (const name of this.damaged)
       if (name.startsWith(prefix) && isGone(name)) this.damaged.delete(name)
@@ -266,15 +272,17 @@ export class Repository extends VaultObjects {
   async noteDamaged(name: string): Promise<void> {
     if (this.damaged.has(name)) return
     this.damaged.add(name)
-    await this.#noteLoss()
+    await this.noteLoss()
   }
 
-  async #noteLoss(): Promise<void> {
+  /** Ends the trust in all earlier surveys. */
+  async noteLoss(): Promise<void> {
     this.losses++
+    await this.index.setNote('reviewed', undefined)
     await this.index.setNote('verified', undefined)
   }
 
-  /** False for a pack that is damaged, or that another cluster may still delete. */
+  /** False for a pack that is damaged, or that a late request may still delete. */
   isReliable(name: string): boolean {
     return !this.damaged.has(name) && !this.#doomed.has(name)
   }

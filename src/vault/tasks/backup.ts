@@ -42,6 +42,7 @@ import { copyFiles } from './copy-files.js'
 import { renewLocks } from './locks.js'
 import { noteSnapshot } from './prune-gain.js'
 import { addProblem, type TaskOptions } from './report.js'
+import { reviewRetired } from './retired.js'
 import { type LocalPages, Survey } from './survey.js'
 import { readChecked, rollbackOf, type VaultTurn } from './turn.js'
 
@@ -115,7 +116,9 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   const { snapshots, unreadable } = await repository.snapshots(options)
   const sequence = Math.max(newest?.sequence ?? 0, snapshots.at(-1)?.sequence ?? 0)
   const before = await Survey.of(turn, snapshots, local)
-  report.findings = findingsOf(turn, before, unreadable)
+  const findings = findingsOf(turn, before, unreadable)
+  if (findings.length > 0 && (await reviewRetired(turn))) return repair(turn, local)
+  report.findings.unshift(...findings)
   await reviewColdFiles(turn, before.lostFiles.values())
   const view = await turn.view()
   const last = snapshots.at(-1)
@@ -214,8 +217,11 @@ async function copyState(
   // A file that was changed in place, or moved, has both left and come.
   const removedBytes = (change?.removedBytes ?? 0) - (isKnown ? addedBytes - newBytes : 0)
   await noteSnapshot(turn, newest, Math.max(0, removedBytes) + 2 * pagesBytes + SNAPSHOT_BYTES)
+  const wasSetBack = state.newest !== undefined && !repository.isListed(state.newest.name)
   await writeCatalog(turn, {
     state: {
+      // An older copy may have purged bytes again, and lack the locks.
+      ...(wasSetBack && { purges: '', lockedUntilMs: 0 }),
       newest,
       complete: missing.length === 0 ? newest : state.complete,
       snapshots: turn.repository.names('snapshots').length,

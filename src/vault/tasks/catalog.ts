@@ -3,7 +3,7 @@
  * this one writes its catalog and then looks for a take-over; one that takes over adds its key and then reads the
  * catalogs. At least one of them sees the other.
  */
-import { readAhead } from '../../base/index.js'
+import { readAhead, toDpsError } from '../../base/index.js'
 import { digestHex, sha256 } from '../../content/index.js'
 import {
   allContents,
@@ -56,10 +56,14 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
   const retired = await readChecked(await turn.view(), (state) =>
     retiredObjects(state, turn.vault.id).flat(),
   )
+  // A request to delete them may still be on its way.
+  const reinstated = current?.deleting.filter((name) => repository.index.pack(name)) ?? []
   const fields: CatalogFields = {
     holds,
     objects: await namedObjects(turn),
-    deleting: retired.filter((name) => isObjectName('packs', name)).slice(0, DELETING_MAX),
+    deleting: [...retired, ...reinstated]
+      .filter((name) => isObjectName('packs', name))
+      .slice(0, DELETING_MAX),
     replaces: repository.names('catalogs').filter((name) => isOwn(turn, name)),
   }
   const isEqual = (field: keyof CatalogFields) => fields[field].join() === current?.[field].join()
@@ -90,6 +94,11 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
     { ...changes.state, catalog, pendingCatalogs, foreignCatalogs: holding },
     { retired: replaced },
   )
+}
+
+/** A full vault takes no catalog, and must still get room. Some providers report that as a missing right. */
+export function unlessFull(error: unknown): void {
+  if (!['RESOURCE_EXHAUSTED', 'PERMISSION_DENIED'].includes(toDpsError(error).code)) throw error
 }
 
 /** Undefined if there is none yet, or it can't be read. */

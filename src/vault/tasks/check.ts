@@ -18,6 +18,7 @@ import { treePages } from '../repository/repository.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { readBack } from './copy-files.js'
 import { addProblem, type TaskOptions } from './report.js'
+import { reviewRetired } from './retired.js'
 import { Survey } from './survey.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
 
@@ -35,6 +36,7 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
   await turn.look({ isFull: true })
   await turn.checkNothingRefused()
   await checkPacks(turn, all)
+  await reviewRetired(turn)
   const { snapshots, unreadable } = await repository.snapshots(options)
   const damage = turn.vault.state.damage?.message
   let survey = await Survey.of(turn, snapshots)
@@ -45,7 +47,7 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
   // A backup in between may have found a loss among the files that the survey had passed.
   if (repository.losses > losses || turn.vault.state.damage?.message !== damage)
     survey = await Survey.of(turn, snapshots)
-  report.findings = findingsOf(turn, survey, unreadable)
+  report.findings.unshift(...findingsOf(turn, survey, unreadable))
   const { keys, catalog } = turn.vault.state
   for (const name of [...keys.map((key) => keyObject(key).name), catalog].filter(Boolean)) {
     const stored = await repository.readWhole(name, options)

@@ -16,10 +16,11 @@ import type { ScratchTable } from '../repository/scratch.js'
 import { writeCatalog } from './catalog.js'
 import { copyFiles, isListed, placeOfFile, readAllBack } from './copy-files.js'
 import { COOLED_FILES_MAX, type CoolingStep, OverflowSteps } from './overflow.js'
-import { deleteRetired, mergeTreePacks } from './prune.js'
+import { mergeTreePacks } from './prune.js'
 import type { TaskOptions } from './report.js'
+import { deleteRetired } from './retired.js'
 import { date, dateUnlisted, lostTest, release, UndoneContents, waitingGroups } from './tiering.js'
-import type { VaultTurn } from './turn.js'
+import { rollbackOf, type VaultTurn } from './turn.js'
 
 /** After this many bytes, contents become cold although more are due, so that a full cluster gets room soon. */
 const COOLED_BYTES = 256 * 2 ** 20
@@ -136,7 +137,7 @@ class CoolingStages {
 
   /** Each step replaces a catalog. Until the next prune, they could be tens of thousands. */
   async #deleteCatalogs(): Promise<void> {
-    if (!this.#mayDelete || this.#turn.isShared) return
+    if (!this.#mayDelete || this.#turn.isShared || rollbackOf(this.#turn)) return
     await deleteRetired(this.#turn, DELETED_BATCHES).catch((error) => {
       this.#mayDelete = false
       unlessKept(error)

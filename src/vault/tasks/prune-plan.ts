@@ -166,11 +166,12 @@ export function followOthers(turn: VaultTurn): (survey: Survey) => Promise<void>
       await survey.keep([...repository.catalogs.values()], [])
       const { message = damage?.message } = turn.vault.state.damage ?? {}
       if (
+        turn.hasLostInPause ||
         !survey.isExhaustive ||
         survey.doubtfulPacks.size > doubtful ||
         message !== damage?.message
       )
-        throw uncertain(turn, 'damage was found during the prune')
+        throw damagedMeanwhile(turn)
     }
   }
 }
@@ -275,6 +276,10 @@ export function uncertain({ vault }: VaultTurn, why: string): DpsError {
       hint: `if a backup doesn't mend this, see what you would have to give up: dps-node vault prune ${vault.name} --force`,
     },
   )
+}
+
+export function damagedMeanwhile(turn: VaultTurn): DpsError {
+  return uncertain(turn, 'damage was found during the prune')
 }
 
 export function neededByOthers({ vault }: VaultTurn, what: string): DpsError {

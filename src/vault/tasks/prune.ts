@@ -4,29 +4,30 @@
  */
 
 import { hash } from 'node:crypto'
-import { batches, DpsError, humanBytes, readAhead, toDpsError } from '../../base/index.js'
+import { batches, DpsError, humanBytes } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
-import {
-  contentOf,
-  isOnlySegment,
-  lastHeight,
-  purges,
-  retiredObjects,
-  type View,
-} from '../../metadata/index.js'
+import { contentOf, isOnlySegment, lastHeight, purges, type View } from '../../metadata/index.js'
 import { isObjectName, PART_BYTES, paddedBytes } from '../format/envelope.js'
 import { PACK_COPIES, type PackKind, positionsIn } from '../format/pack.js'
 import type { IndexedPack } from '../repository/blob-index.js'
-import { notKept, REQUESTS_AT_ONCE } from '../repository/objects.js'
+import { notKept } from '../repository/objects.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { PACK_BYTES, type Packer } from '../repository/packer.js'
 import { StoreFullError } from '../stores/store.js'
 import { hasUnreviewedBranch, reviewBranches } from './branches.js'
-import { ownCatalog, writeCatalog } from './catalog.js'
+import { unlessFull, writeCatalog } from './catalog.js'
 import { renewLocks } from './locks.js'
 import { beginSurvey, endSurvey, hasEnoughToGain } from './prune-gain.js'
-import { confirmationOf, followOthers, neededByOthers, planPrune, uncertain } from './prune-plan.js'
+import {
+  confirmationOf,
+  damagedMeanwhile,
+  followOthers,
+  neededByOthers,
+  planPrune,
+  uncertain,
+} from './prune-plan.js'
 import { LISTED_MAX, type TaskOptions } from './report.js'
+import { deleteRetired, isReviewed, retire, reviewRetired } from './retired.js'
 import type { LocalPages, PackUse, Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
@@ -57,7 +58,8 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
   await turn.look()
   await turn.checkNothingRefused()
   await turn.checkNothingNewer()
-  if (isUrgent || hasUnreviewedBranch(turn) || (await hasEnoughToGain(turn))) {
+  const hasReinstated = await reviewRetired(turn)
+  if (isUrgent || hasReinstated || hasUnreviewedBranch(turn) || (await hasEnoughToGain(turn))) {
     const { store: states, done } = await turn.member.history.openStates(turn.options)
     return surveyAndPrune(turn, request, (name) => states.intact(name)).finally(() => {
       turn.repository.newlyCold = undefined
@@ -97,13 +99,13 @@ async function surveyAndPrune(
   }
   await beginSurvey(turn)
   await catchUp()
-  await retire(turn, plan.dropped)
+  await free(turn, plan.dropped)
   // Purged bytes must leave these packs too. The other cluster then needs a take-over to read its files.
   const isHeld = (name: string) => !isPurging && survey.heldPacks.has(name)
   const decided = packs.filter((name) => !plan.spared.has(name) && !isHeld(name))
   await catchUp()
   // First, because a full vault has no room for rewritten packs.
-  await retire(
+  await free(
     turn,
     decided.filter((name) => !survey.uses.has(name)),
   )
@@ -121,11 +123,6 @@ async function surveyAndPrune(
     throw neededByOthers(turn, 'a purged file stays, as a cold file of a former cluster')
   await endSurvey(turn, beganMs)
   await turn.note({ prunedAtMs: member.clock.now(), purges: purged })
-}
-
-/** A full vault takes no catalog, and must still get room. Some providers report that as a missing right. */
-function unlessFull(error: unknown): void {
-  if (!['RESOURCE_EXHAUSTED', 'PERMISSION_DENIED'].includes(toDpsError(error).code)) throw error
 }
 
 /** Leaves out the packs of a backup that was interrupted, which may be the work of weeks. */
@@ -216,8 +213,8 @@ export async function mergeTreePacks(turn: VaultTurn): Promise<void> {
   }
   if (packs.length === 0) return
   const emptied = await copyNeeded(turn, packs, new Set())
-  await writeCatalog(turn)
-  await turn.note({}, { retired: emptied })
+  await catalogCopies(turn)
+  await retire(turn, emptied)
 }
 
 /** @throws RESOURCE_EXHAUSTED if the vault has no room to rewrite even one pack at a time */
@@ -308,8 +305,8 @@ async function rewrite(
     // Another task has begun to need more of them.
     left = packs.filter(({ use }, at) => use.neededBlobs > before[at]!)
   }
-  await writeCatalog(turn)
-  await retire(turn, [...emptied])
+  await catalogCopies(turn)
+  await free(turn, [...emptied])
   await renewLocks(turn)
 }
 
@@ -350,47 +347,25 @@ async function copyNeeded(
   return emptied
 }
 
-async function retire(turn: VaultTurn, names: readonly string[]): Promise<void> {
+/** From here on, the catalog stands for the new packs: a store that was set back to before them lacks it too. */
+async function catalogCopies(turn: VaultTurn): Promise<void> {
+  await writeCatalog(turn)
+  const { uploaded } = await turn.packer()
+  const last = [...uploaded].at(-1)
+  if (last !== undefined && (await turn.repository.hasLost(last, turn.options)))
+    throw notKept(turn.vault.settings.location, last)
+}
+
+/** Retires objects, and deletes what no lock keeps. */
+async function free(turn: VaultTurn, names: readonly string[]): Promise<void> {
   for await (const retired of batches(names, RETIRED_AT_ONCE)) {
     const dropped = retired.filter((name) => isObjectName('snapshots', name)).length
     const { state } = turn.vault
     const snapshots = Math.max(0, state.snapshots - dropped)
     const foreignCatalogs = state.foreignCatalogs.filter((name) => !retired.includes(name))
-    await turn.note({ snapshots, foreignCatalogs }, { retired })
+    await retire(turn, retired, { snapshots, foreignCatalogs })
     turn.report.droppedSnapshots += dropped
   }
+  if (!(await isReviewed(turn)) && (await reviewRetired(turn))) throw damagedMeanwhile(turn)
   await deleteRetired(turn)
-}
-
-/** In the order of their retirement, and only up to the first lock. So a snapshot never outlasts its packs. */
-export async function deleteRetired(
-  turn: VaultTurn,
-  batchesMax = Number.POSITIVE_INFINITY,
-): Promise<void> {
-  const { repository, report, options, vault } = turn
-  if (report.lockedUntilMs > 0) return
-  for (let batch = 0; batch < batchesMax; batch++) {
-    const [retired] = retiredObjects(await turn.view(), vault.id, 1)
-    if (retired === undefined) return
-    const names = [...retired]
-    while (names.length > 0) {
-      // A cluster that takes over meanwhile must not rely on these packs. A full vault gets just the room to say so.
-      if (!isAnnounced(turn, names)) await writeCatalog(turn).catch(unlessFull)
-      await turn.checkOwner()
-      const next = names.splice(0, isAnnounced(turn, names) ? names.length : REQUESTS_AT_ONCE)
-      const remove = (name: string) => repository.remove(name, options)
-      for await (const untilMs of readAhead(next, remove, REQUESTS_AT_ONCE)) {
-        if (untilMs === undefined) continue
-        report.lockedUntilMs = Math.max(untilMs, vault.state.lockedUntilMs)
-        return
-      }
-    }
-    await turn.note({}, { isDeleted: true })
-    await turn.pass()
-  }
-}
-
-function isAnnounced(turn: VaultTurn, names: readonly string[]): boolean {
-  const announced = new Set(ownCatalog(turn)?.deleting)
-  return names.every((name) => !isObjectName('packs', name) || announced.has(name))
 }

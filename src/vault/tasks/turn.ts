@@ -89,6 +89,8 @@ export class VaultTurn {
   /** How often the task has paused, and by how much the vault has grown meanwhile. */
   pauses = 0
   grownBytes = 0
+  /** Whether another task has noticed a loss meanwhile. */
+  hasLostInPause = false
   #vault: VaultRecord
   readonly #sharing: TurnSharing
   /** The tables that were made in its earlier turns. */
@@ -98,6 +100,8 @@ export class VaultTurn {
   #sidePacker: Packer | undefined
   readonly #notes = new SerialQueue()
   #isPaused = false
+  /** The cluster's catalog, if {@link look} could not read it. */
+  #unreadCatalog: string | undefined
 
   /** @param vault with the turn that this node has claimed */
   constructor(
@@ -142,13 +146,14 @@ export class VaultTurn {
     // Otherwise the next task would upload these blobs again.
     await this.#packer?.flush()
     this.#tables.push(...repository.index.scratch.takeNewTables())
-    const { storedBytes } = repository
+    const { storedBytes, losses } = repository
     this.#isPaused = true
     this.pauses++
     await this.#notes.settled()
     this.#vault = await this.#sharing.pause()
     this.#isPaused = false
     this.grownBytes += repository.storedBytes - storedBytes
+    this.hasLostInPause ||= repository.losses > losses
   }
 
   /** Lets other tasks pass while `work` goes on, which may wait for them. It must only read the vault. */
@@ -190,6 +195,8 @@ export class VaultTurn {
     for (const name of this.#vault.state.damagedPacks) repository.damaged.add(name)
     repository.refused ??= this.#vault.state.failures.find(({ refused }) => refused)?.refused
     await repository.readCatalogs({ ...options, isFull })
+    const { catalog } = this.#vault.state
+    this.#unreadCatalog = repository.catalogs.has(catalog) ? undefined : catalog
     await repository.list('snapshots', options)
     await repository.list('keys', options)
     this.hasAnswered = true
@@ -222,6 +229,7 @@ export class VaultTurn {
     const { settings, state } = this.#vault
     return (
       settings.isReadOnly ||
+      (state.catalog !== '' && !this.repository.isListed(state.catalog)) ||
       state.damage?.isTreated === false ||
       state.failures.some(({ isUnreadable }) => isUnreadable)
     )
@@ -252,12 +260,27 @@ export class VaultTurn {
   /**
    * Each cluster that takes a vault over adds a key. So an unknown key means that this cluster must stop writing.
    *
-   * @throws FAILED_PRECONDITION if another cluster has the vault, UNAVAILABLE if a listing may be incomplete
+   * @throws FAILED_PRECONDITION if another cluster has the vault, UNAVAILABLE if a listing may be incomplete, or if the
+   * store was set back during the task
    */
   async checkOwner(): Promise<void> {
     await this.repository.list('keys', this.options)
     this.#checkKeys()
     this.repository.checkListed()
+    await this.#checkCatalog()
+  }
+
+  async #checkCatalog(): Promise<void> {
+    const { repository, options } = this
+    const { catalog } = this.#vault.state
+    if (catalog === this.#unreadCatalog || !(await repository.hasLost(catalog, options))) return
+    // Another step of a cooling has replaced it meanwhile.
+    if (catalog !== this.#vault.state.catalog) return
+    repository.catalogs.delete(catalog)
+    const { name, settings } = this.#vault
+    throw new DpsError('UNAVAILABLE', `${settings.location} has lost its newest objects`, {
+      hint: `if it is an older copy, connect the right disk. Otherwise run: dps-node vault run ${name}`,
+    })
   }
 
   #checkKeys(): void {
@@ -304,7 +327,10 @@ export class VaultTurn {
       ...changes,
     }
     await this.#record(state, retired, isDeleted)
-    if (retired.length > 0) await this.repository.hide(retired)
+    if (retired.length === 0) return
+    // The repository follows this node's state, which must not lag behind.
+    await this.view()
+    await this.repository.hide(retired)
   }
 
   async #record(state: VaultState, retired: string[] = [], isDeleted = false): Promise<void> {

@@ -1,0 +1,203 @@
+/** A store that is set back, or loses packs, while retired objects wait for their deletion. */
+import { cpSync, existsSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterEach, expect, test, vi } from 'vitest'
+import { DAY_MS } from '../../src/base/index.js'
+import { Repository } from '../../src/vault/repository/repository.js'
+import { FolderStore } from '../../src/vault/stores/folder-store.js'
+import { Survey } from '../../src/vault/tasks/survey.js'
+import { MIB, randomBytes, sha256 } from '../support/data.js'
+import { startPeers } from '../support/nodes.js'
+import { eventually, tempDir } from '../support/temp.js'
+import { driveTree } from '../support/trees.js'
+import { flipByte, Home } from './home.js'
+
+const FILES = { kept: randomBytes(MIB, 1), purged: randomBytes(3 * MIB, 2) }
+
+afterEach(() => void vi.restoreAllMocks())
+
+/** Only one pack has the two files. */
+async function coldHome(): Promise<Home> {
+  const home = await Home.with(FILES)
+  await home.cool(2)
+  for (const command of ['vault run', 'gc']) await home.ok(command)
+  return home
+}
+
+/** @returns a function that exchanges the vault and the copy */
+function copyVault({ place: { location } }: Home): () => void {
+  const copy = join(tempDir(), 'copy')
+  cpSync(location, copy, { recursive: true })
+  return () => {
+    renameSync(location, `${copy}.next`)
+    renameSync(copy, location)
+    renameSync(`${copy}.next`, copy)
+  }
+}
+
+/** Like an Object Lock, but it ends when the test says so. */
+function lock(isLocked = (name: string) => !name.startsWith('catalogs/')): () => void {
+  const { remove } = FolderStore.prototype
+  const spy = vi.spyOn(FolderStore.prototype, 'remove')
+  spy.mockImplementation(async function (this: FolderStore, version, options) {
+    return isLocked(version.name)
+      ? ((Date.now() + DAY_MS) as never)
+      : remove.call(this, version, options)
+  })
+  return () => spy.mockRestore()
+}
+
+/** Rewrites the pack with the two files, which is then the first in the queue. */
+async function rewriteUnderLock(home: Home): Promise<{ replacement: string; unlock(): void }> {
+  const [pack] = home.objects('packs')
+  const unlock = lock((name) => pack!.endsWith(name))
+  for (const command of ['purge /files/purged --force', 'vault run', 'vault prune'])
+    await home.ok(command)
+  return { replacement: home.objects('packs')[1]!, unlock }
+}
+
+async function coolAnother(home: Home): Promise<void> {
+  await home.put({ later: 'goes cold' })
+  await home.coldFiles(2)
+}
+
+/** The cold file is back, the purged one is not, and no alert is left. */
+async function expectMended(home: Home): Promise<void> {
+  await home.run('vault run')
+  expect(await home.ok('repair ls')).not.toContain('/files/kept')
+  await home.ok('vault prune --abandoned --yes')
+  await home.ok('vault check --all')
+  await home.ok('vault status')
+  expect((await driveTree(home.peer.client, '/files')).kept).toBe(sha256(FILES.kept))
+  expect((await home.restore()).tree['files/kept']).toBe(sha256(FILES.kept))
+  expect(home.storedBytes()).toBeLessThan(FILES.purged.length)
+}
+
+const FIRST_TASKS: [string, (home: Home) => Promise<unknown>][] = [
+  ['a cooling', coolAnother],
+  ['a backup', (home) => home.run('vault run')],
+  ['a forced prune', (home) => home.run('vault prune --force --yes')],
+]
+
+test.each(FIRST_TASKS)('an older copy keeps a retired pack that it needs: %s', async (_, task) => {
+  const home = await coldHome()
+  const exchange = copyVault(home)
+  const { unlock } = await rewriteUnderLock(home)
+  exchange()
+  unlock()
+  await task(home)
+  await expectMended(home)
+})
+
+test.each(FIRST_TASKS)('a retired pack stands in for its lost replacement: %s', async (_, task) => {
+  const home = await coldHome()
+  const { replacement, unlock } = await rewriteUnderLock(home)
+  rmSync(replacement)
+  unlock()
+  await task(home)
+  await expectMended(home)
+})
+
+test('a check that finds the replacement damaged calls no file lost', async () => {
+  const home = await coldHome()
+  const { replacement, unlock } = await rewriteUnderLock(home)
+  flipByte(replacement, MIB / 2)
+  unlock()
+  const { stdout, stderr } = await home.run('vault check --all')
+  expect(stderr).toContain('waited for their deletion')
+  expect(stdout + stderr).not.toContain('/files/kept')
+  await expectMended(home)
+})
+
+test('the newer disk may come back after the older one was pruned', async () => {
+  const home = await coldHome()
+  const exchange = copyVault(home)
+  const { unlock } = await rewriteUnderLock(home)
+  exchange()
+  for (const command of ['vault run', 'vault prune']) await home.run(command)
+  exchange()
+  unlock()
+  await coolAnother(home)
+  await expectMended(home)
+})
+
+test('a member does not trust a queue that another one has filled', async () => {
+  const [first, second] = await startPeers(2)
+  const home = new Home(first!)
+  await home.put(FILES)
+  await home.add()
+  await home.cool(2)
+  const other = new Home(second!, home)
+  for (const each of [home, other]) await each.ok('gc')
+  const { replacement, unlock } = await rewriteUnderLock(home)
+  await other.ok(`vault set v --location ${home.place.location}`)
+  rmSync(replacement)
+  unlock()
+  await other.run('vault prune')
+  await expectMended(other)
+})
+
+test.each(['read back', 'retired'])(
+  'a prune stops if the store is set back when the pack has been %s',
+  async (moment) => {
+    const home = await coldHome()
+    const [pack] = home.objects('packs')
+    const { put, hide } = Repository.prototype
+    let exchange: (() => void) | undefined
+    let isSetBack = false
+    const setBack = () => {
+      if (!isSetBack) exchange!()
+      isSetBack = true
+    }
+    vi.spyOn(Repository.prototype, 'put').mockImplementation(function (this: Repository, ...call) {
+      const [{ name, sizeBytes }] = call
+      // The copy lacks only the new packs.
+      if (sizeBytes > MIB) exchange ??= copyVault(home)
+      else if (exchange && moment === 'read back' && name.startsWith('catalogs/')) setBack()
+      return put.apply(this, call)
+    })
+    vi.spyOn(Repository.prototype, 'hide').mockImplementation(function (this: Repository, names) {
+      if (names.some((name) => pack!.endsWith(name))) setBack()
+      return hide.call(this, names)
+    })
+    await home.ok('purge /files/purged --force')
+    await eventually('the set-back', () => isSetBack)
+    await home.run('vault prune')
+    await expectMended(home)
+  },
+)
+
+test('a retired snapshot stays while the store has no later one', async () => {
+  const home = await Home.with({ a: 'one' })
+  const former = home.objects('snapshots')
+  await home.keepOnlyNewest()
+  await home.put({ a: 'two' })
+  const unlock = lock()
+  for (const command of ['vault run', 'vault prune']) await home.ok(command)
+  for (const path of home.objects('snapshots')) if (!former.includes(path)) rmSync(path)
+  unlock()
+  await home.run('vault prune --force --yes')
+  expect((await home.restore()).code).toBe(0)
+})
+
+test('bytes that were purged leave an older copy by themselves', async () => {
+  const home = await Home.with({ kept: FILES.purged, purged: FILES.kept })
+  const [pack] = home.objects('packs')
+  const exchange = copyVault(home)
+  for (const command of ['purge /files/purged --force', 'vault run', 'vault prune'])
+    await home.ok(command)
+  exchange()
+  await home.run('vault run')
+  await eventually('the purge', () => !existsSync(pack!))
+})
+
+test('without a loss, the queue costs no survey, and is deleted when the lock ends', async () => {
+  const home = await coldHome()
+  const [pack] = home.objects('packs')
+  const { unlock } = await rewriteUnderLock(home)
+  const surveys = vi.spyOn(Survey, 'of')
+  unlock()
+  await coolAnother(home)
+  await eventually('the deletion', () => !existsSync(pack!))
+  expect(surveys).not.toHaveBeenCalled()
+})
