@@ -82,6 +82,13 @@ test('an empty mount point is not filled, and the alert ends when the disk is ba
   await home.ok('vault status')
 })
 
+test('a vault that has lost its folder of keys gets them again', async () => {
+  const home = await Home.with({ a: 'one' })
+  rmSync(join(home.place.location, 'keys'), { recursive: true })
+  await home.ok('vault run')
+  expect((await home.restore()).tree).toEqual({ 'files/a': 'one' })
+})
+
 test('a full vault says so, keeps its last snapshot, and makes no file cold', async () => {
   const friend = new Home(await startPeer('friend'))
   await friend.ok('mkdir /friends')

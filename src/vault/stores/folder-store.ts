@@ -1,7 +1,7 @@
 /** A vault in a folder, usually on a removable disk. It has the same files as a bucket, so any tool can copy one to the other. */
 
 import { setMaxListeners } from 'node:events'
-import { mkdir, open, readdir, rm, stat } from 'node:fs/promises'
+import { mkdir, open, readdir, rm, stat, unlink } from 'node:fs/promises'
 import { basename, dirname, join, normalize } from 'node:path'
 import {
   type AbortOptions,
@@ -176,7 +176,7 @@ export class FolderStore implements ObjectStore {
 
   async remove({ name }: StoredVersion, { signal }: AbortOptions): Promise<undefined> {
     await this.#send({ signal, isWrite: true }, async () => {
-      await rm(join(this.#root, name), { force: true })
+      await unlink(join(this.#root, name)).catch(unlessMissing)
       await this.#checkMounted()
     })
   }
@@ -197,14 +197,13 @@ export class FolderStore implements ObjectStore {
 
   /** An empty mount point must not be filled in place of its disk. */
   async #checkMounted(): Promise<void> {
-    await stat(join(this.#root, 'keys'))
+    // A vault that has lost its keys gets them again from the members.
+    await stat(join(this.#root, 'keys')).catch(() => stat(join(this.#root, 'packs')))
   }
 
   /** A job that has found the vault here waits for its disk, where others learn that the folder is empty. */
   async #checkStillMounted(): Promise<void> {
-    if (!this.patience.hasReached) return
-    // Members can still read a vault that has lost its keys.
-    await this.#checkMounted().catch(() => stat(join(this.#root, 'packs')))
+    if (this.patience.hasReached) await this.#checkMounted()
   }
 
   /**
