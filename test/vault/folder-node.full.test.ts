@@ -1,5 +1,5 @@
 /** A vault in a folder leaves the cluster together with the node that has the folder. */
-import { cpSync, rmSync, truncateSync } from 'node:fs'
+import { cpSync, renameSync, rmSync, truncateSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { collect } from '../support/files.js'
@@ -99,6 +99,17 @@ test("a vault doesn't move to a copy with a cut pack, also at the same path of a
     [other, `vault set v --location ${owner.place.location}`],
   ] as const)
     expect((await home.run(command)).stderr, command).toContain('lacks packs')
+})
+
+test("packs that a copy has too many don't make up for one that it lacks", async () => {
+  const home = await Home.with({ a: VIDEO })
+  await home.cool(1)
+  await home.ok('vault run')
+  const copy = copyOf(home)
+  const [pack] = copy.objects('packs')
+  renameSync(pack!, `${pack!.slice(0, -8)}00000000`)
+  const { stderr } = await home.run(`vault set v --location ${copy.place.location}`)
+  expect(stderr).toContain('lacks packs')
 })
 
 test("a rebuilt cluster doesn't take over a copy that lacks a pack", async () => {

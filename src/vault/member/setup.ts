@@ -44,6 +44,7 @@ import {
   type View,
   vaultNamed,
 } from '../../metadata/index.js'
+import { decodeCatalog } from '../format/catalog.js'
 import { isObjectName, isObjectSize, PART_BYTES, VAULT_FOLDERS } from '../format/envelope.js'
 import { keyObject } from '../format/keys.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
@@ -73,7 +74,7 @@ import { onlyReads } from './schedule.js'
 export interface VaultSetupComponents {
   metadata: StateClient
   cluster: Pick<Cluster, 'rebuild'>
-  memberKeys: Pick<MemberKeys, 'add' | 'createSecret'>
+  memberKeys: Pick<MemberKeys, 'add' | 'createSecret' | 'find'>
   repositories: Pick<Repositories, 'encryptLogin' | 'loginOf' | 'indexPath' | 'moveIndex'>
   /** The cluster's time. */
   clock: WallClock
@@ -262,7 +263,7 @@ export class VaultSetup {
   }
 
   /**
-   * Other files would be copied again, but cold ones would be lost with the former place. Only lists the new one.
+   * Other files would be copied again, but cold ones would be lost with the former place. It reads no pack.
    *
    * @throws FAILED_PRECONDITION if a vault with cold files moves to an unfinished or older copy
    */
@@ -290,17 +291,37 @@ export class VaultSetup {
           isObjectSize(sizeBytes) || state.damagedPacks.includes(name) ? name : [],
         ),
       )
+      // Packs that the original has pruned since may make up the number.
+      const named = await this.#packsInCatalog(store, state.catalog, options)
       return (
         copied.size >= state.packs &&
         packs.every(({ name }) => copied.has(name)) &&
-        (state.catalog === '' || (await store.find(state.catalog, options)) !== undefined)
+        named?.every((name) => copied.has(name) || retired.has(name))
       )
     })
     if (isWhole) return
     const message = `${location} lacks packs or parts of them, or is an older copy, and the vault has cold files`
     throw new DpsError('FAILED_PRECONDITION', message, {
-      hint: `copy the rest of it first. If there is no better copy, give up the cold files that it lacks: dps-node vault take-over ${from.name} LOCATION --force`,
+      hint: `copy the rest of it first. If there is no better copy, take it, and give up any cold files that it lacks: dps-node vault take-over ${from.name} LOCATION --force`,
     })
+  }
+
+  /** All tree packs, and a sample of the others. Undefined if the catalog is missing or damaged. */
+  async #packsInCatalog(
+    store: ObjectStore,
+    catalog: string,
+    options: AbortOptions,
+  ): Promise<string[] | undefined> {
+    if (catalog === '') return []
+    const version = await store.find(catalog, options)
+    if (version === undefined) return undefined
+    const keyOf = (id: string) => this.#components.memberKeys.find(id, options)
+    const reader = new PackReader({ store, keyOf, versionsOf: () => [version] })
+    return reader
+      .onlyBlob(catalog, options)
+      .then((bytes) => decodeCatalog(catalog, bytes).objects)
+      .then((names) => names.filter((name) => isObjectName('packs', name)), unlessDamaged)
+      .finally(() => reader.close())
   }
 
   /**
@@ -368,6 +389,17 @@ export class VaultSetup {
       vault.checkAllSeen()
       await checkBelongs(view, name, vault, options)
       const newest = vault.snapshots.at(-1)
+      const before = former?.settings ?? { ...DEFAULTS, ...settingsIn(newest) }
+      const isOverflow =
+        before.isOverflow === true && (overflowVaultOf(view)?.name ?? name) === name
+      const access = await this.#changed(
+        { ...before, recipient: vault.recipient, isReadOnly: false, isOverflow },
+        changes,
+        view,
+      )
+      checkOverflow(view, { name, settings: access.settings })
+      // First, because one option overrides both refusals, and this one costs files.
+      if (former !== undefined && !force) await this.#checkMove(former, access, peerId, options)
       if (newest !== undefined && !force && !isOfChain(view, newest)) {
         const time = new Date(newest.block.timeMs).toISOString()
         throw new DpsError(
@@ -378,16 +410,6 @@ export class VaultSetup {
           },
         )
       }
-      const before = former?.settings ?? { ...DEFAULTS, ...settingsIn(newest) }
-      const isOverflow =
-        before.isOverflow === true && (overflowVaultOf(view)?.name ?? name) === name
-      const access = await this.#changed(
-        { ...before, recipient: vault.recipient, isReadOnly: false, isOverflow },
-        changes,
-        view,
-      )
-      checkOverflow(view, { name, settings: access.settings })
-      if (former !== undefined && !force) await this.#checkMove(former, access, peerId, options)
       const found = await this.#stateOf(vault)
       const key = await newKey(memberKeys, view, access.settings)
       await vault.repository.put(keyObject(key), options)
