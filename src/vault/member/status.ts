@@ -111,7 +111,8 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
   }
   const { lost } = coldHealthOf(view, [vault])
   if (lost > 0) {
-    const hint = 'list them: dps-node repair ls'
+    const hint =
+      'if it is an older copy, connect the right disk. List the files: dps-node repair ls'
     add('lost', `has lost the only copy of ${plural(lost, 'cold file')}`, hint, true)
   }
   if (damage !== undefined) {

@@ -154,7 +154,7 @@ function warningOf(
   })
   const giveUp = `${count > 0 ? 'after that, or ' : ''}to give them up, run: dps-node vault prune ${vault} --abandoned`
   return {
-    message: `keeps files that the drive lacks, from before it was set back or rebuilt: ${what.filter(Boolean).join(', and ')}`,
+    message: `keeps files that the drive lacks, from before the drive or the vault was set back or rebuilt: ${what.filter(Boolean).join(', and ')}`,
     hint: [...restores, giveUp].join('; '),
   }
 }
