@@ -2,7 +2,7 @@
 import { cpSync, existsSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
-import { DAY_MS } from '../../src/base/index.js'
+import { DAY_MS, DpsError } from '../../src/base/index.js'
 import { Repository } from '../../src/vault/repository/repository.js'
 import { FolderStore } from '../../src/vault/stores/folder-store.js'
 import { Survey } from '../../src/vault/tasks/survey.js'
@@ -20,7 +20,7 @@ afterEach(() => void vi.restoreAllMocks())
 async function coldHome(): Promise<Home> {
   const home = await Home.with(FILES)
   await home.cool(2)
-  for (const command of ['vault run', 'gc']) await home.ok(command)
+  for (const command of ['vault run', 'gc --all']) await home.ok(command)
   return home
 }
 
@@ -109,6 +109,15 @@ test('a check that finds the replacement damaged calls no file lost', async () =
   await expectMended(home)
 })
 
+test('a pack that has waited stays if nothing has noticed the wrong bytes in its replacement', async () => {
+  const home = await coldHome()
+  const { replacement, unlock } = await rewriteUnderLock(home)
+  flipByte(replacement, MIB / 2)
+  unlock()
+  expect((await home.run('vault prune')).stderr).toContain('damage was found during the prune')
+  await expectMended(home)
+})
+
 test('the newer disk may come back after the older one was pruned', async () => {
   const home = await coldHome()
   const exchange = copyVault(home)
@@ -128,7 +137,7 @@ test('a member does not trust a queue that another one has filled', async () => 
   await home.add()
   await home.cool(2)
   const other = new Home(second!, home)
-  for (const each of [home, other]) await each.ok('gc')
+  for (const each of [home, other]) await each.ok('gc --all')
   const { replacement, unlock } = await rewriteUnderLock(home)
   await other.ok(`vault set v --location ${home.place.location}`)
   rmSync(replacement)
@@ -156,9 +165,9 @@ test.each(['read back', 'retired'])(
       else if (exchange && moment === 'read back' && name.startsWith('catalogs/')) setBack()
       return put.apply(this, call)
     })
-    vi.spyOn(Repository.prototype, 'hide').mockImplementation(function (this: Repository, names) {
-      if (names.some((name) => pack!.endsWith(name))) setBack()
-      return hide.call(this, names)
+    vi.spyOn(Repository.prototype, 'hide').mockImplementation(function (this: Repository, ...call) {
+      if (call[0].some((name) => pack!.endsWith(name))) setBack()
+      return hide.apply(this, call)
     })
     await home.ok('purge /files/purged --force')
     await eventually('the set-back', () => isSetBack)
@@ -167,17 +176,43 @@ test.each(['read back', 'retired'])(
   },
 )
 
-test('a retired snapshot stays while the store has no later one', async () => {
+test.each([
+  ['missing', (path: string) => rmSync(path)],
+  ['damaged', (path: string) => flipByte(path, -100)],
+])('a retired snapshot counts again if the later ones are %s', async (_, damage) => {
   const home = await Home.with({ a: 'one' })
+  const { snapshot } = await home.json('vault run')
   const former = home.objects('snapshots')
   await home.keepOnlyNewest()
   await home.put({ a: 'two' })
-  const unlock = lock()
+  lock()
   for (const command of ['vault run', 'vault prune']) await home.ok(command)
-  for (const path of home.objects('snapshots')) if (!former.includes(path)) rmSync(path)
-  unlock()
-  await home.run('vault prune --force --yes')
-  expect((await home.restore()).code).toBe(0)
+  for (const path of home.objects('snapshots')) if (!former.includes(path)) damage(path)
+  // No new snapshot can take its place.
+  vi.restoreAllMocks()
+  vi.spyOn(FolderStore.prototype, 'put').mockRejectedValue(new DpsError('PERMISSION_DENIED', 'no'))
+  for (const command of ['vault check', 'vault prune --force --yes']) await home.run(command)
+  expect((await home.restore(`--snapshot ${snapshot}`)).tree).toEqual({ 'files/a': 'one' })
+})
+
+test('a prune retires nothing after a reader has found its new pack damaged', async () => {
+  const home = await coldHome()
+  const { readWhole } = Repository.prototype
+  let isDamaged = false
+  const spy = vi.spyOn(Repository.prototype, 'readWhole')
+  spy.mockImplementation(async function (this: Repository, name, options) {
+    const bytes = await readWhole.call(this, name, options)
+    if (isDamaged || bytes === undefined || bytes.length < MIB) return bytes
+    flipByte(join(home.place.location, name), MIB / 2)
+    await home.ok('cat /files/kept')
+    await home.ok('gc --all')
+    isDamaged = true
+    return bytes
+  })
+  await home.ok('purge /files/purged --force')
+  await eventually('the damage', () => isDamaged)
+  await home.run('vault prune')
+  await expectMended(home)
 })
 
 test('bytes that were purged leave an older copy by themselves', async () => {
@@ -191,13 +226,16 @@ test('bytes that were purged leave an older copy by themselves', async () => {
   await eventually('the purge', () => !existsSync(pack!))
 })
 
-test('without a loss, the queue costs no survey, and is deleted when the lock ends', async () => {
+test('without a loss, the queue costs no survey, and the next prune deletes it', async () => {
   const home = await coldHome()
   const [pack] = home.objects('packs')
   const { unlock } = await rewriteUnderLock(home)
   const surveys = vi.spyOn(Survey, 'of')
   unlock()
   await coolAnother(home)
-  await eventually('the deletion', () => !existsSync(pack!))
-  expect(surveys).not.toHaveBeenCalled()
+  await home.ok('vault run')
+  expect(existsSync(pack!), 'a cooling may not have listed the replacement').toBe(true)
+  await home.ok('vault prune')
+  expect(existsSync(pack!)).toBe(false)
+  expect(surveys).toHaveBeenCalledOnce()
 })

@@ -47,7 +47,7 @@ interface Counters {
 export interface IndexNotes {
   /** The name of a snapshot that this node has compared with the packs. Absent if a pack has vanished since. */
   verified: string
-  /** The name of a retired object. Nothing needs it, nor those that were retired before. Absent if a pack has vanished since. */
+  /** The name of a retired object. Nothing needs it, nor those that were retired before. Absent after a loss. */
   reviewed: string
   /** Set once all packs at this location are known. `shard` is the folder of packs that was listed last. */
   listing: { location: string; shard: number }

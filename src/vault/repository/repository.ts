@@ -287,6 +287,11 @@ export class Repository extends VaultObjects {
     return !this.damaged.has(name) && !this.#doomed.has(name)
   }
 
+  /** The packs that are in use although a late request may delete them. */
+  doomedPacks(): string[] {
+    return [...this.#doomed].filter((name) => this.index.pack(name)).sort()
+  }
+
   /** Those in reliable packs are first. */
   copiesOf(digest: Digest): BlobCopy[] {
     const rank = ({ pack }: BlobCopy) => Number(!this.isReliable(pack.name))
@@ -406,6 +411,7 @@ export class Repository extends VaultObjects {
         unreadable.push(name)
       }
     })
+    if (unreadable.length > 0) await this.index.setNote('reviewed', undefined)
     for (const { level } of snapshots) {
       const error = newerData('the vault', level)
       if (error !== undefined) onNewer(error)
@@ -429,9 +435,14 @@ export class Repository extends VaultObjects {
     return [...notes, ...blocks]
   }
 
-  /** From now on these objects count as absent. */
-  hide(names: readonly string[]): Promise<void> {
+  /**
+   * From now on these objects count as absent.
+   *
+   * @param retire records that in the state. No listing comes in between, which would take them for lost
+   */
+  hide(names: readonly string[], retire: () => Promise<void>): Promise<void> {
     return this.#refreshing.run(async () => {
+      await retire()
       for (const name of names) {
         this.hidden.add(name)
         this.catalogs.delete(name)

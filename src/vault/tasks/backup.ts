@@ -42,7 +42,7 @@ import { copyFiles } from './copy-files.js'
 import { renewLocks } from './locks.js'
 import { noteSnapshot } from './prune-gain.js'
 import { addProblem, type TaskOptions } from './report.js'
-import { reviewRetired } from './retired.js'
+import { reinstateIfNeeded } from './retired.js'
 import { type LocalPages, Survey } from './survey.js'
 import { readChecked, rollbackOf, type VaultTurn } from './turn.js'
 
@@ -117,7 +117,7 @@ async function repair(turn: VaultTurn, local: LocalPages): Promise<Found> {
   const sequence = Math.max(newest?.sequence ?? 0, snapshots.at(-1)?.sequence ?? 0)
   const before = await Survey.of(turn, snapshots, local)
   const findings = findingsOf(turn, before, unreadable)
-  if (findings.length > 0 && (await reviewRetired(turn))) return repair(turn, local)
+  if (findings.length > 0 && (await reinstateIfNeeded(turn))) return repair(turn, local)
   report.findings.unshift(...findings)
   await reviewColdFiles(turn, before.lostFiles.values())
   const view = await turn.view()
@@ -217,11 +217,8 @@ async function copyState(
   // A file that was changed in place, or moved, has both left and come.
   const removedBytes = (change?.removedBytes ?? 0) - (isKnown ? addedBytes - newBytes : 0)
   await noteSnapshot(turn, newest, Math.max(0, removedBytes) + 2 * pagesBytes + SNAPSHOT_BYTES)
-  const wasSetBack = state.newest !== undefined && !repository.isListed(state.newest.name)
   await writeCatalog(turn, {
     state: {
-      // An older copy may have purged bytes again, and lack the locks.
-      ...(wasSetBack && { purges: '', lockedUntilMs: 0 }),
       newest,
       complete: missing.length === 0 ? newest : state.complete,
       snapshots: turn.repository.names('snapshots').length,

@@ -52,16 +52,16 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
   const { repository, options } = turn
   const packer = await turn.packer()
   const current = ownCatalog(turn)
+  // An older copy may have purged bytes again, and lack the locks.
+  const undone = turn.lacksCatalog && { purges: '', lockedUntilMs: 0 }
   const holds = await writeHolds(turn, changes)
   const retired = await readChecked(await turn.view(), (state) =>
     retiredObjects(state, turn.vault.id).flat(),
   )
-  // A request to delete them may still be on its way.
-  const reinstated = current?.deleting.filter((name) => repository.index.pack(name)) ?? []
   const fields: CatalogFields = {
     holds,
     objects: await namedObjects(turn),
-    deleting: [...retired, ...reinstated]
+    deleting: [...retired, ...repository.doomedPacks()]
       .filter((name) => isObjectName('packs', name))
       .slice(0, DELETING_MAX),
     replaces: repository.names('catalogs').filter((name) => isOwn(turn, name)),
@@ -91,7 +91,7 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
     ...unreadable.filter((name) => turn.vault.state.foreignCatalogs.includes(name)),
   ]
   await turn.note(
-    { ...changes.state, catalog, pendingCatalogs, foreignCatalogs: holding },
+    { ...changes.state, ...undone, catalog, pendingCatalogs, foreignCatalogs: holding },
     { retired: replaced },
   )
 }

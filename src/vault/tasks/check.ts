@@ -18,7 +18,7 @@ import { treePages } from '../repository/repository.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { readBack } from './copy-files.js'
 import { addProblem, type TaskOptions } from './report.js'
-import { reviewRetired } from './retired.js'
+import { reinstateIfNeeded } from './retired.js'
 import { Survey } from './survey.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
 
@@ -28,6 +28,8 @@ const SAMPLE_FILES = 20
 const SAMPLE_FILE_BYTES = 64 * 2 ** 20
 /** The first backup reads only the beginnings of files. The first check follows a day later. */
 const FIRST_FILE_BYTES = 2 ** 20
+const PATHLESS_TEXT =
+  '. It has no path: a removed file or an earlier version counts until it expires; see: dps-node trash ls'
 /** Paths in an alert. */
 export const NAMED_MAX = 3
 
@@ -36,7 +38,7 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
   await turn.look({ isFull: true })
   await turn.checkNothingRefused()
   await checkPacks(turn, all)
-  await reviewRetired(turn)
+  await reinstateIfNeeded(turn)
   const { snapshots, unreadable } = await repository.snapshots(options)
   const damage = turn.vault.state.damage?.message
   let survey = await Survey.of(turn, snapshots)
@@ -54,7 +56,7 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
     if (stored === undefined) report.findings.push(`${name} is missing or damaged`)
   }
   for (const { path } of survey.lostFiles.values())
-    addProblem(report, path, "the vault can't restore it")
+    addProblem(report, path, `the vault can't restore it${path.includes('/') ? '' : PATHLESS_TEXT}`)
   await reviewColdFiles(turn, survey.lostFiles.values())
   await turn.note({
     checkedAtMs: member.clock.now(),

@@ -20,7 +20,7 @@ import { mergeTreePacks } from './prune.js'
 import type { TaskOptions } from './report.js'
 import { deleteRetired } from './retired.js'
 import { date, dateUnlisted, lostTest, release, UndoneContents, waitingGroups } from './tiering.js'
-import { rollbackOf, type VaultTurn } from './turn.js'
+import type { VaultTurn } from './turn.js'
 
 /** After this many bytes, contents become cold although more are due, so that a full cluster gets room soon. */
 const COOLED_BYTES = 256 * 2 ** 20
@@ -60,7 +60,7 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
     })
   }
   await turn.checkNothingNewer()
-  if (!turn.isShared) await mergeTreePacks(turn).catch(unlessKept)
+  if (!turn.isShared) await replaceTreePacks(turn).catch(unlessKept)
   const stages = new CoolingStages(turn, overflow, failed)
   try {
     while (step !== undefined || !stages.isEmpty) {
@@ -74,6 +74,11 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
   }
   await turn.note({})
   await failed.report(request)
+}
+
+async function replaceTreePacks(turn: VaultTurn): Promise<void> {
+  await mergeTreePacks(turn)
+  if (turn.retired.size > 0) await deleteRetired(turn, { isBrief: true })
 }
 
 class CoolingStages {
@@ -137,11 +142,13 @@ class CoolingStages {
 
   /** Each step replaces a catalog. Until the next prune, they could be tens of thousands. */
   async #deleteCatalogs(): Promise<void> {
-    if (!this.#mayDelete || this.#turn.isShared || rollbackOf(this.#turn)) return
-    await deleteRetired(this.#turn, DELETED_BATCHES).catch((error) => {
-      this.#mayDelete = false
-      unlessKept(error)
-    })
+    if (!this.#mayDelete || this.#turn.isShared) return
+    await deleteRetired(this.#turn, { isBrief: true, batchesMax: DELETED_BATCHES }).catch(
+      (error) => {
+        this.#mayDelete = false
+        unlessKept(error)
+      },
+    )
   }
 
   /** @returns the contents whose bytes the store has sent back */

@@ -59,7 +59,10 @@ export async function planPrune(
       if (!hasForeignKey(turn, intact)) throw notUnderstood(turn, name)
       abandon(`${name} has a key that only a former cluster knows`)
     } else if (unreadable.includes(name)) giveUp(`${name} is damaged`)
-    else abandon(`${name}, which may hold cold files of a former cluster, is missing or damaged`)
+    else
+      abandon(
+        `${name}, which may hold cold files of a former cluster or of another copy of the vault, is missing or damaged`,
+      )
   }
   const dropped = [...unreadable, ...foreign.unreadable]
 
@@ -166,7 +169,6 @@ export function followOthers(turn: VaultTurn): (survey: Survey) => Promise<void>
       await survey.keep([...repository.catalogs.values()], [])
       const { message = damage?.message } = turn.vault.state.damage ?? {}
       if (
-        turn.hasLostInPause ||
         !survey.isExhaustive ||
         survey.doubtfulPacks.size > doubtful ||
         message !== damage?.message
@@ -273,17 +275,19 @@ export function uncertain({ vault }: VaultTurn, why: string): DpsError {
     'DATA_LOSS',
     `it is not known what the vault '${vault.name}' still needs: ${why}`,
     {
-      hint: `if a backup doesn't mend this, see what you would have to give up: dps-node vault prune ${vault.name} --force`,
+      hint: `if it is an older copy, connect the right disk. If a backup doesn't mend this, see what you would have to give up: dps-node vault prune ${vault.name} --force`,
     },
   )
 }
 
-export function damagedMeanwhile(turn: VaultTurn): DpsError {
-  return uncertain(turn, 'damage was found during the prune')
+export function damagedMeanwhile({ vault: { name } }: VaultTurn): DpsError {
+  return new DpsError('DATA_LOSS', `damage was found during the prune of the vault '${name}'`, {
+    hint: `the prune is repeated by itself. A backup repairs what it can: dps-node vault run ${name}`,
+  })
 }
 
 export function neededByOthers({ vault }: VaultTurn, what: string): DpsError {
   return new DpsError('FAILED_PRECONDITION', what, {
-    hint: `if that cluster is gone for good, run: dps-node vault prune ${vault.name} --abandoned`,
+    hint: `if no other cluster uses this vault any more, see what you would give up: dps-node vault prune ${vault.name} --abandoned`,
   })
 }

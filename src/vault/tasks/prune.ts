@@ -27,7 +27,7 @@ import {
   uncertain,
 } from './prune-plan.js'
 import { LISTED_MAX, type TaskOptions } from './report.js'
-import { deleteRetired, isReviewed, retire, reviewRetired } from './retired.js'
+import { deleteRetired, reinstateIfNeeded, retire } from './retired.js'
 import type { LocalPages, PackUse, Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
@@ -58,7 +58,7 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
   await turn.look()
   await turn.checkNothingRefused()
   await turn.checkNothingNewer()
-  const hasReinstated = await reviewRetired(turn)
+  const hasReinstated = await reinstateIfNeeded(turn)
   if (isUrgent || hasReinstated || hasUnreviewedBranch(turn) || (await hasEnoughToGain(turn))) {
     const { store: states, done } = await turn.member.history.openStates(turn.options)
     return surveyAndPrune(turn, request, (name) => states.intact(name)).finally(() => {
@@ -66,7 +66,7 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
       done()
     })
   }
-  await deleteRetired(turn)
+  await free(turn, [])
   await turn.repository.removeFormerPointers(turn.options)
   await turn.note({ prunedAtMs: turn.member.clock.now() })
 }
@@ -82,7 +82,7 @@ async function surveyAndPrune(
   const beganMs = member.clock.now()
   const storedBytes = repository.storedBytes - turn.grownBytes
   const purged = await purgesOf(await turn.view())
-  const isPurging = purged !== turn.vault.state.purges
+  const isPurging = purged !== (turn.lacksCatalog ? '' : turn.vault.state.purges)
   const packs = isAsked || isPurging ? await repository.packNames() : await settledPacks(turn)
   await writeCatalog(turn, { isCompacted: true }).catch(unlessFull)
   const follow = followOthers(turn)
@@ -120,7 +120,10 @@ async function surveyAndPrune(
   await reviewBranches(turn, local, plan.snapshots)
   if (isPurging && !isThorough) throw uncertain(turn, 'damaged packs may still have purged bytes')
   if (isPurging && plan.holdsPurged)
-    throw neededByOthers(turn, 'a purged file stays, as a cold file of a former cluster')
+    throw neededByOthers(
+      turn,
+      'a purged file stays, as a cold file of a former cluster or of an older copy of the vault',
+    )
   await endSurvey(turn, beganMs)
   await turn.note({ prunedAtMs: member.clock.now(), purges: purged })
 }
@@ -213,7 +216,7 @@ export async function mergeTreePacks(turn: VaultTurn): Promise<void> {
   }
   if (packs.length === 0) return
   const emptied = await copyNeeded(turn, packs, new Set())
-  await catalogCopies(turn)
+  await confirmCopies(turn)
   await retire(turn, emptied)
 }
 
@@ -305,7 +308,7 @@ async function rewrite(
     // Another task has begun to need more of them.
     left = packs.filter(({ use }, at) => use.neededBlobs > before[at]!)
   }
-  await catalogCopies(turn)
+  await confirmCopies(turn)
   await free(turn, [...emptied])
   await renewLocks(turn)
 }
@@ -348,17 +351,19 @@ async function copyNeeded(
 }
 
 /** From here on, the catalog stands for the new packs: a store that was set back to before them lacks it too. */
-async function catalogCopies(turn: VaultTurn): Promise<void> {
-  await writeCatalog(turn)
+async function confirmCopies(turn: VaultTurn): Promise<void> {
   const { uploaded } = await turn.packer()
   const last = [...uploaded].at(-1)
+  await writeCatalog(turn)
   if (last !== undefined && (await turn.repository.hasLost(last, turn.options)))
     throw notKept(turn.vault.settings.location, last)
 }
 
-/** Retires objects, and deletes what no lock keeps. */
+/** Retires objects, and deletes what no lock keeps. @throws DATA_LOSS if a loss was noticed during the task */
 async function free(turn: VaultTurn, names: readonly string[]): Promise<void> {
   for await (const retired of batches(names, RETIRED_AT_ONCE)) {
+    // The survey may have chosen the lost copy of a blob, and not the one in these packs.
+    if (turn.hasNewLosses) throw damagedMeanwhile(turn)
     const dropped = retired.filter((name) => isObjectName('snapshots', name)).length
     const { state } = turn.vault
     const snapshots = Math.max(0, state.snapshots - dropped)
@@ -366,6 +371,6 @@ async function free(turn: VaultTurn, names: readonly string[]): Promise<void> {
     await retire(turn, retired, { snapshots, foreignCatalogs })
     turn.report.droppedSnapshots += dropped
   }
-  if (!(await isReviewed(turn)) && (await reviewRetired(turn))) throw damagedMeanwhile(turn)
   await deleteRetired(turn)
+  if (turn.hasNewLosses) throw damagedMeanwhile(turn)
 }

@@ -1,18 +1,25 @@
 /**
  * The queue of retired objects. A pack or snapshot enters it because others take its place, and under a lock it waits
  * for weeks. If the store loses those others meanwhile, or is replaced by an older copy, it is needed again. So after
- * each loss, nothing in the queue is deleted until a survey has shown that the vault is whole without it.
+ * each loss, nothing in the queue is deleted until a survey has shown that the vault is whole without it. And
+ * a pack that has waited goes only after its replacements were read again.
  */
-import { readAhead } from '../../base/index.js'
+import { readAhead, yieldEvery } from '../../base/index.js'
 import { retiredObjects, type VaultState } from '../../metadata/index.js'
-import { isObjectName } from '../format/envelope.js'
+import { isObjectName, type VaultFolder } from '../format/envelope.js'
+import { positionsIn } from '../format/pack.js'
+import { TURN_LOOKUPS } from '../repository/checked-db.js'
 import { REQUESTS_AT_ONCE } from '../repository/objects.js'
+import { unlessDamaged } from '../repository/pack-reader.js'
 import { foreignCatalogs, ownCatalog, unlessFull, writeCatalog } from './catalog.js'
 import { keepColdFiles } from './holds.js'
 import { Survey } from './survey.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
 
-const REINSTATED_TEXT = 'it has lost objects, so those that waited for their deletion stay for now'
+/** Objects that are deleted before the writer makes sure again that it may. */
+const DELETED_AT_ONCE = 64
+const REINSTATED_TEXT =
+  'it has lost objects, so those that waited for their deletion were used again'
 
 /** Adds objects to the queue. The task must have seen that nothing needs them. */
 export async function retire(
@@ -20,17 +27,16 @@ export async function retire(
   retired: string[],
   changes: Partial<VaultState> = {},
 ): Promise<void> {
-  const { repository } = turn
-  const { losses } = repository
   const wasReviewed = await isReviewed(turn)
   await turn.note(changes, { retired })
+  for (const name of retired) turn.retired.add(name)
   const last = retired.findLast(hasData)
-  if (last && wasReviewed && repository.losses === losses)
-    await repository.index.setNote('reviewed', last)
+  if (last && wasReviewed && !turn.hasNewLosses)
+    await turn.repository.index.setNote('reviewed', last)
 }
 
 /** Whether this node has seen that nothing needs the queue, and has noticed no loss since. */
-export async function isReviewed(turn: VaultTurn): Promise<boolean> {
+async function isReviewed(turn: VaultTurn): Promise<boolean> {
   const last = await lastRetired(turn)
   return last === undefined || last === turn.repository.index.note('reviewed')
 }
@@ -41,7 +47,7 @@ export async function isReviewed(turn: VaultTurn): Promise<boolean> {
  *
  * @returns whether it has reinstated them
  */
-export async function reviewRetired(turn: VaultTurn): Promise<boolean> {
+export async function reinstateIfNeeded(turn: VaultTurn): Promise<boolean> {
   const { repository } = turn
   const last = await lastRetired(turn)
   if (last === undefined) return false
@@ -53,8 +59,9 @@ export async function reviewRetired(turn: VaultTurn): Promise<boolean> {
       await repository.index.setNote('reviewed', last)
   }
   if (lack === undefined) return false
-  if (lack === 'own') {
-    const { damage = { message: REINSTATED_TEXT, hasLosses: false } } = turn.vault.state
+  const { damage = { message: REINSTATED_TEXT, hasLosses: false } } = turn.vault.state
+  // A lasting loss is no news.
+  if (lack === 'own' && !damage.hasLosses) {
     await turn.note({ damage: { ...damage, isTreated: false } })
     turn.report.findings.push(REINSTATED_TEXT)
   }
@@ -74,8 +81,10 @@ async function lackOf(turn: VaultTurn): Promise<Lack> {
   try {
     const survey = await Survey.of(turn, snapshots, (name) => states.intact(name))
     if (survey.hasLosses) return 'own'
-    await keepColdFiles(turn, survey, foreignCatalogs(turn).valid, [])
-    return survey.lacksBlobs || !survey.isExhaustive ? 'held' : undefined
+    const foreign = foreignCatalogs(turn)
+    const { isKnown } = await keepColdFiles(turn, survey, foreign.valid, [])
+    const isWhole = isKnown && survey.isExhaustive && !survey.lacksBlobs
+    return isWhole && foreign.unreadable.length === 0 ? undefined : 'held'
   } finally {
     done()
   }
@@ -83,10 +92,8 @@ async function lackOf(turn: VaultTurn): Promise<Lack> {
 
 /** Takes each batch out of the queue, and puts only its catalogs back. After a crash, the rest is still in doubt. */
 async function reinstate(turn: VaultTurn): Promise<void> {
-  const { repository } = turn
-  const isStoredSnapshot = (name: string) =>
-    isObjectName('snapshots', name) && repository.versionsOf(name).length > 0
-  await repository.noteLoss()
+  const isStoredSnapshot = (name: string) => isStored(turn, 'snapshots', name)
+  await turn.repository.noteLoss()
   for (const names of retiredObjects(await turn.view(), turn.vault.id)) {
     const snapshots = turn.vault.state.snapshots + names.filter(isStoredSnapshot).length
     const retired = names.filter((name) => !hasData(name))
@@ -97,35 +104,77 @@ async function reinstate(turn: VaultTurn): Promise<void> {
 
 /**
  * In the order of their retirement, and only up to the first lock. So a snapshot never outlasts its packs. It leaves a
- * queue alone that is in doubt.
+ * queue alone that is in doubt, and stops at a new loss.
+ *
+ * @param options.isBrief for a task that has not listed all packs: it stops at a pack or snapshot that has waited
  */
 export async function deleteRetired(
   turn: VaultTurn,
-  batchesMax = Number.POSITIVE_INFINITY,
+  { isBrief = false, batchesMax = Number.POSITIVE_INFINITY } = {},
 ): Promise<void> {
-  const { repository, report, options, vault } = turn
-  const { losses } = repository
-  if (report.lockedUntilMs > 0 || !(await isReviewed(turn))) return
+  if (turn.report.lockedUntilMs > 0 || !(await isReviewed(turn))) return
+  const proven = new Set<string>()
   for (let batch = 0; batch < batchesMax; batch++) {
-    const [retired] = retiredObjects(await turn.view(), vault.id, 1)
-    if (retired === undefined) return
-    const names = [...retired]
-    while (names.length > 0) {
-      // A cluster that takes over meanwhile must not rely on these packs. A full vault gets just the room to say so.
-      if (!isAnnounced(turn, names)) await writeCatalog(turn).catch(unlessFull)
-      await turn.checkOwner()
-      if (repository.losses > losses) return
-      const next = names.splice(0, isAnnounced(turn, names) ? names.length : REQUESTS_AT_ONCE)
-      const remove = (name: string) => repository.remove(name, options)
-      for await (const untilMs of readAhead(next, remove, REQUESTS_AT_ONCE)) {
-        if (untilMs === undefined) continue
-        report.lockedUntilMs = Math.max(untilMs, vault.state.lockedUntilMs)
-        return
-      }
+    const [names] = retiredObjects(await turn.view(), turn.vault.id, 1)
+    if (names === undefined) return
+    const waited = names.filter((name) => hasData(name) && !turn.retired.has(name))
+    if (isBrief && waited.length > 0) return
+    const packs = waited.filter((name) => isStored(turn, 'packs', name))
+    // While a lock lasts, the first one ends the attempt, so little is read in vain.
+    for (const some of [packs.slice(0, 1), packs.slice(1)]) {
+      for (const pack of some) await readReplacements(turn, pack, proven)
+      if (!(await deleteAll(turn, some))) return
     }
+    const others = names.filter((name) => !packs.includes(name))
+    if (!(await deleteAll(turn, others))) return
     await turn.note({}, { isDeleted: true })
     await turn.pass()
   }
+}
+
+/** Reads the packs that share a blob with a retired one, unless they are in `proven`. Wrong bytes count as a new loss. */
+async function readReplacements(
+  turn: VaultTurn,
+  retired: string,
+  proven: Set<string>,
+): Promise<void> {
+  const { repository, options } = turn
+  const read = await repository.reader.table(retired, options).catch(unlessDamaged)
+  if (read === undefined) return
+  const pace = yieldEvery(TURN_LOOKUPS)
+  for (const [digest] of positionsIn(read.table)) {
+    await pace()
+    const name = repository.copiesOf(digest)[0]?.pack.name
+    if (name === undefined || proven.has(name)) continue
+    if (!(await repository.readWhole(name, options))) await repository.noteDamaged(name)
+    proven.add(name)
+    await turn.pass()
+  }
+}
+
+/** @returns false if a lock or a new loss has stopped it */
+async function deleteAll(turn: VaultTurn, all: readonly string[]): Promise<boolean> {
+  const { repository, report, options } = turn
+  const names = [...all]
+  while (names.length > 0) {
+    // A cluster that takes over meanwhile must not rely on these packs. A full vault gets just the room to say so.
+    if (!isAnnounced(turn, names)) await writeCatalog(turn).catch(unlessFull)
+    await turn.checkOwner()
+    await turn.view()
+    if (turn.hasNewLosses) return false
+    const next = names.splice(0, isAnnounced(turn, names) ? DELETED_AT_ONCE : REQUESTS_AT_ONCE)
+    const remove = (name: string) => repository.remove(name, options)
+    for await (const untilMs of readAhead(next, remove, REQUESTS_AT_ONCE)) {
+      if (untilMs === undefined) continue
+      report.lockedUntilMs = Math.max(untilMs, turn.vault.state.lockedUntilMs)
+      return false
+    }
+  }
+  return true
+}
+
+function isStored({ repository }: VaultTurn, folder: VaultFolder, name: string): boolean {
+  return isObjectName(folder, name) && repository.versionsOf(name).length > 0
 }
 
 function isAnnounced(turn: VaultTurn, names: readonly string[]): boolean {
@@ -143,7 +192,7 @@ async function lastRetired(turn: VaultTurn): Promise<string | undefined> {
     .findLast(hasData)
 }
 
-/** A catalog can always be written anew. */
+/** A catalog has none: it only names what others have. */
 function hasData(name: string): boolean {
   return !isObjectName('catalogs', name)
 }

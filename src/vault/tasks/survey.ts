@@ -116,9 +116,10 @@ export class Survey {
     for (const name of catalogs.flatMap(({ holds }) => holds))
       await this.#mark('tree', Buffer.from(name, 'hex'))
     for (const fileId of fileIds) {
+      if ((await this.#file(fileId)) !== 'unknown') continue
+      this.lacksBlobs = true
       // Without damage, a manifest that is missing was never here, or its own cluster has pruned it.
-      if ((await this.#file(fileId)) === 'unknown' && repository.damaged.size > 0)
-        this.isExhaustive = false
+      if (repository.damaged.size > 0) this.isExhaustive = false
     }
   }
 

@@ -89,8 +89,8 @@ export class VaultTurn {
   /** How often the task has paused, and by how much the vault has grown meanwhile. */
   pauses = 0
   grownBytes = 0
-  /** Whether another task has noticed a loss meanwhile. */
-  hasLostInPause = false
+  /** The objects that this task has retired. It has just read what replaces them. */
+  readonly retired = new Set<string>()
   #vault: VaultRecord
   readonly #sharing: TurnSharing
   /** The tables that were made in its earlier turns. */
@@ -102,6 +102,7 @@ export class VaultTurn {
   #isPaused = false
   /** The cluster's catalog, if {@link look} could not read it. */
   #unreadCatalog: string | undefined
+  #knownLosses = 0
 
   /** @param vault with the turn that this node has claimed */
   constructor(
@@ -133,6 +134,17 @@ export class VaultTurn {
     return this.#sharing.isShared()
   }
 
+  /** Whether this task, another one or a reader has noticed a loss since {@link look}. */
+  get hasNewLosses(): boolean {
+    return this.repository.losses > this.#knownLosses
+  }
+
+  /** Whether the store lacks the cluster's catalog, as every older copy does. */
+  get lacksCatalog(): boolean {
+    const { catalog } = this.#vault.state
+    return catalog !== '' && !this.repository.isListed(catalog)
+  }
+
   /**
    * Pauses if it is time to let other tasks work. Calls must not overlap, and no command of this task may be on its way.
    * Afterwards {@link vault} has another token, and maybe another state.
@@ -146,14 +158,13 @@ export class VaultTurn {
     // Otherwise the next task would upload these blobs again.
     await this.#packer?.flush()
     this.#tables.push(...repository.index.scratch.takeNewTables())
-    const { storedBytes, losses } = repository
+    const { storedBytes } = repository
     this.#isPaused = true
     this.pauses++
     await this.#notes.settled()
     this.#vault = await this.#sharing.pause()
     this.#isPaused = false
     this.grownBytes += repository.storedBytes - storedBytes
-    this.hasLostInPause ||= repository.losses > losses
   }
 
   /** Lets other tasks pass while `work` goes on, which may wait for them. It must only read the vault. */
@@ -192,7 +203,11 @@ export class VaultTurn {
     const { repository, options } = this
     await this.view()
     repository.reader.forget()
-    for (const name of this.#vault.state.damagedPacks) repository.damaged.add(name)
+    const { damagedPacks } = this.#vault.state
+    // Another member may have found them.
+    if (damagedPacks.some((name) => !repository.damaged.has(name)))
+      await repository.index.setNote('reviewed', undefined)
+    for (const name of damagedPacks) repository.damaged.add(name)
     repository.refused ??= this.#vault.state.failures.find(({ refused }) => refused)?.refused
     await repository.readCatalogs({ ...options, isFull })
     const { catalog } = this.#vault.state
@@ -209,6 +224,7 @@ export class VaultTurn {
       // Otherwise the other tasks need this listing too.
       ...(isKnown && !isBrief && { pass: () => this.pass() }),
     })
+    this.#knownLosses = repository.losses
     if (!onlyReads) repository.checkListed()
   }
 
@@ -229,7 +245,7 @@ export class VaultTurn {
     const { settings, state } = this.#vault
     return (
       settings.isReadOnly ||
-      (state.catalog !== '' && !this.repository.isListed(state.catalog)) ||
+      this.lacksCatalog ||
       state.damage?.isTreated === false ||
       state.failures.some(({ isUnreadable }) => isUnreadable)
     )
@@ -326,11 +342,12 @@ export class VaultTurn {
       storedBytes: this.repository.storedBytes,
       ...changes,
     }
-    await this.#record(state, retired, isDeleted)
-    if (retired.length === 0) return
-    // The repository follows this node's state, which must not lag behind.
-    await this.view()
-    await this.repository.hide(retired)
+    if (retired.length === 0) return this.#record(state, retired, isDeleted)
+    await this.repository.hide(retired, async () => {
+      await this.#record(state, retired, isDeleted)
+      // The repository follows this node's state, which must not lag behind.
+      await this.view()
+    })
   }
 
   async #record(state: VaultState, retired: string[] = [], isDeleted = false): Promise<void> {
