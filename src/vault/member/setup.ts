@@ -293,16 +293,18 @@ export class VaultSetup {
       )
       // Packs that the original has pruned since may make up the number.
       const named = await this.#packsInCatalog(store, state.catalog, options)
+      // A full store has taken no catalog since its last prune.
+      const mayBeStale = state.failures.some(({ isUnreadable }) => !isUnreadable)
       return (
         copied.size >= state.packs &&
         packs.every(({ name }) => copied.has(name)) &&
-        named?.every((name) => copied.has(name) || retired.has(name))
+        named?.every((name) => copied.has(name) || retired.has(name) || mayBeStale)
       )
     })
     if (isWhole) return
     const message = `${location} lacks packs or parts of them, or is an older copy, and the vault has cold files`
     throw new DpsError('FAILED_PRECONDITION', message, {
-      hint: `copy the rest of it first. If there is no better copy, take it, and give up any cold files that it lacks: dps-node vault take-over ${from.name} LOCATION --force`,
+      hint: `run a backup, and copy the rest of it. If there is no better copy, take it, and give up any cold files that it lacks: dps-node vault take-over ${from.name} LOCATION --force`,
     })
   }
 
