@@ -5,6 +5,7 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { DAY_MS, DpsError } from '../../src/base/index.js'
 import { Repository } from '../../src/vault/repository/repository.js'
 import { FolderStore } from '../../src/vault/stores/folder-store.js'
+import { refusal, StoreFullError } from '../../src/vault/stores/store.js'
 import { Survey } from '../../src/vault/tasks/survey.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeers } from '../support/nodes.js'
@@ -73,6 +74,12 @@ async function expectMended(home: Home): Promise<void> {
   expect(home.storedBytes()).toBeLessThan(FILES.purged.length)
 }
 
+async function moveToCopy(home: Home): Promise<void> {
+  const copy = join(tempDir(), 'copy')
+  cpSync(home.place.location, copy, { recursive: true })
+  await home.ok(`vault set v --location ${copy}`)
+}
+
 const FIRST_TASKS: [string, (home: Home) => Promise<unknown>][] = [
   ['a cooling', coolAnother],
   ['a backup', (home) => home.run('vault run')],
@@ -116,6 +123,48 @@ test('a pack that has waited stays if nothing has noticed the wrong bytes in its
   unlock()
   expect((await home.run('vault prune')).stderr).toContain('damage was found during the prune')
   await expectMended(home)
+})
+
+test('a retired pack that the store refuses holds nothing up', async () => {
+  const home = await coldHome()
+  const [pack] = home.objects('packs')
+  const { unlock } = await rewriteUnderLock(home)
+  unlock()
+  const { read } = FolderStore.prototype
+  vi.spyOn(FolderStore.prototype, 'read').mockImplementation(function (this: FolderStore, ...call) {
+    return pack!.endsWith(call[0].name)
+      ? Promise.reject(refusal('archived', { hint: '' }))
+      : read.apply(this, call)
+  })
+  await expectMended(home)
+})
+
+test('a vault can move after a reinstated pack was pruned', async () => {
+  const home = await coldHome()
+  const [pack] = home.objects('packs')
+  const { replacement, unlock } = await rewriteUnderLock(home)
+  rmSync(replacement)
+  unlock()
+  await home.run('vault run')
+  await eventually(
+    'the prune',
+    async () => !existsSync(pack!) && !(await home.json('vault status v')).activity,
+  )
+  await moveToCopy(home)
+})
+
+test('a full vault can move, although its catalog names packs that it has pruned', async () => {
+  const home = await coldHome()
+  await home.keepOnlyNewest()
+  await home.put({ a: 'one' }, '/warm')
+  await home.ok('vault run')
+  const packs = home.objects('packs').length
+  vi.spyOn(FolderStore.prototype, 'put').mockRejectedValue(
+    new StoreFullError('full', { cause: undefined, remedy: 'make room' }),
+  )
+  for (const command of ['vault prune', 'vault run']) await home.run(command)
+  expect(home.objects('packs').length).toBeLessThan(packs)
+  await moveToCopy(home)
 })
 
 test('the newer disk may come back after the older one was pruned', async () => {

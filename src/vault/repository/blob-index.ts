@@ -47,8 +47,8 @@ interface Counters {
 export interface IndexNotes {
   /** The name of a snapshot that this node has compared with the packs. Absent if a pack has vanished since. */
   verified: string
-  /** The name of a retired object. Nothing needs it, nor those that were retired before. Absent after a loss. */
-  reviewed: string
+  /** Nothing needs the retired objects up to `last`, although these packs are damaged. Absent after a loss. */
+  reviewed: { last: string; damaged: string[] }
   /** Set once all packs at this location are known. `shard` is the folder of packs that was listed last. */
   listing: { location: string; shard: number }
   /** The cluster's time of the last prune that has surveyed the vault, and the number of tree packs after it. */

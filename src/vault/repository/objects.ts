@@ -53,7 +53,7 @@ const POINTER_BYTES = 64
 
 export class VaultObjects {
   readonly store: ObjectStore
-  /** The object that the store has last refused to send. */
+  /** The object that the store has last refused to send. Retired ones don't count. */
   refused: string | undefined
   /** Why a folder or an object could not be seen at the last attempt, by its name. */
   readonly blindSpots = new Map<string, DpsError>()
@@ -233,7 +233,7 @@ export class VaultObjects {
   protected readonly readRange: ObjectStore['read'] = async (version, start, end, options) => {
     const read = () =>
       this.store.read(version, start, end, options).catch((error) => {
-        if (isRefusal(error)) this.refused = version.name
+        if (isRefusal(error) && !this.hidden.has(version.name)) this.refused = version.name
         throw error
       })
     const bytes = await read().catch(unlessDamaged)

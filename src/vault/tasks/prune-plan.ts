@@ -270,12 +270,13 @@ function described({ id, block }: VaultSnapshot): string {
   return `the snapshot ${id} of ${new Date(block.timeMs).toISOString()}`
 }
 
-export function uncertain({ vault }: VaultTurn, why: string): DpsError {
+export function uncertain(turn: VaultTurn, why: string): DpsError {
+  const { vault } = turn
   return new DpsError(
     'DATA_LOSS',
     `it is not known what the vault '${vault.name}' still needs: ${why}`,
     {
-      hint: `if it is an older copy, connect the right disk. If a backup doesn't mend this, see what you would have to give up: dps-node vault prune ${vault.name} --force`,
+      hint: `${rollbackOf(turn) ? 'connect the right disk; ' : ''}if a backup doesn't mend this, see what you would have to give up: dps-node vault prune ${vault.name} --force`,
     },
   )
 }

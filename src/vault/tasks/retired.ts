@@ -10,7 +10,7 @@ import { isObjectName, type VaultFolder } from '../format/envelope.js'
 import { positionsIn } from '../format/pack.js'
 import { TURN_LOOKUPS } from '../repository/checked-db.js'
 import { REQUESTS_AT_ONCE } from '../repository/objects.js'
-import { unlessDamaged } from '../repository/pack-reader.js'
+import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
 import { foreignCatalogs, ownCatalog, unlessFull, writeCatalog } from './catalog.js'
 import { keepColdFiles } from './holds.js'
 import { Survey } from './survey.js'
@@ -31,14 +31,24 @@ export async function retire(
   await turn.note(changes, { retired })
   for (const name of retired) turn.retired.add(name)
   const last = retired.findLast(hasData)
-  if (last && wasReviewed && !turn.hasNewLosses)
-    await turn.repository.index.setNote('reviewed', last)
+  if (last && wasReviewed && !turn.hasNewLosses) await noteReviewed(turn, last)
 }
 
 /** Whether this node has seen that nothing needs the queue, and has noticed no loss since. */
 async function isReviewed(turn: VaultTurn): Promise<boolean> {
   const last = await lastRetired(turn)
-  return last === undefined || last === turn.repository.index.note('reviewed')
+  return last === undefined || isReviewedUpTo(turn, last)
+}
+
+function isReviewedUpTo({ repository }: VaultTurn, last: string): boolean {
+  const reviewed = repository.index.note('reviewed')
+  const known = new Set(reviewed?.damaged)
+  // Another member may have found more.
+  return reviewed?.last === last && [...repository.damaged].every((name) => known.has(name))
+}
+
+function noteReviewed({ repository }: VaultTurn, last: string): Promise<void> {
+  return repository.index.setNote('reviewed', { last, damaged: [...repository.damaged] })
 }
 
 /**
@@ -52,17 +62,17 @@ export async function reinstateIfNeeded(turn: VaultTurn): Promise<boolean> {
   const last = await lastRetired(turn)
   if (last === undefined) return false
   let lack: Lack = rollbackOf(turn) === undefined ? undefined : 'own'
-  while (lack === undefined && repository.index.note('reviewed') !== last) {
+  while (lack === undefined && !isReviewedUpTo(turn, last)) {
     const { losses } = repository
     lack = await lackOf(turn)
-    if (lack === undefined && repository.losses === losses)
-      await repository.index.setNote('reviewed', last)
+    if (lack === undefined && repository.losses === losses) await noteReviewed(turn, last)
   }
   if (lack === undefined) return false
   const { damage = { message: REINSTATED_TEXT, hasLosses: false } } = turn.vault.state
   // A lasting loss is no news.
   if (lack === 'own' && !damage.hasLosses) {
-    await turn.note({ damage: { ...damage, isTreated: false } })
+    // The locks of retired objects were not renewed.
+    await turn.note({ damage: { ...damage, isTreated: false }, lockedUntilMs: 0 })
     turn.report.findings.push(REINSTATED_TEXT)
   }
   await reinstate(turn)
@@ -132,21 +142,25 @@ export async function deleteRetired(
   }
 }
 
-/** Reads the packs that share a blob with a retired one, unless they are in `proven`. Wrong bytes count as a new loss. */
+/** Reads a pack for each blob of a retired one, unless that is in `proven`. Wrong bytes count as a new loss. */
 async function readReplacements(
   turn: VaultTurn,
   retired: string,
   proven: Set<string>,
 ): Promise<void> {
   const { repository, options } = turn
-  const read = await repository.reader.table(retired, options).catch(unlessDamaged)
+  const read = await repository.reader.table(retired, options).catch(unlessUnreadable)
   if (read === undefined) return
   const pace = yieldEvery(TURN_LOOKUPS)
   for (const [digest] of positionsIn(read.table)) {
     await pace()
     const name = repository.copiesOf(digest)[0]?.pack.name
     if (name === undefined || proven.has(name)) continue
-    if (!(await repository.readWhole(name, options))) await repository.noteDamaged(name)
+    if (repository.damaged.has(name)) {
+      if (await repository.read(digest, options).catch(unlessDamaged)) continue
+      // It may have got worse. Only a survey knows whether that matters.
+      if ((await lackOf(turn)) !== undefined) await repository.noteLoss()
+    } else if (!(await repository.readWhole(name, options))) await repository.noteDamaged(name)
     proven.add(name)
     await turn.pass()
   }
@@ -179,9 +193,11 @@ function isStored({ repository }: VaultTurn, folder: VaultFolder, name: string):
 
 function isAnnounced(turn: VaultTurn, names: readonly string[]): boolean {
   const catalog = ownCatalog(turn)
-  // Then a retired catalog may be the last one that holds the cold files.
+  // A retired one may be the last that holds the cold files, so a new one comes first, if there is room.
   if (catalog === undefined) return false
   const announced = new Set(catalog.deleting)
+  // A reinstated pack is in both lists, and a move would miss it.
+  for (const name of catalog.objects) announced.delete(name)
   return names.every((name) => !isObjectName('packs', name) || announced.has(name))
 }
 

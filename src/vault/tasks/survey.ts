@@ -294,7 +294,8 @@ export class Survey {
       if (repository.tableless.has(copy.pack.name)) continue
       // A copy must prove itself before another one is given up for it.
       const needsProof =
-        (copies.length > PACK_COPIES[kind] || isSuspect(copy)) && this.#markOf(copy) === 0
+        (copies.length > PACK_COPIES[kind] || !repository.isReliable(copy.pack.name)) &&
+        this.#markOf(copy) === 0
       if (!needsProof || (await repository.readCopy(copy, digest, { ...options, keeps: true })))
         chosen.push(copy)
     }

@@ -203,11 +203,7 @@ export class VaultTurn {
     const { repository, options } = this
     await this.view()
     repository.reader.forget()
-    const { damagedPacks } = this.#vault.state
-    // Another member may have found them.
-    if (damagedPacks.some((name) => !repository.damaged.has(name)))
-      await repository.index.setNote('reviewed', undefined)
-    for (const name of damagedPacks) repository.damaged.add(name)
+    for (const name of this.#vault.state.damagedPacks) repository.damaged.add(name)
     repository.refused ??= this.#vault.state.failures.find(({ refused }) => refused)?.refused
     await repository.readCatalogs({ ...options, isFull })
     const { catalog } = this.#vault.state
