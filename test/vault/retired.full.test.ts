@@ -162,7 +162,7 @@ test('a full vault can move, although its catalog names packs that it has pruned
   vi.spyOn(FolderStore.prototype, 'put').mockRejectedValue(
     new StoreFullError('full', { cause: undefined, remedy: 'make room' }),
   )
-  for (const command of ['vault prune', 'vault run']) await home.run(command)
+  await home.run('vault prune')
   expect(home.objects('packs').length).toBeLessThan(packs)
   await moveToCopy(home)
 })

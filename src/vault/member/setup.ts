@@ -64,6 +64,7 @@ import type {
   VaultAddress,
   VaultLogin,
 } from '../stores/store.js'
+import { isCatalogStale } from '../tasks/catalog.js'
 import { isOfChain } from '../tasks/check.js'
 import { lockEnd } from '../tasks/locks.js'
 import { purgesOf } from '../tasks/prune.js'
@@ -293,18 +294,16 @@ export class VaultSetup {
       )
       // Packs that the original has pruned since may make up the number.
       const named = await this.#packsInCatalog(store, state.catalog, options)
-      // A full store has taken no catalog since its last prune.
-      const mayBeStale = state.failures.some(({ isUnreadable }) => !isUnreadable)
       return (
         copied.size >= state.packs &&
         packs.every(({ name }) => copied.has(name)) &&
-        named?.every((name) => copied.has(name) || retired.has(name) || mayBeStale)
+        named?.every((name) => copied.has(name) || retired.has(name) || isCatalogStale(state))
       )
     })
     if (isWhole) return
     const message = `${location} lacks packs or parts of them, or is an older copy, and the vault has cold files`
     throw new DpsError('FAILED_PRECONDITION', message, {
-      hint: `run a backup, and copy the rest of it. If there is no better copy, take it, and give up any cold files that it lacks: dps-node vault take-over ${from.name} LOCATION --force`,
+      hint: `copy the rest of it first. If there is no better copy, take it, and give up any cold files that it lacks: dps-node vault take-over ${from.name} LOCATION --force`,
     })
   }
 

@@ -101,6 +101,18 @@ export function unlessFull(error: unknown): void {
   if (!['RESOURCE_EXHAUSTED', 'PERMISSION_DENIED'].includes(toDpsError(error).code)) throw error
 }
 
+/** Whether the catalog may name packs that were deleted, because the store was too full for a new one. */
+export function isCatalogStale({ catalog, pendingCatalogs }: VaultState): boolean {
+  return pendingCatalogs.includes(catalog)
+}
+
+/** It lasts until the next catalog. */
+export async function noteCatalogStale(turn: VaultTurn): Promise<void> {
+  const { state } = turn.vault
+  if (state.catalog !== '' && !isCatalogStale(state))
+    await turn.note({ pendingCatalogs: [...state.pendingCatalogs, state.catalog] })
+}
+
 /** Undefined if there is none yet, or it can't be read. */
 export function ownCatalog({ repository, vault }: VaultTurn): Catalog | undefined {
   return repository.catalogs.get(vault.state.catalog)

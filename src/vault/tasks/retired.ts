@@ -11,7 +11,13 @@ import { positionsIn } from '../format/pack.js'
 import { TURN_LOOKUPS } from '../repository/checked-db.js'
 import { REQUESTS_AT_ONCE } from '../repository/objects.js'
 import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
-import { foreignCatalogs, ownCatalog, unlessFull, writeCatalog } from './catalog.js'
+import {
+  foreignCatalogs,
+  noteCatalogStale,
+  ownCatalog,
+  unlessFull,
+  writeCatalog,
+} from './catalog.js'
 import { keepColdFiles } from './holds.js'
 import { Survey } from './survey.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
@@ -173,6 +179,7 @@ async function deleteAll(turn: VaultTurn, all: readonly string[]): Promise<boole
   while (names.length > 0) {
     // A cluster that takes over meanwhile must not rely on these packs. A full vault gets just the room to say so.
     if (!isAnnounced(turn, names)) await writeCatalog(turn).catch(unlessFull)
+    if (!isAnnounced(turn, names)) await noteCatalogStale(turn)
     await turn.checkOwner()
     await turn.view()
     if (turn.hasNewLosses) return false
