@@ -226,3 +226,22 @@ test('a catalog that arrives after the next one does not pass for that of a form
   await home.ok('vault prune')
   expect(provider.passed).toContainEqual(expect.objectContaining({ method: 'DELETE', name: late }))
 })
+
+test.for([
+  { when: 'while the node runs', restarts: false },
+  { when: 'before a restart', restarts: true },
+])('a backup replaces a catalog that was archived $when', async ({ restarts }) => {
+  let { provider, home } = await backedUp()
+  const catalogs = provider.passed.map(({ name }) => name).filter((name) => /^catalogs/.test(name))
+  const isArchived = (name: string) =>
+    catalogs.includes(name) &&
+    !provider.passed.some((each) => each.name === name && each.method === 'DELETE')
+  provider.answer = ({ method, name }) => method === 'GET' && isArchived(name) && ARCHIVED
+  if (restarts) {
+    await home.peer.node.stop()
+    home = new Home(await startPeer('home', {}, home.peer.dataDir), home)
+  }
+  await home.put({ late: 'new' })
+  for (const task of ['run', 'prune', 'check --all', 'status']) await home.ok(`vault ${task}`)
+  expect((await home.restore()).tree).toEqual({ ...BOTH, 'files/late': 'new' })
+})

@@ -53,7 +53,10 @@ const POINTER_BYTES = 64
 
 export class VaultObjects {
   readonly store: ObjectStore
-  /** The object that the store has last refused to send. Retired ones don't count. */
+  /**
+   * The object that the store has last refused to send. Retired ones don't count. Neither do catalogs, because a backup
+   * retires those without reading them: one that is needed is a blind spot.
+   */
   refused: string | undefined
   /** Why a folder or an object could not be seen at the last attempt, by its name. */
   readonly blindSpots = new Map<string, DpsError>()
@@ -231,9 +234,11 @@ export class VaultObjects {
 
   /** Like `ObjectStore.read`, but DATA_LOSS is certain. */
   protected readonly readRange: ObjectStore['read'] = async (version, start, end, options) => {
+    const { name } = version
     const read = () =>
       this.store.read(version, start, end, options).catch((error) => {
-        if (isRefusal(error) && !this.hidden.has(version.name)) this.refused = version.name
+        if (isRefusal(error) && !this.hidden.has(name) && !isObjectName('catalogs', name))
+          this.refused = name
         throw error
       })
     const bytes = await read().catch(unlessDamaged)

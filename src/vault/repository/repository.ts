@@ -445,6 +445,7 @@ export class Repository extends VaultObjects {
       await retire()
       for (const name of names) {
         this.hidden.add(name)
+        this.blindSpots.delete(name)
         this.catalogs.delete(name)
         this.damaged.delete(name)
       }
