@@ -127,6 +127,21 @@ test("a rebuilt cluster doesn't take over a copy that lacks a pack", async () =>
   await next.ok(`vault take-over v ${whole.place.location}`)
 })
 
+test('a take-over names all that --force would give up', async () => {
+  const home = await Home.with({ a: VIDEO })
+  await home.cool(1)
+  await home.ok('vault run')
+  const next = new Home(await startPeer('next'), home)
+  await next.ok(`vault rebuild ${home.place.location}`)
+  for (const command of ['mkdir /later', 'vault run']) await home.ok(command)
+  await home.peer.node.stop()
+  const partial = copyOf(home)
+  truncateSync(partial.objects('packs')[0]!, 4096)
+  const { stderr } = await next.run(`vault take-over v ${partial.place.location}`)
+  expect(stderr).toMatch(/lacks packs.*whose changes this cluster lacks/)
+  expect(stderr).toContain('give up those changes and any cold files')
+})
+
 test('the check after a move finds wrong bytes, and a take-over leads back to the original', async () => {
   const home = await Home.with({ a: VIDEO })
   await home.cool(1)

@@ -249,7 +249,8 @@ export class VaultSetup {
     const login =
       changes.login === undefined ? settings.login : await repositories.encryptLogin(access.login)
     const writer = changes.location === undefined ? vault.writer : peerId
-    await this.#checkMove(vault, access, writer, options)
+    if (await this.#losesColdFiles(vault, access, writer, options))
+      throw partialCopy(vault.name, access)
     await metadata.execute(
       {
         type: 'putVault',
@@ -264,21 +265,20 @@ export class VaultSetup {
   }
 
   /**
-   * Other files would be copied again, but cold ones would be lost with the former place. It reads no pack.
-   *
-   * @throws FAILED_PRECONDITION if a vault with cold files moves to an unfinished or older copy
+   * Whether a vault with cold files moves to an unfinished or older copy. Other files would be copied again, but cold ones
+   * would be lost with the former place. It reads no pack.
    */
-  async #checkMove(
+  async #losesColdFiles(
     from: VaultRecord,
     to: Access,
     writer: string,
     options: AbortOptions,
-  ): Promise<void> {
+  ): Promise<boolean> {
     const { location, endpoint } = to.settings
     // On another machine, the same path is another folder.
     const isSameMachine = isInS3(to.settings) || writer === from.writer
     if (isSameMachine && location === from.settings.location && endpoint === from.settings.endpoint)
-      return
+      return false
     const isWhole = await withStore(to, async (store) => {
       const listed = await store.list('packs/', options)
       // Read after the listing, during which the former writer may have made more files cold.
@@ -300,11 +300,7 @@ export class VaultSetup {
         named?.every((name) => copied.has(name) || retired.has(name) || isCatalogStale(state))
       )
     })
-    if (isWhole) return
-    const message = `${location} lacks packs or parts of them, or is an older copy, and the vault has cold files`
-    throw new DpsError('FAILED_PRECONDITION', message, {
-      hint: `copy the rest of it first. If there is no better copy, take it, and give up any cold files that it lacks: dps-node vault take-over ${from.name} LOCATION --force`,
-    })
+    return !isWhole
   }
 
   /** All tree packs, and a sample of the others. Undefined if the catalog is missing or damaged. */
@@ -399,17 +395,14 @@ export class VaultSetup {
         view,
       )
       checkOverflow(view, { name, settings: access.settings })
-      // First, because one option overrides both refusals, and this one costs files.
-      if (former !== undefined && !force) await this.#checkMove(former, access, peerId, options)
-      if (newest !== undefined && !force && !isOfChain(view, newest)) {
-        const time = new Date(newest.block.timeMs).toISOString()
-        throw new DpsError(
-          'FAILED_PRECONDITION',
-          `the vault has a snapshot of ${time}, whose changes this cluster lacks`,
-          {
+      if (!force) {
+        const unknown = newest && !isOfChain(view, newest) ? newest : undefined
+        if (former && (await this.#losesColdFiles(former, access, peerId, options)))
+          throw partialCopy(name, access, unknown)
+        if (unknown)
+          throw new DpsError('FAILED_PRECONDITION', `the vault has ${unknownText(unknown)}`, {
             hint: 'rebuild from that one on a new node. To go on without its changes: --force',
-          },
-        )
+          })
       }
       const found = await this.#stateOf(vault)
       const key = await newKey(memberKeys, view, access.settings)
@@ -715,4 +708,18 @@ async function checkBelongs(
   throw new DpsError('FAILED_PRECONDITION', 'the vault has the files of another cluster', {
     hint: 'bring that cluster back on a new node: dps-node vault rebuild LOCATION',
   })
+}
+
+/** @param unknown a snapshot whose changes `--force` would give up too */
+function partialCopy(name: string, { settings }: Access, unknown?: VaultSnapshot): DpsError {
+  const also = unknown ? `. It also has ${unknownText(unknown)}` : ''
+  const losses = `${unknown ? 'those changes and ' : ''}any cold files that it lacks`
+  const message = `${settings.location} lacks packs or parts of them, or is an older copy, and the vault has cold files${also}`
+  return new DpsError('FAILED_PRECONDITION', message, {
+    hint: `copy the rest of it first. If there is no better copy, take it, and give up ${losses}: dps-node vault take-over ${name} LOCATION --force`,
+  })
+}
+
+function unknownText({ block }: VaultSnapshot): string {
+  return `a snapshot of ${new Date(block.timeMs).toISOString()}, whose changes this cluster lacks`
 }
