@@ -1,10 +1,12 @@
 /** A read that fails proves nothing about the bytes on the disk. */
+import { rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Level } from 'level'
 import { expect, test, vi } from 'vitest'
 import { cidOf, digestKey } from '../../src/content/index.js'
 import { Collector, Verifier } from '../../src/healing/index.js'
 import { ChunkLog } from '../../src/store/chunks/chunk-log.js'
+import { LevelChunkStore } from '../../src/store/chunks/level-chunk-store.js'
 import { type NewChunk, openMeta, References } from '../../src/store/index.js'
 import { all, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, tempDir } from '../support/temp.js'
@@ -119,4 +121,58 @@ test('retire reads the copy that another disk already lists', async () => {
   const again = await openDisks(root)
   await all(again.retire(own))
   expect(await again.chunks.get(chunk.digest)).toBeDefined()
+})
+
+/** The retirement pauses when its second pass has read the copy of the chunk. */
+async function nearlyRetired() {
+  const it = await twoDisks()
+  const firstCopy = it.disks.chunks.nextSequence
+  const retiring = it.disks.retire(it.own)
+  for (let pass = 0; pass < 2; pass++) await retiring.next()
+  return { ...it, firstCopy, retiring }
+}
+
+test('retire erases no disk after the other one has vanished', async () => {
+  const { disks, chunk, other, retiring } = await nearlyRetired()
+  await rename(other, join(tempDir(), 'unplugged'))
+  await expect(all(retiring)).rejects.toThrow(/was not erased/)
+  expect(await disks.chunks.get(chunk.digest)).toBeDefined()
+})
+
+test('retire erases no disk after damage has turned up in a copy that it had read', async () => {
+  const get = vi.spyOn(LevelChunkStore.prototype, 'get')
+  cleanUp(() => get.mockRestore())
+  const { disks, chunk, firstCopy, retiring } = await nearlyRetired()
+  const target = get.mock.contexts.at(-1) as LevelChunkStore
+  failReads(chunk, firstCopy)
+  await expect(target.get(chunk.digest)).rejects.toMatchObject({ code: 'DATA_LOSS' })
+  await expect(all(retiring)).rejects.toThrow(/was not erased/)
+  expect(await disks.chunks.get(chunk.digest)).toBeDefined()
+})
+
+test('a second retire of a disk is refused, and lets no new chunk onto it', async () => {
+  const { disks, own, retiring } = await nearlyRetired()
+  await expect(all(disks.retire(own))).rejects.toThrow(/is being retired already/)
+  const chunks = Array.from({ length: 20 }, () => randomChunk(SIZE_BYTES))
+  for (const chunk of chunks) await disks.chunks.put([chunk])
+  await all(retiring)
+  expect(await disks.chunks.has(chunks.map(({ digest }) => digest))).not.toContain(false)
+})
+
+test('a put that reaches a disk after its retirement has begun goes on to another', async () => {
+  const [root, chunk] = [tempDir(), randomChunk(SIZE_BYTES)]
+  const disks = await openDisks(root)
+  disks.chunks.hasSeveral = true
+  const retiring = disks.retire(join(root, 'disk'))
+  const put = vi.spyOn(LevelChunkStore.prototype, 'put')
+  put.mockImplementation(async function (this: LevelChunkStore, ...args) {
+    put.mockRestore()
+    await disks.add(tempDir(), OWNER)
+    await retiring.next()
+    return this.put(...args)
+  })
+  await disks.chunks.put([chunk])
+  await disks.chunks.barrier()
+  await all(retiring)
+  expect(await disks.chunks.get(chunk.digest)).toBeDefined()
 })

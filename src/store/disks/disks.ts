@@ -119,6 +119,8 @@ export class Disks implements Part {
   /** For the disk of the data directory, which has the metadata. */
   readonly #rootStalls: StallWatch
   readonly #sensors = new DriveSensors()
+  /** How often a disk was closed because it had failed or vanished. */
+  #closings = 0
   #onLost: () => Promise<void> = async () => {}
 
   constructor(components: DisksComponents, init: DisksInit) {
@@ -302,7 +304,7 @@ export class Disks implements Part {
    *
    * @param name the path of the disk, or the beginning of its id
    * @throws NOT_FOUND, RESOURCE_EXHAUSTED if the other disks have too little space, FAILED_PRECONDITION if a chunk
-   * or its copy can't be read
+   * or its copy can't be read, or the disk is being retired already
    */
   async *retire(name: string, options: AbortOptions = {}): AsyncGenerator<RetireProgress> {
     const disk = this.#find(name)
@@ -318,38 +320,63 @@ export class Disks implements Part {
       return
     }
     await this.#checkRoom(disk, opened)
+    // The end of either call would let new chunks in behind the back of the other.
+    if (!opened.takesNew) {
+      throw new DpsError('FAILED_PRECONDITION', `${path} is being retired already`, {
+        hint: 'wait until it has left this list: dps-node disk ls',
+      })
+    }
     // Not stored: after a restart, the disk is used as before, until it is retired again.
     opened.takesNew = false
     let movedBytes = 0
     try {
-      // The last pass copies nothing: it has read each chunk from another disk.
-      for (let left = 1, passes = 0; left > 0; passes++) {
-        if (passes === RETIRE_PASSES_MAX) {
-          const what = `${path} was not erased: the other disks don't return what was copied to them`
-          throw new DpsError('FAILED_PRECONDITION', what, { hint: 'check them: dps-node verify' })
-        }
-        left = 0
+      for (let passes = 0; passes < RETIRE_PASSES_MAX && disk.opened === opened; passes++) {
+        const before = { movedBytes, faults: this.#faults() }
         for await (const bytes of this.chunks.copyFrom(opened, options)) {
-          left += bytes
           movedBytes += bytes
           yield { path, movedBytes, isEmpty: false }
         }
+        // The last pass copies nothing: it has read each chunk from another disk.
+        if (movedBytes > before.movedBytes) continue
+        if (await this.#changing.run(() => this.#erase(disk, opened, before.faults))) {
+          yield { path, movedBytes, isEmpty: true }
+          return
+        }
+        if (!this.chunks.takesNew) break
       }
-      // The index may lack its chunks.
-      const [damage] = opened.store.damagedVolumes()
-      if (damage !== undefined) {
-        const what = `${path} was not erased: ${damage.message}`
-        throw new DpsError('FAILED_PRECONDITION', what, { hint: damage.hint! })
-      }
-      await this.#changing.run(async () => {
-        await this.#remove(disk)
-        await opened.store.stop()
-        await eraseDisk(path)
+      const why =
+        disk.opened === opened
+          ? "the other disks don't return what was copied to them"
+          : 'it has failed'
+      throw new DpsError('FAILED_PRECONDITION', `${path} was not erased: ${why}`, {
+        hint: 'check the disks: dps-node verify',
       })
-      yield { path, movedBytes, isEmpty: true }
     } finally {
       opened.takesNew = true
     }
+  }
+
+  /** Changes when a disk or a volume fails, so that chunks which were read before may be gone. */
+  #faults(): string {
+    return [this.#closings, this.problems().length, this.damagedVolumes().length].join()
+  }
+
+  /** Does nothing, and returns false, if the faults are no longer those from before the last pass, which may take hours. */
+  async #erase(disk: Disk, { store }: Opened, faults: string): Promise<boolean> {
+    const path = this.#list.pathOf(disk.listed)
+    // The index may lack its chunks.
+    const [damage] = store.damagedVolumes()
+    if (damage !== undefined) {
+      const what = `${path} was not erased: ${damage.message}`
+      throw new DpsError('FAILED_PRECONDITION', what, { hint: damage.hint! })
+    }
+    for (const each of this.#disks)
+      if (each.opened) await this.#closeBroken(each, each.opened, await this.#look(each))
+    if (this.#faults() !== faults) return false
+    await this.#remove(disk)
+    await store.stop()
+    await eraseDisk(path)
+    return true
   }
 
   async #refuseSameDisk(path: string): Promise<void> {
@@ -507,6 +534,7 @@ export class Disks implements Part {
     const what = isEmptied ? 'a disk was emptied or removed' : 'a disk fails'
     this.#components.log.error({ disk: path, err: problem }, what)
     leave()
+    this.#closings++
     disk.opened = undefined
     disk.problem = problem
     disk.downSinceMs = isEmptied ? Number.NEGATIVE_INFINITY : now()

@@ -162,7 +162,9 @@ export class JoinedChunkStore implements ChunkStore {
         if (member.unsyncedBytes > UNSYNCED_BYTES_MAX) await this.#sync(member)
         unsynced = this.#remember(member, chunks)
         const results = await member.store.put(chunks, options)
-        if (this.#members.includes(member)) return results
+        // Its retirement may have listed the chunks already.
+        const isLate = !member.takesNew && results.some(({ stored }) => stored)
+        if (this.#members.includes(member) && !isLate) return results
         throw new DpsError('UNAVAILABLE', 'the disk was removed meanwhile')
       } catch (error) {
         for (const chunk of unsynced) if (--chunk.puts === 0) this.#forget(member, chunk)
@@ -443,12 +445,12 @@ export class JoinedChunkStore implements ChunkStore {
    */
   async *copyFrom(disk: JoinedDisk, { signal }: AbortOptions = {}): AsyncGenerator<number> {
     const unreadable = new Set<string>()
+    const others = () => this.#members.filter((each) => each.store !== disk.store && canTake(each))
     const copy = async (infos: readonly ChunkInfo[]): Promise<number> => {
-      const others = this.#members.filter((each) => each.store !== disk.store && canTake(each))
       const chunks: NewChunk[] = []
       for (const { digest } of infos) {
         const read = ({ store }: JoinedDisk) => store.get(digest).catch(unlessDamaged)
-        if ((await Promise.all(others.map(read))).some(Boolean)) continue
+        if ((await Promise.all(others().map(read))).some(Boolean)) continue
         const chunk = await read(disk)
         if (chunk === undefined) unreadable.add(digestKey(digest))
         else chunks.push({ digest, ...chunk })
@@ -468,6 +470,9 @@ export class JoinedChunkStore implements ChunkStore {
       bytes = 0
     }
     yield await copy(batch)
+    // Damage may have turned up in a copy since it was read.
+    for (const { store } of others())
+      for await (const info of store.damaged()) yield await copy([info])
     await this.barrier()
     // The others were collected meanwhile.
     let left = 0
