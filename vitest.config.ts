@@ -24,6 +24,8 @@ const LONG = { name: 'long', ...(process.env.DPS_TEST_LONG === 'off' && { skip: 
 const common = {
   setupFiles: ['test/support/setup.ts'],
   tags: [LONG],
+  // As in Node.js. Otherwise each use of a CommonJS package goes through a proxy.
+  deps: { interopDefault: false },
   expect: { poll: { timeout: 60_000 } },
   testTimeout: 600_000,
   hookTimeout: 180_000,

@@ -1,5 +1,6 @@
 /** Runs the handlers of the namespace on a plain map, in the same way as a replica. */
 
+import { isDeepStrictEqual } from 'node:util'
 import { expect } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { cidOf, sha256 } from '../../src/content/index.js'
@@ -213,8 +214,11 @@ function checked(key: string, value: StateValue): Uint8Array {
   const { bytes } = value
   const codec = CODECS[key] ?? CODECS[key[0]!]
   if (codec === undefined) return bytes
-  expect(codec.decode(bytes)).toEqual(value.record(codec))
-  expect(bytes.byteLength).toBeLessThanOrEqual(value.bytesMax)
+  const [decoded, record] = [codec.decode(bytes), value.record(codec)]
+  // `expect` takes longer than most commands, so it only decides about the others.
+  if (!isDeepStrictEqual(decoded, record)) expect(decoded).toEqual(record)
+  if (!(bytes.byteLength <= value.bytesMax))
+    expect(bytes.byteLength).toBeLessThanOrEqual(value.bytesMax)
   return bytes
 }
 

@@ -10,7 +10,9 @@ test.for([
 ])('sim: $count seeds from $from keep every promise', async (run) => {
   const { flags, bundle, from, count, happens } = run
   const core = flags === '--core '
-  const { failures, counts, seeds } = await runSeeds({ worker: await bundle(), from, count, core })
+  // Other tests use the other cores, and each worker would compile the simulator again.
+  const options = { worker: await bundle(), workers: 1, from, count, core }
+  const { failures, counts, seeds } = await runSeeds(options)
   const told = failures.map(({ seed, failure }) => `seed ${seed}: ${failure!.message}`)
   expect(told, `npm run sim -- ${flags}--seed S --log tells how it came`).toEqual([])
   expect(seeds).toBe(count)
