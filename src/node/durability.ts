@@ -137,6 +137,7 @@ export function durabilityPlane(
     {
       metadata,
       members,
+      reportedLost: metadataParts.reportedLost,
       cache,
       overview,
       isComplete: async (fileId, options) => {

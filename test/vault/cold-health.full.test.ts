@@ -1,9 +1,11 @@
 /** What the health says about cold files. */
 import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
+import { FolderStore } from '../../src/vault/stores/folder-store.js'
 import { jsonLines } from '../cli/support.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
-import { eventually } from '../support/temp.js'
+import { cleanUp, eventually } from '../support/temp.js'
 import { folderPlace, Home } from './home.js'
 
 const FILES = { a: randomBytes(MIB, 1), 'dir/b': randomBytes(MIB, 2), c: randomBytes(MIB, 3) }
@@ -105,4 +107,23 @@ test('cold files are unavailable, and never given up, while a vault that may hav
   await home.run('vault run v')
   expect(await listed(home)).toEqual([])
   expect((await home.restore()).tree['files/a']).toBe(sha256(FILES.a))
+})
+
+test('chunks that a node still has of a lost cold file are not collected, and mend the vault', async () => {
+  const home = await Home.with(FILES)
+  await home.cool(3)
+  await home.ok('vault run')
+  losePacks(home)
+  // So that the repair doesn't come first.
+  const put = vi
+    .spyOn(FolderStore.prototype, 'put')
+    .mockRejectedValue(new DpsError('UNAVAILABLE', 'no uploads'))
+  cleanUp(() => put.mockRestore())
+  await home.run('vault check')
+  await home.ok('gc --all')
+  put.mockRestore()
+  await home.run('vault run')
+  expect(await listed(home)).toEqual([])
+  expect((await home.restore()).tree['files/a']).toBe(sha256(FILES.a))
+  expect((await home.json('gc --all')).bytes).toBeGreaterThan(3 * MIB)
 })

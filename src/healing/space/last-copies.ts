@@ -2,7 +2,8 @@
  * Saves files of which this node has the last bytes by chance: as a cache, or as a whole copy that was released when the
  * file was erasure coded.
  *
- * While a file can't be read from its holders, the collector frees none of its chunks. If the holders are no longer
+ * While a file can't be read from its holders or its vault, or waits for its second copy, the collector frees none of its chunks.
+ * If the holders are no longer
  * members, for example after `cluster recover`, and this node has all chunks, it becomes a holder. Then the file gets its
  * copies again like any other.
  */
@@ -17,13 +18,17 @@ import {
 } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
+  contentOf,
   contentsOfExtents,
   copiesCount,
   type ExtentNumber,
+  extentsAwaitingCopy,
   type FileId,
+  faultyColdContents,
   isSlice,
   type Metadata,
   segmentedFiles,
+  storedAs,
   unreadableExtents,
   type View,
 } from '../../metadata/index.js'
@@ -35,6 +40,8 @@ import type { CachedContents, ChunkPredicate } from './cached-contents.js'
 export interface LastCopiesComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   members(): ReadonlyMap<string, CopyMember>
+  /** Contents that their last holders have lost. Each member reports only a few. */
+  reportedLost(): readonly FileId[]
   cache: Pick<CachedContents, 'chunksOf'>
   /** Without it, and until it has its index, all extents are read. */
   overview?: Pick<ExtentOverview, 'index'>
@@ -44,9 +51,9 @@ export interface LastCopiesComponents extends WorkerComponents {
   protecting(work: () => Promise<void>, options: AbortOptions): Promise<void>
 }
 
-/** Files that can't be read from their holders. */
+/** Files that can't be read from their holders, or may turn out so. */
 export interface UnreadableFiles {
-  /** Changes when their extents change. */
+  /** Changes when they or their extents change. */
   id: string
   /** Returns a test for whether a chunk may be a last copy, which the collector must not free. Reads their manifests. */
   chunks(): Promise<ChunkPredicate>
@@ -79,9 +86,10 @@ export class LastCopies extends WorkerPart implements Part {
   }
 
   /**
-   * Returns undefined if all files can be read.
+   * Returns undefined if there are none.
    *
-   * @param options.isFull true if this node needs the space. Then the copies on members that are away count too
+   * @param options.isFull true if this node needs the space. Then the copies on members that are away count too, and
+   * one copy is enough
    */
   async find({
     isFull,
@@ -93,21 +101,39 @@ export class LastCopies extends WorkerPart implements Part {
     const counts = (peerId: string) =>
       peerId === this.#peerId ||
       (isFull ? members.has(peerId) : members.get(peerId)?.answers === true)
-    const found = await unreadableExtents(view, counts, { ...options, index: overview?.index })
-    if (found.length === 0) return undefined
+    const search = { ...options, index: overview?.index }
+    const unreadable = await unreadableExtents(view, counts, search)
+    // A holder that lacks one file can be dropped with all the others, before their last copy was read.
+    const awaiting = isFull ? [] : await extentsAwaitingCopy(view, counts, this.#peerId, search)
+    const found = [...unreadable, ...awaiting]
+    const lost = await this.#lostContents(view, options)
+    if (found.length + lost.size === 0) return undefined
     const hash = createHash('sha256')
     for (const { extent, record } of found)
       hash.update(`${extent} ${record.version} ${record.contents} ${record.sizeBytes},`)
-    async function* unreadable() {
-      const extents = found.map(({ extent }) => extent)
+    for (const key of lost) hash.update(key)
+    async function* contents() {
+      const extents = found.map(({ extent }) => extent).sort((a, b) => a - b)
       for await (const page of contentsOfExtents(view, extents, options))
         yield* page.map(cidOfBytes)
+      for (const key of lost) yield cidOfBytes(Buffer.from(key, 'latin1'))
+      if (unreadable.length + lost.size === 0) return
       for await (const { fileId } of segmentedFiles(view, options)) {
-        if (copiesCount(view, fileId, counts) === 0) yield cidOfBytes(fileId)
+        const hasLostPart = storedAs(view, fileId).some((part) => lost.has(keyOf(part)))
+        if (hasLostPart || copiesCount(view, fileId, counts) === 0) yield cidOfBytes(fileId)
       }
     }
     const id = hash.digest('hex').slice(0, 16)
-    return { id, chunks: () => cache.chunksOf(unreadable(), options) }
+    return { id, chunks: () => cache.chunksOf(contents(), options) }
+  }
+
+  /** The losses that no extent shows: those of vaults, and of last holders. By {@link keyOf}. */
+  async #lostContents(view: View, options: AbortOptions): Promise<Set<string>> {
+    // A report may be older than a purge.
+    const reported = this.#components.reportedLost().filter((fileId) => contentOf(view, fileId))
+    const lost = new Set(reported.map(keyOf))
+    for await (const fileId of faultyColdContents(view, options)) lost.add(keyOf(fileId))
+    return lost
   }
 
   async #look(options: AbortOptions): Promise<number> {
@@ -165,4 +191,8 @@ async function filesOf(view: View, extent: ExtentNumber, options: AbortOptions):
     files.push(...page.filter((fileId) => !isSlice(view, fileId)))
   }
   return files
+}
+
+function keyOf(fileId: FileId): string {
+  return Buffer.from(fileId).toString('latin1')
 }

@@ -112,5 +112,5 @@ export {
 } from './policies.js'
 export { isPurgeKey, PURGES, purgeKey, purgeOf, purges } from './purges.js'
 export * from './reads.js'
-export { coldBytesExceed, tierGroups } from './tiers.js'
+export { coldBytesExceed, faultyColdContents, tierGroups } from './tiers.js'
 export type * from './types.js'

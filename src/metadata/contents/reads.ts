@@ -12,7 +12,7 @@ import {
   type View,
 } from '../machine/index.js'
 import { CONTENTS, EXTENTS, SEGMENTS } from './codec.js'
-import type { ExtentIndex } from './extent-index.js'
+import type { ExtentGroup, ExtentIndex } from './extent-index.js'
 import { copiesOn, hasBytes, isReadableFrom, joinedPages, sliceNumber } from './extents.js'
 import {
   ALL_EXTENTS,
@@ -184,14 +184,16 @@ export function sliceSourcesOf(state: Getter, fileId: FileId): string[] {
  *
  * @param counts whether the bytes on a node count, for example because it is online
  */
-export async function unreadableExtents(
+export function unreadableExtents(
   view: View,
   counts: (peerId: string) => boolean,
-  { index, ...options }: AbortOptions & { index?: GroupedExtents | undefined } = {},
-): Promise<{ extent: ExtentNumber; record: ExtentRecord }[]> {
-  const found: { extent: ExtentNumber; record: ExtentRecord }[] = []
-  const check = (extent: ExtentNumber, record: ExtentRecord | undefined) => {
-    if (record === undefined) return
+  options: ExtentSearchOptions = {},
+): Promise<NumberedExtent[]> {
+  const isDoubtful = ({ holders, needed }: ExtentGroup) => {
+    const complete = holders.filter(({ peerId, isComplete }) => isComplete && counts(peerId))
+    return !isReadableFrom({ coding: { needed } }, complete)
+  }
+  const isUnreadable = (record: ExtentRecord) => {
     const holders = record.holders.filter(({ peerId }) => counts(peerId))
     const isReadable = (fileId: FileId) =>
       isReadableFrom(
@@ -199,12 +201,59 @@ export async function unreadableExtents(
         holders.filter((each) => hasBytes(each, fileId)),
       )
     const lacking = holders.flatMap(({ missing }) => missing)
-    if (!isReadableFrom(record, holders) || !lacking.every(isReadable))
-      found.push({ extent, record })
+    return !isReadableFrom(record, holders) || !lacking.every(isReadable)
+  }
+  return findExtents(view, { group: isDoubtful, record: isUnreadable }, options)
+}
+
+/**
+ * The extents that tolerate no failure, and wait for a pending holder. Until that has fetched them, nobody knows whether the
+ * last copy is intact. Otherwise like {@link unreadableExtents}.
+ *
+ * @param except leaves out the extents of this holder
+ */
+export function extentsAwaitingCopy(
+  view: View,
+  counts: (peerId: string) => boolean,
+  except: string,
+  options: ExtentSearchOptions = {},
+): Promise<NumberedExtent[]> {
+  const awaits = (holders: readonly Pick<Holder, 'peerId' | 'state' | 'slice'>[], needed = 0) =>
+    holders.some(({ state }) => state === 'pending') &&
+    holders.every(({ peerId }) => peerId !== except) &&
+    copiesOn(
+      { coding: { needed } },
+      holders.filter(({ peerId }) => counts(peerId)),
+    ) === 1
+  const group = ({ holders, needed }: ExtentGroup) => awaits(holders, needed)
+  const record = ({ holders, coding }: ExtentRecord) => awaits(holders, coding?.needed)
+  return findExtents(view, { group, record }, options)
+}
+
+interface NumberedExtent {
+  extent: ExtentNumber
+  record: ExtentRecord
+}
+
+interface ExtentSearchOptions extends AbortOptions {
+  index?: Pick<ExtentIndex, 'groups' | 'extentsIn'> | undefined
+}
+
+/** @param chooses with an index, only the records of the chosen groups are read */
+async function findExtents(
+  view: View,
+  chooses: { group(group: ExtentGroup): boolean; record(record: ExtentRecord): boolean },
+  { index, ...options }: ExtentSearchOptions,
+): Promise<NumberedExtent[]> {
+  const found: NumberedExtent[] = []
+  const check = (extent: ExtentNumber, record: ExtentRecord | undefined) => {
+    if (record !== undefined && chooses.record(record)) found.push({ extent, record })
   }
   if (index !== undefined) {
+    const groups = new Set(index.groups().filter(chooses.group))
+    if (groups.size === 0) return found
     const turn = yieldEvery(1024)
-    for (const extent of doubtfulExtents(index, counts)) {
+    for (const extent of index.extentsIn(groups, Number.POSITIVE_INFINITY).sort((a, b) => a - b)) {
       check(extent, extentOf(view, extent))
       await turn()
     }
@@ -217,21 +266,6 @@ export async function unreadableExtents(
     }
   }
   return found
-}
-
-type GroupedExtents = Pick<ExtentIndex, 'groups' | 'extentsIn'>
-
-/** The extents that can't be read from those holders alone that have all of their files. */
-function doubtfulExtents(
-  index: GroupedExtents,
-  counts: (peerId: string) => boolean,
-): ExtentNumber[] {
-  const groups = index.groups().filter(({ holders, needed }) => {
-    const complete = holders.filter(({ peerId, isComplete }) => isComplete && counts(peerId))
-    return !isReadableFrom({ coding: { needed } }, complete)
-  })
-  if (groups.length === 0) return []
-  return index.extentsIn(new Set(groups), Number.POSITIVE_INFINITY).sort((a, b) => a - b)
 }
 
 /** Whether the node must have all blocks of this content. Never true for a segmented or erasure coded file. */

@@ -79,6 +79,15 @@ export async function* tierGroups(view: View, options: AbortOptions): AsyncGener
   }
 }
 
+/** The cold contents that their vaults have lost, or may have. */
+export async function* faultyColdContents(
+  view: View,
+  options: AbortOptions,
+): AsyncGenerator<FileId> {
+  for await (const { sample, contents } of tierGroups(view, options))
+    if (sample.fault !== undefined) for await (const { fileId } of contents()) yield fileId
+}
+
 /**
  * Whether the chosen cold contents are together larger than this. It reads no more records than it takes to tell.
  *

@@ -15,10 +15,10 @@ import {
   coldTotalsOf,
   contentOf,
   type FileId,
+  faultyColdContents,
   isOnlyPast,
   listVaults,
   pathsOf,
-  tierGroups,
   type View,
 } from '../../metadata/index.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
@@ -70,8 +70,7 @@ async function coldSuspects(
 ): Promise<CID[]> {
   const all = [...suspects]
   if (coldTotalsOf(view, vault.name).faulty > 0) {
-    for await (const { sample, contents } of tierGroups(view, options))
-      if (sample.fault !== undefined) for await (const faulty of contents()) all.push(faulty)
+    for await (const fileId of faultyColdContents(view, options)) all.push({ fileId })
   }
   const cids = all
     .filter(({ fileId }) => contentOf(view, fileId)?.vault === vault.name)
