@@ -7,6 +7,7 @@ import { cidOf, digestKey } from '../../src/content/index.js'
 import { Collector, Verifier } from '../../src/healing/index.js'
 import { ChunkLog } from '../../src/store/chunks/chunk-log.js'
 import { LevelChunkStore } from '../../src/store/chunks/level-chunk-store.js'
+import { StallWatch } from '../../src/store/disk/stall-watch.js'
 import { type NewChunk, openMeta, References } from '../../src/store/index.js'
 import { all, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, tempDir } from '../support/temp.js'
@@ -90,11 +91,11 @@ test('a pinned chunk stays if a damaged filter of meta/ hides its count', async 
 })
 
 /** One chunk on the node's own disk, and an empty second disk. */
-async function twoDisks() {
+async function twoDisks(moreMib = 0) {
   const [root, other] = [tempDir(), tempDir()]
   const disks = await openDisks(root)
   const chunk = randomChunk(SIZE_BYTES)
-  await disks.chunks.put([chunk])
+  await disks.chunks.put([chunk, ...Array.from({ length: moreMib }, () => randomChunk(2 ** 20))])
   await disks.add(other, OWNER)
   return { disks, chunk, root, own: join(root, 'disk'), other }
 }
@@ -175,4 +176,24 @@ test('a put that reaches a disk after its retirement has begun goes on to anothe
   await disks.chunks.barrier()
   await all(retiring)
   expect(await disks.chunks.get(chunk.digest)).toBeDefined()
+})
+
+test('retire copies a chunk that leaves the quarantine during a pass', async () => {
+  const { disks, chunk, own } = await twoDisks(10)
+  const endFault = failReads(chunk)
+  await expect(all(disks.retire(own))).rejects.toThrow(/1 chunk on it can't be read/)
+  endFault()
+  const retiring = disks.retire(own)
+  await retiring.next()
+  await disks.chunks.get(chunk.digest)
+  await all(retiring)
+  expect(await disks.chunks.get(chunk.digest)).toBeDefined()
+})
+
+test("retire erases no disk while the other one doesn't answer", async () => {
+  const { other, retiring } = await nearlyRetired()
+  const probe = vi.spyOn(StallWatch.prototype, 'probe')
+  cleanUp(() => probe.mockRestore())
+  probe.mockResolvedValueOnce().mockRejectedValueOnce(new Error('Input/output error'))
+  await expect(all(retiring)).rejects.toThrow(`was not erased: ${other} doesn't answer`)
 })

@@ -16,7 +16,7 @@ const HANG_AFTER_MS = 30_000
 
 export class StallWatch {
   readonly #path: string
-  readonly #hangAfterMs: number
+  readonly hangAfterMs: number
   readonly #clock: MonotonicClock
   /** The oldest first. */
   readonly #running = new Set<{ sinceMs: number }>()
@@ -24,7 +24,7 @@ export class StallWatch {
 
   constructor({ path, hangAfterMs = HANG_AFTER_MS, clock = systemClock }: StallWatchInit) {
     this.#path = path
-    this.#hangAfterMs = hangAfterMs
+    this.hangAfterMs = hangAfterMs
     // A process that was paused has had no chance to see the end of its operations.
     this.#clock = withoutPauses(clock, hangAfterMs / 3)
   }
@@ -55,7 +55,7 @@ export class StallWatch {
   problem(): DpsError | undefined {
     const [oldest] = this.#running
     const stalledMs = oldest === undefined ? 0 : this.#clock.monotonicMs() - oldest.sinceMs
-    if (stalledMs < this.#hangAfterMs) return undefined
+    if (stalledMs < this.hangAfterMs) return undefined
     return new DpsError(
       'UNAVAILABLE',
       `the disk of ${this.#path} hangs: no answer for ${Math.round(stalledMs / 1000)} s`,

@@ -91,7 +91,7 @@ interface Disk {
   downSinceMs: number
   stalls: StallWatch
   /** Set while a check waits for the disk. */
-  looking?: Promise<unknown> | undefined
+  looking?: Promise<{ id: string | undefined }> | undefined
   /** Set until the store of a broken disk is closed. That takes as long as the disk hangs. */
   closing?: Promise<void> | undefined
 }
@@ -346,7 +346,7 @@ export class Disks implements Part {
       }
       const why =
         disk.opened === opened
-          ? "the other disks don't return what was copied to them"
+          ? "other disks have failed, or don't return what was copied to them"
           : 'it has failed'
       throw new DpsError('FAILED_PRECONDITION', `${path} was not erased: ${why}`, {
         hint: 'check the disks: dps-node verify',
@@ -356,13 +356,17 @@ export class Disks implements Part {
     }
   }
 
-  /** Changes when a disk or a volume fails, so that chunks which were read before may be gone. */
-  #faults(): string {
-    return [this.#closings, this.problems().length, this.damagedVolumes().length].join()
+  /** Gets a new element when a disk or a volume fails, so that chunks which were read before may be gone. */
+  #faults(): string[] {
+    const ofDisks = this.#disks.flatMap(({ opened }) => {
+      const faults = [opened?.store.problem()?.code, opened?.store.damagedVolumes().length]
+      return faults.flatMap((fault) => (fault ? `${opened?.id} ${fault}` : []))
+    })
+    return [String(this.#closings), ...ofDisks]
   }
 
-  /** Does nothing, and returns false, if the faults are no longer those from before the last pass, which may take hours. */
-  async #erase(disk: Disk, { store }: Opened, faults: string): Promise<boolean> {
+  /** Does nothing, and returns false, if there are other faults than before the last pass, which may take hours. */
+  async #erase(disk: Disk, { store }: Opened, faults: readonly string[]): Promise<boolean> {
     const path = this.#list.pathOf(disk.listed)
     // The index may lack its chunks.
     const [damage] = store.damagedVolumes()
@@ -370,9 +374,16 @@ export class Disks implements Part {
       const what = `${path} was not erased: ${damage.message}`
       throw new DpsError('FAILED_PRECONDITION', what, { hint: damage.hint! })
     }
-    for (const each of this.#disks)
-      if (each.opened) await this.#closeBroken(each, each.opened, await this.#look(each))
-    if (this.#faults() !== faults) return false
+    for (const each of this.#disks) {
+      if (each.opened === undefined) continue
+      const found = (await this.#look(each)) ?? (await lateAnswer(each))
+      if (found === undefined) {
+        const what = `${path} was not erased: ${this.#list.pathOf(each.listed)} doesn't answer`
+        throw new DpsError('FAILED_PRECONDITION', what, { hint: 'see: dps-node disk ls' })
+      }
+      await this.#closeBroken(each, each.opened, found)
+    }
+    if (this.#faults().some((fault) => !faults.includes(fault))) return false
     await this.#remove(disk)
     await store.stop()
     await eraseDisk(path)
@@ -572,6 +583,11 @@ export interface RetireProgress {
   movedBytes: number
   /** True in the last message: nothing is left on the disk. */
   isEmpty: boolean
+}
+
+/** Waits longer for a look at a disk, because it may be spinning up. */
+function lateAnswer({ looking, stalls }: Disk) {
+  return withDeadline(stalls.hangAfterMs, 'a disk', async () => looking).catch(() => undefined)
 }
 
 function hasNewDamage({ store, lostVolumes }: Opened): boolean {

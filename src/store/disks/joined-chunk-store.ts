@@ -162,10 +162,10 @@ export class JoinedChunkStore implements ChunkStore {
         if (member.unsyncedBytes > UNSYNCED_BYTES_MAX) await this.#sync(member)
         unsynced = this.#remember(member, chunks)
         const results = await member.store.put(chunks, options)
-        // Its retirement may have listed the chunks already.
-        const isLate = !member.takesNew && results.some(({ stored }) => stored)
-        if (this.#members.includes(member) && !isLate) return results
-        throw new DpsError('UNAVAILABLE', 'the disk was removed meanwhile')
+        if (!this.#members.includes(member))
+          throw new DpsError('UNAVAILABLE', 'the disk was removed meanwhile')
+        // A disk that is being retired may have listed its chunks already.
+        if (member.takesNew) return results
       } catch (error) {
         for (const chunk of unsynced) if (--chunk.puts === 0) this.#forget(member, chunk)
         if (!isOfDisk(error)) throw error
@@ -477,7 +477,7 @@ export class JoinedChunkStore implements ChunkStore {
     // The others were collected meanwhile.
     let left = 0
     for await (const { digest } of unreadable.size > 0 ? withQuarantined(disk.store) : []) {
-      if (unreadable.has(digestKey(digest))) left++
+      if (unreadable.delete(digestKey(digest))) left++
     }
     if (left === 0) return
     const what = `the disk was not erased: ${plural(left, 'chunk')} on it can't be read`
@@ -505,9 +505,15 @@ export class JoinedChunkStore implements ChunkStore {
   }
 }
 
+/** A chunk may enter or leave the quarantine during the long listing. */
 async function* withQuarantined(store: ChunkStore): AsyncGenerator<ChunkInfo> {
+  const first = new Set<string>()
+  for await (const info of store.damaged()) {
+    first.add(digestKey(info.digest))
+    yield info
+  }
   yield* store.list()
-  yield* store.damaged()
+  for await (const info of store.damaged()) if (!first.has(digestKey(info.digest))) yield info
 }
 
 function noDisk(): DpsError {
