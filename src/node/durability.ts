@@ -137,7 +137,7 @@ export function durabilityPlane(
     {
       metadata,
       members,
-      reportedLost: metadataParts.reportedLost,
+      lostBy: (other) => reportOf(other)?.lost ?? [],
       cache,
       overview,
       isComplete: async (fileId, options) => {

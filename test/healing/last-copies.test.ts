@@ -26,7 +26,7 @@ function cluster() {
   const components = {
     metadata: { read: async () => state },
     members: () => new Map(['me', 'b', 'c'].map((peerId) => [peerId, { answers: true }])),
-    reportedLost: () => reported,
+    lostBy: (peerId: string) => (peerId === 'b' ? reported : []),
     cache: new CachedContents({ store: new MemoryChunkStore() } as never),
     log: silentLog,
     ...systemTime,
@@ -60,6 +60,9 @@ test('a file that its last holder has lost is kept also on a full disk, unless i
   confirm('b')
   expect(await keeps()).toBe(false)
   const removed = fileId('removed')
-  reported.push(FILE, removed)
+  reported.push(removed)
+  // A report names only some of the losses.
+  expect([await keeps(), await keeps({ isFull: true })]).toEqual([true, false])
+  reported.push(FILE)
   expect([await keeps({ isFull: true }), await keeps({ file: removed })]).toEqual([true, false])
 })

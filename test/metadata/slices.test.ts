@@ -242,7 +242,7 @@ test('slices: a node with a released copy leaves them alone, also if their holde
         onApplied: () => () => {},
       },
       members: () => new Map(members.map((peerId) => [peerId, {} as never])),
-      reportedLost: () => [],
+      lostBy: () => [],
       cache: undefined as never,
       isComplete: async () => true,
       protecting: (work) => work(),

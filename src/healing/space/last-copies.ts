@@ -2,10 +2,11 @@
  * Saves files of which this node has the last bytes by chance: as a cache, or as a whole copy that was released when the
  * file was erasure coded.
  *
- * While a file can't be read from its holders or its vault, or waits for its second copy, the collector frees none of its chunks.
- * If the holders are no longer
- * members, for example after `cluster recover`, and this node has all chunks, it becomes a holder. Then the file gets its
- * copies again like any other.
+ * The collector frees no chunk of a file that can't be read from its holders, or that its vault is known to have lost. Unless
+ * this node needs the space, the same holds while a file waits for its second copy.
+ *
+ * If the holders are no longer members, for example after `cluster recover`, and this node has all chunks, it becomes a holder.
+ * Then the file gets its copies again like any other.
  */
 
 import { createHash } from 'node:crypto'
@@ -40,8 +41,8 @@ import type { CachedContents, ChunkPredicate } from './cached-contents.js'
 export interface LastCopiesComponents extends WorkerComponents {
   metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   members(): ReadonlyMap<string, CopyMember>
-  /** Contents that their last holders have lost. Each member reports only a few. */
-  reportedLost(): readonly FileId[]
+  /** Contents that a member has lost as their last holder. It reports only the first few. */
+  lostBy(peerId: string): readonly FileId[]
   cache: Pick<CachedContents, 'chunksOf'>
   /** Without it, and until it has its index, all extents are read. */
   overview?: Pick<ExtentOverview, 'index'>
@@ -88,19 +89,21 @@ export class LastCopies extends WorkerPart implements Part {
   /**
    * Returns undefined if there are none.
    *
-   * @param options.isFull true if this node needs the space. Then the copies on members that are away count too, and
-   * one copy is enough
+   * @param options.isFull true if this node needs the space. Then the copies on members that are away or have losses
+   * count too, and one copy is enough
    */
   async find({
     isFull,
     ...options
   }: AbortOptions & { isFull: boolean }): Promise<UnreadableFiles | undefined> {
-    const { metadata, cache, overview } = this.#components
+    const { metadata, cache, overview, lostBy } = this.#components
     const view = await metadata.read({ ...options, stale: true })
     const members = this.#components.members()
     const counts = (peerId: string) =>
       peerId === this.#peerId ||
-      (isFull ? members.has(peerId) : members.get(peerId)?.answers === true)
+      (isFull
+        ? members.has(peerId)
+        : members.get(peerId)?.answers === true && lostBy(peerId).length === 0)
     const search = { ...options, index: overview?.index }
     const unreadable = await unreadableExtents(view, counts, search)
     // A holder that lacks one file can be dropped with all the others, before their last copy was read.
@@ -129,8 +132,11 @@ export class LastCopies extends WorkerPart implements Part {
 
   /** The losses that no extent shows: those of vaults, and of last holders. By {@link keyOf}. */
   async #lostContents(view: View, options: AbortOptions): Promise<Set<string>> {
+    const { members, lostBy } = this.#components
     // A report may be older than a purge.
-    const reported = this.#components.reportedLost().filter((fileId) => contentOf(view, fileId))
+    const reported = [...members().keys()]
+      .flatMap(lostBy)
+      .filter((fileId) => contentOf(view, fileId))
     const lost = new Set(reported.map(keyOf))
     for await (const fileId of faultyColdContents(view, options)) lost.add(keyOf(fileId))
     return lost
