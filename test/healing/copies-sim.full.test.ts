@@ -6,7 +6,7 @@
 import { expect, test } from 'vitest'
 import { type Bug, CopiesSimulation } from './copies-simulation.js'
 
-/** For longer runs: `DPS_SIM_SEEDS=1000 npx vitest run test/healing/copies-sim.test.ts` */
+/** For longer runs: `DPS_SIM_SEEDS=1000 npx vitest run test/healing/copies-sim.full.test.ts` */
 const SEEDS = Number(process.env.DPS_SIM_SEEDS ?? 50)
 /** All bugs below are found in fewer. */
 const BUG_SEEDS = 100
