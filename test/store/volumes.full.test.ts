@@ -309,6 +309,25 @@ test('volumes: a disk with a damaged one is not erased, even if its index lacks 
   await expect(all(disks.retire(path))).rejects.toThrow('was not erased')
 })
 
+test('volumes: retire counts no copy in a damaged one, although it can be read', async () => {
+  const [root, other, chunk] = [tempDir(), tempDir(), randomChunk(20_000)]
+  let disks = await openDisks(root)
+  await disks.chunks.put([chunk])
+  await disks.add(other, OWNER)
+  await disks.stop()
+  // Each start writes the chunks of the run before into a table.
+  for (const chunks of [[chunk], [randomChunk(20_000)], []]) {
+    const store = await open(other)
+    await store.put(chunks)
+    await store.stop()
+  }
+  const tables = (await readdir(lastVolume(other))).filter((name) => name.endsWith('.ldb'))
+  await rm(join(lastVolume(other), tables.sort().at(-1)!))
+  disks = await openDisks(root)
+  await all(disks.retire(join(root, 'disk')))
+  expect(await disks.chunks.has([chunk.digest])).toEqual([true])
+})
+
 test('volumes: a damaged one is reported as a loss, so that its chunks are fetched', async () => {
   const root = tempDir()
   const { path } = await filledDisk(join(root, 'disk'))

@@ -450,7 +450,10 @@ export class JoinedChunkStore implements ChunkStore {
       const chunks: NewChunk[] = []
       for (const { digest } of infos) {
         const read = ({ store }: JoinedDisk) => store.get(digest).catch(unlessDamaged)
-        if ((await Promise.all(others().map(read))).some(Boolean)) continue
+        // A damaged volume may still be read, but its chunks count as absent.
+        const has = async (other: JoinedDisk) =>
+          (await read(other)) && (await other.store.has([digest]))[0]
+        if ((await Promise.all(others().map(has))).some(Boolean)) continue
         const chunk = await read(disk)
         if (chunk === undefined) unreadable.add(digestKey(digest))
         else chunks.push({ digest, ...chunk })
