@@ -189,6 +189,7 @@ export {
   type NodeReport,
   REPORTED_DISKS_MAX,
   REPORTED_LINKS_MAX,
+  REPORTED_LOST_MAX,
   REPORTED_PATH_CHARS_MAX,
   type RebuildOutcome,
   readAlertChannels,

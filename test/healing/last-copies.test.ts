@@ -4,7 +4,7 @@ import { systemTime } from '../../src/base/index.js'
 import { cidOfBytes, digestOf } from '../../src/content/index.js'
 import { CachedContents } from '../../src/healing/space/cached-contents.js'
 import { LastCopies } from '../../src/healing/space/last-copies.js'
-import { contentOf, extentOf, type FileId } from '../../src/metadata/index.js'
+import { contentOf, extentOf, type FileId, REPORTED_LOST_MAX } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { fileId, NamespaceState, putText } from '../metadata/namespace-support.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
@@ -61,7 +61,9 @@ test('a file that its last holder has lost is kept also on a full disk, unless i
   expect(await keeps()).toBe(false)
   const removed = fileId('removed')
   reported.push(removed)
-  // A report names only some of the losses.
+  expect(await keeps()).toBe(false)
+  // A full report may leave losses out.
+  while (reported.length < REPORTED_LOST_MAX) reported.push(removed)
   expect([await keeps(), await keeps({ isFull: true })]).toEqual([true, false])
   reported.push(FILE)
   expect([await keeps({ isFull: true }), await keeps({ file: removed })]).toEqual([true, false])

@@ -3,7 +3,7 @@
  * file was erasure coded.
  *
  * The collector frees no chunk of a file that can't be read from its holders, or that its vault is known to have lost. Unless
- * this node needs the space, the same holds while a file waits for its second copy.
+ * this node needs the space, it also keeps the files of an extent that it has left while they wait for their second copy.
  *
  * If the holders are no longer members, for example after `cluster recover`, and this node has all chunks, it becomes a holder.
  * Then the file gets its copies again like any other.
@@ -28,6 +28,7 @@ import {
   faultyColdContents,
   isSlice,
   type Metadata,
+  REPORTED_LOST_MAX,
   segmentedFiles,
   storedAs,
   unreadableExtents,
@@ -89,8 +90,8 @@ export class LastCopies extends WorkerPart implements Part {
   /**
    * Returns undefined if there are none.
    *
-   * @param options.isFull true if this node needs the space. Then the copies on members that are away or have losses
-   * count too, and one copy is enough
+   * @param options.isFull true if this node needs the space. Then the copies on members that are away or may have
+   * unnamed losses count too, and one copy is enough
    */
   async find({
     isFull,
@@ -103,7 +104,7 @@ export class LastCopies extends WorkerPart implements Part {
       peerId === this.#peerId ||
       (isFull
         ? members.has(peerId)
-        : members.get(peerId)?.answers === true && lostBy(peerId).length === 0)
+        : members.get(peerId)?.answers === true && lostBy(peerId).length < REPORTED_LOST_MAX)
     const search = { ...options, index: overview?.index }
     const unreadable = await unreadableExtents(view, counts, search)
     // A holder that lacks one file can be dropped with all the others, before their last copy was read.

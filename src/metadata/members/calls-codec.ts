@@ -397,7 +397,7 @@ export interface LinkReport {
 export const REPORTED_DISKS_MAX = 8
 export const REPORTED_LINKS_MAX = 32
 export const REPORTED_PATH_CHARS_MAX = 100
-const REPORTED_LOST_MAX = 16
+export const REPORTED_LOST_MAX = 16
 const REPORT_LIMITS = {
   lost: REPORTED_LOST_MAX,
   machine: { disks: REPORTED_DISKS_MAX, links: REPORTED_LINKS_MAX },
