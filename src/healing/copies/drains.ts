@@ -125,7 +125,7 @@ function stuck(node: string, leftBytes: number): DpsError {
   const size = `${(leftBytes / 1e6).toFixed(1)} MB`
   return new DpsError(
     'RESOURCE_EXHAUSTED',
-    `${size} are still on ${node}: no other node has room for them, or nobody can send them`,
-    { hint: 'start the nodes that are away, or add a disk; see: dps-node node ls' },
+    `${size} are still on ${node}: no other node has room for them, their erasure code needs more nodes, or nobody can send them`,
+    { hint: 'start the nodes that are away, or add a disk or a node; see: dps-node node ls' },
   )
 }
