@@ -273,6 +273,7 @@ export function durabilityPlane(
     host,
     metadataParts,
     reading: data.vaultReading,
+    records,
     writes: paths.writes,
     copies,
     policies,

@@ -1,7 +1,13 @@
 /** The parts of a node for vaults. Reading comes first, because the data plane uses it. Writing uses the data plane. */
 import type { Part } from '../base/index.js'
 import type { CopiesService, ExtentOverview, Policies } from '../healing/index.js'
-import { DEFAULT_POLICY, listVaults, type VaultRecord } from '../metadata/index.js'
+import {
+  asObserved,
+  DEFAULT_POLICY,
+  listVaults,
+  type NodeRecord,
+  type VaultRecord,
+} from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { pressureOf } from '../placement/index.js'
 import { isOnDriveOf } from '../store/index.js'
@@ -63,6 +69,7 @@ export function vaultReadingParts(
 
 interface VaultWritingInit extends VaultReadingInit {
   reading: ReturnType<typeof vaultReadingParts>
+  records(): readonly NodeRecord[]
   writes: Writes
   copies: Pick<CopiesService, 'health'>
   policies: Pick<Policies, 'show' | 'roomFor'>
@@ -71,8 +78,13 @@ interface VaultWritingInit extends VaultReadingInit {
 
 export function vaultWritingParts(environment: Environment, init: VaultWritingInit) {
   const { settings, peerId, clock, metrics } = environment
-  const { storage, host, metadataParts, reading, writes, copies, policies, overview } = init
-  const { metadata, memberKeys, history, cluster, members, reportedLost, state } = metadataParts
+  const { storage, host, metadataParts, reading, writes, copies, policies, overview, records } =
+    init
+  const { metadata, memberKeys, history, cluster, members, reportedLost } = metadataParts
+  const state = () => {
+    const replica = metadataParts.state()
+    return replica && asObserved(replica, records())
+  }
   const { repositories, meter, client, reads, isConnected, log } = reading
   const isOnOwnDisk = async (folder: string) => {
     const disks = (await storage.disks.list()).filter(({ state }) => state !== 'missing')
@@ -98,6 +110,7 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
   }
   const vaults = new Vaults({
     ...shared,
+    records,
     history,
     store: storage.store,
     writes,

@@ -64,6 +64,17 @@ test('a node whose folder has cold files stays, until the vault has moved', asyn
   expect(await other.ok('cat /files/a')).toBe('only in the vault')
 })
 
+test('cold files count as unavailable also if the quorum has gone with their folder', async () => {
+  const { owner, other } = await start()
+  await owner.cool(1)
+  await other.coldFiles(1)
+  await owner.peer.node.stop()
+  const said = async (command: string) => (await other.run(command)).stdout
+  await expect.poll(() => said('repair ls')).toMatch(/unavailable.*\/files\/a/)
+  for (const command of ['vault status', 'status'])
+    await expect.poll(() => said(command)).toMatch(/only copy of 1 cold file/)
+})
+
 test('a node whose folder has only backups is removed with a warning, and errors lead to the new place', async () => {
   const { owner, other } = await start()
   expect(await other.run('node remove n0')).toMatchObject({

@@ -11,6 +11,7 @@ import {
   entriesInScope,
   type FileId,
   failuresToleratedByPolicy,
+  type Getter,
   holdersOf,
   isInScope,
   isSlice,
@@ -57,6 +58,8 @@ export type UnreadableContent = Pick<EndangeredFile, 'away'> & { error: DpsError
 
 export interface EndangeredInput {
   view: View
+  /** Also knows who is away while there is no leader. @default view */
+  observed?: Getter
   members: ReadonlyMap<string, CopyMember>
   /** Contents that their last holder has reported as lost, although the state says that it has them. */
   lost: readonly FileId[]
@@ -185,7 +188,10 @@ export function whyUnreadable(
   return { away, error: new DpsError('UNAVAILABLE', what, { hint }) }
 }
 
-function judgeOf({ view, members, lost, rebuild }: EndangeredInput, policyOf: PolicyLookup) {
+function judgeOf(
+  { view, observed = view, members, lost, rebuild }: EndangeredInput,
+  policyOf: PolicyLookup,
+) {
   const keyOf = (fileId: FileId) => Buffer.from(fileId).toString('latin1')
   const reported = new Set(lost.map(keyOf))
   const vaults = listVaults(view)
@@ -207,7 +213,7 @@ function judgeOf({ view, members, lost, rebuild }: EndangeredInput, policyOf: Po
   }
   return (fileId: FileId, policy: string) => {
     const local = stateOf(fileId, policy)
-    const cold = local === 'lost' ? undefined : coldStateOf(view, fileId, vaults)
+    const cold = local === 'lost' ? undefined : coldStateOf(observed, fileId, vaults)
     const { state, vault } = cold ?? { state: local, vault: undefined }
     if (state === undefined) return undefined
     const away = holdersOf(view, fileId).filter((peerId) => members.has(peerId) && !answers(peerId))

@@ -2,6 +2,7 @@
 import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import {
+  asObserved,
   type ClusterMember,
   coldHealthOf,
   coldStateOf,
@@ -111,7 +112,8 @@ export class CopiesService {
       ),
     })
     const state = this.#components.state()
-    return state === undefined ? health : withColdFiles(health, coldHealthOf(state))
+    if (state === undefined) return health
+    return withColdFiles(health, coldHealthOf(asObserved(state, this.#components.records())))
   }
 
   /**
@@ -185,6 +187,7 @@ export class CopiesService {
     const lost = this.#losses().flatMap(({ lost }) => lost)
     return {
       view,
+      observed: asObserved(view, this.#components.records()),
       members: members(),
       lost,
       rebuild: this.#rebuild(),

@@ -1,5 +1,7 @@
 /** Decides which members answer while no leader records it. Pure. */
 import type { NodeRecord } from '../../wire/state/types.js'
+import { type Getter, StateValue } from '../machine/index.js'
+import { NODE_RECORDS, nodeKey } from '../members/index.js'
 
 export interface PresenceInput {
   /** The peer id of this node. */
@@ -39,4 +41,12 @@ export function recordsWithoutLeader(
     const stateSinceMs = Math.round(seenMs / SEEN_STEP_MS) * SEEN_STEP_MS
     return { ...record, state: 'offline', stateSinceMs }
   })
+}
+
+/** The state with the records of {@link recordsWithoutLeader}. Only for what people are told, never for decisions. */
+export function asObserved(state: Getter, records: readonly NodeRecord[]): Getter {
+  const nodes = new Map(
+    records.map((each) => [nodeKey(each.peerId), StateValue.ofRecord(each, NODE_RECORDS)]),
+  )
+  return { get: (key) => nodes.get(key) ?? state.get(key) }
 }

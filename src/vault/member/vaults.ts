@@ -13,11 +13,13 @@ import {
 } from '../../base/index.js'
 import type { Alert, WatchedVault } from '../../healing/index.js'
 import {
+  asObserved,
   type Getter,
   isInS3,
   isLeading,
   listVaults,
   type Metadata,
+  type NodeRecord,
   type ReadOptions,
   readNode,
   VAULTS_KEY,
@@ -43,6 +45,8 @@ export interface VaultsComponents extends VaultWriterComponents {
   repositories: Pick<Repositories, 'of' | 'loginOf' | 'keepOnly' | 'snapshotsOf'>
   reads: Pick<VaultReads, 'onFailure'>
   meter: Pick<TrafficMeter, 'total'>
+  /** The nodes as this one observes them. */
+  records(): readonly NodeRecord[]
   /** Undefined without a network. */
   client: Pick<WriterClient, 'run' | 'activity' | 'snapshots'> | undefined
 }
@@ -108,8 +112,8 @@ export class Vaults implements Part {
   }
 
   async list(options: ReadOptions = {}): Promise<VaultInfo[]> {
-    const { metadata, clock, meter } = this.#components
-    const view = await metadata.read(options)
+    const { metadata, clock, meter, records } = this.#components
+    const view = asObserved(await metadata.read(options), records())
     const describe = async (vault: VaultRecord): Promise<VaultInfo> => {
       const { location, endpoint, paths, limitBytesPerSecond, lockMs, isReadOnly } = vault.settings
       const { lockedUntilMs, snapshots, newest } = vault.state
