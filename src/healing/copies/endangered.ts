@@ -162,7 +162,7 @@ export function whyUnreadable(
   const { view, rebuild, withBadDisk = [] } = input
   // Readers of slices try other slices.
   if (contentOf(view, fileId) === undefined || isSlice(view, fileId)) return undefined
-  const found = judgeOf(input, policiesOf(view))(fileId, '')
+  const found = judgeOf({ ...input, observed: input.view }, policiesOf(view))(fileId, '')
   // Readers of a cold file always ask the vaults, which may be back.
   if (found === undefined || found.state === 'at-risk' || found.vault) return undefined
   const { state, away, awayNames } = found

@@ -43,7 +43,7 @@ export function recordsWithoutLeader(
   })
 }
 
-/** The state with the records of {@link recordsWithoutLeader}. Only for what people are told, never for decisions. */
+/** The state with the records of {@link recordsWithoutLeader}. For the health, and never for a command of the cluster. */
 export function asObserved(state: Getter, records: readonly NodeRecord[]): Getter {
   const nodes = new Map(
     records.map((each) => [nodeKey(each.peerId), StateValue.ofRecord(each, NODE_RECORDS)]),
