@@ -178,6 +178,26 @@ test('a put that reaches a disk after its retirement has begun goes on to anothe
   expect(await disks.chunks.get(chunk.digest)).toBeDefined()
 })
 
+test('retire copies the chunk of a late put that has failed, because lookups find it', async () => {
+  const [root, chunk] = [tempDir(), randomChunk(SIZE_BYTES)]
+  const disks = await openDisks(root)
+  disks.chunks.hasSeveral = true
+  const retiring = disks.retire(join(root, 'disk'))
+  const caller = new AbortController()
+  const put = vi.spyOn(LevelChunkStore.prototype, 'put')
+  put.mockImplementation(async function (this: LevelChunkStore, ...args) {
+    put.mockRestore()
+    await disks.add(tempDir(), OWNER)
+    await retiring.next()
+    return this.put(...args).finally(() => caller.abort())
+  })
+  await expect(disks.chunks.put([chunk], { signal: caller.signal })).rejects.toThrow()
+  expect(await disks.chunks.has([chunk.digest])).toEqual([true])
+  await disks.chunks.barrier()
+  await all(retiring)
+  expect(await disks.chunks.get(chunk.digest)).toBeDefined()
+})
+
 test('retire copies a chunk that leaves the quarantine during a pass', async () => {
   const { disks, chunk, own } = await twoDisks(10)
   const endFault = failReads(chunk)

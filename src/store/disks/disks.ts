@@ -332,6 +332,7 @@ export class Disks implements Part {
     try {
       for (let passes = 0; passes < RETIRE_PASSES_MAX && disk.opened === opened; passes++) {
         const before = { movedBytes, faults: this.#faults() }
+        opened.hasLatePut = false
         for await (const bytes of this.chunks.copyFrom(opened, options)) {
           movedBytes += bytes
           yield { path, movedBytes, isEmpty: false }
@@ -365,8 +366,9 @@ export class Disks implements Part {
     return [String(this.#closings), ...ofDisks]
   }
 
-  /** Does nothing, and returns false, if there are other faults than before the last pass, which may take hours. */
-  async #erase(disk: Disk, { store }: Opened, faults: readonly string[]): Promise<boolean> {
+  /** Does nothing, and returns false, if a fault or a late put has come since the last pass began, maybe hours ago. */
+  async #erase(disk: Disk, opened: Opened, faults: readonly string[]): Promise<boolean> {
+    const { store } = opened
     const path = this.#list.pathOf(disk.listed)
     // The index may lack its chunks.
     const [damage] = store.damagedVolumes()
@@ -383,7 +385,7 @@ export class Disks implements Part {
       }
       await this.#closeBroken(each, each.opened, found)
     }
-    if (this.#faults().some((fault) => !faults.includes(fault))) return false
+    if (opened.hasLatePut || this.#faults().some((fault) => !faults.includes(fault))) return false
     await this.#remove(disk)
     await store.stop()
     await eraseDisk(path)

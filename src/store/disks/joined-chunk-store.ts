@@ -37,6 +37,8 @@ export interface JoinedDisk {
   store: ChunkStore & { problem(): DpsError | undefined }
   /** Whether new chunks may be stored there. */
   takesNew: boolean
+  /** Set when a put of new chunks ends there although it takes none. Lookups find them, also if that put fails. */
+  hasLatePut?: boolean
 }
 
 /** Lets puts wait while room is being made. */
@@ -171,6 +173,8 @@ export class JoinedChunkStore implements ChunkStore {
         if (!isOfDisk(error)) throw error
         failure ??= error
         if (this.#run?.member === member) this.#run = undefined
+      } finally {
+        if (!member.takesNew && member !== place) member.hasLatePut = true
       }
       member = await this.#target(bytes, tried)
     }
