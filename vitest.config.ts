@@ -1,6 +1,7 @@
 /**
- * The path of a test file decides where it runs (docs/internals/hacking.md#tests). `npm test` runs the projects `quick:*`, and
- * `npm run test:full` also `full:*`. Two projects have commands of their own: `npm run test:clients` needs a network,
+ * The path of a test file decides where it runs (docs/internals/hacking.md#tests). `npm test` runs the projects `quick:*`
+ * without their slow tests, and `npm run test:full` all of `quick:*` and `full:*`.
+ * Two projects have commands of their own: `npm run test:clients` needs a network,
  * and `npm run test:bugs` takes long and tests only the simulators.
  */
 import { availableParallelism } from 'node:os'
@@ -20,6 +21,9 @@ const OWN_PROJECTS = tests('{smoke,integration,interop,web,clients,sim/bugs}')
 /** Long trials with real processes. `.ci/run` skips them on a machine that is too slow for all tests. */
 const LONG = { name: 'long', ...(process.env.DPS_TEST_LONG === 'off' && { skip: true }) }
 
+/** Single tests in the projects `quick:*` that take seconds. `npm test` leaves them to `npm run test:slow`. */
+const SLOW = { name: 'slow' }
+
 // Limits of time only end a test that hangs. They are far above what a busy machine needs.
 const common = {
   setupFiles: ['test/support/setup.ts'],
@@ -34,6 +38,7 @@ const common = {
 /** The quick tests find no other program, also on a machine that has it. Only `ensureBuilt` does. */
 const quick = {
   ...common,
+  tags: [SLOW],
   env: { PATH: '', DPS_TEST_BUILD_PATH: process.env.PATH ?? '' },
   testTimeout: 300_000,
 }

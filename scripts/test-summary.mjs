@@ -17,9 +17,16 @@ export default class TestSummary {
 
   onTestRunEnd(files, unhandledErrors) {
     const testsThat = (state) => files.flatMap((file) => [...file.children.allTests(state)])
-    const skipped = testsThat('skipped')
+    const { tagsFilter = [], testNamePattern } = this.vitest.config
+    const isSelected = (test) => tagsFilter.every((filter) => matches(filter, test.tags))
+    const skipped = testsThat('skipped').filter(isSelected)
     // Tests that `-t` leaves out count as skipped too.
-    if (skipped.length > 0 && !this.vitest.config.testNamePattern) printSkipped(skipped)
+    if (skipped.length > 0 && !testNamePattern) printSkipped(skipped)
+    const slow = testsThat('skipped').filter(
+      (test) => test.tags.includes('slow') && !isSelected(test),
+    )
+    if (slow.length > 0)
+      console.log(`Slow tests left out: ${slow.length}. Run them with: npm run test:slow\n`)
     const { DPS_TEST_COUNTS: path } = process.env
     if (path === undefined) return
     const slowest = slowestOf(files)
@@ -29,6 +36,12 @@ export default class TestSummary {
     const failed = testsThat('failed').length + broken.length + unhandledErrors.length
     writeFileSync(path, `${testsThat('passed').length} ${failed} ${skipped.length}\n${slowest}\n`)
   }
+}
+
+/** Knows the filters `TAG` and `not TAG`. Any other expression matches, so that no skipped test is hidden. */
+function matches(filter, tags) {
+  const [, not, tag] = /^(not )?(\w+)$/.exec(filter) ?? []
+  return tag === undefined || tags.includes(tag) === (not === undefined)
 }
 
 function printSkipped(tests) {

@@ -42,5 +42,7 @@ jobs:
           cache: npm
       - run: npm ci
       - run: npm test
+      - run: npm run test:slow
+        if: ${{ !cancelled() }}
       - run: node scripts/try-package.mjs
         if: ${{ !cancelled() }}

@@ -48,7 +48,7 @@ async function problemOf(path: string, bytes: Uint8Array): Promise<string | unde
   }
 }
 
-test('an exported history: every flipped byte is found and named', async () => {
+test('an exported history: every flipped byte is found and named', { tags: 'slow' }, async () => {
   const path = join(await tempDir(), 'history.jsonl')
   const bytes = Buffer.from(exported())
   expect(await problemOf(path, bytes)).toBeUndefined()

@@ -749,6 +749,7 @@ describe('publish', () => {
   // Other systems allow only shorter targets.
   test.runIf(process.platform === 'linux')(
     'publish: a folder that is too large for one request is refused before any upload',
+    { tags: 'slow' },
     async () => {
       const files: Partial<ContentFiles> = {
         // biome-ignore lint/correctness/useYield: it fails before the first event

@@ -15,7 +15,7 @@ async function drive() {
   return { cli, namespace, output: async (...args: string[]) => (await cli(args)).stdout }
 }
 
-test('find lists all matches below a folder', async () => {
+test('find lists all matches below a folder', { tags: 'slow' }, async () => {
   const { cli, output, namespace } = await drive()
   expect(await output('find', '*.pdf')).toBe('/a.pdf\n/docs/old/c.pdf\n')
   expect(await output('find', '*.pdf', '--limit', '1')).toBe('/a.pdf\n')

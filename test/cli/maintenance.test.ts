@@ -25,7 +25,9 @@ test.each([['reset'], ['cluster', 'join', '-']])(
   },
 )
 
-test('reset: names what exists only here, and deletes nothing without a confirmation', async () => {
+test('reset: names what exists only here, and deletes nothing without a confirmation', {
+  tags: 'slow',
+}, async () => {
   const dataDir = await tempDir()
   const run = (argv: string[], options = {}) => cli([...argv, '--data-dir', dataDir], options)
   const file = join(await tempDir(), 'diary.txt')

@@ -369,7 +369,9 @@ test('`log` shows changes, problems and halts, and escapes hostile names', async
   expect(await json('log', '--limit', '1')).toMatchObject([{ event: 'state', state: 'stopped' }])
 })
 
-test('`trash restore` replaces nothing and follows no symlink, and `trash empty` asks about unsent bytes', async () => {
+test('`trash restore` replaces nothing and follows no symlink, and `trash empty` asks about unsent bytes', {
+  tags: 'slow',
+}, async () => {
   const { home, local, remote, sync, ok, json, put } = start({ plan: 'first', 'in/old': 'old' })
   await ok('add', 'docs', remote)
   await ok('run')

@@ -96,7 +96,9 @@ const edits = fc.array(
   { minLength: 1, maxLength: 12 },
 )
 
-test('compose: after any edits, the file equals a byte array that was edited the same way', async () => {
+test('compose: after any edits, the file equals a byte array that was edited the same way', {
+  tags: 'slow',
+}, async () => {
   await fc.assert(
     fc.asyncProperty(fc.nat(2 * MIB), edits, async (length, list) => {
       const store = new Store()

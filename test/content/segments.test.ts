@@ -101,7 +101,9 @@ const edits = fc.array(
   { minLength: 1, maxLength: 4 },
 )
 
-test('segments: after any edits, each chunk is in the segment of its range, and each manifest is listed', async () => {
+test('segments: after any edits, each chunk is in the segment of its range, and each manifest is listed', {
+  tags: 'slow',
+}, async () => {
   const property = fc.asyncProperty(edits, async (list) => {
     const store = new Store()
     const base = await write(store, await store.base(CHUNKS), [])

@@ -103,7 +103,7 @@ test('small trees: every range of a file of three levels', async () => {
   }
 })
 
-test('small trees: directories of few and many entries', async () => {
+test('small trees: directories of few and many entries', { tags: 'slow' }, async () => {
   const empty = cidOf('manifest', digestNo(1))
   const name = (i: number) => String(i).padStart(4, '0')
   for (const count of COUNTS) {

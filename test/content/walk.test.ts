@@ -264,7 +264,9 @@ async function wideDirectory(count: number, nameBytes: number, blocks: Blocks) {
   return { names, ...(await builder.finish()) }
 }
 
-test('walk: a wide directory is split, listed in order, and resumed after a name', async () => {
+test('walk: a wide directory is split, listed in order, and resumed after a name', {
+  tags: 'slow',
+}, async () => {
   for (const [count, nameBytes] of [
     [40_000, 8],
     [6_000, 1024],
@@ -432,7 +434,9 @@ test('tree: directories that are nested too deep are refused', async () => {
   expect(error.message).toMatch(/too deep/)
 })
 
-test('walk folder: nested directories with large manifests are refused before they fill memory', async () => {
+test('walk folder: nested directories with large manifests are refused before they fill memory', {
+  tags: 'slow',
+}, async () => {
   const blocks = new Blocks()
   const empty = await new DirectoryTreeBuilder(blocks.emit).finish()
   let below: { cid: CID; sizeBytes: number } = { cid: empty.cid, sizeBytes: 0 }

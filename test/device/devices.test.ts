@@ -180,7 +180,7 @@ test('only a device reaches the API over libp2p, never as this machine, and with
   expect(await answerTo(second(), '/live')).toBe('')
 })
 
-test('each member shows what a device reports', async () => {
+test('each member shows what a device reports', { tags: 'slow' }, async () => {
   const [a, b] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const dataDir = tempDir()
   await (await DataDir.open(dataDir, { create: true })).close()

@@ -62,7 +62,9 @@ async function cluster() {
   return { a, b, nodes, find }
 }
 
-test('link: leaves a node that has lost its quorum, and ends the calls that wait there', async () => {
+test('link: leaves a node that has lost its quorum, and ends the calls that wait there', {
+  tags: 'slow',
+}, async () => {
   const { a, nodes } = await cluster()
   const dataDir = tempDir()
   const file = { id, name: 'laptop', token, clusterId: 'c', nodes: nodes.slice(0, 1) }

@@ -262,7 +262,9 @@ test('the object before a marker returns if the marker and the later object are 
   await worker.stop()
 })
 
-test('after any changes, removing a version keeps the other objects with ids, and all can be removed', async () => {
+test('after any changes, removing a version keeps the other objects with ids, and all can be removed', {
+  tags: 'slow',
+}, async () => {
   const { buckets, put, keys, worker } = await start()
   const { versions } = buckets
   const withIds = (all: readonly ObjectVersion[]) =>

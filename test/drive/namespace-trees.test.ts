@@ -113,7 +113,9 @@ test('put -r: a put for a certain version fails if the folder has another one', 
   await expect(put(version)).rejects.toMatchObject({ code: 'ABORTED' })
 })
 
-test('put -r: many links with long targets are split into commands of allowed size', async () => {
+test('put -r: many links with long targets are split into commands of allowed size', {
+  tags: 'slow',
+}, async () => {
   const metadata = new SoloMetadata()
   const node = await (await NamespaceWorld.create(metadata)).start()
   const folder = await tree()

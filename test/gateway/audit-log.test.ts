@@ -14,7 +14,9 @@ async function linesOf({ client }: LocalPeer, filter = {}): Promise<string[]> {
     )
 }
 
-test('every member shows each change of rights once, with its person and node, and no secret', async () => {
+test('every member shows each change of rights once, with its person and node, and no secret', {
+  tags: 'slow',
+}, async () => {
   const [first, second] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const { access, namespace, s3, cluster, versions } = second.client
   await namespace.mkdir({ path: '/photos' })

@@ -171,7 +171,7 @@ test('the requests of the Android app: it checks the server, and continues an up
   expect(trash.flatMap(({ versions }) => versions)).toEqual([])
 })
 
-test('damaged, incomplete and outdated uploads replace nothing', async () => {
+test('damaged, incomplete and outdated uploads replace nothing', { tags: 'slow' }, async () => {
   const app = await appFor('/checks')
   const destination = `${FILES}/checks/a`
   const sum = (text: string, type = 'SHA256') => ({ 'oc-checksum': `${type}:${hash(type, text)}` })

@@ -80,7 +80,9 @@ describe('the sender of a request', () => {
   })
 })
 
-test('a stranger behind the proxy locks out nobody, and the audit log has both addresses', async () => {
+test('a stranger behind the proxy locks out nobody, and the audit log has both addresses', {
+  tags: 'slow',
+}, async () => {
   const { node, client } = await startPeer('a', BEHIND)
   const password = 'the right password'
   await client.access.setUser({ name: 'ann', isNew: true, role: 'writer', password })

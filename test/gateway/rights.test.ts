@@ -494,7 +494,9 @@ test('the open session and the running calls of a removed user end', async () =>
   expect(await codeOf(() => client.access.whoAmI({}))).toBe('UNAUTHENTICATED')
 })
 
-test('1,000 failed logins cost the node only a few checks of a password', async () => {
+test('1,000 failed logins cost the node only a few checks of a password', {
+  tags: 'slow',
+}, async () => {
   const { people } = everybody()
   const { url } = await startApi({ people })
   const body = JSON.stringify({ user: 'admin', password: 'a wrong password' })

@@ -88,7 +88,9 @@ test('a lock on one node holds on all, and for everything in the folder', async 
   expect((await send('PUT', '/locked/a', { body: 'three' })).status).toBe(204)
 })
 
-test('locks end when their holder may no longer write, and those of others stay', async () => {
+test('locks end when their holder may no longer write, and those of others stay', {
+  tags: 'slow',
+}, async () => {
   const { client, node } = peers[0]!
   const password = 'correct horse battery'
   const body =
@@ -178,7 +180,9 @@ test('a folder is listed although a program has written something else as proper
   }
 })
 
-test('after too many guesses the right password is refused too, but not from a known address', async () => {
+test('after too many guesses the right password is refused too, but not from a known address', {
+  tags: 'slow',
+}, async () => {
   const password = 'correct horse staple'
   await peers[0]!.client.access.setUser({ name: 'bea', isNew: true, password, role: 'reader' })
   const status = (localAddress: string, guess: string) =>

@@ -54,7 +54,9 @@ test('collect: two concurrent runs both end, and count each chunk once', async (
   expect(chunks.sort()).toEqual([0, 1])
 })
 
-test('collect: a caller that leaves early stops the run, and the next one works', async () => {
+test('collect: a caller that leaves early stops the run, and the next one works', {
+  tags: 'slow',
+}, async () => {
   const { store, collector } = await world()
   for (let i = 0; i < 9000; i++) await store.put([newChunk(Buffer.from(`x ${i}`))])
   for await (const event of collector.collect()) {

@@ -52,7 +52,9 @@ async function sliced() {
   return { it, slice: cidOfBytes(record().coding!.slices[slice!]!), extent, record, isConfirmed }
 }
 
-test('each damaged block of a slice is replaced, whether or not another node has it', async () => {
+test('each damaged block of a slice is replaced, whether or not another node has it', {
+  tags: 'slow',
+}, async () => {
   const { it, slice, isConfirmed } = await sliced()
   const { store } = it
   const isHere = async (digest: Digest) => (await store.has([digest]))[0]

@@ -368,7 +368,9 @@ describe('no garbage stays, and no file goes,', () => {
   })
 })
 
-test('a full disk frees much garbage in parts, so that the groups stay small', async () => {
+test('a full disk frees much garbage in parts, so that the groups stay small', {
+  tags: 'slow',
+}, async () => {
   const store = new MemoryChunkStore()
   const meta = await openMeta(tempDir())
   cleanUp(() => meta.close())

@@ -183,7 +183,9 @@ test('space: new files are no garbage when a full disk keeps them from being cou
   expect(await chunksUsed()).toEqual({ filesBytes: 5, versionsBytes: 3, garbageBytes: 1 })
 })
 
-test('space: a large past is read again only after a large change, also after a restart', async () => {
+test('space: a large past is read again only after a large change, also after a restart', {
+  tags: 'slow',
+}, async () => {
   const { namespace, references, placementSync, ofMeter, put } = await setUp()
   const remove = async (folder: string, files: number) => {
     await namespace.mkdir(folder, {})

@@ -91,7 +91,9 @@ test('routine changes displace only routine entries of the same account and node
   expect(ids.slice(0, 4)).toEqual(['ofnoor00', 'elsewhere', 'backdoor', 'flooding0'])
 })
 
-test('an admin is refused before a flood displaces a recent entry, and other admins go on', () => {
+test('an admin is refused before a flood displaces a recent entry, and other admins go on', {
+  tags: 'slow',
+}, () => {
   const { state, execute, entries } = emptyState()
   execute({ type: 'setUser', name: 'friend', isNew: true, role: 'admin' }, by('thief'))
   const demote: Command = { type: 'setUser', name: 'friend', isNew: false, role: 'reader' }

@@ -308,7 +308,7 @@ describe('the next step', () => {
   })
 })
 
-test('steps: always end, and keep a majority that answers', () => {
+test('steps: always end, and keep a majority that answers', { tags: 'slow' }, () => {
   const node = (peerId: string) =>
     fc.record({
       peerId: fc.constant(peerId),

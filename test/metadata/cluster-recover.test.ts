@@ -94,7 +94,7 @@ test('recovery: warns about possible losses and unacknowledged entries', async (
   expect(warnings.join('\n')).toContain('2 changes that may never have been acknowledged')
 })
 
-test('recovery: applies the whole log, and leaves one voter', async () => {
+test('recovery: applies the whole log, and leaves one voter', { tags: 'slow' }, async () => {
   const cluster = new LocalCluster(3)
   await cluster.startAll()
   const leader = await cluster.leader()

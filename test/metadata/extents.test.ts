@@ -109,7 +109,9 @@ describe('extents: which files share one', () => {
     expect(extentAt(state, 'e')).toBe(extentAt(state, 'b'))
   })
 
-  test('large files of a removed folder go in several commands, so that each one is short', () => {
+  test('large files of a removed folder go in several commands, so that each one is short', {
+    tags: 'slow',
+  }, () => {
     const state = new NamespaceState()
     const { transactionId } = state.run({ type: 'openTransaction', holder: A, ttlMs: 1000 })
     const items = ['a', 'b', 'c'].map((name): PutItem => {

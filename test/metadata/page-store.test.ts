@@ -172,7 +172,9 @@ test('page store: pages that no version needs are deleted', async () => {
   expect(await pagesIn(path)).toHaveLength(pages.length)
 })
 
-test('page store: versions can be inserted between others, and all stay whole', async () => {
+test('page store: versions can be inserted between others, and all stay whole', {
+  tags: 'slow',
+}, async () => {
   for (const seed of seeds(6)) {
     const random = generator(seed)
     const all: { root: PageName; pages: Map<PageName, Uint8Array>; state: State }[] = []

@@ -140,7 +140,7 @@ describe('notes for undo', () => {
   const mkdir = (state: NamespaceState, path: string) =>
     state.run({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: true })
 
-  test('one command can add any number of entries', () => {
+  test('one command can add any number of entries', { tags: 'slow' }, () => {
     const state = new NamespaceState()
     mkdir(state, `/${'x'.repeat(255)}`.repeat(1000))
     expect(notes(state)).toBe(2)

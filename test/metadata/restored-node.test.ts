@@ -83,7 +83,9 @@ test('a disk image is noticed once by a client that may change all files, or an 
   })
 })
 
-test('a copied follower changes nothing, and a recovery tells which versions are still valid', async () => {
+test('a copied follower changes nothing, and a recovery tells which versions are still valid', {
+  tags: 'slow',
+}, async () => {
   const [leader, follower] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   await leader.client.cluster.demote({ peer: 'n1' })
   const before = await identityOf(leader)

@@ -47,7 +47,9 @@ test.each([
   },
 )
 
-test('scrubbing: only a replica whose cluster can do without it gives up a table with a bad sector', async () => {
+test('scrubbing: only a replica whose cluster can do without it gives up a table with a bad sector', {
+  tags: 'slow',
+}, async () => {
   const nodes = new LocalNodes()
   const a = await nodes.start('a')
   for (const name of ['b', 'c']) {

@@ -45,7 +45,7 @@ test('the largest entry fits into a row', () => {
   expect(() => checkRow([bytesOfKey(entryKey(1, 'k'.repeat(KEY_BYTES_MAX))), value])).not.toThrow()
 })
 
-test('long keys, tags, symlinks and lists of folders are sealed', async () => {
+test('long keys, tags, symlinks and lists of folders are sealed', { tags: 'slow' }, async () => {
   const { client } = await startPeer('rows')
   const s3 = new S3Client(await client.s3.createKey({}))
   const key = 'k'.repeat(KEY_BYTES_MAX)

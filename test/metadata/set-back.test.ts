@@ -18,7 +18,9 @@ async function has({ metadata }: LocalNode, path: string, stale = false): Promis
   }
 }
 
-test('set back: the member that a restored majority has left behind keeps its past, and can continue it', async () => {
+test('set back: the member that a restored majority has left behind keeps its past, and can continue it', {
+  tags: 'slow',
+}, async () => {
   const nodes = new LocalNodes({ keepLogBytes: 500 })
   const ids = ['nodeA', 'nodeB', 'nodeC']
   const first = await Promise.all(ids.map((id) => nodes.start(id)))

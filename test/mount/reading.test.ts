@@ -85,7 +85,9 @@ function folderOf(count: number) {
   return { tree, limits, list }
 }
 
-test('mount: a folder of a million entries is listed in pages, with a limited number of inodes', async () => {
+test('mount: a folder of a million entries is listed in pages, with a limited number of inodes', {
+  tags: 'slow',
+}, async () => {
   const { tree, limits, list } = folderOf(1_000_000)
   let inOrder = 0
   let all = 0

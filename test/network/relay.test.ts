@@ -133,7 +133,9 @@ test('relay: passes on the last bytes of a sender that has finished while it was
   expect(received).toBe(1000)
 })
 
-test('relay: a direct connection takes over when it becomes possible, and no call fails', async () => {
+test('relay: a direct connection takes over when it becomes possible, and no call fails', {
+  tags: 'slow',
+}, async () => {
   const { a, b } = await apart()
   let answer = () => {}
   const mayAnswer = new Promise<void>((resolve) => {

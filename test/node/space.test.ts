@@ -9,7 +9,9 @@ import { startPeer, startPeers } from '../support/nodes.js'
 import { partsOf, put, spaceOf } from '../support/space.js'
 import { eventually, tempDir } from '../support/temp.js'
 
-test('space: a full node refuses writes, says what takes the space, and has room after the advised command', async () => {
+test('space: a full node refuses writes, says what takes the space, and has room after the advised command', {
+  tags: 'slow',
+}, async () => {
   const { client, dataDir } = await startPeer('a', { 'store.capacity': 64 * MIB })
   for (const seed of [1, 2, 3]) await put(client, '/f', 20, seed)
   await expect.poll(() => spaceOf(client)).toEqual({ filesBytes: 20, versionsBytes: 40 })
@@ -39,7 +41,9 @@ test('space: a full node refuses writes, says what takes the space, and has room
   await put(client, '/f', 20, 4)
 })
 
-test('space: a file that was read through a node is cache there, and garbage on all nodes once it is deleted', async () => {
+test('space: a file that was read through a node is cache there, and garbage on all nodes once it is deleted', {
+  tags: 'slow',
+}, async () => {
   const peers = await startPeers(2)
   const [holder, reader] = peers.map(({ client }) => client) as [ApiClient, ApiClient]
   await put(holder, '/f', 3, 1, { policy: '1-copies' })

@@ -33,6 +33,11 @@ test('suites: each file with tests runs once: in npm test, in the rest, or by a 
   expect([...quick, ...others].sort()).toEqual(withTests.sort())
 })
 
+test('suites: npm run test:slow selects just what npm test leaves out', () => {
+  const { scripts } = JSON.parse(read(join(ROOT, 'package.json')))
+  expect(scripts.test).toBe(scripts['test:slow'].replace(/ slow$/, ' "not slow"'))
+})
+
 test('suites: a test that needs root is not in npm test, but in a file *.full.test.ts', () => {
   const needsRoot = /support\/(small-disk|hosts|homes|mounts|containers)\.js'/
   expect(quick.filter((path) => needsRoot.test(read(path)))).toEqual([])

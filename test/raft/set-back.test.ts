@@ -205,7 +205,9 @@ test('invalid messages are ignored and named', () => {
   expect(raft.status()).toEqual(before)
 })
 
-test('diverged: a restored majority always gets a leader again, whichever terms it repeats', () => {
+test('diverged: a restored majority always gets a leader again, whichever terms it repeats', {
+  tags: 'slow',
+}, () => {
   for (let seed = 1; seed <= 250; seed++) {
     const random = new Rng(seed, 'fork')
     const ids = ['a', 'b', 'c', 'd', 'e'].slice(0, random.pick([3, 3, 5]))

@@ -49,7 +49,9 @@ function below(at: Member, protocol: string): MessageStream[] {
   return connections.map((each) => (each as unknown as { maConn: MessageStream }).maConn)
 }
 
-test('transport: messages arrive while bulk data blocks the ordinary connection', async () => {
+test('transport: messages arrive while bulk data blocks the ordinary connection', {
+  tags: 'slow',
+}, async () => {
   const [a, b] = [await startMember(), await startMember()]
   connect(a, b)
   await a.host.host.learn(b.host.host.peerId, [b.host.addr])

@@ -135,7 +135,9 @@ test('publish: a folder keeps names, nesting, empty files and symlinks; the root
   expect(await references.pinOf(parseCid(root))).toBeDefined()
 })
 
-test('publish: many small files are read together, and get the file_ids that they have alone', async () => {
+test('publish: many small files are read together, and get the file_ids that they have alone', {
+  tags: 'slow',
+}, async () => {
   const folder = await tempFolder()
   const names = Array.from({ length: 300 }, (_, n) => `${n}`.padStart(3, '0'))
   const contents = names.map((_, n) => randomBytes(n === 7 ? 40 * KIB : 100 * n))

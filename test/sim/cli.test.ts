@@ -9,7 +9,9 @@ import { ROOT } from './bundle.js'
 const run = (...args: string[]) =>
   promisify(execFile)(process.execPath, [join(ROOT, 'test/sim/main.mjs'), ...args])
 
-test('sim: a seed alone is one run, told step by step or written as a trace', async () => {
+test('sim: a seed alone is one run, told step by step or written as a trace', {
+  tags: 'slow',
+}, async () => {
   const trace = join(tempDir(), 'trace.ndjson')
   const { stdout } = await run('--seed', '3', '--log', '--trace', trace)
   const lines = stdout.trim().split('\n')

@@ -6,7 +6,9 @@ import { metric, publish } from '../support/commands.js'
 import { jsonLines, spawnNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 
-test('lone node: knows its contents, and announces nothing that was freed', async () => {
+test('lone node: knows its contents, and announces nothing that was freed', {
+  tags: 'slow',
+}, async () => {
   const node = await spawnNode()
   const folder = join(tempDir(), 'folder')
   mkdirSync(folder)

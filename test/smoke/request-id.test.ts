@@ -35,7 +35,9 @@ async function startCollector() {
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, spans }
 }
 
-test('logs: the request id of a get is in the log of the peer that serves it', async () => {
+test('logs: the request id of a get is in the log of the peer that serves it', {
+  tags: 'slow',
+}, async () => {
   const a = await spawnNode({ flags: FLAGS })
   const collector = await startCollector()
   const env = { DPS_LOG_TRACES: collector.url }

@@ -105,7 +105,9 @@ test('chunk log: keys, including markers, are written in the order of their sequ
   expect(sequences.size).toBe(200 + markers)
 })
 
-test("chunk log: a stream of chunks creates tables that don't overlap", async () => {
+test("chunk log: a stream of chunks creates tables that don't overlap", {
+  tags: 'slow',
+}, async () => {
   const { log, path } = await openLog()
   const bytes = randomBytes(256 * 1024)
   for (let i = 0; i < 800; i++) {

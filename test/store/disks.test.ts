@@ -96,7 +96,7 @@ test('disks: a disk that has just disappeared stops neither puts nor the list of
   expect((await disks.chunks.stats()).capacityBytes).toBeGreaterThan(0)
 })
 
-test('disks: the emptied disk of a data directory is made anew', async () => {
+test('disks: the emptied disk of a data directory is made anew', { tags: 'slow' }, async () => {
   const { disks, folders } = await several(1)
   let reports = 0
   disks.watch(async () => void reports++)

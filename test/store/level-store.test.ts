@@ -159,7 +159,9 @@ test('level store: freed space is returned to the disk', async () => {
   }
 })
 
-test('level store: parts of chunks are read alone, also after a restart and a reclaim', async () => {
+test('level store: parts of chunks are read alone, also after a restart and a reclaim', {
+  tags: 'slow',
+}, async () => {
   const path = tempDir()
   let store = await openStore(path)
   cleanUp(() => store.stop())
@@ -230,7 +232,7 @@ async function flipInTables(path: string, bytes: Uint8Array): Promise<void> {
   throw new Error('no table has these bytes')
 }
 
-test('level store: puts and gets continue while space is reclaimed', async () => {
+test('level store: puts and gets continue while space is reclaimed', { tags: 'slow' }, async () => {
   const path = tempDir()
   const store = await openStore(path)
   cleanUp(() => store.stop())
@@ -328,7 +330,9 @@ test('level store: is unavailable before the start and after the stop', async ()
   await expect(store.put([randomChunk()])).rejects.toMatchObject({ code: 'UNAVAILABLE' })
 })
 
-test('level store: many callers store twenty thousand small records', async () => {
+test('level store: many callers store twenty thousand small records', {
+  tags: 'slow',
+}, async () => {
   const store = await openStore(tempDir())
   cleanUp(() => store.stop())
   const bytes = randomChunk(4096).bytes

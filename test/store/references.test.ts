@@ -367,7 +367,7 @@ test('references: unpinning a root with a missing manifest leaves no counts', as
   expect((await garbage()).size).toBe(4)
 })
 
-test('references: counting a large folder continues after restarts', async () => {
+test('references: counting a large folder continues after restarts', { tags: 'slow' }, async () => {
   const it = await world()
   const entries: Record<string, { cid: CID; sizeBytes: number }> = {}
   for (let i = 0; i < 1500; i++) {

@@ -20,7 +20,9 @@ async function backupOf({ monitor }: ApiClient) {
   return (await monitor.listSafeguards({})).safeguards.find(({ id }) => id === 'backup')!
 }
 
-test('vault: wrong input changes nothing, and a caller that goes away loses nothing', async () => {
+test('vault: wrong input changes nothing, and a caller that goes away loses nothing', {
+  tags: 'slow',
+}, async () => {
   const provider = await Provider.start()
   const { location, env } = provider.place
   const home = new Home(await startPeer('home'), { place: provider.place, words: newWords() })
@@ -94,7 +96,9 @@ test('vault: wrong input changes nothing, and a caller that goes away loses noth
   expect((await backupOf(admin)).message).toContain('only some of the folders')
 })
 
-test('vault: each member lists the snapshots, and knows that the folder is on the disk of the writer', async () => {
+test('vault: each member lists the snapshots, and knows that the folder is on the disk of the writer', {
+  tags: 'slow',
+}, async () => {
   const [writer, other] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const home = new Home(writer, { place: folderPlace() })
   await home.add()

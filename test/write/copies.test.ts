@@ -96,7 +96,9 @@ describe('put: copies on other nodes', () => {
     expect(await missingOf(cid, stores.get('n1')!, {})).toBeUndefined()
   })
 
-  test('a node that was avoided gets a small file if the other holder falls silent', async () => {
+  test('a node that was avoided gets a small file if the other holder falls silent', {
+    tags: 'slow',
+  }, async () => {
     let isFirst = true
     const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, __, options) => {
       if (isFirst && peerId === 'n1') throw new DpsError('UNAVAILABLE', 'it is starting')
@@ -145,7 +147,9 @@ describe('put: copies on other nodes', () => {
     }
   })
 
-  test('a holder that stops answering is left behind, while the file is sent and at its end', async () => {
+  test('a holder that stops answering is left behind, while the file is sent and at its end', {
+    tags: 'slow',
+  }, async () => {
     for (const sizeMib of [1, 60]) {
       const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, __, options) => {
         if (peerId === 'n2') await never(options)
@@ -243,7 +247,9 @@ describe('put: copies on other nodes', () => {
     expect(holdersOf(it, next)).toEqual({ [SELF]: 'confirmed', m1: 'confirmed', m2: 'confirmed' })
   })
 
-  test('a large upload that took long ends soon after its last byte, also after an interruption', async () => {
+  test('a large upload that took long ends soon after its last byte, also after an interruption', {
+    tags: 'slow',
+  }, async () => {
     let isSlow = false
     const sent = new Set<string>()
     const { it, node } = await worldOf(['n1', 'n2'], async (peerId, _, chunks, options) => {

@@ -286,7 +286,9 @@ test('uploads at the same time, and forms, share the room', async () => {
   expect(await post(600)).toBe(429)
 })
 
-test('a withdrawal holds on other nodes, ends running calls, and a node without a quorum serves nobody', async () => {
+test('a withdrawal holds on other nodes, ends running calls, and a node without a quorum serves nobody', {
+  tags: 'slow',
+}, async () => {
   const [a, b] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const [first, second] = [await accessTo(a), await accessTo(b)]
   await first.admin.send('PUT', '/site')

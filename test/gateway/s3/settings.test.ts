@@ -28,7 +28,9 @@ test('the key and the buckets work at once, and a restart follows changed settin
   expect((await s3Of(second, 'second secret').send('HEAD', '/logs')).status).toBe(200)
 })
 
-test('a node that is to join stores nothing before, and then creates its buckets in the cluster', async () => {
+test('a node that is to join stores nothing before, and then creates its buckets in the cluster', {
+  tags: 'slow',
+}, async () => {
   const first = await startPeer('a', SETTINGS)
   const { token } = await first.client.cluster.invite({ uses: 2 })
   const joining = { ...SETTINGS, 'cluster.join': token, 's3.buckets': ['uploads', 'logs'] }
