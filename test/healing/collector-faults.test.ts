@@ -203,7 +203,7 @@ test('a purge fails while one disk is too full to free its chunks, and erases on
   await first.put(chunks(1))
   await second.put(chunks(1))
   const full = vi.spyOn(first, 'collect').mockRejectedValue(new DiskFullError('full'))
-  await expect(gc({ erases: true })).rejects.toThrow('its garbage was not freed')
+  await expect(gc({ erases: true })).rejects.toThrow('some garbage was not freed')
   expect([(await second.stats()).chunks, second.unerased()]).toEqual([0, undefined])
   full.mockRestore()
   expect(await gc({ erases: true })).toMatchObject({ chunks: 1 })

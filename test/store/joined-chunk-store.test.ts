@@ -1,8 +1,8 @@
 /** Chunks that were confirmed survive the failure of one of several disks. */
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { JoinedChunkStore, type JoinedDisk } from '../../src/store/disks/joined-chunk-store.js'
-import { all, randomChunk } from '../support/chunk-store-suite.js'
+import { all, each, randomChunk } from '../support/chunk-store-suite.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 
 /** A disk that can fail. Then it loses what no barrier has covered. */
@@ -121,4 +121,40 @@ test('joined store: two disks that are retired together leave all chunks on the 
   await all(store.copyFrom(second))
   await all(store.copyFrom(first))
   expect(await third.store.has([chunk.digest])).toEqual([true])
+})
+
+/** A chunk on both disks, as after a pass of a retirement. */
+async function copied() {
+  const disk = (): JoinedDisk => ({ store: new FailingStore(), takesNew: true })
+  const [target, source] = [disk(), disk()]
+  const store = new JoinedChunkStore({ next: 1 }, { next: () => 0 })
+  const chunk = randomChunk()
+  for (const each of [target, source]) {
+    store.add(each)
+    await each.store.put([chunk])
+  }
+  return { store, target, source, digests: [chunk.digest] }
+}
+
+test('joined store: garbage that stays on a retiring disk keeps its copy', async () => {
+  const { store, target, source, digests } = await copied()
+  source.takesNew = false
+  vi.spyOn(source.store, 'collect').mockRejectedValueOnce(FAILURE)
+  await store.collect(each(digests), { isGarbage: () => true })
+  expect(await target.store.has(digests)).toEqual([true])
+  await store.collect(each(digests), { isGarbage: () => true })
+  expect(await store.has(digests)).toEqual([false])
+})
+
+test('joined store: a collection frees no copy once a retirement has overtaken it', async () => {
+  const { store, target, source, digests } = await copied()
+  const collect = vi.spyOn(target.store, 'collect').mockImplementation((...args) => {
+    collect.mockRestore()
+    source.takesNew = false
+    return target.store.collect(...args)
+  })
+  const onSkippedDisk = vi.fn()
+  await store.collect(each(digests), { isGarbage: () => true, onSkippedDisk })
+  expect(await target.store.has(digests)).toEqual([true])
+  expect(onSkippedDisk).toHaveBeenCalled()
 })

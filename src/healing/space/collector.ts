@@ -431,9 +431,13 @@ export class Collector implements Part {
     if (freed.chunks > 0 || options.mustReclaim) freed.reclaimedBytes = await reclaim()
     sweep.collected()
     if (erases && hasSkippedDisk) {
-      throw new DpsError('UNAVAILABLE', 'a disk is full or fails, so its garbage was not freed', {
-        hint: 'see: dps-node disk ls',
-      })
+      throw new DpsError(
+        'UNAVAILABLE',
+        'a disk is full, fails or is being retired, so some garbage was not freed',
+        {
+          hint: 'see: dps-node disk ls',
+        },
+      )
     }
     if (erases && references.keepsEverything) throw mustKeepAll()
     return freed

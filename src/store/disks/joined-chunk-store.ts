@@ -386,9 +386,10 @@ export class JoinedChunkStore implements ChunkStore {
   async #onEach<T>(
     work: (store: ChunkStore, member: Member) => Promise<T>,
     { onSkippedDisk }: SkipOptions = {},
+    members = this.#members,
   ): Promise<T[]> {
     const results: T[] = []
-    for (const member of this.#members) {
+    for (const member of members) {
       try {
         results.push(await work(member.store, member))
       } catch (error) {
@@ -407,11 +408,10 @@ export class JoinedChunkStore implements ChunkStore {
     if (only !== undefined) return only.collect(candidates, options)
     const freed = { chunks: 0, bytes: 0 }
     const free = async (digests: readonly Digest[]) => {
-      await this.#onEach(async (store) => {
-        const { chunks, bytes } = await store.collect(each(digests), options)
+      for (const { chunks, bytes } of await this.#free(digests, options)) {
         freed.chunks += chunks
         freed.bytes += bytes
-      }, options)
+      }
     }
     let batch: Digest[] = []
     for await (const digest of candidates) {
@@ -421,6 +421,25 @@ export class JoinedChunkStore implements ChunkStore {
     }
     await free(batch)
     return freed
+  }
+
+  /**
+   * A chunk that stays on a disk that is being retired also stays on the others. Lookups find it, so it may be needed
+   * again, and the retirement may have read its copy already.
+   */
+  #free(digests: readonly Digest[], options: ChunkCollectOptions) {
+    const retiring = this.#members.find(isRetiring)
+    const isGarbage = (chunk: ChunkInfo) => {
+      const hasBegunSince = this.#members.some((each) => isRetiring(each) && each !== retiring)
+      if (hasBegunSince) options.onSkippedDisk?.()
+      return !hasBegunSince && options.isGarbage(chunk)
+    }
+    const free = async (store: ChunkStore) => {
+      const stays = store === retiring?.store ? undefined : await retiring?.store.has(digests)
+      return store.collect(each(digests.filter((_, i) => !stays?.[i])), { ...options, isGarbage })
+    }
+    const others = this.#members.filter((each) => each !== retiring)
+    return this.#onEach(free, options, retiring === undefined ? others : [retiring, ...others])
   }
 
   async reclaim(options: ReclaimOptions = {}): Promise<{ reclaimedBytes: number }> {
@@ -527,6 +546,10 @@ function noDisk(): DpsError {
   return new DpsError('UNAVAILABLE', 'no disk of this node works', {
     hint: 'see: dps-node disk ls',
   })
+}
+
+function isRetiring({ takesNew }: JoinedDisk): boolean {
+  return !takesNew
 }
 
 function canTake({ store, takesNew }: JoinedDisk): boolean {
