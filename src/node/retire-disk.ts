@@ -31,7 +31,9 @@ export async function* retireDisk(
     }
     for await (const _ of collector.collect(options));
   }
-  for await (const progress of disks.retire(name, options)) {
+  // The move may have taken hours, and nobody has agreed to give up a disk that went meanwhile.
+  const mustBeOpen = lackingBytes > 0
+  for await (const progress of disks.retire(name, { ...options, mustBeOpen })) {
     const folderVaults = progress.isEmpty
       ? await vaultsBeside(progress.path, await state(), peerId)
       : []

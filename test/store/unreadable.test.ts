@@ -5,12 +5,14 @@ import { Level } from 'level'
 import { expect, test, vi } from 'vitest'
 import { cidOf, digestKey } from '../../src/content/index.js'
 import { Collector, Verifier } from '../../src/healing/index.js'
+import { retireDisk } from '../../src/node/retire-disk.js'
 import { ChunkLog } from '../../src/store/chunks/chunk-log.js'
+import { Databases } from '../../src/store/chunks/databases.js'
 import { LevelChunkStore } from '../../src/store/chunks/level-chunk-store.js'
 import { StallWatch } from '../../src/store/disk/stall-watch.js'
 import { type NewChunk, openMeta, References } from '../../src/store/index.js'
-import { all, randomChunk } from '../support/chunk-store-suite.js'
-import { cleanUp, tempDir } from '../support/temp.js'
+import { all, each, randomChunk } from '../support/chunk-store-suite.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
 import { damageOnDisk, openStore, volumesOf, withLevel } from './level-support.js'
 
@@ -216,4 +218,74 @@ test("retire erases no disk while the other one doesn't answer", async () => {
   cleanUp(() => probe.mockRestore())
   probe.mockResolvedValueOnce().mockRejectedValueOnce(new Error('Input/output error'))
   await expect(all(retiring)).rejects.toThrow(`was not erased: ${other} doesn't answer`)
+})
+
+test('only one disk is retired at a time', async () => {
+  const { disks, own, other } = await nearlyRetired()
+  await expect(disks.lackingBytes(other)).rejects.toThrow(`${own} is being retired already`)
+  await disks.add(tempDir(), OWNER)
+  await expect(all(disks.retire(other))).rejects.toThrow(`${own} is being retired already`)
+})
+
+test('of two retires that begin together, one is refused', async () => {
+  const { disks, own, other } = await twoDisks()
+  const listed = await disks.list()
+  const stats = vi.spyOn(LevelChunkStore.prototype, 'stats')
+  cleanUp(() => stats.mockRestore())
+  // So both find room in the same turn.
+  stats.mockResolvedValue(await disks.chunks.stats())
+  vi.spyOn(disks, 'list').mockResolvedValue(listed)
+  expect(
+    await Promise.allSettled([own, other].map((path) => all(disks.retire(path)))),
+  ).toMatchObject([
+    { status: 'fulfilled' },
+    { reason: { message: `${own} is being retired already` } },
+  ])
+})
+
+test('retire waits for a put that began when the disk was the only one', async () => {
+  const [root, chunk] = [tempDir(), randomChunk(SIZE_BYTES)]
+  const disks = await openDisks(root)
+  const retiring = disks.retire(join(root, 'disk'))
+  const writable = vi.spyOn(Databases.prototype, 'writable')
+  const barrier = vi.spyOn(LevelChunkStore.prototype, 'barrier')
+  cleanUp(() => barrier.mockRestore())
+  let retired: Promise<unknown> | undefined
+  writable.mockImplementation(async () => {
+    writable.mockRestore()
+    await disks.add(tempDir(), OWNER)
+    retired = all(retiring)
+    await eventually('the retirement waits for the put', () => barrier.mock.calls.length > 0)
+  })
+  await disks.chunks.put([chunk])
+  await retired
+  expect(await disks.chunks.get(chunk.digest)).toBeDefined()
+})
+
+test('retire names a disk that has vanished in the middle of a pass', async () => {
+  const { disks, chunk, own, other } = await twoDisks(10)
+  const retiring = disks.retire(own)
+  await retiring.next()
+  await rename(other, join(tempDir(), 'unplugged'))
+  disks.watch(async () => {})
+  await eventually('it is noticed', async () => (await disks.list())[1]!.state === 'missing')
+  await expect(all(retiring)).rejects.toThrow(`was not erased: ${other} is missing or has failed`)
+  expect(await disks.chunks.get(chunk.digest)).toBeDefined()
+})
+
+test('retire does not give up a disk that vanishes while files move to other nodes', async () => {
+  const { disks, other } = await twoDisks()
+  vi.spyOn(disks, 'lackingBytes').mockResolvedValue(1)
+  const balancer = { moveBytesFrom: () => each([1]) }
+  const collector = { collect: () => each([]) }
+  const retiring = retireDisk(
+    { disks, balancer, collector, state: async () => undefined, peerId: 'p1' },
+    other,
+  )
+  await retiring.next()
+  await rename(other, join(tempDir(), 'unplugged'))
+  disks.watch(async () => {})
+  await eventually('it is noticed', async () => (await disks.list())[1]!.state === 'missing')
+  await expect(all(retiring)).rejects.toThrow('was not erased: it is missing or has failed')
+  expect(await disks.list()).toHaveLength(2)
 })

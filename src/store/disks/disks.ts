@@ -304,13 +304,17 @@ export class Disks implements Part {
    *
    * @param name the path of the disk, or the beginning of its id
    * @throws NOT_FOUND, RESOURCE_EXHAUSTED if the other disks have too little space, FAILED_PRECONDITION if a chunk
-   * or its copy can't be read, or the disk is being retired already
+   * or its copy can't be read, or a disk is being retired already
    */
-  async *retire(name: string, options: AbortOptions = {}): AsyncGenerator<RetireProgress> {
+  async *retire(
+    name: string,
+    { mustBeOpen, ...options }: RetireOptions = {},
+  ): AsyncGenerator<RetireProgress> {
     const disk = this.#find(name)
     const { opened, listed } = disk
     const path = this.#list.pathOf(listed)
     if (opened === undefined) {
+      if (mustBeOpen) throw goneMeanwhile(path, path)
       await this.#changing.run(async () => {
         // Nobody would report it later, because the disk isn't listed any more.
         if (!listed.isLost) await this.#onLost()
@@ -320,20 +324,17 @@ export class Disks implements Part {
       return
     }
     await this.#checkRoom(disk, opened)
-    // The end of either call would let new chunks in behind the back of the other.
-    if (!opened.takesNew) {
-      throw new DpsError('FAILED_PRECONDITION', `${path} is being retired already`, {
-        hint: 'wait until it has left this list: dps-node disk ls',
-      })
-    }
+    this.#refuseSecondRetire()
     // Not stored: after a restart, the disk is used as before, until it is retired again.
     opened.takesNew = false
     let movedBytes = 0
     try {
+      // Waits for the puts that it has begun. A disk that can't sync may still be read.
+      await opened.store.barrier(options).catch(() => options.signal?.throwIfAborted())
       for (let passes = 0; passes < RETIRE_PASSES_MAX && disk.opened === opened; passes++) {
         const before = { movedBytes, faults: this.#faults() }
         opened.hasLatePut = false
-        for await (const bytes of this.chunks.copyFrom(opened, options)) {
+        for await (const bytes of this.#copyFrom(opened, path, options)) {
           movedBytes += bytes
           yield { path, movedBytes, isEmpty: false }
         }
@@ -357,6 +358,29 @@ export class Disks implements Part {
     }
   }
 
+  /** Each would rely on the copies of the other, or let new chunks in behind its back. */
+  #refuseSecondRetire(): void {
+    const retiring = this.#disks.find(({ opened }) => opened?.takesNew === false)
+    if (retiring === undefined) return
+    const path = this.#list.pathOf(retiring.listed)
+    throw new DpsError('FAILED_PRECONDITION', `${path} is being retired already`, {
+      hint: 'wait until it has left this list: dps-node disk ls',
+    })
+  }
+
+  /** One pass. If it fails and a disk has gone meanwhile, that is the cause, whatever its store has said. */
+  async *#copyFrom(source: Opened, path: string, options: AbortOptions): AsyncGenerator<number> {
+    const before = this.#disks.map((disk) => ({ disk, opened: disk.opened }))
+    try {
+      yield* this.chunks.copyFrom(source, options)
+    } catch (error) {
+      if (options.signal?.aborted) throw error
+      await this.#changing.run(() => this.#lookAtAll(path))
+      const gone = before.find(({ disk, opened }) => opened && opened !== disk.opened)
+      throw gone === undefined ? error : goneMeanwhile(path, this.#list.pathOf(gone.disk.listed))
+    }
+  }
+
   /** Gets a new element when a disk or a volume fails, so that chunks which were read before may be gone. */
   #faults(): string[] {
     const ofDisks = this.#disks.flatMap(({ opened }) => {
@@ -376,6 +400,16 @@ export class Disks implements Part {
       const what = `${path} was not erased: ${damage.message}`
       throw new DpsError('FAILED_PRECONDITION', what, { hint: damage.hint! })
     }
+    await this.#lookAtAll(path)
+    if (opened.hasLatePut || this.#faults().some((fault) => !faults.includes(fault))) return false
+    await this.#remove(disk)
+    await store.stop()
+    await eraseDisk(path)
+    return true
+  }
+
+  /** Closes the disks that have gone. @param path of the disk that is being retired */
+  async #lookAtAll(path: string): Promise<void> {
     for (const each of this.#disks) {
       if (each.opened === undefined) continue
       const found = (await this.#look(each)) ?? (await lateAnswer(each))
@@ -385,11 +419,6 @@ export class Disks implements Part {
       }
       await this.#closeBroken(each, each.opened, found)
     }
-    if (opened.hasLatePut || this.#faults().some((fault) => !faults.includes(fault))) return false
-    await this.#remove(disk)
-    await store.stop()
-    await eraseDisk(path)
-    return true
   }
 
   async #refuseSameDisk(path: string): Promise<void> {
@@ -425,7 +454,7 @@ export class Disks implements Part {
    * 0 if there is no other disk: then only a new disk helps.
    *
    * @param name as for {@link retire}
-   * @throws NOT_FOUND unless exactly one disk has this name
+   * @throws NOT_FOUND unless exactly one disk has this name, FAILED_PRECONDITION if a disk is being retired
    */
   async lackingBytes(name: string): Promise<number> {
     const disk = this.#find(name)
@@ -438,6 +467,8 @@ export class Disks implements Part {
     const others = (await this.list()).filter(({ state }, i) => {
       return this.#disks[i] !== disk && (state === 'ok' || state === 'full')
     })
+    // Its room would be missing from the sum.
+    this.#refuseSecondRetire()
     const leftBytes = others.reduce((sum, each) => sum + each.leftBytes, 0)
     return { bytes, leftBytes, others: others.length }
   }
@@ -580,11 +611,23 @@ export class Disks implements Part {
   }
 }
 
+interface RetireOptions extends AbortOptions {
+  /** Refuses a disk that is missing or has failed. Otherwise it is forgotten, and its chunks count as lost. */
+  mustBeOpen?: boolean
+}
+
 export interface RetireProgress {
   path: string
   movedBytes: number
   /** True in the last message: nothing is left on the disk. */
   isEmpty: boolean
+}
+
+function goneMeanwhile(retiring: string, gone: string): DpsError {
+  const why = `${gone === retiring ? 'it' : gone} is missing or has failed`
+  return new DpsError('FAILED_PRECONDITION', `${retiring} was not erased: ${why}`, {
+    hint: 'mount the disk, and retire again when it is ok in this list: dps-node disk ls',
+  })
 }
 
 /** Waits longer for a look at a disk, because it may be spinning up. */
