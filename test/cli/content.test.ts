@@ -227,7 +227,9 @@ describe('get', () => {
     expect(await readdir(join(cwd, 'out', 'deep', 'er'))).toEqual(['top'])
   })
 
-  test('get: many small files share calls, and a file that such a call cannot read is downloaded', async () => {
+  test('get: many small files share calls, and a file that such a call cannot read is downloaded', {
+    tags: 'slow',
+  }, async () => {
     const many = Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`f${i}`, `text ${i}`]))
     const files = treeFiles({ ...many, large: 'x'.repeat(40_000) })
     const calls = new Set<unknown>()

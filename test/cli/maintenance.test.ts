@@ -25,9 +25,7 @@ test.each([['reset'], ['cluster', 'join', '-']])(
   },
 )
 
-test('reset: names what exists only here, and deletes nothing without a confirmation', {
-  tags: 'slow',
-}, async () => {
+test('reset: names what exists only here, and deletes nothing without a confirmation', async () => {
   const dataDir = await tempDir()
   const run = (argv: string[], options = {}) => cli([...argv, '--data-dir', dataDir], options)
   const file = join(await tempDir(), 'diary.txt')

@@ -48,7 +48,9 @@ function start(tree: Tree = {}) {
   return { home, local, remote, run, sync, ok, json, put, drive }
 }
 
-test('a paused pair shows its plan, is resumed, synced, listed and removed', async () => {
+test('a paused pair shows its plan, is resumed, synced, listed and removed', {
+  tags: 'slow',
+}, async () => {
   const own = { 'in/own': 'own', 'plan.txt': 'own' }
   const { local, remote, run, sync, ok, json, put, drive } = start(own)
   await peer.client.namespace.mkdir({ path: remote })
@@ -369,9 +371,7 @@ test('`log` shows changes, problems and halts, and escapes hostile names', async
   expect(await json('log', '--limit', '1')).toMatchObject([{ event: 'state', state: 'stopped' }])
 })
 
-test('`trash restore` replaces nothing and follows no symlink, and `trash empty` asks about unsent bytes', {
-  tags: 'slow',
-}, async () => {
+test('`trash restore` replaces nothing and follows no symlink, and `trash empty` asks about unsent bytes', async () => {
   const { home, local, remote, sync, ok, json, put } = start({ plan: 'first', 'in/old': 'old' })
   await ok('add', 'docs', remote)
   await ok('run')

@@ -99,9 +99,7 @@ test('golden: a file that reaches the second step of the default', async () => {
   expect(formatCid(cid)).toBe('zaXvQQJi9yxocNosM1NAwgavA8gQdamkbbCcMq2ELDtbouV7U')
 })
 
-test('golden: one chunk more than a leaf holds makes an index manifest', {
-  tags: 'slow',
-}, async () => {
+test('golden: one chunk more than a leaf holds makes an index manifest', async () => {
   const blocks = new Blocks()
   const sizes = [...Array(16_384).fill(64 * KIB), 1]
   const root = await zeros(fixedChunking(64 * KIB), sizes, blocks)

@@ -2,7 +2,7 @@
  * Trees with four children per node instead of 16,384, so that every shape with up to three levels
  * above the leaves can be built, read and damaged.
  */
-import { afterAll, expect, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import type { DirectoryEntry } from '../../src/content/index.js'
 import type { Blocks as BlocksType } from './support.js'
 
@@ -14,10 +14,6 @@ vi.doMock(MANIFEST, async (original) => ({
   ...(await original<typeof import('../../src/content/manifest.js')>()),
   MANIFEST_CHILDREN_MAX: 4,
 }))
-afterAll(() => {
-  vi.doUnmock(MANIFEST)
-  vi.resetModules()
-})
 
 const { DpsError } = await import('../../src/base/index.js')
 const {
@@ -35,6 +31,9 @@ const {
   treeBlocks,
 } = await import('../../src/content/index.js')
 const { Blocks, collect, digestNo } = await import('./support.js')
+// Not in a hook: none runs if a filter leaves out all tests of this file.
+vi.doUnmock(MANIFEST)
+vi.resetModules()
 
 const SIZE = 65_536
 const depthOf = (children: number) =>

@@ -125,7 +125,9 @@ test('walk: three levels', async () => {
   expect(blocks.loads).toBe(5)
 })
 
-test('walk: a range returns its chunks and loads only its manifests', async () => {
+test('walk: a range returns its chunks and loads only its manifests', {
+  tags: 'slow',
+}, async () => {
   const total = (BIG_CHUNKS - 1) * SIZE + 7
   const range = fc.tuple(fc.nat({ max: total + 10 }), fc.nat({ max: 5 * SIZE }))
   await fc.assert(

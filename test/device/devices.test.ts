@@ -220,7 +220,9 @@ async function syncProblems(client: ApiClient): Promise<string[]> {
   return problems.filter(({ serviceId }) => serviceId === 'sync').map(({ message }) => message)
 }
 
-test('the trouble of devices and of the node reaches admins only, and outlasts a restart', async () => {
+test('the trouble of devices and of the node reaches admins only, and outlasts a restart', {
+  tags: 'slow',
+}, async () => {
   const peer = await startPeer('a')
   const { client, node } = peer
   const miras = await userWithDevice(peer, 'mira', ['/mira'])

@@ -104,7 +104,9 @@ test('stars are private, and end with their user', async () => {
   expect(await starsOf((await person('bob')).client)).toEqual([])
 })
 
-test('a person has 1000 stars, and those of removed entries make room', async () => {
+test('a person has 1000 stars, and those of removed entries make room', {
+  tags: 'slow',
+}, async () => {
   const { client } = await person('cat')
   const { entry } = await owner.namespace.statPath({ path: '/cat' })
   const paths = Array.from({ length: 1000 }, (_, n) => `/cat/${`${n}`.padStart(99, 'x')}`)

@@ -181,7 +181,9 @@ test('exchange: a cancelled retrieve does not read from the disk', async () => {
   expect(peer!.store.reads).toBe(2)
 })
 
-test('exchange: two peers share an upload limit equally, with any number of requests', async () => {
+test('exchange: two peers share an upload limit equally, with any number of requests', {
+  tags: 'slow',
+}, async () => {
   const [node, many, few] = await bareNodes(3)
   // So low that the limit determines the speed, and not the load of the machine.
   const peer = await serve(node!, {}, { rateBytesPerSecondMax: 4 * MIB })

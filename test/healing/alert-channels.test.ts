@@ -31,7 +31,9 @@ async function alertsOf({ client }: LocalPeer) {
   return (await client.monitor.listSafeguards({})).safeguards.find(({ id }) => id === 'alerts')!
 }
 
-test('alerts: a node still sends them when the one that was given the webhook is gone', async () => {
+test('alerts: a node still sends them when the one that was given the webhook is gone', {
+  tags: 'slow',
+}, async () => {
   const webhook = await startWebhook()
   const [first, second] = (await startPeers(2)) as [LocalPeer, LocalPeer]
   const set = await run(first, 'alerts webhook', `http://mira:planted%2F@${webhook.host}/planted`)

@@ -73,7 +73,9 @@ test('collect: an aborted run rejects with the reason', async () => {
   await expect(all(collector.collect({ signal }))).rejects.toThrow('no more')
 })
 
-test('collect: background runs keep the newest cached chunks and free the oldest', async () => {
+test('collect: background runs keep the newest cached chunks and free the oldest', {
+  tags: 'slow',
+}, async () => {
   const { store, collector, kept } = await world({ intervalMs: 20, cacheBytesMax: 70 * 1024 ** 2 })
   const bytes = new Uint8Array(4 * 1024 ** 2)
   const digests: Uint8Array[] = []

@@ -51,7 +51,7 @@ describe('level scan: log files', () => {
     }
   })
 
-  test('level scan: any flipped bit is damage, also in the last record', () => {
+  test('level scan: any flipped bit is damage, also in the last record', { tags: 'slow' }, () => {
     const last = log.length - 2000
     for (let at = 0; at < log.length; at += at < 100 || at > last ? 1 : 61) {
       const flipped = Buffer.from(log)

@@ -237,7 +237,9 @@ test('library: changes begin at the await, and go on from a position', async () 
   await refused(first(wrong), 'INVALID_ARGUMENT')
 })
 
-test('library: changes go on after a restart, but begin with a reset after a restore', async () => {
+test('library: changes go on after a restart, but begin with a reset after a restore', {
+  tags: 'slow',
+}, async () => {
   const [original, backup] = [tempDir(), tempDir()]
   const start = async (dataDir: string, ...folders: string[]) => {
     const peer = await startPeer({ dataDir, settings })

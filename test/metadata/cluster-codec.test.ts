@@ -129,7 +129,7 @@ test.each([
   )
 })
 
-test('decoders: any bytes are decoded or refused', () => {
+test('decoders: any bytes are decoded or refused', { tags: 'slow' }, () => {
   const decoders: ((bytes: Uint8Array) => unknown)[] = [
     decodeJoinRequest,
     decodeAdmission,

@@ -92,7 +92,9 @@ function fill(state: NamespaceState, path: string, files: number): void {
 }
 
 describe('janitor', () => {
-  test('a removed folder is pruned completely, with commands of limited size', async () => {
+  test('a removed folder is pruned completely, with commands of limited size', {
+    tags: 'slow',
+  }, async () => {
     const metadata = new FakeMetadata()
     const { state } = metadata
     const { janitor: worker } = janitor(metadata)
@@ -203,7 +205,9 @@ describe('import', () => {
     expect(attributes).toEqual(statEntry(from, place('/a/b')).attributes)
   })
 
-  test('an import with long paths and targets uses commands of allowed size', async () => {
+  test('an import with long paths and targets uses commands of allowed size', {
+    tags: 'slow',
+  }, async () => {
     const from = new NamespaceState()
     const content = { kind: 'symlink' as const, target: 'x'.repeat(1000) }
     const above = `/${'é'.repeat(100)}/${'é'.repeat(100)}`

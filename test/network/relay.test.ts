@@ -83,7 +83,7 @@ test('relay: speaks circuit relay v2 with other programs', async () => {
   expect(connection.limits).toBeUndefined()
 })
 
-test('relay: a slow receiver slows down the sender', async () => {
+test('relay: a slow receiver slows down the sender', { tags: 'slow' }, async () => {
   const { a, b, streams } = await apart()
   const sender = await a.host.openStream(b.host.peerId, PROTOCOL)
   const receiver = await eventually('a stream', () => streams[0])

@@ -299,7 +299,7 @@ describe('raft codecs: input from other nodes', () => {
     )
   })
 
-  test('raft codecs: any bytes are decoded or refused', () => {
+  test('raft codecs: any bytes are decoded or refused', { tags: 'slow' }, () => {
     const bytes = fc.uint8Array({ maxLength: 200 })
     const first = fc.integer({ min: 1, max: 2 ** 40 })
     fc.assert(

@@ -159,7 +159,9 @@ test('handle: reads in one chunk load it once, and the manifest never again', as
   expect(disk.loaded.every((size) => size === CHUNK)).toBe(true)
 })
 
-test('handle: a manifest and a chunk in the middle are requested with their offset', async () => {
+test('handle: a manifest and a chunk in the middle are requested with their offset', {
+  tags: 'slow',
+}, async () => {
   const disk = new Disk()
   const chunk = randomBytes(CHUNK, 5)
   const keep = (digest: Digest, block: Uint8Array) => disk.blocks.set(digestKey(digest), block)

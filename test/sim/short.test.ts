@@ -3,11 +3,22 @@ import { expect, test } from 'vitest'
 import { bundleFilesWorker, bundleWorker } from './bundle.js'
 import { runSeeds } from './launcher.js'
 
+const RAFT = { flags: '', bundle: bundleWorker, happens: 'elections' }
+const CORE = { ...RAFT, flags: '--core ' }
+const FILES = { flags: '--files ', bundle: bundleFilesWorker, happens: 'put' }
+
 test.for([
-  { flags: '', bundle: bundleWorker, from: 401, count: 40, happens: 'elections' },
-  { flags: '--core ', bundle: bundleWorker, from: 1_601, count: 160, happens: 'elections' },
-  { flags: '--files ', bundle: bundleFilesWorker, from: 26, count: 4, happens: 'put' },
-])('sim: $count seeds from $from keep every promise', async (run) => {
+  { ...RAFT, from: 401, count: 10 },
+  { ...CORE, from: 1_601, count: 160 },
+  { ...FILES, from: 26, count: 1 },
+])('sim: $count seeds from $from keep every promise', simulate)
+
+test.for([
+  { ...RAFT, from: 411, count: 30 },
+  { ...FILES, from: 27, count: 3 },
+])('sim: $count seeds from $from keep every promise', { tags: 'slow' }, simulate)
+
+async function simulate(run: typeof RAFT & { from: number; count: number }): Promise<void> {
   const { flags, bundle, from, count, happens } = run
   const core = flags === '--core '
   // Other tests use the other cores, and each worker would compile the simulator again.
@@ -18,4 +29,4 @@ test.for([
   expect(seeds).toBe(count)
   // Runs in which nothing happens would prove nothing.
   expect(counts[happens]).toBeGreaterThan(count)
-})
+}

@@ -96,7 +96,9 @@ test('logs: the request id of a get is in the log of the peer that serves it', {
   }
 })
 
-test('logs: the trace of a change stands in the log of the leader that carries it out', async () => {
+test('logs: the trace of a change stands in the log of the leader that carries it out', {
+  tags: 'slow',
+}, async () => {
   const [a, b] = await Promise.all([spawnNode({ flags: FLAGS }), spawnNode({ flags: FLAGS })])
   const token = (await a.ok(['cluster', 'invite'])).stdout.trim()
   await b.ok(['cluster', 'join', token])

@@ -135,7 +135,7 @@ test('level store: a log that a power cut interrupted opens with the records bef
   expect((await again.get(chunk.digest))?.bytes.length).toBe(1000)
 })
 
-test('level store: freed space is returned to the disk', async () => {
+test('level store: freed space is returned to the disk', { tags: 'slow' }, async () => {
   const path = tempDir()
   const store = await openStore(path)
   cleanUp(() => store.stop())
@@ -232,7 +232,7 @@ async function flipInTables(path: string, bytes: Uint8Array): Promise<void> {
   throw new Error('no table has these bytes')
 }
 
-test('level store: puts and gets continue while space is reclaimed', { tags: 'slow' }, async () => {
+test('level store: puts and gets continue while space is reclaimed', async () => {
   const path = tempDir()
   const store = await openStore(path)
   cleanUp(() => store.stop())

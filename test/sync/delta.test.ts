@@ -61,7 +61,9 @@ test('an overwritten byte costs one chunk of a fixed size', async () => {
   await fc.assert(property, RUNS)
 })
 
-test('after an insertion or a removal, no chunk travels that FastCDC finds in both files', async () => {
+test('after an insertion or a removal, no chunk travels that FastCDC finds in both files', {
+  tags: 'slow',
+}, async () => {
   const known = byContent(OLD)
   const property = fc.asyncProperty(
     offsets,
@@ -84,7 +86,9 @@ test('after an insertion or a removal, no chunk travels that FastCDC finds in bo
   await fc.assert(property, RUNS)
 })
 
-test('the largest chunks are found in a file that is longer than the window, and appended bytes cost only themselves', async () => {
+test('the largest chunks are found in a file that is longer than the window, and appended bytes cost only themselves', {
+  tags: 'slow',
+}, async () => {
   const old = randomBytes(21 * MIB, 3)
   const file = Buffer.concat([old, Buffer.from('appended')]).fill(0, 9 * MIB, 9 * MIB + 10)
   expect(await newBytesOf(file, fixed(old, 4 * MIB), old)).toBe(4 * MIB + 8)

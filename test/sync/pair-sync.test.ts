@@ -131,7 +131,9 @@ describe('a large file', () => {
     }
   })
 
-  test('that `put` has stored sends only the chunks that were overwritten, in both directions', async () => {
+  test('that `put` has stored sends only the chunks that were overwritten, in both directions', {
+    tags: 'slow',
+  }, async () => {
     const drive = new Drive(peer)
     await drive.put({ film: original })
     const a = await drive.computer('a')

@@ -7,6 +7,7 @@ import { Home } from './home.js'
 
 test.skipIf(availableParallelism() < 2)(
   'a restore uses a thread, and goes on without it if it ends',
+  { tags: 'slow' },
   async () => {
     const large = randomBytes(2 * MIB, 1)
     const home = await Home.with({ large })

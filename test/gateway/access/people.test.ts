@@ -21,7 +21,7 @@ async function node() {
   return { run, json, client, url: node.api.url }
 }
 
-test('user: people with a role, a folder and a quota', async () => {
+test('user: people with a role, a folder and a quota', { tags: 'slow' }, async () => {
   const { run, json } = await node()
   expect((await run('user ls')).stderr).toContain('dps-node user add NAME')
   const added = await run('user add mira --role reader --path /photos/ --quota 50GB')
@@ -81,7 +81,9 @@ test('the folder of a person, device or token is created, and its loss is explai
   expect((await run('ls /', { env })).stderr).toContain('only /user/set, and no such folder')
 })
 
-test('commands name the buckets of S3 clients, and take none of them for a folder', async () => {
+test('commands name the buckets of S3 clients, and take none of them for a folder', {
+  tags: 'slow',
+}, async () => {
   const { run, client, url } = await node()
   const s3 = new S3Client(await client.s3.createKey({}))
   for (const bucket of ['/app', '/logs', '/old']) await s3.send('PUT', bucket)
@@ -236,7 +238,9 @@ test('token: is never ignored silently, and its refusals speak of tokens', async
   expect((await run(`s3 key create --node ${url}`, { env })).stderr).toContain('or S3 keys')
 })
 
-test('the everyday commands work for somebody with one folder, and none asks for more', async () => {
+test('the everyday commands work for somebody with one folder, and none asks for more', {
+  tags: 'slow',
+}, async () => {
   const { run, json, client, url } = await node()
   await run('quota set /photos 1GB')
   const env = { DPS_NODE: url, DPS_TOKEN: (await run('token create --path /photos')).stdout }
