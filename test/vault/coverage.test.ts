@@ -50,9 +50,7 @@ async function s3Of({ peer }: Home) {
   return { send: client.send.bind(client), put, versions }
 }
 
-test('versions, delete markers, locks and legal holds outlast a prune and a rebuild, which says what is lacking', {
-  tags: 'slow',
-}, async () => {
+test('versions, delete markers, locks and legal holds outlast a prune and a rebuild, which says what is lacking', async () => {
   const home = new Home(await startPeer('home'))
   const s3 = await s3Of(home)
   await s3.put('/ledger', '', { 'x-amz-bucket-object-lock-enabled': 'true' })
