@@ -289,3 +289,10 @@ test('retire does not give up a disk that vanishes while files move to other nod
   await expect(all(retiring)).rejects.toThrow('was not erased: it is missing or has failed')
   expect(await disks.list()).toHaveLength(2)
 })
+
+test('nothing counts as erased during a retire, which may write back what it has read', async () => {
+  const { disks, own, retiring } = await nearlyRetired()
+  expect(disks.unerased()).toMatchObject([{ message: `${own} is being retired` }])
+  await all(retiring)
+  expect(disks.unerased()).toEqual([])
+})

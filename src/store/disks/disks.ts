@@ -103,6 +103,7 @@ const LOST_AFTER_MS = 60_000
 const FULL_BYTES = 4 * 1024 * 1024
 /** A pass copies, the next reads back. Further ones are for puts that were under way. */
 const RETIRE_PASSES_MAX = 5
+const AWAIT_RETIRE = 'wait until it has left this list: dps-node disk ls'
 
 /** The disks of a node, joined into one chunk store. */
 export class Disks implements Part {
@@ -213,8 +214,13 @@ export class Disks implements Part {
 
   /** Why bytes that should be erased are still on disks, or may be: nothing is erased on a disk that can't be used. */
   unerased(): DpsError[] {
-    return this.#disks.flatMap(({ opened, problem }) => {
+    return this.#disks.flatMap(({ listed, opened, problem }) => {
       if (opened === undefined) return problem ?? new DpsError('UNAVAILABLE', 'a disk is not open')
+      // A chunk that was read before its erasure may still be written to another disk.
+      if (!opened.takesNew) {
+        const what = `${this.#list.pathOf(listed)} is being retired`
+        return new DpsError('UNAVAILABLE', what, { hint: AWAIT_RETIRE })
+      }
       return opened.store.problem() ?? opened.store.unerased() ?? []
     })
   }
@@ -364,7 +370,7 @@ export class Disks implements Part {
     if (retiring === undefined) return
     const path = this.#list.pathOf(retiring.listed)
     throw new DpsError('FAILED_PRECONDITION', `${path} is being retired already`, {
-      hint: 'wait until it has left this list: dps-node disk ls',
+      hint: AWAIT_RETIRE,
     })
   }
 
