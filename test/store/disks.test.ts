@@ -137,6 +137,22 @@ test('disks: retire moves everything, and leaves an empty folder', async () => {
   expect((await again.chunks.stats()).chunks).toBe(37)
 })
 
+test('disks: an interrupted retire needs room only for the rest', async () => {
+  const { disks, folders } = await several(1)
+  await disks.chunks.put(Array.from({ length: 12 }, () => randomChunk(2 ** 20)))
+  await expect(all(disks.retire(folders[0]!))).rejects.toThrow('this node has no other disk')
+  await disks.add(tempDir(), { ...OWNER, capacityBytes: 16 * 2 ** 20 })
+  for await (const _ of disks.retire(folders[0]!)) break
+  await disks.chunks.barrier()
+  await eventually(
+    'the copies count',
+    async () => (await disks.list())[1]!.leftBytes < 12 * 2 ** 20,
+  )
+  expect(await disks.lackingBytes(folders[0]!)).toBe(0)
+  await all(disks.retire(folders[0]!))
+  expect((await disks.chunks.stats()).chunks).toBe(12)
+})
+
 test('disks: a node that stops while it retires a disk uses the disk again', async () => {
   const { disks, folders, root } = await several(2)
   await disks.retire(folders[1]!).next()

@@ -10,6 +10,7 @@ import {
   type AbortOptions,
   DiskFullError,
   DpsError,
+  humanBytes,
   PacedWorker,
   type Part,
   SerialQueue,
@@ -103,7 +104,7 @@ const LOST_AFTER_MS = 60_000
 const FULL_BYTES = 4 * 1024 * 1024
 /** A pass copies, the next reads back. Further ones are for puts that were under way. */
 const RETIRE_PASSES_MAX = 5
-const AWAIT_RETIRE = 'wait until it has left this list: dps-node disk ls'
+const AWAIT_RETIRE = 'wait until this list no longer shows it as retiring: dps-node disk ls'
 
 /** The disks of a node, joined into one chunk store. */
 export class Disks implements Part {
@@ -468,14 +469,16 @@ export class Disks implements Part {
     return room === undefined || room.others === 0 ? 0 : Math.max(0, room.bytes - room.leftBytes)
   }
 
-  async #roomWithout(disk: Disk, { store }: Opened) {
-    const { bytes } = await store.stats()
+  async #roomWithout(disk: Disk, opened: Opened) {
+    let { bytes } = await opened.store.stats()
     const others = (await this.list()).filter(({ state }, i) => {
       return this.#disks[i] !== disk && (state === 'ok' || state === 'full')
     })
     // Its room would be missing from the sum.
     this.#refuseSecondRetire()
     const leftBytes = others.reduce((sum, each) => sum + each.leftBytes, 0)
+    // An interrupted retirement has copied some already.
+    if (others.length > 0 && bytes > leftBytes) bytes = await this.chunks.bytesOnlyOn(opened)
     return { bytes, leftBytes, others: others.length }
   }
 
@@ -485,7 +488,9 @@ export class Disks implements Part {
     const name = this.#list.pathOf(disk.listed)
     throw new DpsError(
       'RESOURCE_EXHAUSTED',
-      `the other disks of this node have too little space for the ${bytes} bytes on ${name}`,
+      others === 0
+        ? `this node has no other disk that could take the files on ${name}`
+        : `the other disks of this node have too little space for the ${humanBytes(bytes)} on ${name}`,
       { hint: 'add another disk: dps-node disk add DIR' },
     )
   }

@@ -8,6 +8,7 @@
  */
 import {
   type AbortOptions,
+  batches,
   copyOf,
   DiskFullError,
   DpsError,
@@ -66,6 +67,7 @@ const UNSYNCED_BYTES_MAX = 64 * 1024 * 1024
 const COPY_BYTES = 8 * 1024 * 1024
 /** Number of candidates that are passed to each disk together. */
 const COLLECT_BATCH = 65_536
+const LOOKUP_BATCH = 1024
 
 export class JoinedChunkStore implements ChunkStore {
   readonly #sequence: SharedSequence
@@ -265,8 +267,10 @@ export class JoinedChunkStore implements ChunkStore {
     return places.map((place) => place !== undefined)
   }
 
-  async #placesOf(digests: readonly Digest[]): Promise<(Member | undefined)[]> {
-    const members = this.#members
+  async #placesOf(
+    digests: readonly Digest[],
+    members = this.#members,
+  ): Promise<(Member | undefined)[]> {
     const found = await Promise.all(
       members.map(({ store }) => store.has(digests).catch((): boolean[] => [])),
     )
@@ -460,6 +464,21 @@ export class JoinedChunkStore implements ChunkStore {
     return (await this.#onEach((store) => store.recount(options))).includes(true)
   }
 
+  #targetsOf(disk: JoinedDisk): Member[] {
+    return this.#members.filter((each) => each.store !== disk.store && canTake(each))
+  }
+
+  /** About the bytes that {@link copyFrom} would copy. Reads the whole index of the disk. */
+  async bytesOnlyOn(disk: JoinedDisk): Promise<number> {
+    let bytes = 0
+    for await (const infos of batches(disk.store.list(), LOOKUP_BATCH)) {
+      const digests = infos.map(({ digest }) => digest)
+      const places = await this.#placesOf(digests, this.#targetsOf(disk))
+      for (const [i, { sizeBytes }] of infos.entries()) if (!places[i]) bytes += sizeBytes
+    }
+    return bytes
+  }
+
   /**
    * Copies the chunks of a disk that no other disk can read. Disks that fail or are retired too don't count. Yields the
    * bytes of each batch.
@@ -468,7 +487,6 @@ export class JoinedChunkStore implements ChunkStore {
    */
   async *copyFrom(disk: JoinedDisk, { signal }: AbortOptions = {}): AsyncGenerator<number> {
     const unreadable = new Set<string>()
-    const others = () => this.#members.filter((each) => each.store !== disk.store && canTake(each))
     const copy = async (infos: readonly ChunkInfo[]): Promise<number> => {
       const chunks: NewChunk[] = []
       for (const { digest } of infos) {
@@ -476,7 +494,7 @@ export class JoinedChunkStore implements ChunkStore {
         // A damaged volume may still be read, but its chunks count as absent.
         const has = async (other: JoinedDisk) =>
           (await read(other)) && (await other.store.has([digest]))[0]
-        if ((await Promise.all(others().map(has))).some(Boolean)) continue
+        if ((await Promise.all(this.#targetsOf(disk).map(has))).some(Boolean)) continue
         const chunk = await read(disk)
         if (chunk === undefined) unreadable.add(digestKey(digest))
         else chunks.push({ digest, ...chunk })
@@ -497,7 +515,7 @@ export class JoinedChunkStore implements ChunkStore {
     }
     yield await copy(batch)
     // Damage may have turned up in a copy since it was read.
-    for (const { store } of others())
+    for (const { store } of this.#targetsOf(disk))
       for await (const info of store.damaged()) yield await copy([info])
     await this.barrier()
     // The others were collected meanwhile.
