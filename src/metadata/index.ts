@@ -76,6 +76,7 @@ export {
   hasTimeOfUse,
   holdersOf,
   isCodeWanted,
+  isLastHolder,
   isNamed,
   isOnlyPast,
   isOnlySegment,

@@ -75,6 +75,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     lazy,
     userDelays,
     nodes: () => nodesOf(metadataParts, host, peerId),
+    hasQuarantined: () => storage.disks.hasQuarantined,
     keptTable: tableOf(environment, 'kept-folders'),
   })
   const peerLeases = new PeerLeases({

@@ -222,7 +222,10 @@ export function durabilityPlane(
         ),
     }),
     pathsOf: paths.pathsOf,
-    onLost: paths.noteIncomplete,
+    onLost: async (roots, options) => {
+      await paths.noteIncomplete(roots, options)
+      reports.noteChange()
+    },
     checkPurged: (cid, options) => purged.check(cid, options),
   })
   const table = tableOf(environment, 'durability')
@@ -252,6 +255,7 @@ export function durabilityPlane(
   )
   const worker = copiesWorker({ metadata, overview, members, log, ...systemTime })
   const copies = new CopiesService({
+    peerId,
     metadata,
     state: metadataParts.state,
     overview,
@@ -360,6 +364,7 @@ export function durabilityPlane(
     },
     { peerId },
   )
+  paths.onUnreplaced(() => copiesCheck.repairSoon())
   const rewriting = rewriter(
     { writes: paths.writes, metadata, overview, log, ...systemTime },
     { peerId },

@@ -75,6 +75,7 @@ export interface NamespacePartsInit {
   peerId: string
   /** Returns the nodes of the cluster that may hold files, including this one. */
   nodes(): readonly ClusterNode[]
+  hasQuarantined?: () => boolean
   userDelays?: UserDelays
   log: Log
   /** Reads the cluster's state only when it is needed. */
@@ -110,6 +111,7 @@ export interface NamespaceParts {
   /** Files that must be stored on this node, and that no connected member can send it. */
   problems(): { message: string; hint: string }[]
   lostContents: HolderFetch['lostContents']
+  onUnreplaced: HolderFetch['onUnreplaced']
   /** Whether files are missing after a rebuild because this node has no room for them. */
   restoring(): Restoring
   /** Returns the paths of these contents, according to this node's replica. */
@@ -167,6 +169,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     network,
     files,
     nodes,
+    hasQuarantined: init.hasQuarantined,
     peerId,
     log,
     placementSync,
@@ -275,6 +278,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     },
     problems: () => holderFetch.problems({ isAlone: cluster.others().length === 0 }),
     lostContents: () => holderFetch.lostContents(),
+    onUnreplaced: (listener) => holderFetch.onUnreplaced(listener),
     restoring: () => ({
       ...((placementSync.isComparing || formerSlices.isRestoring) && { isRestoring: true }),
       ...(formerSlices.lacksRoom && { lacksRoomToRestore: true }),

@@ -166,9 +166,15 @@ export class HolderChoice {
     return (state, fileId) => copiesCount(state, fileId, (peerId) => online.has(peerId))
   }
 
-  /** Whether a content can be read from the online nodes that have lost nothing. A node names only a few of its losses. */
-  isIntact(state: Getter, fileId: Uint8Array): boolean {
-    const sound = this.#nodes().filter(({ isOnline, hasLosses }) => isOnline && !hasLosses)
+  /**
+   * Whether a content can be read from the online nodes that have lost nothing. A node names only a few of its losses.
+   *
+   * @param doubted the peer id of a further node that doesn't count
+   */
+  isIntact(state: Getter, fileId: Uint8Array, doubted?: string): boolean {
+    const sound = this.#nodes().filter(
+      ({ peerId, isOnline, hasLosses }) => isOnline && !hasLosses && peerId !== doubted,
+    )
     return copiesCount(state, fileId, (peerId) => sound.some((node) => node.peerId === peerId)) > 0
   }
 

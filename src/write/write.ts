@@ -21,7 +21,13 @@ import {
   systemRandom,
   toDpsError,
 } from '../base/index.js'
-import { type ErasureCode, eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
+import {
+  cidOfBytes,
+  type ErasureCode,
+  eachOnce,
+  type LoadManifest,
+  treeBlocks,
+} from '../content/index.js'
 import { blocksOf, type SmallTree } from '../ingest/index.js'
 import {
   type Caller,
@@ -37,10 +43,11 @@ import {
   type NewSegment,
   type PutItem,
   type ResultOf,
+  storedAs,
   type View,
 } from '../metadata/index.js'
 import type { Log } from '../observability/index.js'
-import type { FilesNetwork } from '../read/index.js'
+import { type FilesNetwork, missingOf } from '../read/index.js'
 import type { Lease } from '../store/index.js'
 import { blockLoader } from './blocks.js'
 import { ByteWindow } from './byte-window.js'
@@ -85,6 +92,8 @@ export interface WritesComponents {
   }
   /** Returns the nodes of the cluster that may hold files, including this one. */
   nodes(): readonly ClusterNode[]
+  /** Whether this node knows of damage on its disks. It reports a loss only after a repair has failed. */
+  hasQuarantined?: (() => boolean) | undefined
   /** Peer id of this node. */
   peerId: string
   random?: Random
@@ -147,11 +156,26 @@ function likeTheFirst(waiting: readonly SmallFile[]): SmallFile[] {
   return [...batch.values()]
 }
 
-function isIntact({ holderChoice }: WriteComponents, view: View, { bytes }: CID): boolean {
+async function isIntact(components: WriteComponents, view: View, { bytes }: CID): Promise<boolean> {
   return (
-    (coldVaultOf(view, bytes) !== undefined || holderChoice.isIntact(view, bytes)) &&
-    coldParts(view, bytes).every(({ vault, fault }) => !fault && isVaultSound(view, vault))
+    (coldVaultOf(view, bytes) !== undefined || components.holderChoice.isIntact(view, bytes)) &&
+    coldParts(view, bytes).every(({ vault, fault }) => !fault && isVaultSound(view, vault)) &&
+    !(components.hasQuarantined?.() && (await isDamagedHere(components, view, bytes)))
   )
+}
+
+/** Whether this node lacks chunks of a part that the other nodes can't deliver without it. */
+async function isDamagedHere(
+  { holderChoice, store, peerId }: WriteComponents,
+  view: View,
+  fileId: Uint8Array,
+): Promise<boolean> {
+  for (const part of storedAs(view, fileId)) {
+    const isNeeded =
+      holdersOf(view, part).includes(peerId) && !holderChoice.isIntact(view, part, peerId)
+    if (isNeeded && (await missingOf(cidOfBytes(part), store)) !== undefined) return true
+  }
+  return false
 }
 
 /** Begins the writes of one node. They share their memory, and what is known about slow holders. */
@@ -186,7 +210,7 @@ export class Writes {
   }
 
   /** Whether each part of a content is on nodes that are online and have lost nothing, or in a sound vault. */
-  isIntact(view: View, cid: CID): boolean {
+  isIntact(view: View, cid: CID): Promise<boolean> {
     return isIntact(this.#components, view, cid)
   }
 
@@ -398,7 +422,7 @@ export class Write {
     const view = await this.#view()
     return (
       contentOf(view, cid.bytes) !== undefined &&
-      isIntact(this.#components, view, cid) &&
+      (await isIntact(this.#components, view, cid)) &&
       coldParts(view, cid.bytes).every(({ fileId }) => mayStayCold(view, fileId, this.wanted))
     )
   }

@@ -207,7 +207,7 @@ export class Drafts {
     const sources: string[] = []
     const chunks: KeptChunk[] = []
     for (const source of [...(file ? [file] : []), ...parts.map(({ cid }) => cid)]) {
-      const isIntact = writes.isIntact(view, source)
+      const isIntact = await writes.isIntact(view, source)
       // A file that may be damaged is sent again, which repairs it.
       if (!isIntact && (source === file || writes.copiesOnline(view, source) === 0)) continue
       const load = writes.loader(source, signal)

@@ -89,6 +89,7 @@ export class CopiesCheck implements Part {
   readonly #worker: PacedWorker
   /** True if this node couldn't prove that it has a chunk, and hasn't looked for missing ones since. */
   #hasFailed = false
+  #hasNewDamage = false
 
   constructor(components: CopiesCheckComponents, { peerId }: { peerId: string }) {
     const { streams, members } = components
@@ -143,11 +144,21 @@ export class CopiesCheck implements Part {
     return [{ peerId: this.#peerId, error: '', asked: 0, failed: 0, ...own }, ...checks]
   }
 
+  /** Doesn't leave the known damage to the next daily check. What can't be repaired is reported as lost. */
+  repairSoon(): void {
+    this.#hasNewDamage = true
+    this.#worker.wake()
+  }
+
   async #daily(signal: AbortSignal): Promise<number> {
     const { table, clock, members } = this.#components
     if (this.#hasFailed) {
       this.#hasFailed = false
       this.#logRepairs(await repairMissing(this.#components.verifier, { signal }))
+    }
+    if (this.#hasNewDamage) {
+      this.#hasNewDamage = false
+      this.#logRepairs(await this.#components.verifier.repairDamaged({ signal }))
     }
     const stored = await table.get(KEY)
     const lastMs = stored === undefined ? clock.now() : Number(Buffer.from(stored).toString())

@@ -11,6 +11,7 @@ import {
   extentWith,
   type Getter,
   groupHolder,
+  isLastHolder,
   type Metadata,
   mostHoldersMissing,
   type NodeKind,
@@ -44,6 +45,8 @@ import { PastGroups } from './past-groups.js'
 import type { UnfinishedRebuild } from './summary.js'
 
 export interface CopiesServiceComponents {
+  /** Of this node. */
+  peerId: string
   /** The contents of which a read on this node has found a damaged chunk. */
   damagedHere(options: AbortOptions): Promise<CID[]>
   metadata: Pick<Metadata, 'read' | 'onApplied'>
@@ -130,7 +133,12 @@ export class CopiesService {
     await this.#components.recheckLosses(options)
     const input = await this.#endangeredInput(options)
     const losses = this.#losses()
-    for await (const files of endangeredFiles(input, path, options)) yield { files, unlisted: [] }
+    // People give up what is listed, so damage in a slice, a pin or a kept folder is not enough.
+    const isLast = (fileId: Uint8Array) => isLastHolder(input.view, this.#components.peerId, fileId)
+    const unreported = await this.#unreportedLosses(input.view, options)
+    const lost = [...input.lost, ...unreported.filter(isLast)]
+    for await (const files of endangeredFiles({ ...input, lost }, path, options))
+      yield { files, unlisted: [] }
     const unlisted = losses
       .map(({ node, lost, lostCount }) => ({ node, files: lostCount - lost.length }))
       .filter(({ files }) => files > 0)

@@ -23,13 +23,19 @@ import {
   systemTime,
   toDpsError,
 } from '../../base/index.js'
-import { cidOf, digestOf, formatCid, type HashPool, SlabPool } from '../../content/index.js'
+import {
+  cidOf,
+  digestKey,
+  digestOf,
+  formatCid,
+  type HashPool,
+  SlabPool,
+} from '../../content/index.js'
 import { SLAB_BYTES } from '../../ingest/index.js'
 import {
   contentKey,
   contentOf,
-  copiesCount,
-  holdersOf,
+  isLastHolder,
   isOnlyPast,
   isPlacedOn,
   isPublic,
@@ -136,6 +142,9 @@ export class HolderFetch implements Part {
   readonly #sliceCheck: SliceCheck
   /** When to look for damaged chunks next. */
   #damagedAtMs = Number.NEGATIVE_INFINITY
+  /** For each damaged chunk, by the key of its digest: at how many checks in a row no member had it. */
+  #unreplaced = new Map<string, number>()
+  #onUnreplaced = () => {}
 
   constructor(given: HolderFetchComponents, { peerId }: { peerId: string }) {
     const components = { ...given, store: restingStore(given) }
@@ -178,6 +187,11 @@ export class HolderFetch implements Part {
     this.#slabs.close()
   }
 
+  /** @param listener is called when no member has had a damaged chunk for a minute, once for each chunk at most */
+  onUnreplaced(listener: () => void): void {
+    this.#onUnreplaced = listener
+  }
+
   /** Reports files that must be here and that nobody could send at the last attempt. */
   problems({ isAlone = false } = {}): { message: string; hint: string }[] {
     if (this.#lacksRoom && this.#failures.size > 0) {
@@ -210,12 +224,9 @@ export class HolderFetch implements Part {
     if (this.#failures.size === 0) return found
     const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
     if (view === undefined) return found
-    const self = this.#peerId
-    const lost = [...this.#failures.values()].filter(({ cid: { bytes: fileId } }) => {
-      if (isSlice(view, fileId)) return false
-      const otherCopies = copiesCount(view, fileId, (peerId) => peerId !== self)
-      return holdersOf(view, fileId).includes(self) && otherCopies === 0
-    })
+    const lost = [...this.#failures.values()].filter(({ cid }) =>
+      isLastHolder(view, this.#peerId, cid.bytes),
+    )
     const returned = await this.#returned(lost).catch(() => new Set<Failure>())
     for (const { cid } of lost.filter((each) => !returned.has(each))) {
       const policies = contentOf(view, cid.bytes)?.policies.map(({ policy }) => policy) ?? []
@@ -450,14 +461,15 @@ export class HolderFetch implements Part {
   /** Fetches damaged chunks from members. They are found when they are read. */
   async #replaceDamaged(signal: AbortSignal): Promise<void> {
     const { store, network } = this.#components
-    let isLost = false
+    const unreplaced = new Map<string, number>()
     let isReplaced = false
     for await (const { digest, kind } of store.damaged({ signal })) {
       const cid = cidOf(kind, digest)
       const [members = []] = await network.membersWith([cid], { signal })
       const [from] = members
       if (from === undefined) {
-        isLost = true
+        const key = digestKey(digest)
+        unreplaced.set(key, (this.#unreplaced.get(key) ?? 0) + 1)
         continue
       }
       const session = network.openSession(cid, { timeoutMs: STALL_MS, membersOnly: true, from })
@@ -474,7 +486,10 @@ export class HolderFetch implements Part {
     }
     // Otherwise a power cut could undo the repair.
     if (isReplaced) await store.barrier({ signal })
-    if (isLost) await this.#noteDamagedSlices(signal)
+    this.#unreplaced = unreplaced
+    // At the first check, the members may not have been connected yet.
+    if ([...unreplaced.values()].includes(2)) this.#onUnreplaced()
+    if (unreplaced.size > 0) await this.#noteDamagedSlices(signal)
   }
 
   /**

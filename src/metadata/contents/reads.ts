@@ -167,6 +167,12 @@ export function copiesCount(
   }, Number.POSITIVE_INFINITY)
 }
 
+/** Whether the node has bytes of a content that can't be read without it. False for a slice, which can be calculated. */
+export function isLastHolder(state: Getter, peerId: string, fileId: FileId): boolean {
+  if (isSlice(state, fileId) || !holdersOf(state, fileId).includes(peerId)) return false
+  return copiesCount(state, fileId, (other) => other !== peerId) === 0
+}
+
 /** Whether this content is a slice of an erasure coded extent. */
 export function isSlice(state: Getter, fileId: FileId): boolean {
   return contentOf(state, fileId)?.policies[0]?.policy === SLICE_POLICY

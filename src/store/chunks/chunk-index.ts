@@ -461,6 +461,10 @@ export class ChunkIndex {
     }
   }
 
+  get hasQuarantined(): boolean {
+    return this.#quarantine.size > 0
+  }
+
   findQuarantined(digest: Digest): Location | undefined {
     return this.#quarantine.get(digestKey(digest))
   }

@@ -195,6 +195,11 @@ export class LevelChunkStore implements ChunkStore, Part {
     )
   }
 
+  /** Whether {@link damaged} would list a chunk. Reads nothing. */
+  get hasQuarantined(): boolean {
+    return this.#databases.index.hasQuarantined
+  }
+
   /** Why bytes that `collect` should erase are still on this disk. Undefined if none are. */
   unerased(): DpsError | undefined {
     const { log, index } = this.#databases

@@ -206,6 +206,11 @@ export class Disks implements Part {
     return this.#disks.flatMap(({ opened }) => opened?.store.damagedVolumes() ?? [])
   }
 
+  /** Whether a disk has a chunk that was found damaged. Another disk may have it again. */
+  get hasQuarantined(): boolean {
+    return this.#disks.some(({ opened }) => opened?.store.hasQuarantined)
+  }
+
   /** The ids of the disks that have a damaged volume. */
   damagedIds(): string[] {
     return this.#disks.flatMap(({ opened }) =>
