@@ -22,7 +22,7 @@ export async function* retireDisk(
   name: string,
   options: AbortOptions = {},
 ): AsyncGenerator<RetireProgress & { folderVaults?: string[] }> {
-  const lackingBytes = await disks.lackingBytes(name)
+  const lackingBytes = await disks.lackingBytes(name, options)
   let relievedBytes = 0
   if (lackingBytes > 0) {
     for await (const movedBytes of balancer.moveBytesFrom(peerId, lackingBytes * MARGIN, options)) {

@@ -335,7 +335,7 @@ export class Disks implements Part {
       yield { path, movedBytes: 0, isEmpty: true }
       return
     }
-    await this.#checkRoom(disk, opened)
+    await this.#checkRoom(disk, opened, options)
     this.#refuseSecondRetire()
     // Not stored: after a restart, the disk is used as before, until it is retired again.
     opened.takesNew = false
@@ -468,13 +468,13 @@ export class Disks implements Part {
    * @param name as for {@link retire}
    * @throws NOT_FOUND unless exactly one disk has this name, FAILED_PRECONDITION if a disk is being retired
    */
-  async lackingBytes(name: string): Promise<number> {
+  async lackingBytes(name: string, options: AbortOptions = {}): Promise<number> {
     const disk = this.#find(name)
-    const room = disk.opened && (await this.#roomWithout(disk, disk.opened))
+    const room = disk.opened && (await this.#roomWithout(disk, disk.opened, options))
     return room === undefined || room.others === 0 ? 0 : Math.max(0, room.bytes - room.leftBytes)
   }
 
-  async #roomWithout(disk: Disk, opened: Opened) {
+  async #roomWithout(disk: Disk, opened: Opened, options: AbortOptions) {
     let { bytes } = await opened.store.stats()
     const others = (await this.list()).filter(({ state }, i) => {
       return this.#disks[i] !== disk && (state === 'ok' || state === 'full')
@@ -483,12 +483,13 @@ export class Disks implements Part {
     this.#refuseSecondRetire()
     const leftBytes = others.reduce((sum, each) => sum + each.leftBytes, 0)
     // An interrupted retirement has copied some already.
-    if (others.length > 0 && bytes > leftBytes) bytes = await this.chunks.bytesOnlyOn(opened)
+    if (others.length > 0 && bytes > leftBytes)
+      bytes = await this.chunks.bytesOnlyOn(opened, options)
     return { bytes, leftBytes, others: others.length }
   }
 
-  async #checkRoom(disk: Disk, opened: Opened): Promise<void> {
-    const { bytes, leftBytes, others } = await this.#roomWithout(disk, opened)
+  async #checkRoom(disk: Disk, opened: Opened, options: AbortOptions): Promise<void> {
+    const { bytes, leftBytes, others } = await this.#roomWithout(disk, opened, options)
     if (others > 0 && bytes <= leftBytes) return
     const name = this.#list.pathOf(disk.listed)
     throw new DpsError(

@@ -469,9 +469,9 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /** About the bytes that {@link copyFrom} would copy. Reads the whole index of the disk. */
-  async bytesOnlyOn(disk: JoinedDisk): Promise<number> {
+  async bytesOnlyOn(disk: JoinedDisk, options: AbortOptions): Promise<number> {
     let bytes = 0
-    for await (const infos of batches(disk.store.list(), LOOKUP_BATCH)) {
+    for await (const infos of batches(disk.store.list(options), LOOKUP_BATCH)) {
       const digests = infos.map(({ digest }) => digest)
       const places = await this.#placesOf(digests, this.#targetsOf(disk))
       for (const [i, { sizeBytes }] of infos.entries()) if (!places[i]) bytes += sizeBytes
