@@ -38,6 +38,7 @@ import {
   contentOf,
   type EntryChange,
   holdersOf,
+  isPlacedOn,
   isVaultSound,
   type MetadataClient,
   type NewSegment,
@@ -164,15 +165,14 @@ async function isIntact(components: WriteComponents, view: View, { bytes }: CID)
   )
 }
 
-/** Whether this node lacks chunks of a part that the other nodes can't deliver without it. */
+/** Whether this node lacks chunks of a whole copy that no other node can deliver. */
 async function isDamagedHere(
   { holderChoice, store, peerId }: WriteComponents,
   view: View,
   fileId: Uint8Array,
 ): Promise<boolean> {
   for (const part of storedAs(view, fileId)) {
-    const isNeeded =
-      holdersOf(view, part).includes(peerId) && !holderChoice.isIntact(view, part, peerId)
+    const isNeeded = isPlacedOn(view, peerId, part) && !holderChoice.isIntact(view, part, peerId)
     if (isNeeded && (await missingOf(cidOfBytes(part), store)) !== undefined) return true
   }
   return false

@@ -49,7 +49,14 @@ async function sliced() {
   await node.placementSync.settled()
   expect(await collected(node)).toBe(0)
   await node.stop()
-  return { it, slice: cidOfBytes(record().coding!.slices[slice!]!), extent, record, isConfirmed }
+  return {
+    it,
+    root,
+    slice: cidOfBytes(record().coding!.slices[slice!]!),
+    extent,
+    record,
+    isConfirmed,
+  }
 }
 
 test('each damaged block of a slice is replaced, whether or not another node has it', {
@@ -113,4 +120,12 @@ test.each([
     if (!has.flat().includes(true)) nowhere.push(cid)
   }
   expect(nowhere.length > 0).toBe(isHolder)
+})
+
+test('damage elsewhere on a disk does not put a file in doubt that needs its slice', async () => {
+  const { it, root } = await sliced()
+  it.others[0]!.isOnline = false
+  it.hasQuarantined = true
+  const { writes } = await it.start()
+  expect(await writes.isIntact(it.metadata.state, root)).toBe(true)
 })

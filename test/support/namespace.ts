@@ -126,6 +126,7 @@ export class NamespaceWorld {
   store = new MemoryChunkStore()
   readonly metadata: SoloMetadata
   importing = false
+  hasQuarantined = false
   /** Added to the time of the namespace. */
   laterMs = 0
   /** The other nodes of the cluster, with their reaction to the chunks that a put sends them. */
@@ -282,7 +283,11 @@ export class NamespaceWorld {
     )
     const base = { placementSync, files, store, references, network, hashes, hasher }
     const common = { ...base, metadata: metadata as never, peerId: SELF, log: silentLog }
-    const writes = new Writes({ ...common, nodes: () => [this.self, ...this.others] })
+    const writes = new Writes({
+      ...common,
+      nodes: () => [this.self, ...this.others],
+      hasQuarantined: () => this.hasQuarantined,
+    })
     const shared = { ...common, writes, garbageBudget: new GarbageBudget(references.uncollected) }
     const namespace = new Namespace({
       ...shared,

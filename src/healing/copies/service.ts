@@ -12,6 +12,7 @@ import {
   type Getter,
   groupHolder,
   isLastHolder,
+  isPlacedOn,
   type Metadata,
   mostHoldersMissing,
   type NodeKind,
@@ -133,8 +134,10 @@ export class CopiesService {
     await this.#components.recheckLosses(options)
     const input = await this.#endangeredInput(options)
     const losses = this.#losses()
+    const { peerId } = this.#components
     // People give up what is listed, so damage in a slice, a pin or a kept folder is not enough.
-    const isLast = (fileId: Uint8Array) => isLastHolder(input.view, this.#components.peerId, fileId)
+    const isLast = (fileId: Uint8Array) =>
+      isPlacedOn(input.view, peerId, fileId) && isLastHolder(input.view, peerId, fileId)
     const unreported = await this.#unreportedLosses(input.view, options)
     const lost = [...input.lost, ...unreported.filter(isLast)]
     for await (const files of endangeredFiles({ ...input, lost }, path, options))
