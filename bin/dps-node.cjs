@@ -27,7 +27,7 @@ require('node:v8').setFlagsFromString('--expose-gc')
 void new ArrayBuffer(16 * 1024 * 1024)
 
 try {
-  require('./load.cjs').loadBundle('cli')
+  require('./load.cjs').loadBundle('cli').main()
 } catch (error) {
   const isMissing = ['ENOENT', 'MODULE_NOT_FOUND'].includes(error?.code)
   process.stderr.write(

@@ -14,8 +14,8 @@ const { createRequire } = module.constructor
 const READY = 'dps-node-ready'
 /** By then, a node has called the functions that each start needs. */
 const KEEP_AFTER_MS = 2000
-/** Four for each version of the program and of Node.js. */
-const FILES_MAX = 16
+/** Enough for all bundles of about three versions of the program or of Node.js. */
+const FILES_MAX = 48
 /** The build writes a hash of each bundle into its last line. */
 const HASH_CHARACTERS = 16
 
@@ -23,16 +23,27 @@ const HASH_CHARACTERS = 16
 const HEAD = '(function (exports, require, module, __filename, __dirname) {'
 const TAIL = '})'
 
+const DIST = join(__dirname, '..', 'dist')
 const bundles = new Map()
 
+/**
+ * The descriptor of each bundle, by its path. A node may first need a bundle months after its start, when an update has
+ * replaced the file, and the bundles of different builds don't fit together. Windows couldn't replace an open file.
+ */
+const descriptors = new Map()
+for (const name of process.platform === 'win32' ? [] : fs.readdirSync(DIST)) {
+  if (name.endsWith('.cjs')) descriptors.set(join(DIST, name), fs.openSync(join(DIST, name), 'r'))
+}
+
 /** Returns what `dist/<name>.cjs` exports. */
-exports.loadBundle = (name) => {
+function loadBundle(name) {
   if (!bundles.has(name)) bundles.set(name, load(name))
   return bundles.get(name)
 }
+exports.loadBundle = loadBundle
 
 function load(name) {
-  const file = join(__dirname, '..', 'dist', `${name}.cjs`)
+  const file = join(DIST, `${name}.cjs`)
   const requireHere = createRequire(file)
   // Both need code that Node.js has compiled itself.
   if (process.env.NODE_V8_COVERAGE || process.sourceMapsEnabled) return requireHere(file)
@@ -55,7 +66,11 @@ function load(name) {
   }
   if (script.cachedDataRejected !== false) keep(script, path)
   const module = { exports: {} }
-  script.runInThisContext()(module.exports, requireHere, module, file, dirname(file))
+  const requireCached = (id) => {
+    const [, bundle] = /^\.\/(.+)\.cjs$/.exec(id) ?? []
+    return bundle === undefined ? requireHere(id) : loadBundle(bundle)
+  }
+  script.runInThisContext()(module.exports, requireCached, module, file, dirname(file))
   return module.exports
 }
 
@@ -76,7 +91,8 @@ function cacheFolder() {
 
 /** Passes the bytes of a file to `use`, between two texts. Then their memory returns to the system. */
 function withFile(path, use, head = '', tail = '') {
-  const file = fs.openSync(path, 'r')
+  const file = descriptors.get(path) ?? fs.openSync(path, 'r')
+  descriptors.delete(path)
   try {
     const end = head.length + fs.fstatSync(file).size
     const size = end + tail.length

@@ -16,13 +16,13 @@ const LICENCES =
   /^(\(?(MIT|MIT-0|Apache-2\.0|ISC|BSD-2-Clause|BSD-3-Clause|0BSD|CC0-1\.0|Unlicense|BlueOak-1\.0\.0|Unicode-DFS-2016)( (OR|AND) )?)+\)?$/
 
 /**
- * The packages that esbuild read files of, each name and version once, sorted.
+ * The packages that the bundled files belong to, each name and version once, sorted.
  *
- * @param metafile esbuild's, with paths relative to `root`
+ * @param inputs the paths of the files, relative to `root`
  */
-export function bundledPackages(metafile, root) {
+export function bundledPackages(inputs, root) {
   const directories = new Set()
-  for (const input of Object.keys(metafile.inputs)) {
+  for (const input of inputs) {
     const match = /^(.*node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(input)
     if (match !== null) directories.add(join(root, match[1]))
   }

@@ -122,16 +122,6 @@ export class DpsError extends Error {
     if (options.reason !== undefined) this.reason = options.reason
     if (options.hint !== undefined) this.hint = options.hint
   }
-
-  /**
-   * The commands and the node are bundled apart, so each has a class of its own. Errors of one are
-   * errors of the other too.
-   */
-  static override [Symbol.hasInstance](value: unknown): boolean {
-    // biome-ignore lint/complexity/noThisInStatic: subclasses inherit this method, and are compared as usual
-    if (this !== DpsError) return Function.prototype[Symbol.hasInstance].call(this, value)
-    return value instanceof Error && 'exitCode' in value && isErrorCode((value as DpsError).code)
-  }
 }
 
 /** A disk of this node has no room for a write. A peer's error has the same reason, but not this class. */

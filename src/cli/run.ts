@@ -1,7 +1,7 @@
 /** Runs one command: parses argv, loads the settings, calls the handler, reports errors. */
 import { setMaxListeners } from 'node:events'
 import { type Command, CommanderError } from 'commander'
-import { DpsError, shellWord, toDpsError } from '../base/index.js'
+import { AssertionError, DpsError, shellWord, toDpsError } from '../base/index.js'
 import { isNodeUrl } from '../client/index.js'
 import {
   dataDirOf,
@@ -225,8 +225,6 @@ function describe(thrown: unknown): DpsError {
   const error = toDpsError(thrown)
   if (error.code !== 'INTERNAL' || thrown instanceof DpsError) return error
   const hint = 'this is a bug: run again with --log-level debug and report it'
-  // Compared by name, because the node's bundle has its own class.
-  const isAssertion = thrown instanceof Error && thrown.name === 'AssertionError'
-  const message = isAssertion ? thrown.message : `unexpected: ${error.message}`
+  const message = thrown instanceof AssertionError ? thrown.message : `unexpected: ${error.message}`
   return new DpsError('INTERNAL', message, { hint, cause: thrown })
 }

@@ -34,7 +34,8 @@ function targetProblem(target: string): string | undefined {
   return textProblem(target, MANIFEST_TARGET_BYTES_MAX)
 }
 
-const WINDOWS_DEVICES = /^(con|conin\$|conout\$|prn|aux|nul|com[0-9¹²³]|lpt[0-9¹²³]) *(\..*)?$/i
+const WINDOWS_DEVICES =
+  /^(con|conin\$|conout\$|prn|aux|nul|com[0-9\u00b9\u00b2\u00b3]|lpt[0-9\u00b9\u00b2\u00b3]) *(\..*)?$/i
 
 /** Returns why `name` can't be the name of a file here. Undefined if it can. */
 export function fileNameProblem(

@@ -3,18 +3,9 @@
  * installed. The installation by npm itself is tried by scripts/try-package.mjs, which needs the registry.
  */
 import { spawnSync } from 'node:child_process'
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  statSync,
-  symlinkSync,
-} from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { builtinModules } from 'node:module'
 import { dirname, join } from 'node:path'
-import { transform } from 'esbuild'
 import ts from 'typescript'
 import { beforeAll, expect, test } from 'vitest'
 import { ensureBuilt, ROOT } from '../support/processes.js'
@@ -149,24 +140,11 @@ test('package: the audit reports vulnerabilities of shipped packages only', () =
   ])
 })
 
-/** Every command reads this file: the whole node, libp2p included, is ten times as long. */
-const COMMANDS_BYTES_MAX = 750_000
-
 test('package: the commands are one file without the code of a node', () => {
-  const path = join(ROOT, 'dist', 'cli.cjs')
-  expect(statSync(path).size).toBeLessThan(COMMANDS_BYTES_MAX)
-  expect(packagesOf(path)).toEqual([])
-})
-
-test('package: the build puts a null before leading spreads, and never into a text', async () => {
-  const bundles = readdirSync(join(ROOT, 'dist')).filter((name) => name.endsWith('.cjs'))
-  const read = (name: string) => readFileSync(join(ROOT, 'dist', name), 'utf8')
-  expect(read('node.cjs').split('{...null,').length).toBeGreaterThan(1_000)
-  for (const name of bundles) {
-    // This removes them from the code, but not from strings.
-    const { code } = await transform(read(name), { minifySyntax: true, minifyWhitespace: true })
-    expect(code.includes('{...null,'), name).toBe(false)
-  }
+  expect(packagesOf(join(ROOT, 'dist', 'cli.cjs'))).toEqual([])
+  const { sources } = JSON.parse(readFileSync(join(ROOT, 'dist', 'cli.cjs.map'), 'utf8'))
+  const ofNode = /node_modules\/(@?libp2p|level)\/|src\/(raft|gateway|wire\/metadata)\//
+  expect(sources.filter((path: string) => ofNode.test(path))).toEqual([])
 })
 
 /** The package as installed, with only what the bundle leaves outside, and what those need. */

@@ -78,16 +78,11 @@ test('packing: the package contains the program, the schema and the licences, bu
     .trim()
     .split('\n')
     .map((path) => path.slice('package/'.length))
+  const bundles = readdirSync(join(ROOT, 'dist')).filter((name) => name.endsWith('.cjs'))
   for (const path of [
     'bin/dps-node.cjs',
     'dist/cli.cjs',
-    'dist/webauthn.cjs',
-    'dist/qr-code.cjs',
-    'dist/pairs.cjs',
-    'dist/help-notes.cjs',
-    'dist/completion.cjs',
-    'dist/recent.cjs',
-    'dist/write-saved.cjs',
+    ...bundles.map((name) => `dist/${name}`),
     'dist/index.js',
     'dist/run-worker.js',
     'dist/web/index.html',

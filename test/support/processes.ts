@@ -11,6 +11,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { fileURLToPath } from 'node:url'
@@ -27,9 +28,6 @@ const EXIT_TIMEOUT_MS = 60_000
 const LOG_BYTES_MAX = 256 * 1024
 const PRINTED_LOG_BYTES = 8_000
 const COMMAND_TIMEOUT_MS = 120_000
-
-/** In a constant, so that the type check of the web app's tests doesn't follow it into the whole node. */
-const CLI = '../../src/cli/run.js'
 
 /** These commands start, end or describe processes, or open a data directory themselves. */
 const NEEDS_PROCESS = /^(start|stop|reset|salvage|mount|umount|sync|service|bench|demo)$/
@@ -173,10 +171,11 @@ export async function runCli(
   return resultOf(code ?? -1, signal, stdout, stderr)
 }
 
-/** As {@link runCli}, but runs the code of the command in this process, which takes a tenth of the CPU time. */
+/** As {@link runCli}, but runs the built command in this process, which takes a tenth of the CPU time. */
 async function runHere(args: readonly string[], options: RunOptions): Promise<RunResult> {
   const { input, timeoutMs = COMMAND_TIMEOUT_MS } = options
-  const run: (argv: readonly string[], io: Io) => Promise<number> = (await import(CLI)).run
+  const commands = createRequire(import.meta.url)(join(ROOT, 'dist', 'cli.cjs')).commands()
+  const run: (argv: readonly string[], io: Io) => Promise<number> = commands.run
   const stdout: Buffer[] = []
   const stderr: Buffer[] = []
   let interrupt: ((signal: NodeJS.Signals) => void) | undefined

@@ -1,4 +1,4 @@
-/** Has a bundle of its own, so import it dynamically. */
+/** Draws QR codes in the terminal. Import it dynamically, so that other commands don't run its library. */
 import { encodeQR } from 'qr'
 
 /** Draws a text as a QR code for a terminal. */

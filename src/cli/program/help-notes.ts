@@ -1,6 +1,6 @@
 /**
- * The rules and limits that the help of a command shows below its options. They have a bundle of their own, which only
- * a command line that asks for help loads. Other commands are named in double quotes.
+ * The rules and limits that the help of a command shows below its options. Only a command line that asks for help
+ * loads them. Other commands are named in double quotes.
  */
 
 /** By the words of the command. */

@@ -1,6 +1,6 @@
 /**
  * Checks the answer of a browser with `@simplewebauthn/server`. That library is large, so the build writes this file to
- * `dist/webauthn.cjs`, which is read at the first login with a passkey. It must import nothing else of ours.
+ * `dist/webauthn.cjs`, which is read at the first login with a passkey.
  */
 import type { KeyObject } from 'node:crypto'
 import { verifyAuthenticationResponse } from '@simplewebauthn/server'
