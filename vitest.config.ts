@@ -1,120 +1,94 @@
-/**
- * The path of a test file decides where it runs (docs/internals/hacking.md#tests). `npm test` runs the projects `quick:*`
- * without their slow tests, and `npm run test:full` all of `quick:*` and `full:*`.
- * Two projects have commands of their own: `npm run test:clients` needs a network,
- * and `npm run test:bugs` takes long and tests only the simulators.
- */
+/** A test's tag decides its tier, and `--tagsFilter` selects a tier. See docs/internals/hacking.md#tests. */
+import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
+import { parseArgs } from 'node:util'
 import { defineConfig } from 'vitest/config'
+import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { switchToShippedNode } from './scripts/executable/node.mjs'
+import { DURATIONS, PROJECTS, shards, TIERS, testFiles } from './scripts/test-plan.mjs'
 
-const tests = (folder: string) => `test/${folder}/**/*.test.ts`
-/** A file with this ending is left to the full tests, although the other files of its folder are not. */
-const FULL = 'test/**/*.full.test.ts'
-const FULL_SIM = 'test/sim/**/*.full.test.ts'
-/**
- * Test hosts add interfaces to this machine, and Chromium then aborts its requests with ERR_NETWORK_CHANGED. So no hosts
- * are made while `full:web` runs. This file makes some, and starts its browsers on them.
- */
-const WEB_ON_HOSTS = 'test/web/household.test.ts'
-const OWN_PROJECTS = tests('{smoke,integration,interop,web,clients,sim/bugs}')
+const { values, positionals } = parseArgs({
+  options: { tagsFilter: { type: 'string' } },
+  strict: false,
+})
+const [tier] = Object.entries(TIERS).find(([, filter]) => filter === values.tagsFilter) ?? []
+// vitest would import the other files only to skip all their tests.
+const files = testFiles().filter(({ tiers }) => tier === undefined || tiers.includes(tier))
 
-/** Long trials with real processes. `.ci/run` skips them on a machine that is too slow for all tests. */
-const LONG = { name: 'long', ...(process.env.DPS_TEST_LONG === 'off' && { skip: true }) }
+// Other programs, such as knip, read this file too.
+const runsTests = /vitest(\.mjs)?$/.test(process.argv[1] ?? '') && positionals[0] !== 'list'
+if (runsTests && tier !== 'quick') switchToShippedNode()
 
-/** Single tests in the projects `quick:*` that take seconds. `npm test` leaves them to `npm run test:slow`. */
-const SLOW = { name: 'slow' }
-
-// Limits of time only end a test that hangs. They are far above what a busy machine needs.
+// Time limits only end a test that hangs. They are far above what a busy machine needs.
 const common = {
   setupFiles: ['test/support/setup.ts'],
-  tags: [LONG],
+  tags: [{ name: 'slow' }, { name: 'full' }],
   // As in Node.js. Otherwise each use of a CommonJS package goes through a proxy.
   deps: { interopDefault: false },
   expect: { poll: { timeout: 60_000 } },
   testTimeout: 600_000,
   hookTimeout: 180_000,
+  // Loading libp2p takes longer than most files run, so files share a process.
+  isolate: false,
 }
 
-/** The quick tests find no other program, also on a machine that has it. Only `ensureBuilt` does. */
-const quick = {
-  ...common,
-  tags: [SLOW],
+/** A search for a deliberate bug may take thousands of seeds. */
+const SIMULATORS = {
+  testTimeout: 3_600_000,
+  hookTimeout: 600_000,
+  maxConcurrency: availableParallelism(),
+}
+
+/** The files of `npm test` find no other program, even on a machine that has it. Only `ensureBuilt` does. */
+const NODE_ONLY = {
   env: { PATH: '', DPS_TEST_BUILD_PATH: process.env.PATH ?? '' },
   testTimeout: 300_000,
 }
 
-/**
- * Loading libp2p takes longer than most files run, so files share a process. There is one for each core, and one for the
- * time in which the others wait for a timer or the disk.
- */
-const sharedProcesses = { isolate: false, maxWorkers: availableParallelism() + 1 }
-
-/** These files start many programs. More than two at once would delay elections, and be no faster. */
-const realProcesses = { ...sharedProcesses, maxWorkers: 2 }
-
-const projects = [
-  {
-    name: 'quick:unit',
-    include: ['test/**/*.test.ts'],
-    exclude: [FULL, OWN_PROJECTS],
-    ...quick,
-    ...sharedProcesses,
-  },
-  { name: 'quick:smoke', include: [tests('smoke')], ...quick, ...realProcesses },
-  {
-    name: 'full:integration',
-    include: [tests('{integration,interop}'), WEB_ON_HOSTS],
-    ...common,
-    ...realProcesses,
-  },
-  {
-    name: 'full:web',
-    include: [tests('web')],
-    exclude: [WEB_ON_HOSTS],
-    ...common,
-    ...realProcesses,
-  },
-  {
-    name: 'full:unit',
-    include: [FULL],
-    exclude: [FULL_SIM, OWN_PROJECTS],
-    ...common,
-    ...sharedProcesses,
-    maxWorkers: 3,
-  },
-  {
-    name: 'full:sim',
-    include: [FULL_SIM],
-    ...common,
-    // Each file keeps all cores busy by itself.
-    fileParallelism: false,
-    isolate: false,
-    // `.ci/run` gives the simulations little more than the CPU time that other tests leave.
-    testTimeout: 3_600_000,
-    hookTimeout: 600_000,
-  },
-]
-
-/** By the value of `--mode`. */
-const apart: Record<string, object[]> = {
-  clients: [{ name: 'clients', include: [tests('clients')], ...common, maxWorkers: 2 }],
-  bugs: [
-    {
-      name: 'bugs',
-      include: [tests('sim/bugs')],
+const projects = [false, true]
+  .flatMap((isTagged) =>
+    PROJECTS.map(({ name, workers }) => ({
       ...common,
-      testTimeout: 3_600_000,
-      fileParallelism: false,
-      maxConcurrency: availableParallelism(),
-    },
-  ],
+      name: isTagged ? name : `${name}:node-only`,
+      include: files
+        .filter(({ tag, project }) => project === name && isTagged === (tag !== undefined))
+        .map(({ path }) => path),
+      maxWorkers: name === 'modules' && !isTagged ? availableParallelism() + 1 : workers,
+      ...(!isTagged && NODE_ONLY),
+      ...(name === 'simulators' && SIMULATORS),
+    })),
+  )
+  .filter(({ include }) => include.length > 0)
+
+/** Takes the shards of `--shard` from the test plan, and starts long files first, so that no core idles at the end. */
+class PlannedSequencer extends BaseSequencer {
+  override async shard(all: TestSpecification[]) {
+    const { index, count } = this.ctx.config.shard!
+    const planned = shards()
+    if (count !== planned.length) throw new Error(`there are ${planned.length} shards`)
+    return all.filter((file) => planned[index - 1]!.paths.includes(this.#pathOf(file)))
+  }
+
+  override async sort(all: TestSpecification[]) {
+    const durations: Record<string, number> = JSON.parse(readFileSync(DURATIONS, 'utf8'))
+    const secondsOf = (file: TestSpecification) => durations[this.#pathOf(file)] ?? 0
+    const groupOf = (file: TestSpecification) => file.project.config.sequence.groupOrder
+    return (await super.sort(all)).sort(
+      (a, b) => groupOf(a) - groupOf(b) || secondsOf(b) - secondsOf(a),
+    )
+  }
+
+  #pathOf({ moduleId }: TestSpecification): string {
+    return moduleId.slice(this.ctx.config.root.length + 1)
+  }
 }
 
-export default defineConfig(({ mode }) => ({
+export default defineConfig({
   test: {
     // Keeps compiled sources in node_modules, which saves most of the time before the first test.
     experimental: { fsModuleCache: true },
     reporters: ['default', './scripts/test-summary.mjs'],
+    sequence: { sequencer: PlannedSequencer },
     coverage: {
       include: ['src/**/*.ts'],
       exclude: ['src/wire/**', 'src/index.ts', 'src/cli/main.ts'],
@@ -122,8 +96,6 @@ export default defineConfig(({ mode }) => ({
       reportOnFailure: true,
     },
     // They run one after the other, so that each has the cores to itself.
-    projects: (apart[mode] ?? projects).map((test, at) => ({
-      test: { sequence: { groupOrder: at + 1 }, ...test },
-    })),
+    projects: projects.map((test, at) => ({ test: { sequence: { groupOrder: at + 1 }, ...test } })),
   },
-}))
+})

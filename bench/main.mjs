@@ -11,7 +11,9 @@ import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
+import { switchToShippedNode } from '../scripts/executable/node.mjs'
 
+switchToShippedNode()
 const here = dirname(fileURLToPath(import.meta.url))
 const out = join(here, '..', 'dist', 'bench')
 const helpers = new Set(['harness.ts'])

@@ -20,12 +20,12 @@ const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/
 
 const given = process.argv.slice(2)
 const isWhole = given.length === 0
-const projects = ['quick:*', 'full:unit', 'full:integration'].flatMap((name) => ['--project', name])
+const projects = ['modules*', 'processes*'].flatMap((name) => ['--project', name])
 rmSync(PROCESSES, { recursive: true, force: true })
 const tests = spawnSync('npx', ['vitest', 'run', '--coverage', ...(isWhole ? projects : given)], {
   cwd: ROOT,
   stdio: 'inherit',
-  env: { ...process.env, DPS_TEST_COVERAGE: PROCESSES },
+  env: { ...process.env, DPS_TEST_CLIENTS: 'off', DPS_TEST_COVERAGE: PROCESSES },
 })
 
 const ranElsewhere = linesOfProcesses()

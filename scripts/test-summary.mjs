@@ -2,10 +2,11 @@
  * A reporter for vitest. After a run it names the skipped tests, and says what this machine lacks for them.
  *
  * For `.ci/run`, if `DPS_TEST_COUNTS` names a file: it also prints the slowest files, and writes them into that file,
- * after the line `passed failed skipped`.
+ * after the line `passed failed skipped`. If `DPS_TEST_RECORD` is set, it records how long the files of the full tier took.
  */
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { missingNeeds } from './test-needs.mjs'
+import { DURATIONS, TIERS, testFiles } from './test-plan.mjs'
 
 /** Together they take most of the time. */
 const SLOWEST = 25
@@ -18,15 +19,13 @@ export default class TestSummary {
   onTestRunEnd(files, unhandledErrors) {
     const testsThat = (state) => files.flatMap((file) => [...file.children.allTests(state)])
     const { tagsFilter = [], testNamePattern } = this.vitest.config
-    const isSelected = (test) => tagsFilter.every((filter) => matches(filter, test.tags))
+    const isSelected = ({ tags }) => tagsFilter.every((filter) => matches(filter, tags))
     const skipped = testsThat('skipped').filter(isSelected)
     // Tests that `-t` leaves out count as skipped too.
     if (skipped.length > 0 && !testNamePattern) printSkipped(skipped)
-    const slow = testsThat('skipped').filter(
-      (test) => test.tags.includes('slow') && !isSelected(test),
-    )
-    if (slow.length > 0)
-      console.log(`Slow tests left out: ${slow.length}. Run them with: npm run test:slow\n`)
+    if (tagsFilter.includes(TIERS.quick))
+      console.log('For the other tiers, run: npm run test:slow, npm run test:full\n')
+    if (process.env.DPS_TEST_RECORD && !testNamePattern) recordDurations(files)
     const { DPS_TEST_COUNTS: path } = process.env
     if (path === undefined) return
     const slowest = slowestOf(files)
@@ -38,10 +37,22 @@ export default class TestSummary {
   }
 }
 
-/** Knows the filters `TAG` and `not TAG`. Any other expression matches, so that no skipped test is hidden. */
+/** Knows the filters of the tiers. Any other expression matches, so that no skipped test is hidden. */
 function matches(filter, tags) {
-  const [, not, tag] = /^(not )?(\w+)$/.exec(filter) ?? []
-  return tag === undefined || tags.includes(tag) === (not === undefined)
+  return !Object.values(TIERS).includes(filter) || filter === TIERS[tags[0] ?? 'quick']
+}
+
+/** Updates `test/durations.json`, from which the shards are planned. A file that failed keeps its earlier duration. */
+function recordDurations(files) {
+  const durations = JSON.parse(readFileSync(DURATIONS, 'utf8'))
+  for (const file of files.filter((each) => each.ok())) {
+    const { collectDuration, duration } = file.diagnostic()
+    durations[file.relativeModuleId] = Math.ceil((collectDuration + duration) / 1000)
+  }
+  const entries = testFiles()
+    .filter(({ tag }) => tag === 'full')
+    .map(({ path }) => [path, durations[path]])
+  writeFileSync(DURATIONS, `${JSON.stringify(Object.fromEntries(entries), undefined, 2)}\n`)
 }
 
 function printSkipped(tests) {

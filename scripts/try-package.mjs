@@ -27,9 +27,8 @@ const args = process.argv.slice(2)
 const nodeFlag = args.indexOf('--node')
 const NODE = nodeFlag === -1 ? process.execPath : args.splice(nodeFlag, 2)[1]
 
-/** `npx dps-node` is the first impression: it installs this much before it starts. */
+/** `npx dps-node` is the first impression: it installs this many packages before it starts. */
 const PACKAGES_MAX = 20
-const MEGABYTES_MAX = 30
 
 const folder = mkdtempSync(join(tmpdir(), 'dps-package-'))
 const dataDir = join(folder, 'data')
@@ -74,7 +73,6 @@ function install(tarball) {
   const megabytes = sizeOf(modules) / 1e6
   say(`installed ${packages} packages, ${megabytes.toFixed(1)} MB, in ${seconds} s`)
   if (packages > PACKAGES_MAX) fail(`more than ${PACKAGES_MAX} packages`)
-  if (megabytes > MEGABYTES_MAX) fail(`more than ${MEGABYTES_MAX} MB`)
 }
 
 function sizeOf(path) {

@@ -5,21 +5,36 @@ on:
 permissions:
   contents: read
 jobs:
-  # Everything, with the oldest version of Node.js that is supported.
-  full:
+  plan:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: echo "parts=[\"fixed\",$(seq -s , "$(node scripts/test-plan.mjs count)")]" >>"$GITHUB_OUTPUT"
+
+  # The fixed part and all shards, in parallel. The machine's own Node.js is the oldest one that is supported.
+  part:
+    name: .ci/run ${{ matrix.part }}
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.plan.outputs.parts) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
         with:
-          # The test of updates builds an older commit.
+          # A test of the format builds an older commit.
           fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: 20
           cache: npm
       # As root, so that the tests can mount small disks and make network namespaces.
-      - run: sudo --preserve-env=PATH,CI .ci/run
+      - run: sudo --preserve-env=PATH,CI .ci/run ${{ matrix.part }}
 
   # What a new user does, on each platform. docs/internals/hacking.md says which of these jobs have run.
   quick:

@@ -4,13 +4,14 @@
  *
  *   node scripts/executable/build.mjs [FOLDER]   writes it there, and prints its path. `npm run package` does so too
  */
-import { execFileSync, execSync } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { EXTERNAL } from '../bundled.mjs'
+import { installTools, nodePackage, shippedNode } from './node.mjs'
 
 const HERE = fileURLToPath(new URL('.', import.meta.url))
 const ROOT = join(HERE, '..', '..')
@@ -24,38 +25,6 @@ const LICENSE = /(^|[/-])(licen[cs]es?|copying)(-\w+)?$/i
 const QUIET = { stdio: ['ignore', 'ignore', 'inherit'] }
 
 const readJson = (...path) => JSON.parse(fs.readFileSync(join(...path), 'utf8'))
-
-/** The package with Node.js for this system. Undefined if there is none, as on Alpine Linux. */
-function nodePackage() {
-  if (platform === 'linux' && !process.report.getReport().header.glibcVersionRuntime)
-    return undefined
-  const { packages } = readJson(HERE, 'package-lock.json')
-  const fits = ({ os, cpu }) => `${os}` === platform && `${cpu}` === arch
-  return Object.keys(packages).find((path) => fits(packages[path]))
-}
-
-/** Installs the lock file beside this script for the system of this Node.js, once. Returns the folder. */
-function installTools(node) {
-  const lock = fs.readFileSync(join(HERE, 'package-lock.json'))
-  const { os, cpu } = JSON.parse(lock).packages[node]
-  const hash = createHash('sha256').update(lock).digest('hex').slice(0, 16)
-  const folder = join(ROOT, 'node_modules', '.cache', `executable-${os}-${cpu}-${hash}`)
-  const done = join(folder, 'installed')
-  if (fs.existsSync(done)) return folder
-  for (const name of ['package.json', 'package-lock.json']) {
-    fs.cpSync(join(HERE, name), join(folder, name))
-  }
-  // Through a shell, because npm is a batch file on Windows.
-  const options = '--ignore-scripts --no-bin-links --include=optional --no-audit --no-fund'
-  execSync(`npm ci --prefix . --os=${os} --cpu=${cpu} ${options} --loglevel error`, {
-    cwd: folder,
-    ...QUIET,
-  })
-  // npm skips an optional package that it can't download.
-  if (!fs.existsSync(join(folder, node))) throw new Error(`npm could not download ${node}`)
-  fs.writeFileSync(done, '')
-  return folder
-}
 
 /** The package for Windows lacks the licence, which is the same on all systems. */
 function nodeLicense(node) {
@@ -122,7 +91,7 @@ export function buildExecutable(folder) {
   const place = nodePackage()
   if (place === undefined) return undefined
   const tools = installTools(place)
-  const node = join(tools, place, 'bin', `node${ENDING}`)
+  const node = shippedNode()
   const staging = fs.mkdtempSync(join(tmpdir(), 'dps-executable-'))
   const run = (command, ...words) => execFileSync(command, words, { cwd: staging, ...QUIET })
   try {

@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * Clients of Nextcloud, in their newest releases and with their defaults, tell a story from `stories/`. A story prints the
  * version of its client, and fails if an answer is wrong.
@@ -8,7 +9,7 @@ import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, test } from 'vitest'
 import { ROOT, spawnNode, type TestNode } from '../support/processes.js'
-import { hasProgram } from '../support/programs.js'
+import { clientsAreOff, hasProgram } from '../support/programs.js'
 import { CACHE, tempDir } from '../support/temp.js'
 
 const run = promisify(execFile)
@@ -51,6 +52,7 @@ test.for(CLIENTS)(
   '%s writes, reads, lists and deletes',
   { timeout: TEST_MS },
   async ([name, client], { skip }) => {
+    skip(clientsAreOff, 'DPS_TEST_CLIENTS is off')
     const missing = client.needs.filter((program) => !hasProgram(program))
     skip(missing.length > 0, `needs ${missing.join(' and ')}`)
     const isDebian = existsSync('/usr/share/keyrings/debian-archive-keyring.gpg')

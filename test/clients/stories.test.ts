@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * One client of each family of S3 SDKs, in its newest release and with its defaults, tells a story from `stories/`. A story
  * gets the name of a bucket, prints the version of its client, and fails if an answer is wrong.
@@ -10,7 +11,7 @@ import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { ROOT, spawnNode } from '../support/processes.js'
-import { hasProgram } from '../support/programs.js'
+import { clientsAreOff, hasProgram } from '../support/programs.js'
 import { type Heading, RECORDINGS, STORY_KEY, startRecorder } from '../support/recordings.js'
 import { S3Client } from '../support/s3-client.js'
 import { CACHE, tempDir } from '../support/temp.js'
@@ -117,12 +118,13 @@ describe.each(Object.entries(CLIENTS))('%s', (name, client) => {
   const installed = join(CACHE, `dps-node-${client.package}`)
 
   beforeAll(async () => {
-    if (missing.length > 0 || updated.has(client.package)) return
+    if (clientsAreOff || missing.length > 0 || updated.has(client.package)) return
     await run(join(ROOT, '.ci/install'), [client.package])
     updated.add(client.package)
   }, INSTALL_MS)
 
   test.for(SCHEMES)('writes, reads, lists and deletes over %s', async (scheme, { skip }) => {
+    skip(clientsAreOff, 'DPS_TEST_CLIENTS is off')
     skip(missing.length > 0, `needs ${missing.join(' and ')}`)
     const bucket = `${name}-${scheme}`
     const recorder =

@@ -2,7 +2,9 @@
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
+import { switchToShippedNode } from '../../scripts/executable/node.mjs'
 
+switchToShippedNode()
 const here = dirname(fileURLToPath(import.meta.url))
 const out = join(here, '..', '..', 'dist', 'fuzz')
 await build({

@@ -1,3 +1,4 @@
+// @module-tag full
 /** The command line against real nodes, held to its contract: words, JSON shapes, exit codes. */
 
 import {

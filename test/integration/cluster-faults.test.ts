@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * Clusters of real processes that lose their leader, their network, their disk and bytes of their log,
  * while clients go on. What the clients saw must be linearizable.
@@ -14,9 +15,7 @@ import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
 import { cleanUp, eventually } from '../support/temp.js'
 import { TestCluster } from '../support/test-cluster.js'
 
-test('a cluster of five continues after losing its leader and another member', {
-  tags: 'long',
-}, async () => {
+test('a cluster of five continues after losing its leader and another member', async () => {
   const cluster = await TestCluster.start(5)
   const load = new Load(cluster)
   await load.begin(cluster)

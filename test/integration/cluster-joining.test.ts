@@ -1,3 +1,4 @@
+// @module-tag full
 /** A node with files joins a cluster, and is killed at every moment of it. */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * Members of a cluster of real processes join, leave and are removed, and the cluster is recovered after the
  * loss of a majority. Each node keeps the files that it has published.

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Published files that have no path get copies too, and survive the node that published them. */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'

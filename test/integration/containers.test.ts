@@ -1,3 +1,4 @@
+// @module-tag full
 /** The services of `deploy/compose.yaml` and the pods of `deploy/kubernetes.yaml` form a cluster, as their README says. */
 import { execFile } from 'node:child_process'
 import { chmodSync, chownSync, mkdirSync, readFileSync } from 'node:fs'
@@ -119,7 +120,6 @@ function newVolume(fsGroup: number): string {
 
 test.skipIf(!canRun)(
   'containers: pods join by the Secret, and return at new addresses',
-  { tags: 'long' },
   async () => {
     const { metadata, spec } = documentsOf('kubernetes.yaml').find(
       ({ kind }) => kind === 'StatefulSet',

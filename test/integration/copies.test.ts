@@ -1,3 +1,4 @@
+// @module-tag full
 /** Files get more than one copy by themselves, and can be read after the loss of the node that took them. */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** `demo`: as a newcomer runs it, in a process of its own. */
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'

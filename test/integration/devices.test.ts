@@ -1,3 +1,4 @@
+// @module-tag full
 /** Devices and nodes in real processes. */
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Nodes with several disks. */
 import { createHash } from 'node:crypto'
 import { readdir, rm } from 'node:fs/promises'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Runs the commands of the pages for users on a cluster, as its readers do. */
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * Files outlive machines: six nodes in three zones, each with two disks, lose a zone, a disk, bytes on a disk, a node
  * that is drained, the space on a disk, and the power of all machines at once.

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Erasure coded files on real nodes can be read after failures, and lost slices are calculated again. */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -120,9 +121,7 @@ test('erasure: a lost slice is calculated again', async () => {
   expect((await describeTree(out)).get('again')).toEqual(original.get('0'))
 })
 
-test('erasure: a file that is larger than any node is stored, and a new node gets its share', {
-  tags: 'long',
-}, async () => {
+test('erasure: a file that is larger than any node is stored, and a new node gets its share', async () => {
   const cluster = await TestCluster.start(3, (): SpawnOptions => ({ env: SMALL_DISK }))
   const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
   const original = await put(first, '2+1', [140 * MIB])

@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * Peers that lie, stall, flood and claim. Whatever they do, a get that has one honest provider
  * succeeds in bounded time, and the node that they do it to stays small and healthy.

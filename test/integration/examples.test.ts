@@ -1,3 +1,4 @@
+// @module-tag full
 /** Runs the programs in `examples/`. They import the built package by its name, and must end by themselves. */
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * The single executable, as a user without root and without Node.js. Building it downloads Node.js from the registry of
  * npm, once. `DPS_TEST_EXECUTABLE=FILE` names one that is built already.

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The recorded cluster of each release, with its device and its vault, is read, changed and restored. */
 import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'

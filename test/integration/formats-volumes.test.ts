@@ -1,3 +1,4 @@
+// @module-tag slow
 /** A recorded disk with closed volumes can be read, changed and reclaimed. See docs/internals/hacking.md#changing-the-format. */
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * The recorded node can be read and changed. Data from before the first release is refused, with a way out.
  * See docs/internals/hacking.md#changing-the-format.

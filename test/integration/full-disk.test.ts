@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * A disk that is full, for real: a small file system of its own. Needs root for the mount, and
  * says so where it is skipped.
@@ -77,7 +78,6 @@ function expectFull(result: RunResult): void {
 
 test.skipIf(!CAN_MOUNT)(
   'full disk: reports it, loses nothing, and works again after gc',
-  { tags: 'long' },
   async () => {
     const node = await spawnNode({
       dataDir: join(smallDisk(DISK_BYTES)!, 'dps'),

@@ -1,3 +1,4 @@
+// @module-tag full
 /** The history of a cluster of real processes. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync, statSync } from 'node:fs'

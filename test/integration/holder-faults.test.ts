@@ -1,3 +1,4 @@
+// @module-tag full
 /** Puts and gets go on when a node with copies is full, hangs or dies. */
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** A member whose disk was emptied gets its files back from the others. */
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'

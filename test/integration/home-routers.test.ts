@@ -1,3 +1,4 @@
+// @module-tag full
 /** Clusters whose members are behind home routers, as network namespaces that translate addresses. */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

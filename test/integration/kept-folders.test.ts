@@ -1,3 +1,4 @@
+// @module-tag full
 /** A folder of the cluster that one node keeps whole, although it is no holder of its files. */
 import { expect, test } from 'vitest'
 import { jsonLines, type TestNode } from '../support/processes.js'

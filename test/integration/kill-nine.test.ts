@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * `kill -9` at random moments: ten times during a publish, ten times during a get.
  *
@@ -147,7 +148,7 @@ const IN_FLIGHT_BYTES_MAX = 48 * MIB
 // Of manifests.
 const EXTRA_BYTES_MAX = MIB
 
-test('kill -9: an interrupted get continues', { tags: 'long' }, async () => {
+test('kill -9: an interrupted get continues', async () => {
   const random = seededRandom(seed + 1)
   const source = tempDir('dps-source-')
   const out = tempDir('dps-out-')

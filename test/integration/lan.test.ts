@@ -1,3 +1,4 @@
+// @module-tag full
 /** `--lan` on a server with several interfaces, in a network of its own. */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Files that can't be read: every check fails, one command lists them, and another gives them up. */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Programs write to a mounted folder while nodes are killed and the network is cut. */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'

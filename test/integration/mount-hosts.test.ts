@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * Two machines have the same cluster as a folder.
  *

@@ -1,3 +1,4 @@
+// @module-tag full
 /** What stays readable in a mounted folder when the majority of the cluster is away. */
 import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

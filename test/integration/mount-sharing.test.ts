@@ -1,3 +1,4 @@
+// @module-tag full
 /** Two machines, and other protocols, use the files of a mount. The differential test has the rules for one machine. */
 import { execFile, execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'

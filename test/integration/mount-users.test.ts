@@ -1,3 +1,4 @@
+// @module-tag full
 /** The ways in which a machine and its users mount a cluster, besides root's `dps-node mount`. */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'

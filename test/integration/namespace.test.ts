@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * The namespace over real processes: paths at one node and at several, kills in the middle of puts.
  *

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Two nodes and a witness survive the loss of either node, and a part-time node may sleep at any time. */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'

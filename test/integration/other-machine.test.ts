@@ -1,3 +1,4 @@
+// @module-tag full
 /** Another machine, as a network namespace, uses the API of a node. */
 import { execFile, execFileSync, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Files that are larger than the disk arrive by every protocol, and cold files are changed without fetching them. */
 import { hash } from 'node:crypto'
 import { copyFile, open, writeFile } from 'node:fs/promises'
@@ -219,7 +220,6 @@ test.each(Object.keys(WAYS_IN))('%s: a file streams through a smaller disk', asy
 
 test.skipIf(noMountReason !== undefined || !canMount())(
   'two files at once stream through the mount of a node whose disk is really small',
-  { tags: 'long' },
   async () => {
     const node = await spawnNode({ dataDir: join(smallDisk(256 * MIB)!, 'node') })
     await new TestVault().addTo(node, '--overflow')

@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * A drive that is much larger than its disks, on real S3 stores. With `DPS_TEST_OVERFLOW=full`, three disks of 512 MiB
  * take 10 GiB, among them a file of 3 GiB. That needs about 45 GB in the temporary folder. Otherwise the disks have
@@ -103,7 +104,7 @@ async function coldBytes({ vaults }: ApiClient): Promise<number> {
 for (const { name, command, start, killsWriter } of STORES) {
   test.skipIf(skipReason || !hasServer(command))(
     `three small disks take many times their size while nodes fail, and ${name} gives the drive back`,
-    { timeout: TIMEOUT_MS, tags: command === 'minio' ? ['long'] : [] },
+    { timeout: TIMEOUT_MS },
     async () => {
       const slowly = { timeoutMs: TIMEOUT_MS }
       const [store, cluster] = await Promise.all([start(), TestCluster.start(3, onSmallDisk)])

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Commands that bring files back save all that they can. */
 import {
   mkdirSync,

@@ -1,3 +1,4 @@
+// @module-tag full
 /** The real decoders: libheif and the reader of EXIF in the built thread, and ffmpeg. */
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Files that a put has reported survive the death of any node, whenever it happens. */
 import { expect, test } from 'vitest'
 import type { ApiClient } from '../../src/client/index.js'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Real nodes that speak QUIC, and nodes on a system without its compiled module. */
 import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'

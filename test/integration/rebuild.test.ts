@@ -1,3 +1,4 @@
+// @module-tag full
 /** A cluster of real processes that lost all of its metadata, and is rebuilt from its history. */
 import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * Three nodes are updated to a later release, one after the other. Meanwhile programs write through the API, and through
  * a device and a mount that keep this release.

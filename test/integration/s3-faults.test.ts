@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * Programs use S3 while nodes are killed: nothing acknowledged is lost, nothing is half there.
  *

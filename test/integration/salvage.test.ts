@@ -1,3 +1,4 @@
+// @module-tag full
 /** `salvage` writes files from the disks of killed nodes. */
 
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises'

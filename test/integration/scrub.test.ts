@@ -1,3 +1,4 @@
+// @module-tag full
 /** Damage on a disk is found and repaired from the other nodes. */
 
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** TLS with a shared key instead of a certificate. OpenSSL checks it too. */
 import { execFile, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'

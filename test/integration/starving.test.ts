@@ -1,3 +1,4 @@
+// @module-tag full
 /** One limited user can't starve the owner. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

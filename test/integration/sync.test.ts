@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * Sync in the background, in real processes, with real editors and file systems.
  *
@@ -276,7 +277,6 @@ const STEPS_OF_FAULT = 8
 
 test.skipIf(!canMakeHosts() || !canMountExfat() || !['vim', 'git'].every(hasProgram))(
   'two devices, one on exFAT, end with equal trees and all saves after editors, git, cuts and kill -9',
-  { tags: 'long' },
   async () => {
     const random = seededRandom(seed)
     const hosts = new Hosts(5, cleanUp)

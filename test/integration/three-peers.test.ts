@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * Three real nodes on loopback. B and C know A's address and nothing else: what they know of each
  * other and of who has what, they know from the DHT.

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Thousands of overwritten and removed files come back with one command. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

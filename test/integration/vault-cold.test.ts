@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * The cold tier on a disk that is really small. `DPS_TEST_COLD_MIB=2048` stores more.
  *

@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * The writer of a vault is killed or suspended while it works.
  *
@@ -239,7 +240,6 @@ test("a killed backup goes on after the start, and doesn't upload its finished p
 
 test.for(['SIGKILL', 'SIGSTOP'] as const)(
   'after %s of the writer, another member finishes the backup, and its return does no harm',
-  { tags: 'long' },
   async (signal) => {
     const env = { DPS_CLUSTER_SUSPECT_AFTER: '2s', DPS_CLUSTER_OFFLINE_AFTER: '4s' }
     const cluster = await TestCluster.start(3, () => ({ env }))

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Intel's ISA-L calculates the same parity shards as our code. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes, randomInt } from 'node:crypto'

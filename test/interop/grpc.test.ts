@@ -1,3 +1,4 @@
+// @module-tag full
 /** Google's gRPC library for Python as a client. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { join } from 'node:path'

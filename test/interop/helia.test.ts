@@ -1,3 +1,4 @@
+// @module-tag full
 /** Helia, the IPFS library for JavaScript, and this program exchange files, in both directions. */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Libraries of IPFS read what `publish --ipfs` offers, block by block and as a CAR file. */
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Kubo and this program exchange files, in both directions. */
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

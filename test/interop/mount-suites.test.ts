@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * Suites for file systems that others have written, on a mounted cluster. `.ci/install suites` installs them.
  *

@@ -1,3 +1,4 @@
+// @module-tag full
 /** The sync engine of Nextcloud's desktop client, `nextcloudcmd`, with real nodes. `FILES=20000` makes the last test larger. */
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
@@ -78,9 +79,7 @@ async function computerAt(node: TestNode, user = '') {
 }
 
 describe.skipIf(!hasProgram('nextcloudcmd'))('nextcloudcmd', () => {
-  test('two folders at two nodes and one of dps-node sync converge, also after a node was killed', {
-    tags: 'long',
-  }, async () => {
+  test('two folders at two nodes and one of dps-node sync converge, also after a node was killed', async () => {
     const cluster = await TestCluster.start(3)
     const [one, two, three] = cluster.nodes as [TestNode, TestNode, TestNode]
     await one.ok(['mkdir', '-p', '/home', '/secret'])

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Programs of other projects check our blocks. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** The recipes for nginx and Caddy in `docs/how-to/reverse-proxy.md`, with clients on another host. Needs root on Linux. */
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'

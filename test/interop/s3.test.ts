@@ -1,3 +1,4 @@
+// @module-tag full
 /** Programs of other projects use the files of a node, by S3 and by WebDAV. */
 import { execFile, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'

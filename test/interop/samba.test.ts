@@ -1,3 +1,4 @@
+// @module-tag full
 /** Samba serves a mount with the settings in `docs/how-to/mount.md`, and `smbclient` uses it. */
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'

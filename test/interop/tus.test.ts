@@ -1,3 +1,4 @@
+// @module-tag full
 /** Uploads with tus clients of other projects. */
 import { execFileSync } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'

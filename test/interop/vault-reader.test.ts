@@ -1,3 +1,4 @@
+// @module-tag full
 /** A vault can be read without dps-node: `read_vault.py` knows only docs/internals/formats.md. */
 import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Vaults in the S3 servers of other projects. `.ci/install s3-servers` installs them. */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -31,7 +32,7 @@ const SERVERS = [
 ]
 
 for (const { name, command, start, hasLock, hasQuota } of SERVERS) {
-  describe.skipIf(!hasServer(command))(name, { tags: command === 'weed' ? ['long'] : [] }, () => {
+  describe.skipIf(!hasServer(command))(name, () => {
     let server: S3Server
     beforeAll(async () => {
       server = await start()

@@ -1,3 +1,4 @@
+// @module-tag full
 /** The program on the Windows build of Node.js, under Wine. `.ci/install wine` fetches what it needs. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

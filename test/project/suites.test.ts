@@ -1,8 +1,9 @@
-/** The division of the tests into `npm test` and `npm run test:full` loses none, and keeps the first one modest. */
+/** The division of the tests into tiers and shards loses none, and keeps `npm test` modest. */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { expect, test } from 'vitest'
+import { dueShards, shards, TIERS, testFiles } from '../../scripts/test-plan.mjs'
 import { ROOT } from '../support/processes.js'
 
 const read = (path: string) => readFileSync(path, 'utf8')
@@ -15,9 +16,11 @@ function listed(...args: string[]): string[] {
   return (JSON.parse(stdout) as { file: string }[]).map(({ file }) => join(file))
 }
 
-const quick = listed('--project', 'quick:*')
+const quick = listed('--tagsFilter', TIERS.quick)
+const inClone = (paths: string[]) => paths.map((path) => join(ROOT, path))
+const filesWith = (tag: string) => testFiles().filter((file) => file.tag === tag)
 
-test('suites: each file with tests runs once: in npm test, in the rest, or by a command of its own', () => {
+test('suites: each file with tests runs once: in npm test, among the slow tests, or in a shard', () => {
   const withTests = ['test', 'src', 'web/src', 'bench', 'scripts']
     .flatMap((folder) =>
       readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map((name) =>
@@ -25,27 +28,80 @@ test('suites: each file with tests runs once: in npm test, in the rest, or by a 
       ),
     )
     .filter((path) => /\.(test|spec)\.\w+$/.test(path))
-  const others = [
-    ...listed('--project', 'full:*'),
-    ...listed('--mode', 'clients'),
-    ...listed('--mode', 'bugs'),
-  ]
-  expect([...quick, ...others].sort()).toEqual(withTests.sort())
+  const slow = listed('--tagsFilter', TIERS.slow).filter((path) => !quick.includes(path))
+  const full = listed('--tagsFilter', TIERS.full)
+  expect([...quick, ...slow, ...full].sort()).toEqual(withTests.sort())
+  expect(inClone(shards().flatMap(({ paths }) => paths)).sort()).toEqual(full.sort())
 })
 
-test('suites: npm run test:slow selects just what npm test leaves out', () => {
+test('suites: the script of each tier selects its tests', () => {
   const { scripts } = JSON.parse(read(join(ROOT, 'package.json')))
-  expect(scripts.test).toBe(scripts['test:slow'].replace(/ slow$/, ' "not slow"'))
+  const commands = [scripts.test, scripts['test:slow'], scripts['test:full']]
+  expect(commands.map((command) => command.replaceAll('"', ''))).toEqual(
+    Object.values(TIERS).map((filter) => `vitest run --tagsFilter ${filter}`),
+  )
 })
 
-test('suites: a test that needs root is not in npm test, but in a file *.full.test.ts', () => {
+test('suites: a test is in one tier, and only whole files are in the full one', () => {
+  const hasTag = (tag: string, path: string) =>
+    new RegExp(`\\btags: [^\\n]*['"]${tag}['"]`).test(read(join(ROOT, path)))
+  expect(testFiles().filter(({ path }) => hasTag('full', path))).toEqual([])
+  expect(filesWith('full').filter(({ path }) => hasTag('slow', path))).toEqual([])
+})
+
+test('suites: a test that needs root, a browser or many processes is not in npm test', () => {
   const needsRoot = /support\/(small-disk|hosts|homes|mounts|containers)\.js'/
-  expect(quick.filter((path) => needsRoot.test(read(path)))).toEqual([])
+  const heavy = /test.(integration|interop|web|clients|sim.bugs)[/\\]/
+  const wrong = quick.filter(
+    (path) => heavy.test(relative(ROOT, path)) || needsRoot.test(read(path)),
+  )
+  expect(wrong, 'these files need a tag: see docs/internals/hacking.md#tests').toEqual([])
+})
+
+test('suites: the frozen format and the rolling update are tested at each commit', () => {
+  const guards = testFiles().filter(({ path }) => /\/(format\/|formats|rolling-update)/.test(path))
+  expect(guards.length).toBeGreaterThan(5)
+  expect(guards.filter(({ tag }) => tag === 'full')).toEqual([])
 })
 
 test('suites: no test changes the interfaces of this machine while browsers use them', () => {
   const makesHosts = /support\/(hosts|mounts|containers)\.js'/
-  expect(listed('--project', 'full:web').filter((path) => makesHosts.test(read(path)))).toEqual([])
+  expect(listed('--project', 'browsers').filter((path) => makesHosts.test(read(path)))).toEqual([])
+})
+
+test('suites: new files get shards of their own when the others are full', () => {
+  const [model] = filesWith('full').filter(({ project }) => project === 'processes')
+  const added = Array.from({ length: 100 }, (_, at) => ({ ...model!, path: `test/new-${at}` }))
+  const after = shards([...testFiles(), ...added])
+  expect(after.length).toBeGreaterThan(shards().length)
+  expect(after.flatMap(({ paths }) => paths)).toEqual(
+    expect.arrayContaining(added.map(({ path }) => path)),
+  )
+})
+
+test.for([
+  { count: 3, seconds: 200, due: 3 },
+  { count: 6, seconds: 400, due: 4 },
+  { count: 9, seconds: 600, due: 3 },
+  { count: 24, seconds: 590, due: 8 },
+])(
+  'suites: of $count shards, $due are due, and three commits run all',
+  ({ count, seconds, due }) => {
+    const all = Array.from({ length: count }, () => ({ paths: [], seconds }))
+    for (let commit = 0; commit < count; commit++) {
+      const runs = [0, 1, 2].map((later) => dueShards(commit + later, all))
+      expect(new Set(runs[0]).size).toBe(due)
+      expect(new Set(runs.flat())).toEqual(new Set(all.map((_, at) => at + 1)))
+    }
+  },
+)
+
+test('suites: the other tiers run on the Node.js of the executable', { tags: 'slow' }, ({
+  skip,
+}) => {
+  skip(process.env.DPS_TEST_NODE === 'own', 'DPS_TEST_NODE is own')
+  const { optionalDependencies } = JSON.parse(read(join(ROOT, 'scripts/executable/package.json')))
+  expect(new Set(Object.values(optionalDependencies))).toEqual(new Set([process.versions.node]))
 })
 
 test('suites: the scripts of package.json use nothing that cmd.exe lacks', () => {

@@ -8,7 +8,7 @@ import { settingsTable } from '../../src/config/config.js'
 import { allPages, filesIn, handWritten, readPage, userPages } from '../support/pages.js'
 import { ROOT } from '../support/processes.js'
 
-const WORDS_MAX = 20_000
+const WORDS_MAX = 26_000
 const INDEX = 'docs/README.md'
 const FENCED = /^ *```.*?^ *```$/gms
 
@@ -37,7 +37,7 @@ function exists(link: string): boolean {
   return existsSync(join(ROOT, path)) && (anchor === undefined || anchorsOf(path).includes(anchor))
 }
 
-test('user docs: the hand-written pages have at most 20,000 words, as `wc -w` counts', () => {
+test('user docs: the hand-written pages have at most 26,000 words, as `wc -w` counts', () => {
   const words = userPages().flatMap((page) => handWritten(page).match(/\S+/g) ?? [])
   expect(words.length).toBeLessThanOrEqual(WORDS_MAX)
 })

@@ -1,11 +1,13 @@
 /** A few seeds of each simulator. The full tests run others, and `npm run sim` runs thousands: docs/internals/simulator.md. */
 import { expect, test } from 'vitest'
-import { bundleFilesWorker, bundleWorker } from './bundle.js'
+import { bundleFilesWorker, bundleSyncWorker, bundleVaultsWorker, bundleWorker } from './bundle.js'
 import { runSeeds } from './launcher.js'
 
 const RAFT = { flags: '', bundle: bundleWorker, happens: 'elections' }
 const CORE = { ...RAFT, flags: '--core ' }
 const FILES = { flags: '--files ', bundle: bundleFilesWorker, happens: 'put' }
+const SYNC = { flags: '--sync ', bundle: bundleSyncWorker, happens: 'XX' }
+const VAULTS = { flags: '--vaults ', bundle: bundleVaultsWorker, happens: 'complete snapshot' }
 
 test.for([
   { ...RAFT, from: 401, count: 10 },
@@ -16,6 +18,8 @@ test.for([
 test.for([
   { ...RAFT, from: 411, count: 30 },
   { ...FILES, from: 27, count: 3 },
+  { ...SYNC, from: 201, count: 20 },
+  { ...VAULTS, from: 41, count: 4 },
 ])('sim: $count seeds from $from keep every promise', { tags: 'slow' }, simulate)
 
 async function simulate(run: typeof RAFT & { from: number; count: number }): Promise<void> {

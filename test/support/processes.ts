@@ -341,7 +341,9 @@ export class TestNode {
   run(args: readonly string[], options: RunOptions = {}): Promise<RunResult> {
     const { prefix = this.#options.prefix ?? [], env, cwd } = options
     const isCheap = SETS_UP.test(args[0]!) || (isPolling() && !NEEDS_PROCESS.test(args[0]!))
-    const { ownProcess = this.#options.spawnsCommands || !isCheap } = options
+    // The coverage of the built program is counted only in processes of its own.
+    const spawns = this.#options.spawnsCommands || process.env.DPS_TEST_COVERAGE !== undefined
+    const { ownProcess = spawns || !isCheap } = options
     const argv = [...args, '--data-dir', this.dataDir]
     const isHere = this.running && !ownProcess && prefix.length === 0 && !env && !cwd
     return isHere ? runHere(argv, options) : runCli(argv, { ...options, prefix })

@@ -1,4 +1,4 @@
-/** The script of `memory.full.test.ts`. It gets a folder for its database, and prints its figures as JSON. */
+/** The script of `memory.test.ts`. It gets a folder for its database, and prints its figures as JSON. */
 import { createHash } from 'node:crypto'
 import { getHeapStatistics } from 'node:v8'
 import { systemClock } from '../../src/base/index.js'

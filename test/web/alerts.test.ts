@@ -1,3 +1,4 @@
+// @module-tag full
 /** Setting up alerts in the web app, with a real node behind it. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'

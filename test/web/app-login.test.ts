@@ -1,3 +1,4 @@
+// @module-tag full
 /** How Nextcloud's apps get their tokens from the web app. */
 import { readFileSync } from 'node:fs'
 import { afterAll, expect, test } from 'vitest'

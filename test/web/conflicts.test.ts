@@ -1,3 +1,4 @@
+// @module-tag full
 /** Conflicts of sync in the web app, with a real node behind it. */
 import { afterAll, expect, test } from 'vitest'
 import { photo } from '../support/photos.js'

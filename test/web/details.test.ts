@@ -1,3 +1,4 @@
+// @module-tag full
 /** Versions, stars, patterns and cold files in the drive. */
 import { readFileSync } from 'node:fs'
 import { afterAll, expect, test } from 'vitest'

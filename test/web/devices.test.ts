@@ -1,3 +1,4 @@
+// @module-tag full
 /** Devices and sync conflicts in the web app, with a real node behind it. */
 import { afterAll, expect, test } from 'vitest'
 import { DeviceLink, joinCluster } from '../../src/device/index.js'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** The web app in a real browser, with a real node behind it. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

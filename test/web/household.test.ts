@@ -1,3 +1,4 @@
+// @module-tag full
 /** The first hour of a household: a server without a screen, and browsers on another machine of its network. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,4 @@
+// @module-tag full
 /**
  * A folder with 100,000 entries. The browser gets the listing from the test, because making them takes long.
  *

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Selecting, moving and previewing files with the mouse and the keyboard. */
 import type { Page } from 'playwright-core'
 import { afterAll, expect, test } from 'vitest'

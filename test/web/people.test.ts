@@ -1,3 +1,4 @@
+// @module-tag full
 /** People who log in to the web app, with a real node behind it. */
 import { afterAll, expect, test } from 'vitest'
 import { spawnNode } from '../support/processes.js'

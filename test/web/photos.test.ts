@@ -1,3 +1,4 @@
+// @module-tag full
 /** Photos and videos on a phone. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

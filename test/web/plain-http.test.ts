@@ -1,3 +1,4 @@
+// @module-tag full
 /** The web app on a page without TLS, where browsers hide some of their functions. */
 import { chromium } from 'playwright-core'
 import { expect, test } from 'vitest'

@@ -1,3 +1,4 @@
+// @module-tag full
 /** Public buckets in the web app, with a real node behind it. */
 import { afterAll, expect, test } from 'vitest'
 import { S3Client } from '../support/s3-client.js'

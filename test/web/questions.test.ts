@@ -1,3 +1,4 @@
+// @module-tag full
 /** A mass change on a real device reaches its desktop and the node, and is answered in the web app. */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'

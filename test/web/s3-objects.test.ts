@@ -1,3 +1,4 @@
+// @module-tag full
 /** Web apps show objects of S3 in their own pages, by presigned addresses. */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'

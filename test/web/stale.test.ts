@@ -1,3 +1,4 @@
+// @module-tag full
 /** The web app on a node that has no quorum. */
 import { afterAll, expect, test } from 'vitest'
 import { spawnNode } from '../support/processes.js'

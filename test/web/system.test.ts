@@ -1,3 +1,4 @@
+// @module-tag full
 /** The pages about the system, with real nodes: one fails, and the others make the missing copies. */
 import { afterAll, expect, test } from 'vitest'
 import { jsonLines, spawnNode, type TestNode } from '../support/processes.js'

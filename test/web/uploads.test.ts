@@ -1,3 +1,4 @@
+// @module-tag full
 /** Uploads that are interrupted, in a real browser with a real node. */
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'

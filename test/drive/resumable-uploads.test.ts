@@ -1,0 +1,316 @@
+// @module-tag full
+import { randomBytes } from 'node:crypto'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { DpsError, HOUR_MS } from '../../src/base/index.js'
+import { fileChunks, formatCid } from '../../src/content/index.js'
+import { InterruptibleBody, SILENCE_MS } from '../../src/drive/namespace/interruptible-body.js'
+import { holdersOf } from '../../src/metadata/index.js'
+import { collect } from '../support/files.js'
+import { MemoryChunkStore } from '../support/memory-chunk-store.js'
+import { collected, NamespaceWorld, onlineNode, type Process, SELF } from '../support/namespace.js'
+
+const MIB = 1024 * 1024
+const { signal } = new AbortController()
+
+/** Sends bytes in pieces like a socket, then breaks off if there is an error. */
+async function* sent(bytes: Buffer, error?: Error) {
+  for (let at = 0; at < bytes.length; at += 65_000) yield bytes.subarray(at, at + 65_000)
+  if (error !== undefined) throw error
+}
+
+async function contentOf({ namespace }: Process, path: string): Promise<Buffer> {
+  const content = await namespace.open(path)
+  try {
+    return Buffer.concat(await collect(content.stream()))
+  } finally {
+    content.close()
+  }
+}
+
+const lost = new DpsError('CANCELLED', 'the connection is lost')
+
+// Beyond 64 MiB there are several parts, and beyond 256 MiB the chunks are larger.
+test.each([0, 3, 258])(
+  'a file of %i MiB that arrives at once has the file_id of a put',
+  async (mib) => {
+    const it = await (await NamespaceWorld.create()).start()
+    const bytes = randomBytes(mib * MIB)
+    const { id } = await it.uploads.create({ path: '/', name: 'a.bin', sizeBytes: bytes.length })
+    await expect(it.namespace.stat('/a.bin')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+    const { put, storedBytes } = await it.uploads.append(id, 0, sent(bytes), { signal })
+    expect(storedBytes).toBe(bytes.length)
+    expect((await contentOf(it, '/a.bin')).equals(bytes)).toBe(true)
+    const added = await it.namespace.putFile(sent(bytes), '/b.bin')
+    expect(put).toMatchObject({ path: '/a.bin' })
+    expect(formatCid(put!.cid)).toBe(formatCid(added.cid))
+    // A client that lost the answer asks again.
+    expect(await it.uploads.state(id)).toMatchObject({ put })
+    const left = await it.namespace.stat('/.s3-uploads')
+    expect(left.entries, 'only the result stays').toBe(1)
+  },
+)
+
+test('an interrupted upload continues where it was, also after a restart', async () => {
+  const world = await NamespaceWorld.create()
+  let it = await world.start()
+  // More than one saved part, and breaks in the middle of chunks.
+  const bytes = randomBytes(260 * MIB + 7)
+  const { id } = await it.uploads.create({ path: '/large', sizeBytes: bytes.length })
+  const breaks = [70 * MIB + 1, 70 * MIB + 2, 259 * MIB + 3]
+  let offset = 0
+  for (const to of breaks) {
+    const piece = bytes.subarray(offset, to)
+    await expect(it.uploads.append(id, offset, sent(piece, lost), { signal })).rejects.toBe(lost)
+    await it.stop()
+    it = await world.start()
+    await it.placementSync.settled()
+    expect(await collected(it)).toBe(0)
+    offset = (await it.uploads.state(id)).storedBytes
+    expect(offset).toBe(to)
+  }
+  await it.uploads.append(id, offset, sent(bytes.subarray(offset)), { signal })
+  expect((await contentOf(it, '/large')).equals(bytes)).toBe(true)
+  await it.references.settle()
+  await collected(it)
+  expect((await contentOf(it, '/large')).equals(bytes)).toBe(true)
+})
+
+test('large uploads are sent to their holders while they arrive', async () => {
+  const world = await NamespaceWorld.create()
+  const it = await world.start()
+  const holder = new MemoryChunkStore()
+  world.others = [onlineNode('m0')]
+  world.connect(holder)
+  let sentBytes = 0
+  world.onStore = async (_peerId, _lease, chunks) => {
+    await holder.put(chunks)
+    for (const { bytes } of chunks) sentBytes += bytes.byteLength
+  }
+  const bytes = randomBytes(150 * MIB + 7)
+  const { id } = await it.uploads.create({ path: '/large', sizeBytes: bytes.length })
+  // The first request begins the file, and the second one adds to it.
+  const middle = 80 * MIB + 1
+  const first = it.uploads.append(id, 0, sent(bytes.subarray(0, middle), lost), { signal })
+  await expect(first).rejects.toBe(lost)
+  let beforeLast = 0
+  const rest = async function* () {
+    yield* sent(bytes.subarray(middle, -1))
+    await expect.poll(() => sentBytes).toBeGreaterThan(bytes.length - 8 * MIB)
+    beforeLast = sentBytes
+    yield bytes.subarray(-1)
+  }
+  const { put } = await it.uploads.append(id, middle, rest(), { signal })
+  expect(sentBytes - beforeLast).toBeLessThan(8 * MIB)
+  for await (const { digest } of fileChunks(put!.cid, it.writes.loader(put!.cid)))
+    expect(await holder.get(digest)).toBeDefined()
+  expect((await it.namespace.stat('/large')).holders).toEqual([SELF, 'm0'])
+})
+
+test.each([
+  ['single bytes', Array(10).fill(1)],
+  ['more than a chunk of small requests', Array(70).fill(1000)],
+  ['small and large requests', [1, 1, 5 * MIB, 1, 8192, 1, 1, 1, 1, 1, 1, 8192, 1]],
+])('a file is made of %s', async (_, sizes: number[]) => {
+  const it = await (await NamespaceWorld.create()).start()
+  const bytes = randomBytes(sizes.reduce((sum, size) => sum + size))
+  const { id } = await it.uploads.create({ path: '/x', sizeBytes: bytes.length })
+  let at = 0
+  for (const size of sizes)
+    at = (await it.uploads.append(id, at, sent(bytes.subarray(at, at + size)))).storedBytes
+  await it.placementSync.settled()
+  await collected(it)
+  expect((await contentOf(it, '/x')).equals(bytes)).toBe(true)
+  const again = it.uploads.create({ path: '/x', sizeBytes: 1, version: 0 })
+  await expect(again).rejects.toMatchObject({ code: 'ALREADY_EXISTS' })
+})
+
+test('a crash loses only the part that was arriving', async () => {
+  const world = await NamespaceWorld.create()
+  let it = await world.start()
+  const bytes = randomBytes(70 * MIB)
+  const { id } = await it.uploads.create({ path: '/x', sizeBytes: bytes.length })
+  let stopping: Promise<void> | undefined
+  const crashing = async function* () {
+    yield* sent(bytes.subarray(0, 69 * MIB))
+    stopping = it.stop()
+    await new Promise(() => {})
+  }
+  await expect(it.uploads.append(id, 0, crashing())).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  await stopping
+  it = await world.start()
+  await it.placementSync.settled()
+  await collected(it, { all: true })
+  expect(await it.uploads.state(id)).toMatchObject({ storedBytes: 64 * MIB })
+  await it.uploads.append(id, 64 * MIB, sent(bytes.subarray(64 * MIB)))
+  expect((await contentOf(it, '/x')).equals(bytes)).toBe(true)
+})
+
+test('an upload keeps its parts while the cluster has no majority', async () => {
+  const world = await NamespaceWorld.create()
+  const it = await world.start()
+  const { id } = await it.uploads.create({ path: '/x', sizeBytes: 10 })
+  await it.uploads.append(id, 0, sent(Buffer.from('hello')))
+  const error = new DpsError('UNAVAILABLE', 'no quorum')
+  world.metadata.failure = () => ({ error, applied: false })
+  await expect(it.uploads.append(id, 5, sent(Buffer.from('world')))).rejects.toBe(error)
+  world.metadata.failure = () => undefined
+  expect(await it.uploads.state(id)).toMatchObject({ storedBytes: 5 })
+  await it.uploads.append(id, 5, sent(Buffer.from('world')))
+  expect(`${await contentOf(it, '/x')}`).toBe('helloworld')
+})
+
+test('the later parts of a file need no room on the node that receives them', async () => {
+  const world = await NamespaceWorld.create()
+  const it = await world.start()
+  world.others = ['m0', 'm1', 'm2'].map(onlineNode)
+  world.self.freeBytes = 0
+  const { id } = await it.uploads.create({ path: '/x', sizeBytes: 10 * MIB })
+  await it.uploads.append(id, 0, sent(randomBytes(MIB)))
+  await it.uploads.append(id, MIB, sent(randomBytes(8 * MIB)))
+  const [folder] = (await collect(it.namespace.list('/.s3-uploads'))).flat()
+  const { cid } = await it.namespace.stat(`${folder!.path}/${`${MIB}`.padStart(15, '0')}`)
+  expect(holdersOf(world.metadata.state, cid!.bytes).sort()).toEqual(['m0', 'm1', 'm2'])
+})
+
+test('a client that vanished is given up after a minute', async () => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const hanging = (async function* () {
+    yield Buffer.from('x')
+    await new Promise(() => {})
+  })()
+  const body = new InterruptibleBody(hanging, 10, signal)
+  const pieces = collect(body.take(10))
+  await vi.advanceTimersByTimeAsync(SILENCE_MS)
+  expect(await pieces).toHaveLength(1)
+  expect(body.failure).toMatchObject({ error: { code: 'DEADLINE_EXCEEDED' } })
+})
+
+test('slow clients keep no memory from others', async () => {
+  const { namespace } = await (await NamespaceWorld.create()).start()
+  const controller = new AbortController()
+  const hanging = Array.from({ length: 20 }, async (_, i) => {
+    const source = (async function* () {
+      yield Buffer.alloc(MIB)
+      await new Promise(() => {})
+    })()
+    const options = { signal: controller.signal }
+    return collect(namespace.putStream(source, `/slow${i}`, {}, options)).catch(() => {})
+  })
+  await collect(namespace.putStream(sent(randomBytes(20 * MIB)), '/fast'))
+  expect(await namespace.stat('/fast')).toMatchObject({ sizeBytes: 20 * MIB })
+  controller.abort()
+  await Promise.all(hanging)
+})
+
+test('a request that hangs is ended by the next one', async () => {
+  const { uploads } = await (await NamespaceWorld.create()).start()
+  const { id } = await uploads.create({ path: '/x', sizeBytes: 10 })
+  let first: Promise<unknown> | undefined
+  await new Promise<void>((hangs) => {
+    const hanging = (async function* () {
+      yield Buffer.from('hello')
+      hangs()
+      await new Promise(() => {})
+    })()
+    first = uploads.append(id, 0, hanging, { signal })
+    first.catch(() => {})
+  })
+  expect(await uploads.state(id)).toMatchObject({ storedBytes: 5 })
+  await expect(first).rejects.toMatchObject({ code: 'ABORTED' })
+  const wrong = uploads.append(id, 0, sent(Buffer.from('x')), { signal })
+  await expect(wrong).rejects.toMatchObject({ code: 'ABORTED' })
+  const long = uploads.append(id, 5, sent(Buffer.from('too long')), { signal })
+  await expect(long).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  expect(await uploads.append(id, 5, sent(Buffer.from('world')), { signal })).toHaveProperty('put')
+})
+
+test('a file that could not be put is put when the client asks again', async () => {
+  const world = await NamespaceWorld.create()
+  const { uploads } = await world.start()
+  const { id } = await uploads.create({ path: '/x', sizeBytes: 1, version: 0 })
+  const error = new DpsError('UNAVAILABLE', 'no quorum')
+  world.metadata.failure = (command) =>
+    command.type === 'put' && command.items[0]?.place.names[0] === 'x'
+      ? { error, applied: false }
+      : undefined
+  await expect(uploads.append(id, 0, sent(Buffer.from('x')), { signal })).rejects.toBe(error)
+  await expect(uploads.state(id)).rejects.toBe(error)
+  world.metadata.failure = () => undefined
+  expect(await uploads.state(id)).toMatchObject({ put: { path: '/x' } })
+})
+
+test.each(['012', '0'])(
+  'an upload that has lost the part %s ends, and puts no wrong bytes',
+  async (first) => {
+    const it = await (await NamespaceWorld.create()).start()
+    const { id } = await it.uploads.create({ path: '/x', sizeBytes: 6 })
+    await it.uploads.append(id, 0, sent(Buffer.from(first)))
+    await it.uploads.append(id, first.length, sent(Buffer.from('3')))
+    const [folder] = (await collect(it.namespace.list('/.s3-uploads'))).flat()
+    await it.namespace.remove(`${folder!.path}/${'0'.repeat(15)}`)
+    const rest = it.uploads.append(id, 1, sent(Buffer.from('12345')))
+    await expect(rest).rejects.toMatchObject({ code: 'NOT_FOUND' })
+    await expect(it.namespace.stat('/x')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  },
+)
+
+test('the file is put also if its client goes after the last byte', async () => {
+  const it = await (await NamespaceWorld.create()).start()
+  const { id } = await it.uploads.create({ path: '/x', sizeBytes: 1 })
+  const client = new AbortController()
+  const leaving = async function* () {
+    yield Buffer.from('x')
+    client.abort(lost)
+    await new Promise(() => {})
+  }
+  await it.uploads.append(id, 0, leaving(), { signal: client.signal })
+  expect(`${await contentOf(it, '/x')}`).toBe('x')
+})
+
+test.each([1, 65 * MIB])(
+  'a put of %i bytes whose answer was lost is no conflict for its upload',
+  async (sizeBytes) => {
+    const world = await NamespaceWorld.create()
+    const { uploads, namespace } = await world.start()
+    const { id } = await uploads.create({ path: '/x', sizeBytes, version: 0 })
+    const error = new DpsError('UNAVAILABLE', 'no answer')
+    world.metadata.failure = (command) =>
+      command.type === 'put' && command.items[0]?.place.names[0] === 'x'
+        ? { error, applied: true }
+        : undefined
+    await expect(uploads.append(id, 0, sent(randomBytes(sizeBytes)))).rejects.toBe(error)
+    world.metadata.failure = () => undefined
+    const { cid } = await namespace.stat('/x')
+    expect(await uploads.state(id)).toMatchObject({ put: { cid } })
+  },
+)
+
+test('an upload ends when it is removed, or was silent for a day', async () => {
+  const world = await NamespaceWorld.create()
+  const it = await world.start()
+  world.metadata.state.timeMs = Date.now()
+  const begin = async () => (await it.uploads.create({ path: '/x', sizeBytes: 3 })).id
+  const later = async (hours: number) => {
+    world.laterMs += hours * HOUR_MS
+    world.metadata.state.timeMs = Date.now() + world.laterMs
+    const { id: directoryId } = await it.namespace.stat('/.s3-uploads')
+    const pages = await collect(it.namespace.list('/.s3-uploads'))
+    const entries = pages.flat().map(({ name }) => ({ directoryId, name }))
+    await world.metadata.execute({ type: 'expire', entries })
+  }
+  const gone = { code: 'NOT_FOUND' }
+  const [removed, silent, ended] = [await begin(), await begin(), await begin()]
+  await it.uploads.remove(removed)
+  await expect(it.uploads.state(removed)).rejects.toMatchObject(gone)
+  await it.uploads.append(ended, 0, sent(Buffer.from('abc')))
+  for (const offset of [0, 1]) {
+    await later(23)
+    await it.uploads.append(silent, offset, sent(Buffer.from('x')))
+  }
+  await expect(it.uploads.state(ended)).rejects.toMatchObject(gone)
+  await later(26)
+  await expect(it.uploads.state(silent)).rejects.toMatchObject(gone)
+  expect(await it.namespace.stat('/.s3-uploads')).toMatchObject({ entries: 0 })
+  expect(`${await contentOf(it, '/x')}`).toBe('abc')
+})

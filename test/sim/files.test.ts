@@ -1,0 +1,73 @@
+// @module-tag full
+/** Simulates the copies of files in clusters with random faults. `npm run sim -- --files` runs more seeds. */
+import { expect, test } from 'vitest'
+import { bundleFilesWorker } from './bundle.js'
+import { runSeeds } from './launcher.js'
+
+/** A seed takes about a second. */
+const SEEDS = Math.ceil(Number(process.env.DPS_SIM_SEEDS ?? 600) / 24)
+
+let clean: ReturnType<typeof bundleFilesWorker> | undefined
+const cleanWorker = () => (clean ??= bundleFilesWorker())
+
+test('sim: no file is lost while no more nodes fail than may fail', async () => {
+  const worker = await cleanWorker()
+  const { failures, counts, seeds } = await runSeeds({
+    worker,
+    from: 1,
+    count: SEEDS,
+    firstOnly: true,
+  })
+  const told = failures.map(({ seed, failure }) => `seed ${seed}: ${failure!.message}`)
+  expect(told.join('\n'), 'npm run sim -- --files --seed S --log tells how it came').toBe('')
+  expect(seeds).toBe(SEEDS)
+  // Runs in which nothing happens would prove nothing.
+  for (const what of [
+    'put',
+    'get',
+    'freed',
+    'loss',
+    'empty disk',
+    'damage',
+    'power cut',
+    'cut',
+    'surge',
+    'edit',
+    'concatenate',
+    'purge',
+    'overtaken',
+    'command addSegments',
+    'command rewriteExtent',
+    'command rewriteContent',
+  ]) {
+    expect(counts[what], what).toBeGreaterThan(0)
+  }
+})
+
+test('sim: past versions stay as long as promised, and health is true, also if disks fill up or hang', async () => {
+  const worker = await cleanWorker()
+  const { failures, counts } = await runSeeds({ worker, from: 100, count: 7, firstOnly: true })
+  expect(failures.map(({ seed, failure }) => `seed ${seed}: ${failure!.message}`)).toEqual([])
+  for (const what of [
+    'filled disk',
+    'expired',
+    'health during silence',
+    'health during hanging disk',
+  ])
+    expect(counts[what], what).toBeGreaterThan(0)
+})
+
+test('sim: clocks that jump drop nothing early, and leave no wrong dates', async () => {
+  const worker = await cleanWorker()
+  const { failures, counts } = await runSeeds({ worker, from: 200, count: 5, firstOnly: true })
+  expect(failures.map(({ seed, failure }) => `seed ${seed}: ${failure!.message}`)).toEqual([])
+  for (const what of ['clock ahead', 'clock behind', 'command correctTime']) {
+    expect(counts[what], what).toBeGreaterThan(0)
+  }
+})
+
+test('sim: equal seeds of files are equal runs', async () => {
+  const worker = await cleanWorker()
+  const run = async () => (await runSeeds({ worker, from: 1, count: 3, workers: 1 })).hashes
+  expect(await run()).toEqual(await run())
+})

@@ -1,0 +1,69 @@
+// @module-tag full
+/** Disks that are really full or really hang. These tests need root or `mkfifo`. */
+import { execFileSync } from 'node:child_process'
+import { readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { randomChunk } from '../support/chunk-store-suite.js'
+import { canMount, fillWith, smallDisk } from '../support/small-disk.js'
+import { eventually, tempDir } from '../support/temp.js'
+import { OWNER, openDisks } from './disks-support.js'
+
+test.runIf(canMount())('disks: the chunks of a full disk can still be read', async () => {
+  const root = smallDisk(64 * 2 ** 20)!
+  const disks = await openDisks(root)
+  const chunks = [randomChunk(2 ** 20)]
+  await disks.chunks.put(chunks)
+  await disks.chunks.barrier()
+  const other = join(root, 'other')
+  await writeFile(other, Buffer.alloc(2 ** 20))
+  const fill = async () => {
+    for (;;) await disks.chunks.put([randomChunk(2 ** 20)])
+  }
+  await expect(fill()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
+  // In one go: a store that begins to open again while its last space is taken stays closed until there is space.
+  fillWith(join(root, 'filler'))
+  await expect(disks.chunks.barrier()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
+  expect(disks.problems()).toHaveLength(1)
+  // A little space is enough for the list of disks.
+  await rm(other)
+  disks.watch(async () => {})
+  // The disks are looked at after the first of these.
+  for (let i = 0; i < 2; i++) await disks.add(tempDir(), OWNER)
+  expect(await disks.chunks.get(chunks[0]!.digest)).toBeDefined()
+})
+
+test.skipIf(process.platform === 'win32')(
+  'disks: one that hangs is reported and left out, until it answers again',
+  async () => {
+    const disks = await openDisks(tempDir(), 10_000, { hangAfterMs: 1_000, checkMs: 50 })
+    const folder = tempDir()
+    await disks.add(folder, OWNER)
+    // Reading a named pipe waits until somebody writes to it.
+    const [marker, pipe] = [join(folder, 'disk.json'), join(folder, 'pipe')]
+    const text = await readFile(marker)
+    await rename(marker, `${marker}.kept`)
+    execFileSync('mkfifo', [marker])
+    execFileSync('ln', [marker, pipe])
+    const answer = async () => {
+      await rename(`${marker}.kept`, marker)
+      await writeFile(pipe, text)
+    }
+    disks.watch(async () => {})
+    try {
+      await eventually('it is left out', () => !disks.areLossesReported && !disks.isHanging)
+      expect(disks.problems().map(({ message }) => message)).toEqual([
+        expect.stringContaining(`the disk of ${folder} hangs`),
+      ])
+      expect((await disks.list()).map(({ state }) => state)).toEqual(['ok', 'failing'])
+      await disks.chunks.put(Array.from({ length: 10 }, () => randomChunk(10_000)))
+      await disks.chunks.barrier()
+    } finally {
+      await answer()
+    }
+    await eventually(
+      'it is used again',
+      () => disks.areLossesReported && disks.problems().length === 0,
+    )
+  },
+)

@@ -1,0 +1,421 @@
+// @module-tag full
+/** The background job that writes extents and files anew, with manual time. */
+
+import type { CID } from 'multiformats/cid'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
+import { sha256 } from '../../src/content/index.js'
+import { untidyFileKey } from '../../src/metadata/contents/keys.js'
+import {
+  contentOf,
+  ExtentIndex,
+  extentWith,
+  purgeOf,
+  ROOT_DIRECTORY,
+  segmentsOf,
+} from '../../src/metadata/index.js'
+import { bytesOfKey, PREFIX } from '../../src/metadata/machine/index.js'
+import { silentLog } from '../../src/observability/index.js'
+import { rewriter } from '../../src/write/index.js'
+import { fileId, place } from '../metadata/namespace-support.js'
+import { CHUNK_BYTES, randomBytes } from '../support/data.js'
+import { ManualTime } from '../support/manual-time.js'
+import {
+  edit,
+  NamespaceWorld,
+  putBytes,
+  SELF,
+  SoloMetadata,
+  writeAt,
+} from '../support/namespace.js'
+import { placedBlocks } from '../support/placed-blocks.js'
+import { eventually } from '../support/temp.js'
+
+const MIB = 1024 * 1024
+const MINUTE_MS = 60_000
+
+/** Each node has a rewriter, but all of them use the writes of this node. */
+async function cluster(others = 2) {
+  const it = await NamespaceWorld.create()
+  it.addHolders(others)
+  const node = await it.start()
+  const { metadata } = it
+  const { state } = metadata
+  const overview = { index: new ExtentIndex() }
+  let ms = 0
+  const looks = [SELF, ...it.others.map(({ peerId }) => peerId)].map((peerId) => {
+    let wake = () => worker.start()
+    let onEnd = () => {}
+    const after = (_: number, run: () => void) => {
+      wake = async () => run()
+      onEnd()
+      return () => {}
+    }
+    const clock = { monotonicMs: () => ms }
+    const components = {
+      writes: node.writes,
+      // Only the test wakes the rewriter.
+      metadata: { read: metadata.read.bind(metadata), onApplied: () => () => {} },
+      overview,
+      clock,
+      timers: { after },
+      log: silentLog,
+    }
+    const worker = rewriter(components, { peerId })
+    onTestFinished(() => worker.stop())
+    return () =>
+      new Promise<void>((resolve) => {
+        onEnd = resolve
+        wake()
+      })
+  })
+  /** Each node looks once at each of these times. */
+  const look = async (...times: number[]) => {
+    for (ms of times) {
+      for (const once of looks) {
+        overview.index = new ExtentIndex()
+        await overview.index.load(state)
+        await once()
+      }
+    }
+  }
+  return {
+    it,
+    node,
+    state,
+    look,
+    /** Looks until all work is done that has to wait for less than a minute. */
+    settle: () => look(...[1, 2, 3, 4].map((step) => ms + step * 15_000)),
+    codeOf: ({ bytes }: CID) => {
+      const { coding } = extentWith(state, bytes)!
+      return coding && `${coding.needed}+${coding.slices.length - coding.needed}`
+    },
+    apply: (path: string, policy: string) =>
+      metadata.execute({ type: 'applyPolicy', place: place(path), policy }),
+    rewrites: () => metadata.commands.filter(({ type }) => type.startsWith('rewrite')).length,
+  }
+}
+
+describe('rewriter: extents', () => {
+  test('small files are coded together, once no further one has joined them for five seconds', async () => {
+    const { it, node, look, settle, codeOf, rewrites } = await cluster()
+    const files = [1, 2, 3].map((seed) => randomBytes(MIB + seed, seed))
+    const cids: CID[] = []
+    for (const [at, bytes] of files.entries()) {
+      cids.push(await putBytes(node, `/${at}`, bytes, { policy: '2+1' }))
+      await look(4_000 * at)
+    }
+    await look(12_999)
+    expect(rewrites()).toBe(0)
+    await look(13_000)
+    expect(cids.map(codeOf)).toEqual(['2+1', '2+1', '2+1'])
+    await settle()
+    expect(rewrites()).toBe(1)
+    const placed = await placedBlocks(it)
+    expect(placed.sizeBytes).toBeLessThan(6 * MIB)
+    for (const [at, cid] of cids.entries()) await placed.expectFile(cid, files[at]!, [SELF])
+  })
+
+  test('a single chunk is not worth coding', async () => {
+    const { node, settle, rewrites } = await cluster()
+    await putBytes(node, '/a', randomBytes(1000, 1), { policy: '2+1' })
+    await settle()
+    expect(rewrites()).toBe(0)
+  })
+
+  test('a changed policy is followed in each direction', async () => {
+    const { it, node, settle, codeOf, apply } = await cluster(4)
+    const bytes = randomBytes(6 * MIB, 1)
+    const cid = await putBytes(node, '/a', bytes)
+    for (const [policy, code, space] of [
+      ['2+1', '2+1', 1.5],
+      ['3+2', '3+2', 5 / 3],
+      ['2-copies', undefined, 2],
+    ] as const) {
+      await apply('/a', policy)
+      await settle()
+      expect(codeOf(cid)).toBe(code)
+      const placed = await placedBlocks(it)
+      expect(placed.sizeBytes / bytes.length).toBeCloseTo(space, 1)
+      await placed.expectFile(cid, bytes, [SELF])
+    }
+  })
+
+  test.each(['is away', 'fails'])(
+    'slices are not released for one copy because each other node %s',
+    async (what) => {
+      const { it, node, settle, look, codeOf, apply } = await cluster()
+      const cid = await putBytes(node, '/a', randomBytes(6 * MIB, 1), { policy: '2+1' })
+      await apply('/a', '3-copies')
+      const { others, onStore } = it
+      if (what === 'is away') it.others = others.map((each) => ({ ...each, isOnline: false }))
+      else it.onStore = () => Promise.reject(new DpsError('UNAVAILABLE', 'it has crashed'))
+      await settle()
+      expect(codeOf(cid)).toBe('2+1')
+      Object.assign(it, { others, onStore })
+      await look(60 * MINUTE_MS)
+      expect(codeOf(cid)).toBeUndefined()
+    },
+  )
+
+  test('an extent that can not be read does not hold up the others, and is tried again', async () => {
+    const { it, node, look, codeOf } = await cluster(3)
+    const bytes = randomBytes(3 * MIB, 1)
+    const cids = [
+      await putBytes(node, '/a', bytes, { policy: '2+1' }),
+      await putBytes(node, '/b', randomBytes(3 * MIB, 2), { policy: '3+1' }),
+    ]
+    const chunk = bytes.subarray(0, CHUNK_BYTES)
+    for (const disk of [it.store, ...it.members])
+      await disk.quarantine(sha256(chunk), 'a bit flipped')
+    await look(0, 5_000)
+    expect(cids.map(codeOf)).toEqual([undefined, '3+1'])
+    await it.store.put([{ digest: sha256(chunk), kind: 'chunk', bytes: chunk }])
+    await look(9_999)
+    expect(codeOf(cids[0]!)).toBeUndefined()
+    await look(10_000)
+    expect(codeOf(cids[0]!)).toBe('2+1')
+  })
+
+  test('the bytes of a purged file leave the slices at once, those of removed files when they are the most', async () => {
+    const { it, node, state, settle } = await cluster()
+    const files = [1, 2, 3, 4].map((seed) => randomBytes(MIB, seed))
+    const cids: CID[] = []
+    for (const [at, bytes] of files.entries())
+      cids.push(await putBytes(node, `/${at}`, bytes, { policy: '2+1' }))
+    await settle()
+    const left = async () => {
+      await node.namespace.past.empty({ all: true })
+      await settle()
+      const placed = await placedBlocks(it)
+      await placed.expectFile(cids[3]!, files[3]!, [SELF])
+      return files.map((bytes) => placed.hasChunk(bytes.subarray(0, CHUNK_BYTES)))
+    }
+    const [slice] = extentWith(state, cids[0]!.bytes)!.coding!.slices
+    const entries = [{ directoryId: ROOT_DIRECTORY, name: '0' }]
+    await it.metadata.execute({
+      type: 'purge',
+      fileId: cids[0]!.bytes,
+      entries,
+      versions: [],
+      by: SELF,
+    })
+    expect(await left()).toEqual([false, true, true, true])
+    // So its holders erase it at once.
+    expect(purgeOf(state, slice!)).toBeDefined()
+    await node.namespace.remove('/1')
+    expect(await left()).toEqual([false, true, true, true])
+    await node.namespace.remove('/2')
+    expect(await left()).toEqual([false, false, false, true])
+  })
+})
+
+describe('rewriter: files', () => {
+  test('of many untidy files, a scan reads only the changed ones, until a purge or a long rest', async () => {
+    const time = new ManualTime()
+    const metadata = new SoloMetadata()
+    const keys = Array.from({ length: 5_000 }, (_, i) => untidyFileKey(fileId(`${i}`))).sort()
+    let reads = 0
+    const view = {
+      appliedIndex: 1,
+      get: (key: string) => {
+        if (!key.startsWith(PREFIX.segments)) return undefined
+        reads++
+        return { record: () => [] }
+      },
+      range: async function* ({ gte, limit }: { gte: Uint8Array; limit?: number }) {
+        const from = Buffer.from(gte).toString('latin1')
+        const page = keys.filter((key) => key >= from).slice(0, limit)
+        yield page.map((key) => [bytesOfKey(key)])
+      },
+    }
+    metadata.state = view as never
+    const components = {
+      writes: { nodes: () => [] },
+      metadata,
+      overview: { index: new ExtentIndex() },
+      clock: time.clock,
+      timers: time.timers,
+      log: silentLog,
+    }
+    const worker = rewriter(components as never, { peerId: SELF })
+    onTestFinished(() => worker.stop())
+    worker.start()
+    const readsAfter = async (ms: number, ...written: string[]) => {
+      reads = 0
+      if (written.length > 0) view.appliedIndex++
+      metadata.applied(written)
+      // A round takes several scans.
+      for (let [before, stepMs] = [-1, ms]; reads > before; stepMs = 15_001) {
+        before = reads
+        time.goTo(time.nowMs + stepMs)
+        await eventually('it waits', () => time.pending > 0)
+        expect(reads - before).toBeLessThanOrEqual(500)
+        // It doesn't slow down as an idle worker does.
+        if (reads - before === 500) expect(worker.status().nextInMs).toBeLessThanOrEqual(2_000)
+      }
+      return reads
+    }
+    expect(await readsAfter(0)).toBe(5_000)
+    expect(await readsAfter(20_000, `${PREFIX.entries}a`)).toBe(0)
+    expect(await readsAfter(20_000, keys[7]!)).toBe(1)
+    expect(await readsAfter(10 * MINUTE_MS)).toBe(5_000)
+    expect(await readsAfter(20_000, `${PREFIX.purges}a`)).toBe(5_000)
+    expect(await readsAfter(10 * MINUTE_MS)).toBe(0)
+  })
+
+  test('a mostly unused segment is given up after ten minutes, unless a past version needs it', async () => {
+    const { it, node, state, look } = await cluster()
+    const bytes = randomBytes(12 * MIB, 1)
+    const base = await putBytes(node, '/a', bytes)
+    const cid = await edit(node, '/a', (file) => file.resize(5 * MIB))
+    await look(0, 10 * MINUTE_MS)
+    expect(segmentsOf(state, cid.bytes)![1]).toMatchObject({ fileId: base.bytes, usedPercent: 41 })
+    await node.namespace.past.empty({ all: true })
+    await look(11 * MINUTE_MS, 20 * MINUTE_MS)
+    expect(contentOf(state, base.bytes)).toBeDefined()
+    await look(21 * MINUTE_MS)
+    expect(contentOf(state, base.bytes)).toBeUndefined()
+    const placed = await placedBlocks(it)
+    expect(placed.sizeBytes / (5 * MIB)).toBeCloseTo(3, 1)
+    await placed.expectFile(cid, bytes.subarray(0, 5 * MIB), [SELF])
+  })
+
+  test.each(['default', '2+1'])(
+    '%s: purged bytes leave a segment that another file shares',
+    async (policy) => {
+      const { it, node, state, settle } = await cluster()
+      const bytes = randomBytes(8 * MIB, 1)
+      const secret = Buffer.from(bytes.subarray(0, CHUNK_BYTES))
+      const base = await putBytes(node, '/secret', bytes, { policy })
+      await it.metadata.execute({
+        type: 'copy',
+        items: [{ from: place('/secret'), to: place('/a') }],
+      })
+      const cid = await writeAt(node, '/a', bytes.fill(0, 0, 9).subarray(0, 9), 0)
+      await node.namespace.past.empty({ all: true })
+      const entries = [{ directoryId: ROOT_DIRECTORY, name: 'secret' }]
+      await it.metadata.execute({
+        type: 'purge',
+        fileId: base.bytes,
+        entries,
+        versions: [],
+        by: SELF,
+      })
+      expect((await placedBlocks(it)).hasChunk(secret)).toBe(true)
+      await settle()
+      expect(contentOf(state, base.bytes)).toBeUndefined()
+      const placed = await placedBlocks(it)
+      expect(placed.hasChunk(secret)).toBe(false)
+      await placed.expectFile(cid, bytes, [SELF])
+    },
+  )
+
+  test('a purged chunk leaves its segment also if it was overwritten with the bytes of another one', async () => {
+    const { it, node, settle } = await cluster()
+    const bytes = randomBytes(8 * MIB, 1).fill(0, 4 * MIB, 5 * MIB)
+    const secret = Buffer.from(bytes.subarray(0, CHUNK_BYTES))
+    const base = await putBytes(node, '/secret', bytes)
+    await it.metadata.execute({
+      type: 'copy',
+      items: [{ from: place('/secret'), to: place('/a') }],
+    })
+    await writeAt(node, '/a', new Uint8Array(CHUNK_BYTES), 0)
+    await node.namespace.past.empty({ all: true })
+    const entries = [{ directoryId: ROOT_DIRECTORY, name: 'secret' }]
+    await it.metadata.execute({
+      type: 'purge',
+      fileId: base.bytes,
+      entries,
+      versions: [],
+      by: SELF,
+    })
+    await settle()
+    expect((await placedBlocks(it)).hasChunk(secret)).toBe(false)
+  })
+
+  test('the small segment of a purged file leaves the slices that it shares with other files', async () => {
+    const { it, node, state, settle } = await cluster()
+    await putBytes(node, '/a', randomBytes(8 * MIB, 1), { policy: '2+1' })
+    const secret = randomBytes(CHUNK_BYTES, 2)
+    const cid = await writeAt(node, '/a', secret, 0)
+    const other = await putBytes(node, '/other', randomBytes(3 * MIB, 3), { policy: '2+1' })
+    await settle()
+    expect(extentWith(state, other.bytes)).toMatchObject({ contents: 2, coding: { needed: 2 } })
+    const entries = [{ directoryId: ROOT_DIRECTORY, name: 'a' }]
+    await it.metadata.execute({
+      type: 'purge',
+      fileId: cid.bytes,
+      entries,
+      versions: [],
+      by: SELF,
+    })
+    await settle()
+    expect((await placedBlocks(it)).hasChunk(secret)).toBe(false)
+  })
+
+  test('other segments mean another index, by which open files notice them', async () => {
+    const { node, state, look } = await cluster()
+    const base = await putBytes(node, '/a', randomBytes(8 * MIB, 1))
+    const cid = await writeAt(node, '/a', randomBytes(6 * MIB, 2), 0)
+    const before = segmentsOf(state, cid.bytes)!
+    await node.namespace.past.empty({ all: true })
+    await look(0, 10 * MINUTE_MS)
+    expect(contentOf(state, base.bytes)).toBeUndefined()
+    const after = segmentsOf(state, cid.bytes)!
+    expect(after).toHaveLength(before.length)
+    expect(after[0]!.fileId).not.toEqual(before[0]!.fileId)
+  })
+
+  test('a public file is not joined while it does not fit', async () => {
+    const { it, node, state, look, apply } = await cluster()
+    await putBytes(node, '/a', randomBytes(8 * MIB, 1), { policy: '2+1' })
+    const cid = await writeAt(node, '/a', Buffer.from('changed'), 0)
+    await apply('/a', 'public')
+    // Otherwise the nodes would get whole copies of the segments first, and need no more room.
+    it.metadata.failure = ({ type }) =>
+      type === 'rewriteExtent'
+        ? { error: new DpsError('ABORTED', 'not now'), applied: false }
+        : undefined
+    const nodes = node.writes.nodes().map((each) => ({ ...each, freeBytes: MIB }))
+    const small = vi.spyOn(node.writes, 'nodes').mockReturnValue(nodes)
+    await look(0)
+    expect(segmentsOf(state, cid.bytes)).toBeDefined()
+    small.mockRestore()
+    await look(MINUTE_MS)
+    expect(segmentsOf(state, cid.bytes)).toBeUndefined()
+  })
+
+  test('a file that becomes public is joined, and a large one that is no longer public is divided', async () => {
+    const { it, node, state, settle, apply, rewrites } = await cluster()
+    const bytes = randomBytes(65 * MIB, 1)
+    const cid = await putBytes(node, '/a', bytes, { policy: 'public' })
+    const sizes = () =>
+      segmentsOf(state, cid.bytes)
+        ?.slice(1)
+        .map(({ sizeBytes }) => sizeBytes / MIB)
+    await settle()
+    expect(sizes()).toBeUndefined()
+    for (const [policy, expected] of [
+      ['default', [64, 1]],
+      ['public', undefined],
+    ] as const) {
+      await apply('/a', policy)
+      await settle()
+      expect(sizes()).toEqual(expected)
+      await (await placedBlocks(it)).expectFile(cid, bytes, [SELF, 'm0'])
+    }
+    expect(rewrites()).toBe(2)
+  })
+})
+
+test('the lease of a rewrite is not named after a put, because `gc` prints it', async () => {
+  const { it, node, settle } = await cluster()
+  await putBytes(node, '/f', randomBytes(MIB, 1), { policy: '2+1' })
+  const openLease = vi.spyOn(node.references, 'openLease')
+  await settle()
+  expect(it.metadata.commands.map(({ type }) => type)).toContain('rewriteExtent')
+  const purposes = openLease.mock.calls.map(([{ purpose }]) => purpose)
+  expect(purposes).toContain('rewrite in the background')
+  expect(purposes).not.toContain('put')
+})
