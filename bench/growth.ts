@@ -17,6 +17,7 @@ import path from 'node:path'
 import { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { toDpsError } from '../src/base/index.js'
+import { buildChanged, type SourceChange } from '../test/support/changed-program.js'
 import {
   type BenchNode,
   MIB,
@@ -24,7 +25,6 @@ import {
   note,
   peakRssAnon,
   processorSeconds,
-  ROOT,
   ROUNDS,
   report,
   startNode,
@@ -64,45 +64,29 @@ interface Store {
   folderFiles: number
 }
 
-/** Copies the program with other values for some constants. @returns the path of its executable */
-function programWith(replacements: Record<string, string>): string {
-  const copy = tempPath('program')
-  for (const name of ['bin', 'dist', 'package.json']) {
-    fs.cpSync(path.join(ROOT, name), path.join(copy, name), { recursive: true })
-  }
-  fs.symlinkSync(path.join(ROOT, 'node_modules'), path.join(copy, 'node_modules'))
-  const file = path.join(copy, 'dist/node.cjs')
-  let code = fs.readFileSync(file, 'utf8')
-  for (const [from, to] of Object.entries(replacements)) {
-    // The bundler may break a line between any two words.
-    const words = from.split(/\b/).map((word) => word.replace(/\W/g, '\\$&\\s*'))
-    const pattern = new RegExp(words.join('\\s*'))
-    if (!pattern.test(code)) throw new Error(`the program doesn't contain ${from}`)
-    code = code.replace(pattern, to)
-  }
-  fs.writeFileSync(file, code)
-  return path.join(copy, 'bin/dps-node.cjs')
-}
+const programWith = (changes: SourceChange[]) => buildChanged(tempPath('program'), changes)
 
 /** Without them, the program neither makes nor reads files of tiny chunks. */
-const TINY_CHUNKS = {
-  'MIN_CHUNK_BYTES=64*KIB': 'MIN_CHUNK_BYTES=512',
-  'SMALL_FILE_BYTES=32*1024': 'SMALL_FILE_BYTES=512',
-}
+const TINY_CHUNKS: SourceChange[] = [
+  ['src/content/chunking.ts', 'MIN_CHUNK_BYTES = 64 * KIB', 'MIN_CHUNK_BYTES = 512'],
+  ['src/ingest/file-limit.ts', 'SMALL_FILE_BYTES = 32 * 1024', 'SMALL_FILE_BYTES = 512'],
+]
 
+const CHUNK_LOG = 'src/store/chunks/chunk-log.ts'
 /** LevelDB's smallest write buffer. A larger write would make a larger table. */
-const TINY_TABLES = {
-  'tableBytes=memoryFor("chunkWrites")': 'tableBytes=65536',
-  'GROUP_BYTES_MAX=1024*1024': 'GROUP_BYTES_MAX=16384',
-  'WRITES_IN_FLIGHT_MAX=2': 'WRITES_IN_FLIGHT_MAX=1',
-}
+const TINY_TABLES: SourceChange[] = [
+  [CHUNK_LOG, "tableBytes = memoryFor('chunkWrites')", 'tableBytes = 65536'],
+  [CHUNK_LOG, 'GROUP_BYTES_MAX = 1024 * 1024', 'GROUP_BYTES_MAX = 16384'],
+  [CHUNK_LOG, 'WRITES_IN_FLIGHT_MAX = 2', 'WRITES_IN_FLIGHT_MAX = 1'],
+]
 
+const BUDGET = 'src/base/memory-budget.ts'
 /** Tiny chunks arrive so fast that LevelDB would do little else than rewrite these databases. */
-const FEW_FLUSHES = {
-  'indexWrites:[4,16]': 'indexWrites:[256,256]',
-  'referenceWrites:[4,8]': 'referenceWrites:[128,128]',
-  'metadataWrites:[2,8]': 'metadataWrites:[64,64]',
-}
+const FEW_FLUSHES: SourceChange[] = [
+  [BUDGET, 'indexWrites: [4, 16]', 'indexWrites: [256, 256]'],
+  [BUDGET, 'referenceWrites: [4, 8]', 'referenceWrites: [128, 128]'],
+  [BUDGET, 'metadataWrites: [2, 8]', 'metadataWrites: [64, 64]'],
+]
 
 /** Files that are deleted in turn are equal, so that each part of the log loses half of its bytes. */
 function chunksOf(file: number): number {
@@ -250,12 +234,12 @@ export async function run(): Promise<void> {
   fs.mkdirSync(folder, { recursive: true })
   const small = { dataDir: path.join(folder, 'small'), folders: 1, folderFiles: SMALL_FILES }
   const large = { dataDir: path.join(folder, 'large'), folders: FOLDERS, folderFiles: FOLDER_FILES }
-  const bin = programWith(IS_REAL ? {} : TINY_CHUNKS)
+  const bin = await programWith(IS_REAL ? [] : TINY_CHUNKS)
   const volumeBytes = Math.floor((CHUNKS * CHUNK_BYTES) / STEP / VOLUMES)
-  const scaled = programWith({
-    'volumeBytes=VOLUME_BYTES': `volumeBytes=${volumeBytes}`,
-    ...(!IS_REAL && { ...TINY_CHUNKS, ...TINY_TABLES, ...FEW_FLUSHES }),
-  })
+  const scaled = await programWith([
+    [CHUNK_LOG, 'volumeBytes = VOLUME_BYTES', `volumeBytes = ${volumeBytes}`],
+    ...(IS_REAL ? [] : [...TINY_CHUNKS, ...TINY_TABLES, ...FEW_FLUSHES]),
+  ])
   await fill(small, bin)
   note(`filled in ${Math.ceil((await timedMs(() => fill(large, scaled))) / 1000)} s`)
   const counts = countsOf(large)
