@@ -3,7 +3,7 @@
  * in the same run. One JSON line for each measure on stdout, notes on stderr.
  *
  * A measure is a file here with an exported `run()`; it is bundled on the fly and run in a process
- * of its own, so that none leaves memory or timers to the next.
+ * of its own, so that none leaves memory or timers to the next. All processes run on the Node.js of the executable.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -44,7 +44,7 @@ for (const name of wanted.length > 0 ? wanted : all) {
     packages: 'external',
     logLevel: 'warning',
   })
-  console.error(`# ${name}`)
+  console.error(`# ${name}, on Node.js ${process.versions.node}`)
   const child = spawn(
     process.execPath,
     [

@@ -101,7 +101,7 @@ const { files, inputs } = await bundle({ root: ROOT, out: OUT, commit: COMMIT })
 files.sort((a, b) => Number(a.path.endsWith('cli.cjs')) - Number(b.path.endsWith('cli.cjs')))
 for (const { path, contents } of files) writeAtomically(path, contents)
 for (const name of readdirSync(OUT).filter((name) => /\.cjs(\.map)?$/.test(name))) {
-  if (!files.some(({ path }) => path === join(OUT, name))) rmSync(join(OUT, name))
+  if (!files.some(({ path }) => path === join(OUT, name))) rmSync(join(OUT, name), { force: true })
 }
 const packages = bundledPackages([...inputs, ...(webInputs ?? [])], ROOT)
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))

@@ -85,6 +85,7 @@ const vitest = await startVitest(
     env: { DPS_MUTATE_RESULTS: RESULTS },
     sequence: { sequencer: ListedOrder },
     reporters: ['dot'],
+    strictTags: false,
     isolate: false,
     maxWorkers: 1,
     testTimeout: 0,

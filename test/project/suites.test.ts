@@ -104,6 +104,18 @@ test('suites: the other tiers run on the Node.js of the executable', { tags: 'sl
   expect(new Set(Object.values(optionalDependencies))).toEqual(new Set([process.versions.node]))
 })
 
+test('suites: hacking.md names tests for each module', () => {
+  const [table] = /^\| changed in `src\/`.*?\n\n/ms.exec(
+    read(join(ROOT, 'docs/internals/hacking.md')),
+  )!
+  const rows = [...table.matchAll(/^\| `(.*)` \| `(.*)` \|$/gm)]
+  const modules = readdirSync(join(ROOT, 'src')).filter((name) => name !== 'index.ts')
+  expect(rows.flatMap(([, names]) => names!.split('`, `')).sort()).toEqual(modules.sort())
+  const paths = testFiles().map(({ path }) => path)
+  const filters = rows.flatMap(([, , words]) => words!.split(' '))
+  expect(filters.filter((filter) => !paths.some((path) => path.includes(filter)))).toEqual([])
+})
+
 test('suites: the scripts of package.json use nothing that cmd.exe lacks', () => {
   const scripts = Object.values<string>(JSON.parse(read(join(ROOT, 'package.json'))).scripts)
   expect(scripts.filter((script) => /['$;`]|(^|&& )(\w+=|exec |rm |\.)/.test(script))).toEqual([])

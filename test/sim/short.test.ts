@@ -6,7 +6,7 @@ import { runSeeds } from './launcher.js'
 const RAFT = { flags: '', bundle: bundleWorker, happens: 'elections' }
 const CORE = { ...RAFT, flags: '--core ' }
 const FILES = { flags: '--files ', bundle: bundleFilesWorker, happens: 'put' }
-const SYNC = { flags: '--sync ', bundle: bundleSyncWorker, happens: 'XX' }
+const SYNC = { flags: '--sync ', bundle: bundleSyncWorker, happens: 'create remote' }
 const VAULTS = { flags: '--vaults ', bundle: bundleVaultsWorker, happens: 'complete snapshot' }
 
 test.for([
