@@ -17,7 +17,6 @@ const files = testFiles().filter(({ tiers }) => tier === undefined || tiers.incl
 
 // Other programs, such as knip, read this file too.
 const runsTests = /vitest(\.mjs)?$/.test(process.argv[1] ?? '') && positionals[0] !== 'list'
-if (runsTests && tier !== 'quick') switchToShippedNode()
 
 // Time limits only end a test that hangs. They are far above what a busy machine needs.
 const common = {
@@ -83,7 +82,7 @@ class PlannedSequencer extends BaseSequencer {
   }
 }
 
-export default defineConfig({
+const config = defineConfig({
   test: {
     // Keeps compiled sources in node_modules, which saves most of the time before the first test.
     experimental: { fsModuleCache: true },
@@ -99,3 +98,9 @@ export default defineConfig({
     projects: projects.map((test, at) => ({ test: { sequence: { groupOrder: at + 1 }, ...test } })),
   },
 })
+
+// In a function, because Vite removes its compiled copy of this file only after it has loaded it.
+export default () => {
+  if (runsTests && tier !== 'quick') switchToShippedNode()
+  return config
+}

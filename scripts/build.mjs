@@ -97,8 +97,6 @@ const { files, inputs } = await bundle({ root: ROOT, out: OUT, commit: COMMIT })
   process.stderr.write(`${error.message}\n`)
   process.exit(1)
 })
-// `cli.cjs` comes last, because a process begins with it and then loads the others.
-files.sort((a, b) => Number(a.path.endsWith('cli.cjs')) - Number(b.path.endsWith('cli.cjs')))
 for (const { path, contents } of files) writeAtomically(path, contents)
 for (const name of readdirSync(OUT).filter((name) => /\.cjs(\.map)?$/.test(name))) {
   if (!files.some(({ path }) => path === join(OUT, name))) rmSync(join(OUT, name), { force: true })

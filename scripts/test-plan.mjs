@@ -28,8 +28,8 @@ export const PROJECTS = [
     pattern: /^test\/(smoke|integration|interop|clients)\/|^test\/web\/household/,
     workers: 2,
   },
-  // Chromium aborts its requests when test hosts add interfaces to this machine, so the row above has the one story
-  // of a browser that makes hosts.
+  // Chromium aborts its requests when a test adds network interfaces. `web/household` does that, so it runs with the
+  // processes above.
   { name: 'browsers', pattern: /^test\/web\//, workers: 2 },
   // One for each core, and one for the time in which the others wait for a timer or the disk.
   { name: 'modules', pattern: /^/, workers: 3 },
@@ -83,16 +83,16 @@ export function shards(
   )
   const total = timed.reduce((sum, { seconds }) => sum + seconds, 0)
   const count = 3 * Math.ceil(total / SHARD_SECONDS_MAX / 3)
-  const all = Array.from({ length: count }, () => ({
-    paths: /** @type {string[]} */ ([]),
-    seconds: 0,
-  }))
-  let before = 0
-  for (const { path, seconds } of timed) {
-    const shard = all[Math.min(count - 1, Math.floor(((before + seconds / 2) / total) * count))]
-    shard.paths.push(path)
-    shard.seconds += seconds
-    before += seconds
+  const all = []
+  for (let left = total; all.length < count && timed.length > 0; left -= all.at(-1).seconds) {
+    const target = all.length === count - 1 ? Number.POSITIVE_INFINITY : left / (count - all.length)
+    const shard = { paths: /** @type {string[]} */ ([]), seconds: 0 }
+    do {
+      const { path, seconds } = timed.shift()
+      shard.paths.push(path)
+      shard.seconds += seconds
+    } while (timed.length > 0 && shard.seconds + timed[0].seconds / 2 <= target)
+    all.push(shard)
   }
   return all
 }

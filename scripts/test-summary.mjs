@@ -1,5 +1,5 @@
 /**
- * A reporter for vitest. After a run it names the skipped tests, and says what this machine lacks for them.
+ * A reporter for vitest. After a run it lists the skipped tests, and what this machine is missing for them.
  *
  * For `.ci/run`, if `DPS_TEST_COUNTS` names a file: it also prints the slowest files, and writes them into that file,
  * after the line `passed failed skipped`. If `DPS_TEST_RECORD` is set, it records how long the files of the full tier took.
@@ -63,7 +63,8 @@ function printSkipped(tests) {
     )
   }
   const missing = missingNeeds()
-  if (missing.length > 0) console.log('\nThe full tests need what this machine lacks:')
+  if (missing.length > 0)
+    console.log('\nThe full tests need programs that this machine is missing:')
   for (const { purpose, remedy } of missing) console.log(`  for ${purpose}: ${remedy}`)
   console.log()
 }

@@ -46,7 +46,7 @@ export function installTools(node) {
   return folder
 }
 
-/** Installs the executable's Node.js, and returns the path of its binary. Throws if it can't be had. */
+/** Installs the executable's Node.js, and returns the path of its binary. Throws if the download fails. */
 export function shippedNode() {
   const node = nodePackage()
   if (node === undefined) throw new Error(`the executable has no Node.js for ${platform}-${arch}`)

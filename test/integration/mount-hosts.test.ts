@@ -153,11 +153,9 @@ describe.skipIf(noMountedHostsReason !== undefined)(
       expect(must(process.execPath, join(cloned, 'bin/dps-node.cjs'), 'help', 'all')).toContain(
         'mount',
       )
-      await run(
-        'npx',
-        ['vitest', 'run', '--project', 'unit', 'test/mount/protocol', 'test/content/cid'],
-        { cwd: cloned },
-      )
+      await run('npx', ['vitest', 'run', 'test/mount/protocol', 'test/content/cid'], {
+        cwd: cloned,
+      })
     })
   },
 )

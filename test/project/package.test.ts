@@ -48,7 +48,7 @@ function packagesOf(path: string): string[] {
       const loads =
         expression.kind === ts.SyntaxKind.ImportKeyword ||
         // The bundler numbers a `require` that the code has made itself.
-        (ts.isIdentifier(expression) && /^require\d*$/.test(expression.text))
+        (ts.isIdentifier(expression) && /^require[$\d]*$/.test(expression.text))
       if (loads) named = node.arguments[0]
     }
     if (named !== undefined && ts.isStringLiteralLike(named)) {

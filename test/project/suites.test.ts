@@ -69,7 +69,7 @@ test('suites: no test changes the interfaces of this machine while browsers use 
   expect(listed('--project', 'browsers').filter((path) => makesHosts.test(read(path)))).toEqual([])
 })
 
-test('suites: new files get shards of their own when the others are full', () => {
+test('suites: new files land in shards, and shards are added for them', () => {
   const [model] = filesWith('full').filter(({ project }) => project === 'processes')
   const added = Array.from({ length: 100 }, (_, at) => ({ ...model!, path: `test/new-${at}` }))
   const after = shards([...testFiles(), ...added])
@@ -77,6 +77,11 @@ test('suites: new files get shards of their own when the others are full', () =>
   expect(after.flatMap(({ paths }) => paths)).toEqual(
     expect.arrayContaining(added.map(({ path }) => path)),
   )
+})
+
+test('suites: the shards have similar durations', () => {
+  const seconds = shards().map((shard) => shard.seconds)
+  expect(Math.max(...seconds) / Math.min(...seconds), 'split a long file').toBeLessThan(3)
 })
 
 test.for([

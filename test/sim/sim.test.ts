@@ -10,7 +10,7 @@ import { beforeAll, expect, test } from 'vitest'
 import { bundleWorker } from './bundle.js'
 import { runSeeds } from './launcher.js'
 
-/** As many as CI has time for. `npm run sim` runs thousands. */
+/** `npm run sim` runs thousands. */
 const SEEDS = Number(process.env.DPS_SIM_SEEDS ?? 400)
 const CORE_SEEDS = 4 * SEEDS
 

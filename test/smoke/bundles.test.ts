@@ -48,6 +48,17 @@ test('bundles: each of our error classes is defined once', () => {
   }
 })
 
+test('bundles: a bundle that another one requires comes from the loader, not also from Node.js', () => {
+  const script = `
+    const { loadBundle } = require('./bin/load.cjs')
+    const { DpsError } = loadBundle('node').library()
+    const loadedAgain = Object.keys(require.cache).filter((path) => path.includes(process.argv[1]))
+    console.log(typeof DpsError, loadedAgain)`
+  const options = { cwd: ROOT, env: { XDG_CACHE_HOME: tempDir() }, encoding: 'utf8' } as const
+  const { stdout, stderr } = spawnSync(process.execPath, ['-e', script, DIST], options)
+  expect(stdout, stderr).toBe('function []\n')
+})
+
 /** Runs `code` in a copy of the program, where `update()` replaces a bundle with that of another build. */
 function whileUpdated(code: string) {
   const root = tempDir()
@@ -68,7 +79,7 @@ function whileUpdated(code: string) {
 }
 
 test.skipIf(process.platform === 'win32')(
-  'bundles: a running program loads those of its own build, even after an update',
+  'bundles: a running program loads the bundles of its own build, even after an update',
   () => {
     const { stdout, stderr } = whileUpdated(`
       const { loadBundle } = require('./bin/load.cjs')
@@ -78,7 +89,7 @@ test.skipIf(process.platform === 'win32')(
   },
 )
 
-test('bundles: those of different builds are never mixed', () => {
+test('bundles: the bundles of different builds are never mixed', () => {
   const { stderr } = whileUpdated(`update(); require('./dist/x509.cjs').chunk('x509.js', id)`)
   expect(stderr).toContain('Error: dps-node was updated while this process was running: restart it')
 })

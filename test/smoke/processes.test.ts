@@ -2,6 +2,7 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { pairDevice } from '../support/devices.js'
 import { jsonLines, runCli, spawnNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 
@@ -36,6 +37,13 @@ test('node: two nodes find each other through a bootstrap address', async () => 
   const b = await spawnNode({ bootstrap: a.addrs })
   await b.connectedTo(a)
   await a.connectedTo(b)
+})
+
+test('device: reaches its node with the bundles of a device alone', async () => {
+  const node = await spawnNode()
+  await node.ok(['mkdir', '/shared'])
+  const laptop = await pairDevice(node)
+  expect((await laptop.ok(['ls', '/'])).stdout).toContain('shared')
 })
 
 test('node: a failed command returns its exit code, stdout and stderr', async () => {
