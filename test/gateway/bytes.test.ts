@@ -6,7 +6,7 @@ import { base32 } from 'multiformats/bases/base32'
 import { describe, expect, test } from 'vitest'
 import { DpsError, delay } from '../../src/base/index.js'
 import type { PublishEvent } from '../../src/contract/index.js'
-import { cleanUp } from '../support/temp.js'
+import { bounded, cleanUp } from '../support/temp.js'
 import {
   aborted,
   auth,
@@ -298,7 +298,7 @@ describe('download: failures', () => {
     const api = await startApi({ files: broken(500_000) })
     const response = await get(api)
     expect(response.status).toBe(200)
-    await expect(response.arrayBuffer()).rejects.toThrow()
+    await bounded('the connection breaks', expect(response.arrayBuffer()).rejects.toThrow())
   })
 
   test('in the middle reset the stream of an HTTP/2 client', async () => {
@@ -395,7 +395,7 @@ describe('download: cancelling', () => {
     const { body } = await api.client.download(SOME_CID_TEXT)
     for await (const _ of body) break
     expect(await left.promise).toMatchObject({ code: 'CANCELLED' })
-    await ended.promise
+    await bounded('the reading ends', ended.promise)
   })
 
   test('an aborted signal ends it, on both sides', async () => {
@@ -523,7 +523,7 @@ test.each(['1.1', '2'])(
     // This many pieces fit into the writer's buffer and the kernel's buffers on both sides.
     expect(yielded).toBeLessThan(24)
     close()
-    await ended.promise
+    await bounded('the reading ends', ended.promise)
   },
 )
 
@@ -887,7 +887,9 @@ const PIECE = bytesOf(1024 * 1024)
 
 describe('upload: a client that goes away leaves nothing published', () => {
   async function expectCancelled(seen: UploadSeen): Promise<void> {
-    expect(await seen.error.promise).toMatchObject({ code: 'CANCELLED' })
+    expect(await bounded('the upload ends', seen.error.promise)).toMatchObject({
+      code: 'CANCELLED',
+    })
     expect([seen.complete, seen.published]).toEqual([0, 0])
   }
 
@@ -927,7 +929,9 @@ describe('upload: a client that goes away leaves nothing published', () => {
     await expect.poll(() => seen.pieces.length).toBeGreaterThan(0)
     stream.close(code)
     // Node's client ends a stream before it resets it, so the body may have been complete.
-    expect(await seen.error.promise).toMatchObject({ code: 'CANCELLED' })
+    expect(await bounded('the upload ends', seen.error.promise)).toMatchObject({
+      code: 'CANCELLED',
+    })
     expect(seen.published).toBe(0)
     session.destroy()
 

@@ -17,6 +17,7 @@ import {
 } from '../../src/contract/call-frames.js'
 import { fromConnectError } from '../../src/contract/codec.js'
 import { createLog } from '../../src/observability/index.js'
+import { bounded } from '../support/temp.js'
 import { aborted, deferred, type Fakes, startApi, type TestApi, TOKEN } from './fakes.js'
 
 interface Frame {
@@ -67,12 +68,12 @@ const HELLO = frame(KIND.hello, 0, Buffer.from(TOKEN))
 class RawCaller {
   readonly socket: Socket
   readonly frames: Frame[] = []
-  readonly closed: Promise<unknown>
+  readonly #closed: Promise<unknown>
   onFrame: ((frame: Frame) => void) | undefined
 
   constructor({ server }: TestApi, ...first: Uint8Array[]) {
     this.socket = connect(server.port, '127.0.0.1')
-    this.closed = new Promise((resolve) => this.socket.once('close', resolve))
+    this.#closed = new Promise((resolve) => this.socket.once('close', resolve))
     const onFrame = (one: Frame) => {
       this.frames.push(one)
       this.onFrame?.(one)
@@ -84,6 +85,10 @@ class RawCaller {
     onTestFinished(() => {
       this.socket.destroy()
     })
+  }
+
+  closed(): Promise<unknown> {
+    return bounded('the server closes the connection', this.#closed)
   }
 
   /** Returns the error that call `id` failed with. */
@@ -355,7 +360,7 @@ describe('a connection of calls', () => {
     const log = await createLog({ level: 'debug', destination: { write: (l) => lines.push(l) } })
     const caller = new RawCaller(await startApi({ ...ECHO, log }), bytes)
     expect(await caller.failure(0)).toMatchObject({ code })
-    await caller.closed
+    await caller.closed()
     expect(lines.some((line) => line.includes('refused') && line.includes(code))).toBe(true)
   })
 
@@ -369,8 +374,8 @@ describe('a connection of calls', () => {
         },
       },
     })
-    await new RawCaller(api, callFrame(1), HELLO, callFrame(2)).closed
-    await new RawCaller(api, frame(KIND.hello, 0, Buffer.from('x')), callFrame(2)).closed
+    await new RawCaller(api, callFrame(1), HELLO, callFrame(2)).closed()
+    await new RawCaller(api, frame(KIND.hello, 0, Buffer.from('x')), callFrame(2)).closed()
     expect(ran).toBe(false)
   })
 
@@ -388,7 +393,7 @@ describe('a connection of calls', () => {
       fc.asyncProperty(fc.array(random, { maxLength: 6 }), cut, async (frames, tail) => {
         const caller = new RawCaller(api, HELLO, ...frames, tail)
         caller.socket.end()
-        await caller.closed
+        await caller.closed()
       }),
       { numRuns: 100 },
     )
@@ -520,20 +525,25 @@ describe('a connection of calls', () => {
     await caller.answered(2)
     // A client that doesn't close the connection is disconnected.
     vi.advanceTimersByTime(keepAliveTimeoutMs)
-    await caller.closed
+    await caller.closed()
   })
 
   test.each([
-    ['does not say who it is', Buffer.alloc(0)],
-    ['stops in the token', HELLO.subarray(0, 12)],
-    ['stops in a call', Buffer.concat([HELLO, callFrame(1).subarray(0, 20)])],
+    ['does not say who it is', Buffer.alloc(0), { headersTimeoutMs: 50 }],
+    ['stops in the token', HELLO.subarray(0, 12), { headersTimeoutMs: 50 }],
+    [
+      'stops in a call',
+      Buffer.concat([HELLO, callFrame(1).subarray(0, 20)]),
+      { requestTimeoutMs: 50 },
+    ],
     [
       'stops in a call that is too large',
       Buffer.concat([HELLO, callFrame(1, { addr: 'x'.repeat(2_000_000) }).subarray(0, 20)]),
+      { requestTimeoutMs: 50 },
     ],
-  ])('of a client that %s is hung up on', async (_, bytes) => {
-    const api = await startApi(ECHO, { headersTimeoutMs: 50, requestTimeoutMs: 50 })
-    await new RawCaller(api, bytes).closed
+  ])('of a client that %s is hung up on', async (_, bytes, init) => {
+    const api = await startApi(ECHO, init)
+    await new RawCaller(api, bytes).closed()
   })
 
   test('that is never between two frames is not hung up on while they come', async () => {
@@ -554,7 +564,7 @@ describe('a connection of calls', () => {
       vi.advanceTimersByTime(requestTimeoutMs * 0.9)
     }
     vi.advanceTimersByTime(requestTimeoutMs)
-    await caller.closed
+    await caller.closed()
   })
 
   test('on a slow line is not hung up on while a frame arrives, and tells the client so', async () => {
@@ -577,8 +587,8 @@ describe('a connection of calls', () => {
   })
 
   test('whose frame stays on its way is hung up on in the end', async () => {
-    const api = await startApi(ECHO, { keepAliveTimeoutMs: 2, requestTimeoutMs: 3_600_000 })
-    await new RawCaller(api, HELLO, callFrame(1).subarray(0, 20)).closed
+    const api = await startApi(ECHO, { keepAliveTimeoutMs: 2 })
+    await new RawCaller(api, HELLO, callFrame(1).subarray(0, 20)).closed()
   })
 
   test('whose client does not read its answers is not read from', async () => {

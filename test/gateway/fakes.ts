@@ -40,6 +40,7 @@ import { ApiServer, type ApiServerInit } from '../../src/gateway/server.js'
 import type { AuthorityControl, IpfsControl, VaultControl } from '../../src/gateway/services.js'
 import { type Log, Metrics, silentLog } from '../../src/observability/index.js'
 import type { OpenContent } from '../../src/read/index.js'
+import { NEVER_MS } from '../support/temp.js'
 
 export const TOKEN = 'test-token-0123456789'
 
@@ -113,6 +114,15 @@ function scripted<T extends object>(part: Partial<T> | undefined, defaults: Part
   })
 }
 
+const NO_TIMEOUTS = {
+  // The largest value that Node.js accepts for the server that redirects to TLS. It is far above `PATIENCE_MS`.
+  headersTimeoutMs: 300_000,
+  requestTimeoutMs: NEVER_MS,
+  keepAliveTimeoutMs: NEVER_MS,
+  unaryTimeoutMs: NEVER_MS,
+}
+
+/** Only the timeouts that `init` sets can fire, so no other one closes a connection that a test waits for. */
 export async function startApi(
   fakes: Fakes = {},
   init: Partial<ApiServerInit> = {},
@@ -164,7 +174,7 @@ export async function startApi(
       log: fakes.log ?? silentLog,
       metrics,
     },
-    { token: TOKEN, port: 0, stopGraceMs: 200, ...init },
+    { token: TOKEN, port: 0, stopGraceMs: 200, ...NO_TIMEOUTS, ...init },
   )
   await server.start()
   const client = new ApiClient({ url: server.url, token: TOKEN })

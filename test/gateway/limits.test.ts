@@ -15,7 +15,7 @@ import {
   STALL_MS,
 } from '../../src/gateway/limits/budget.js'
 import { MIB } from '../support/data.js'
-import { cleanUp } from '../support/temp.js'
+import { bounded, cleanUp } from '../support/temp.js'
 import {
   aborted,
   auth,
@@ -99,7 +99,7 @@ describe('connections', () => {
     removeTokens()
     vi.runOnlyPendingTimers()
     vi.useRealTimers()
-    await once(socket, 'end')
+    await bounded('the server closes the connection', once(socket, 'end'))
   })
 
   test('pipelined calls end with their connection', async () => {

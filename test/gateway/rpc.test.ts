@@ -14,6 +14,7 @@ import { ContentService, NodeService } from '../../src/contract/index.js'
 import type { PublishEvent } from '../../src/ingest/index.js'
 import { createLog } from '../../src/observability/index.js'
 import type { FetchEvent } from '../../src/read/index.js'
+import { bounded } from '../support/temp.js'
 import {
   aborted,
   auth,
@@ -262,7 +263,7 @@ describe('rpc: deadlines', () => {
     // One window, and what the writer may keep unsent.
     expect(sent).toBeLessThan(120)
     session.destroy()
-    await ended.promise
+    await bounded('the handler ends', ended.promise)
   })
 })
 

@@ -10,7 +10,7 @@ import { requestBody } from '../../src/gateway/http/body.js'
 import { ApiListener } from '../../src/gateway/http/listener.js'
 import { ApiServer } from '../../src/gateway/server.js'
 import { Metrics, silentLog } from '../../src/observability/index.js'
-import { cleanUp, eventually } from '../support/temp.js'
+import { bounded, cleanUp, eventually, NEVER_MS } from '../support/temp.js'
 import {
   auth,
   bytesOf,
@@ -24,19 +24,28 @@ import {
 
 const READY = { node: { ready: () => true } }
 
+/** Discards what the server sends, and waits until it closes the connection. */
+function closedByServer(socket: Socket): Promise<unknown> {
+  const closed = new Promise((resolve) => socket.resume().once('close', resolve))
+  return bounded('the server closes the connection', closed)
+}
+
 /** Sends `bytes`. Resolves to everything received until the connection closed. */
-function exchange(api: TestApi, bytes: Uint8Array | string, { end = false } = {}): Promise<string> {
-  return new Promise((resolve) => {
-    const socket = connect(api.server.port, '127.0.0.1')
-    let text = ''
-    socket.on('data', (piece) => {
-      text += piece.toString('latin1')
-    })
-    socket.on('error', () => {})
-    socket.on('close', () => resolve(text))
-    socket.write(bytes)
-    if (end) socket.end()
+async function exchange(
+  api: TestApi,
+  bytes: Uint8Array | string,
+  { end = false } = {},
+): Promise<string> {
+  const socket = connect(api.server.port, '127.0.0.1')
+  let text = ''
+  socket.on('data', (piece) => {
+    text += piece.toString('latin1')
   })
+  socket.on('error', () => {})
+  socket.write(bytes)
+  if (end) socket.end()
+  await closedByServer(socket)
+  return text
 }
 
 async function expectAlive(api: TestApi): Promise<void> {
@@ -206,20 +215,27 @@ describe('sockets: refused at once', () => {
 })
 
 describe('sockets: slow clients are bounded', () => {
-  const init = { headersTimeoutMs: 200, requestTimeoutMs: 200, keepAliveTimeoutMs: 200 }
+  const headers = { headersTimeoutMs: 200 }
+  const request = { requestTimeoutMs: 200 }
+  const keepAlive = { keepAliveTimeoutMs: 200 }
 
   test.each([
-    ['says nothing', ''],
-    ['stops in the method', 'P'],
-    ['stops in the preface', 'PRI * HT'],
-    ['stops in the headers', 'GET /ready HTTP/1.1\r\nhost: loc'],
-    ['stops after the preface', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'],
-    ['asks nothing after its first request', 'GET /ready HTTP/1.1\r\nhost: localhost\r\n\r\n'],
+    ['says nothing', '', headers],
+    ['stops in the method', 'P', headers],
+    ['stops in the preface', 'PRI * HT', headers],
+    ['stops in the headers', 'GET /ready HTTP/1.1\r\nhost: loc', headers],
+    ['stops after the preface', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', keepAlive],
+    [
+      'asks nothing after its first request',
+      'GET /ready HTTP/1.1\r\nhost: localhost\r\n\r\n',
+      keepAlive,
+    ],
     [
       'does not send its message',
       `POST /dps.api.v1.NodeService/Id HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer ${TOKEN}\r\ncontent-type: application/json\r\ncontent-length: 10\r\n\r\n{`,
+      request,
     ],
-  ])('one that %s is hung up on', async (_, bytes) => {
+  ])('one that %s is hung up on', async (_, bytes, init) => {
     const api = await startApi(READY, init)
     // Resolves only when the server closes the connection.
     await exchange(api, bytes)
@@ -227,18 +243,18 @@ describe('sockets: slow clients are bounded', () => {
   })
 
   test('a drip of header bytes does not keep a connection', async () => {
-    const api = await startApi(READY, init)
+    const api = await startApi(READY, headers)
     const socket = connect(api.server.port, '127.0.0.1')
     socket.on('error', () => {})
-    socket.write('GET /ready HTTP/1.1\r\nhost: localhost\r\n')
-    const drip = setInterval(() => socket.write('x: y\r\n'), 30)
-    socket.resume()
-    await new Promise((resolve) => socket.once('close', resolve))
-    clearInterval(drip)
+    socket.write('GET /ready HTTP/1.1\r\nhost: localhost\r\nx: ')
+    // Single bytes, because a faster drip would also be ended by the limit on the size of headers.
+    const drip = setInterval(() => socket.write('y'), 30)
+    onTestFinished(() => clearInterval(drip))
+    await closedByServer(socket)
   })
 
   test('a drip into a large message does not keep a connection for ever', async () => {
-    const api = await startApi(READY, init)
+    const api = await startApi(READY, request)
     const socket = connect(api.server.port, '127.0.0.1').on('error', () => {})
     socket.write(
       `POST /dps.api.v1.SyncService/ApplyChanges HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer ${TOKEN}\r\ncontent-type: application/json\r\ncontent-length: 60000\r\n\r\n{`,
@@ -253,19 +269,18 @@ describe('sockets: slow clients are bounded', () => {
       clearInterval(drip)
       now.mockRestore()
     })
-    await new Promise((resolve) => socket.resume().once('close', resolve))
+    await closedByServer(socket)
   })
 
   test('a drip into the preface does not keep a connection', async () => {
-    const api = await startApi(READY, { ...init, headersTimeoutMs: 100 })
+    const api = await startApi(READY, { headersTimeoutMs: 100 })
     const socket = connect(api.server.port, '127.0.0.1')
     socket.on('error', () => {})
     const preface = 'PRI * HTTP/2.0'
     let at = 0
     const drip = setInterval(() => socket.write(preface[at++] ?? ''), 50)
-    socket.resume()
-    await new Promise((resolve) => socket.once('close', resolve))
-    clearInterval(drip)
+    onTestFinished(() => clearInterval(drip))
+    await closedByServer(socket)
     expect(at).toBeLessThan(preface.length)
   })
 
@@ -282,7 +297,7 @@ describe('sockets: slow clients are bounded', () => {
           },
         },
       },
-      init,
+      { ...headers, ...request, ...keepAlive },
     )
     async function* source() {
       yield bytesOf(10)
@@ -407,8 +422,7 @@ describe('sockets: the life of the server', () => {
   })
 
   test('stop does not wait for idle or silent connections', async () => {
-    // Longer than this test may take.
-    const api = await startApi(READY, { stopGraceMs: 3_600_000 })
+    const api = await startApi(READY, { stopGraceMs: NEVER_MS })
     await expectAlive(api)
     const silent = connect(api.server.port, '127.0.0.1')
     silent.on('error', () => {})
@@ -416,9 +430,11 @@ describe('sockets: the life of the server', () => {
     const session = connectHttp2(api.url)
     session.on('error', () => {})
     await new Promise((resolve) => session.once('remoteSettings', resolve))
-    await api.server.stop()
-    silent.destroy()
-    session.destroy()
+    onTestFinished(() => {
+      silent.destroy()
+      session.destroy()
+    })
+    await bounded('the server stops', api.server.stop())
   })
 
   test('stopping what was never started, or twice, is fine', async () => {

@@ -70,6 +70,22 @@ export function tempDir(prefix = 'dps-test-'): string {
 /** How long a test waits for something that must happen. It only ends a test that hangs: a busy machine needs far less. */
 export const PATIENCE_MS = 60_000
 
+/**
+ * A timeout that outlasts every test. A test that waits for something to end gives this value to all timeouts that it
+ * doesn't test, because one of them would otherwise end the wait even if the tested feature is broken.
+ */
+export const NEVER_MS = 3_600_000
+
+/** Waits for `promise`, and fails with `what` after {@link PATIENCE_MS}. Fake timers don't affect this limit. */
+export function bounded<T>(what: string, promise: Promise<T>): Promise<T> {
+  const limit = AbortSignal.timeout(PATIENCE_MS)
+  return new Promise((resolve, reject) => {
+    const fail = () => reject(new Error(`${what}: not within ${PATIENCE_MS} ms`))
+    limit.addEventListener('abort', fail)
+    promise.then(resolve, reject).finally(() => limit.removeEventListener('abort', fail))
+  })
+}
+
 /** An expensive probe must leave the CPU to the nodes, so the pause after it is longer than the probe, within limits. */
 const pauseAfter = (probeMs: number) => Math.min(Math.max(25, 5 * probeMs), 250)
 
