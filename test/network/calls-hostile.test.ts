@@ -15,7 +15,7 @@ import {
 import { CallServer, type CallServerInit } from '../../src/network/calls/server.js'
 import { type CallHandler, PeerViolationError } from '../../src/network/calls/types.js'
 import { silentLog } from '../../src/observability/index.js'
-import { cleanUp, PATIENCE_MS } from '../support/temp.js'
+import { cleanUp, NEVER_MS } from '../support/temp.js'
 import { type BareNode, bareNodes, patterned, rawStream, until } from './calls-support.js'
 
 const KIB = 1024
@@ -35,7 +35,7 @@ function frame(
   return Buffer.concat([prefix, header, body])
 }
 
-function request(callId: number, method = 'echo', timeoutMs = PATIENCE_MS): Uint8Array {
+function request(callId: number, method = 'echo', timeoutMs = NEVER_MS): Uint8Array {
   const rest = { requestId: '', traceId: '', payload: EMPTY }
   return encodeCallHeader({ kind: 'request', callId, method, timeoutMs, ...rest })
 }
@@ -44,7 +44,7 @@ async function served(handlers: Record<string, CallHandler>, init: Partial<CallS
   const [node, evil, honest] = await bareNodes(3)
   const server = new CallServer(
     { streams: node!.streams, log: silentLog },
-    { protocol: PROTOCOL, maxBodyBytes: MIB, handlers, ...init },
+    { protocol: PROTOCOL, maxBodyBytes: MIB, handlers, stallTimeoutMs: NEVER_MS, ...init },
   )
   await server.start()
   const calls = new CallClient(

@@ -1,10 +1,11 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { DiskFullError, DpsError, delay } from '../../src/base/index.js'
 import { CallClient, type CallClientInit } from '../../src/network/calls/client.js'
+import { PeerLink } from '../../src/network/calls/link.js'
 import { CallServer, type CallServerInit } from '../../src/network/calls/server.js'
 import type { Call, CallHandler } from '../../src/network/calls/types.js'
 import { Metrics, silentLog } from '../../src/observability/index.js'
-import { cleanUp } from '../support/temp.js'
+import { bounded, cleanUp, NEVER_MS } from '../support/temp.js'
 import { type BareNode, bareNodes, keptLog, patterned, until } from './calls-support.js'
 
 const MIB = 1024 * 1024
@@ -35,7 +36,7 @@ async function pair(
   await served.start()
   const calls = new CallClient(
     { streams: clientNode!.streams, log },
-    { protocol: PROTOCOL, maxBodyBytes: 4 * MIB, ...client },
+    { protocol: PROTOCOL, maxBodyBytes: 4 * MIB, timeoutMs: NEVER_MS, ...client },
   )
   await calls.start()
   cleanUp(async () => {
@@ -172,6 +173,13 @@ test('calls: the deadline is sent with the request, and both sides apply it', as
       })
     },
   })
+  // The client cancels the call at its own deadline, which would end the handler even if the server had none.
+  const { send } = PeerLink.prototype
+  const spy = vi.spyOn(PeerLink.prototype, 'send')
+  spy.mockImplementation(function (this: PeerLink, header, ...rest) {
+    return header.kind === 'cancel' ? () => false : send.call(this, header, ...rest)
+  })
+  cleanUp(() => spy.mockRestore())
   let timeoutMs = 75
   // On a busy machine the deadline may pass before the request arrives.
   while (seen.length === 0) {
@@ -181,7 +189,7 @@ test('calls: the deadline is sent with the request, and both sides apply it', as
   }
   expect(seen[0]!.deadlineMs - performance.now()).toBeLessThan(timeoutMs)
   await until(() => served.inFlight === 0, 'the end of the handler')
-  expect(['DEADLINE_EXCEEDED', 'CANCELLED']).toContain((reason as DpsError).code)
+  expect(reason).toMatchObject({ code: 'DEADLINE_EXCEEDED' })
 })
 
 test('calls: an abort throws its reason and cancels the handler', async () => {
@@ -404,7 +412,7 @@ test('calls: stopping either side fails its running calls and closes the streams
   const pending = failure(one.calls.call(one.server.peerId, 'wait'))
   await until(() => one.served.inFlight === 1, 'the request')
   await one.served.stop()
-  expect((await pending).code).toBe('UNAVAILABLE')
+  expect((await bounded('the call fails', pending)).code).toBe('UNAVAILABLE')
   expect((await failure(one.calls.call(one.server.peerId, 'wait'))).code).toMatch(
     /UNAVAILABLE|UNIMPLEMENTED/,
   )
@@ -412,8 +420,11 @@ test('calls: stopping either side fails its running calls and closes the streams
   const other = failure(two.calls.call(two.server.peerId, 'wait'))
   await until(() => two.served.inFlight === 1, 'the request')
   await two.calls.stop()
-  expect((await other).code).toBe('UNAVAILABLE')
+  expect((await bounded('the call fails', other)).code).toBe('UNAVAILABLE')
   await until(() => two.served.inFlight === 0, 'the handler to be told')
+  for (const { server } of [one, two]) {
+    await until(() => server.opened[0]!.status !== 'open', 'the stream to be closed')
+  }
 })
 
 test('calls: outcomes are counted by side, method and code', async () => {

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { leastUseful } from '../../src/network/host/admission.js'
 import type { RawPeer } from '../support/raw-peer.js'
 import { cleanUp, eventually } from '../support/temp.js'
-import { portOf, rawPeer, startHost } from './host-support.js'
+import { disableLibp2pTimeouts, portOf, rawPeer, startHost } from './host-support.js'
 
 /** A TCP connection that never sends anything. */
 async function silentSocket(addr: string): Promise<Socket> {
@@ -29,6 +29,7 @@ test('admission: an unfinished handshake makes room for a new one, and ends with
   expect(a.host.isConnected(b.host.peerId)).toBe(true)
 
   const brief = await startHost({ dialTimeoutMs: 200 })
+  disableLibp2pTimeouts({ exceptMs: 200 })
   const socket = await silentSocket(brief.addr)
   await eventually('it is closed', () => socket.closed)
 })

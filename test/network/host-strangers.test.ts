@@ -13,7 +13,13 @@ import { KnownPeers } from '../../src/network/host/known-peers.js'
 import { limitMessages } from '../../src/network/host/message-limit.js'
 import { EvilPeer, field, KAD_PROTOCOL, lies, varint } from '../support/evil-peer.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
-import { openTables, rawPeer, startHost, type TestHost } from './host-support.js'
+import {
+  disableLibp2pTimeouts,
+  openTables,
+  rawPeer,
+  startHost,
+  type TestHost,
+} from './host-support.js'
 
 const PUSH_PROTOCOL = '/ipfs/id/push/1.0.0'
 
@@ -64,6 +70,7 @@ test('strangers: a DHT message longer than any valid one ends its stream', async
   const a = await startHost()
   const stranger = await strangerAt(a)
   const multihash = multihashOf('long')
+  disableLibp2pTimeouts()
   const stream = await stranger.open(a.addr, KAD_PROTOCOL)
   // An unknown field makes it longer than the 16 KiB that are allowed.
   const record = Buffer.concat([stranger.record(multihash), field(15, Buffer.alloc(16 * 1024))])
@@ -154,6 +161,7 @@ test('strangers: the DHT stores no values', async () => {
   ])
   const record = Buffer.concat([field(1, key), field(2, publicKey), field(5, Buffer.from('now'))])
   const put = Buffer.concat([Buffer.from([8, 0]), field(2, key), field(3, record)])
+  disableLibp2pTimeouts()
   const stream = await stranger.open(a.addr, KAD_PROTOCOL)
   stream.send(Buffer.concat([varint(put.length), put]))
   await eventually('refused', () => stream.status === 'reset')

@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { Level } from 'level'
 import type { CID } from 'multiformats/cid'
+import { vi } from 'vitest'
 import type { Table } from '../../src/base/index.js'
 import {
   Discovery,
@@ -14,7 +15,7 @@ import type { HostInit, HostMembers } from '../../src/network/host/init.js'
 import { Host } from '../../src/network/host.js'
 import { type Log, silentLog } from '../../src/observability/index.js'
 import { RawPeer } from '../support/raw-peer.js'
-import { cleanUp, PATIENCE_MS, tempDir } from '../support/temp.js'
+import { cleanUp, NEVER_MS, PATIENCE_MS, tempDir } from '../support/temp.js'
 
 export interface TestHost {
   host: Host
@@ -92,6 +93,20 @@ export async function rawPeer(addr: string): Promise<RawPeer> {
   const peer = await RawPeer.connect(addr)
   cleanUp(() => peer.stop())
   return peer
+}
+
+/**
+ * Keeps the timeouts that libp2p starts from now on from firing, so that they can't end a stream or connection that the
+ * test waits for. libp2p and its DHT create them with `AbortSignal.timeout`. Call it after starting the hosts, because
+ * they need their timeouts again to stop. It disables the limit of `bounded` too, so wait with `eventually`.
+ *
+ * @param exceptMs the duration of the timeout under test, which still fires
+ */
+export function disableLibp2pTimeouts({ exceptMs }: { exceptMs?: number } = {}): void {
+  const timeout = AbortSignal.timeout.bind(AbortSignal)
+  const spy = vi.spyOn(AbortSignal, 'timeout')
+  spy.mockImplementation((ms) => timeout(ms === exceptMs ? ms : NEVER_MS))
+  cleanUp(() => spy.mockRestore())
 }
 
 /** Returns the port of a multiaddr, so that a host can listen on it again. */
