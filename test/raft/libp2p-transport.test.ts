@@ -5,7 +5,7 @@ import { FrameReader, FrameWriter } from '../../src/network/index.js'
 import { configurationOf, type Entry, type Message, nodeIdOf } from '../../src/raft/index.js'
 import { RAFT_PROTOCOL } from '../../src/raft/transport/link.js'
 import { decodeFrame, encodeHello, encodeMessage } from '../../src/raft/transport/message-codec.js'
-import { startHost } from '../network/host-support.js'
+import { recordingLog, startHost } from '../network/host-support.js'
 import { commands, plain } from '../support/log-store-suite.js'
 import { eventually } from '../support/temp.js'
 import {
@@ -133,7 +133,8 @@ test('transport: messages of strangers, other clusters and earlier incarnations 
 })
 
 test("transport: a member can't send in the name of another one, or before its greeting", async () => {
-  const a = await startMember({ transport: { isMember: () => true } })
+  const { log, lines } = recordingLog()
+  const a = await startMember({ log, transport: { isMember: () => true } })
   const [b, c] = [await startMember(), await startHost()]
   await c.host.learn(a.host.host.peerId, [a.host.addr])
   const forged = encodeMessage(heartbeat(b, a))
@@ -159,6 +160,10 @@ test("transport: a member can't send in the name of another one, or before its g
     await eventually('the stream has ended', () => ended)
     if (frames.length === 2) {
       expect(answers).toMatchObject([{ kind: 'refusal', error: { code: 'PERMISSION_DENIED' } }])
+    } else {
+      // The timeout for the greeting would end this stream too, but without a warning.
+      const message = 'closed the Raft stream of a peer that sent invalid data'
+      expect(lines).toContainEqual({ level: 'warn', message })
     }
   }
   expect(a.received).toEqual([])
