@@ -246,6 +246,8 @@ describe('start', () => {
     const node = await startNode()
     const { code } = await node.run(['stop'])
     expect(code).toBe(0)
+    // The process also ends if the command doesn't wait, so check first that the data directory is already free.
+    expect(['api.json', 'lock'].filter((name) => existsSync(join(node.dataDir, name)))).toEqual([])
     await eventually('the process is gone', () => !node.running)
     const second = await node.run(['stop'])
     expectError(second, 1, /^hint: start one with: dps-node/)
