@@ -33,7 +33,7 @@ import {
   type UploadSource,
 } from '../../src/index.js'
 import { MIB, randomBytes } from '../support/data.js'
-import { cleanUp, tempDir } from '../support/temp.js'
+import { bounded, cleanUp, tempDir } from '../support/temp.js'
 
 const settings = { 'network.listen': ['/ip4/127.0.0.1/tcp/0'], 'network.mdns': false }
 const TEXT = 'grüße'
@@ -298,7 +298,7 @@ test('library: connect gives up on a silent node, and leaves no connection open'
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   await refused(connect({ url, token: 'any', timeoutMs: 100 }), 'DEADLINE_EXCEEDED')
-  await once(server.close(), 'close')
+  await bounded('the client closes its connection', once(server.close(), 'close'))
 })
 
 test.each([
