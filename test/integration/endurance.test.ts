@@ -4,8 +4,6 @@
  * that is drained, the space on a disk, and the power of all machines at once.
  *
  * `npm run endurance` does the same with 5 GiB, in which 10,000 files are small and others have 1 GiB.
- *
- * @module-tag long
  */
 
 import { mkdir, open, readdir, rm } from 'node:fs/promises'

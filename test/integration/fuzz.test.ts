@@ -1,5 +1,4 @@
 // @module-tag full
-/** @module-tag long */
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'

@@ -2,8 +2,6 @@
 /**
  * Random system calls by two users must give the same results in a mount as on the local disk, and leave the same tree.
  * `DPS_TEST_SEED` repeats a run, and `DPS_TEST_RUNS` makes it longer.
- *
- * @module-tag long
  */
 import { execFile, execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'

@@ -1,8 +1,6 @@
 // @module-tag full
 /**
  * Programs use S3 while nodes are killed: nothing acknowledged is lost, nothing is half there.
- *
- * @module-tag long
  */
 import { createHash, randomBytes } from 'node:crypto'
 import { expect, test } from 'vitest'

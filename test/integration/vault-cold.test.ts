@@ -1,8 +1,6 @@
 // @module-tag full
 /**
  * The cold tier on a disk that is really small. `DPS_TEST_COLD_MIB=2048` stores more.
- *
- * @module-tag long
  */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'

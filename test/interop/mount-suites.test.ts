@@ -1,8 +1,6 @@
 // @module-tag full
 /**
  * Suites for file systems that others have written, on a mounted cluster. `.ci/install suites` installs them.
- *
- * @module-tag long
  */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'

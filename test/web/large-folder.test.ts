@@ -1,8 +1,6 @@
 // @module-tag full
 /**
  * A folder with 100,000 entries. The browser gets the listing from the test, because making them takes long.
- *
- * @module-tag long
  */
 import { create, toJson } from '@bufbuild/protobuf'
 import type { Page } from 'playwright-core'
