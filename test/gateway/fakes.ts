@@ -115,8 +115,7 @@ function scripted<T extends object>(part: Partial<T> | undefined, defaults: Part
 }
 
 const NO_TIMEOUTS = {
-  // The largest value that Node.js accepts for the server that redirects to TLS. It is far above `PATIENCE_MS`.
-  headersTimeoutMs: 300_000,
+  headersTimeoutMs: NEVER_MS,
   requestTimeoutMs: NEVER_MS,
   keepAliveTimeoutMs: NEVER_MS,
   unaryTimeoutMs: NEVER_MS,

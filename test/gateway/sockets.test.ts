@@ -253,6 +253,24 @@ describe('sockets: slow clients are bounded', () => {
     await closedByServer(socket)
   })
 
+  test('another machine that stops in the headers of a request without TLS is disconnected', async () => {
+    const listener = new ApiListener(
+      {
+        connection: (socket) =>
+          Object.defineProperty(socket, 'remoteAddress', { value: '192.0.2.1' }),
+        request: () => {},
+        checkContinue: () => {},
+        calls: () => {},
+      },
+      { headersTimeoutMs: 200, keepAliveTimeoutMs: NEVER_MS },
+    )
+    const port = await listener.listen('127.0.0.1', 0)
+    cleanUp(() => listener.close(0))
+    const socket = connect(port, '127.0.0.1').on('error', () => {})
+    socket.write('GET / HTTP/1.1\r\nhost: nas\r\n')
+    await closedByServer(socket)
+  })
+
   test('a drip into a large message does not keep a connection for ever', async () => {
     const api = await startApi(READY, request)
     const socket = connect(api.server.port, '127.0.0.1').on('error', () => {})

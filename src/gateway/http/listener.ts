@@ -122,7 +122,7 @@ export class ApiListener {
     this.#http2.on('session', (session) => this.#onSession(session))
     // Concerns only one connection, which is already closed.
     this.#http2.on('sessionError', () => {})
-    this.#redirects = createServer({ headersTimeout: init.headersTimeoutMs }, redirectToTls)
+    this.#redirects = createServer(redirectToTls)
     // The HTTP/1.1 server listens on the port, so that its own timeouts work. It gets a
     // connection only after its protocol is known.
     const [toHttp1] = this.#http1.listeners('connection') as [(socket: Socket) => void]
@@ -159,7 +159,7 @@ export class ApiListener {
           this.#serveTls(this.#tls, socket, serve)
         } else if (preface === TLS_PREFACE) serve(socket, undefined)
         else if (!needsTls) serve(socket, preface)
-        else if (preface === undefined) this.#redirects.emit('connection', socket)
+        else if (preface === undefined) this.#redirect(socket)
         else socket.destroy()
       })
     })
@@ -203,6 +203,13 @@ export class ApiListener {
     this.#tls.on('secureConnection', (socket) => this.#securing.get(remoteOf(socket))?.(socket))
     // Concerns only one connection, which is already closed.
     this.#tls.on('tlsClientError', (_, socket) => socket.destroy())
+  }
+
+  /** Node.js applies the timeouts of a server only if it listens, so this connection needs a timer of its own. */
+  #redirect(socket: Socket): void {
+    const timer = setTimeout(() => socket.destroy(), this.#init.headersTimeoutMs)
+    socket.once('close', () => clearTimeout(timer))
+    this.#redirects.emit('connection', socket)
   }
 
   #serveTls(
