@@ -8,10 +8,11 @@ import { switchToShippedNode } from './scripts/executable/node.mjs'
 import { DURATIONS, PROJECTS, shards, TIERS, testFiles } from './scripts/test-plan.mjs'
 
 const { values, positionals } = parseArgs({
-  options: { tagsFilter: { type: 'string' } },
+  options: { tagsFilter: { type: 'string' }, 'tags-filter': { type: 'string' } },
   strict: false,
 })
-const [tier] = Object.entries(TIERS).find(([, filter]) => filter === values.tagsFilter) ?? []
+const given = values.tagsFilter ?? values['tags-filter']
+const [tier] = Object.entries(TIERS).find(([, filter]) => filter === given) ?? []
 // vitest would import the other files only to skip all their tests.
 const files = testFiles().filter(({ tiers }) => tier === undefined || tiers.includes(tier))
 
@@ -100,7 +101,7 @@ const config = defineConfig({
 })
 
 // In a function, because Vite removes its compiled copy of this file only after it has loaded it.
-export default () => {
-  if (runsTests && tier !== 'quick') switchToShippedNode()
+export default async () => {
+  if (runsTests && tier !== 'quick') await switchToShippedNode()
   return config
 }

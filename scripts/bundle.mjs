@@ -66,6 +66,9 @@ const REPLACEMENTS = [
 /** Precedes the path of an `index.ts` in the id of the module that re-exports it for dynamic imports. */
 const FACADE = '\0facade:'
 
+/** The only files of ours that are imported for their side effects. */
+const POLYFILL = /polyfill\.[jt]s$/
+
 const TARGET = 'node20.19'
 const OUTPUT = {
   bundle: true,
@@ -126,9 +129,9 @@ async function splitIntoChunks({ root, out, define }) {
     resolve: { mainFields: ['module', 'main'] },
     transform: { target: TARGET, define },
     // An import from an `index.ts` runs only the files whose exports it uses.
-    treeshake: { moduleSideEffects: (id) => (isOwn(id) ? id.endsWith('polyfill.ts') : undefined) },
+    treeshake: { moduleSideEffects: (id) => (isOwn(id) ? POLYFILL.test(id) : undefined) },
     checks: { pluginTimings: false },
-    plugins: [replaceModules(), importIndexesThroughFacades(isOwn)],
+    plugins: [replaceModules(), refuseSideEffectImports(isOwn), importIndexesThroughFacades(isOwn)],
   })
   const { output } = await program.generate({
     dir: out,
@@ -162,6 +165,20 @@ const replaceModules = () => ({
   load: {
     filter: { id: REPLACEMENTS.map(([path]) => path) },
     handler: (id) => REPLACEMENTS.find(([path]) => path.test(id))[1],
+  },
+})
+
+/** Such an import would work in tests of the sources, and be missing from the program. */
+const refuseSideEffectImports = (isOwn) => ({
+  name: 'side-effects',
+  transform: {
+    filter: { id: /\.ts$/, code: /^import '\./m },
+    handler(code, id) {
+      for (const [, path] of isOwn(id) ? code.matchAll(/^import '(\..*?)'/gm) : []) {
+        if (!POLYFILL.test(path))
+          this.error(`${path} would be left out: export a function, and call it`)
+      }
+    },
   },
 })
 
@@ -264,7 +281,7 @@ function exportsOf(chunks, buildId) {
     ${entries.map(([key, name]) => `exports.${key} = chunks['${name}']`).join('\n')}
     exports.chunk = (name, buildId) => {
       if (buildId === '${buildId}') return chunks[name]()
-      throw new Error('dps-node was updated while this process was running: restart it')
+      throw new Error('dps-node was updated after the node had started: restart the node, or the program that contains it')
     }`
 }
 

@@ -58,6 +58,9 @@ export function testFiles() {
       const source = readFileSync(join(ROOT, path), 'utf8')
       // As vitest reads it.
       const [, tag] = /(?:\/\/|\*)\s*@module-tag\s+(\w+)/.exec(source) ?? []
+      if (tag !== undefined && tag !== 'slow' && tag !== 'full') {
+        throw new Error(`${path} has the tag ${tag}, but there are only slow and full`)
+      }
       const untagged = /\bslow\b/.test(source) ? ['quick', 'slow'] : ['quick']
       const { name: project } = PROJECTS.find(
         ({ pattern, isForTagged }) => pattern.test(path) && (tag || !isForTagged),
@@ -99,7 +102,7 @@ export function shards(
 
 /**
  * Returns the numbers, from 1, of the shards that a plain `.ci/run` runs. They are evenly spaced, so that each run has
- * tests of several kinds, and any three successive commits together run all shards.
+ * tests of several kinds, and any three successive commits together run all shard numbers.
  *
  * @param {number} commits how many commits lead to the one under test
  */
@@ -111,7 +114,7 @@ export function dueShards(commits, all = shards()) {
   return Array.from({ length: count }, (_, at) => numberOf(at)).sort((a, b) => a - b)
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (process.argv[1]?.endsWith('test-plan.mjs')) {
   const [command, commits] = process.argv.slice(2)
   if (command === 'count') console.log(`${shards().length}`)
   else if (command === 'due') console.log(dueShards(Number(commits)).join(' '))

@@ -10,6 +10,8 @@ import { DURATIONS, TIERS, testFiles } from './test-plan.mjs'
 
 /** Together they take most of the time. */
 const SLOWEST = 25
+const MISPLACED =
+  "a test can have only one tag. Give `full` to the whole file, and write 'slow' in the test file itself"
 
 export default class TestSummary {
   onInit(vitest) {
@@ -18,21 +20,28 @@ export default class TestSummary {
 
   onTestRunEnd(files, unhandledErrors) {
     const testsThat = (state) => files.flatMap((file) => [...file.children.allTests(state)])
-    const { tagsFilter = [], testNamePattern } = this.vitest.config
+    const { tagsFilter = [], testNamePattern, shard } = this.vitest.config
     const isSelected = ({ tags }) => tagsFilter.every((filter) => matches(filter, tags))
     const skipped = testsThat('skipped').filter(isSelected)
     // Tests that `-t` leaves out count as skipped too.
     if (skipped.length > 0 && !testNamePattern) printSkipped(skipped)
     if (tagsFilter.includes(TIERS.quick))
       console.log('For the other tiers, run: npm run test:slow, npm run test:full\n')
-    if (process.env.DPS_TEST_RECORD && !testNamePattern) recordDurations(files)
+    // New durations would move files between this shard and the next one.
+    if (process.env.DPS_TEST_RECORD && !testNamePattern && !shard) recordDurations(files)
+    const misplaced = misplacedTests(files)
+    for (const { module, fullName } of misplaced) {
+      console.error(`FAIL  ${module.relativeModuleId} > ${fullName}: ${MISPLACED}`)
+      process.exitCode = 1
+    }
     const { DPS_TEST_COUNTS: path } = process.env
     if (path === undefined) return
     const slowest = slowestOf(files)
     console.log(slowest)
     // A file that couldn't be loaded has no tests. It must not count as an empty one.
     const broken = files.filter((file) => file.errors().length > 0)
-    const failed = testsThat('failed').length + broken.length + unhandledErrors.length
+    const failed =
+      testsThat('failed').length + broken.length + unhandledErrors.length + misplaced.length
     writeFileSync(path, `${testsThat('passed').length} ${failed} ${skipped.length}\n${slowest}\n`)
   }
 }
@@ -40,6 +49,17 @@ export default class TestSummary {
 /** Knows the filters of the tiers. Any other expression matches, so that no skipped test is hidden. */
 function matches(filter, tags) {
   return !Object.values(TIERS).includes(filter) || filter === TIERS[tags[0] ?? 'quick']
+}
+
+/** Returns the tests that would run in no tier or in two, because their tags differ from what the test plan has read. */
+function misplacedTests(files) {
+  const planned = new Map(testFiles().map(({ path, tiers }) => [path, tiers]))
+  return files.flatMap((file) =>
+    [...file.children.allTests()].filter(
+      ({ tags }) =>
+        tags.length > 1 || !planned.get(file.relativeModuleId)?.includes(tags[0] ?? 'quick'),
+    ),
+  )
 }
 
 /** Updates `test/durations.json`, from which the shards are planned. A file that failed keeps its earlier duration. */

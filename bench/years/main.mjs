@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { switchToShippedNode } from '../../scripts/executable/node.mjs'
 
-switchToShippedNode()
+await switchToShippedNode()
 const at = (path) => fileURLToPath(new URL(path, import.meta.url))
 const outfile = at('../../dist/bench/years.mjs')
 /** With its real size, the Raft log would be compacted once in the run, and its growth would hide any other in the heap. */

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { switchToShippedNode } from '../../scripts/executable/node.mjs'
 
-switchToShippedNode()
+await switchToShippedNode()
 const here = dirname(fileURLToPath(import.meta.url))
 const out = join(here, '..', '..', 'dist', 'fuzz')
 await build({

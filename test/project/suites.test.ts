@@ -42,13 +42,6 @@ test('suites: the script of each tier selects its tests', () => {
   )
 })
 
-test('suites: a test is in one tier, and only whole files are in the full one', () => {
-  const hasTag = (tag: string, path: string) =>
-    new RegExp(`\\btags: [^\\n]*['"]${tag}['"]`).test(read(join(ROOT, path)))
-  expect(testFiles().filter(({ path }) => hasTag('full', path))).toEqual([])
-  expect(filesWith('full').filter(({ path }) => hasTag('slow', path))).toEqual([])
-})
-
 test('suites: a test that needs root, a browser or many processes is not in npm test', () => {
   const needsRoot = /support\/(small-disk|hosts|homes|mounts|containers)\.js'/
   const heavy = /test.(integration|interop|web|clients|sim.bugs)[/\\]/

@@ -91,5 +91,5 @@ test.skipIf(process.platform === 'win32')(
 
 test('bundles: the bundles of different builds are never mixed', () => {
   const { stderr } = whileUpdated(`update(); require('./dist/x509.cjs').chunk('x509.js', id)`)
-  expect(stderr).toContain('Error: dps-node was updated while this process was running: restart it')
+  expect(stderr).toContain('Error: dps-node was updated after the node had started')
 })
