@@ -218,8 +218,8 @@ export const SERVICE_BUGS: readonly Bug[] = [
         '',
       ),
     ],
-    by: 'asserts',
-    also: without('asserts'),
+    by: 'durable-majority',
+    scenario: 'a proposal that another leader replaces',
   },
   {
     name: 'continues after a failed write',

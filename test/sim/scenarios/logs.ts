@@ -139,6 +139,27 @@ const conflictingTail: Scenario = {
   },
 }
 
+const replacedProposal: Scenario = {
+  name: 'a proposal that another leader replaces',
+  story:
+    "An isolated leader accepts proposals, and its successor commits other entries at their indexes. The callers must not get those entries' results.",
+  run(stage) {
+    const old = oldTail(stage, 0)
+    let confirmed = 0
+    for (let at = 0; at < 3; at++) {
+      old.runner!.propose(new Uint8Array(20)).then(
+        () => confirmed++,
+        () => {},
+      )
+    }
+    const next = successor(stage, old)
+    for (let at = 0; at < 3; at++) stage.mustWrite(next)
+    stage.heal()
+    stage.recover()
+    stage.must(confirmed === 0, 'durable-majority', `${confirmed} lost proposals were confirmed`)
+  },
+}
+
 const lateSnapshot: Scenario = {
   name: 'a late snapshot',
   story: 'A snapshot is offered again, long after the log has continued from it.',
@@ -281,6 +302,7 @@ export const LOG_SCENARIOS: readonly Scenario[] = [
   longerLog,
   thirdTerm,
   conflictingTail,
+  replacedProposal,
   lateSnapshot,
   minority,
   load,
