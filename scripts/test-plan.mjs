@@ -42,7 +42,7 @@ const NEW_FILE_SECONDS = 60
 /** When the average shard would take longer than this, shards are added. */
 const SHARD_SECONDS_MAX = 600
 /** How long the shards of a plain `.ci/run` may take together. It runs at least a third of them anyway. */
-const BUDGET_SECONDS = 1800
+const BUDGET_SECONDS = 1500
 
 /**
  * Returns all test files, sorted by their paths, which are relative to the clone.

@@ -79,7 +79,7 @@ test('suites: the shards have similar durations', () => {
 
 test.for([
   { count: 3, seconds: 200, due: 3 },
-  { count: 6, seconds: 400, due: 4 },
+  { count: 6, seconds: 350, due: 4 },
   { count: 9, seconds: 600, due: 3 },
   { count: 24, seconds: 590, due: 8 },
 ])(
