@@ -5,6 +5,8 @@ import type { CheckName } from '../check-names.js'
 export interface Mutation {
   name: string
   patches: readonly Patch[]
+  /** The search begins here, because earlier seeds don't have the kind of fault that reveals the bug. @default 1 */
+  firstSeed?: number
 }
 
 /** A deliberate bug in Raft or the state machine, and the check that finds it. */

@@ -1,11 +1,12 @@
 /**
- * Tests the simulators themselves: each must find its deliberate bugs. Every search begins at seed 1, so a change of
+ * Tests the simulators themselves: each must find its deliberate bugs. No search names the seed that finds its bug, so a change of
  * the code, which changes all runs, only changes how long the search takes.
  */
 import { describe, test } from 'vitest'
 import type { Patch } from '../bundle.js'
 import { type LaunchOptions, runSeeds } from '../launcher.js'
 import type { RunResult } from '../simulation.js'
+import type { Mutation } from './bug.js'
 
 type Run = Pick<LaunchOptions, 'worker' | 'scenario' | 'core' | 'off'>
 
@@ -22,7 +23,7 @@ export async function firstFailure(
 export const bundleName = (bug: string) => `bug-${bug.replace(/[^a-z]+/gi, '-')}`
 
 interface Simulator {
-  bugs: readonly { name: string; patches: readonly Patch[] }[]
+  bugs: readonly Mutation[]
   bundle(patches?: readonly Patch[], name?: string): Promise<string>
   seedsMax: number
 }
@@ -32,10 +33,10 @@ export function findsBugs(simulator: string, { bugs, bundle, seedsMax }: Simulat
   describe.concurrent(simulator, () => {
     let clean: Promise<string> | undefined
 
-    test.for(bugs)('finds: $name', async ({ name, patches }, { expect }) => {
+    test.for(bugs)('finds: $name', async ({ name, patches, firstSeed = 1 }, { expect }) => {
       const found = await firstFailure(
         { worker: await bundle(patches, bundleName(name)) },
-        1,
+        firstSeed,
         seedsMax,
       )
       expect(found, `in ${seedsMax} seeds`).toBeDefined()

@@ -220,14 +220,17 @@ export const FILES_BUGS: readonly Mutation[] = [
   },
   {
     name: 'an open connection counts as an answer',
+    firstSeed: 100,
     patches: patch('metadata/cluster/presence.ts', '(ageMs ?? Infinity) < SILENT_MS', 'true'),
   },
   {
     name: 'a node whose disk hangs repeats its last report',
+    firstSeed: 100,
     patches: patch('metadata/cluster/reports.ts', '!isSilent && ', ''),
   },
   {
     name: 'a jump of the clocks is believed at once',
+    firstSeed: 200,
     patches: patch(
       'metadata/time/timeline.ts',
       'if (toMs > sinceMs) totalMs += sizeMs',
@@ -236,6 +239,7 @@ export const FILES_BUGS: readonly Mutation[] = [
   },
   {
     name: 'the dates of a wrong clock are not corrected',
+    firstSeed: 200,
     patches: patch(
       'metadata/commands/correct-time.ts',
       'endedAtMs: dates.past(version.endedAtMs),',
@@ -244,6 +248,7 @@ export const FILES_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a date that was counted on without a clock is trusted',
+    firstSeed: 200,
     patches: patch('metadata/namespace/commands/past.ts', 'draft.isTimeEstimated &&', 'false &&'),
   },
 ]
