@@ -108,7 +108,7 @@ export async function bundle({ root, out, commit }) {
   ].join('\n')
   return {
     files: [
-      ...(await joinChunks(chunks, homes, { root, out })),
+      ...(await joinChunks(chunks, homes, out)),
       ...workers.outputFiles,
       { path: join(out, 'index.js'), contents: index },
     ],
@@ -229,7 +229,7 @@ function chunkOf(chunks, path) {
 }
 
 /** Returns the CommonJS bundles and their source maps. */
-async function joinChunks(chunks, homes, { root, out }) {
+async function joinChunks(chunks, homes, out) {
   const buildId = hashOf(chunks.map(({ code }) => code).join())
   const codes = new Map(chunks.map(({ name, code }) => [name, code]))
   const importFrom = (bundleName, name) =>
@@ -248,7 +248,8 @@ async function joinChunks(chunks, homes, { root, out }) {
     }
     return build({
       ...OUTPUT,
-      absWorkingDir: root,
+      // esbuild writes the paths of the chunks, relative to this folder, into the bundle.
+      absWorkingDir: out,
       stdin: { contents: exportsOf(own, buildId), sourcefile: bundleName },
       outfile: join(out, `${bundleName}.cjs`),
       format: 'cjs',
