@@ -1,8 +1,8 @@
 /** Opens LevelDB databases with byte keys and values, and translates LevelDB's errors. */
-import { readdir } from 'node:fs/promises'
 import { Level } from 'level'
 import { DiskFullError, DpsError } from '../base/index.js'
 import { boundInfoLog } from './info-log.js'
+import { corruptDatabase, type LevelFiles, type ScanOptions, scanLevel } from './scan.js'
 
 const EXIT_IN_USE = 11
 
@@ -32,21 +32,6 @@ export function levelDb(path: string, init: LevelDbInit): LevelDb {
     compression: false,
     ...init,
   }) as LevelDb
-}
-
-/**
- * Rebuilds the MANIFEST of a closed database from its tables and logs. The content of damaged
- * blocks is lost. Flipped bits inside values are kept; the CRC of the records detects them later.
- *
- * @throws the errors of {@link levelError}
- */
-export async function repairLevel(path: string): Promise<void> {
-  const { repair } = Level as unknown as { repair(path: string): Promise<void> }
-  try {
-    await repair(path)
-  } catch (error) {
-    throw levelError(error, path)
-  }
 }
 
 /** Returns the innermost `LEVEL_…` code of an error and its causes. */
@@ -79,7 +64,7 @@ function isDiskFull(error: unknown): boolean {
 
 /**
  * Converts a failure of LevelDB: FAILED_PRECONDITION (exit 11) if the database is in use, RESOURCE_EXHAUSTED if the
- * disk is full, DATA_LOSS if a file is damaged or missing, and otherwise UNAVAILABLE. A `DpsError` stays as it is.
+ * disk is full, DATA_LOSS if a file is corrupt or missing, and otherwise UNAVAILABLE. A `DpsError` stays as it is.
  *
  * @param what names the database in the message
  * @param hint only for DATA_LOSS
@@ -102,7 +87,7 @@ export function levelError(error: unknown, what: string, hint?: string): DpsErro
     })
   }
   if (code === 'LEVEL_CORRUPTION' || /No such file|does not exist|missing files/i.test(detail)) {
-    return new DpsError('DATA_LOSS', `${what} is damaged: ${detail}`, {
+    return new DpsError('DATA_LOSS', `${what} is corrupt: ${detail}`, {
       cause: error,
       ...(hint !== undefined && { hint }),
     })
@@ -110,28 +95,39 @@ export function levelError(error: unknown, what: string, hint?: string): DpsErro
   return new DpsError('UNAVAILABLE', `${what}: ${detail}`, { cause: error })
 }
 
+/** The part of a database that {@link openLevel} needs. */
+export interface Openable {
+  open(): Promise<void>
+  once(event: 'closed', listener: () => void): unknown
+}
+
+export interface OpenOptions extends ScanOptions {
+  /** Runs when the files have passed their check. It may refuse them by throwing. */
+  beforeOpen?(files: LevelFiles): Promise<void>
+}
+
 /**
- * Opens a database, and bounds its `LOG` until it is closed. Throws the errors of {@link levelError}.
+ * Verifies the files of a database (see `scanLevel`), opens it, and bounds its `LOG` until it is closed. Every database is
+ * opened through this function, because LevelDB deletes whatever a corrupt MANIFEST doesn't name.
  *
- * LevelDB treats a directory without the file `CURRENT` as a new database and deletes the tables in
- * it. So a directory that has lost this file is refused here.
+ * @throws DATA_LOSS if a file is corrupt or missing. Then nothing was changed. Also the other errors of {@link levelError}
  */
-export async function openLevel<
-  DB extends { open(): Promise<void>; once(event: 'closed', listener: () => void): unknown },
->(make: () => DB, path: string, options: { hint?: string } = {}): Promise<DB> {
-  const names = await readdir(path).catch((): string[] => [])
-  if (!names.includes('CURRENT') && names.some((name) => /\.(ldb|sst)$/.test(name))) {
-    throw new DpsError('DATA_LOSS', `${path} is damaged: its file CURRENT is missing`, {
-      ...(options.hint !== undefined && { hint: options.hint }),
-    })
-  }
-  // Created only now, because a database opens itself one turn after it is created.
-  const db = make()
+export async function openLevel<DB extends Openable>(
+  make: () => DB,
+  path: string,
+  { beforeOpen, ...options }: OpenOptions = {},
+): Promise<DB> {
   try {
+    const files = await scanLevel(path, options)
+    const [fault] = files.faults
+    if (fault !== undefined) throw corruptDatabase(path, fault)
+    await beforeOpen?.(files)
+    // Created only now, because a database opens itself one turn after it is created.
+    const db = make()
     await db.open()
     db.once('closed', boundInfoLog(path))
     return db
   } catch (error) {
-    throw levelError(error, path, options.hint)
+    throw levelError(error, path)
   }
 }

@@ -1,25 +1,48 @@
 /**
- * Opens LevelDB databases, and handles full disks and damaged files.
+ * Opens LevelDB databases, and handles full disks and corrupt files.
  *
- * Goals: errors that say what is wrong (disk full, damaged, in use); damage is found before LevelDB
- * hides it; a database works again by itself once a full disk has free space.
+ * Goals: errors that say what is wrong (disk full, corrupt, in use); corruption is found before LevelDB
+ * hides it or crashes on it; what is intact can be read without LevelDB; a database works again by itself once a full disk has free space.
  * Non-goals: what is stored in a database. Each module decides that itself.
  *
  * @example
  * const db = await openLevel(() => reopeningLevel(path, encodings), path)
  */
 export * from './database.js'
+export { copyReadable, fileReader } from './file-reader.js'
 export { linkedCopy } from './linked-copy.js'
+export { fileNameOf, type ListedTable, listTables, ManifestError } from './manifest.js'
 export { BOTH_COPIES, MIRROR, mirroredLevel } from './mirrored.js'
 export { OpenTables, type TableFile } from './open-tables.js'
 export { type ReopeningLevel, reopeningLevel } from './reopening.js'
-export { damagedLevelFiles, listTables, ManifestError } from './scan.js'
+export {
+  type ChangedRange,
+  deleteLostFiles,
+  hasReturnedTables,
+  overlappingTables,
+  type RepairOptions,
+  repairLevel,
+  retryLostFiles,
+} from './repair.js'
+export {
+  finishReplacing,
+  type Losses,
+  readableRows,
+  replaceLevel,
+  salvageLevel,
+} from './salvage.js'
+export { corruptDatabase, scanLevel } from './scan.js'
 export { fileBytes, levelBytes } from './size.js'
+export { isWholeTable, type TableBlock } from './table.js'
 export {
   type KeySpan,
+  notedLogEnd,
   type OpenChecked,
   openFullyChecked,
+  openScrubbed,
+  type Scrubbed,
   type ScrubbedDb,
+  type ScrubOptions,
   TableScrubber,
 } from './table-scrubber.js'
 export { wholePage } from './whole-page.js'

@@ -1,24 +1,24 @@
 /** Opens a database without changing its files. */
-import { access, copyFile, mkdir, readdir, symlink } from 'node:fs/promises'
+import { access, mkdir, readdir, symlink } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { copyReadable } from './file-reader.js'
+import { TABLE_NAME } from './manifest.js'
 
 /**
  * Makes a copy that can be opened and changed while the original stays as it is. LevelDB never changes a table,
- * so the copy has links to the tables. Unreadable files are left out.
+ * so the copy has links to the tables. The other files are small, and are copied.
  *
  * @param from a database that no process has open
  */
 export async function linkedCopy(from: string, to: string): Promise<void> {
   await mkdir(to, { recursive: true })
-  for (const name of await readdir(from)) {
-    if (/^LO(CK|G|G\.old)$|\.unchecked$/.test(name)) continue
+  for (const entry of await readdir(from, { withFileTypes: true })) {
+    const { name } = entry
+    if (entry.isDirectory() || /^LO(CK|G|G\.old)$|\.unchecked$/.test(name)) continue
     const source = resolve(from, name)
     const copy = join(to, name)
-    const isTable = /\.(ldb|sst)$/.test(name)
-    if (isTable && (await tryToLink(source, copy))) continue
-    await copyFile(source, copy).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EIO') throw error
-    })
+    if (TABLE_NAME.test(name) && (await tryToLink(source, copy))) continue
+    await copyReadable(source, copy)
   }
 }
 

@@ -31,6 +31,8 @@ export interface MirrorInit {
   sublevels: readonly string[]
   /** Called when a row differs from its copy. The lookup then throws the returned error. */
   onMismatch(sublevel: string): Error
+  /** Awaited after each write to a mirrored sublevel, before the write resolves. Undefined if nothing has to be done. */
+  onWritten?(sublevels: ReadonlySet<string>): Promise<void> | undefined
   /** See `reopeningLevel`. */
   makeRoom?: MakeRoom | undefined
 }
@@ -91,9 +93,14 @@ class Mirrored extends Reopening<Format, Format> {
     return this._batch([{ ...options, type: 'del', key }], options)
   }
 
-  override _batch(operations: Operation[], options: object): Promise<void> {
-    const twice = operations.filter(({ key }) => this.#sublevelOf(key) !== undefined)
-    return super._batch(operations.concat(twice.map(copyOf)), options)
+  override async _batch(operations: Operation[], options: object): Promise<void> {
+    const written = new Set<string>()
+    const twice = operations.filter(({ key }) => {
+      const sublevel = this.#sublevelOf(key)
+      return sublevel !== undefined && written.add(sublevel)
+    })
+    await super._batch(operations.concat(twice.map(copyOf)), options)
+    if (written.size > 0) await this.#init.onWritten?.(written)
   }
 
   /** Each row goes in the same write as its copy. */

@@ -1,9 +1,18 @@
-/** Reads values from LevelDB's table files, without LevelDB. */
-import { close, open, readv } from 'node:fs'
+/** Reads single values from LevelDB's table files, without LevelDB. */
+import { close, open, readSync, readv } from 'node:fs'
 import { promisify } from 'node:util'
 import { LRUCache } from 'lru-cache'
 import { DpsError } from '../base/index.js'
-import { type BlockHandle, FOOTER_BYTES, findBlock, findValue, readFooter } from './table.js'
+import { readWholeFile } from './file-reader.js'
+import {
+  type BlockHandle,
+  findBlock,
+  findValue,
+  indexOfTable,
+  readFooter,
+  TRAILER_BYTES,
+  verifiedBlock,
+} from './table.js'
 
 /** LevelDB ends a block at this size. So a value of this size is the last one in its block. */
 const BLOCK_BYTES = 4096
@@ -12,6 +21,8 @@ const BLOCK_BYTES = 4096
  * entries are rare beside large values, and get a wrong result here.
  */
 const BLOCK_END_BYTES = 8
+/** Three lengths and a tag. */
+const ENTRY_OVERHEAD_BYTES = 3 * 5 + 8
 /** The end of a table that is read first. With large values, it contains the whole index. */
 const TAIL_BYTES = 8192
 const OPEN_TABLES_MAX = 64
@@ -32,27 +43,34 @@ interface Read extends BlockHandle {
   reject(error: unknown): void
 }
 
-/** One table. Its methods throw the errors of the file system, and DATA_LOSS or RangeError if it is damaged or compressed. */
+/** The value of a key, or the bytes of the corrupt block that should have it. */
+type TableValue = { value: Uint8Array } | { corruptBlock: Buffer }
+
+/** One table. Its methods throw the errors of the file system, and DATA_LOSS if the file has become too short. */
 class Table {
+  readonly #path: string
   readonly #file: number
-  readonly #sizeBytes: number
+  #sizeBytes: number
   #index: Buffer = Buffer.alloc(0)
   /** The reads that were requested since the last tick. */
   readonly #waiting: Read[] = []
 
-  private constructor(file: number, sizeBytes: number) {
+  private constructor(file: number, { path, sizeBytes }: TableFile) {
+    this.#path = path
     this.#file = file
     this.#sizeBytes = sizeBytes
   }
 
   static async open({ path, sizeBytes }: TableFile): Promise<Table> {
-    const table = new Table(await openFile(path, 'r'), sizeBytes)
+    const table = new Table(await openFile(path, 'r'), { path, sizeBytes })
     try {
-      const offset = Math.max(0, sizeBytes - TAIL_BYTES)
-      const tail = await table.#read({ offset, size: sizeBytes - offset })
-      const { index } = readFooter(tail.subarray(-FOOTER_BYTES))
-      const at = index.offset - offset
-      table.#index = at >= 0 ? tail.subarray(at, at + index.size) : await table.#read(index)
+      const index = await table.#readIndex().catch(() => undefined)
+      if (index !== undefined) table.#index = index
+      else {
+        const file = await readWholeFile(path)
+        table.#sizeBytes = file.length
+        table.#index = Buffer.from(indexOfTable(file))
+      }
       return table
     } catch (error) {
       await table.close()
@@ -60,17 +78,57 @@ class Table {
     }
   }
 
-  /** Checks no checksum. */
-  async read(key: Uint8Array): Promise<Uint8Array | undefined> {
-    const block = findBlock(this.#index, key)
-    if (block === undefined) return undefined
-    // The byte after a block says how it is compressed.
-    const bytes = await this.#read({ offset: block.offset, size: block.size + 1 })
-    if (bytes[block.size] !== 0) throw new DpsError('DATA_LOSS', 'the block is compressed')
-    return findValue(bytes.subarray(0, -1), key)
+  /** Undefined if the footer or the index is corrupt. */
+  async #readIndex(): Promise<Buffer | undefined> {
+    const offset = Math.max(0, this.#sizeBytes - TAIL_BYTES)
+    const tail = await this.#read({ offset, size: this.#sizeBytes - offset })
+    const footer = readFooter(tail)
+    if (footer === undefined) return undefined
+    const index = withTrailer(footer.index)
+    const at = index.offset - offset
+    return verifiedBlock(at >= 0 ? tail.subarray(at, at + index.size) : await this.#read(index))
   }
 
-  /** Doesn't even check that the table has the key. Undefined for values below 4 KiB. After a failure, use {@link read}. */
+  /** Reads and verifies the block that may have a key. Undefined if the table doesn't have it. */
+  async read(key: Uint8Array): Promise<TableValue | undefined> {
+    const found = findBlock(this.#index, key)
+    if (found === undefined) return undefined
+    const { offset, size } = withTrailer(found)
+    const stored = await this.#read({ offset, size }).catch(async () =>
+      // This reader skips bad sectors.
+      Buffer.from((await readWholeFile(this.#path)).subarray(offset, offset + size)),
+    )
+    const block = verifiedBlock(stored)
+    if (block === undefined) return { corruptBlock: stored }
+    const value = findValue(block, key)
+    return value && { value }
+  }
+
+  /**
+   * Reads as much of a block as can contain a key with its value, and verifies nothing. A small value may share its block
+   * with a very large one, so this suits values that have checksums of their own.
+   */
+  readHead(key: Uint8Array, valueBytes: number): Promise<Buffer> | undefined {
+    const head = this.#headOf(key, valueBytes)
+    return head && this.#read(head)
+  }
+
+  /** Like {@link readHead}, but blocks the event loop. */
+  readHeadSync(key: Uint8Array, valueBytes: number): Buffer | undefined {
+    const head = this.#headOf(key, valueBytes)
+    if (head === undefined) return undefined
+    const bytes = Buffer.allocUnsafeSlow(head.size)
+    return bytes.subarray(0, readSync(this.#file, bytes, 0, head.size, head.offset))
+  }
+
+  /** Each entry begins within the first {@link BLOCK_BYTES} of its block. */
+  #headOf(key: Uint8Array, valueBytes: number): BlockHandle | undefined {
+    const block = findBlock(this.#index, key)
+    const bytesMax = BLOCK_BYTES + ENTRY_OVERHEAD_BYTES + key.length + valueBytes
+    return block && { offset: block.offset, size: Math.min(block.size, bytesMax) }
+  }
+
+  /** Verifies nothing, not even that the table has the key. Undefined for values below 4 KiB. After a failure, use {@link read}. */
   readPart(
     key: Uint8Array,
     { valueBytes, offset, length }: { valueBytes: number; offset: number; length: number },
@@ -125,6 +183,10 @@ class Table {
   }
 }
 
+function withTrailer({ offset, size }: BlockHandle): BlockHandle {
+  return { offset, size: size + TRAILER_BYTES }
+}
+
 /** Groups the reads between which there is less than a block. */
 function runsOf(reads: Read[]): Read[][] {
   const runs: Read[][] = []
@@ -144,6 +206,8 @@ function runsOf(reads: Read[]): Read[][] {
 
 interface Shared {
   table: Promise<Table>
+  /** Set once `table` has resolved. */
+  opened?: Table
   /** The readers, and the cache. The last one closes the file. */
   users: number
 }
@@ -165,7 +229,8 @@ export class OpenTables {
     }
     shared.users++
     try {
-      return await work(await shared.table)
+      shared.opened = await shared.table
+      return await work(shared.opened)
     } catch (error) {
       // The failure may pass, so the next reader opens it again.
       if (this.#tables.peek(file.path) === shared) this.#tables.delete(file.path)
@@ -173,6 +238,11 @@ export class OpenTables {
     } finally {
       this.#leave(shared)
     }
+  }
+
+  /** Returns a table if it is open. Use it only until the next `await`. */
+  ifOpen(path: string): Table | undefined {
+    return this.#tables.get(path)?.opened
   }
 
   /** Closes the tables. Those that are being read are closed afterwards. Later reads open them again. */

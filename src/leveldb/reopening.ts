@@ -15,6 +15,7 @@ import {
 import { Level } from 'level'
 import type { DpsError } from '../base/index.js'
 import { levelError } from './database.js'
+import { listTables } from './manifest.js'
 import { writeBatch } from './write-batch.js'
 
 /**
@@ -174,6 +175,8 @@ export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
       await this.#makeRoom?.(1.5 * FREE_BYTES_MIN)
       const { bavail, bsize } = await statfs(this.#path)
       if (bavail * bsize < FREE_BYTES_MIN) return
+      // Throws if MANIFEST is corrupt. The logs are not checked, because the failed write may have left a hole in one.
+      await listTables(this.#path)
       await this.#files.close()
       this.#files = this.#newFiles()
       await this.#files.open()

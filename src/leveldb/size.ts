@@ -8,10 +8,13 @@ const FIRST_KEY = Uint8Array.of(0)
 const LAST_KEY = new Uint8Array(64).fill(0xff)
 
 /** The bytes of a database on its disk. While it is open, this doesn't look at each table, because LevelDB knows their sizes. */
-export async function levelBytes(db: LevelDb | undefined, path: string): Promise<number> {
+export async function levelBytes(
+  db: Pick<LevelDb, 'approximateSize'> | undefined,
+  path: string,
+): Promise<number> {
   const tables = await db?.approximateSize(FIRST_KEY, LAST_KEY).catch(() => undefined)
   if (tables === undefined) return fileBytes(path)
-  return tables + (await fileBytes(path, (name) => !name.endsWith('.ldb')))
+  return tables + (await fileBytes(path, (name) => !name.includes('.ldb')))
 }
 
 /** The bytes of the files in a folder, without those of folders in it. 0 if the folder can't be read. */

@@ -1,8 +1,18 @@
 /**
- * Checks the tables of open databases little by little, so that a start doesn't have to read them all. See
- * docs/decisions/0127-starts-seals-and-joins.md.
+ * Verifies the tables of open databases without making a start read them all.
+ *
+ * LevelDB verifies no checksums in tables, so a corrupt one can hide a row, return an outdated one, or end the process. This
+ * file keeps three invariants against that:
+ *
+ * 1. No result is used before the tables with its keys have been verified, once since the database was opened. Tables that
+ *    were written since then count as verified. Readers call {@link Scrubbed.verify} or {@link Scrubbed.verifySync}.
+ * 2. Each table is verified once a week in the background, and a start continues that pass with a few tables.
+ * 3. After repeated abnormal exits, or once corruption has been found, all tables are verified before LevelDB opens them.
+ *    LevelDB merges tables on its own, so it can still meet a corrupt one first, but that can't become a crash loop.
+ *
+ * See docs/decisions/0127-starts-seals-and-joins.md and 0160-recovery-from-corruption.md.
  */
-import { link, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { link, open, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
   type AbortOptions,
@@ -10,14 +20,16 @@ import {
   DAY_MS,
   DISK_REST_MS,
   DpsError,
-  HOUR_MS,
   PacedWorker,
   type PacedWorkerComponents,
   SerialQueue,
+  systemTime,
   untilMultipleOf,
 } from '../base/index.js'
-import { type LevelDb, type LevelDbInit, levelDb, openLevel } from './database.js'
-import { damagedLevelFiles, fileReader, type LiveTable, liveTables } from './scan.js'
+import { type LevelDb, type LevelDbInit, levelDb, type Openable, openLevel } from './database.js'
+import { type FileReader, fileReader, readWholeFileSync } from './file-reader.js'
+import { fileNameOf, type LiveTable, LOG_NAME, liveTables, numberOf } from './manifest.js'
+import { corruptDatabase, type LogPosition } from './scan.js'
 import { isWholeTable } from './table.js'
 
 /** The keys from `gte` up to, but without, `lt`. */
@@ -28,43 +40,60 @@ export interface KeySpan {
 
 export type ScrubbedDb = LevelDb & Scrubbed
 
+/** The methods that verify throw DATA_LOSS if any table is known to be corrupt, and UNAVAILABLE if the disk fails. */
 export interface Scrubbed {
   /**
-   * Makes sure that the tables with these keys were checked or written since the database was opened. Each is read once.
-   * Call it before anything is destroyed because of what was read: a damaged table can hide a record without an error.
+   * Verifies the tables that may have these keys, unless that was done since the database was opened.
    *
-   * @param spans @default all keys
-   * @throws DATA_LOSS if any table is known to be damaged, UNAVAILABLE if one of these can't be read
+   * @param keys single keys and spans. @default all keys
    */
-  checkTables(spans?: readonly KeySpan[]): Promise<void>
+  verify(keys?: readonly (Uint8Array | KeySpan)[]): Promise<void>
+  /** Like {@link verify} for one key, but blocks the event loop. */
+  verifySync(key: Uint8Array): void
+  /** Whether {@link verify} would succeed for this key without reading anything. */
+  isVerified(key: Uint8Array): boolean
+  /** Reads the tables now, even those that were verified before. */
+  scrub(options?: ScrubOptions): Promise<void>
+  /**
+   * Records how long the log is, so that the next start can tell a truncated log from one that a crash has interrupted. Call
+   * it after a synced write that exists nowhere else. Never rejects.
+   */
+  noteLogEnd(): Promise<void>
+}
+
+export interface ScrubOptions extends AbortOptions {
+  /** Leaves out the tables without these keys. @default all keys */
+  spans?: readonly KeySpan[]
+  /** Leaves out the tables that were verified less than this time ago. @default 0 */
+  validMs?: number
+}
+
+export interface ScrubbedInit {
+  /**
+   * Verifies each table once more after LevelDB has merged it, unless it has existed for less than one step of the scrubber.
+   * Until then it keeps its space. Otherwise only tables from before the start that were never verified get this check.
+   *
+   * @default false
+   */
+  checksMerges?: boolean
 }
 
 /**
- * Opens a database after a check of its files, because LevelDB hides damage in its logs, and a damaged table can end
- * the process.
+ * Opens a database after a check of its files.
  *
- * @param onDamage called at most once, if a table turns out to be damaged while the database is open
+ * @param onDamage called at most once, if a table turns out to be corrupt while the database is open
  * @throws DATA_LOSS, and the other errors of `levelError`
  */
 export type OpenChecked = (
   path: string,
   init: LevelDbInit,
   onDamage: (error: DpsError) => void,
+  options?: ScrubbedInit,
 ) => Promise<ScrubbedDb>
 
-/** Reads all files first. For commands that read the whole database anyway. */
-export const openFullyChecked: OpenChecked = async (path, init) => {
-  const { logs, tables } = await damagedLevelFiles(path)
-  const [where] = [...tables, ...logs]
-  if (where !== undefined) throw damaged(path, where)
-  const db = await openLevel(() => levelDb(path, init), path)
-  return Object.assign(db, { checkTables: async () => {} })
-}
-
-export interface CheckOptions extends AbortOptions {
-  /** Leaves out the tables without these keys. @default all keys */
-  spans?: readonly KeySpan[]
-}
+/** Verifies all tables first, and none later. For commands that read the whole database anyway. */
+export const openFullyChecked: OpenChecked = (...args) =>
+  new TableScrubber({ ...systemTime, log: {} }, { name: 'check', verifiesAll: true }).open(...args)
 
 export interface TableScrubberComponents extends PacedWorkerComponents {
   clock: Clock
@@ -73,52 +102,77 @@ export interface TableScrubberComponents extends PacedWorkerComponents {
 export interface TableScrubberInit {
   /** Names the worker. */
   name: string
-  /** Called if a table can't be read. */
+  /** Called if a table can't be read in the background. */
   onError?(error: unknown): void
-  /** Bytes of one database that a start checks, and one step in the background. @default 16 MiB */
+  /** Bytes of one database that a start verifies, and one step in the background. @default 16 MiB */
   stepBytes?: number
-  /**
-   * Whether the databases can be replaced now without a loss. Only then is a table with a bad sector treated as damaged.
-   * @default false
-   */
-  isReplaceable?(): boolean | Promise<boolean>
+  /** Verifies all tables before a database is opened. @default false */
+  verifiesAll?: boolean
 }
 
-/** Time in which each table is checked once. */
+type Closable = Openable & Pick<LevelDb, 'attachResource'>
+
+/** Time in which each table is verified once. */
 const PERIOD_MS = 7 * DAY_MS
 /** A node that was off catches up after this time. */
 const FIRST_STEP_MS = 60_000
 const SHARE = 0.1
-/** A table has a bad sector if each read of it has failed for this long, while its disk works. */
-const BAD_SECTOR_MS = HOUR_MS
-/** After so many crashes in a row, a table may be their cause. */
+/** After so many abnormal exits in a row, a table may be their cause. Nothing tells that from `kill -9` or a power cut. */
 const CRASHES_SUSPECT = 2
-/** With each further crash, the start checks this many times more. */
-const CRASH_FACTOR = 4
 /** In the directory of the database. LevelDB ignores it. */
 const PROGRESS_FILE = 'SCRUB'
 /**
- * The ending of a hard link to a table that is not checked yet. LevelDB may merge a damaged table into one that looks
- * whole, and delete it. The link keeps it for its check.
+ * The ending of a hard link to a table that is not verified yet. LevelDB may merge a corrupt table into one that looks
+ * intact, and delete it. The link keeps it until it has been verified.
  */
 const UNCHECKED = '.unchecked'
-/** A start checks this many merged tables, and the first step the others. LevelDB may have merged all of its tables. */
+/** A start verifies this many merged tables, and the first step the others. LevelDB may have merged all of its tables. */
 const MERGED_AT_START_MAX = 16
-const ALL_KEYS = { first: new Uint8Array(0), last: Uint8Array.of(0xff) }
+const ALL_KEYS = { first: Buffer.alloc(0), last: Buffer.alloc(64, 0xff) }
 const NEWEST = Number.MAX_SAFE_INTEGER
 
+/** Opens a database with a scrubber of its own, which runs until the database is closed. See {@link OpenChecked}. */
+export async function openScrubbed<DB extends Closable>(
+  make: () => DB,
+  path: string,
+  {
+    log = {},
+    onDamage,
+    ...init
+  }: TableScrubberInit & { log?: PacedWorkerComponents['log']; onDamage(error: DpsError): void },
+): Promise<DB & Scrubbed> {
+  const scrubber = new TableScrubber({ ...systemTime, log }, init)
+  const db = await scrubber.openWith(make, path, onDamage)
+  const close = () => scrubber.stop()
+  db.attachResource({ close, [Symbol.asyncDispose]: close })
+  scrubber.start()
+  return db
+}
+
+/**
+ * What {@link Scrubbed.noteLogEnd} has recorded since a closed database was last opened.
+ *
+ * @returns `'none'` if it was never called, and undefined if that is not known
+ */
+export async function notedLogEnd(path: string): Promise<LogPosition | 'none' | undefined> {
+  return (await loadProgress(path)).logEnd
+}
+
+/** Opens databases, and verifies their tables in the background while they are open. */
 export class TableScrubber {
   readonly #clock: Clock
-  readonly #init: ScrubInit
+  readonly #stepBytes: number
+  readonly #verifiesAll: boolean
   readonly #worker: PacedWorker
   readonly #scrubs = new Set<Scrub>()
 
   constructor(
     components: TableScrubberComponents,
-    { stepBytes = 16 * 2 ** 20, isReplaceable = () => false, ...init }: TableScrubberInit,
+    { stepBytes = 16 * 2 ** 20, verifiesAll = false, ...init }: TableScrubberInit,
   ) {
     this.#clock = components.clock
-    this.#init = { stepBytes, isReplaceable }
+    this.#stepBytes = stepBytes
+    this.#verifiesAll = verifiesAll
     this.#worker = new PacedWorker(components, () => this.#step(), {
       ...init,
       share: SHARE,
@@ -127,55 +181,67 @@ export class TableScrubber {
   }
 
   start(): void {
-    const isHurried = [...this.#scrubs].some((scrub) => scrub.isHurried)
-    this.#worker.start(isHurried ? 0 : FIRST_STEP_MS)
+    this.#worker.start(FIRST_STEP_MS)
   }
 
   stop(): Promise<void> {
     return this.#worker.stop()
   }
 
-  /** Checks the logs, MANIFEST and the next few tables. The others follow until the database is closed. See {@link OpenChecked}. */
-  open(...[path, init, onDamage]: Parameters<OpenChecked>): Promise<ScrubbedDb> {
-    return this.openWith(path, () => openLevel(() => levelDb(path, init), path), onDamage)
+  /** Verifies the logs, MANIFEST and the next few tables, and opens the database. See {@link OpenChecked}. */
+  open(...[path, init, onDamage, options]: Parameters<OpenChecked>): Promise<ScrubbedDb> {
+    return this.openWith(() => levelDb(path, init), path, onDamage, options)
   }
 
   /** Like {@link open}, for another kind of database. */
-  async openWith<DB extends Pick<LevelDb, 'attachResource'>>(
+  async openWith<DB extends Closable>(
+    make: () => DB,
     path: string,
-    open: () => Promise<DB>,
     onDamage: (error: DpsError) => void,
+    { checksMerges = false }: ScrubbedInit = {},
   ): Promise<DB & Scrubbed> {
-    const { logs } = await damagedLevelFiles(path, { skipsTables: true })
-    const scrub = new Scrub(path, this.#clock, this.#init)
-    const where = logs[0] ?? (await scrub.begin())
-    if (where !== undefined) throw damaged(path, where)
+    const progress = await loadProgress(path)
+    const scrub = new Scrub(
+      path,
+      this.#clock,
+      { stepBytes: this.#stepBytes, checksMerges },
+      progress,
+    )
+    const db = await openLevel(make, path, {
+      syncedTo: progress.logEnd === 'none' ? undefined : progress.logEnd,
+      beforeOpen: () => scrub.begin(this.#verifiesAll),
+    }).catch(async (error) => {
+      await scrub.end()
+      throw error
+    })
+    await scrub.opened()
     const close = () => {
       this.#scrubs.delete(scrub)
       return scrub.end()
     }
-    const db = await open().catch(async (error) => {
-      await close()
-      throw error
-    })
     db.attachResource({ close, [Symbol.asyncDispose]: close })
     scrub.onDamage = (error) => {
       if (this.#scrubs.delete(scrub)) onDamage(error)
     }
     this.#scrubs.add(scrub)
-    if (scrub.isHurried) this.#worker.wake()
-    return Object.assign(db, { checkTables: scrub.checkOnce.bind(scrub) })
+    return Object.assign(db, {
+      verify: (keys) => scrub.verify(keys),
+      verifySync: (key) => scrub.verifySync(key),
+      isVerified: (key) => scrub.isVerified(key),
+      scrub: (options) => scrub.scrub(options),
+      noteLogEnd: () => scrub.noteLogEnd(),
+    } satisfies Scrubbed)
   }
 
   /**
-   * Reads the tables of the open databases now, and those that were merged before their check.
+   * Reads the tables of all open databases now.
    *
    * @throws the first DATA_LOSS or UNAVAILABLE, after the last database
    */
-  async checkAll(options: CheckOptions = {}): Promise<void> {
+  async checkAll(options: AbortOptions = {}): Promise<void> {
     const failures: unknown[] = []
     for (const scrub of [...this.#scrubs]) {
-      await scrub.checkAgain(options).catch((error) => failures.push(error))
+      await scrub.scrub(options).catch((error) => failures.push(error))
     }
     if (failures.length > 0) throw failures[0]
   }
@@ -184,8 +250,7 @@ export class TableScrubber {
     let hasMore = false
     for (const scrub of this.#scrubs) {
       try {
-        const { isDone } = await scrub.step()
-        hasMore ||= !isDone
+        hasMore = (await scrub.step()) || hasMore
       } catch (error) {
         // It must not keep the other databases from being checked.
         scrub.failure = error
@@ -198,131 +263,156 @@ export class TableScrubber {
   }
 }
 
-type ScrubInit = Required<Pick<TableScrubberInit, 'stepBytes' | 'isReplaceable'>>
-
 interface Progress {
   /** A pass goes from the newest table to the oldest. It continues below the table with this number. */
   below: number
   /** The checks that were due until this time are done. Milliseconds since the epoch. */
   doneUntilMs: number
-  /** True in the file that a crash leaves. */
+  /** True in the file that an abnormal exit leaves, and after corruption was found. */
   isOpen: boolean
-  /** Crashes since the database was last closed, or a pass has ended after them. */
+  /** Abnormal exits since the database was last closed or completely verified. */
   crashes: number
+  /** See {@link notedLogEnd}. */
+  logEnd?: LogPosition | 'none'
 }
 
-interface Checked {
-  /** The name of a damaged table. The next check begins with it again. */
-  where?: string
-  /** True if nothing more is due now. */
-  isDone: boolean
+async function loadProgress(path: string): Promise<Partial<Progress>> {
+  try {
+    const text = await readFile(join(path, PROGRESS_FILE), 'utf8')
+    const { below, doneUntilMs, isOpen, crashes, logEnd } = JSON.parse(text)
+    const isKnown = logEnd === 'none' || [logEnd?.number, logEnd?.bytes].every(Number.isFinite)
+    if ([below, doneUntilMs, crashes].every(Number.isFinite))
+      return { below, doneUntilMs, isOpen, crashes, ...(isKnown && { logEnd }) }
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {}
+  }
+  // Nothing is known about the last pass, so the next one is due.
+  return { doneUntilMs: 0 }
 }
 
-/** The passes over one database. */
-class Scrub {
-  readonly path: string
+interface Table extends Pick<LiveTable, 'name' | 'number' | 'first' | 'last'> {
+  /** True if only its link is left. */
+  isMerged?: boolean
+}
+
+interface ScrubInit extends Required<ScrubbedInit> {
+  stepBytes: number
+}
+
+/** The checks of one database. */
+class Scrub implements Scrubbed {
+  readonly #path: string
   readonly #clock: Clock
-  readonly #stepBytes: number
-  readonly #isReplaceable: ScrubInit['isReplaceable']
-  readonly #queue = new SerialQueue()
-  #progress: Progress
+  readonly #init: ScrubInit
+  /** Reads of tables, so that concurrent callers read each one only once. */
+  readonly #reading = new SerialQueue()
+  readonly #saving = new SerialQueue()
+  readonly #progress: Progress
   /** The tables from before the start that were not read since, by their numbers. */
-  readonly #unchecked = new Map<number, LiveTable>()
-  /** The tables whose last reads have failed with an I/O error, by their numbers. */
-  readonly #unreadable = new Map<number, { table: LiveTable; sinceMs: number }>()
+  readonly #unchecked = new Map<number, Table>()
+  /** The monotonic times at which tables were last verified, by their numbers. */
+  readonly #verifiedMs = new Map<number, number>()
+  #hasBegun = false
+  /** A call of {@link noteLogEnd} that has not begun to measure yet, so that later calls can share it. */
+  #nextNote: Promise<void> | undefined
   #damage: DpsError | undefined
   onDamage: (error: DpsError) => void = () => {}
   /** An error of the passes that was not reported yet. */
   failure: unknown
 
-  constructor(path: string, clock: Clock, { stepBytes, isReplaceable }: ScrubInit) {
-    this.path = path
+  constructor(path: string, clock: Clock, init: ScrubInit, before: Partial<Progress>) {
+    this.#path = path
     this.#clock = clock
-    this.#stepBytes = stepBytes
-    this.#isReplaceable = isReplaceable
-    this.#progress = { below: NEWEST, doneUntilMs: clock.now(), isOpen: false, crashes: 0 }
-  }
-
-  /** True while a whole pass is due at once. */
-  get isHurried(): boolean {
-    return this.#progress.crashes >= CRASHES_SUSPECT
-  }
-
-  /**
-   * Call it before LevelDB opens the files. Nothing tells a damaged table from `kill -9` or a power cut. So after
-   * repeated crashes a pass runs at once, and if the process keeps ending before it does, the starts take it over.
-   *
-   * @returns the name of a damaged table
-   */
-  async begin(): Promise<string | undefined> {
-    for (const table of await liveTables(this.path)) this.#unchecked.set(table.number, table)
-    const before = { ...this.#progress, ...(await this.#load()) }
-    const crashes = before.isOpen ? before.crashes + 1 : 0
-    const below = crashes === CRASHES_SUSPECT ? NEWEST : before.below
-    this.#progress = { ...before, below, crashes, isOpen: true }
-    const bytes = this.#stepBytes * CRASH_FACTOR ** Math.max(0, crashes - CRASHES_SUSPECT)
-    const where = (await this.#check(bytes, () => true)).where ?? (await this.#linkUnchecked())
-    if (where === undefined) await this.#save()
-    return where
-  }
-
-  /** Tables that can't be linked, for example on exFAT, are checked now. @returns the name of a damaged one */
-  async #linkUnchecked(): Promise<string | undefined> {
-    const names = await readdir(this.path).catch((): string[] => [])
-    const linked = new Set(names.filter((name) => name.endsWith(UNCHECKED)))
-    const read = fileReader()
-    for (const table of this.#unchecked.values()) {
-      if (linked.delete(table.name + UNCHECKED)) continue
-      const path = join(this.path, table.name)
-      const isSafe = await link(path, path + UNCHECKED).then(
-        () => true,
-        () => this.#mayBeWhole(table, read),
-      )
-      if (!isSafe) return table.name
+    this.#init = init
+    this.#progress = {
+      below: NEWEST,
+      doneUntilMs: clock.now(),
+      isOpen: false,
+      crashes: 0,
+      ...before,
     }
-    // The others were merged before this start. Opening may need the space of some.
-    for (const [at, each] of [...linked].entries()) {
-      const [name, number] = [each.slice(0, -UNCHECKED.length), Number.parseInt(each, 10)]
-      const table = { name, number, bytes: 0, ...ALL_KEYS }
-      this.#unchecked.set(number, table)
-      if (at < MERGED_AT_START_MAX && !(await this.#mayBeWhole(table, read))) return name
-    }
-    return undefined
   }
 
-  /** Checks the tables that LevelDB has merged, so that their links free their space. */
+  /** Call it before LevelDB opens the files. @throws DATA_LOSS, and UNAVAILABLE if all tables must be verified */
+  async begin(verifiesAll: boolean): Promise<void> {
+    const progress = this.#progress
+    progress.crashes = progress.isOpen ? progress.crashes + 1 : 0
+    progress.isOpen = true
+    this.#hasBegun = true
+    for (const table of await liveTables(this.#path)) this.#unchecked.set(table.number, table)
+    const merged = await this.#merged()
+    for (const table of merged) this.#unchecked.set(table.number, table)
+    if (verifiesAll || progress.crashes >= CRASHES_SUSPECT) {
+      await this.verify()
+      progress.crashes = 0
+    } else {
+      await this.#continuePass(() => true)
+      const read = fileReader()
+      // Opening may need their space.
+      for (const table of merged.slice(0, MERGED_AT_START_MAX)) await this.#tryTable(table, read)
+      // Tables that can't be linked, for example on exFAT, are verified now.
+      for (const table of await this.#link(this.#unchecked.values()))
+        await this.#tryTable(table, read)
+      if (this.#damage !== undefined) throw this.#damage
+    }
+    await this.#save()
+  }
+
+  /** Call it when LevelDB has opened the files, and so has turned the logs into tables. */
+  async opened(): Promise<void> {
+    this.#progress.logEnd = 'none'
+    await this.#save()
+  }
+
+  async end(): Promise<void> {
+    await this.#reading.close()
+    if (!this.#hasBegun) return
+    // After corruption, the next start must not open these files on the word of a sample.
+    if (this.#damage === undefined) this.#progress.isOpen = false
+    await this.#save()
+  }
+
+  /** The tables that LevelDB has merged, and of which only links are left. Their keys are no longer known. */
+  async #merged(): Promise<Table[]> {
+    const names = await readdir(this.#path).catch((): string[] => [])
+    const present = new Set(names)
+    return names
+      .filter((name) => name.endsWith(UNCHECKED))
+      .map((name) => ({ name: name.slice(0, -UNCHECKED.length), number: numberOf(name) }))
+      .filter(({ name }) => !present.has(name))
+      .map((table) => ({ ...table, ...ALL_KEYS, isMerged: true }))
+  }
+
+  /** @returns the tables that have no link, because it could not be made */
+  async #link(tables: Iterable<Table>): Promise<Table[]> {
+    const names = new Set(await readdir(this.#path).catch((): string[] => []))
+    const failed: Table[] = []
+    for (const table of tables) {
+      if (this.#damage !== undefined || names.has(table.name + UNCHECKED)) continue
+      const path = join(this.#path, table.name)
+      await link(path, path + UNCHECKED).catch(() => failed.push(table))
+    }
+    return failed
+  }
+
+  /** Verifies the tables that LevelDB has merged, so that their links free their space. */
   async #checkMerged(): Promise<void> {
-    if (this.#unchecked.size === 0) return
-    const live = new Set((await liveTables(this.path)).map(({ number }) => number))
     const read = fileReader()
-    for (const table of this.#unchecked.values()) {
-      if (!live.has(table.number)) await this.#mayBeWhole(table, read)
-    }
+    for (const table of await this.#merged()) await this.#tryTable(table, read)
   }
 
-  /** Reads the tables again that have been unreadable for long. */
-  async #findBadSectors(): Promise<void> {
-    const read = fileReader()
-    for (const { table, sinceMs } of this.#unreadable.values()) {
-      if (this.#clock.now() - sinceMs < BAD_SECTOR_MS) continue
-      // The write comes first: a disk that sleeps, or has failed as a whole, may come back with all its tables.
-      if (!(await this.#save({ flush: true }))) continue
-      await this.#mayBeWhole(table, read)
-      if (this.#unreadable.has(table.number) && (await this.#isReplaceable()))
-        this.#report(`${table.name} has a bad sector`)
-    }
-  }
-
-  /** Checks the next tables, if they are due. */
-  step(): Promise<Checked> {
-    return this.#queue.run(async () => {
+  /** Verifies the next tables, if they are due. @returns whether more are due now */
+  step(): Promise<boolean> {
+    return this.#reading.run(async () => {
       await this.#checkMerged()
-      await this.#findBadSectors()
+      if (this.#init.checksMerges) await this.#link(await liveTables(this.#path))
+      for (const [number, atMs] of this.#verifiedMs) {
+        if (this.#clock.monotonicMs() - atMs > DISK_REST_MS) this.#verifiedMs.delete(number)
+      }
       const before = JSON.stringify(this.#progress)
-      const isDue = (dueMs: number) => this.isHurried || dueMs <= this.#clock.now()
-      const checked = await this.#check(this.#stepBytes, isDue)
+      const hasMore = await this.#continuePass((dueMs) => dueMs <= this.#clock.now())
       if (JSON.stringify(this.#progress) !== before) await this.#save()
-      return checked
+      return hasMore
     })
   }
 
@@ -332,137 +422,165 @@ class Scrub {
     return failure
   }
 
-  /** See {@link ScrubbedDb}. */
-  async checkOnce(spans?: readonly KeySpan[]): Promise<void> {
-    const read = fileReader()
+  async verify(keys?: readonly (Uint8Array | KeySpan)[]): Promise<void> {
+    let read: FileReader | undefined
     for (const table of this.#unchecked.values()) {
       if (this.#damage !== undefined) break
-      if (!overlaps(table, spans)) continue
-      await this.#queue.run(async () => {
-        if (this.#unchecked.has(table.number)) await this.#isWhole(table, read)
+      if (keys !== undefined && !keys.some((key) => overlaps(table, key))) continue
+      await this.#reading.run(async () => {
+        read ??= fileReader()
+        if (this.#unchecked.has(table.number)) await this.#checkTable(table, read)
       })
     }
     if (this.#damage !== undefined) throw this.#damage
   }
 
-  async checkAgain({ signal, spans }: CheckOptions): Promise<void> {
+  verifySync(key: Uint8Array): void {
+    if (this.isVerified(key)) return
+    for (const table of this.#unchecked.values()) {
+      if (this.#damage !== undefined) break
+      if (!overlaps(table, key)) continue
+      const path = join(this.#path, table.name)
+      const readIfThere = (path: string) => {
+        try {
+          return readWholeFileSync(path)
+        } catch (error) {
+          return unlessMissing(path, error)
+        }
+      }
+      void this.#judge(table, readIfThere(path) ?? readIfThere(path + UNCHECKED))
+    }
+    if (this.#damage !== undefined) throw this.#damage
+  }
+
+  isVerified(key: Uint8Array): boolean {
+    if (this.#unchecked.size > 0)
+      for (const table of this.#unchecked.values()) if (overlaps(table, key)) return false
+    return this.#damage === undefined
+  }
+
+  async scrub({ signal, spans, validMs = 0 }: ScrubOptions = {}): Promise<void> {
     const read = fileReader()
     let failure: unknown
     await this.#checkMerged()
-    for (const table of await liveTables(this.path)) {
+    for (const table of await liveTables(this.#path)) {
       signal?.throwIfAborted()
-      if (!overlaps(table, spans)) continue
-      await this.#isWhole(table, read).catch((error) => {
+      if (spans !== undefined && !spans.some((span) => overlaps(table, span))) continue
+      if (this.#clock.monotonicMs() - (this.#verifiedMs.get(table.number) ?? -Infinity) < validMs)
+        continue
+      await this.#checkTable(table, read).catch((error) => {
         failure ??= error
       })
     }
     if ((this.#damage ?? failure) !== undefined) throw this.#damage ?? failure
   }
 
-  /** True also if the table can't be read. That is noted as a failure. */
-  #mayBeWhole(table: LiveTable, read: ReturnType<typeof fileReader>): Promise<boolean> {
-    return this.#isWhole(table, read).catch((error) => {
+  noteLogEnd(): Promise<void> {
+    this.#nextNote ??= this.#saving
+      .run(async () => {
+        this.#nextNote = undefined
+        // If this fails, nothing is known, which is not the same as "no such write".
+        delete this.#progress.logEnd
+        this.#progress.logEnd = await syncedLogEnd(this.#path)
+      })
+      .catch(() => {})
+      .then(() => this.#save())
+    return this.#nextNote
+  }
+
+  /** Like `#checkTable`, but a failure of the disk is only noted for the worker. */
+  async #tryTable(table: Table, read: FileReader): Promise<void> {
+    await this.#checkTable(table, read).catch((error) => {
       this.failure = error
-      return true
     })
   }
 
-  /** @throws UNAVAILABLE */
-  async #isWhole(table: LiveTable, read: ReturnType<typeof fileReader>): Promise<boolean> {
-    const path = join(this.path, table.name)
-    const readIfThere = (path: string) =>
-      read(path).catch((cause: NodeJS.ErrnoException) => {
-        // LevelDB has replaced a missing table meanwhile, or it reports the loss itself.
-        if (cause.code === 'ENOENT') return undefined
-        if (cause.code !== 'EIO') this.#unreadable.delete(table.number)
-        else if (!this.#unreadable.has(table.number))
-          this.#unreadable.set(table.number, { table, sinceMs: this.#clock.now() })
-        throw new DpsError('UNAVAILABLE', `${path} can't be read: ${cause.message}`, { cause })
-      })
-    const file = (await readIfThere(path)) ?? (await readIfThere(path + UNCHECKED))
-    this.#unreadable.delete(table.number)
-    if (file === undefined || isWholeTable(file)) {
-      if (this.#unchecked.delete(table.number)) await rm(path + UNCHECKED).catch(() => {})
-      return true
-    }
-    this.#report(table.name)
-    return false
+  /** Reports the table if it is corrupt. @throws UNAVAILABLE */
+  async #checkTable(table: Table, read: FileReader): Promise<void> {
+    const path = join(this.#path, table.name)
+    const readIfThere = (path: string) => read(path).catch((error) => unlessMissing(path, error))
+    await this.#judge(table, (await readIfThere(path)) ?? (await readIfThere(path + UNCHECKED)))
   }
 
-  #report(where: string): void {
-    this.#damage ??= damaged(this.path, where)
+  /**
+   * Records the verdict before it returns, and resolves when the link is gone.
+   *
+   * @param file undefined if LevelDB has replaced the table meanwhile. It reports a lost one itself
+   */
+  async #judge({ name, number, isMerged }: Table, file: Buffer | undefined): Promise<void> {
+    if (file === undefined || isWholeTable(file)) {
+      this.#verifiedMs.set(number, this.#clock.monotonicMs())
+      const wasUnchecked = this.#unchecked.delete(number)
+      if (isMerged || (wasUnchecked && !this.#init.checksMerges))
+        await rm(join(this.#path, name + UNCHECKED)).catch(() => {})
+      return
+    }
+    this.#damage ??= corruptDatabase(this.#path, name)
+    this.#progress.crashes = CRASHES_SUSPECT
     this.onDamage(this.#damage)
   }
 
-  async end(): Promise<void> {
-    await this.#queue.close()
-    this.#progress.isOpen = false
-    await this.#save()
-  }
-
-  /** Reads tables until it has `bytesMax` or all of them. Each table takes its share of the period. */
-  async #check(bytesMax: number, isDue: (dueMs: number) => boolean): Promise<Checked> {
+  /** Reads the tables of one step. Each table takes its share of the period. @returns whether more are due */
+  async #continuePass(isDue: (dueMs: number) => boolean): Promise<boolean> {
     const progress = this.#progress
-    const tables = await liveTables(this.path)
+    const tables = await liveTables(this.#path)
     const allBytes = tables.reduce((sum, { bytes }) => sum + bytes, 0)
     const nowMs = this.#clock.now()
     const read = fileReader()
-    let bytes = 0
-    for (let table = this.#next(tables); table !== undefined; table = this.#next(tables)) {
+    for (let bytes = 0; bytes < allBytes; ) {
+      const table = tables.find(({ number }) => number < progress.below) ?? tables[0]!
       // The clock may have been set back, and a long pause is worth one pass at most.
       const fromMs = Math.max(nowMs - PERIOD_MS, Math.min(nowMs, progress.doneUntilMs))
       const dueMs = fromMs + Math.ceil((PERIOD_MS * table.bytes) / allBytes)
       if (progress.doneUntilMs > nowMs) progress.doneUntilMs = nowMs
-      if (bytes >= allBytes || !isDue(dueMs)) break
-      if (bytes >= bytesMax) return { isDone: false }
-      if (!(await this.#mayBeWhole(table, read))) return { where: table.name, isDone: true }
+      if (!isDue(dueMs)) break
+      if (bytes >= this.#init.stepBytes) return true
+      await this.#tryTable(table, read)
+      if (this.#damage !== undefined) break
       bytes += table.bytes
       progress.below = table.number
       progress.doneUntilMs = Math.min(nowMs, dueMs)
     }
-    return { isDone: true }
+    return false
   }
 
-  /** Begins the next pass if this one has ended. */
-  #next(tables: readonly LiveTable[]): LiveTable | undefined {
-    const progress = this.#progress
-    const next = tables.find(({ number }) => number < progress.below)
-    if (next !== undefined) return next
-    progress.below = NEWEST
-    if (this.isHurried) progress.crashes = 0
-    return tables[0]
-  }
-
-  async #load(): Promise<Partial<Progress>> {
-    try {
-      const text = await readFile(join(this.path, PROGRESS_FILE), 'utf8')
-      const { below, doneUntilMs, isOpen, crashes } = JSON.parse(text) as Progress
-      if ([below, doneUntilMs, crashes].every(Number.isFinite)) {
-        return { below, doneUntilMs, isOpen, crashes }
-      }
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {}
-    }
-    // Nothing is known about the last pass, so the next one is due.
-    return { doneUntilMs: 0 }
-  }
-
-  /** Needs no sync and may fail: a check that was not noted is repeated. @returns whether it has succeeded */
-  #save({ flush = false } = {}): Promise<boolean> {
-    const text = JSON.stringify(this.#progress)
-    return writeFile(join(this.path, PROGRESS_FILE), text, { flush }).then(
-      () => true,
-      () => false,
-    )
+  /** Needs no sync and may fail: a check that was not recorded is repeated. */
+  #save(): Promise<void> {
+    const write = () => writeFile(join(this.#path, PROGRESS_FILE), JSON.stringify(this.#progress))
+    return this.#saving.run(write).catch(() => {})
   }
 }
 
-function overlaps({ first, last }: LiveTable, spans: readonly KeySpan[] | undefined): boolean {
-  const has = ({ gte, lt }: KeySpan) =>
-    Buffer.compare(first, lt) < 0 && Buffer.compare(last, gte) >= 0
-  return spans?.some(has) ?? true
+/** The end of the newest log. It is synced first, so that no power cut can leave it shorter. */
+async function syncedLogEnd(path: string): Promise<LogPosition> {
+  const logs = (await readdir(path)).filter((name) => LOG_NAME.test(name))
+  const number = Math.max(...logs.map(numberOf))
+  const file = await open(join(path, fileNameOf(number, 'log')), 'r+')
+  try {
+    const { size } = await file.stat()
+    await file.datasync()
+    return { number, bytes: size }
+  } finally {
+    await file.close()
+  }
 }
 
-function damaged(path: string, where: string): DpsError {
-  return new DpsError('DATA_LOSS', `${path} is damaged: ${where}`)
+/** @throws UNAVAILABLE for any error but ENOENT */
+function unlessMissing(path: string, cause: unknown): undefined {
+  const { code, message } = cause as NodeJS.ErrnoException
+  if (code === 'ENOENT') return undefined
+  throw new DpsError('UNAVAILABLE', `${path} can't be read: ${message}`, { cause })
+}
+
+function overlaps({ first, last }: Table, keys: Uint8Array | KeySpan): boolean {
+  return keys instanceof Uint8Array
+    ? compare(first, keys) <= 0 && compare(last, keys) >= 0
+    : compare(first, keys.lt) < 0 && compare(last, keys.gte) >= 0
+}
+
+/** Each lookup compares its key with all unverified tables. Most keys differ early, so this beats a native call. */
+function compare(a: Uint8Array, b: Uint8Array): number {
+  const length = Math.min(a.length, b.length)
+  for (let at = 0; at < length; at++) if (a[at] !== b[at]) return a[at]! - b[at]!
+  return a.length - b.length
 }

@@ -1,87 +1,178 @@
 /**
- * Reads and checks LevelDB's tables without LevelDB. A table consists of blocks, each followed by a u8 type
- * and a u32 masked CRC-32C of both. A footer points to the index of all blocks. (google/leveldb,
- * doc/table_format.md)
+ * Reads and verifies LevelDB's tables without LevelDB. A table consists of blocks, each followed by a trailer: a u8 type
+ * and a u32 masked CRC-32C of both. A footer points to the index of all data blocks. No block is parsed before its
+ * checksum has been verified. (google/leveldb, doc/table_format.md)
  */
 import { crc32c } from '../base/index.js'
+import { entryOf, type LevelEntry, TAG_BYTES, userKeyOf } from './entries.js'
 import { masked } from './log-format.js'
 import { decompress } from './snappy.js'
-import { VarintReader } from './varint.js'
+import { encodeFields, VarintReader } from './varint.js'
 
 export const FOOTER_BYTES = 48
+export const TRAILER_BYTES = 5
 const TABLE_MAGIC = Buffer.from('57fb808b247547db', 'hex')
-/** LevelDB appends a tag to each key: a type and a sequence number. */
-const TAG_BYTES = 8
-/** The type of an entry that is no deletion. */
-const VALUE = 1
-/** The type of a block that is compressed. */
+/** The type of a block that is compressed. The only other type is 0. */
 const SNAPPY = 1
 const NO_KEY: Buffer = Buffer.alloc(0)
+/** An internal key that sorts after all keys that we write. */
+const AFTER_ALL_KEYS = Buffer.alloc(64 + TAG_BYTES, 0xff)
 
-/** Where a block is in its file. */
+/** Where a block is in its file. The size doesn't include the trailer. */
 export interface BlockHandle {
   offset: number
   size: number
 }
 
-/** Whether every block in the table's index is undamaged. */
+/** A data block, or what is left of it. */
+export interface TableBlock {
+  /** All its keys are greater than `after`, which is empty for the first block, and none is greater than `upTo`. */
+  after: Buffer
+  upTo: Buffer
+  /** The bytes in the file, with the trailer. */
+  stored: Buffer
+  /** Undefined if the block is corrupt. */
+  entries: LevelEntry[] | undefined
+}
+
+/** Whether the footer and all blocks of a table are intact. */
 export function isWholeTable(file: Buffer): boolean {
-  const footer = file.length - FOOTER_BYTES
-  if (footer < 0 || Buffer.compare(file.subarray(-8), TABLE_MAGIC) !== 0) return false
+  const footer = readFooter(file)
+  if (footer === undefined) return false
+  return [footer.filters, footer.index].every((handle) => {
+    const list = verifiedBlock(storedAt(file, handle))
+    if (list === undefined) return false
+    return [...rowsOf(list)].every(({ value }) => hasChecksum(storedAt(file, handleOf(value))))
+  })
+}
+
+/** Reads the footer from the last bytes of a table. Undefined if it is corrupt. The footer has no checksum. */
+export function readFooter(tail: Buffer): { filters: BlockHandle; index: BlockHandle } | undefined {
+  if (tail.length < FOOTER_BYTES || !tail.subarray(-8).equals(TABLE_MAGIC)) return undefined
   try {
-    const { filters, index } = readFooter(file.subarray(footer))
-    return [filters, index].every((handle) => {
-      if (!blockAt(file, handle)) return false
-      const stored = file.subarray(handle.offset, handle.offset + handle.size)
-      const list = file[handle.offset + handle.size] === SNAPPY ? decompress(stored) : stored
-      return [...entriesOf(list)].every(({ value }) => blockAt(file, handleOf(value)))
-    })
+    const reader = new VarintReader(tail.subarray(-FOOTER_BYTES))
+    return { filters: handleAt(reader), index: handleAt(reader) }
   } catch {
-    return false
+    return undefined
   }
 }
 
-function blockAt(file: Buffer, { offset, size }: BlockHandle): boolean {
-  const end = offset + size + 1
-  if (end + 4 > file.length - FOOTER_BYTES) return false
-  return file.readUInt32LE(end) === masked(crc32c(file.subarray(offset, end)))
+/**
+ * Verifies a block and decompresses it.
+ *
+ * @param stored the block with its trailer
+ * @returns undefined if it is corrupt
+ */
+export function verifiedBlock(stored: Buffer): Buffer | undefined {
+  if (!hasChecksum(stored)) return undefined
+  const block = stored.subarray(0, -TRAILER_BYTES)
+  return stored[block.length] === SNAPPY ? decompress(block) : block
 }
 
-/** Reads the last bytes of a table. */
-export function readFooter(footer: Buffer): { filters: BlockHandle; index: BlockHandle } {
-  const reader = new VarintReader(footer)
-  return { filters: handleAt(reader), index: handleAt(reader) }
+function hasChecksum(stored: Buffer): boolean {
+  const end = stored.length - 4
+  return end > 0 && stored.readUInt32LE(end) === masked(crc32c(stored.subarray(0, end)))
+}
+
+function storedAt(file: Buffer, { offset, size }: BlockHandle): Buffer {
+  return file.subarray(offset, offset + size + TRAILER_BYTES)
+}
+
+/**
+ * Returns the index of a table. If the index or the footer is corrupt, or the file is truncated, the index is rebuilt from
+ * the data blocks. Its last entry then covers the rest of the file, as one corrupt block.
+ */
+export function indexOfTable(file: Buffer): Buffer {
+  const footer = readFooter(file)
+  const stored = footer && verifiedBlock(storedAt(file, footer.index))
+  if (stored !== undefined) return stored
+  const rows: Row[] = []
+  let offset = 0
+  for (let block = dataBlockAt(file, 0); block !== undefined; block = dataBlockAt(file, offset)) {
+    rows.push({ key: block.lastKey, value: encodeFields(offset, block.size) })
+    offset += block.size + TRAILER_BYTES
+  }
+  const size = Math.max(0, file.length - offset - TRAILER_BYTES)
+  return encodeIndex([...rows, { key: AFTER_ALL_KEYS, value: encodeFields(offset, size) }])
+}
+
+/** Finds the end of a block without the index: it is where a trailer has the checksum of all bytes before it. */
+function dataBlockAt(file: Buffer, offset: number): { size: number; lastKey: Buffer } | undefined {
+  let [crc, covered] = [0, offset]
+  for (let end = offset; end + TRAILER_BYTES <= file.length; end++) {
+    const checksum = file[end]! > SNAPPY ? 0 : file.readUInt32LE(end + 1)
+    if (checksum === 0) continue
+    crc = crc32c(file.subarray(covered, end + 1), crc)
+    covered = end + 1
+    if (masked(crc) !== checksum) continue
+    try {
+      // The filter block follows the data blocks. Read as one of them, it has no rows.
+      const last = [...rowsOf(verifiedBlock(file.subarray(offset, end + TRAILER_BYTES))!)].at(-1)
+      return last && { size: end - offset, lastKey: last.key }
+    } catch {
+      // The checksum has matched by chance.
+    }
+  }
+  return undefined
+}
+
+/** In an index, each row is a restart point. */
+function encodeIndex(rows: readonly Row[]): Buffer {
+  const restarts = Buffer.alloc(4 * (rows.length + 1))
+  let at = 0
+  const parts = rows.map(({ key, value }, number) => {
+    const part = Buffer.concat([encodeFields(0, key.length, value.length), key, value])
+    restarts.writeUInt32LE(at, 4 * number)
+    at += part.length
+    return part
+  })
+  restarts.writeUInt32LE(rows.length, 4 * rows.length)
+  return Buffer.concat([...parts, restarts])
+}
+
+/** Lists the data blocks of a table in the order of their keys, including the corrupt ones. */
+export function* blocksOfTable(file: Buffer): Generator<TableBlock> {
+  let after = NO_KEY
+  for (const { key, value } of rowsOf(indexOfTable(file))) {
+    const stored = storedAt(file, handleOf(value))
+    const block = verifiedBlock(stored)
+    const entries = block && [...rowsOf(block)].map((row) => entryOf(row.key, row.value))
+    yield { after, upTo: userKeyOf(key), stored, entries }
+    after = userKeyOf(key)
+  }
 }
 
 /**
  * Finds the only block that may have a key.
  *
- * @param index the table's index. Each entry has a key that no key in its block exceeds
+ * @param index the table's index. Each row has a key that no key in its block exceeds
  */
 export function findBlock(index: Buffer, key: Uint8Array): BlockHandle | undefined {
   const { restarts, end } = layoutOf(index)
   let found: Buffer | undefined
-  // In an index, each entry is a restart point, so a binary search needs no others.
+  // In an index, each row is a restart point, so a binary search needs no others.
   for (let from = 0, to = restarts; from < to; ) {
     const middle = (from + to) >> 1
-    const entry = entryAt(new VarintReader(index, index.readUInt32LE(end + 4 * middle)), NO_KEY)
-    if (Buffer.compare(entry.key.subarray(0, -TAG_BYTES), key) < 0) from = middle + 1
-    else [to, found] = [middle, entry.value]
+    const row = rowAt(new VarintReader(index, index.readUInt32LE(end + 4 * middle)), NO_KEY)
+    if (Buffer.compare(userKeyOf(row.key), key) < 0) from = middle + 1
+    else [to, found] = [middle, row.value]
   }
   return found && handleOf(found)
 }
 
-/** The value of a key in a block. Deletions are ignored. */
-export function findValue(block: Buffer, key: Uint8Array): Uint8Array | undefined {
-  for (const entry of entriesOf(block)) {
-    const isValue = entry.key[key.length] === VALUE && entry.key.length === key.length + TAG_BYTES
-    if (isValue && entry.key.compare(key, 0, key.length, 0, key.length) === 0) return entry.value
+/** The value of a key in a verified block. Deletions are ignored. */
+export function findValue(block: Buffer, key: Uint8Array): Buffer | undefined {
+  for (const row of rowsOf(block)) {
+    if (row.key.length !== key.length + TAG_BYTES) continue
+    if (row.key.compare(key, 0, key.length, 0, key.length) !== 0) continue
+    const { value } = entryOf(row.key, row.value)
+    if (value !== undefined) return value
   }
   return undefined
 }
 
-interface Entry {
-  /** With its tag. */
+interface Row {
+  /** An internal key. */
   key: Buffer
   value: Buffer
 }
@@ -92,17 +183,17 @@ function layoutOf(block: Buffer): { restarts: number; end: number } {
   return { restarts, end: block.length - 4 * (restarts + 1) }
 }
 
-function* entriesOf(block: Buffer): Generator<Entry> {
+function* rowsOf(block: Buffer): Generator<Row> {
   const { end } = layoutOf(block)
   for (let reader = new VarintReader(block), key = NO_KEY; reader.at < end; ) {
-    const entry = entryAt(reader, key)
-    key = entry.key
-    yield entry
+    const row = rowAt(reader, key)
+    key = row.key
+    yield row
   }
 }
 
-/** An entry omits the beginning of its key that it shares with the key before. */
-function entryAt(reader: VarintReader, before: Buffer): Entry {
+/** A row omits the beginning of its key that it shares with the key before. */
+function rowAt(reader: VarintReader, before: Buffer): Row {
   const [shared, own, valueBytes] = [reader.number(), reader.number(), reader.number()]
   const end = reader.bytes(own)
   const key = shared === 0 ? end : Buffer.concat([before.subarray(0, shared), end])

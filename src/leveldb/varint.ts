@@ -37,4 +37,24 @@ export class VarintReader {
     this.#at += length
     return this.#bytes.subarray(this.#at - length, this.#at)
   }
+
+  /** Reads bytes that follow their length. */
+  sized(): Buffer {
+    return this.bytes(this.number())
+  }
+}
+
+/** Encodes numbers, and byte strings after their lengths, in the way that {@link VarintReader} reads them. */
+export function encodeFields(...fields: (number | Uint8Array)[]): Buffer {
+  return Buffer.concat(
+    fields.flatMap((field) =>
+      typeof field === 'number' ? [encodeVarint(field)] : [encodeVarint(field.length), field],
+    ),
+  )
+}
+
+function encodeVarint(value: number): Uint8Array {
+  const bytes: number[] = []
+  for (; value >= 128; value = Math.floor(value / 128)) bytes.push(128 + (value % 128))
+  return Uint8Array.of(...bytes, value)
 }

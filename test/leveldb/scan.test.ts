@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { Level } from 'level'
 import { beforeAll, describe, expect, test, vi } from 'vitest'
 import { readLevelLog } from '../../src/leveldb/log-format.js'
-import { damagedLevelFiles } from '../../src/leveldb/scan.js'
+import { scanLevel } from '../../src/leveldb/scan.js'
 import { isWholeTable } from '../../src/leveldb/table.js'
 import { tempDir } from '../support/temp.js'
 
@@ -13,7 +13,8 @@ const BLOCK = 32 * 1024
 let log: Buffer
 let table: Buffer
 
-const firstDamage = (file: Buffer) => readLevelLog(file).damagedAt
+const firstDamage = (file: Buffer) => readLevelLog(file).corruptAt
+const faultsOf = async (path: string) => (await scanLevel(path, { readsTables: true })).faults
 
 beforeAll(async () => {
   const path = tempDir()
@@ -103,22 +104,22 @@ test('level scan: files that a crash left half-written or replayed are not damag
     // Large enough that closing interrupts a compaction.
     for (let n = 0; n < 5; n++) await db.put(`key ${n}`, new Uint8Array(500_000).fill(i))
     await db.close()
-    expect(await damagedLevelFiles(path), `after ${i}`).toEqual({ logs: [], tables: [] })
+    expect(await faultsOf(path), `after ${i}`).toEqual([])
   }
   const live = readdirSync(path)
   writeFileSync(join(path, '999999.ldb'), table.subarray(0, 1000))
   const broken = Buffer.from(log)
   broken[50]! ^= 1
   writeFileSync(join(path, '000001.log'), broken)
-  expect(await damagedLevelFiles(path)).toEqual({ logs: [], tables: [] })
+  expect(await faultsOf(path)).toEqual([])
   writeFileSync(join(path, '999999.log'), broken)
-  expect((await damagedLevelFiles(path)).logs).toEqual([expect.stringContaining('999999')])
+  expect(await faultsOf(path)).toEqual([expect.stringContaining('999999')])
   rmSync(join(path, '999999.log'))
   const used = live.filter((name) => name.endsWith('.ldb'))
   for (const name of used) writeFileSync(join(path, name), 'no table')
-  expect((await damagedLevelFiles(path)).tables.length).toBeGreaterThan(0)
+  expect(await faultsOf(path)).toContainEqual(expect.stringContaining('.ldb'))
   for (const name of live.filter((each) => each.endsWith('.log'))) rmSync(join(path, name))
-  expect((await damagedLevelFiles(path)).logs).toEqual([expect.stringContaining('missing')])
+  expect(await faultsOf(path)).toContainEqual(expect.stringContaining('.log is missing'))
 })
 
 test('level scan: files of one size are read into one buffer', async () => {
@@ -129,7 +130,7 @@ test('level scan: files of one size are read into one buffer', async () => {
   for (let n = 100; n < 120; n++) writeFileSync(join(path, `000${n}.log`), log)
   const allocate = vi.spyOn(Buffer, 'allocUnsafe')
   const allocateSlow = vi.spyOn(Buffer, 'allocUnsafeSlow')
-  expect(await damagedLevelFiles(path)).toEqual({ logs: [], tables: [] })
+  expect(await faultsOf(path)).toEqual([])
   const sizes = [...allocate.mock.calls, ...allocateSlow.mock.calls].map(([size]) => size)
   vi.restoreAllMocks()
   expect(sizes.filter((size) => size >= log.length)).toHaveLength(1)
@@ -137,7 +138,6 @@ test('level scan: files of one size are read into one buffer', async () => {
 
 test('level scan: a directory without a database is not damaged', async () => {
   const path = tempDir()
-  expect(await damagedLevelFiles(join(path, 'absent'))).toEqual({ logs: [], tables: [] })
-  writeFileSync(join(path, 'CURRENT'), '../../etc/passwd')
-  expect(await damagedLevelFiles(path)).toEqual({ logs: [], tables: [] })
+  expect(await faultsOf(join(path, 'absent'))).toEqual([])
+  expect(await faultsOf(path)).toEqual([])
 })

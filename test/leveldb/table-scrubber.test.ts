@@ -1,10 +1,18 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
-import { DAY_MS, type DpsError, HOUR_MS } from '../../src/base/index.js'
+import { expect, type MockInstance, onTestFinished, test, vi } from 'vitest'
+import { DAY_MS, type DpsError } from '../../src/base/index.js'
 import { levelDb, TableScrubber } from '../../src/leveldb/index.js'
-import { liveTables } from '../../src/leveldb/scan.js'
+import { liveTables } from '../../src/leveldb/manifest.js'
 import { eventually, tempDir } from '../support/temp.js'
 
 const INIT = { writeBufferSize: 2 ** 20, maxFileSize: 2 ** 20, cacheSize: 0 }
@@ -35,16 +43,16 @@ async function database() {
       return () => {}
     },
   }
-  const clock = { now: () => nowMs, monotonicMs: () => 0 }
-  const start = async (isReplaceable = () => false) => {
+  const clock = { now: () => nowMs, monotonicMs: () => nowMs }
+  const start = async (options = {}) => {
     look = undefined
     const errors: unknown[] = []
     const scrubber = new TableScrubber(
       { clock, timers, log: {} },
-      { name: 't', stepBytes: STEP_BYTES, isReplaceable, onError: (error) => errors.push(error) },
+      { name: 't', stepBytes: STEP_BYTES, onError: (error) => errors.push(error) },
     )
     const damage: DpsError[] = []
-    const db = await scrubber.open(path, INIT, (error) => damage.push(error))
+    const db = await scrubber.open(path, INIT, (error) => damage.push(error), options)
     const stop = async () => {
       await scrubber.stop()
       await db.close()
@@ -90,6 +98,16 @@ async function database() {
   return { path, start, flip, read, tablesRead, oldest: tables.at(-1)!.name }
 }
 
+/** Makes so many reads fail that are as long as a sector or a table, and so not those of MANIFEST. */
+function failTables(read: MockInstance<FileHandle['read']>, times: number, error: Error): void {
+  read.mockImplementation(function (this: FileHandle, ...args: unknown[]) {
+    const [buffer, offset, length, position] = args as [Buffer, number, number, number]
+    if (length >= 4096 && times-- > 0) return Promise.reject(error)
+    const bytesRead = readSync(this.fd, buffer, offset, length, position)
+    return Promise.resolve({ bytesRead, buffer })
+  })
+}
+
 test('table scrubber: a start reads one step, also after a crash, and the background its share of the week', async () => {
   const { start, tablesRead } = await database()
   await (await start()).crash()
@@ -131,26 +149,32 @@ test('table scrubber: each start finds a damaged log', async () => {
   await expect(start()).rejects.toMatchObject(LOST)
 })
 
-test('table scrubber: after two crashes a whole pass runs in the background, once', async () => {
+test('table scrubber: after two crashes, a start verifies all tables once', async () => {
   const { start, tablesRead } = await database()
   for (let crash = 0; crash < 2; crash++) await (await start()).crash()
   tablesRead()
   const node = await start()
-  expect(tablesRead()).toBe(1)
-  await node.run(0)
-  expect(tablesRead()).toBe(TABLES - 1)
+  expect(tablesRead()).toBe(TABLES)
   await node.crash()
-  const again = await start()
-  await again.run(0)
-  await again.stop()
+  await (await start()).stop()
   expect(tablesRead()).toBe(1)
 })
 
-test('table scrubber: if the process ends right after each start, a start soon finds the damaged table', async () => {
+test('table scrubber: if the process ends right after each start, the third one finds the corrupt table', async () => {
   const { start, flip, oldest } = await database()
   flip(oldest)
-  for (let crash = 0; crash < 5; crash++) await (await start()).crash()
+  for (let crash = 0; crash < 2; crash++) await (await start()).crash()
   await expect(start()).rejects.toMatchObject({ ...LOST, message: expect.stringContaining(oldest) })
+})
+
+test('table scrubber: a log that has lost a noted write is not mistaken for a crash', async () => {
+  const { path, start } = await database()
+  const node = await start()
+  await node.db.put(Uint8Array.of(100), new Uint8Array(500).fill(1), { sync: true })
+  await node.db.noteLogEnd()
+  await node.crash()
+  truncateSync(join(path, readdirSync(path).find((name) => name.endsWith('.log'))!), 100)
+  await expect(start()).rejects.toThrow('is truncated')
 })
 
 test('table scrubber: a check of some keys reads their tables, each once, and damage is not forgotten', async () => {
@@ -158,7 +182,7 @@ test('table scrubber: a check of some keys reads their tables, each once, and da
   flip(oldest)
   const { db, damage, stop } = await start()
   const check = (from: number, to: number) =>
-    db.checkTables([{ gte: Uint8Array.of(from), lt: Uint8Array.of(to) }])
+    db.verify([{ gte: Uint8Array.of(from), lt: Uint8Array.of(to) }])
   tablesRead()
   await Promise.all([check(1, 4), check(3, 5)])
   expect(tablesRead()).toBe(4)
@@ -168,63 +192,42 @@ test('table scrubber: a check of some keys reads their tables, each once, and da
   await stop()
 })
 
+const EIO = Object.assign(new Error('EIO: i/o error'), { code: 'EIO' })
+
 test('table scrubber: a pass goes on after a table that it cannot read, and reports it', async () => {
   const { start, read, tablesRead } = await database()
   const node = await start()
   tablesRead()
-  read.mockRejectedValueOnce(Object.assign(new Error('EIO: i/o error'), { code: 'EIO' }))
+  failTables(read, 1, Object.assign(new Error('ENOMEM'), { code: 'ENOMEM' }))
   await node.run(DAY_MS + 1000)
   expect(tablesRead()).toBe(TABLES / 7)
   expect(node.errors).toMatchObject([
-    { message: expect.stringMatching(/\.ldb can't be read: EIO/) },
+    { message: expect.stringMatching(/\.ldb can't be read: ENOMEM/) },
   ])
-  await node.db.checkTables()
+  await node.db.verify()
   // The start and the pass have checked four.
   expect(tablesRead()).toBe(TABLES - 4)
   await node.stop()
 })
 
-test('table scrubber: a bad sector is damage if it stays, the disk works, and the database can be replaced', async () => {
+test('table scrubber: a sector that stays unreadable is corruption, unless the whole disk fails', async () => {
   const { path, start, read } = await database()
-  let isReplaceable = true
-  const node = await start(() => isReplaceable)
-  const fail = () => read.mockRejectedValue(Object.assign(new Error('EIO'), { code: 'EIO' }))
-  const check = (key: number) =>
-    node.db.checkTables([{ gte: Uint8Array.of(key), lt: Uint8Array.of(key + 1) }])
-  fail()
-  await expect(check(0)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  await node.run(HOUR_MS - 1)
-  read.mockReset()
-  await node.run(1)
-  expect(node.damage, 'it has passed').toEqual([])
-  fail()
-  await expect(check(1)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  isReplaceable = false
-  await node.run(HOUR_MS)
-  expect(node.damage, 'it is the only copy').toEqual([])
-  isReplaceable = true
-  rmSync(join(path, 'SCRUB'))
-  mkdirSync(join(path, 'SCRUB'))
-  await node.run(0)
-  expect(node.damage, 'the disk fails').toEqual([])
-  rmSync(join(path, 'SCRUB'), { recursive: true })
-  await node.run(0)
-  expect(node.damage).toMatchObject([{ ...LOST, message: expect.stringContaining('bad sector') }])
+  const node = await start()
+  failTables(read, Number.POSITIVE_INFINITY, EIO)
+  mkdirSync(join(path, 'PROBE'))
+  await expect(node.db.verify([Uint8Array.of(0)])).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  expect(node.damage).toEqual([])
+  rmSync(join(path, 'PROBE'), { recursive: true })
+  await expect(node.db.verify([Uint8Array.of(0)])).rejects.toMatchObject(LOST)
+  expect(node.damage).toHaveLength(1)
   await node.stop()
 })
 
 test('table scrubber: a disk that fails only the access that wakes it has no bad sector', async () => {
-  const { path, start, read } = await database()
-  const node = await start(() => true)
-  const isAwake = () => existsSync(join(path, 'SCRUB'))
-  rmSync(join(path, 'SCRUB'))
-  read.mockImplementation(function (this: FileHandle, ...args) {
-    if (!isAwake()) return Promise.reject(Object.assign(new Error('EIO'), { code: 'EIO' }))
-    read.mockReset()
-    return this.read(...args)
-  })
-  await expect(node.db.checkTables()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  await node.run(HOUR_MS)
+  const { start, read } = await database()
+  const node = await start()
+  failTables(read, 1, EIO)
+  await node.db.verify()
   expect(node.damage).toEqual([])
   await node.stop()
 })
@@ -250,6 +253,35 @@ test('table scrubber: a full check also reads the tables that were checked befor
   flip(oldest)
   await expect(node.scrubber.checkAll()).rejects.toMatchObject(LOST)
   expect(node.damage).toHaveLength(1)
+  await node.stop()
+})
+
+test('table scrubber: a check before a deletion reads a table again after its time', async () => {
+  const { start, flip, oldest } = await database()
+  const node = await start()
+  const check = () =>
+    node.db.scrub({ spans: [{ gte: Uint8Array.of(0), lt: Uint8Array.of(1) }], validMs: 1000 })
+  await check()
+  flip(oldest)
+  await check()
+  await node.run(1000)
+  await expect(check()).rejects.toMatchObject(LOST)
+  await node.stop()
+})
+
+test('table scrubber: a table that becomes corrupt after its check is found after its merge', async () => {
+  const { path, start, oldest } = await database()
+  const node = await start({ checksMerges: true })
+  await node.db.verify()
+  writeFileSync(join(path, oldest), readFileSync(join(path, oldest)).fill(2, 100, 101), {
+    flag: 'r+',
+  })
+  await node.db.batch([0, TABLES].map((key) => ({ type: 'del', key: Uint8Array.of(key) })))
+  await node.db.compactRange(Uint8Array.of(0), Uint8Array.of(255))
+  await node.run(0)
+  expect(node.damage).toMatchObject([{ message: expect.stringContaining(oldest) }])
+  const links = readdirSync(path).filter((name) => name.endsWith('.unchecked'))
+  expect(links, 'the intact ones free their space').toEqual([`${oldest}.unchecked`])
   await node.stop()
 })
 

@@ -10,7 +10,7 @@ import { NotFoundError } from '@libp2p/interface'
 import { LevelDatastore } from 'datastore-level'
 import type { Level } from 'level'
 import { type AbortOptions, DpsError, systemRandom } from '../../base/index.js'
-import { openLevel, reopeningLevel } from '../../leveldb/index.js'
+import { openScrubbed, reopeningLevel } from '../../leveldb/index.js'
 import {
   PROVIDER_PREFIX,
   ProviderLimits,
@@ -313,7 +313,9 @@ export async function openHostStore(
 ): Promise<HostStore> {
   const open = async () => {
     const encodings = { keyEncoding: 'utf8', valueEncoding: 'view' } as const
-    const db = await openLevel(() => reopeningLevel<string, Uint8Array>(path, encodings), path)
+    const make = () => reopeningLevel<string, Uint8Array>(path, encodings)
+    // The next start replaces it. Until then, wrong records cost only some failed dials.
+    const db = await openScrubbed(make, path, { name: 'dht-scrub', onDamage: () => {} })
     const store = new HostStore(db, limits)
     await store.open()
     return store

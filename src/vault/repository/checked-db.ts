@@ -1,7 +1,7 @@
 /** A local LevelDB whose values begin with their CRC-32C. Nothing is synced, so it only suits what can be computed again. */
 import { mkdir, rm } from 'node:fs/promises'
 import { crc32c, DpsError, toDpsError, yieldEvery } from '../../base/index.js'
-import { type LevelDb, levelDb, levelError, openLevel } from '../../leveldb/index.js'
+import { levelDb, levelError, openScrubbed, type ScrubbedDb } from '../../leveldb/index.js'
 
 /** Without a value, the row is deleted. */
 export type DbChange = [key: Buffer, value: Uint8Array | undefined]
@@ -15,9 +15,9 @@ export class CheckedDb {
   /** After a failure, the database must be opened anew. With DATA_LOSS, closing deletes it. */
   failure: DpsError | undefined
   readonly #path: string
-  readonly #db: LevelDb
+  readonly #db: ScrubbedDb
 
-  private constructor(path: string, db: LevelDb) {
+  private constructor(path: string, db: ScrubbedDb) {
     this.#path = path
     this.#db = db
   }
@@ -26,7 +26,9 @@ export class CheckedDb {
   static async open(path: string): Promise<CheckedDb> {
     const open = async () => {
       await mkdir(path, { recursive: true, mode: 0o700 })
-      return new CheckedDb(path, await openLevel(() => levelDb(path, SIZES), path))
+      // After damage, the next read fails.
+      const scrubbing = { name: 'vault-index-scrub', onDamage: () => {} }
+      return new CheckedDb(path, await openScrubbed(() => levelDb(path, SIZES), path, scrubbing))
     }
     try {
       return await open()
@@ -39,6 +41,7 @@ export class CheckedDb {
 
   get(key: Buffer): Buffer | undefined {
     try {
+      this.#db.verifySync(key)
       const value = this.#db.getSync(key)
       return value && checked(value)
     } catch (error) {
@@ -52,6 +55,7 @@ export class CheckedDb {
     options: { reverse?: boolean; limit?: number } = {},
   ): AsyncGenerator<[key: Buffer, value: Buffer]> {
     try {
+      await this.#db.verify([rangeOf(prefix)])
       for await (const [key, value] of this.#db.iterator({ ...rangeOf(prefix), ...options }))
         yield [Buffer.from(key), checked(value)]
     } catch (error) {

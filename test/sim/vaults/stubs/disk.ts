@@ -13,10 +13,10 @@ export function levelDb(path: string): MetaOnDisk {
   return new MetaOnDisk(rows, life, 'view')
 }
 
-export async function openLevel(create: () => MetaOnDisk): Promise<MetaOnDisk> {
+export async function openScrubbed(create: () => MetaOnDisk): Promise<MetaOnDisk> {
   const db = create()
   await db.open()
-  return db
+  return Object.assign(db, { verify: async () => {}, verifySync: () => {} })
 }
 
 export async function mkdir(): Promise<void> {}

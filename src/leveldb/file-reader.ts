@@ -1,0 +1,126 @@
+/**
+ * Reads the files of a database, and tells a bad sector from a disk that has failed as a whole.
+ *
+ * An I/O error may pass: a disk that is spinning up or has a loose cable fails all requests for a while. So after such an
+ * error we write a small file to the same folder, and read again. A sector counts as bad only if that write succeeds and
+ * the sector still can't be read. Its bytes are then replaced with filler, which fails every checksum. Callers therefore
+ * need only one code path for unreadable and for corrupt data.
+ */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFile, type FileHandle, open, rm, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+
+const SECTOR_BYTES = 4096
+/** Not zero, because zeros at the end of a log look like an interrupted write. */
+const FILLER = 0xff
+const PROBE_FILE = 'PROBE'
+
+/** Returns the content of a file. Throws the errors of the file system, and EIO only if the whole disk fails. */
+export type FileReader = (path: string) => Promise<Buffer>
+
+/**
+ * Creates a reader that reuses one buffer, so the bytes of a file are valid only until the next one is read. With a buffer
+ * for each file, a large database would fill the memory faster than it is collected.
+ */
+export function fileReader(): FileReader {
+  let buffer = Buffer.alloc(0)
+  return async (path) => {
+    const file = await open(path)
+    try {
+      const { size } = await file.stat()
+      // With some to spare, because most tables are about as large as the first.
+      if (size > buffer.length) buffer = Buffer.allocUnsafe(Math.ceil(size * 1.25))
+      const bytes = buffer.subarray(0, size)
+      return await readInto(bytes, file, 0).catch(async (error) => {
+        if (!isIoError(error) || !(await canWrite(dirname(path)))) throw error
+        return readSectors(bytes, file)
+      })
+    } finally {
+      await file.close()
+    }
+  }
+}
+
+/** Reads a file into a buffer of its own. See {@link FileReader}. */
+export function readWholeFile(path: string): Promise<Buffer> {
+  return fileReader()(path)
+}
+
+/** Like {@link readWholeFile}, but blocks the event loop, and returns no bytes at all if a sector is bad. */
+export function readWholeFileSync(path: string): Buffer {
+  for (let isRetry = false; ; isRetry = true) {
+    try {
+      return readFileSync(path)
+    } catch (error) {
+      if (isIoError(error) && isRetry) return Buffer.alloc(0)
+      if (!isIoError(error) || !canWriteSync(dirname(path))) throw error
+    }
+  }
+}
+
+/** Copies a file without writing to its disk. Sectors that can't be read become filler in the copy. */
+export async function copyReadable(from: string, to: string): Promise<void> {
+  try {
+    await copyFile(from, to)
+  } catch (error) {
+    if (!isIoError(error)) throw error
+    const file = await open(from)
+    try {
+      await writeFile(to, await readSectors(Buffer.allocUnsafe((await file.stat()).size), file))
+    } finally {
+      await file.close()
+    }
+  }
+}
+
+/** @returns the part of `bytes` that was filled, which is shorter if the file ends early */
+async function readInto(bytes: Buffer, file: FileHandle, position: number): Promise<Buffer> {
+  let length = 0
+  while (length < bytes.length) {
+    const { bytesRead } = await file.read(bytes, length, bytes.length - length, position + length)
+    if (bytesRead === 0) break
+    length += bytesRead
+  }
+  return bytes.subarray(0, length)
+}
+
+async function readSectors(bytes: Buffer, file: FileHandle): Promise<Buffer> {
+  for (let at = 0; at < bytes.length; at += SECTOR_BYTES) {
+    const sector = bytes.subarray(at, at + SECTOR_BYTES).fill(FILLER)
+    await readInto(sector, file, at).catch((error) => {
+      if (!isIoError(error)) throw error
+    })
+  }
+  return bytes
+}
+
+async function canWrite(folder: string): Promise<boolean> {
+  const path = join(folder, PROBE_FILE)
+  try {
+    await writeFile(path, PROBE_FILE, { flush: true })
+    await rm(path, { force: true })
+    return true
+  } catch (error) {
+    return isFull(error)
+  }
+}
+
+function canWriteSync(folder: string): boolean {
+  const path = join(folder, PROBE_FILE)
+  try {
+    writeFileSync(path, PROBE_FILE, { flush: true })
+    rmSync(path, { force: true })
+    return true
+  } catch (error) {
+    return isFull(error)
+  }
+}
+
+function isIoError(error: unknown): boolean {
+  return (error as NodeJS.ErrnoException).code === 'EIO'
+}
+
+/** A disk that reports this has answered. */
+function isFull(error: unknown): boolean {
+  return ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')
+}

@@ -1,0 +1,206 @@
+/**
+ * Reads what is left of a corrupt database, and copies it into a new one. LevelDB never sees the corrupt files, and they are
+ * not changed.
+ */
+import { existsSync } from 'node:fs'
+import { rename, rm } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { batches, syncFolder } from '../base/index.js'
+import { levelDb, levelError, openLevel } from './database.js'
+import { decodeBatch, type LevelEntry } from './entries.js'
+import { fileReader, readWholeFile } from './file-reader.js'
+import { completeRecords, readLevelLog } from './log-format.js'
+import { LOG_NAME, numberOf, TABLE_NAME } from './manifest.js'
+import { endsBefore, type LevelFiles, type LogPosition, scanLevel } from './scan.js'
+import { blocksOfTable } from './table.js'
+
+const WRITTEN_TOGETHER = 1000
+const SIZES = { writeBufferSize: 4 << 20, maxFileSize: 2 << 20, cacheSize: 1 << 20 }
+const LAST_KEY = Buffer.alloc(64, 0xff)
+
+/** What a salvage could not read. Rows in these places may be missing, outdated, or back after their deletion. */
+export interface Losses {
+  /** Ranges of keys, including both ends. */
+  ranges: { first: Buffer; last: Buffer }[]
+  /** The numbers of the logs that are missing or incomplete. Their records may have had any key. */
+  logs: number[]
+}
+
+export interface SalvageOptions {
+  /**
+   * Leaves out all writes after the first lost record of a log. The result is then an earlier state of the database, as after
+   * a crash, rather than one with a hole. @default false
+   */
+  stopsAtGap?: boolean
+  /** See `ScanOptions`. */
+  syncedTo?: LogPosition | undefined
+}
+
+/** Entries in the order of their keys. It is opened only when the merge reaches its first key. */
+interface Source {
+  first: Buffer
+  open(): Promise<Iterator<LevelEntry>>
+}
+
+/**
+ * Copies all readable rows of a closed database into a new one, durably. Holds a few tables in memory at a time.
+ *
+ * @param to is replaced. After a failure it is deleted, because the disk may be full
+ * @throws the errors of `levelError`
+ */
+export async function salvageLevel(
+  from: string,
+  to: string,
+  options: SalvageOptions = {},
+): Promise<Losses> {
+  const losses: Losses = { ranges: [], logs: [] }
+  await rm(to, { recursive: true, force: true })
+  try {
+    const db = await openLevel(() => levelDb(to, SIZES), to)
+    try {
+      for await (const rows of batches(readableRows(from, losses, options), WRITTEN_TOGETHER)) {
+        const puts = rows.map(([key, value]) => ({ type: 'put' as const, key, value }))
+        await db.batch(puts, { sync: true })
+      }
+    } finally {
+      await db.close()
+    }
+    return losses
+  } catch (error) {
+    await rm(to, { recursive: true, force: true }).catch(() => {})
+    throw levelError(error, from)
+  }
+}
+
+/**
+ * Puts a rebuilt database in the place of a corrupt one, which is kept as `aside` until the next time. If a crash comes
+ * between the two renames, {@link finishReplacing} completes it.
+ */
+export async function replaceLevel(path: string, rebuilt: string, aside: string): Promise<void> {
+  await rm(aside, { recursive: true, force: true })
+  await rename(path, aside)
+  await rename(rebuilt, path)
+  await syncFolder(dirname(path))
+}
+
+/** Completes a {@link replaceLevel} that a crash has interrupted. Call it before the database is opened. */
+export async function finishReplacing(path: string, rebuilt: string): Promise<void> {
+  if (!existsSync(path) && existsSync(rebuilt)) await rename(rebuilt, path)
+}
+
+/**
+ * Lists the newest readable version of each row of a closed database, in the order of the keys.
+ *
+ * @param losses receives what can't be read. It is complete when the listing has ended
+ */
+export async function* readableRows(
+  path: string,
+  losses: Losses,
+  options: SalvageOptions = {},
+): AsyncGenerator<[key: Buffer, value: Buffer]> {
+  const files = await scanLevel(path)
+  const sources = [
+    ...(await tableSources(path, files, losses)),
+    ...(await logSources(path, files, losses, options)),
+  ]
+  for await (const { key, value } of newestEntries(sources)) {
+    if (value !== undefined) yield [key, value]
+  }
+}
+
+/** Whether MANIFEST can be relied on. Otherwise all files in the folder are read, and sequence numbers decide between them. */
+function isListComplete({ manifest, missing }: LevelFiles): boolean {
+  return manifest.fault === undefined && missing.length === 0
+}
+
+async function tableSources(path: string, files: LevelFiles, losses: Losses): Promise<Source[]> {
+  const { manifest, names, missing } = files
+  for (const name of missing) {
+    const table = manifest.tables.get(numberOf(name))
+    if (table !== undefined) losses.ranges.push({ first: table.first, last: table.last })
+  }
+  const sources: Source[] = []
+  const read = fileReader()
+  for (const name of names.filter((each) => TABLE_NAME.test(each))) {
+    const listed = manifest.tables.get(numberOf(name))
+    if (listed === undefined && isListComplete(files)) continue
+    const file = join(path, name)
+    const { first, last } = listed ?? { first: firstKeyOf(await read(file)), last: LAST_KEY }
+    const open = async () => entriesOf(await readWholeFile(file), { first, last }, losses)
+    sources.push({ first, open })
+  }
+  return sources
+}
+
+function firstKeyOf(table: Buffer): Buffer {
+  const [block] = blocksOfTable(table)
+  return Buffer.from(block?.entries?.[0]?.key ?? [])
+}
+
+function* entriesOf(
+  table: Buffer,
+  { first, last }: Losses['ranges'][number],
+  losses: Losses,
+): Generator<LevelEntry> {
+  for (const { after, upTo, entries } of blocksOfTable(table)) {
+    if (entries !== undefined) yield* entries
+    // Otherwise only the index has been lost, which follows the last row.
+    else if (Buffer.compare(after, last) < 0) {
+      losses.ranges.push({
+        first: Buffer.from(Buffer.compare(after, first) > 0 ? after : first),
+        last: Buffer.from(Buffer.compare(upTo, last) < 0 ? upTo : last),
+      })
+    }
+  }
+}
+
+async function logSources(
+  path: string,
+  files: LevelFiles,
+  losses: Losses,
+  { stopsAtGap = false, syncedTo }: SalvageOptions,
+): Promise<Source[]> {
+  const { manifest, names, missing } = files
+  losses.logs.push(...missing.filter((name) => LOG_NAME.test(name)).map(numberOf))
+  const logs = names.filter((name) => LOG_NAME.test(name) && numberOf(name) >= manifest.log)
+  const sources: Source[] = []
+  for (const name of logs.sort((a, b) => numberOf(a) - numberOf(b))) {
+    if (stopsAtGap && losses.logs.length > 0) break
+    const log = readLevelLog(await readWholeFile(join(path, name)))
+    if (endsBefore(name, log, syncedTo) || log.corruptAt !== undefined)
+      losses.logs.push(numberOf(name))
+    const entries = completeRecords(log, stopsAtGap ? log.corruptAt : undefined)
+      .flatMap(decodeBatch)
+      .sort((a, b) => Buffer.compare(a.key, b.key))
+    if (entries[0] !== undefined)
+      sources.push({ first: entries[0].key, open: async () => entries.values() })
+  }
+  return sources
+}
+
+/** Merges the sources, and keeps the entry with the highest sequence number for each key. */
+async function* newestEntries(sources: readonly Source[]): AsyncGenerator<LevelEntry> {
+  const waiting = sources.toSorted((a, b) => Buffer.compare(b.first, a.first))
+  /** The next entry of each open source, the smallest key last. */
+  const heads: { entry: LevelEntry; rest: Iterator<LevelEntry> }[] = []
+  const advance = (rest: Iterator<LevelEntry>) => {
+    const next = rest.next()
+    if (next.done) return
+    const at = heads.findLastIndex(({ entry }) => Buffer.compare(entry.key, next.value.key) > 0)
+    heads.splice(at + 1, 0, { entry: next.value, rest })
+  }
+  let newest: LevelEntry | undefined
+  while (heads.length + waiting.length > 0) {
+    const [head, source] = [heads.at(-1), waiting.at(-1)]
+    if (head === undefined || (source && Buffer.compare(source.first, head.entry.key) <= 0)) {
+      advance(await waiting.pop()!.open())
+      continue
+    }
+    const { entry, rest } = heads.pop()!
+    advance(rest)
+    if (newest?.key.equals(entry.key) && newest.sequence > entry.sequence) continue
+    if (newest !== undefined && !newest.key.equals(entry.key)) yield newest
+    newest = entry
+  }
+  if (newest !== undefined) yield newest
+}
