@@ -34,14 +34,7 @@ import {
   UserDelays,
   workerMetrics,
 } from '../observability/index.js'
-import {
-  DataDir,
-  diskBytesOf,
-  makeRoom,
-  openMeta,
-  repairMeta,
-  type SavedRows,
-} from '../store/index.js'
+import { DataDir, diskBytesOf, makeRoom, openOrRepairMeta, type SavedRows } from '../store/index.js'
 import { dataPlane } from './data.js'
 import { durabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
@@ -193,9 +186,10 @@ async function startParts(
     const metrics = new Metrics()
     metrics.collectProcess()
     workerMetrics(metrics, workers)
-    if (settings.repair) await repairMeta(dir.paths.meta, log, SAVED_BY_REPAIR)
-    const meta = await openMeta(dir.paths.meta, {
+    const meta = await openOrRepairMeta(dir.paths.meta, {
       log,
+      saved: SAVED_BY_REPAIR,
+      isAsked: settings.repair,
       makeRoom: (bytes) => makeRoom(dir.paths.disk, bytes),
     })
     undo.push(() => meta.close())

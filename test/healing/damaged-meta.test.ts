@@ -1,15 +1,22 @@
 /** Collections on a `meta/` with one flipped bit. LevelDB checks no checksum, so it reports nothing. */
-import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { expect, test } from 'vitest'
 import { buildSegment, cidOf, digestOf, formatCid } from '../../src/content/index.js'
 import { Collector } from '../../src/healing/index.js'
 import type { LevelDb } from '../../src/leveldb/index.js'
-import { damagedLevelFiles, liveTables } from '../../src/leveldb/scan.js'
+import { liveTables } from '../../src/leveldb/manifest.js'
+import { scanLevel } from '../../src/leveldb/scan.js'
 import { FOOTER_BYTES } from '../../src/leveldb/table.js'
-import { silentLog } from '../../src/observability/index.js'
-import { type NewChunk, openMeta, References, repairMeta } from '../../src/store/index.js'
+import { type NewChunk, openMeta, openOrRepairMeta, References } from '../../src/store/index.js'
 import { openStore, withLevel } from '../store/level-support.js'
 import { all, each, newChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, tempDir } from '../support/temp.js'
@@ -34,8 +41,8 @@ async function world() {
   const path = join(tempDir(), 'meta')
   const store = await openStore(tempDir())
   cleanUp(() => store.stop())
-  const start = async () => {
-    const meta = await openMeta(path)
+  const start = async (options?: Parameters<typeof openOrRepairMeta>[1]) => {
+    const meta = await openOrRepairMeta(path, options)
     cleanUp(() => meta.close())
     const references = new References({ meta, store })
     await references.start()
@@ -80,9 +87,9 @@ async function flip(path: string, sublevel: string, key: Uint8Array | string, di
 
 async function flipAndMerge(...args: Parameters<typeof flip>) {
   await flip(...args)
-  expect((await damagedLevelFiles(args[0])).tables).toHaveLength(1)
+  expect((await scanLevel(args[0], { readsTables: true })).faults).toHaveLength(1)
   await compact(args[0])
-  expect((await damagedLevelFiles(args[0])).tables).toEqual([])
+  expect((await scanLevel(args[0], { readsTables: true })).faults).toEqual([])
 }
 
 type World = Awaited<ReturnType<typeof world>>
@@ -136,6 +143,7 @@ test.each(Object.keys(CASES))('damaged meta/: nothing needed is freed: %s', asyn
   await it.expectKept()
   expect(failure).toMatchObject(DAMAGED)
   await meta.close()
+  // The next start rebuilds it. Nobody knows what LevelDB has dropped, so a person must confirm the pins.
   expect((await it.start()).meta.damage(), 'after a restart').toMatchObject(DAMAGED)
 })
 
@@ -150,35 +158,53 @@ test('damaged meta/: a start that finds no pin in one copy still looks pins up',
 const pinsOf = async (references: References) =>
   new Map((await all(references.pins())).map((pin) => [formatCid(pin.cid), pin.expiresAt]))
 
-test('damaged meta/: a start finds a damaged table, and a repair saves the roots', async () => {
-  const { path, store, start, a, b, former, expectKept } = await world()
-  const row = JSON.stringify({ name: '', createdAt: Date.now(), expiresAt: Date.now() })
-  await flip(path, 'pins', formatCid(b.cid), VALUE + row.length - 3)
-  const damaged = await start()
-  await damaged.references.unpin(a.cid)
-  await expect(damaged.gc()).rejects.toMatchObject(DAMAGED)
+test('damaged meta/: a start rebuilds it, and frees nothing until a person has accepted that pins may be lost', async () => {
+  const { path, store, start, a, b } = await world()
+  // In so small a database, a pin and its copy share a block.
+  await flip(path, 'pins', formatCid(b.cid), VALUE + 3)
+  const rebuilt = await start()
+  expect(existsSync(`${path}.damaged`)).toBe(true)
+  await expect(rebuilt.gc()).rejects.toMatchObject(DAMAGED)
+  expect(await store.has([OF_A.digest, OF_B.digest])).toEqual([true, true])
+  await rebuilt.references.pin(a.cid)
+  await rebuilt.meta.close()
+  const again = await start()
+  expect(again.meta.damage(), 'after a restart').toMatchObject(DAMAGED)
+  await again.meta.close()
+  await (await start({ isAsked: true })).gc()
   expect(await store.has([OF_A.digest])).toEqual([true])
-  await damaged.meta.sublevel('wishes').put('a', 'folder')
-  await damaged.meta.close()
-  await repairMeta(path, silentLog, { wishes: (value) => value })
+})
+
+test('damaged meta/: the copies of the roots make up for a corrupt block, without a person', async () => {
+  const { path, start, a, b, former, expectKept } = await world()
+  const before = await start()
+  // These rows lie between the roots and their copies.
+  const wishes = Array.from({ length: 200 }, (_, n) => `${n}`)
+  for (const key of wishes) await before.meta.sublevel('wishes').put(key, 'x'.repeat(100))
+  await before.meta.close()
+  await flip(path, 'pins', formatCid(b.cid), VALUE + 3)
+  await (await start({ saved: { wishes: (value) => value } })).meta.close()
   // As if it had been interrupted before its last step.
   renameSync(path, `${path}.repaired`)
   const { meta, references, gc } = await start()
-  expect(await meta.sublevel('wishes').get('a')).toBe('folder')
-  expect(await pinsOf(references)).toEqual(new Map([[formatCid(b.cid), undefined]]))
+  expect(meta.damage()).toBeUndefined()
+  expect(await meta.sublevel('wishes').has('99')).toBe(true)
+  expect([...(await pinsOf(references)).keys()].sort()).toEqual(
+    [a.cid, b.cid].map(formatCid).sort(),
+  )
   expect((await all(references.former({ of: 'a cluster' }))).flat()).toEqual<CID[]>([former])
+  await references.unpin(a.cid)
   expect(await gc()).toMatchObject({ chunks: 1 + a.blocks.length })
   await expectKept()
 })
 
 test('damaged meta/: a repair saves a hidden pin, and leaves a whole database alone', async () => {
   const { path, start, a, b } = await world()
-  await repairMeta(path, silentLog)
+  await (await start({ isAsked: true })).meta.close()
   expect(existsSync(`${path}.damaged`)).toBe(false)
-  await flip(path, 'refs', SHARED.digest, VALUE)
   await withLevel(path, (db) => db.del(Buffer.from(`!pins!${formatCid(b.cid)}`)))
-  await repairMeta(path, silentLog)
-  expect(await pinsOf((await start()).references)).toEqual(
+  writeFileSync(join(path, 'DAMAGED'), 'a test')
+  expect(await pinsOf((await start({ isAsked: true })).references)).toEqual(
     new Map([
       [formatCid(a.cid), expect.any(Number)],
       [formatCid(b.cid), undefined],
@@ -186,30 +212,39 @@ test('damaged meta/: a repair saves a hidden pin, and leaves a whole database al
   )
 })
 
-test('damaged meta/: a repair saves the roots beside a table that LevelDB refuses', async () => {
+test.each([
+  ['the end of a table', /\.ldb$/, (file: Buffer) => file.fill(0, file.length - 1)],
+  ['CURRENT', /^CURRENT$/, () => Buffer.alloc(0)],
+  ['MANIFEST', /^MANIFEST/, (file: Buffer) => file.subarray(0, 20)],
+])('damaged meta/: no pin is lost with %s', async (_, name, corrupt) => {
   const { path, store, start, c } = await world()
   const { meta, references } = await start()
   await store.put(c.blocks)
   await references.pin(c.cid)
+  const pins = await pinsOf(references)
   await meta.close()
-  const file = join(path, (await liveTables(path))[0]!.name)
-  const table = readFileSync(file)
-  writeFileSync(file, table.fill(0, table.length - 1))
-  await repairMeta(path, silentLog)
-  expect([...(await pinsOf((await start()).references)).keys()]).toEqual([formatCid(c.cid)])
+  const file = join(path, readdirSync(path).find((each) => name.test(each))!)
+  writeFileSync(file, corrupt(readFileSync(file)))
+  const after = await start()
+  expect(await pinsOf(after.references)).toEqual(pins)
+  expect(after.meta.damage()).toBeUndefined()
 })
 
-test('damaged meta/: nothing is freed after LevelDB has skipped a pin in its log', async () => {
+test.each([
+  ['corrupt', (log: string) => writeFileSync(log, readFileSync(log).fill(1, 30, 31))],
+  ['truncated', (log: string) => truncateSync(log, 30)],
+])('damaged meta/: nothing is freed if the log with a pin is %s', async (_, corrupt) => {
   const { path, store, start, c } = await world()
   const { meta, references } = await start()
   await store.put(c.blocks)
   for (let twice = 0; twice < 2; twice++) await references.pin(c.cid)
   await meta.close()
-  const log = join(path, readdirSync(path).find((name) => name.endsWith('.log'))!)
-  writeFileSync(log, readFileSync(log).fill(1, 30, 31))
+  corrupt(join(path, readdirSync(path).find((name) => name.endsWith('.log'))!))
   await (await start()).meta.close()
+  const garbage = chunkOf('garbage')
+  await store.put([garbage])
   await expect((await start()).gc()).rejects.toMatchObject(DAMAGED)
-  expect(await store.has([digestOf(c.cid)])).toEqual([true])
+  expect(await store.has([digestOf(c.cid), garbage.digest])).toEqual([true, true])
 })
 
 test('damaged meta/: each collection checks the tables that have a row and its copy', async () => {
@@ -238,8 +273,7 @@ test('damaged meta/: what a cluster or a lease keeps is still kept after a repai
   await store.put([uploaded])
   await before.meta.close()
   writeFileSync(join(path, 'DAMAGED'), 'a test')
-  await repairMeta(path, silentLog)
-  const { references, gc } = await start()
+  const { references, gc } = await start({ isAsked: true })
   await gc()
   await expectKept()
   expect(await store.has([uploaded.digest])).toEqual([true])

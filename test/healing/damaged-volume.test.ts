@@ -1,10 +1,11 @@
 // @module-tag full
-/** What people are told about a damaged volume, and what a repair waits for. */
+/** What people are told about a volume that can't be repaired, and what a repair waits for. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { FetchSession } from '../../src/exchange/index.js'
 import { cli } from '../cli/support.js'
+import { breakVolume } from '../store/level-support.js'
 import { type LocalPeer, startPeer, startPeers } from '../support/nodes.js'
 import { cleanUp, eventually } from '../support/temp.js'
 
@@ -18,7 +19,7 @@ test('files in a damaged volume are not called lost on any member, and are not g
   await run(first, 'put - /one --policy 1-copies', 'one copy')
   await run(first, 'put - /two', 'two copies')
   await first.node.stop()
-  writeFileSync(join(volumeOf(first), 'CURRENT'), 'MANIFEST-0\n')
+  breakVolume(volumeOf(first))
   const holder = await startPeer('n1', {}, first.dataDir)
   for (const peer of [holder, other]) {
     await eventually('it is listed', async () =>
@@ -38,7 +39,7 @@ test('a node that is alone waits for no peer in a repair, and names the real obs
   await run(first, 'put - /small', 'small')
   await run(first, 'put - /large', 'large'.repeat(500_000))
   await first.node.stop()
-  writeFileSync(join(volumeOf(first), 'CURRENT'), 'MANIFEST-0\n')
+  breakVolume(volumeOf(first))
   const peer = await startPeer('n0', {}, first.dataDir)
   const { stdout, code } = await eventually('the losses are listed', async () => {
     const status = await run(peer, 'status')

@@ -4,7 +4,8 @@ import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import type { Digest } from '../../src/content/index.js'
 import type { LevelDb } from '../../src/leveldb/index.js'
-import { damagedLevelFiles, liveTables } from '../../src/leveldb/scan.js'
+import { liveTables } from '../../src/leveldb/manifest.js'
+import { scanLevel } from '../../src/leveldb/scan.js'
 import { ChunkIndex } from '../../src/store/chunks/chunk-index.js'
 import { ChunkLog } from '../../src/store/chunks/chunk-log.js'
 import { NEWEST_KEY, sumKey } from '../../src/store/chunks/keys.js'
@@ -35,8 +36,8 @@ const DAMAGE = {
   },
 }
 
-async function open(path: string, repair = false) {
-  const store = await openStore(path, { repair })
+async function open(path: string) {
+  const store = await openStore(path)
   cleanUp(() => store.stop())
   return store
 }
@@ -79,21 +80,41 @@ async function expectAll(store: LevelChunkStore) {
 
 const KINDS = Object.keys(DAMAGE) as (keyof typeof DAMAGE)[]
 
-test.each(KINDS)('damaged index: a reclaim keeps and finds the record: %s', async (damage) => {
-  const store = await open(await damagedDisk(damage))
-  // A collection frees an entry with a wrong key, because nothing refers to it.
-  const listed = (await all(store.list())).map(({ digest }) => digest)
-  const isKnown = (digest: Digest) => CHUNKS.some((it) => Buffer.compare(it.digest, digest) === 0)
-  await free(
-    store,
-    listed.filter((digest) => !isKnown(digest)),
-  )
-  await clearOpenRegion(store)
-  await expectAll(store)
+const MERGED_KINDS = KINDS.filter((kind) => kind !== 'block')
+
+/** LevelDB rewrites the table with valid checksums, so that only the index's own checks can find the damage. */
+async function mergedDisk(damage: keyof typeof DAMAGE) {
+  const path = await damagedDisk(damage)
+  await withLevel(join(path, 'index'), async (db) => {
+    await db.del(Uint8Array.of(0xff))
+    await (db as LevelDb).compactRange(Uint8Array.of(0), Buffer.alloc(9, 0xff))
+  })
+  expect((await scanLevel(join(path, 'index'), { readsTables: true })).faults).toEqual([])
+  return path
+}
+
+test.each(KINDS)('damaged index: a start builds it again: %s', async (damage) => {
+  await expectAll(await open(await damagedDisk(damage)))
 })
 
+test.each(MERGED_KINDS)(
+  'damaged index: a reclaim keeps and finds the record: %s',
+  async (damage) => {
+    const store = await open(await mergedDisk(damage))
+    // A collection frees an entry with a wrong key, because nothing refers to it.
+    const listed = (await all(store.list())).map(({ digest }) => digest)
+    const isKnown = (digest: Digest) => CHUNKS.some((it) => Buffer.compare(it.digest, digest) === 0)
+    await free(
+      store,
+      listed.filter((digest) => !isKnown(digest)),
+    )
+    await clearOpenRegion(store)
+    await expectAll(store)
+  },
+)
+
 test('damaged index: the dead bytes find a hidden entry in a region without a checksum', async () => {
-  const path = await damagedDisk('type of the row')
+  const path = await mergedDisk('type of the row')
   await withLevel(join(path, 'index'), (db) => db.del(sumKey(0)))
   const store = await open(path)
   await clearOpenRegion(store)
@@ -120,24 +141,14 @@ test('a repaired region lists no record that the next start will clear', async (
   expect(await store.has([HIT.digest])).toEqual([false])
 })
 
-test.each(KINDS.filter((kind) => kind !== 'block'))(
+test.each(MERGED_KINDS)(
   'damaged index: scrubbing finds the record, also after LevelDB has rewritten the table: %s',
   async (damage) => {
-    const path = await damagedDisk(damage)
-    await withLevel(join(path, 'index'), async (db) => {
-      await db.del(Uint8Array.of(0xff))
-      await (db as LevelDb).compactRange(Uint8Array.of(0), Buffer.alloc(9, 0xff))
-    })
-    expect((await damagedLevelFiles(join(path, 'index'))).tables).toEqual([])
-    const store = await open(path)
+    const store = await open(await mergedDisk(damage))
     expect(await store.recount(NO_PAUSE)).toBe(true)
     await expectAll(store)
   },
 )
-
-test('damaged index: a repair builds it again', async () => {
-  await expectAll(await open(await damagedDisk('block'), true))
-})
 
 test.each([true, false])('a whole index restores no freed record; with sums: %s', async (has) => {
   const path = tempDir()

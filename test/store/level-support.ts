@@ -1,6 +1,6 @@
 /** A chunk store on a real disk, and functions that damage it. */
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { Level } from 'level'
 import type { LevelDb } from '../../src/leveldb/index.js'
@@ -27,12 +27,23 @@ export function lastVolume(disk: string): string {
   return volumesOf(disk).at(-1)!
 }
 
+/**
+ * Corrupts a volume of a stopped disk, and makes its repair fail, as a disk without space would.
+ *
+ * @returns lets the next repair succeed
+ */
+export function breakVolume(volume: string): () => void {
+  rmSync(join(volume, 'CURRENT'))
+  mkdirSync(join(volume, 'REPAIR'))
+  return () => rmSync(join(volume, 'REPAIR'), { recursive: true })
+}
+
 /** Whether a file of a disk's volumes has the beginning of these bytes. */
 export function hasBytes(disk: string, { bytes }: { bytes: Uint8Array }): boolean {
   const start = Buffer.from(bytes.subarray(0, 16))
   return volumesOf(disk).some((volume) =>
-    readdirSync(volume, { withFileTypes: true }).some(
-      (file) => file.isFile() && readFileSync(join(volume, file.name)).includes(start),
+    readdirSync(volume, { withFileTypes: true, recursive: true }).some(
+      (file) => file.isFile() && readFileSync(join(file.parentPath, file.name)).includes(start),
     ),
   )
 }

@@ -1,6 +1,6 @@
 // @module-tag full
 /** A disk whose chunks are in many volumes. */
-import { appendFile, cp, readdir, rename, rm, stat, truncate, writeFile } from 'node:fs/promises'
+import { appendFile, cp, readdir, rename, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Level } from 'level'
 import { expect, test, vi } from 'vitest'
@@ -14,7 +14,14 @@ import type { LevelChunkStore, LevelChunkStoreInit, NewChunk } from '../../src/s
 import { all, each, newChunk, randomChunk } from '../support/chunk-store-suite.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
-import { hasBytes, lastVolume, openStore, volumesOf, withLevel } from './level-support.js'
+import {
+  breakVolume,
+  hasBytes,
+  lastVolume,
+  openStore,
+  volumesOf,
+  withLevel,
+} from './level-support.js'
 
 const MIB = 2 ** 20
 const LAYOUT = { volumeBytes: MIB, tableBytes: 2 ** 17 }
@@ -131,68 +138,58 @@ for (const [which, at] of [
   ['an earlier', 1],
   ['the last', -1],
 ] as const) {
-  for (const [what, hurt] of [
-    ['without CURRENT', (volume: string) => rm(join(volume, 'CURRENT'))],
-    [
-      'with a wrong CURRENT',
-      (volume: string) => writeFile(join(volume, 'CURRENT'), 'MANIFEST-0\n'),
-    ],
-  ] as const) {
-    test(`volumes: ${which} one ${what} costs only its own chunks, until it is repaired`, async () => {
-      const { path, chunks } = await filledDisk()
-      const volume = volumesOf(path).at(at)!
-      await hurt(volume)
-      const tables = async () =>
-        (await filesOf([volume])).filter((line) => /\.(ldb|log) /.test(line))
-      const before = await tables()
-      let store = await open(path)
-      const lost = await unreadable(store, chunks)
-      expect(lost.length).toBeGreaterThan(5)
-      expect(lost.length).toBeLessThan(60)
-      await expect(store.get(lost[0]!.digest)).rejects.toMatchObject({
-        code: 'DATA_LOSS',
-        hint: expect.stringContaining('verify --repair'),
-      })
-      await store.stop()
-
-      // The damage is remembered, and also a new index doesn't make the volume look empty.
-      store = await open(path)
-      expect(store.damagedVolumes()).toMatchObject([{ message: expect.stringContaining(volume) }])
-      expect(await store.has([lost[0]!.digest])).toEqual([false])
-      expect(await store.put([lost[0]!])).toEqual([{ stored: true }])
-      await store.stop()
-      await rm(join(path, 'index'), { recursive: true })
-      store = await open(path)
-      const isLost = (chunk: NewChunk) => lost.includes(chunk)
-      const erased = chunks.splice(
-        chunks.findIndex((chunk) => !isLost(chunk)),
-        1,
-      )
-      await free(store, erased, true)
-      await store.reclaim()
-      expect(store.unerased(), 'the damaged volume never had it').toBeUndefined()
-      expect(await unreadable(store, chunks)).toEqual(lost.slice(1))
-      await store.stop()
-      expect(await tables()).toEqual(before)
-
-      store = await open(path, { repair: true })
-      expect(store.damagedVolumes()).toEqual([])
-      expect(await unreadable(store, chunks)).toEqual([])
+  test(`volumes: ${which} one that can't be repaired yet costs only its own chunks`, async () => {
+    const { path, chunks } = await filledDisk()
+    const volume = volumesOf(path).at(at)!
+    const allowRepair = breakVolume(volume)
+    const tables = async () => (await filesOf([volume])).filter((line) => /\.(ldb|log) /.test(line))
+    const before = await tables()
+    let store = await open(path)
+    const lost = await unreadable(store, chunks)
+    expect(lost.length).toBeGreaterThan(5)
+    expect(lost.length).toBeLessThan(60)
+    await expect(store.get(lost[0]!.digest)).rejects.toMatchObject({
+      code: 'DATA_LOSS',
+      hint: expect.stringContaining('verify --repair'),
     })
-  }
+    await store.stop()
+
+    // The damage is remembered, and also a new index doesn't make the volume look empty.
+    store = await open(path)
+    expect(store.damagedVolumes()).toMatchObject([{ message: expect.stringContaining(volume) }])
+    expect(await store.has([lost[0]!.digest])).toEqual([false])
+    expect(await store.put([lost[0]!])).toEqual([{ stored: true }])
+    await store.stop()
+    await rm(join(path, 'index'), { recursive: true })
+    store = await open(path)
+    const isLost = (chunk: NewChunk) => lost.includes(chunk)
+    const erased = chunks.splice(
+      chunks.findIndex((chunk) => !isLost(chunk)),
+      1,
+    )
+    await free(store, erased, true)
+    await store.reclaim()
+    expect(store.unerased(), 'the damaged volume never had it').toBeUndefined()
+    expect(await unreadable(store, chunks)).toEqual(lost.slice(1))
+    await store.stop()
+    expect(await tables()).toEqual(before)
+
+    allowRepair()
+    store = await open(path)
+    expect(store.damagedVolumes()).toEqual([])
+    expect(await unreadable(store, chunks)).toEqual([])
+  })
 }
 
 /** Changes the last byte of one table, so that LevelDB refuses it. @param at its place among those of the volume */
-async function spoilTable(volume: string, at: number): Promise<() => Promise<void>> {
+async function spoilTable(volume: string, at: number): Promise<void> {
   const name = (await readdir(volume))
     .filter((each) => each.endsWith('.ldb'))
     .sort()
     .at(at)!
-  const [table, saved] = [join(volume, name), join(tempDir(), name)]
-  await cp(table, saved)
+  const table = join(volume, name)
   await truncate(table, (await stat(table)).size - 1)
   await appendFile(table, 'x')
-  return () => cp(saved, table)
 }
 
 test('volumes: a table that LevelDB skips in a long listing is not taken for garbage', async () => {
@@ -201,7 +198,7 @@ test('volumes: a table that LevelDB skips in a long listing is not taken for gar
   const chunks = Array.from({ length: 6000 }, () => randomChunk(200))
   for (let at = 0; at < chunks.length; at += 100) await store.put(chunks.slice(at, at + 100))
   await store.stop()
-  const restore = await spoilTable(volumesOf(path)[0]!, 1)
+  await spoilTable(volumesOf(path)[0]!, 1)
   store = await open(path)
   const [crashed, { clear }] = [tempDir(), ChunkLog.prototype]
   const spy = vi.spyOn(ChunkLog.prototype, 'clear')
@@ -212,40 +209,14 @@ test('volumes: a table that LevelDB skips in a long listing is not taken for gar
   })
   await free(store, chunks.splice(0, 1), true)
   await store.reclaim()
-  expect(store.unerased()).toMatchObject({ code: 'DATA_LOSS' })
+  expect(store.unerased()).toBeUndefined()
+  expect(await unreadable(store, chunks)).toEqual([])
   await store.stop()
-  // As after a crash while the range was cleared, and then the damage passes.
+  // As after a crash while the range was cleared.
   await rm(join(path, 'index'), { recursive: true })
   await rename(crashed, join(path, 'index'))
-  await restore()
   await (await open(path)).stop()
   expect(await unreadable(await open(path), chunks)).toEqual([])
-})
-
-test('volumes: a bad table costs only its chunks, and no start', async () => {
-  const { path, chunks } = await filledDisk()
-  await (await open(path)).stop()
-  await spoilTable(lastVolume(path), -1)
-  const table = (await readdir(volumesOf(path)[1]!)).find((name) => name.endsWith('.ldb'))!
-  await truncate(join(volumesOf(path)[1]!, table), 10)
-  const store = await open(path)
-  expect((await unreadable(store, chunks)).length).toBeLessThan(20)
-  expect(store.damagedVolumes()).toHaveLength(1)
-  await store.put([randomChunk()])
-})
-
-test('volumes: one with half a table counts as damaged, and stops neither a start nor a listing', async () => {
-  const { path, chunks } = await filledDisk()
-  await (await open(path)).stop()
-  for (const volume of [volumesOf(path)[1]!, lastVolume(path)]) {
-    const names = (await readdir(volume)).filter((name) => name.endsWith('.ldb'))
-    const table = join(volume, names.sort().at(-1)!)
-    await truncate(table, (await stat(table)).size >> 1)
-  }
-  const store = await open(path)
-  await all(store.listStored({ from: 0, to: store.nextSequence }))
-  expect(store.damagedVolumes()).toHaveLength(2)
-  expect((await unreadable(store, chunks)).length).toBeLessThan(20)
 })
 
 test('volumes: records that were being cleared are not indexed again', async () => {
@@ -303,7 +274,7 @@ test('volumes: a missing one is noticed, and a disk that is away has no damage',
 test('volumes: a disk with a damaged one is not erased, even if its index lacks those chunks', async () => {
   const root = tempDir()
   const { path } = await filledDisk(join(root, 'disk'))
-  await rm(join(volumesOf(path)[1]!, 'CURRENT'))
+  breakVolume(volumesOf(path)[1]!)
   await rm(join(path, 'index'), { recursive: true })
   const disks = await openDisks(root)
   await disks.add(tempDir(), OWNER)
@@ -332,7 +303,7 @@ test('volumes: retire counts no copy in a damaged one, although it can be read',
 test('volumes: a damaged one is reported as a loss, so that its chunks are fetched', async () => {
   const root = tempDir()
   const { path } = await filledDisk(join(root, 'disk'))
-  await rm(join(lastVolume(path), 'CURRENT'))
+  breakVolume(lastVolume(path))
   const disks = await openDisks(root, undefined, { checkMs: 10 })
   expect([disks.problems(), disks.damagedVolumes().length]).toEqual([[], 1])
   expect(disks.areLossesReported).toBe(false)
@@ -458,7 +429,7 @@ test('erasing: is done by one reclaim while chunks are put', async () => {
 
 test('erasing: does not wait for a damaged volume before the one that it has deleted', async () => {
   const { path, chunks } = await filledDisk()
-  await rm(join(volumesOf(path)[0]!, 'CURRENT'))
+  breakVolume(volumesOf(path)[0]!)
   const store = await open(path)
   const lost = await unreadable(store, chunks)
   await free(store, [chunks.find((chunk) => !lost.includes(chunk))!], true)
@@ -510,7 +481,7 @@ test('counts: a start after a crash, the statistics and a reclaim read no other 
   expect(await store.stats()).toMatchObject({ chunks: 4999 })
   await all(store.damaged())
   await store.reclaim()
-  expect((await Promise.all(rows)).flat(), 'only the last key of the log').toHaveLength(2)
+  expect((await Promise.all(rows)).flat(), 'only the last key of the log').toHaveLength(1)
   expect(find).not.toHaveBeenCalled()
 })
 

@@ -12,11 +12,11 @@ import type { AbortOptions } from '../../base/index.js'
 import { DpsError, memoryFor, SerialQueue } from '../../base/index.js'
 import { DIGEST_BYTES, type Digest, digestKey, digestOfKey } from '../../content/index.js'
 import {
-  type LevelDb,
   levelBytes,
   levelDb,
   levelError,
-  openLevel,
+  openScrubbed,
+  type ScrubbedDb,
   writeBatch,
 } from '../../leveldb/index.js'
 import {
@@ -53,10 +53,14 @@ const ROW_OVERHEAD_BYTES = 64
  * lookups make LevelDB rewrite the whole index. See docs/decisions/0134-few-flushes-of-hashed-keys.md.
  */
 const UNFLUSHED_BYTES_PER_CHUNK = 8
-const REBUILD_HINT = 'restart the node: the index is rebuilt from the chunks'
+const REBUILD_HINT = 'try again: the node rebuilds the index from the chunks'
+/** Of the tables, a start verifies this much. */
+const SCRUB_STEP_BYTES = 4 * 2 ** 20
 const LIST_BATCH = 1000
 const EMPTY = new Uint8Array(0)
 const REGIONS_MAX = Number.MAX_SAFE_INTEGER
+/** The rows that are not entries of chunks. Opening verifies their tables. */
+const OTHER_ROWS = { gte: new Uint8Array(8).fill(0xff), lt: new Uint8Array(64).fill(0xff) }
 const AFTER_ALL = new Uint8Array(DIGEST_BYTES + 2).fill(0xff)
 
 export interface IndexState {
@@ -96,9 +100,19 @@ type IndexOp =
 
 type Write = { type: 'put'; key: Uint8Array; value: Uint8Array } | { type: 'del'; key: Uint8Array }
 
+export interface ChunkIndexInit {
+  /** LevelDB's write buffer. @default by the memory budget */
+  bufferBytes?: number
+  /** Verifies all tables before it opens. Otherwise each one is verified when it is first needed. @default false */
+  verifiesAll?: boolean
+  /** Called when the index turns out to be corrupt. The next `open` then fails. */
+  onDamage?(error: DpsError): void
+}
+
 export class ChunkIndex {
   readonly #path: string
-  #opened: LevelDb | undefined
+  readonly #init: ChunkIndexInit
+  #opened: ScrubbedDb | undefined
   #totals: Totals = { chunks: 0, bytes: 0 }
   readonly #bufferBytes: number
   /** Written since the last flush. While that fits into the buffer, it is in one log file, and a synced write covers it. */
@@ -110,17 +124,18 @@ export class ChunkIndex {
   readonly #toErase = new Set<number>()
   #newest: number | undefined
 
-  constructor(path: string, bufferBytes = memoryFor('indexWrites')) {
-    this.#bufferBytes = bufferBytes
+  constructor(path: string, init: ChunkIndexInit = {}) {
+    this.#init = init
+    this.#bufferBytes = init.bufferBytes ?? memoryFor('indexWrites')
     this.#path = path
   }
 
-  get #db(): LevelDb {
+  get #db(): ScrubbedDb {
     if (this.#opened === undefined) throw new DpsError('UNAVAILABLE', `${this.#path} is not open`)
     return this.#opened
   }
 
-  /** @throws DATA_LOSS when the index is damaged: move it aside and rebuild it. */
+  /** @throws DATA_LOSS when the index is corrupt: close it, move it aside and rebuild it. */
   async open(): Promise<IndexState | undefined> {
     const make = () =>
       levelDb(this.#path, {
@@ -128,13 +143,14 @@ export class ChunkIndex {
         maxFileSize: 2 * 1024 * 1024,
         cacheSize: memoryFor('indexBlocks'),
       })
-    this.#opened = await openLevel(make, this.#path)
+    const { verifiesAll = false, onDamage = () => {} } = this.#init
+    const scrubbing = { name: 'index-scrub', stepBytes: SCRUB_STEP_BYTES, verifiesAll, onDamage }
+    this.#opened = await openScrubbed(make, this.#path, scrubbing)
+    await this.#db.verify([OTHER_ROWS])
     const [value, totals] = await this.#guard(this.#db.getMany([STATE_KEY, TOTALS_KEY]))
     const state = value && parseState(value)
-    if (value !== undefined && state === undefined) {
-      await this.#db.close()
-      throw new DpsError('DATA_LOSS', `${this.#path}: its state is damaged`)
-    }
+    if (value !== undefined && state === undefined)
+      throw new DpsError('DATA_LOSS', `${this.#path}: its state is corrupt`)
     this.#totals = totalsOf(totals)
     for await (const { digest, at } of this.quarantined())
       this.#quarantine.set(digestKey(digest), at)
@@ -185,6 +201,11 @@ export class ChunkIndex {
     await this.#guard(writeBatch(this.#db, writes, options))
   }
 
+  /** Whether {@link findSync} may be called for this digest. */
+  canFindSync(digest: Digest): boolean {
+    return this.#db.isVerified(digest)
+  }
+
   /** Like {@link find}, but blocks the event loop. @throws LevelDB's own errors */
   findSync(digest: Digest): Location | undefined {
     const value = this.#db.getSync(digest)
@@ -192,6 +213,7 @@ export class ChunkIndex {
   }
 
   async find(digests: readonly Digest[]): Promise<(Location | undefined)[]> {
+    await this.#guard(this.#db.verify(digests))
     const [only] = digests
     if (only !== undefined && digests.length === 1) {
       const value = await this.#guard(this.#db.get(only))
@@ -444,9 +466,13 @@ export class ChunkIndex {
     const { after, signal } = options
     const iterator = this.#db.iterator(after ? { gt: after } : {})
     try {
-      while (true) {
+      for (let gte: Uint8Array = after ?? EMPTY; ; ) {
         signal?.throwIfAborted()
+        await this.#guard(this.#db.verify([gte]))
         const rows = await this.#guard(iterator.nextv(LIST_BATCH))
+        const last = rows.at(-1)?.[0] ?? OTHER_ROWS.lt
+        await this.#guard(this.#db.verify([{ gte, lt: last }, last]))
+        gte = last
         if (rows.length === 0) return
         const entries: IndexEntry[] = []
         for (const [digest, value] of rows) {
@@ -492,6 +518,7 @@ export class ChunkIndex {
   async recount(
     pace: () => Promise<void>,
   ): Promise<{ wereTotalsWrong: boolean; doubted: number[] }> {
+    await this.#guard(this.#db.scrub())
     const sums = new Map<number, number | undefined>()
     const lacking = { chunks: 0, bytes: 0 }
     const regions = new RegionChanges()
@@ -562,7 +589,10 @@ export class ChunkIndex {
       const failure = levelError(error, this.#path, REBUILD_HINT)
       // Without its folder, the index isn't damaged: the disk was emptied or removed.
       const isHere = failure.code === 'DATA_LOSS' && existsSync(this.#path)
-      if (isHere) await writeFile(`${this.#path}${REBUILD_SUFFIX}`, '')
+      if (isHere) {
+        await writeFile(`${this.#path}${REBUILD_SUFFIX}`, '')
+        this.#init.onDamage?.(failure)
+      }
       throw failure
     }
   }

@@ -20,7 +20,13 @@ import {
   sequenceOfKey,
 } from './keys.js'
 import type { Volume } from './volume.js'
-import { VOLUME_BYTES, type VolumeSizes, Volumes, type VolumesStart } from './volumes.js'
+import {
+  type RepairHooks,
+  VOLUME_BYTES,
+  type VolumeSizes,
+  Volumes,
+  type VolumesStart,
+} from './volumes.js'
 
 /**
  * Memory that one record costs in the memtable beside its bytes. Estimated high; see
@@ -53,6 +59,8 @@ const WRITES_IN_FLIGHT_MAX = 2
 const MARKER_BYTES = 64
 /** The largest range that is cleared in one step. It bounds the time of one compaction. */
 const CLEAR_BYTES_MAX = 1024 ** 3
+
+const NO_INDEX: RepairHooks = { locate: async () => undefined, onRepaired: () => {} }
 
 /** The next position in the logs of all disks of a node. A record that is stored later has a larger one. */
 export interface SharedSequence {
@@ -111,9 +119,15 @@ export class ChunkLog {
   readonly #shared: SharedSequence
 
   /** @param layout by default, tables are as large as the memory budget allows */
-  constructor(path: string, shared: SharedSequence = { next: 1 }, layout?: Partial<VolumeSizes>) {
+  constructor(
+    path: string,
+    shared: SharedSequence = { next: 1 },
+    layout?: Partial<VolumeSizes>,
+    hooks: RepairHooks = NO_INDEX,
+  ) {
     const { volumeBytes = VOLUME_BYTES, tableBytes = memoryFor('chunkWrites') } = layout ?? {}
-    this.volumes = new Volumes(path, { volumeBytes, tableBytes })
+    const endLast = () => this.#whilePaused(() => this.#beginVolume())
+    this.volumes = new Volumes({ ...hooks, endLast }, path, { volumeBytes, tableBytes })
     this.#path = path
     this.#oneLogBytes = 0.75 * tableBytes
     this.#shared = shared
@@ -227,9 +241,9 @@ export class ChunkLog {
 
   /** Later barriers sync only the new volume, so all records of the last one become durable first. */
   async #beginVolume(): Promise<void> {
-    const { sequence } = this.#queue[this.#head]!
     await this.#flush()
     await this.#writeMarker()
+    const sequence = this.#queue[this.#head]?.sequence ?? this.nextSequence
     await this.volumes.begin({ from: this.#lastWritten + 1, to: sequence })
     this.#appendedBytes = 0
     this.#lastWritten = Math.max(this.#lastWritten, sequence - 1)
@@ -315,6 +329,7 @@ export class ChunkLog {
     if (this.#head < this.#queue.length) return ++this.#lastWritten
     const sequence = this.nextSequence
     this.nextSequence += MARKER_BYTES
+    this.#lastWritten = Math.max(this.#lastWritten, sequence)
     return sequence
   }
 
@@ -338,6 +353,7 @@ export class ChunkLog {
     this.#appendedBytes = this.#inFlightBytes
     this.#smallBytes = 0
     await this.#db.compactRange(AFTER_ALL_CHUNKS, AFTER_ALL_CHUNKS)
+    this.volumes.last.noteNewTables()
   }
 
   /**
@@ -375,9 +391,9 @@ export class ChunkLog {
     return sequence >= this.volumes.last.first
   }
 
-  /** Like {@link read}, but blocks the event loop. */
+  /** Like {@link read}, but blocks the event loop. Undefined if only {@link read} can find the record. */
   readSync(digest: Digest, at: Location): Uint8Array | undefined {
-    return this.#db.getSync(chunkKey(digest, at))
+    return this.volumes.last.readSync(chunkKey(digest, at), at.sizeBytes)
   }
 
   /**
@@ -397,10 +413,14 @@ export class ChunkLog {
     this.nextSequence = Math.max(this.nextSequence, sequence)
   }
 
-  /** Lists the keys of the records in a range, without markers, and without those of damaged volumes. */
-  async *keysFrom(from: number, to = Number.MAX_SAFE_INTEGER): AsyncGenerator<Uint8Array[]> {
+  /** Lists the keys of the records in a range, without markers, and without those of damaged volumes. See {@link Volumes.keys}. */
+  async *keysFrom(
+    from: number,
+    to = Number.MAX_SAFE_INTEGER,
+    options?: { trustsNewTables: boolean },
+  ): AsyncGenerator<Uint8Array[]> {
     for (const { volume, ...range } of this.volumes.within({ from, to })) {
-      yield* this.volumes.keys(volume, range)
+      yield* this.volumes.keys(volume, range, options)
     }
   }
 
@@ -414,7 +434,7 @@ export class ChunkLog {
       for (let at = from; at < to && volume.damage === undefined; at += CLEAR_BYTES_MAX) {
         signal?.throwIfAborted()
         const step = { from: at, to: Math.min(to, at + CLEAR_BYTES_MAX) }
-        await this.volumes.use(volume, (db) => this.#clearIn(volume, db, step))
+        await this.volumes.use(volume, (db) => this.#clearIn(volume, db, step), step)
       }
     }
   }

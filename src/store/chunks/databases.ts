@@ -5,8 +5,15 @@
 import { randomUUID } from 'node:crypto'
 import { mkdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type AbortOptions, DpsError, memoryFor, OWN_STAMP, parseStamp } from '../../base/index.js'
-import { damagedLevelFiles } from '../../leveldb/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  memoryFor,
+  OWN_STAMP,
+  parseStamp,
+  SerialQueue,
+} from '../../base/index.js'
+import { finishReplacing, replaceLevel, salvageLevel, scanLevel } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
 import { checkDiskFormat } from '../disk/disk-list.js'
 import { BALLAST_BYTES, type DiskSpace, diskBytesOf } from '../disk/disk-space.js'
@@ -16,7 +23,7 @@ import { ChunkIndex, type IndexEntry, type IndexState, REBUILD_SUFFIX } from './
 import { ChunkLog, type SharedSequence } from './chunk-log.js'
 import { recordBytes, recordOfKey, type SequenceRange } from './keys.js'
 import { isReadOnly, linkDisk, ReadOnlyError } from './read-only.js'
-import type { VolumeSizes } from './volumes.js'
+import type { RepairedRange, VolumeSizes } from './volumes.js'
 
 /**
  * Shortest time between two attempts to reopen. An attempt is made only when a caller needs the
@@ -59,6 +66,10 @@ export class Databases {
   /** Part of each checkpoint until it is cleared. */
   #clearingRange: SequenceRange | undefined
   #clearing: Promise<void> = Promise.resolve()
+  /** The ranges that repairs of volumes have changed, and that were not yet compared with the index. */
+  readonly #repaired: RepairedRange[] = []
+  readonly #comparing = new SerialQueue()
+  #losses = 0
 
   constructor(components: DatabasesComponents, init: DatabasesInit) {
     this.#components = components
@@ -71,11 +82,29 @@ export class Databases {
   #newLog(): ChunkLog {
     const { sequence, layout } = this.#init
     const tableBytes = memoryFor('chunkWrites', this.#diskBytes)
-    return new ChunkLog(this.#chunksPath, sequence, { tableBytes, ...layout })
+    return new ChunkLog(
+      this.#chunksPath,
+      sequence,
+      { tableBytes, ...layout },
+      {
+        locate: async (digest) =>
+          ((await this.#index.find([digest]))[0] ?? this.#index.findQuarantined(digest))?.sequence,
+        onRepaired: (cause, ranges) => {
+          this.#components.log.warn({ err: cause }, 'repaired a corrupt volume; check this disk')
+          this.#repaired.push(...ranges)
+          if (this.#opened) this.checkRepairs().catch((error) => this.reportFailure(error))
+        },
+      },
+    )
   }
 
   #newIndex(): ChunkIndex {
-    return new ChunkIndex(this.#indexPath, memoryFor('indexWrites', this.#diskBytes))
+    return new ChunkIndex(this.#indexPath, {
+      bufferBytes: memoryFor('indexWrites', this.#diskBytes),
+      verifiesAll: this.#init.repair,
+      // Opening the store again rebuilds the index.
+      onDamage: (error) => this.#opened && this.reportFailure(error),
+    })
   }
 
   get log(): ChunkLog {
@@ -88,6 +117,11 @@ export class Databases {
 
   get nextSequence(): number {
     return this.#log.nextSequence
+  }
+
+  /** Grows whenever records may have been lost, so that the node must check which files are still complete. */
+  get losses(): number {
+    return this.#losses + this.#log.volumes.damaged.length
   }
 
   /** True if {@link writable} would resolve at once. */
@@ -236,6 +270,7 @@ export class Databases {
       const isLogOlder = this.#isIndexBeyond(end, state?.clearing)
       if (isLogOlder) await this.#quarantineFrom(end)
       await this.#recover(state)
+      await this.checkRepairs()
       if (isLogOlder) {
         // Otherwise the next start would read the whole index again.
         await this.checkpoint(this.#checkpoint)
@@ -249,33 +284,43 @@ export class Databases {
     }
   }
 
-  /** Rebuilds an index that is damaged or missing. A damaged one is kept under another name. */
+  /** Rebuilds an index that is corrupt or missing. A corrupt one is kept under another name. */
   async #openIndex(): Promise<IndexState | undefined> {
     const flag = `${this.#indexPath}${REBUILD_SUFFIX}`
-    const asked = (await exists(flag)) || (await this.#needsIndexRepair())
-    if (asked) await this.#moveIndexAside()
+    await finishReplacing(this.#indexPath, this.#salvagedPath)
+    if (await exists(flag)) await this.#moveIndexAside()
     await rm(flag, { force: true })
-    try {
-      return await this.#index.open()
-    } catch (error) {
-      if (!(error instanceof DpsError) || error.code !== 'DATA_LOSS') throw error
-      this.#components.log.warn({ err: error }, 'the index is damaged and is being rebuilt')
-      await this.#moveIndexAside()
-      this.#index = this.#newIndex()
-      return this.#index.open()
+    for (const recover of [() => this.#salvageIndex(), () => this.#moveIndexAside()]) {
+      try {
+        return await this.#index.open()
+      } catch (error) {
+        if (!(error instanceof DpsError) || error.code !== 'DATA_LOSS') throw error
+        this.#components.log.warn({ err: error }, 'the index is corrupt and is being rebuilt')
+        await this.#index.close()
+        await recover()
+        await rm(flag, { force: true })
+        this.#index = this.#newIndex()
+      }
     }
+    return this.#index.open()
   }
 
-  /** Only a repair reads all tables of the index. One that can't be read counts as damaged. */
-  async #needsIndexRepair(): Promise<boolean> {
-    if (!this.#init.repair) return false
-    const damage = await damagedLevelFiles(this.#indexPath).catch(() => undefined)
-    return damage?.tables.length !== 0
+  /**
+   * Rebuilding the index reads all volumes. That is not necessary while its tables are intact, for example after a power
+   * cut has left a hole in its log: an older state of the index catches up from its checkpoint.
+   */
+  async #salvageIndex(): Promise<void> {
+    const [path, salvaged] = [this.#indexPath, this.#salvagedPath]
+    if ((await scanLevel(path)).faults.length > 0) {
+      const { ranges } = await salvageLevel(path, salvaged, { stopsAtGap: true })
+      if (ranges.length === 0) return replaceLevel(path, salvaged, `${path}.broken`)
+    }
+    await this.#moveIndexAside()
   }
 
   async #moveIndexAside(): Promise<void> {
     const aside = `${this.#indexPath}.broken`
-    await rm(aside, { recursive: true, force: true })
+    for (const each of [this.#salvagedPath, aside]) await rm(each, { recursive: true, force: true })
     if (await exists(this.#indexPath)) await rename(this.#indexPath, aside)
   }
 
@@ -291,9 +336,34 @@ export class Databases {
     return clearing === undefined || end < clearing.from || newest >= clearing.to
   }
 
+  /**
+   * Brings the index up to date after repairs of volumes: quarantines the chunks whose records are lost, so that they don't
+   * count as stored, and adds those that are back.
+   */
+  checkRepairs(): Promise<void> {
+    return this.#comparing.run(async () => {
+      const ranges = this.#repaired.slice()
+      if (ranges.length === 0) return
+      for (const range of ranges) if (range.hasReturned) await this.#indexRecords(range)
+      for await (const entries of this.#index.list()) {
+        for (const { digest, at } of entries) {
+          if (!ranges.some(({ from, to }) => at.sequence >= from && at.sequence < to)) continue
+          const bytes = await this.#log.read(digest, at).catch((error) => {
+            if (error.code !== 'DATA_LOSS') throw error
+          })
+          if (!bytes) await this.#index.quarantine(digest, at, 'its record was in a corrupt file')
+        }
+      }
+      await this.checkpoint(this.#checkpoint)
+      this.#repaired.splice(0, ranges.length)
+      this.#losses++
+    })
+  }
+
   /** Quarantines the chunks behind the end of the log, so that they don't count as stored. */
   async #quarantineFrom(end: number): Promise<void> {
     const reason = `its record is missing: ${this.#log.volumes.lastPath} is older than the index`
+    this.#losses++
     for await (const entries of this.#index.list()) {
       for (const { digest, at } of entries) {
         if (at.sequence >= end) await this.#index.quarantine(digest, at, reason)
@@ -345,10 +415,10 @@ export class Databases {
       const wasDamaged = damaged.includes(volume.first)
       // The caller indexes all that follows the checkpoint.
       if (!wasDamaged && (known.has(volume.first) || volume.first >= this.#checkpoint)) continue
-      if (wasDamaged && this.#init.repair) {
-        this.#components.log.warn({ path: volume.path }, 'rebuilding a volume from its tables')
-        if (!(await exists(volume.path))) await this.#forgetRecords(range)
-        await volumes.repair(volume)
+      if (this.#init.repair && !(await exists(volume.path))) {
+        this.#components.log.warn({ path: volume.path }, 'giving up a missing volume')
+        await this.#forgetRecords(range)
+        await volumes.giveUp(volume)
       }
       found += await this.#indexRecords(range)
     }
@@ -422,6 +492,7 @@ export class Databases {
     if (!this.#opened) return
     this.#opened = false
     await this.#clearing
+    await this.#comparing.settled()
     const clean = this.#failure === undefined && this.#log.failure === undefined
     try {
       if (clean) await this.#index.checkpoint(this.#state(checkpoint), { isLast: true })
@@ -458,6 +529,10 @@ export class Databases {
 
   get #chunksPath(): string {
     return join(this.#copy ?? this.#path, 'chunks')
+  }
+
+  get #salvagedPath(): string {
+    return `${this.#indexPath}.salvaged`
   }
 
   get #indexPath(): string {

@@ -79,7 +79,7 @@ export interface LevelChunkStoreInit {
    * that this process wrote less than `trustMs` ago are not checked. @default 1 hour
    */
   trustMs?: number
-  /** Rebuild damaged volumes from their tables at the start. @default false */
+  /** At the start, verifies the whole index, opens every volume, and gives up missing ones. @default false */
   repair?: boolean
   /**
    * True for the disk of the data directory. The node waits for that disk anyway, so small reads from it may block the
@@ -193,6 +193,11 @@ export class LevelChunkStore implements ChunkStore, Part {
     return this.#databases.log.volumes.damaged.map(
       ({ damage }) => new DpsError('DATA_LOSS', damage!.message, { hint: REPAIR_HINT }),
     )
+  }
+
+  /** See {@link Databases.losses}. */
+  get losses(): number {
+    return this.#databases.losses
   }
 
   /** Whether {@link damaged} would list a chunk. Reads nothing. */
@@ -476,7 +481,7 @@ export class LevelChunkStore implements ChunkStore, Part {
   ): AsyncGenerator<ChunkInfo> {
     await this.#settle(options)
     const { log, index } = this.#databases
-    for await (const keys of log.keysFrom(options.from, options.to)) {
+    for await (const keys of log.keysFrom(options.from, options.to, { trustsNewTables: true })) {
       options.signal?.throwIfAborted()
       const entries = keys.flatMap((key) => recordOfKey(key) ?? [])
       const found = await index.find(entries.map(({ digest }) => digest))
@@ -658,8 +663,9 @@ export class LevelChunkStore implements ChunkStore, Part {
     for (const digest of digests) {
       const recent = this.#recent.size > 0 ? this.#recent.get(digestKey(digest)) : undefined
       if (recent?.written !== undefined) return undefined
-      if (recent === undefined && !this.#quick.allows(digests.length - located.length))
-        return undefined
+      const isQuick = () =>
+        this.#quick.allows(digests.length - located.length) && index.canFindSync(digest)
+      if (recent === undefined && !isQuick()) return undefined
       try {
         located.push(recent?.at ?? this.#quick.run(() => index.findSync(digest)))
       } catch {
@@ -675,7 +681,7 @@ export class LevelChunkStore implements ChunkStore, Part {
     await this.#databases.readable()
     const places = digests.map((digest) => this.#recent.get(digestKey(digest)))
     const unknown = digests.filter((_, i) => places[i] === undefined)
-    const found = unknown.length === 0 ? [] : await this.#databases.index.find(unknown)
+    const found = unknown.length === 0 ? [] : await this.#find(unknown)
     let next = 0
     const located: (Location | undefined)[] = []
     for (const [i, recent] of places.entries()) {
@@ -691,6 +697,17 @@ export class LevelChunkStore implements ChunkStore, Part {
       }
     }
     return located
+  }
+
+  /** If the lookup finds the index corrupt, it waits for the rebuilt one. */
+  async #find(digests: readonly Digest[]): Promise<(Location | undefined)[]> {
+    try {
+      return await this.#databases.index.find(digests)
+    } catch (error) {
+      if (toDpsError(error).code !== 'DATA_LOSS') throw error
+      await this.#databases.readable()
+      return this.#databases.index.find(digests)
+    }
   }
 
   #reportDamage(digest: Digest, at: Location, reason: string): void {

@@ -8,6 +8,7 @@
  */
 import { type AbortOptions, DiskFullError, type DpsError } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
+import { deleteLostFiles } from '../../leveldb/index.js'
 import type { IndexMove } from './chunk-index.js'
 import type { ChunkLog, NewRecord } from './chunk-log.js'
 import type { ReclaimOptions } from './chunk-store.js'
@@ -180,6 +181,8 @@ async function clearRange(
     const again = { from: region * REGION_BYTES, to: (region + 1) * REGION_BYTES }
     movedBytes += await copyLive(components, again, options)
   }
+  // Listing may have repaired a volume. The records that it has lost must be in quarantine before anything is cleared.
+  await databases.checkRepairs()
   // Looked up now: the sequences of a deleted volume count as those of the one before it.
   const places = index.toErase
     .filter((place) => place >= from && place < to)
@@ -188,6 +191,8 @@ async function clearRange(
   for (const gap of clearableParts(databases, { from, to })) {
     await databases.clear(gap, indexedBelow(), options)
   }
+  // The corrupt files that a repair has kept may contain purged bytes too.
+  for (const { volume } of places) if (volume !== undefined) await deleteLostFiles(volume.path)
   const deadBytes = await index.cleared(
     regions.filter((region) => !isDamaged(log, region)),
     // A volume may have turned out to be damaged meanwhile.

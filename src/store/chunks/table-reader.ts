@@ -2,10 +2,12 @@
  * Reads records directly from the tables of a volume. Unlike LevelDB, this writes nothing, needs no open database, and
  * can read a part of a value. For the format see `doc/table_format.md` in LevelDB's sources.
  *
- * It ignores deletions: a key is written only once, and nobody asks for a deleted one. The caller verifies the bytes.
+ * It ignores deletions: a key is written only once, and nobody asks for a deleted one.
  */
-import { join } from 'node:path'
-import { listTables, type OpenTables, type TableFile } from '../../leveldb/index.js'
+import { sep } from 'node:path'
+import { DpsError } from '../../base/index.js'
+import { fileNameOf, listTables, type OpenTables, type TableFile } from '../../leveldb/index.js'
+import { findRecord } from './carving.js'
 import type { PartOfChunk } from './chunk-store.js'
 import { sequenceOfKey } from './keys.js'
 
@@ -18,6 +20,8 @@ export class TableReader {
   readonly #path: string
   readonly #open: OpenTables
   #list: Promise<Float64Array> | undefined
+  /** The result of `#list`, once it is known. */
+  #listed: Float64Array | undefined
   #listedAtMs = 0
 
   constructor(path: string, open: OpenTables) {
@@ -26,15 +30,50 @@ export class TableReader {
   }
 
   /**
-   * @returns undefined if no table has the key
-   * @throws ManifestError if the list of the tables is damaged. Other errors concern one table, or may pass
+   * @param options.mayChange true while LevelDB adds and deletes tables
+   * @returns undefined if no table has the key. The caller must verify the bytes
+   * @throws DATA_LOSS if the record or the list of the tables is corrupt, and the errors of the file system
    */
-  async read(key: Uint8Array): Promise<Uint8Array | undefined> {
+  async read(
+    key: Uint8Array,
+    sizeBytes: number,
+    { mayChange }: { mayChange: boolean },
+  ): Promise<Uint8Array | undefined> {
+    return this.#read(key, sizeBytes).catch((error) => {
+      if (!mayChange) throw error
+      this.outdate()
+      return this.#read(key, sizeBytes)
+    })
+  }
+
+  async #read(key: Uint8Array, sizeBytes: number): Promise<Uint8Array | undefined> {
+    let corrupt: TableFile | undefined
     for (const file of await this.#filesOf(key)) {
-      const value = await this.#open.use(file, (table) => table.read(key))
+      const value = await this.#open.use(file, async (table) => {
+        const head = await table.readHead(key, sizeBytes)?.catch(() => undefined)
+        const record = head && findRecord(head, key)
+        const found = record ? { value: record } : await table.read(key)
+        if (found === undefined || 'value' in found) return found?.value
+        corrupt = file
+        return findRecord(found.corruptBlock, key)
+      })
       if (value !== undefined) return value
     }
+    if (corrupt !== undefined) throw new DpsError('DATA_LOSS', `${corrupt.path} is corrupt`)
     return undefined
+  }
+
+  /**
+   * Like {@link read}, but blocks the event loop, and only tries tables that are open.
+   *
+   * @returns `'unlisted'` if the record is in none of the known tables, and undefined if {@link read} must decide
+   */
+  readSync(key: Uint8Array, sizeBytes: number): Uint8Array | 'unlisted' | undefined {
+    if (this.#listed === undefined) return undefined
+    const [file] = this.#filesIn(this.#listed, key)
+    if (file === undefined) return 'unlisted'
+    const head = this.#open.ifOpen(file.path)?.readHeadSync(key, sizeBytes)
+    return head && findRecord(head, key)
   }
 
   /**
@@ -55,26 +94,38 @@ export class TableReader {
     const bytes = await attempt().catch(() => undefined)
     const isOld = mayChange && performance.now() - this.#listedAtMs >= LIST_EVERY_MS
     if (bytes !== undefined || !isOld) return bytes
-    this.#list = undefined
+    this.outdate()
     return attempt().catch(() => undefined)
+  }
+
+  /** Makes the next read list the tables again. */
+  outdate(): void {
+    this.#list = undefined
+    this.#listed = undefined
   }
 
   /** Call it after tables were deleted: they free their space only when nobody has them open. */
   async forget(): Promise<void> {
-    this.#list = undefined
+    this.outdate()
     await this.#open.close()
   }
 
-  /** Mostly one. Tables overlap at their edges until LevelDB has merged them. */
   async #filesOf(key: Uint8Array): Promise<TableFile[]> {
     this.#list ??= this.#readList()
-    const list = await this.#list
+    const reading = this.#list
+    const list = await reading
+    if (this.#list === reading) this.#listed = list
+    return this.#filesIn(list, key)
+  }
+
+  /** Mostly one. Tables overlap at their edges until LevelDB has merged them. */
+  #filesIn(list: Float64Array, key: Uint8Array): TableFile[] {
     const sequence = sequenceOfKey(key)
     const files: TableFile[] = []
     for (let at = 0; at < list.length; at += FIELDS) {
       if (list[at + FIRST]! > sequence || list[at + LAST]! < sequence) continue
-      const name = `${String(list[at + NUMBER]).padStart(6, '0')}.ldb`
-      files.push({ path: join(this.#path, name), sizeBytes: list[at + SIZE]! })
+      const path = this.#path + sep + fileNameOf(list[at + NUMBER]!, 'ldb')
+      files.push({ path, sizeBytes: list[at + SIZE]! })
     }
     return files
   }
@@ -82,7 +133,7 @@ export class TableReader {
   async #readList(): Promise<Float64Array> {
     this.#listedAtMs = performance.now()
     const tables = await listTables(this.#path).catch((error) => {
-      this.#list = undefined
+      this.outdate()
       throw error
     })
     const list = new Float64Array(FIELDS * tables.size)

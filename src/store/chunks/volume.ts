@@ -4,35 +4,50 @@ import { readdir, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { DpsError, toDpsError } from '../../base/index.js'
 import {
+  type ChangedRange,
+  corruptDatabase,
   fileBytes,
+  hasReturnedTables,
   isUnreadable,
   type LevelDb,
   levelBytes,
   levelDb,
   levelError,
   levelMessage,
-  ManifestError,
+  listTables,
   type OpenTables,
   openLevel,
+  repairLevel,
 } from '../../leveldb/index.js'
+import { carvers, type Locate } from './carving.js'
 import type { PartOfChunk } from './chunk-store.js'
+import { sequenceOfKey } from './keys.js'
 import { sharedReads } from './shared-reads.js'
 import { TableReader } from './table-reader.js'
+import { VerifiedTables } from './verified-tables.js'
 
 const NAME_DIGITS = 16
 /** A volume gets this ending before its files are deleted, so that a crash leaves no damaged one. */
 const DELETED = '.deleted'
 
+interface Opened {
+  db: LevelDb
+  reads: ReturnType<typeof sharedReads>
+  /** The highest key when it was opened. Opening writes the logs as tables, so only higher keys can be in memory. */
+  lastKey: Uint8Array | undefined
+}
+
 export class Volume {
   /** Its records have this sequence or a larger one, and a smaller one than the next volume. */
   readonly first: number
   readonly path: string
-  /** Why the database as a whole can't be used. It is then left as it is, until a person has it repaired. */
+  /** Why the database as a whole can't be used: it is missing, or its repair has failed. The next start tries again. */
   damage: DpsError | undefined
   /** The size of its files while it is closed. Undefined: not measured. */
   closedBytes: number | undefined
+  readonly verified: VerifiedTables
   readonly #tables: TableReader
-  #opened: { db: LevelDb; reads: ReturnType<typeof sharedReads> } | undefined
+  #opened: Opened | undefined
   /** Reads through LevelDB, which closing waits for. */
   readonly #reading = new Set<Promise<unknown>>()
   /** Set while it is opened, closed or deleted. */
@@ -43,6 +58,7 @@ export class Volume {
   constructor(path: string, first: number, tables: OpenTables) {
     this.first = first
     this.path = path
+    this.verified = new VerifiedTables(path)
     this.#tables = new TableReader(path, tables)
   }
 
@@ -72,10 +88,21 @@ export class Volume {
     return this.#opened.db
   }
 
+  /** The highest key that it had when it was opened. Undefined if it had none, or is closed. */
+  get lastKey(): Uint8Array | undefined {
+    return this.#opened?.lastKey
+  }
+
+  /** Whether records with this sequence were written since it was opened. */
+  isWrittenSinceOpen(sequence: number): boolean {
+    const { lastKey } = this
+    return this.isOpen && (lastKey === undefined || sequence > sequenceOfKey(lastKey))
+  }
+
   /**
-   * Opening writes to the disk. Call this, {@link close} and {@link delete} one after the other.
+   * Opening writes to the disk. Call this, {@link close}, {@link repair} and {@link delete} one after the other.
    *
-   * @throws the errors of `levelError`
+   * @throws DATA_LOSS if it needs a repair, and the other errors of `levelError`
    */
   async open(options: { tableBytes: number; createIfMissing: boolean }): Promise<void> {
     if (this.isOpen) return
@@ -89,11 +116,20 @@ export class Volume {
         createIfMissing,
       })
     await this.#switch(async () => {
-      const db = await openLevel(make, this.path).catch((error) => {
-        throw this.noteFailure(error)
+      const db = await openLevel(make, this.path, {
+        beforeOpen: async (files) => {
+          if (hasReturnedTables(files))
+            throw corruptDatabase(this.path, 'it has tables that its last repair has not seen')
+          await this.verified.forOpening([...files.manifest.tables.values()])
+        },
       })
+      const tables = await listTables(this.path).catch(async (error) => {
+        await db.close()
+        throw error
+      })
+      const [lastKey] = [...tables.values()].map(({ last }) => last).sort((a, b) => b.compare(a))
       const reads = sharedReads(async (keys) => db.getMany(keys, { fillCache: false }))
-      this.#opened = { db, reads }
+      this.#opened = { db, reads, lastKey }
       this.closedBytes = undefined
     })
   }
@@ -105,6 +141,25 @@ export class Volume {
     await this.#switch(async () => {
       await this.readsSettled()
       await db.close()
+    })
+  }
+
+  /**
+   * Closes it, and saves all intact records of its corrupt files. See `repairLevel`.
+   *
+   * @returns the ranges in which records may be lost, or are back
+   */
+  async repair(locate: Locate): Promise<ChangedRange[]> {
+    await this.close()
+    const { corrupt } = this.verified
+    return this.#switch(async () => {
+      // Windows renames no file that is open.
+      await this.#tables.forget()
+      const options = { corruptTables: [...corrupt], ...carvers(this.first, locate) }
+      const changed = await repairLevel(this.path, options)
+      corrupt.clear()
+      this.closedBytes = undefined
+      return changed
     })
   }
 
@@ -125,11 +180,11 @@ export class Volume {
     await rm(`${this.path}${DELETED}`, { recursive: true, force: true }).catch(() => {})
   }
 
-  async #switch(work: () => Promise<void>): Promise<void> {
+  async #switch<T>(work: () => Promise<T>): Promise<T> {
     this.#switches++
     const done = work().finally(() => this.#tables.forget())
     this.#switching = done.catch(() => {})
-    await done.finally(() => {
+    return done.finally(() => {
       this.#switching = undefined
     })
   }
@@ -152,27 +207,37 @@ export class Volume {
     return new DpsError('UNAVAILABLE', `the disk of ${this.path} is missing`, { cause })
   }
 
-  /** @throws LevelDB's own errors while it is open, and otherwise DATA_LOSS for all that can't be read on a disk that is there */
+  /**
+   * Reads a record from the tables. LevelDB is asked only for one that is newer than the list of tables.
+   *
+   * @throws DATA_LOSS for all that can't be read on a disk that is there, and LevelDB's own errors
+   */
   async read(key: Uint8Array, sizeBytes: number): Promise<Uint8Array | undefined> {
     for (;;) {
       while (this.#switching !== undefined) await this.#switching
       if (this.#isDeleted) return undefined
-      if (this.#opened !== undefined) {
-        const reading = this.#opened.reads.add({ key, sizeBytes })
-        this.#reading.add(reading)
-        return reading.finally(() => this.#reading.delete(reading))
-      }
       // If LevelDB has replaced tables meanwhile, a failure says nothing.
       const switches = this.#switches
       try {
-        const value = await this.#tables.read(key)
-        if (value !== undefined || switches === this.#switches) return value
+        const value = await this.#tables.read(key, sizeBytes, { mayChange: this.isOpen })
+        if (value !== undefined) return value
       } catch (cause) {
         if (switches !== this.#switches) continue
-        if (cause instanceof ManifestError) throw this.noteFailure(cause)
         throw this.#unlessAway(new DpsError('DATA_LOSS', toDpsError(cause).message, { cause }))
       }
+      if (switches !== this.#switches) continue
+      if (!this.isWrittenSinceOpen(sequenceOfKey(key))) return undefined
+      const reading = this.#opened!.reads.add({ key, sizeBytes })
+      this.#reading.add(reading)
+      return reading.finally(() => this.#reading.delete(reading))
     }
+  }
+
+  /** Like {@link read}, but blocks the event loop. Undefined if that is not possible now. */
+  readSync(key: Uint8Array, sizeBytes: number): Uint8Array | undefined {
+    const found = this.#tables.readSync(key, sizeBytes)
+    if (found !== 'unlisted') return found
+    return this.isWrittenSinceOpen(sequenceOfKey(key)) ? this.db.getSync(key) : undefined
   }
 
   /** See {@link TableReader.readPart}. */
@@ -181,6 +246,11 @@ export class Volume {
     part: PartOfChunk & { valueBytes: number },
   ): Promise<Uint8Array | undefined> {
     return this.#tables.readPart(key, part, { mayChange: this.isOpen })
+  }
+
+  /** Call it after a flush, so that its records are read from their table. */
+  noteNewTables(): void {
+    this.#tables.outdate()
   }
 
   /** Call it after a compaction, so that the deleted tables free their space. */

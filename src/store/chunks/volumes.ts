@@ -2,12 +2,15 @@
  * The folder `chunks/`: LevelDB databases of bounded size, each with a range of sequences. Only the last one takes
  * appends. The others stay closed, and are read from their tables. To list or delete its records, one of them at a time
  * is opened. See docs/decisions/0125-volumes.md.
+ *
+ * A volume with a corrupt or missing file is repaired as soon as LevelDB would have to open or read that file. It takes no
+ * appends afterwards, because LevelDB would delete a missing table that returns while the volume is open.
  */
-import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
-import { DpsError, SerialQueue, syncFolder } from '../../base/index.js'
-import { type LevelDb, OpenTables, repairLevel, wholePage } from '../../leveldb/index.js'
-import { AFTER_ALL_CHUNKS, CHUNK_KEY_BYTES, type SequenceRange, sequenceKey } from './keys.js'
+import { DpsError, SerialQueue, syncFolder, toDpsError } from '../../base/index.js'
+import { type LevelDb, OpenTables, retryLostFiles, wholePage } from '../../leveldb/index.js'
+import type { Locate } from './carving.js'
+import { CHUNK_KEY_BYTES, type SequenceRange, sequenceKey, sequenceOfKey } from './keys.js'
 import { Volume } from './volume.js'
 
 /** The range of sequences of one volume. It then has about 1,400 tables. */
@@ -17,6 +20,8 @@ export const REPAIR_HINT = 'stop the node, then run: dps-node verify --repair'
 /** An earlier volume stays open this long after its last use, because opening writes to the disk. */
 const CLOSE_AFTER_MS = 2000
 const KEYS_AT_ONCE = 1000
+/** The first repair may only make MANIFEST readable, so that a second one follows for the tables. */
+const REPAIRS_MAX = 2
 const ONLY_KEYS = { values: false, fillCache: false }
 
 export interface VolumeSizes {
@@ -41,7 +46,25 @@ export interface VolumesStart {
   clearing?: SequenceRange | undefined
 }
 
+/** Sequences whose records a repair may have lost, or found again. */
+export interface RepairedRange extends SequenceRange {
+  hasReturned: boolean
+}
+
+/** What the repair of a volume needs from the index. */
+export interface RepairHooks {
+  locate: Locate
+  /** Must not wait for any use of the volumes. */
+  onRepaired(cause: DpsError, ranges: RepairedRange[]): void
+}
+
+export interface VolumesComponents extends RepairHooks {
+  /** Begins a new volume, so that the last one can be closed. */
+  endLast(): Promise<void>
+}
+
 export class Volumes {
+  readonly #components: VolumesComponents
   readonly #path: string
   readonly #layout: VolumeSizes
   readonly #tables = new OpenTables()
@@ -52,7 +75,8 @@ export class Volumes {
   #closeTimer: NodeJS.Timeout | undefined
   #isClosed = false
 
-  constructor(path: string, layout: VolumeSizes) {
+  constructor(components: VolumesComponents, path: string, layout: VolumeSizes) {
+    this.#components = components
     this.#path = path
     this.#layout = layout
   }
@@ -89,7 +113,7 @@ export class Volumes {
   }
 
   /**
-   * Opens the last volume. If it is damaged, a new one begins after all sequences that it may have.
+   * Opens the last volume. If it is corrupt, a new one begins after all sequences that it may have.
    *
    * @returns the last key, if the last volume has one
    */
@@ -107,26 +131,26 @@ export class Volumes {
       else volume.damage = new DpsError('DATA_LOSS', `${volume.path} is missing`)
     }
     const last = this.#all.at(-1)
-    const key = last && (await this.#openLast(last))
-    if (last === undefined) await this.#create(0)
-    else if (last.damage !== undefined) await this.#create(last.first + VOLUME_BYTES)
+    const isOpen = last !== undefined && (await this.#openLast(last))
+    if (!isOpen) await this.#create(last === undefined ? 0 : last.first + VOLUME_BYTES)
     for (const volume of this.#all) {
-      if (notes?.damaged.includes(volume.first)) await this.#check(volume)
+      const isSuspect = notes?.damaged.includes(volume.first) || (volume === last && !isOpen)
+      if (isSuspect) await this.#check(volume)
     }
-    return key
+    return this.last.lastKey
   }
 
-  async #openLast(volume: Volume): Promise<Uint8Array | undefined> {
-    if (volume.damage !== undefined) return undefined
+  /** @returns false if it is missing or corrupt */
+  async #openLast(volume: Volume): Promise<boolean> {
+    if (volume.damage !== undefined) return false
     try {
       await volume.open({ ...this.#layout, createIfMissing: true })
-      const range = { ...ONLY_KEYS, lt: AFTER_ALL_CHUNKS, reverse: true, limit: 1 }
-      return (await wholePage<Uint8Array, Uint8Array>(volume.db, range))[0]?.[0]
+      return true
     } catch (error) {
+      if (isCorruption(error)) return false
       const failure = volume.noteFailure(error)
       if (volume.damage === undefined) throw failure
-      await volume.close()
-      return undefined
+      return false
     }
   }
 
@@ -178,7 +202,7 @@ export class Volumes {
     // Opening it once more shortens its MANIFEST, and empties its log. It can be read without that, too.
     const seal = async () => {
       await before.close()
-      await this.#openEarlier(before)
+      await this.#prepare(before)
       await before.close()
       await before.usedBytes()
     }
@@ -186,23 +210,36 @@ export class Volumes {
   }
 
   /**
-   * Like {@link Volume.read}. What the tables of a closed volume don't give is asked of LevelDB: a repair compresses
-   * tables, and a copy that was made while the volume was written has records in a log file.
+   * Like {@link Volume.read}, but tries again after opening the volume. That repairs it, and turns a log into a table: a
+   * copy that was made while the volume was written has records in its log.
    */
   async read(volume: Volume, key: Uint8Array, sizeBytes: number): Promise<Uint8Array | undefined> {
-    if (volume.isOpen || volume.damage !== undefined) return volume.read(key, sizeBytes)
-    const direct = volume.read(key, sizeBytes)
-    const found = await direct.catch(() => undefined)
-    if (found !== undefined || volume.damage !== undefined) return direct
+    const wasOpen = volume.isOpen
+    try {
+      const value = await volume.read(key, sizeBytes)
+      if (value !== undefined || wasOpen || volume.damage !== undefined) return value
+    } catch (error) {
+      if (!isCorruption(error) || volume.damage !== undefined) throw error
+    }
+    const from = sequenceOfKey(key)
     // If a full disk keeps it from opening, nothing is known about the record.
-    return (await this.#unlessDamaged(volume, (db) => db.get(key).catch(() => undefined))) ?? direct
+    await this.#unlessDamaged(volume, async () => {}, { from, to: from + 1 })
+    return volume.read(key, sizeBytes)
   }
 
-  /** Runs `work` with the open database of a volume. Resolves with undefined if the volume was deleted. */
-  use<T>(volume: Volume, work: (db: LevelDb) => Promise<T>): Promise<T | undefined> {
+  /**
+   * Runs `work` with the open database of a volume. Resolves with undefined if the volume was deleted.
+   *
+   * @param range the sequences whose tables `work` lets LevelDB read
+   */
+  use<T>(
+    volume: Volume,
+    work: (db: LevelDb) => Promise<T>,
+    range?: SequenceRange,
+  ): Promise<T | undefined> {
     return this.#using.run(async () => {
       if (!this.#all.includes(volume)) return undefined
-      if (volume !== this.last) await this.#openEarlier(volume)
+      await this.#prepare(volume, range)
       try {
         return await work(volume.db)
       } catch (error) {
@@ -216,10 +253,38 @@ export class Volumes {
     })
   }
 
-  async #openEarlier(volume: Volume): Promise<void> {
-    if (this.#isClosed) throw closed()
-    await this.#closeEarlier(volume)
-    await volume.open({ ...this.#layout, createIfMissing: false })
+  /** Opens a volume, and verifies the tables of a range. Repairs what is corrupt. */
+  async #prepare(volume: Volume, range?: SequenceRange): Promise<void> {
+    for (let repairs = 0; ; repairs++) {
+      if (this.#isClosed) throw closed()
+      try {
+        if (volume !== this.last) {
+          await this.#closeEarlier(volume)
+          await volume.open({ ...this.#layout, createIfMissing: false })
+        }
+        if (range !== undefined) await volume.verified.forRange(range)
+        return
+      } catch (error) {
+        if (!isCorruption(error) || repairs === REPAIRS_MAX) throw volume.noteFailure(error)
+        await this.#repair(volume, error).catch((failure) => {
+          const message = `${error.message}. Its repair failed: ${toDpsError(failure).message}`
+          throw volume.noteFailure(new DpsError('DATA_LOSS', message, { cause: failure }))
+        })
+      }
+    }
+  }
+
+  async #repair(volume: Volume, cause: DpsError): Promise<void> {
+    const { endLast, locate, onRepaired } = this.#components
+    if (volume === this.last) await endLast()
+    const changed = await volume.repair(locate)
+    const end = this.#all[this.#all.indexOf(volume) + 1]!.first
+    const ranges = changed.map(({ first, last, hasReturned = false }) => ({
+      from: first === undefined ? volume.first : sequenceOfKey(first),
+      to: last === undefined ? end : sequenceOfKey(last) + 1,
+      hasReturned,
+    }))
+    onRepaired(cause, ranges)
   }
 
   async #closeEarlier(except?: Volume): Promise<void> {
@@ -251,20 +316,30 @@ export class Volumes {
       .filter((part) => part.from < part.to)
   }
 
-  /** Lists the keys of the records in a range of a volume, without markers. Ends early if the volume is damaged. */
-  async *keys(volume: Volume, { from, to }: SequenceRange): AsyncGenerator<Uint8Array[]> {
-    let start: { gte: Uint8Array } | { gt: Uint8Array } = { gte: sequenceKey(from) }
-    const next = async (db: LevelDb): Promise<Uint8Array[]> => {
-      const range = { ...ONLY_KEYS, ...start, lt: sequenceKey(to), limit: KEYS_AT_ONCE }
-      return (await wholePage<Uint8Array, Uint8Array>(db, range)).map(([key]) => key)
-    }
-    while (volume.damage === undefined) {
-      const keys = await this.#unlessDamaged(volume, next)
-      if (keys === undefined) return
-      const records = keys.filter((key) => key.length === CHUNK_KEY_BYTES)
+  /**
+   * Lists the keys of the records in a range of a volume, without markers. Ends early if the volume is damaged.
+   *
+   * @param options.trustsNewTables doesn't verify the tables that were written since the volume was opened. Nothing may be
+   * deleted because such a listing has left it out
+   */
+  async *keys(
+    volume: Volume,
+    { from, to }: SequenceRange,
+    { trustsNewTables = false } = {},
+  ): AsyncGenerator<Uint8Array[]> {
+    while (from < to && volume.damage === undefined) {
+      const isTrusted = trustsNewTables && volume.isWrittenSinceOpen(from)
+      // One table at a time, because the caller may need only the first keys. A corrupt MANIFEST shows in the next call.
+      const tableEnd = isTrusted ? to : await volume.verified.endOfTable(from).catch(() => from + 1)
+      const step = { from, to: Math.min(to, tableEnd ?? to) }
+      const range = { ...ONLY_KEYS, gte: sequenceKey(step.from), lt: sequenceKey(step.to) }
+      const list = (db: LevelDb) =>
+        wholePage<Uint8Array, Uint8Array>(db, { ...range, limit: KEYS_AT_ONCE })
+      const rows = await this.#unlessDamaged(volume, list, isTrusted ? undefined : step)
+      if (rows === undefined) return
+      const records = rows.map(([key]) => key).filter((key) => key.length === CHUNK_KEY_BYTES)
       if (records.length > 0) yield records
-      if (keys.length < KEYS_AT_ONCE) return
-      start = { gt: keys.at(-1)! }
+      from = rows.length < KEYS_AT_ONCE ? step.to : sequenceOfKey(rows.at(-1)![0]) + 1
     }
   }
 
@@ -287,35 +362,39 @@ export class Volumes {
     return true
   }
 
-  /** Opens each volume, to find those that are damaged. */
+  /** Opens each volume, and repairs the corrupt ones. Files that earlier repairs have set aside are read once more. */
   async check(): Promise<void> {
-    for (const volume of this.#all) await this.#check(volume)
+    for (const volume of this.#all) {
+      if (volume !== this.last && volume.damage === undefined) {
+        await this.#using.run(async () => {
+          await volume.close()
+          if (!(await retryLostFiles(volume.path))) return
+          await this.#repair(volume, new DpsError('DATA_LOSS', `${volume.path} was corrupt`))
+        })
+      }
+      await this.#check(volume)
+    }
   }
 
   async #check(volume: Volume): Promise<void> {
     if (volume.damage === undefined) await this.#unlessDamaged(volume, async () => {})
   }
 
-  #unlessDamaged<T>(volume: Volume, work: (db: LevelDb) => Promise<T>): Promise<T | undefined> {
-    return this.use(volume, work).catch((error) => {
+  #unlessDamaged<T>(
+    volume: Volume,
+    work: (db: LevelDb) => Promise<T>,
+    range?: SequenceRange,
+  ): Promise<T | undefined> {
+    return this.use(volume, work, range).catch((error) => {
       if (volume.damage === undefined) throw error
       return undefined
     })
   }
 
-  /** Rebuilds a damaged volume from its tables. What can't be read is moved to its folder `lost/`. A missing one is given up. */
-  repair(volume: Volume): Promise<void> {
+  /** Stops waiting for a volume whose folder is missing. */
+  giveUp(volume: Volume): Promise<void> {
     return this.#using.run(async () => {
-      await volume.close()
-      if (!existsSync(volume.path)) {
-        this.#all = this.#all.filter((each) => each !== volume)
-        return
-      }
-      await repairLevel(volume.path)
-      await volume.forgetTables()
-      volume.damage = undefined
-      volume.closedBytes = undefined
-      if (volume === this.last) await volume.open({ ...this.#layout, createIfMissing: false })
+      this.#all = this.#all.filter((each) => each !== volume)
     })
   }
 
@@ -333,6 +412,10 @@ export class Volumes {
     for (const volume of this.#all) bytes += await volume.usedBytes()
     return bytes
   }
+}
+
+function isCorruption(error: unknown): error is DpsError {
+  return error instanceof DpsError && error.code === 'DATA_LOSS'
 }
 
 function closed(): DpsError {

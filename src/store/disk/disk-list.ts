@@ -19,7 +19,15 @@ import { writeFileDurably } from './write-file.js'
 
 const MARKER = 'disk.json'
 /** The files of a disk. Everything else in its folder belongs to others. */
-const FILES = ['chunks', 'index', 'index.broken', 'index.rebuild', 'ballast', MARKER]
+const FILES = [
+  'chunks',
+  'index',
+  'index.broken',
+  'index.rebuild',
+  'index.salvaged',
+  'ballast',
+  MARKER,
+]
 /** What a newly formatted disk contains. */
 const EXPECTED = ['lost+found', ...FILES]
 

@@ -10,7 +10,7 @@ import { syncFolder } from '../../base/index.js'
  */
 export async function writeFileDurably(
   path: string,
-  content: string | AsyncIterable<Uint8Array>,
+  content: string | Uint8Array | AsyncIterable<Uint8Array>,
   aside = `${path}.${process.pid}.new`,
 ): Promise<void> {
   const file = await open(aside, 'w', 0o600)

@@ -79,8 +79,8 @@ export interface DiskInfo extends DriveState {
 interface Opened extends JoinedDisk {
   id: string
   store: LevelChunkStore
-  /** The number of its damaged volumes that were reported as a loss. */
-  lostVolumes: number
+  /** The value of `store.losses` that was last reported. */
+  reportedLosses: number
   leave(): void
 }
 
@@ -396,7 +396,7 @@ export class Disks implements Part {
   /** Gets a new element when a disk or a volume fails, so that chunks which were read before may be gone. */
   #faults(): string[] {
     const ofDisks = this.#disks.flatMap(({ opened }) => {
-      const faults = [opened?.store.problem()?.code, opened?.store.damagedVolumes().length]
+      const faults = [opened?.store.problem()?.code, opened?.store.losses]
       return faults.flatMap((fault) => (fault ? `${opened?.id} ${fault}` : []))
     })
     return [String(this.#closings), ...ofDisks]
@@ -541,7 +541,7 @@ export class Disks implements Part {
       // From now on, a disk with another id was emptied or replaced.
       listed.id ??= id
       const joined = { store, takesNew: true }
-      disk.opened = Object.assign(joined, { id, lostVolumes: 0, leave: this.chunks.add(joined) })
+      disk.opened = Object.assign(joined, { id, reportedLosses: 0, leave: this.chunks.add(joined) })
       disk.problem = undefined
     } catch (error) {
       disk.problem = toDpsError(error)
@@ -618,10 +618,11 @@ export class Disks implements Part {
     } else if (listed.isLost) {
       delete listed.isLost
     } else if (hasNewDamage(opened)) {
-      const damage = opened.store.damagedVolumes()
-      this.#components.log.error({ err: damage.at(-1) }, 'a volume is damaged')
+      const { losses } = opened.store
+      const err = opened.store.damagedVolumes().at(-1)
+      if (err !== undefined) this.#components.log.error({ err }, 'a volume is damaged')
       await this.#onLost()
-      opened.lostVolumes = damage.length
+      opened.reportedLosses = losses
       return
     } else return
     await this.#save()
@@ -652,8 +653,8 @@ function lateAnswer({ looking, stalls }: Disk) {
   return withDeadline(stalls.hangAfterMs, 'a disk', async () => looking).catch(() => undefined)
 }
 
-function hasNewDamage({ store, lostVolumes }: Opened): boolean {
-  return store.damagedVolumes().length > lostVolumes
+function hasNewDamage({ store, reportedLosses }: Opened): boolean {
+  return store.losses > reportedLosses
 }
 
 function deviceOf(path: string): Promise<number | undefined> {

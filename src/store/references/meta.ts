@@ -3,16 +3,17 @@
  * Other modules get their own sublevels from the composition root.
  */
 import { existsSync } from 'node:fs'
-import { readFile, rename } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { AbstractBatchOperation } from 'abstract-level'
-import { DpsError, memoryFor, systemTime } from '../../base/index.js'
+import { DpsError, memoryFor } from '../../base/index.js'
 import {
+  finishReplacing,
   MIRROR,
   mirroredLevel,
-  openLevel,
+  openScrubbed,
   type ReopeningLevel,
-  TableScrubber,
+  type Scrubbed,
 } from '../../leveldb/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
 import { REPAIR_HINT } from '../chunks/volumes.js'
@@ -20,8 +21,12 @@ import { writeFileDurably } from '../disk/write-file.js'
 
 /** A wrong row in these sublevels could delete a needed chunk. */
 const MIRRORED = ['refs', 'pins', 'placed', 'former', 'kept']
-/** In the directory of the database. It says what is damaged, because LevelDB may remove that file. */
-const DAMAGED_FILE = 'DAMAGED'
+/** Nothing else records which chunks these sublevels keep. The others can be rebuilt, or matter only for a while. */
+export const IRREPLACEABLE = ['pins', 'former']
+/** In the directory of the database. It says what is corrupt, because LevelDB may remove that file. */
+export const DAMAGED_FILE = 'DAMAGED'
+/** In the directory of a rebuilt database that may be missing irreplaceable rows, until a person has accepted that. */
+export const UNCONFIRMED_FILE = 'UNCONFIRMED'
 /** The ending of the directory in which a repair builds the new database. */
 export const REPAIRED = '.repaired'
 /** Of the tables, a start checks this much. */
@@ -32,13 +37,15 @@ export type MetaDb = ReopeningLevel<string, Uint8Array> & {
   /** The damage that was found, also before this start. No chunk may be freed until it is repaired. */
   damage(): DpsError | undefined
   /** Reads the tables now: all, or those with some keys. @throws DATA_LOSS, UNAVAILABLE */
-  scrub: TableScrubber['checkAll']
+  scrub: Scrubbed['scrub']
 }
 
 export interface MetaComponents {
   log?: Log
   /** Tries to free space after a write has failed. */
   makeRoom?: (neededBytes: number) => Promise<unknown>
+  /** Verifies all tables before the database is opened. @default false */
+  verifiesAll?: boolean
 }
 
 /** One write of a batch. Each sublevel encodes its own keys and values. */
@@ -63,81 +70,72 @@ export function bothCopies(meta: MetaDb, name: string) {
 }
 
 /**
- * Opens the database, and creates it if needed. Its tables are scrubbed until `db.close()`. A damaged database is never
- * recreated automatically, because it holds the pins.
+ * Opens the database, and creates it if needed. Its tables are scrubbed until `db.close()`. A node calls
+ * `openOrRepairMeta` instead.
  *
- * @throws FAILED_PRECONDITION (exit 11) when another process uses it; DATA_LOSS when it is too damaged to be opened
+ * @throws FAILED_PRECONDITION (exit 11) when another process uses it; DATA_LOSS when one of its files is corrupt
  */
 export async function openMeta(
   path: string,
-  { log = silentLog, makeRoom }: MetaComponents = {},
+  { log = silentLog, makeRoom, verifiesAll = false }: MetaComponents = {},
 ): Promise<MetaDb> {
-  // A repair was interrupted between its two renames.
-  if (!existsSync(path) && existsSync(path + REPAIRED)) await rename(path + REPAIRED, path)
+  await finishReplacing(path, path + REPAIRED)
   const mark = new DamageMark(path, log)
   await mark.load()
   const onMismatch = (sublevel: string) =>
-    mark.note(`${path} is damaged: a row of "${sublevel}" differs from its copy`)
+    mark.note(`${path} is corrupt: a row of "${sublevel}" differs from its copy`)
+  // A row and its copy are in the same log, so the next start must notice if that log has lost its end.
+  const onWritten = (sublevels: ReadonlySet<string>) =>
+    IRREPLACEABLE.some((name) => sublevels.has(name)) ? scrubbed.noteLogEnd() : undefined
   const make = () =>
     mirroredLevel<string, Uint8Array>(
       path,
       { keyEncoding: 'utf8', valueEncoding: 'view', writeBufferSize: memoryFor('referenceWrites') },
-      { sublevels: MIRRORED, onMismatch, makeRoom },
+      { sublevels: MIRRORED, onMismatch, onWritten, makeRoom },
     )
-  let wasTried = false
-  const open = () => {
-    wasTried = true
-    return openLevel(make, path, {
-      hint: `move ${path} aside and start again: chunks stay, pins must be added again`,
-    })
-  }
-  const onError = (err: unknown) => log.warn({ component: 'store', err }, 'could not check meta/')
-  const scrubber = new TableScrubber(
-    { ...systemTime, log },
-    { name: 'meta-scrub', stepBytes: SCRUB_STEP_BYTES, isReplaceable: () => true, onError },
-  )
-  const scrubbed = await scrubber
-    .openWith(path, open, ({ message }) => mark.note(message))
-    .catch(async (error) => {
-      if (wasTried || !(error instanceof DpsError) || error.code !== 'DATA_LOSS') throw error
-      mark.note(error.message)
-      // Opening removes a damaged log.
-      await mark.saved
-      return open()
-    })
+  const scrubbed: ReopeningLevel<string, Uint8Array> & Scrubbed = await openScrubbed(make, path, {
+    name: 'meta-scrub',
+    log,
+    stepBytes: SCRUB_STEP_BYTES,
+    verifiesAll,
+    onError: (err) => log.warn({ component: 'store', err }, 'could not check meta/'),
+    onDamage: ({ message }) => mark.note(message),
+  })
+  const { scrub } = scrubbed
   const db: MetaDb = Object.assign(scrubbed as ReopeningLevel<string, Uint8Array>, {
     damage: () => mark.damage,
-    scrub: (options) => mark.after(scrubber.checkAll(options)),
+    scrub: (options) => mark.after(scrub(options)),
   } satisfies Partial<MetaDb>)
-  const close = () => Promise.allSettled([scrubber.stop(), mark.saved]).then(() => {})
+  const close = () => Promise.allSettled([mark.saved]).then(() => {})
   db.attachResource({ close, [Symbol.asyncDispose]: close })
-  scrubber.start()
   return db
 }
 
 /** Remembers the first damage, also over restarts. */
 class DamageMark {
-  readonly #file: string
+  readonly #path: string
   readonly #log: Log
   damage: DpsError | undefined
   saved: Promise<void> | undefined
 
   constructor(path: string, log: Log) {
-    this.#file = join(path, DAMAGED_FILE)
+    this.#path = path
     this.#log = log
   }
 
   async load(): Promise<void> {
-    if (existsSync(this.#file)) this.#set(await readFile(this.#file, 'utf8'))
+    const file = join(this.#path, DAMAGED_FILE)
+    if (existsSync(file)) this.#set(unrepaired(await readFile(file, 'utf8')))
+    else if (existsSync(join(this.#path, UNCONFIRMED_FILE))) this.#set(unconfirmed(this.#path))
   }
 
   note(message: string): DpsError {
-    if (this.damage !== undefined) return this.damage
-    this.saved = writeFileDurably(this.#file, message)
+    if (this.saved !== undefined) return this.damage!
+    this.saved = writeFileDurably(join(this.#path, DAMAGED_FILE), message)
     this.saved.catch((err) =>
       this.#log.warn({ component: 'store', err }, 'could not note the damage'),
     )
-    return this.#set(message)
+    return this.#set(unrepaired(message))
   }
 
   /** Waits for a check. @throws the damage, also if the check didn't find it */
@@ -147,12 +145,22 @@ class DamageMark {
     })
   }
 
-  #set(message: string): DpsError {
-    const damage = new DpsError('DATA_LOSS', `${message}. No space is freed until it is repaired`, {
-      hint: REPAIR_HINT,
-    })
-    this.#log.error({ component: 'store', hint: REPAIR_HINT }, damage.message)
+  #set(damage: DpsError): DpsError {
+    this.#log.error({ component: 'store', hint: damage.hint }, damage.message)
     this.damage = damage
     return damage
   }
+}
+
+function unrepaired(message: string): DpsError {
+  return new DpsError('DATA_LOSS', `${message}. No space is freed until it is repaired`, {
+    hint: REPAIR_HINT,
+  })
+}
+
+function unconfirmed(path: string): DpsError {
+  const message = `${path} was corrupt and has been rebuilt. The drive is not affected, but pins of published files may be missing, so no space is freed for now`
+  return new DpsError('DATA_LOSS', message, {
+    hint: `add any missing pins again. Then ${REPAIR_HINT}`,
+  })
 }

@@ -1,11 +1,35 @@
-/** Replaces a damaged `meta/`, and saves what keeps chunks: pins, the contents of this and of former clusters, and leases. */
+/**
+ * Replaces a corrupt `meta/`, and saves what keeps chunks: pins, the contents of this and of former clusters, and leases. The
+ * node computes everything else again. If pins may be lost, no chunk is freed until a person has accepted that.
+ */
+import { existsSync } from 'node:fs'
 import { rename, rm } from 'node:fs/promises'
-import { dirname } from 'node:path'
-import { batches, syncFolder, systemClock } from '../../base/index.js'
+import { join } from 'node:path'
+import { batches, systemClock, toDpsError } from '../../base/index.js'
 import { cidOfBytes, parseCid } from '../../content/index.js'
-import { isUnreadable, levelCode } from '../../leveldb/index.js'
-import type { Log } from '../../observability/index.js'
-import { bothCopies, bytesTable, type MetaDb, openMeta, REPAIRED, textTable } from './meta.js'
+import {
+  type Losses,
+  levelBytes,
+  MIRROR,
+  notedLogEnd,
+  replaceLevel,
+  salvageLevel,
+  scanLevel,
+} from '../../leveldb/index.js'
+import { silentLog } from '../../observability/index.js'
+import { writeFileDurably } from '../disk/write-file.js'
+import {
+  bothCopies,
+  bytesTable,
+  DAMAGED_FILE,
+  IRREPLACEABLE,
+  type MetaComponents,
+  type MetaDb,
+  openMeta,
+  REPAIRED,
+  textTable,
+  UNCONFIRMED_FILE,
+} from './meta.js'
 import { PLACED_BY, RECOUNT } from './references.js'
 import { type PinRow, Roots, rowOf } from './roots.js'
 
@@ -16,50 +40,106 @@ export type SavedRows = Record<string, (value: Uint8Array, key: string) => Uint8
 
 const LEASES: SavedRows = { leases: (value) => value, 'lease-digests': (value) => value }
 
+export interface MetaRepairOptions extends Omit<MetaComponents, 'verifiesAll'> {
+  /** Further rows that a repair saves, as far as they can be read. */
+  saved?: SavedRows
+  /** True if a person has asked for a repair. All tables are then verified, and the loss of pins is accepted. @default false */
+  isAsked?: boolean
+}
+
 /**
- * Checks all files of the closed database. If it is damaged or has a bad sector, it is kept as `<path>.damaged`. A root that is in only
- * one of its two rows is saved too.
+ * Opens the database like {@link openMeta}. A corrupt one is rebuilt first, and kept as `<path>.damaged`.
  *
- * @param others further rows that are saved, as far as they can be read
- * @throws the errors of {@link openMeta}
+ * @throws FAILED_PRECONDITION (exit 11) when another process uses it, RESOURCE_EXHAUSTED if there is no space to rebuild it
  */
-export async function repairMeta(path: string, log: Log, others: SavedRows = {}): Promise<void> {
-  const [repaired, aside] = [path + REPAIRED, `${path}.damaged`]
-  const old = await openMeta(path)
+export async function openOrRepairMeta(
+  path: string,
+  { saved = {}, isAsked = false, ...components }: MetaRepairOptions = {},
+): Promise<MetaDb> {
+  const { log = silentLog, makeRoom } = components
+  if (isAsked) await rm(join(path, UNCONFIRMED_FILE), { force: true })
+  const isMarked = existsSync(join(path, DAMAGED_FILE))
+  let cause: unknown
   try {
-    const failure = await old.scrub().catch((error) => error)
-    if (failure === undefined) return
-    if (old.damage() === undefined && failure.cause?.code !== 'EIO') throw failure
+    if (!isMarked) return await openMeta(path, { ...components, verifiesAll: isAsked })
+  } catch (error) {
+    if (toDpsError(error).code !== 'DATA_LOSS') throw error
+    cause = error
+  }
+  try {
+    // The salvaged rows, and the new database.
+    await makeRoom?.(2 * (await levelBytes(undefined, path)))
+    const mayLackPins = await rebuild(path, { saved, isMarked, isAsked })
+    const pins = mayLackPins ? '. Pins may be missing; see: dps-node pin ls' : ''
+    log.warn({ component: 'store', err: cause }, `rebuilt the corrupt database ${path}${pins}`)
+  } catch (error) {
+    // On a full disk, a database that can still be opened is better than none. It keeps its mark.
+    if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED' || !isMarked || isAsked) throw error
+  }
+  return openMeta(path, components)
+}
+
+/** @returns whether irreplaceable rows may be lost */
+async function rebuild(
+  path: string,
+  { saved, isMarked, isAsked }: { saved: SavedRows; isMarked: boolean; isAsked: boolean },
+): Promise<boolean> {
+  const [salvaged, repaired] = [`${path}.salvaged`, path + REPAIRED]
+  const logEnd = await notedLogEnd(path)
+  const syncedTo = logEnd === 'none' ? undefined : logEnd
+  // Without a fault in the files, LevelDB has merged the corrupt table, and nobody knows which rows it has dropped.
+  const isExplained = (await scanLevel(path, { readsTables: true, syncedTo })).faults.length > 0
+  try {
+    const losses = await salvageLevel(path, salvaged, { syncedTo })
+    const mayLackPins =
+      !isExplained ||
+      existsSync(join(path, UNCONFIRMED_FILE)) ||
+      losses.logs.some((number) => logEnd !== 'none' && number <= (logEnd?.number ?? number)) ||
+      IRREPLACEABLE.some(
+        (name) => touches(losses, `!${name}!`) && touches(losses, `!${MIRROR}!!${name}!`),
+      )
+    const isLossless = isExplained && !isMarked && losses.logs.length + losses.ranges.length === 0
     await rm(repaired, { recursive: true, force: true })
-    const meta = await openMeta(repaired)
-    try {
-      await copyPins(old, meta)
-      await copyHeld(old, meta)
-      await copyRows(old, meta, { ...LEASES, ...others })
-    } finally {
-      await meta.close()
-    }
+    await (isLossless ? rename(salvaged, repaired) : copyRoots(salvaged, repaired, saved))
+    if (mayLackPins && !isAsked) await writeFileDurably(join(repaired, UNCONFIRMED_FILE), '')
+    await replaceLevel(path, repaired, `${path}.damaged`)
+    return mayLackPins
   } catch (error) {
     // The disk may be full.
-    await rm(repaired, { recursive: true, force: true }).catch(() => {})
+    if (existsSync(path)) await rm(repaired, { recursive: true, force: true }).catch(() => {})
     throw error
   } finally {
-    await old.close()
+    await rm(salvaged, { recursive: true, force: true })
   }
-  await rm(aside, { recursive: true, force: true })
-  await rename(path, aside)
-  await rename(repaired, path)
-  await syncFolder(dirname(path))
-  log.warn(
-    { component: 'store', aside },
-    'replaced the damaged meta/. Pins may be missing; add them again before the node runs. See: dps-node pin ls',
-  )
+}
+
+/** Whether keys with this prefix may be among the lost ones. */
+function touches({ ranges }: Losses, prefix: string): boolean {
+  const [gte, lt] = [Buffer.from(prefix), Buffer.from(`${prefix.slice(0, -1)}"`)]
+  return ranges.some(({ first, last }) => first.compare(lt) < 0 && last.compare(gte) >= 0)
+}
+
+/** A root that is in only one of its two rows is saved too. */
+async function copyRoots(fromPath: string, toPath: string, others: SavedRows): Promise<void> {
+  const from = await openMeta(fromPath)
+  try {
+    const to = await openMeta(toPath)
+    try {
+      await copyPins(from, to)
+      await copyHeld(from, to)
+      await copyRows(from, to, { ...LEASES, ...others })
+    } finally {
+      await to.close()
+    }
+  } finally {
+    await from.close()
+  }
 }
 
 async function copyRows(from: MetaDb, to: MetaDb, saved: SavedRows): Promise<void> {
   for (const [name, newValue] of Object.entries(saved)) {
     const sublevel = bytesTable(to, name)
-    for await (const page of batches(readable(bytesTable(from, name)), COPIED_TOGETHER)) {
+    for await (const page of batches(bytesTable(from, name).iterator(), COPIED_TOGETHER)) {
       const batch = to.batch()
       for (const [key, old] of page) {
         const value = newValue(old, textOf(key))
@@ -67,20 +147,6 @@ async function copyRows(from: MetaDb, to: MetaDb, saved: SavedRows): Promise<voi
       }
       await batch.write({ sync: true })
     }
-  }
-}
-
-/** Lists the rows that can be read. LevelDB skips the others, and says so at the end of the range. */
-async function* readable(table: ReturnType<typeof bytesTable>) {
-  const iterator = table.iterator()
-  try {
-    // One by one, because the page that has the error is lost.
-    for (let rows = await iterator.nextv(1); rows.length > 0; rows = await iterator.nextv(1))
-      yield* rows
-  } catch (error) {
-    if (levelCode(error) !== 'LEVEL_CORRUPTION' && !isUnreadable(error)) throw error
-  } finally {
-    await iterator.close()
   }
 }
 
@@ -110,11 +176,11 @@ async function copyPins(from: MetaDb, to: MetaDb): Promise<void> {
 async function copyHeld(from: MetaDb, to: MetaDb): Promise<void> {
   const { former } = new Roots(to, systemClock)
   let placedBy = ''
-  for await (const [key, value] of readable(bytesTable(from, 'refs-flags')))
+  for await (const [key, value] of bytesTable(from, 'refs-flags').iterator())
     if (textOf(key) === PLACED_BY) placedBy = textOf(value)
   for (const name of ['placed', 'former']) {
     for (const table of bothCopies(from, name)) {
-      for await (const page of batches(readable(table), COPIED_TOGETHER)) {
+      for await (const page of batches(table.iterator(), COPIED_TOGETHER)) {
         const batch = to.batch()
         for (const [key, value] of page) {
           const cid = attempt(() => cidOfBytes(key))
@@ -131,7 +197,7 @@ async function copyHeld(from: MetaDb, to: MetaDb): Promise<void> {
 async function readBoth(meta: MetaDb, name: string): Promise<Map<string, string[]>> {
   const rows = new Map<string, string[]>()
   for (const table of bothCopies(meta, name)) {
-    for await (const [bytes, value] of readable(table)) {
+    for await (const [bytes, value] of table.iterator()) {
       const key = textOf(bytes)
       rows.set(key, [...(rows.get(key) ?? []), textOf(value)])
     }
