@@ -56,9 +56,12 @@ export {
   type SnapshotMeta,
 } from './core/types.js'
 export { LevelLogStore } from './log/level-log-store.js'
+export { decodeLogSegment, encodeLogSegment } from './log/log-codec.js'
 export type { LogBatch, LogContents, LogStore } from './log/log-store.js'
 export { RaftRunner } from './runner/runner.js'
+export { MismatchError } from './runner/start.js'
 export type {
+  LogArchive,
   ProposeResult,
   RunnerInit,
   RunnerStatus,

@@ -350,6 +350,12 @@ export class Raft {
     return { index: log.applied, term, configuration: tracker.configuration }
   }
 
+  /** The entries that are still in the log and have been applied. */
+  appliedEntries(): Entry[] {
+    const { log } = this.#state
+    return log.slice(log.first, Number.POSITIVE_INFINITY, log.applied)
+  }
+
   /**
    * The lowest index after which the entries are at most `bytes` in size. Shows how far to compact.
    */

@@ -2,15 +2,17 @@
  * The LevelDB database that holds the log. It is read completely when it is opened, and then mostly
  * written.
  */
-import { mkdir, rename, rm } from 'node:fs/promises'
+import { mkdir } from 'node:fs/promises'
 import { type AbortOptions, DpsError, memoryFor } from '../../base/index.js'
 import {
-  damagedLevelFiles,
+  finishReplacing,
   isUnreadable,
   type LevelDb,
   levelDb,
   levelError,
   openLevel,
+  replaceLevel,
+  salvageLevel,
   writeBatch,
 } from '../../leveldb/index.js'
 import {
@@ -51,9 +53,8 @@ export class LogDatabase {
   /**
    * Opens the database and reads every record.
    *
-   * @param replaceable whether an unreadable database may be moved away and replaced by a new one
-   * @param reportDamage records that there is damage. It is called before LevelDB opens and repairs its
-   * files: if this start were interrupted right after that, no trace of the damage would be left
+   * @param replaceable whether a corrupt database may be replaced by a copy of its readable records
+   * @param reportDamage records that there is damage. It is called before the database is replaced: if this start were interrupted right after that, no trace of the damage would be left
    * @throws FAILED_PRECONDITION when another process uses the database or a newer version wrote it;
    * DATA_LOSS; RESOURCE_EXHAUSTED
    */
@@ -62,21 +63,19 @@ export class LogDatabase {
     reportDamage: () => Promise<void>,
     options: AbortOptions = {},
   ): Promise<FoundOnDisk> {
-    await mkdir(this.#path, { recursive: true })
-    // Check before LevelDB opens the files, because it repairs them and removes the evidence.
-    const { logs, tables } = await damagedLevelFiles(this.#path)
-    const damage = [...logs, ...tables].map((where) => `data in the damaged file ${where}`)
-    if (damage.length > 0) await reportDamage()
+    const [path, salvaged] = [this.#path, `${this.#path}.salvaged`]
+    await finishReplacing(path, salvaged)
+    await mkdir(path, { recursive: true })
     try {
-      if (tables.length > 0) throw new DpsError('DATA_LOSS', `${this.#path} has damaged tables`)
-      return await this.#openAndRead(damage, options)
+      return await this.#openAndRead([], options)
     } catch (error) {
-      const known = unreadableAsDamage(levelError(error, this.#path))
+      const known = unreadableAsDamage(levelError(error, path))
       await this.close()
       if (known.code !== 'DATA_LOSS' || !replaceable) throw known
-      options.signal?.throwIfAborted()
-      await this.#putAside()
-      return this.#openAndRead([...damage, known.message], options)
+      await reportDamage()
+      await salvageLevel(path, salvaged)
+      await replaceLevel(path, salvaged, `${path}.damaged`)
+      return this.#openAndRead([`data, because ${known.message}`], options)
     }
   }
 
@@ -90,6 +89,7 @@ export class LogDatabase {
           cacheSize: 256 * 1024,
         }),
       this.#path,
+      { readsTables: true },
     )
     const found: FoundOnDisk = {
       packs: [],
@@ -110,14 +110,6 @@ export class LogDatabase {
       await iterator.close()
     }
     return found
-  }
-
-  /** Keeps the damaged database under another name, so that a person can examine it. */
-  async #putAside(): Promise<void> {
-    const aside = `${this.#path}.damaged`
-    await rm(aside, { recursive: true, force: true })
-    await rename(this.#path, aside)
-    await mkdir(this.#path, { recursive: true })
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {

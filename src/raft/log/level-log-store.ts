@@ -31,10 +31,10 @@ import {
   type SnapshotRecord,
   type StoredHardState,
 } from './log-codec.js'
-import type { LogBatch, LogContents, LogStore } from './log-store.js'
+import type { LogBatch, LogContents, LogRemains, LogStore } from './log-store.js'
 import { PackTable, packsOf } from './packs.js'
 import { PromisesFile } from './promises-file.js'
-import { type Trusted, trustedOf } from './recovery.js'
+import { type Trusted, tailOf, trustedOf } from './recovery.js'
 
 /**
  * Bytes that may be written to the log before the promises file is updated. It is less than the size
@@ -56,7 +56,7 @@ export interface LevelLogStoreComponents {
 export interface LevelLogStoreInit {
   /**
    * The directory `raft/log/`, created if it doesn't exist. Beside it are `log.promises` and, after
-   * damage, `log.damaged`: a database that could not be read.
+   * corruption, `log.damaged`: the database as it was found.
    */
   path: string
 }
@@ -89,13 +89,15 @@ export class LevelLogStore implements LogStore {
    * no longer part of the log.
    */
   #kept: Position = NO_POSITION
-  /** Bytes written to the log since `#kept` was updated. */
+  /** Bytes written to the log since the promises file was synced. */
   #unpromisedBytes = 0
   /** First indexes of records that are no longer part of the log but not yet deleted; ascending. */
   #garbage: number[] = []
   readonly #deleting = new SerialQueue()
   /** Bytes that were deleted since the last compaction. */
   readonly #deleted = { bytes: 0 }
+
+  remains: LogRemains | undefined
 
   constructor({ log }: LevelLogStoreComponents, { path }: LevelLogStoreInit) {
     this.#path = path
@@ -110,11 +112,16 @@ export class LevelLogStore implements LogStore {
       await mkdir(dirname(this.#path), { recursive: true })
       const promises = await this.#promisesFile.open()
       const reportDamage = async () => {
-        if (promises !== undefined) await this.#promisesFile.write({ ...promises, damaged: true })
+        if (promises !== undefined)
+          await this.#promisesFile.write({ ...promises, isClosed: false, damaged: true })
       }
       const found = await this.#database.open(promises !== undefined, reportDamage, options)
       const trusted = trustedOf({ ...found, promises }, boot) ?? emptyLog(boot)
       const { hardState, snapshot, packs, entries } = trusted
+      if (trusted.losses.length > 0) {
+        const closedAt = promises?.isClosed ? promises.kept : undefined
+        this.remains = { tail: tailOf(found.packs), closedAt }
+      }
       this.#hardState = hardState
       this.#snapshot = snapshot
       for (const { first, bytes } of packs) this.#packs.push(first, bytes)
@@ -190,6 +197,7 @@ export class LevelLogStore implements LogStore {
     this.#hardState = after
     const due = votes || snapshot !== undefined || this.#unpromisedBytes >= UNPROMISED_BYTES_MAX
     if (due) await this.#updatePromises(this.#last)
+    else if (entries.length > 0) this.#noteEnd()
     if (snapshot !== undefined) this.#deleteGarbage()
   }
 
@@ -322,6 +330,8 @@ export class LevelLogStore implements LogStore {
       // entry.
       const outdated = wasOpen && this.#failure === undefined && this.#unpromisedBytes > 0
       if (outdated) await this.#updatePromises(this.#last)
+      if (wasOpen && this.#failure === undefined)
+        this.#noteEnd({ isClosed: !this.#hardState.damaged })
     } finally {
       await this.#promisesFile.close()
     }
@@ -334,6 +344,12 @@ export class LevelLogStore implements LogStore {
     await this.#promisesFile.write({ term, vote, kept, generation })
     this.#kept = kept
     this.#unpromisedBytes = 0
+  }
+
+  /** Lets the next start tell a truncated log from one that a crash has interrupted. */
+  #noteEnd(options?: { isClosed: boolean }): void {
+    this.#kept = this.#last
+    this.#promisesFile.noteEnd(this.#last, options)
   }
 
   #enqueue<T>(work: () => Promise<T>): Promise<T> {

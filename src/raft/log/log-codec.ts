@@ -96,6 +96,16 @@ export function decodePack(key: Uint8Array, value: Uint8Array): Pack {
   })
 }
 
+/** Encodes consecutive entries for a file outside of the log. It is one record of entries, so it ends with a checksum. */
+export function encodeLogSegment(entries: readonly Entry[]): Uint8Array {
+  return encodePack(packKey(entries[0]!.index), { prevTerm: 0, commit: 0, entries: [...entries] })
+}
+
+/** @param first the index of its first entry, which the checksum covers @throws as `decodePack` */
+export function decodeLogSegment(first: number, bytes: Uint8Array): Entry[] {
+  return decodePack(packKey(first), bytes).entries
+}
+
 export function encodeHardState({ term, vote, commit, damaged }: StoredHardState): Uint8Array {
   const id = Buffer.from(vote ?? '')
   const value = Buffer.allocUnsafe(18 + id.length + CRC_BYTES)
@@ -176,7 +186,7 @@ function parsed<T>(parse: () => T): T {
 }
 
 function damaged(why: string): DpsError {
-  return new DpsError('DATA_LOSS', `a record of the Raft log is damaged: ${why}`)
+  return new DpsError('DATA_LOSS', `a record of the Raft log is corrupt: ${why}`)
 }
 
 function newer(what: string): DpsError {

@@ -24,6 +24,14 @@ export interface LogContents {
   damaged: boolean
 }
 
+/** What is known about a damaged log besides its contents. Together with the state, it may show that nothing is lost. */
+export interface LogRemains {
+  /** The newest intact entries, contiguous. There may be a gap between them and the contents. */
+  tail: Entry[]
+  /** The last entry of the log, if it was closed normally and has not been written since. */
+  closedAt: { index: number; term: number } | undefined
+}
+
 export interface LogBatch {
   /** Without it, the stored hard state stays. Its term never decreases. */
   hardState?: HardState
@@ -60,6 +68,8 @@ export interface LogStore {
    * must not return under the same id: the node has to join again, with a new incarnation
    */
   open(boot: Configuration, options?: AbortOptions): Promise<LogContents>
+  /** Set if `open` has just found damage. Later starts only know that the log is `damaged`. */
+  readonly remains?: LogRemains | undefined
   /**
    * Writes one batch, completely or not at all. With `sync`, it is durable when the promise
    * resolves. Call it again only after that.

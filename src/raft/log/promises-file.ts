@@ -16,7 +16,7 @@
  * | 0 | 4 | `DPSP` |
  * | 4 | 1 | version: 1 |
  * | 5 | 1 | length of the vote, 0 for none |
- * | 6 | 1 | flags (1: damaged) |
+ * | 6 | 1 | flags (1: damaged, 2: the log was closed) |
  * | 7 | 1 | 0 |
  * | 8 | 8 | sequence: the slot with the higher one is valid |
  * | 16 | 8 | term |
@@ -24,6 +24,9 @@
  * | 40 | 8 | generation of the state machine's data |
  * | 48 | | vote |
  * | 508 | 4 | CRC-32C of the bytes before it |
+ *
+ * A third slot, at 8192, names the last entry of the log. It is written after each batch, but not synced, so after a power
+ * cut it may be outdated. It counts only while its sequence is that of the valid slot. Version 0.2.0 ignores it.
  */
 import { type FileHandle, open } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -34,13 +37,15 @@ import { nodeIdFrom, readUint64, writeUint64 } from './entry-codec.js'
 const SLOT_BYTES = 512
 /** Distance between the slots, so that no disk sector contains both. */
 const SLOT_PITCH_BYTES = 4096
-const FILE_BYTES = SLOT_PITCH_BYTES + SLOT_BYTES
+const AT_END_SLOT = 2 * SLOT_PITCH_BYTES
+const FILE_BYTES = AT_END_SLOT + SLOT_BYTES
 const AT_VOTE = 48
 const AT_CRC = SLOT_BYTES - 4
 const MAGIC = 0x44505350
 const VERSION = 1
 const VOTE_BYTES_MAX = 255
 const FLAG_DAMAGED = 1
+const FLAG_CLOSED = 2
 
 export interface Promises {
   term: number
@@ -50,12 +55,17 @@ export interface Promises {
   generation: number
   /** True when the database was found damaged, but may not have recorded that itself yet. */
   damaged?: boolean
+  /** True if the log was closed normally, and `kept` is its last entry. */
+  isClosed?: boolean
 }
 
 export class PromisesFile {
   readonly #path: string
   #file: FileHandle | undefined
   #sequence = 0
+  /** The content of the third slot that is not written yet. */
+  #nextEnd: Buffer | undefined
+  #writingEnd: Promise<void> | undefined
 
   constructor(path: string) {
     this.#path = path
@@ -83,7 +93,10 @@ export class PromisesFile {
       this.#sequence = slot.sequence
       newest = slot.promises
     }
-    return newest
+    const end = decodePromises(bytes.subarray(AT_END_SLOT))
+    if (newest === undefined || end?.sequence !== this.#sequence) return newest
+    const { kept, isClosed } = end.promises
+    return { ...newest, kept, ...(isClosed && { isClosed }) }
   }
 
   /** Resolves when the contents are durable. Call it again only after that. */
@@ -99,7 +112,23 @@ export class PromisesFile {
     await this.#file.datasync()
   }
 
+  /** Records the last durable entry without waiting for the disk. The next {@link write} replaces it. Failures are ignored. */
+  noteEnd(kept: Promises['kept'], { isClosed = false } = {}): void {
+    const promises = { term: 0, vote: undefined, generation: 0, kept, isClosed }
+    this.#nextEnd = encodePromises(this.#sequence, promises)
+    this.#writingEnd ??= this.#writeEnd()
+  }
+
+  async #writeEnd(): Promise<void> {
+    for (let slot = this.#nextEnd; slot !== undefined; slot = this.#nextEnd) {
+      this.#nextEnd = undefined
+      await this.#file?.write(slot, 0, SLOT_BYTES, AT_END_SLOT).catch(() => {})
+    }
+    this.#writingEnd = undefined
+  }
+
   async close(): Promise<void> {
+    await this.#writingEnd
     const file = this.#file
     this.#file = undefined
     await file?.close()
@@ -121,7 +150,7 @@ export class PromisesFile {
 }
 
 export function encodePromises(sequence: number, promises: Promises): Buffer {
-  const { term, vote, kept, generation, damaged } = promises
+  const { term, vote, kept, generation, damaged, isClosed } = promises
   const slot = Buffer.alloc(SLOT_BYTES)
   const id = Buffer.from(vote ?? '')
   if (id.length > VOTE_BYTES_MAX) {
@@ -130,7 +159,7 @@ export function encodePromises(sequence: number, promises: Promises): Buffer {
   slot.writeUInt32BE(MAGIC)
   slot[4] = VERSION
   slot[5] = id.length
-  slot[6] = damaged ? FLAG_DAMAGED : 0
+  slot[6] = damaged ? FLAG_DAMAGED : isClosed ? FLAG_CLOSED : 0
   writeUint64(slot, sequence, 8)
   writeUint64(slot, term, 16)
   writeUint64(slot, kept.index, 24)
@@ -167,6 +196,7 @@ export function decodePromises(slot: Buffer): { sequence: number; promises: Prom
         kept: { index: readUint64(slot, 24), term: readUint64(slot, 32) },
         generation: readUint64(slot, 40),
         ...(slot[6] === FLAG_DAMAGED && { damaged: true }),
+        ...(slot[6] === FLAG_CLOSED && { isClosed: true }),
       },
     }
   } catch {

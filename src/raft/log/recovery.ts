@@ -146,6 +146,18 @@ function trustedRun(
   return []
 }
 
+/** The entries of the newest unbroken chain of intact records, whether or not it reaches back to the snapshot. */
+export function tailOf(packs: readonly FoundPack[]): Entry[] {
+  const run: Pack[] = []
+  for (const { first, pack } of packs) {
+    if (pack === undefined) continue
+    const last = run.at(-1)?.entries.at(-1)
+    if (first !== (last?.index ?? 0) + 1 || pack.prevTerm !== last?.term) run.length = 0
+    run.push(pack)
+  }
+  return run.flatMap(({ entries }) => entries)
+}
+
 /** Term at an index inside an unbroken chain of records, or directly before it. */
 function termAt(run: readonly FoundPack[], index: number): number | undefined {
   const [start] = run
@@ -167,7 +179,7 @@ function checkKept(
 }
 
 function lost(why: string): DpsError {
-  return new DpsError('DATA_LOSS', `the record of this node's votes is damaged: ${why}`, {
+  return new DpsError('DATA_LOSS', `the record of this node's votes is corrupt: ${why}`, {
     hint: 'remove this node from the cluster and let it join again',
   })
 }

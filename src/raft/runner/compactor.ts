@@ -2,11 +2,15 @@ import type { Raft } from '../core/raft.js'
 import type { SnapshotMeta } from '../core/types.js'
 import type { StateMachine } from '../state-machine.js'
 import type { SnapshotSender } from './snapshots.js'
+import type { LogArchive } from './types.js'
 
 export interface CompactorComponents {
   raft: Raft
   machine: Pick<StateMachine, 'durableIndex'>
   sender: Pick<SnapshotSender, 'limitCompaction'>
+  archive?: Pick<LogArchive, 'keep'> | undefined
+  /** Makes the runner call {@link Compactor.due} again. */
+  wake(): void
 }
 
 export interface CompactorInit {
@@ -21,14 +25,16 @@ export interface Compaction {
 }
 
 /**
- * Decides how much of the log to keep. The state machine's own data serves as the snapshot, so no
- * snapshot is written: the log may drop every entry whose effect is durable in that data.
+ * Decides how much of the log to keep. The state machine's own data serves as Raft's snapshot. The log may drop an entry once
+ * its effect is durable in that data, and the archive has the entry itself.
  */
 export class Compactor {
   readonly #components: CompactorComponents
   readonly #init: CompactorInit
   /** Set while a compaction waits for the state machine to become durable up to there. */
   #planned: SnapshotMeta | undefined
+  /** Whether the archive has the entries of the planned compaction. */
+  #archiving: 'running' | 'done' | 'failed' = 'done'
   /**
    * Log size at which to check again, so that a log that can't shrink isn't checked all the time.
    */
@@ -48,9 +54,10 @@ export class Compactor {
     if (this.#planned === undefined) {
       if (raft.logBytes < this.#nextBytes || raft.installing !== undefined) return undefined
       this.#planned = raft.snapshotMeta()
+      this.#archive()
     }
     const meta = this.#planned
-    if (machine.durableIndex < meta.index) return undefined
+    if (machine.durableIndex < meta.index || this.#archiving === 'running') return undefined
     this.#planned = undefined
     const through = this.#through(meta)
     const gains = through >= raft.firstIndex
@@ -60,12 +67,23 @@ export class Compactor {
     return gains ? { meta, through } : undefined
   }
 
+  #archive(): void {
+    const { raft, archive, wake } = this.#components
+    if (archive === undefined) return
+    const end = (outcome: 'done' | 'failed') => () => {
+      this.#archiving = outcome
+      wake()
+    }
+    this.#archiving = 'running'
+    archive.keep(raft.appliedEntries()).then(end('done'), end('failed'))
+  }
+
   #through(meta: SnapshotMeta): number {
     const { raft, sender } = this.#components
     const { keepLogBytes, holdLogBytesMax } = this.#init
     const through = Math.min(meta.index, raft.indexBefore(keepLogBytes))
-    return raft.logBytes < holdLogBytesMax
-      ? sender.limitCompaction(through, raft.status())
-      : through
+    // The log is in memory, so it can't wait for ever for a member or for the archive.
+    if (raft.logBytes >= holdLogBytesMax) return through
+    return this.#archiving === 'failed' ? 0 : sender.limitCompaction(through, raft.status())
   }
 }

@@ -46,7 +46,7 @@ export function partsOf(
   init: RunnerInit,
   { nonce, report, tick, ...handlers }: PartsInit,
 ): Parts {
-  const { log, machine, transport, clock, timers, random, logger, metrics } = components
+  const { log, machine, archive, transport, clock, timers, random, logger, metrics } = components
   const reads = new ReadBarriers({
     nonce,
     // Only the first request to a leader can be lost for good: the leader repeats its own rounds
@@ -66,7 +66,7 @@ export function partsOf(
   )
   const receiver = new SnapshotReceiver({ machine, raft }, () => driver.wake())
   const compactor = new Compactor(
-    { raft, machine, sender },
+    { raft, machine, sender, archive, wake: () => driver.wake() },
     {
       keepLogBytes: init.keepLogBytes ?? KEEP_LOG_BYTES,
       holdLogBytesMax: init.holdLogBytesMax ?? HOLD_LOG_BYTES_MAX,

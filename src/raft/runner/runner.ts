@@ -98,7 +98,8 @@ export class RaftRunner implements Part {
       await machine.open(contents.generation)
       const nonce = this.#nonce()
       const start = await raftStart({ log, machine }, contents, nonce)
-      const { random } = this.#components
+      const { random, archive } = this.#components
+      await archive?.open(start)
       const announce = { announceTicks: ANNOUNCE_TICKS, announceBytes: ANNOUNCE_BYTES }
       this.#parts = this.#build(new Raft({ ...announce, ...this.#init, random, start }), nonce)
       this.#state = 'running'

@@ -1,12 +1,25 @@
 import { DpsError } from '../../base/index.js'
 import type { RaftStart } from '../core/settings.js'
 import type { Entry, SnapshotMeta } from '../core/types.js'
-import type { LogContents, LogStore } from '../log/log-store.js'
+import type { LogContents, LogRemains, LogStore } from '../log/log-store.js'
 import type { StateMachine } from '../state-machine.js'
 
 export interface StartComponents {
-  log: Pick<LogStore, 'save'>
+  log: Pick<LogStore, 'save' | 'remains'>
   machine: Pick<StateMachine, 'appliedIndex' | 'snapshot'>
+}
+
+/** The log and the state contradict each other, which no crash can cause: one of them has lost data. */
+export class MismatchError extends DpsError {
+  /** The one that is missing entries which the other one knows of. */
+  readonly behind: 'log' | 'state'
+
+  constructor(behind: 'log' | 'state', what: string) {
+    super('DATA_LOSS', `raft: ${what}`, {
+      hint: 'remove this node from the cluster and let it join again',
+    })
+    this.behind = behind
+  }
 }
 
 /**
@@ -14,7 +27,7 @@ export interface StartComponents {
  * damaged log, the log store records that first.
  *
  * @param nonce unique to this start; identifies the healing
- * @throws DATA_LOSS when log and state contradict each other, which no crash can cause
+ * @throws MismatchError
  */
 export async function raftStart(
   { log, machine }: StartComponents,
@@ -27,9 +40,34 @@ export async function raftStart(
   const start = damagedStartOf(contents, state, nonce)
   if (start.snapshot !== contents.snapshot) {
     const { generation } = contents
-    await log.save({ entries: [], snapshot: { meta: state, generation }, sync: true })
+    const entries = entriesAfter(state, log.remains?.tail ?? [])
+    await log.save({ entries, snapshot: { meta: state, generation }, sync: true })
+    start.entries = entries
   }
-  return start
+  if (!isComplete(start, state, log.remains)) return start
+  const { healing: _, ...complete } = start
+  await log.save({ hardState: start.hardState, entries: [], healed: true, sync: true })
+  return complete
+}
+
+/** The entries of a damaged log that continue the state. The gap before them doesn't matter, because they were applied. */
+function entriesAfter({ index, term }: SnapshotMeta, tail: readonly Entry[]): Entry[] {
+  const at = index - (tail[0]?.index ?? 0)
+  return tail[at]?.term === term ? tail.slice(at + 1) : []
+}
+
+/**
+ * Whether a node without other members has provably lost nothing: it still has the entry with which its log was closed. A
+ * member of a larger cluster lets its leader confirm that, and so needs no such proof.
+ */
+function isComplete(
+  { snapshot, entries }: RaftStart,
+  { configuration }: SnapshotMeta,
+  remains: LogRemains | undefined,
+): boolean {
+  const isAlone = configuration.voters.length + configuration.learners.length === 1
+  const { index, term } = entries.at(-1) ?? snapshot
+  return isAlone && index === remains?.closedAt?.index && term === remains.closedAt.term
 }
 
 /** The relevant part of the log store's contents. */
@@ -40,9 +78,15 @@ export function startOf({ hardState, snapshot, entries }: Found, applied: number
   const last = lastOf(snapshot, entries)
   checkState(applied, snapshot)
   if (applied > last)
-    throw lost(`the log ends at entry ${last}, but entry ${applied} was already applied`)
+    throw new MismatchError(
+      'log',
+      `the log ends at entry ${last}, but entry ${applied} was already applied`,
+    )
   if (hardState.commit > last) {
-    throw lost(`the log ends at entry ${last}, but entry ${hardState.commit} was already committed`)
+    throw new MismatchError(
+      'log',
+      `the log ends at entry ${last}, but entry ${hardState.commit} was already committed`,
+    )
   }
   return { hardState, snapshot, entries, applied }
 }
@@ -83,7 +127,8 @@ function lastOf(snapshot: SnapshotMeta, entries: readonly Entry[]): number {
 
 function checkState(applied: number, { index }: SnapshotMeta): void {
   if (applied >= index) return
-  throw lost(
+  throw new MismatchError(
+    'state',
     `the state contains the entries up to ${applied}, but the log starts after entry ${index}`,
   )
 }
@@ -92,10 +137,4 @@ async function metaOf(machine: Pick<StateMachine, 'snapshot'>): Promise<Snapshot
   const snapshot = await machine.snapshot()
   await snapshot.close()
   return snapshot.meta
-}
-
-function lost(what: string): DpsError {
-  return new DpsError('DATA_LOSS', `raft: ${what}`, {
-    hint: 'remove this node from the cluster and let it join again',
-  })
 }

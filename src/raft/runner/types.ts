@@ -3,9 +3,22 @@ import type { Log, Metrics } from '../../observability/index.js'
 import type { Configuration, NodeId } from '../core/configuration.js'
 import type { RaftInit } from '../core/settings.js'
 import type { RaftStatus } from '../core/status.js'
+import type { Entry, SnapshotMeta } from '../core/types.js'
 import type { LogStore } from '../log/log-store.js'
 import type { StateMachine } from '../state-machine.js'
 import type { Transport } from '../transport/transport.js'
+
+/** Keeps entries after they have left the log, so that the state can be rebuilt from them. */
+export interface LogArchive {
+  /** Called at the start, with the log that the replica continues. */
+  open(log: { snapshot: SnapshotMeta; entries: readonly Entry[] }): Promise<void>
+  /**
+   * Called before a compaction, which waits for it. Resolves when the entries are durable outside of the log.
+   *
+   * @param entries applied and contiguous. Earlier calls may have had some of them
+   */
+  keep(entries: readonly Entry[]): Promise<void>
+}
 
 /**
  * The runner opens and closes the log and the state machine, and starts and stops the transport.
@@ -13,6 +26,7 @@ import type { Transport } from '../transport/transport.js'
 export interface RunnerComponents {
   log: LogStore
   machine: StateMachine
+  archive?: LogArchive
   transport: Transport
   clock: MonotonicClock
   timers: Timers
@@ -36,7 +50,8 @@ export interface RunnerInit extends Omit<RaftInit, 'id' | 'start' | 'random'> {
    */
   keepLogBytes?: number
   /**
-   * The same limit while a snapshot is being sent, and until its receiver has the entries after it.
+   * The same limit while a snapshot is being sent, and until its receiver has the entries after it,
+   * and while the archive fails.
    * @default 64 MiB
    */
   holdLogBytesMax?: number
