@@ -4,6 +4,7 @@ import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { DpsError, toDpsError } from '../base/index.js'
+import { HistoryKeys } from '../chain/index.js'
 import { digestOf, formatCid } from '../content/index.js'
 import {
   coldParts,
@@ -12,6 +13,7 @@ import {
   readNode,
   readSavedMetadata,
   type SavedMetadata,
+  type SavedState,
   type View,
 } from '../metadata/index.js'
 import {
@@ -44,10 +46,15 @@ interface Opened {
   others: { id: string; path: string }[]
 }
 
+/** The state that lists the files, and the directory that it is from. */
+type Names = SavedState & { source: string }
+
 /** The files of a cluster, read from the disks of nodes that don't run. The caller must close it. */
 export class Salvage {
   /** Parts of the directories that can't be read, and why. */
   readonly problems: readonly string[]
+  /** Why files may be missing from {@link files} altogether. Empty if all names are known. */
+  readonly losses: readonly string[]
   /** The directory with the metadata that is used. */
   readonly source: string
   readonly files: SavedFiles
@@ -58,7 +65,8 @@ export class Salvage {
   readonly #given: ReadonlySet<string>
   readonly #closers: Opened['closers']
 
-  private constructor(view: View, source: string, opened: Opened, scratch: Scratch) {
+  private constructor({ view, losses, source }: Names, opened: Opened, scratch: Scratch) {
+    this.losses = losses.map((loss) => `${source}: ${loss}`)
     this.#view = view
     this.source = source
     this.problems = opened.problems
@@ -91,21 +99,16 @@ export class Salvage {
       for (const [i, directory] of directories.entries()) {
         await openDirectory(directory, join(scratch, `${i}`), opened)
       }
-      const { metadata, problems, others } = opened
+      const { problems, others } = opened
       const given = new Set(await Promise.all(directories.map(diskIdOf)))
       for (const { id, path } of others) {
         if (!given.has(id)) problems.push(`a node also had the disk ${path}: add its folder`)
       }
-      metadata.sort((a, b) => b.last.term - a.last.term || b.last.index - a.last.index)
-      for (const each of metadata) {
-        const view = await each.open().catch((error) => {
-          problems.push(`${each.directory}: ${toDpsError(error).message}`)
-        })
-        if (view === undefined) continue
-        opened.closers.push(() => view.close())
+      const names = await openNames(opened)
+      if (names !== undefined) {
         const plans = await Scratch.open(join(scratch, 'plans'))
         opened.closers.push(() => plans.close())
-        return new Salvage(view, each.directory, opened, plans)
+        return new Salvage(names, opened, plans)
       }
       const why = problems.length > 0 ? `: ${problems.join('; ')}` : ''
       throw new DpsError(
@@ -145,6 +148,28 @@ export class Salvage {
   async close(): Promise<void> {
     await closeAll(this.#closers)
   }
+}
+
+/** Opens the newest state that is complete. Without one, it returns the newest that can be read in part. */
+async function openNames({ metadata, problems, closers }: Opened): Promise<Names | undefined> {
+  metadata.sort((a, b) => b.last.term - a.last.term || b.last.index - a.last.index)
+  let partial: Names | undefined
+  for (const { directory, last, open } of metadata) {
+    const keys = () => new HistoryKeys(DataDir.pathsOf(directory).historyKeys)
+    const state = await open(keys).catch((error) => {
+      problems.push(`${directory}: ${toDpsError(error).message}`)
+    })
+    if (!state) continue
+    closers.push(() => state.view.close())
+    partial ??= { ...state, source: directory }
+    if (state.losses.length > 0) continue
+    const isOlder = last.index < metadata[0]!.last.index
+    const losses = isOlder
+      ? [`the latest changes are missing: only ${metadata[0]!.directory} had them`]
+      : []
+    return { view: state.view, losses, source: directory }
+  }
+  return partial
 }
 
 const NO_SESSION: ContentSession = {

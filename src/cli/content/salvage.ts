@@ -6,6 +6,8 @@ import { DpsError } from '../../base/index.js'
 import type { CliCommand } from '../api/context.js'
 import { pathBelow, requireParentFolder } from '../local/get-place.js'
 import { withScratchFolder } from '../local/scratch-folder.js'
+import { EXIT_PARTLY } from '../output/errors.js'
+import { shown } from '../output/format.js'
 
 export const salvage: CliCommand = async (context, [given], options) => {
   const directories = (given as string[]).map((path) => resolve(context.io.cwd, path))
@@ -21,7 +23,12 @@ export const salvage: CliCommand = async (context, [given], options) => {
       for (const problem of source.problems) context.noteAsIs(`warning: ${problem}`)
       const writer = new SavedFilesWriter(context, source.files, out)
       await writer.write(['/'])
-      return writer.report()
+      for (const loss of source.losses) {
+        if (context.json) context.value({ event: 'namesMissing', reason: loss })
+        else context.line(shown(loss))
+      }
+      const code = writer.report()
+      return source.losses.length > 0 ? EXIT_PARTLY : code
     } finally {
       await source.close()
     }

@@ -14,5 +14,5 @@ export {
   type Restoring,
   UNKNOWN_SPACE,
 } from './reports.js'
-export { readSavedMetadata, type SavedMetadata } from './saved-metadata.js'
+export { readSavedMetadata, type SavedMetadata, type SavedState } from './saved-metadata.js'
 export { SetBackDetector } from './set-back-detector.js'

@@ -285,18 +285,29 @@ function entriesTo(
 /** Opens a state machine and applies the whole log to it, committed or not. The caller must close it. */
 export async function openWhole(
   { log, state, boot }: { log: string; state: string; boot: Configuration },
-  { timers, log: logger }: Pick<RecoveryParts, 'timers' | 'log'>,
+  parts: Pick<RecoveryParts, 'timers' | 'log'>,
   options: AbortOptions = {},
 ): Promise<MetadataMachine> {
   const { entries, generation } = await readLog(log, boot)
+  return openWithEntries({ state, generation, boot, entries }, parts, options)
+}
+
+/** Like {@link openWhole}, for these entries. They are in ascending order, and those after a gap are left out. */
+export async function openWithEntries(
+  source: { state: string; generation: number; boot: Configuration; entries: readonly Entry[] },
+  { timers, log }: Pick<RecoveryParts, 'timers' | 'log'>,
+  options: AbortOptions = {},
+): Promise<MetadataMachine> {
+  const { state, generation, boot, entries } = source
   const store = new LevelStateStore(state)
-  const machine = new MetadataMachine({ store, handlerOf, timers, log: logger }, { boot })
+  const machine = new MetadataMachine({ store, handlerOf, timers, log }, { boot })
   await machine.open(generation, options)
   try {
-    const rest = entries.filter(({ index }) => index > machine.appliedIndex)
-    const [first] = rest
-    // Entries after a gap can't be applied.
-    if (first !== undefined && first.index === machine.appliedIndex + 1) {
+    const next = machine.appliedIndex + 1
+    const rest = entries
+      .filter(({ index }) => index >= next)
+      .filter(({ index }, at) => index === next + at)
+    if (rest.length > 0) {
       await machine.apply(rest)
       await durable(machine)
     }
@@ -310,7 +321,7 @@ export async function openWhole(
 export async function readLog(path: string, boot: Configuration) {
   const store = new LevelLogStore({}, { path: join(path, 'log') })
   try {
-    return await store.open(boot)
+    return { ...(await store.open(boot)), remains: store.remains }
   } finally {
     await store.close()
   }

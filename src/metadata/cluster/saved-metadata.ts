@@ -1,13 +1,26 @@
-/** Reads the metadata of a node that doesn't run any more, without writing to its disk. */
-import { copyFile, readdir } from 'node:fs/promises'
+/**
+ * Reads the metadata of a node that doesn't run any more, without writing to its disk. It uses the first of these that works:
+ *
+ * 1. the state and the log,
+ * 2. the checkpoint and the log,
+ * 3. the readable rows of the state, with the newest sealed state of the history in place of the lost ones.
+ *
+ * LevelDB opens only databases whose files have all been verified.
+ */
+import { mkdir, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { systemTimers } from '../../base/index.js'
-import { linkedCopy } from '../../leveldb/index.js'
+import { DpsError, systemTimers, toDpsError } from '../../base/index.js'
+import type { HistoryKeys } from '../../chain/index.js'
+import { copyReadable, linkedCopy } from '../../leveldb/index.js'
 import { silentLog } from '../../observability/index.js'
-import { peerOf } from '../../raft/index.js'
-import type { View } from '../machine/index.js'
+import { type Configuration, type Entry, peerOf } from '../../raft/index.js'
+import type { MetadataMachine, View } from '../machine/index.js'
+import { CHECKPOINT_DIRECTORY, restoreState } from '../replica/index.js'
 import { readMember } from './member-dir.js'
-import { openWhole, readLog } from './recover.js'
+import { foldersIn, patchState } from './patched-state.js'
+import { openWithEntries, readLog } from './recover.js'
+
+const PARTS = { timers: systemTimers, log: silentLog }
 
 export interface SavedMetadata {
   peerId: string
@@ -17,10 +30,19 @@ export interface SavedMetadata {
   /**
    * Returns the state after all entries of the log, committed or not, as `cluster recover` does.
    *
-   * @throws DATA_LOSS if the stored data is damaged
+   * @param keys returns the keys of an encrypted history. It is called only if the history is needed
+   * @throws DATA_LOSS if no names can be read
    */
-  open(): Promise<View & { close(): Promise<void> }>
+  open(keys: () => HistoryKeys): Promise<SavedState>
 }
+
+export interface SavedState {
+  view: View & { close(): Promise<void> }
+  /** What may be missing from the view, for people. Empty if it is complete. */
+  losses: string[]
+}
+
+type SavedLog = Awaited<ReturnType<typeof readLog>>
 
 /**
  * @param path the directory `raft/` of the node
@@ -32,23 +54,105 @@ export async function readSavedMetadata(
   path: string,
   scratch: string,
 ): Promise<SavedMetadata | undefined> {
+  const generations = [0]
+  await mkdir(scratch, { recursive: true })
   for (const entry of await readdir(path, { withFileTypes: true }).catch(() => [])) {
     const { name } = entry
-    const from = join(path, name)
-    const to = join(scratch, name)
-    if (name === 'log' || /^state-\d+$/.test(name)) await linkedCopy(from, to)
-    else if (entry.isFile()) await copyFile(from, to)
+    const [from, to] = [join(path, name), join(scratch, name)]
+    const isState = /^state-\d+$/.test(name)
+    if (isState) generations.push(Number(name.slice('state-'.length)))
+    if (isState || name === 'log') await linkedCopy(from, to)
+    else if (entry.isFile()) await copyReadable(from, to)
   }
   const membership = await readMember(scratch)
   if (membership === undefined) return undefined
-  const { boot, clusterId, nodeId } = membership
-  const { entries, snapshot } = await readLog(scratch, boot)
-  const { term, index } = entries.at(-1) ?? snapshot
+  const { boot, clusterId, nodeId, started } = membership
+  const log = await readLog(scratch, boot).catch((error) => {
+    if (toDpsError(error).code !== 'DATA_LOSS') throw error
+    return undefined
+  })
+  // A log that was deleted together with its promises looks like a new one.
+  const isLost = log === undefined || (started && log.hardState.term === 0)
+  const found = isLost ? lostLog(boot, Math.max(...generations)) : log
+  const { term, index } = entriesOf(found).at(-1) ?? found.snapshot
   return {
     peerId: peerOf(nodeId),
     clusterId,
     last: { term, index },
-    open: () =>
-      openWhole({ log: scratch, state: scratch, boot }, { timers: systemTimers, log: silentLog }),
+    open: (keys) => openSaved({ path, scratch, boot, log: found, keys }),
   }
+}
+
+function lostLog(boot: Configuration, generation: number): SavedLog {
+  return {
+    hardState: { term: 0, vote: undefined, commit: 0 },
+    snapshot: { index: 0, term: 0, configuration: boot },
+    entries: [],
+    generation,
+    damaged: true,
+    remains: undefined,
+  }
+}
+
+/** All readable entries. A damaged log may have a gap between them. */
+function entriesOf({ entries, remains }: SavedLog): Entry[] {
+  const last = entries.at(-1)?.index ?? 0
+  return [...entries, ...(remains?.tail.filter(({ index }) => index > last) ?? [])]
+}
+
+interface Saved {
+  path: string
+  scratch: string
+  boot: Configuration
+  log: SavedLog
+  keys(): HistoryKeys
+}
+
+async function openSaved({ path, scratch, boot, log, keys }: Saved): Promise<SavedState> {
+  const failures: string[] = []
+  const attempt = <T>(work: () => Promise<T>) =>
+    work().catch((error) => {
+      if (toDpsError(error).code !== 'DATA_LOSS') throw error
+      failures.push(error.message.replaceAll(scratch, path))
+      return undefined
+    })
+  /** Refuses a state that the log doesn't continue, such as the empty one in place of a missing folder. */
+  const withLog = async (state: string, generation: number) => {
+    const source = { state, generation, boot, entries: entriesOf(log) }
+    const view = await openWithEntries(source, PARTS)
+    const isBehind = view.appliedIndex < Math.max(log.snapshot.index, log.damaged ? 1 : 0)
+    if (!isBehind) return { view, losses: lossesOfLog(log, view) }
+    await view.close()
+    throw new DpsError('DATA_LOSS', `the state in ${path} is missing, or older than its log`)
+  }
+  const fromCheckpoint = async () => {
+    const [from, to] = [join(path, CHECKPOINT_DIRECTORY), join(scratch, 'restored')]
+    return withLog(to, await restoreState({ from, to, boot, log }))
+  }
+  const fromRemains = async () => {
+    const to = join(scratch, 'patched')
+    const state = join(scratch, `state-${log.generation}`)
+    const lost = await patchState({ raft: path, state, to, boot, keys })
+    const whole = lost.ranges.length === 0 && (await attempt(() => withLog(to, 0)))
+    if (whole) return whole
+    // Commands would give wrong results on a state with holes.
+    const view = await openWithEntries({ state: to, generation: 0, boot, entries: [] }, PARTS)
+    const folders = await foldersIn(view, lost.ranges)
+    const losses = [
+      'its list of files is corrupt, so the latest changes may be missing',
+      ...folders.map((folder) => `files in ${folder} may be missing, outdated, or deleted ones`),
+    ]
+    return { view, losses }
+  }
+  const saved =
+    (await attempt(() => withLog(scratch, log.generation))) ??
+    (await attempt(fromCheckpoint)) ??
+    (await attempt(fromRemains))
+  if (saved !== undefined) return saved
+  throw new DpsError('DATA_LOSS', failures.join('; '))
+}
+
+function lossesOfLog({ damaged, remains }: SavedLog, { appliedIndex }: MetadataMachine): string[] {
+  const isComplete = !damaged || appliedIndex === remains?.closedAt?.index
+  return isComplete ? [] : ['its log is corrupt, so the latest changes may be missing']
 }

@@ -71,6 +71,7 @@ export {
 export {
   ALL_ENTRIES,
   BUCKET_ENTRIES,
+  directoryKey,
   entryDirectoryOf,
   entryNameOf,
   entryRange,
