@@ -4,8 +4,9 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DiskFullError, systemTime } from '../../src/base/index.js'
 import { levelDb, type OpenChecked, TableScrubber } from '../../src/leveldb/index.js'
-import { liveTables } from '../../src/leveldb/scan.js'
+import { liveTables } from '../../src/leveldb/manifest.js'
 import { FOOTER_BYTES, readFooter } from '../../src/leveldb/table.js'
+import { VarintReader } from '../../src/leveldb/varint.js'
 import { LevelStateStore, type MetadataMachine } from '../../src/metadata/index.js'
 import { encodeMark } from '../../src/metadata/machine/codec.js'
 import { bytesOfKey, keyOf, rangeOf } from '../../src/metadata/machine/keys.js'
@@ -33,9 +34,9 @@ const DAMAGE = {
   sectors: (file: Buffer) => void file.fill(0, 8192, 24_576),
   /** Zeroes the bits of the filters. Their offsets follow them, and the block ends with the position of these. */
   filter(file: Buffer) {
-    const end = readFooter(file.subarray(-FOOTER_BYTES)).filters.offset - 5
+    const end = readFooter(file.subarray(-FOOTER_BYTES))!.filters.offset - 5
     const handle = file.indexOf('BuiltinBloomFilter2', end) + 'BuiltinBloomFilter2'.length
-    const { offset } = readFooter(file.subarray(handle)).filters
+    const offset = new VarintReader(file, handle).number()
     const offsets = offset + file.readUInt32LE(end - 5)
     file.fill(0, offset, offsets)
     // The last byte of each filter is its number of probes.
@@ -133,11 +134,10 @@ test('damaged tables: a full page is read only once', async () => {
   expect(iterator).toHaveBeenCalledTimes(2)
 })
 
-test('damaged tables: a zeroed filter hides a record, and the check of its key finds that', async () => {
+test('damaged tables: a zeroed filter does not make a record look absent', async () => {
   const { machine } = await stateWith('filter')
-  expect(machine.get(textOf(1500))).toBeUndefined()
-  await machine.checkFiles([textOf(999), textOf(2000)])
-  await expect(machine.checkFiles([textOf(1500)])).rejects.toMatchObject(LOST)
+  for (const row of [999, 2000]) expect(machine.get(textOf(row))).toBeDefined()
+  expect(() => machine.get(textOf(1500))).toThrow(/is corrupt/)
   expect(machine.isDamaged).toBe(true)
 })
 
@@ -233,7 +233,5 @@ test('damaged tables: a wrong number of the next page deletes no pages', async (
 
 test('damaged tables: a wrong number of a page frees none', async () => {
   const { path, openDb } = await pagesWithFlip(keyOf('', 1, 1, 1), 7)
-  const store = await PageStore.open(path, undefined, openDb)
-  await expect(store.remove(1)).rejects.toMatchObject(LOST)
-  await store.close()
+  await expect(PageStore.open(path, undefined, openDb)).rejects.toMatchObject(LOST)
 })

@@ -129,10 +129,12 @@ test('page store: a new member that is interrupted again and again gets an older
   await store.addPages(5, pages)
   await store.add(5, { root: current!.root, added: new Map(), removed: new Set() })
 
-  const fetcher = new StateFetcher({
-    canAsk: true,
-    fetch: async (names) => names.map((name) => ({ name, bytes: older!.pages.get(name)! })),
-  })
+  const fetcher = new StateFetcher([
+    {
+      canAsk: true,
+      fetch: async (names) => names.map((name) => ({ name, bytes: older!.pages.get(name)! })),
+    },
+  ])
   const pace = () => Promise.reject(new Error('a new block'))
   for (let left = older!.pages.size; left > 0 && store.versions.length === 1; left--) {
     await fetcher.fetch(store, { index: 1, root: older!.root }, { pace }).catch(() => {})

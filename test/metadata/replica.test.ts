@@ -1,6 +1,7 @@
 // @module-tag full
 /** Complete replicas with real runners and LevelDB, connected by function calls. */
-import { readdirSync } from 'node:fs'
+import { readdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { LevelStateStore, type View } from '../../src/metadata/index.js'
 import { SESSIONS } from '../../src/metadata/machine/codec.js'
@@ -220,7 +221,7 @@ describe('replica', () => {
 })
 
 describe('replica: a damaged state', () => {
-  test('replica: it heals from the leader’s snapshot at the next start', async () => {
+  test('replica: without a checkpoint, it heals from the leader’s snapshot at the next start', async () => {
     const cluster = await started(3, { keepLogBytes: 20_000 })
     const sessions = await shortenLogs(cluster)
     const follower = await cluster.follower()
@@ -235,6 +236,7 @@ describe('replica: a damaged state', () => {
     expect(await failed).toMatchObject({ code: 'DATA_LOSS' })
     await eventually('the note', () => readdirSync(back.path).includes('state-damaged'))
     await cluster.stop(follower.id)
+    rmSync(join(follower.path, 'checkpoint'), { recursive: true })
     const healed = await cluster.start(follower.id)
     await equalStates(cluster)
     await eventually('healed', () => !healed.replica.runner.status().healing)
@@ -255,12 +257,13 @@ describe('replica: a damaged state', () => {
     expect(again.replica.runner.status().healing).toBe(false)
   })
 
-  test('replica: alone and without a complete log, it refuses to start and deletes nothing', async () => {
+  test('replica: alone and without a checkpoint, it refuses to start and deletes nothing', async () => {
     const cluster = await started(1, { keepLogBytes: 10_000 })
     const [member] = cluster.members.values()
     await shortenLogs(cluster)
     await cluster.stop(member!.id)
     await damageMark(member!.path)
+    rmSync(join(member!.path, 'checkpoint'), { recursive: true })
     const names = readdirSync(member!.path)
     await expect(cluster.start(member!.id)).rejects.toMatchObject({
       code: 'DATA_LOSS',

@@ -46,20 +46,3 @@ test.each([
     expect(c!.current.replica!.machine.isDamaged).toBe(false)
   },
 )
-
-test('scrubbing: only a replica whose cluster can do without it gives up a table with a bad sector', {
-  tags: 'slow',
-}, async () => {
-  const nodes = new LocalNodes()
-  const a = await nodes.start('a')
-  for (const name of ['b', 'c']) {
-    expect(await a.cluster.hasMajorityOfOthers()).toBe(false)
-    await nodes.join(await nodes.start(name), a)
-  }
-  await eventually('three voters can spare one', () => a.cluster.hasMajorityOfOthers())
-  await nodes.stop('c')
-  await eventually('two cannot', async () => {
-    const isSpare = await a.cluster.hasMajorityOfOthers()
-    return !isSpare && a.cluster.brief().leader !== undefined
-  })
-})

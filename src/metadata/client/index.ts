@@ -1,5 +1,6 @@
 /** Executes commands and reads the state, on any member. */
 export { closeTransactions } from './close-transactions.js'
+export { lostLogError } from './lost-log.js'
 export * from './member-calls.js'
 export {
   type ClientReplica,

@@ -46,6 +46,7 @@ import {
   type View,
 } from '../machine/index.js'
 import { type ClientSession, CurrentSession } from './client-session.js'
+import { lostLogError } from './lost-log.js'
 import type { Peers, ProposalReceiver, ProposeRoute } from './peers.js'
 import { failureOf, isSurelyNot, leftBehind, PendingCommand, unknown } from './pending-command.js'
 
@@ -467,12 +468,14 @@ export class MetadataClient implements Part, ProposalReceiver {
 
   /**
    * @throws UNAVAILABLE if there has been no leader for so long that waiting is pointless, RESOURCE_EXHAUSTED
-   * if this node's disk is full
+   * if this node's disk is full, and {@link lostLogError}
    */
   #checkLed(cause: unknown, { uncertain = false } = {}): void {
     const failure = this.#replica?.runner.failure
     // Waiting doesn't help, but the user can free disk space.
     if (failure?.code === 'RESOURCE_EXHAUSTED' && !uncertain) throw failure
+    const lostLog = this.#replica && lostLogError(this.#replica.runner.status())
+    if (lostLog !== undefined) throw lostLog
     const sinceMs = this.#leaderlessMs ?? Number.POSITIVE_INFINITY
     if (this.#components.clock.monotonicMs() - sinceMs < this.#init.leaderlessMs) return
     if (uncertain) throw unknown('the cluster has no leader', cause)

@@ -49,7 +49,7 @@ import { historyKeyId, newSeal } from '../seals/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import { mayManage } from '../users/index.js'
 import { folderVaultsOf } from '../vaults/index.js'
-import { checkMajorityWithout, hasMajorityOfOthers } from './majority.js'
+import { checkMajorityWithout } from './majority.js'
 import { MemberServer } from './member-server.js'
 import { ClusterMembership, type ClusterMembershipComponents } from './membership.js'
 import { type MembershipInit, membershipWorker } from './membership-worker.js'
@@ -259,11 +259,6 @@ export class Cluster implements Part {
       leader: leader === undefined ? undefined : peerOf(leader),
       role: current.removed ? 'removed' : roleOf(this.#membership, current.nodeId),
     }
-  }
-
-  /** Whether a majority of all voters answers besides this node. Asks the leader. */
-  hasMajorityOfOthers(): Promise<boolean> {
-    return hasMajorityOfOthers({ membership: this.#membership, client: this.#client })
   }
 
   /** The current term. 0 without a replica. */

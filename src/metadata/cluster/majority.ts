@@ -50,14 +50,6 @@ export async function checkMajorityWithout(
   )
 }
 
-/** Whether a majority of all voters answers besides this node. False if no leader can tell. */
-export async function hasMajorityOfOthers(components: MajorityComponents): Promise<boolean> {
-  const { members, current } = components.membership
-  const alive = await aliveMembers(components, {}).catch(() => new Set<NodeId>())
-  alive.delete(current.nodeId)
-  return hasMajority(members.configuration.voters, alive)
-}
-
 /** The members that the leader has heard from recently. */
 async function aliveMembers(
   { membership, client }: MajorityComponents,

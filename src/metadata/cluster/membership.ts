@@ -6,7 +6,15 @@
  */
 
 import { statfs } from 'node:fs/promises'
-import { DpsError, majorityOf, SerialQueue, type Timers, toDpsError } from '../../base/index.js'
+import { dirname } from 'node:path'
+import {
+  DpsError,
+  majorityOf,
+  SerialQueue,
+  shellWord,
+  type Timers,
+  toDpsError,
+} from '../../base/index.js'
 import type { Log, WorkerComponents } from '../../observability/index.js'
 import { type NodeId, nodeIdOf, type RaftRunner, type RunnerStatus } from '../../raft/index.js'
 import type { MetadataClient } from '../client/index.js'
@@ -124,13 +132,13 @@ export class ClusterMembership {
     const { current, path } = this.dir
     if (this.replica !== undefined || current.removed) return
     const { metadata, makeReplica } = this.#components
-    await this.dir.checkLog()
     const replica = makeReplica(current, path)
     try {
+      await this.dir.checkLog()
       await replica.start()
     } catch (error) {
-      this.failure = toDpsError(error)
-      throw error
+      this.failure = this.#withWayOut(toDpsError(error))
+      throw this.failure.code === 'DATA_LOSS' ? this.failure : error
     }
     this.failure = undefined
     await this.dir.update({ started: true })
@@ -150,18 +158,29 @@ export class ClusterMembership {
     this.refresh()
   }
 
-  /** Reopens a damaged replica, which then restores its state from its own log or from the leader. */
+  /** A replica that can't start because of corruption usually joins again. That is not possible without other members. */
+  #withWayOut(error: DpsError): DpsError {
+    const hasOthers = this.members.others().length > 0
+    if (error.code !== 'DATA_LOSS' || (hasOthers && error.hint !== undefined)) return error
+    const dataDir = shellWord(dirname(this.dir.path))
+    return new DpsError('DATA_LOSS', error.message, {
+      cause: error,
+      hint: `copy the files out, and then put them into a new data directory: dps-node salvage ${dataDir} --to rescued`,
+    })
+  }
+
+  /** Reopens a damaged replica, which then restores its state from its own checkpoint or from the leader. */
   #heal(replica: Replica): Promise<void> {
     return this.#moving
       .run(async () => {
         const { voters } = this.members.configuration
         const others = voters.filter((id) => id !== this.current.nodeId)
-        // The replica may not vote until it is repaired, so the others must be able to elect a leader without
-        // it.
-        const canWait = others.length >= majorityOf(voters.length)
+        // A replica that needs the leader's state may not vote until it has it, so the others must be able to elect
+        // a leader without it.
+        const canHeal = replica.canRebuildState || others.length >= majorityOf(voters.length)
         const nowMs = this.#components.clock.monotonicMs()
         if (this.current.diverged) return
-        if (replica !== this.replica || !canWait || nowMs - this.#healedMs < HEAL_EVERY_MS) return
+        if (replica !== this.replica || !canHeal || nowMs - this.#healedMs < HEAL_EVERY_MS) return
         this.#healedMs = nowMs
         // The new log may be empty. Until it contains the members again, use the current ones.
         this.members.setNamedByOthers(this.members.addresses())

@@ -3,7 +3,7 @@
 import { type AbortOptions, DAY_MS, DpsError, toDpsError } from '../../base/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type { NodeRecord } from '../../wire/state/types.js'
-import type { MemberClient } from '../client/index.js'
+import { lostLogError, type MemberClient } from '../client/index.js'
 import { readFeatureLevel } from '../machine/index.js'
 import type {
   ClusterMember,
@@ -167,7 +167,7 @@ export function roleOf(membership: ClusterMembership, nodeId: NodeId): MemberRol
   return membership.members.configuration.voters.includes(nodeId) ? 'voter' : 'learner'
 }
 
-/** Why the replica of this node takes no part in the cluster: it has stopped, or its disk hangs. Cheap. */
+/** Why the replica of this node takes no part in the cluster: it has stopped, its disk hangs, or its log is lost. Cheap. */
 export function replicaFailureOf(membership: ClusterMembership): DpsError | undefined {
   const status = membership.status()
   if (status === undefined ? membership.failure !== undefined : status.state === 'failed') {
@@ -177,7 +177,8 @@ export function replicaFailureOf(membership: ClusterMembership): DpsError | unde
       hint: failure?.hint ?? 'restart the node',
     })
   }
-  if (status === undefined || status.diskStalledMs < STALLED_MS) return undefined
+  if (status === undefined) return undefined
+  if (status.diskStalledMs < STALLED_MS) return lostLogError(status)
   const seconds = Math.round(status.diskStalledMs / 1000)
   return new DpsError(
     'UNAVAILABLE',
@@ -216,7 +217,8 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
   const failure = replicaFailureOf(membership)
   if (failure !== undefined)
     warnings.push({ message: failure.message, hint: failure.hint ?? '', problem: true })
-  if (status?.healing) {
+  const awaitsRecovery = status !== undefined && lostLogError(status) !== undefined
+  if (status?.healing && !awaitsRecovery) {
     const cause =
       status.setBacks > 0
         ? 'this node was set back to an earlier state'
@@ -242,10 +244,17 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
       problem: true,
     })
   }
-  const { divergence, refusal } = membership.replica ?? {}
+  const { divergence, refusal, checkpointProblem } = membership.replica ?? {}
   if (divergence !== undefined) {
     const message = `the metadata of this node is damaged: ${divergence}`
     warnings.push({ message, hint: '', problem: true })
+  }
+  if (checkpointProblem !== undefined) {
+    warnings.push({
+      message: `the list of files has no second copy on this machine, so a bad sector could destroy it: ${checkpointProblem.message}`,
+      hint: checkpointProblem.hint ?? 'check the disk of the data directory',
+      problem: true,
+    })
   }
   if (refusal !== undefined) {
     warnings.push({
@@ -255,7 +264,7 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
     })
   }
   const { voters } = members.configuration
-  if (membership.leaderlessMs > LEADERLESS_MS && status?.state !== 'failed') {
+  if (membership.leaderlessMs > LEADERLESS_MS && status?.state !== 'failed' && !awaitsRecovery) {
     warnings.push({
       message: 'no leader: files can only be read, and may be out of date',
       hint: 'see which members are offline: dps-node cluster status',

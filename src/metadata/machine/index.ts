@@ -12,6 +12,7 @@ export {
   decodeOutcome,
   decodeProposal,
   decodeProposeRequest,
+  decodeSnapshotHead,
   encodeEntry,
   encodeMark,
   encodeProposal,
@@ -66,14 +67,15 @@ export {
   showKey,
   textOfKey,
 } from './keys.js'
-export { LevelStateStore } from './level-state-store.js'
+export { DAMAGED_STATE_DIRECTORY, LevelStateStore } from './level-state-store.js'
 export { type AppliedListener, AppliedListeners } from './listeners.js'
 export * from './machine.js'
-export { MARK_KEY } from './mark.js'
+export { bootMark, MARK_KEY } from './mark.js'
 export { RecordDraft, type Slot } from './record-draft.js'
 export { outcomeKey, SESSION_TTL_MS, SESSION_WINDOW, sessionKey } from './session-rules.js'
 export { latestSetBack, noteSetBack, putSetBack } from './set-backs.js'
 export { StoredSnapshot } from './snapshot.js'
+export { decodePiece, PIECE_BYTES_MAX } from './snapshot-pieces.js'
 export { StateBuilder } from './state-builder.js'
 export type { RecordCodec } from './state-codec.js'
 export { decodeState, encodeState, recordCodec } from './state-codec.js'
@@ -85,5 +87,5 @@ export type {
   StoreWrite,
 } from './state-store.js'
 export { StateValue } from './state-value.js'
-export { checkedValue, storeWrite } from './values.js'
+export { checkedValue, storeWrite, withChecksum } from './values.js'
 export type { Getter, KeyRange, PageRange, Row, View } from './view.js'

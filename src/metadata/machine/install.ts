@@ -35,7 +35,6 @@ export async function prepareInstall(
   own: OwnState | undefined,
   check: () => void,
 ): Promise<Uint8Array> {
-  await store.checkFiles?.()
   // An earlier install was finished, but not adopted.
   if (store.get(MARK_KEY) !== undefined) await store.write([{ key: MARK_KEY, value: undefined }])
   const summarizer = new Summarizer()

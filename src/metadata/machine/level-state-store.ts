@@ -3,11 +3,12 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, memoryFor } from '../../base/index.js'
 import {
-  type KeySpan,
+  levelBytes,
   levelError,
   type OpenChecked,
   openFullyChecked,
   type ScrubbedDb,
+  type ScrubOptions,
 } from '../../leveldb/index.js'
 import { type LevelSnapshot, readPage } from './level-cursor.js'
 import type {
@@ -19,9 +20,11 @@ import type {
   StoreSnapshot,
   StoreWrite,
 } from './state-store.js'
+import { CORRUPT_STATE_HINT } from './values.js'
 
 const NAME = /^state-(\d{1,15})$/
-const ASIDE = 'state.damaged'
+/** The folder that {@link LevelStateStore.setAside} fills. */
+export const DAMAGED_STATE_DIRECTORY = 'state.damaged'
 
 const levelInit = () => ({
   // Merges the batches of a second or two in memory. Session records profit most.
@@ -56,26 +59,29 @@ export class LevelStateStore implements StateStore {
   }
 
   async open(generation: number, { onDamage }: GenerationOptions = {}): Promise<StateGeneration> {
-    const path = this.#pathOf(generation)
+    const path = this.pathOf(generation)
     await mkdir(path, { recursive: true })
-    const db = await this.#openChecked(path, levelInit(), (error) => opened.fail(error))
+    const fail = (error: DpsError) => opened.fail(error)
+    // Nothing else would show that a merge has dropped rows.
+    const db = await this.#openChecked(path, levelInit(), fail, { checksMerges: true })
     const opened: LevelGeneration = new LevelGeneration(generation, path, db, onDamage)
     return opened
   }
 
   async remove(generation: number): Promise<void> {
-    await rm(this.#pathOf(generation), { recursive: true, force: true })
+    await rm(this.pathOf(generation), { recursive: true, force: true })
   }
 
   async setAside(generation: number): Promise<void> {
-    const aside = join(this.#directory, ASIDE)
+    const aside = join(this.#directory, DAMAGED_STATE_DIRECTORY)
     await rm(aside, { recursive: true, force: true })
-    await rename(this.#pathOf(generation), aside).catch((error: NodeJS.ErrnoException) => {
+    await rename(this.pathOf(generation), aside).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT') throw error
     })
   }
 
-  #pathOf(generation: number): string {
+  /** The folder of a generation. */
+  pathOf(generation: number): string {
     return join(this.#directory, `state-${generation}`)
   }
 }
@@ -107,12 +113,17 @@ class LevelGeneration implements StateGeneration {
 
   #readError(cause: unknown): DpsError {
     const error = levelError(cause, this.#path)
-    if (error.code === 'DATA_LOSS') this.fail(error)
-    return error
+    if (error.code !== 'DATA_LOSS') return error
+    this.fail(error)
+    return new DpsError('DATA_LOSS', error.message, { cause, hint: CORRUPT_STATE_HINT })
   }
 
-  checkFiles(spans?: readonly KeySpan[]): Promise<void> {
-    return this.#db.checkTables(spans)
+  scrub(options?: ScrubOptions): Promise<void> {
+    return this.#db.scrub(options)
+  }
+
+  sizeBytes(): Promise<number> {
+    return levelBytes(this.#db, this.#path)
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
@@ -121,6 +132,7 @@ class LevelGeneration implements StateGeneration {
 
   #get(key: Uint8Array, snapshot?: LevelSnapshot): Uint8Array | undefined {
     try {
+      this.#db.verifySync(key)
       // Without options, abstract-level takes a shorter way.
       return snapshot ? this.#db.getSync(key, { snapshot }) : this.#db.getSync(key)
     } catch (error) {
@@ -143,9 +155,10 @@ class LevelGeneration implements StateGeneration {
       next: async (limit) => {
         if (rest === undefined) return []
         try {
+          // Which tables a page needs is known only afterwards, except for those at its start.
+          await this.#db.verify([reverse ? rest.lt : rest.gte])
           const page = await readPage(this.#db, snapshot, rest, Math.max(1, limit))
-          // These rows go to other members and into the history, where nothing would show that some are missing.
-          if (shared !== undefined) await this.checkFiles([page.stretch])
+          await this.#db.verify([page.stretch])
           rest = page.rest
           return page.rows
         } catch (error) {

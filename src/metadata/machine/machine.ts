@@ -9,6 +9,7 @@ import {
   type Timers,
   toDpsError,
 } from '../../base/index.js'
+import type { ScrubOptions } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
 import {
   type Configuration,
@@ -36,6 +37,9 @@ import type { StateGeneration, StateStore, StoreWrite } from './state-store.js'
 import { StateValue } from './state-value.js'
 import { checkedValue, plainBytes, pooledKey, storeWrite, withChecksum } from './values.js'
 import type { Getter, KeyRange, PageRange, Row, View } from './view.js'
+
+/** See `View.checkFiles`. */
+const CHECK_VALID_MS = 10 * 60_000
 
 export interface MachineComponents {
   store: StateStore
@@ -218,7 +222,7 @@ export class MetadataMachine implements StateMachine, View {
     const [row] = await cursor.next(1)
     await cursor.close()
     if (row === undefined) return bootMark(this.#init.boot)
-    throw new DpsError('DATA_LOSS', `state ${store.generation} is damaged: its mark is missing`)
+    throw new DpsError('DATA_LOSS', `state ${store.generation} is corrupt: its mark is missing`)
   }
 
   get(key: KeyText): StateValue | undefined {
@@ -236,10 +240,20 @@ export class MetadataMachine implements StateMachine, View {
     return value
   }
 
-  async checkFiles(keys?: readonly KeyText[]): Promise<void> {
-    const ranges = keys?.map((key) => bytesOfKey(key)).map((gte) => ({ gte, lt: keyAfter(gte) }))
-    await this.#generation().checkFiles?.(ranges)
+  checkFiles(keys?: readonly KeyText[]): Promise<void> {
+    const spans = keys?.map((key) => bytesOfKey(key)).map((gte) => ({ gte, lt: keyAfter(gte) }))
+    return this.scrub({ validMs: CHECK_VALID_MS, ...(spans && { spans }) })
+  }
+
+  /** Reads and verifies the files of the state now. @throws DATA_LOSS, UNAVAILABLE */
+  async scrub(options?: ScrubOptions): Promise<void> {
+    await this.#generation().scrub?.(options)
     if (this.isDamaged) throw this.#failure
+  }
+
+  /** The size of the state on disk. */
+  async sizeBytes(): Promise<number> {
+    return (await this.#generation().sizeBytes?.()) ?? 0
   }
 
   /** Damage in any record stops the whole replica, even if a reader finds it. */

@@ -6,6 +6,7 @@
  * generation beside the current one, so a complete state exists at every moment.
  */
 import type { AbortOptions, DpsError } from '../../base/index.js'
+import type { ScrubOptions } from '../../leveldb/index.js'
 import type { KeyRange, Row } from './view.js'
 
 export interface StateStore {
@@ -58,8 +59,10 @@ export interface StateGeneration {
   get(key: Uint8Array): Uint8Array | undefined
   /** Reads the state at the moment of this call. Later writes are not visible. */
   cursor(range: CursorRange): StoreCursor
-  /** Like `View.checkFiles`, for ranges. @default all keys */
-  checkFiles?(ranges?: readonly CursorRange[]): Promise<void>
+  /** Reads and verifies its files now. Reads do that only once after `open`. @throws DATA_LOSS, UNAVAILABLE */
+  scrub?(options?: ScrubOptions): Promise<void>
+  /** The size of its files. */
+  sizeBytes?(): Promise<number>
   /**
    * Writes all or nothing, and the data survives power loss once this resolves. Only one write may run at a
    * time. After a failure every later write rejects too: a database handle that has failed may confirm a
@@ -75,7 +78,7 @@ export interface StateGeneration {
 export interface StoreSnapshot {
   /** @throws DATA_LOSS, UNAVAILABLE */
   get(key: Uint8Array): Uint8Array | undefined
-  /** Hands out only rows whose files were checked. It may reject once the snapshot is closed. */
+  /** It may reject once the snapshot is closed. */
   cursor(range: CursorRange): StoreCursor
   close(): Promise<void>
 }

@@ -9,6 +9,9 @@ import type { StateValue } from './state-value.js'
 
 const CRC_BYTES = 4
 
+export const CORRUPT_STATE_HINT =
+  'try again in a moment, because the node rebuilds its state by itself. If this error stays, restart the node'
+
 /** The result may share its memory with other short-lived arrays. */
 export function withChecksum(key: Uint8Array, value: Uint8Array): Uint8Array {
   const stored = plainBytes(Buffer.allocUnsafe(CRC_BYTES + value.byteLength))
@@ -34,8 +37,8 @@ export function checkedValue(key: Uint8Array, stored: Uint8Array): Uint8Array {
   const value = plainBytes(stored, Math.min(CRC_BYTES, stored.byteLength))
   const isWhole = stored.byteLength >= CRC_BYTES
   if (isWhole && readU32(stored, 0) === crc32c(value, crc32c(key))) return value
-  throw new DpsError('DATA_LOSS', `the replicated state is damaged at ${showKey(textOfKey(key))}`, {
-    hint: 'this replica restores its state from the other members of the cluster',
+  throw new DpsError('DATA_LOSS', `the replicated state is corrupt at ${showKey(textOfKey(key))}`, {
+    hint: CORRUPT_STATE_HINT,
   })
 }
 

@@ -27,7 +27,7 @@ export interface PageRange {
 
 /** Synchronous access to single keys, for the handlers of commands. */
 export interface Getter {
-  /** @throws DATA_LOSS with the key if the disk returns other bytes than were written */
+  /** @throws DATA_LOSS if the state is corrupt. A corrupt file never makes a key look absent */
   get(key: KeyText): StateValue | undefined
 }
 
@@ -52,8 +52,8 @@ export interface View extends Getter {
     options?: AbortOptions,
   ): Promise<T>
   /**
-   * Call it before anything is destroyed because the state doesn't have something: a damaged file can hide records without
-   * an error. Reads the files with these keys, unless that was done since the start. A view without files lacks it.
+   * Verifies the files with these keys again, unless that was done in the last ten minutes. Reads verify a file only once
+   * after a start, so call this before anything is destroyed because a record is absent. A view without files lacks it.
    *
    * @param keys @default all keys
    * @throws DATA_LOSS, UNAVAILABLE

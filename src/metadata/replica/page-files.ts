@@ -15,7 +15,7 @@
  */
 import { join } from 'node:path'
 import { memoryFor } from '../../base/index.js'
-import { type LevelDbInit, levelError, type ScrubbedDb } from '../../leveldb/index.js'
+import { type KeySpan, type LevelDbInit, levelError, type ScrubbedDb } from '../../leveldb/index.js'
 import { bytesOfKey, keyOf, rangeOf, readU64 } from '../machine/index.js'
 
 /** In the directory of the pages. */
@@ -96,24 +96,16 @@ export class PageFiles {
       this.#counts = { next, used, free, window: counts.length > 24 ? readU64(counts, 24) : 0 }
       // A crash can leave pages that the index doesn't know.
       const unknown = { gte: keyOfPage(next), lt: PAGES.lt }
+      await this.#pages.verify([unknown])
       if ((await this.#pages.keys({ ...unknown, limit: 1 }).all()).length === 0) return
-      await this.#index.checkTables([rangeOf('n/')])
       await this.#pages.clear(unknown)
       return
     }
+    await this.#pages.verify()
     for await (const key of this.#pages.keys(PAGES)) {
       this.#counts.next = readU64(key, 2) + 1
       this.#counts.used++
     }
-  }
-
-  /**
-   * Call it before pages are freed, because the records of the index have no checksums. Only the first call reads it.
-   *
-   * @throws DATA_LOSS, UNAVAILABLE
-   */
-  checkIndex(): Promise<void> {
-    return this.#index.checkTables()
   }
 
   /** Reads a record of the index. */
@@ -127,6 +119,7 @@ export class PageFiles {
 
   #read(db: ScrubbedDb, key: Uint8Array): Uint8Array | undefined {
     try {
+      db.verifySync(key)
       return db.getSync(key)
     } catch (error) {
       throw levelError(error, this.#path)
@@ -134,12 +127,14 @@ export class PageFiles {
   }
 
   /** Reads records of the index. */
-  iterator(range: { gte: Uint8Array; lt: Uint8Array }) {
-    return this.#index.iterator(range)
+  async rows(range: KeySpan): Promise<[key: Uint8Array, value: Uint8Array][]> {
+    await this.#index.verify([range])
+    return this.#index.iterator(range).all()
   }
 
   /** All pages with their numbers, also the free ones. */
   async *pages(): AsyncGenerator<[number: number, bytes: Uint8Array]> {
+    await this.#pages.verify()
     for await (const [key, bytes] of this.#pages.iterator(PAGES)) yield [readU64(key, 2), bytes]
   }
 
@@ -173,6 +168,8 @@ export class PageFiles {
       // In this order, the index never names a page that is not stored.
       if (pages.length > 0) await pages.write(SYNC)
       await index.write(SYNC)
+      // The next start deletes the pages that the index doesn't know, so a truncated log must not look like a crash.
+      await this.#index.noteLogEnd()
     } catch (error) {
       throw levelError(error, this.#path)
     } finally {
@@ -200,10 +197,12 @@ export class PageFiles {
   async #deleteInWindow(limit: number): Promise<void> {
     const counts = this.#counts
     const from = counts.window
+    await this.#pages.verify([keyOfPage(from)])
     const stored = await this.#pages.keys({ gte: keyOfPage(from), lt: PAGES.lt, limit }).all()
     const isLast = stored.length < limit
     const end = isLast ? counts.next : readU64(stored.at(-1)!, 2) + 1
-    const free = await this.#index.keys({ gte: keyOfFree(from), lt: keyOfFree(end) }).all()
+    await this.#pages.verify([{ gte: keyOfPage(from), lt: keyOfPage(end) }])
+    const free = (await this.rows({ gte: keyOfFree(from), lt: keyOfFree(end) })).map(([key]) => key)
     // Otherwise LevelDB would write more than it frees.
     const deleted = free.length < stored.length / 2 ? [] : free
     const del = (key: Uint8Array) => ({ type: 'del' as const, key })
@@ -222,7 +221,7 @@ export class PageFiles {
 
   /** Deletes everything. */
   async clear(): Promise<void> {
-    await this.checkIndex()
+    await Promise.all([this.#index.verify(), this.#pages.verify()])
     await this.#index.clear()
     await this.#pages.clear()
     this.#counts = { next: 1, used: 0, free: 0, window: 0 }
@@ -230,9 +229,9 @@ export class PageFiles {
 
   /** Writes all pages again, so that the files contain no deleted or replaced ones. */
   async compactPages(): Promise<void> {
+    // Old tables would also stay on the disk until they are verified.
+    await this.#pages.verify()
     await this.#pages.compactRange(PAGES.gte, PAGES.lt)
-    // Old tables stay on the disk until they are checked.
-    await this.#pages.checkTables()
   }
 
   async close(): Promise<void> {

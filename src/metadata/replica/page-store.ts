@@ -86,6 +86,12 @@ export function asideOf(path: string): string {
   return `${path}.damaged`
 }
 
+/** Decrypts and decompresses a stored page. @throws if it is corrupt, and FAILED_PRECONDITION if its key is not known */
+export function unpackPage(stored: Uint8Array, keys: HistoryKeys | undefined): Uint8Array {
+  const compressed = keyIdOf(stored) === undefined ? stored : keys!.decrypt(stored)
+  return inflateRawSync(compressed, { maxOutputLength: PAGE_BYTES_MAX, chunkSize: 4096 })
+}
+
 /** All changes must be made one after the other. Reading is possible at any time. */
 export class PageStore implements PageSource {
   readonly #path: string
@@ -121,7 +127,7 @@ export class PageStore implements PageSource {
     const files = await PageFiles.open(path, openDb)
     try {
       const versions: SealedVersion[] = []
-      for await (const [key, value] of files.iterator(rangeOf(KEY.versions))) {
+      for (const [key, value] of await files.rows(rangeOf(KEY.versions))) {
         versions.push({ index: readU64(key, 2), root: hexOf(value, 0) })
       }
       // The first version is stored in several steps. If no version exists, these steps were interrupted.
@@ -164,7 +170,7 @@ export class PageStore implements PageSource {
     try {
       const number = this.#useOf(name)?.number ?? this.#staged.get(name)
       const stored = number === undefined ? undefined : this.#files.page(number)
-      return stored && this.#unpack(stored)
+      return stored && unpackPage(stored, this.#keys)
     } catch (cause) {
       if (cause instanceof DpsError && cause.code !== 'DATA_LOSS') throw cause
       this.reportDamage(name)
@@ -218,14 +224,15 @@ export class PageStore implements PageSource {
     await encrypt(pages)
     // Until then, the files still contain the pages as they were. The key is noted last, so a crash repeats this.
     await this.#files.compactPages()
-    await rm(asideOf(this.#path), { recursive: true, force: true })
+    // An empty store has just replaced those pages, and still needs them.
+    if (this.#versions.length > 0) await rm(asideOf(this.#path), { recursive: true, force: true })
     await this.#files.write(async (batch) => put(batch, [KEY.key], Buffer.from(key.id, 'hex')))
   }
 
   /** An empty page takes the place of a damaged one. Readers then report it, and it is replaced. */
   #readable(stored: Uint8Array): Uint8Array {
     try {
-      return this.#unpack(stored)
+      return unpackPage(stored, this.#keys)
     } catch (error) {
       if (error instanceof DpsError && error.code !== 'DATA_LOSS') throw error
       return new Uint8Array(0)
@@ -242,17 +249,9 @@ export class PageStore implements PageSource {
     return this.#key === undefined ? compressed : this.#key.encrypt(compressed)
   }
 
-  #unpack(stored: Uint8Array): Uint8Array {
-    const compressed = keyIdOf(stored) === undefined ? stored : this.#keys!.decrypt(stored)
-    return inflateRawSync(compressed, {
-      maxOutputLength: PAGE_BYTES_MAX,
-      chunkSize: 4096,
-    })
-  }
-
   /** The names of all stored pages. */
   async names(): Promise<PageName[]> {
-    const rows = await this.#files.iterator(rangeOf(KEY.uses)).all()
+    const rows = await this.#files.rows(rangeOf(KEY.uses))
     return rows.map(([key]) => hexOf(key, 2))
   }
 
@@ -395,7 +394,6 @@ export class PageStore implements PageSource {
     const previous = this.#versions[at - 1]?.index ?? 0
     // Before its pages are deleted, so that nobody begins to read them.
     this.#versions = this.#versions.toSpliced(at, 1)
-    await this.#files.checkIndex()
     // Before the oldest version there may be uses of versions whose pages never arrived completely.
     const ended = await this.#endedUses(at === 0 ? 0 : index + 1, next.index)
     const left = new Map<PageName, Use>()
@@ -432,7 +430,7 @@ export class PageStore implements PageSource {
       gte: bytesOfKey(keyOf(KEY.ended, from)),
       lt: bytesOfKey(keyOf(KEY.ended, to + 1)),
     }
-    const rows = await this.#files.iterator(range).all()
+    const rows = await this.#files.rows(range)
     return rows.map(([key, value]) => ({
       key,
       name: hexOf(key, key.length - NAME_BYTES),

@@ -1,5 +1,5 @@
 /** One replica of a cluster's metadata, stored in one directory. */
-import { rm, stat } from 'node:fs/promises'
+import { readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
   type AbortOptions,
@@ -7,6 +7,7 @@ import {
   DpsError,
   type Part,
   type Random,
+  syncFolder,
   type Timers,
   toDpsError,
 } from '../../base/index.js'
@@ -17,6 +18,7 @@ import {
   changeConfiguration,
   LevelLogStore,
   type LogContents,
+  MismatchError,
   type NodeId,
   RaftRunner,
   type RunnerInit,
@@ -25,16 +27,21 @@ import {
 import { writeFileDurably } from '../../store/index.js'
 import { handlerOf } from '../commands/index.js'
 import {
+  type AppliedListener,
   type ChangeFeed,
+  DAMAGED_STATE_DIRECTORY,
   LevelStateStore,
   type MachineComponents,
   MetadataMachine,
+  PREFIX,
   type StateGeneration,
   type View,
 } from '../machine/index.js'
 import { lastChangeOf } from '../namespace/index.js'
 import { HISTORY_KEY_KEY, RETAINED_KEY } from '../seals/index.js'
 import { ChangeJournal } from './change-journal.js'
+import { Checkpoint } from './checkpoint.js'
+import { CHECKPOINT_DIRECTORY, restoreState } from './checkpoint-files.js'
 import { checkReceivedChain } from './received-chain.js'
 import { SealingMachine } from './sealing-machine.js'
 import { StateSealer, type StateSealerComponents } from './state-sealer.js'
@@ -50,8 +57,6 @@ export interface ReplicaComponents {
   metrics?: Metrics
   /** Receives the changes of the namespace. */
   feed?: ChangeFeed
-  /** Whether the cluster can go on while this replica is restored. Only then is a table with a bad sector given up. */
-  isReplaceable?(): Promise<boolean>
   onLevel?: MachineComponents['onLevel']
   /** Signs the blocks of this node. Without it, the replica seals nothing. */
   sealing?: Pick<StateSealerComponents, 'metadata' | 'signer' | 'others' | 'memberKeys'>
@@ -63,10 +68,18 @@ export interface ReplicaInit extends Omit<RunnerInit, 'id' | 'boot'> {
   clusterId: string
   id: NodeId
   boot: Configuration
+  /** Verifies all tables before their databases are opened. @default false */
+  verifiesAll?: boolean
 }
 
-/** This file marks the state beside it as damaged. */
+/** This file marks the state beside it as corrupt. */
 const DAMAGED_FILE = 'state-damaged'
+/** Its content if the state differs from that of the other members. The checkpoint was made from the same state. */
+const DIVERGED = 'diverged'
+/** The folder in which a state is rebuilt from the checkpoint. */
+const RESTORING_DIRECTORY = 'state.restoring'
+/** The log and the state may each need a repair before the replica can start. */
+const REPAIRS_MAX = 2
 
 /** Combines the log, the state machine and the transport with the Raft runner. Can be started only once. */
 export class Replica implements Part {
@@ -84,6 +97,7 @@ export class Replica implements Part {
   readonly #journal = new ChangeJournal()
   readonly #scrubber: TableScrubber
   readonly #openChecked: OpenChecked = (...args) => this.#scrubber.open(...args)
+  readonly #checkpoint: Checkpoint
   readonly #sealer: StateSealer | undefined
   /** Says how this node's state differs from that of the other members. Undefined if it doesn't. */
   divergence: string | undefined
@@ -103,9 +117,19 @@ export class Replica implements Part {
     const { sealing, clock, timers, log } = components
     this.#scrubber = new TableScrubber(components, {
       name: 'metadata-scrub',
-      isReplaceable: () => components.isReplaceable?.() ?? false,
+      verifiesAll: init.verifiesAll ?? false,
       onError: (err) => log.warn({ component: 'metadata', err }, 'could not check the metadata'),
     })
+    this.#checkpoint = new Checkpoint(
+      {
+        state: () => this.#machine,
+        firstIndex: () => this.#runner.status().firstIndex,
+        clock,
+        timers,
+        log,
+      },
+      join(init.path, CHECKPOINT_DIRECTORY),
+    )
     const pages = new StoredPages(
       { log, keys: sealing?.memberKeys?.keys, openChecked: this.#openChecked },
       join(init.path, PAGES_DIRECTORY),
@@ -124,7 +148,7 @@ export class Replica implements Part {
           this.divergence = message
           // Without another voter, nobody could replace the state, and the next start would refuse to use it.
           const { voters } = this.#machine.mark.configuration
-          if (voters.some((id) => id !== init.id)) this.#noteDamage()
+          if (voters.some((id) => id !== init.id)) this.#noteDamage(DIVERGED)
         },
       })
       pages.onDamage = () => this.#sealer?.wake()
@@ -149,6 +173,16 @@ export class Replica implements Part {
 
   get view(): View {
     return this.#machine
+  }
+
+  /** Whether the next start could rebuild a corrupt state without the other members. */
+  get canRebuildState(): boolean {
+    return this.divergence === undefined && this.#checkpoint.isComplete
+  }
+
+  /** Why the state has no second copy on this disk. Undefined if it has one, or is about to. */
+  get checkpointProblem(): DpsError | undefined {
+    return this.#checkpoint.problem()
   }
 
   #makeMachine(): MetadataMachine {
@@ -201,60 +235,92 @@ export class Replica implements Part {
 
   #makeRunner(): RaftRunner {
     const { makeTransport, log, feed: _feed, sealing: _sealing, ...components } = this.#components
-    const { path: _path, clusterId: _clusterId, ...init } = this.#init
+    const { path: _path, clusterId: _clusterId, verifiesAll: _verifiesAll, ...init } = this.#init
     const transport = makeTransport()
     this.#transport = transport
     const machine = this.#machine
     return new RaftRunner(
-      { ...components, log: this.#makeLog(), machine, transport, logger: log },
+      {
+        ...components,
+        log: this.#makeLog(),
+        machine,
+        archive: this.#checkpoint,
+        transport,
+        logger: log,
+      },
       init,
     )
   }
 
   /**
-   * Opens the log and the state, and joins the cluster. A damaged state is set aside and rebuilt from the log
-   * or from the leader's snapshot. This replica doesn't vote until that is done.
+   * Opens the log and the state, and joins the cluster. A corrupt state is set aside, and rebuilt from the checkpoint and
+   * the log. Failing that, it comes from the leader, and this replica doesn't vote until it has it.
    *
-   * @throws DATA_LOSS if the log is damaged, or if the state is damaged and no other member has a copy
+   * @throws DATA_LOSS if the vote is lost, or if the state is corrupt and has no usable copy here or on another member
    */
   async start(): Promise<void> {
-    if (await exists(this.#damagedPath)) await this.#giveUpState()
-    try {
-      await this.#runner.start()
-    } catch (error) {
-      if (!this.#machine.isDamaged) throw error
-      await this.#giveUpState(error)
-      this.#machine = this.#makeMachine()
-      this.#runner = this.#makeRunner()
-      await this.#runner.start()
+    const mark = await readFile(this.#damagedPath, 'utf8').catch(() => undefined)
+    if (mark === DIVERGED) await this.#checkpoint.discard()
+    if (mark !== undefined) await this.#replaceState()
+    for (let repairs = 0; ; repairs++) {
+      try {
+        await this.#runner.start()
+        break
+      } catch (error) {
+        const behind = error instanceof MismatchError ? error.behind : undefined
+        if (repairs === REPAIRS_MAX || (!this.#machine.isDamaged && !behind)) throw error
+        if (behind === 'log') await this.#markLogDamaged(error)
+        else await this.#replaceState(error)
+        this.#machine = this.#makeMachine()
+        this.#runner = this.#makeRunner()
+      }
     }
     this.#machine.onDurable(() => this.#checkState())
+    const onPurge: AppliedListener = (keys) =>
+      keys === 'all' ? this.#checkpoint.renew() : this.#dropOldCopies()
+    this.#machine.onApplied(onPurge, [PREFIX.purges])
     this.#checkState()
     this.#scrubber.start()
+    this.#checkpoint.start()
     await this.#sealer?.start()
   }
 
-  /** Reads all tables of the state and of the open pages now. Damage is repaired as usual. @throws DATA_LOSS, UNAVAILABLE */
-  scrub(options?: AbortOptions): Promise<void> {
-    return this.#scrubber.checkAll(options)
+  /**
+   * Reads the checkpoint, and all tables of the state and of the open pages now. Corruption is repaired as usual.
+   *
+   * @throws DATA_LOSS, UNAVAILABLE
+   */
+  async scrub(options?: AbortOptions): Promise<void> {
+    await this.#checkpoint.verify(options)
+    await this.#scrubber.checkAll(options)
+  }
+
+  /** Nothing that a purge has removed from the state may stay in its copies. */
+  #dropOldCopies(): void {
+    this.#checkpoint.renew()
+    const aside = join(this.#init.path, DAMAGED_STATE_DIRECTORY)
+    rm(aside, { recursive: true, force: true }).catch(() => {})
   }
 
   #checkState(): void {
-    if (this.#machine.isDamaged) this.#noteDamage()
+    if (this.#machine.isDamaged) this.#noteDamage('')
   }
 
-  #noteDamage(): void {
+  #noteDamage(mark: string): void {
     if (this.#noted !== undefined) return
     // Noted on disk, because the next start may not read the damaged record.
-    this.#noted = writeFileDurably(this.#damagedPath, '').catch(() => {})
+    this.#noted = writeFileDurably(this.#damagedPath, mark).catch(() => {})
     this.#reportDamage()
   }
 
   async stop(): Promise<void> {
     await this.#scrubber.stop()
+    await this.#checkpoint.stop()
     await this.#sealer?.stop()
     await this.pages.close()
     await this.#runner.stop()
+    // A compaction may have begun to archive its entries meanwhile.
+    await this.#checkpoint.stop()
     await this.#noted
   }
 
@@ -262,43 +328,64 @@ export class Replica implements Part {
     return join(this.#init.path, DAMAGED_FILE)
   }
 
-  async #giveUpState(cause?: unknown): Promise<void> {
-    const { boot, id, path } = this.#init
+  async #withLog<T>(work: (log: LevelLogStore, contents: LogContents) => Promise<T>): Promise<T> {
     const log = this.#makeLog()
-    const contents = await log.open(boot)
-    const { snapshot, generation, hardState } = contents
-    try {
-      if (snapshot.index > 0) {
-        if (!configurationIn(contents).voters.some((voter) => voter !== id)) {
-          throw new DpsError(
-            'DATA_LOSS',
-            `the state in ${path} is damaged, and no other member has a copy`,
-            {
-              cause,
-              hint: 'read docs/how-to/recovery.md; to see what would be lost: dps-node cluster recover',
-            },
-          )
-        }
-        // Resets the log as if it had received nothing, but keeps the term and vote. The replica votes again
-        // only after it has received everything.
-        await log.save({
-          hardState: { ...hardState, commit: 0 },
-          entries: [],
-          snapshot: { meta: { index: 0, term: 0, configuration: boot }, generation },
-          sync: true,
-          damaged: true,
-        })
+    const contents = await log.open(this.#init.boot)
+    return work(log, contents).finally(() => log.close())
+  }
+
+  /** For a log that has lost entries without any other trace. The replica then starts healing. */
+  async #markLogDamaged(err: unknown): Promise<void> {
+    this.#components.log.error({ component: 'metadata', err }, 'the log is corrupt')
+    await this.#withLog((log) => log.save({ entries: [], sync: true, damaged: true }))
+  }
+
+  /** Sets the corrupt state aside. It stays as it is until its replacement is complete, or if there is none. */
+  async #replaceState(cause?: unknown): Promise<void> {
+    const { boot, path } = this.#init
+    const [store, to] = [new LevelStateStore(path), join(path, RESTORING_DIRECTORY)]
+    const logger = this.#components.log.child({ component: 'metadata' })
+    logger.warn({ err: cause }, 'the state is corrupt; rebuilding it. Check this disk')
+    await this.#withLog(async (log, contents) => {
+      const from = join(path, CHECKPOINT_DIRECTORY)
+      try {
+        const generation = await restoreState({ from, to, boot, log: contents })
+        await store.setAside(contents.generation)
+        await rename(new LevelStateStore(to).pathOf(generation), store.pathOf(contents.generation))
+      } catch (err) {
+        if (toDpsError(err).code !== 'DATA_LOSS') throw err
+        logger.warn({ err }, 'the checkpoint of the state is not usable')
+        if (contents.snapshot.index > 0) await this.#resetLog(log, contents, cause ?? err)
+        await store.setAside(contents.generation)
+        await this.#checkpoint.discard()
+      } finally {
+        await rm(to, { recursive: true, force: true })
       }
-    } finally {
-      await log.close()
-    }
-    await new LevelStateStore(path).setAside(generation)
+    })
+    await syncFolder(path)
     await rm(this.#damagedPath, { force: true })
-    const { log: logger } = this.#components
-    logger.warn(
-      { component: 'metadata', err: cause },
-      'set the damaged state aside; this replica restores it now',
-    )
+  }
+
+  /**
+   * Resets the log as if it had received nothing, but keeps the term and the vote. The replica votes again only after the
+   * leader has sent everything.
+   *
+   * @throws DATA_LOSS if there is no other voter
+   */
+  async #resetLog(log: LevelLogStore, contents: LogContents, cause: unknown): Promise<void> {
+    const { boot, id, path } = this.#init
+    const { hardState, generation } = contents
+    if (!configurationIn(contents).voters.some((voter) => voter !== id)) {
+      const what = `the state in ${path} is corrupt, its checkpoint is not usable, and no other member has a copy`
+      throw new DpsError('DATA_LOSS', what, { cause })
+    }
+    await log.save({
+      hardState: { ...hardState, commit: 0 },
+      entries: [],
+      snapshot: { meta: { index: 0, term: 0, configuration: boot }, generation },
+      sync: true,
+      damaged: true,
+    })
   }
 }
 
@@ -310,11 +397,4 @@ function configurationIn({ snapshot, entries }: LogContents): Configuration {
     configuration = changeConfiguration(configuration, entry.change)
   }
   return configuration
-}
-
-function exists(path: string): Promise<boolean> {
-  return stat(path).then(
-    () => true,
-    () => false,
-  )
 }

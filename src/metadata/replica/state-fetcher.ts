@@ -20,12 +20,13 @@ export interface PacedOptions extends AbortOptions {
 }
 
 export class StateFetcher {
-  readonly #others: OtherMembers
+  readonly #sources: readonly OtherMembers[]
   /** A walk whose pages so far are all stored. It is valid while the stored versions up to the next one stay. */
   #interrupted: { store: PageStore; versions: string; walk: TreeWalk } | undefined
 
-  constructor(others: OtherMembers) {
-    this.#others = others
+  /** @param sources asked in this order */
+  constructor(sources: readonly OtherMembers[]) {
+    this.#sources = sources
   }
 
   /**
@@ -76,9 +77,18 @@ export class StateFetcher {
     }
   }
 
+  async #fetchSome(names: readonly PageName[], options: AbortOptions): Promise<NewPage[]> {
+    const pages: NewPage[] = []
+    for (const source of this.#sources) {
+      const wanted = names.filter((name) => pages.every((page) => page.name !== name))
+      if (wanted.length > 0) pages.push(...(await source.fetch(wanted, options)))
+    }
+    return pages
+  }
+
   async #fetchAll(names: readonly PageName[], options: AbortOptions) {
     if (names.length === 0) return []
-    const pages = await this.#others.fetch(names, options)
+    const pages = await this.#fetchSome(names, options)
     if (pages.length === names.length) return pages
     throw new DpsError('UNAVAILABLE', 'no member has all pages of a sealed state')
   }
@@ -107,7 +117,7 @@ export class StateFetcher {
         return diffTrees({ get }, own, other).next().value?.key
       } catch (error) {
         if (missing === undefined) throw error
-        const [page] = await this.#others.fetch([missing], options)
+        const [page] = await this.#fetchSome([missing], options)
         if (page === undefined) return undefined
         fetched.set(page.name, page.bytes)
       }

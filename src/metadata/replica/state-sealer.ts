@@ -68,7 +68,7 @@ export interface StateSealerComponents {
   state(): Getter & Pick<MetadataMachine, 'snapshot'>
   /** Called when a majority has signed another root than this node has computed for the same block. */
   onDiverged(message: string): void
-  pages: Pick<StoredPages, 'open' | 'reopen' | 'fileDamage'>
+  pages: Pick<StoredPages, 'open' | 'reopen' | 'fileDamage' | 'salvaged'>
   journal: Pick<ChangeJournal, 'noteStored'>
   clock: Clock
   timers: Timers
@@ -108,7 +108,7 @@ export class StateSealer implements Part {
   readonly serviceId = 'state-sealer'
   readonly #components: StateSealerComponents
   readonly #worker: PacedWorker
-  readonly #fetcher: StateFetcher | undefined
+  readonly #fetcher: StateFetcher
   #waiting: StoredSnapshot | undefined
   /** Why the stored states can't be encrypted. Logged once. */
   #keyProblem = ''
@@ -117,7 +117,8 @@ export class StateSealer implements Part {
 
   constructor(components: StateSealerComponents) {
     this.#components = components
-    this.#fetcher = components.others && new StateFetcher(components.others)
+    const { pages, others } = components
+    this.#fetcher = new StateFetcher(others ? [pages.salvaged, others] : [pages.salvaged])
     this.#worker = new PacedWorker(components, (signal) => this.#step(signal), {
       name: 'sealed-states',
       retryMaxMs: RETRY_MAX_MS,
@@ -158,10 +159,14 @@ export class StateSealer implements Part {
     if (sealed === undefined) {
       this.#interrupt = new AbortController()
       const { signal: interrupted } = this.#interrupt
-      return this.#complete(AbortSignal.any([signal, interrupted])).catch((error) => {
+      try {
+        return await this.#complete(AbortSignal.any([signal, interrupted]))
+      } catch (error) {
         if (interrupted.aborted && !signal.aborted) return 0
         throw error
-      })
+      } finally {
+        await pages.salvaged.close()
+      }
     }
     try {
       await this.#seal(sealed, signal)
@@ -207,8 +212,8 @@ export class StateSealer implements Part {
       return undefined
     }
     const fetcher = this.#fetcher
-    if (fetcher === undefined || !others?.canAsk) return undefined
-    await fetcher.mend(store, { signal })
+    if (!others?.canAsk && !pages.salvaged.canAsk) return undefined
+    if (others?.canAsk) await fetcher.mend(store, { signal })
     const missing = blocks.filter(({ index }) => !stored.has(index))
     const newest = store.versions.at(-1)?.index ?? 0
     if (missing.some(({ index }) => index > newest)) await this.#storeCurrent(signal)
@@ -220,7 +225,8 @@ export class StateSealer implements Part {
         failure = error
       })
     }
-    if (failure !== undefined) throw failure
+    // Without other members, another attempt would find the same pages.
+    if (failure !== undefined && others?.canAsk) throw failure
     return undefined
   }
 
@@ -241,7 +247,7 @@ export class StateSealer implements Part {
   async #diverge(block: SignedBlock, own: PageName, signal: AbortSignal): Promise<void> {
     const { log, onDiverged, pages, state } = this.#components
     const store = await pages.open()
-    const key = await this.#fetcher?.firstDifference(store, own, block.root, { signal })
+    const key = await this.#fetcher.firstDifference(store, own, block.root, { signal })
     const where = key === undefined ? '' : `; the first difference is ${nameOfKey(state(), key)}`
     const message = `this node computed another state for block ${block.height} than a majority${where}`
     log.error({ component: 'history', height: block.height }, message)
@@ -326,7 +332,7 @@ export class StateSealer implements Part {
     const { others, pages } = this.#components
     const store = await pages.open()
     if (others?.canAsk === true && store.damaged.size > 0) {
-      const isMended = await this.#fetcher?.mend(store, { signal }).then(
+      const isMended = await this.#fetcher.mend(store, { signal }).then(
         () => true,
         () => false,
       )

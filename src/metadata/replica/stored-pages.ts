@@ -5,6 +5,7 @@ import type { HistoryKeys } from '../../chain/index.js'
 import type { OpenChecked } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
 import { asideOf, PageStore } from './page-store.js'
+import { SalvagedPages } from './salvaged-pages.js'
 
 /** The name of the folder with the pages of sealed states. It is beside the state of the replica. */
 export const PAGES_DIRECTORY = 'pages'
@@ -15,12 +16,14 @@ export interface StoredPagesComponents {
   openChecked: OpenChecked
 }
 
-/** Damaged pages are moved aside. The next seal builds new ones from the state. */
+/** A corrupt store is moved aside. The sealer fills a new one from the state, from {@link salvaged}, and from other members. */
 export class StoredPages {
   readonly #log: Log
   readonly #path: string
   readonly #keys: HistoryKeys | undefined
   readonly #openChecked: OpenChecked
+  /** What can still be read of the store that was last moved aside. */
+  readonly salvaged: SalvagedPages
   #opened: Promise<PageStore> | undefined
   /** Set when the check of the open files has found damage, until {@link reopen}. */
   fileDamage: DpsError | undefined
@@ -33,6 +36,7 @@ export class StoredPages {
     this.#keys = keys
     this.#openChecked = openChecked
     this.#path = path
+    this.salvaged = new SalvagedPages(asideOf(path), keys)
   }
 
   /** @throws RESOURCE_EXHAUSTED if the disk is full */
@@ -85,11 +89,12 @@ export class StoredPages {
 
   async #moveAside(err: unknown): Promise<void> {
     const movedTo = asideOf(this.#path)
+    await this.salvaged.close()
     await rm(movedTo, { recursive: true, force: true })
     await rename(this.#path, movedTo)
     this.#log.warn(
       { component: 'history', err, movedTo },
-      'moved damaged pages of the history aside; the next block makes new ones',
+      'the pages of the history are corrupt; rebuilding them from the intact ones',
     )
   }
 
@@ -97,6 +102,7 @@ export class StoredPages {
     const store = await this.#opened?.catch(() => undefined)
     this.#opened = undefined
     await store?.close()
+    await this.salvaged.close()
   }
 }
 

@@ -44,7 +44,7 @@ import { noteSnapshot } from './prune-gain.js'
 import { addProblem, type TaskOptions } from './report.js'
 import { reinstateIfNeeded } from './retired.js'
 import { type LocalPages, Survey } from './survey.js'
-import { readChecked, rollbackOf, type VaultTurn } from './turn.js'
+import { rollbackOf, type VaultTurn } from './turn.js'
 
 type States = Awaited<ReturnType<History['openStates']>>['store']
 
@@ -188,7 +188,7 @@ async function copyState(
   const isUnchanged =
     base?.height === block.height && hasSettings(base, settings) && base.missing === missing.length
   if (isUnchanged) return writeCatalog(turn)
-  const rules = await readChecked(view, keepingRulesOf)
+  const rules = keepingRulesOf(view)
   if (state.newest === undefined) await checkRestorable(turn, { block, paths: [...paths] })
   // A writer that was replaced must not add a snapshot: its packs may have been pruned.
   const level = readFeatureLevel(await turn.view())
@@ -298,17 +298,14 @@ async function copyCovered(
 ): Promise<{ missing: string[]; addedBytes: number }> {
   const { report, options } = turn
   let addedBytes = 0
-  // No later backup would look at a file that is left out here.
-  const isPurged = (fileId: FileId) =>
-    files.isPurgedSince(view, fileId) &&
-    readChecked(view, (now) => files.isPurgedSince(now, fileId))
+  const isPurged = (fileId: FileId) => files.isPurgedSince(view, fileId)
   async function* wanted() {
     for await (const file of files.since(change?.base, options)) {
       addedBytes += file.sizeBytes
-      if (!(await isPurged(file.fileId))) yield file
+      if (!isPurged(file.fileId)) yield file
     }
     for (const fileId of change?.missing ?? [])
-      if (!(await isPurged(fileId))) yield { fileId, path: () => formatCid(cidOfBytes(fileId)) }
+      if (!isPurged(fileId)) yield { fileId, path: () => formatCid(cidOfBytes(fileId)) }
   }
   const missing = new Set(files.missingPaths)
   for (const path of missing)
@@ -393,9 +390,7 @@ async function copyChain(
       continue
     }
     const length = Math.min(BLOCKS_PER_BLOB, height - first + 1)
-    const blocks = await readChecked(view, (state) =>
-      Array.from({ length }, (_, at) => noteAt(state, first + at)!),
-    )
+    const blocks = Array.from({ length }, (_, at) => noteAt(view, first + at)!)
     if (first + length > height) return { chain, blocks }
     const bytes = Buffer.from(JSON.stringify(blocks))
     const digest = sha256(bytes)

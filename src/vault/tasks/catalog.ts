@@ -21,7 +21,7 @@ import {
 } from '../format/catalog.js'
 import { isObjectName } from '../format/envelope.js'
 import { REQUESTS_AT_ONCE } from '../repository/objects.js'
-import { readChecked, type VaultTurn } from './turn.js'
+import type { VaultTurn } from './turn.js'
 
 /** Enough to notice a listing that is cut. With all of them, each backup would cost as much as the vault is large. */
 const SAMPLED_PACKS = 256
@@ -55,9 +55,7 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
   // An older copy may have purged bytes again, and lack the locks.
   const undone = turn.lacksCatalog && { purges: '', lockedUntilMs: 0 }
   const holds = await writeHolds(turn, changes)
-  const retired = await readChecked(await turn.view(), (state) =>
-    retiredObjects(state, turn.vault.id).flat(),
-  )
+  const retired = retiredObjects(await turn.view(), turn.vault.id).flat()
   const fields: CatalogFields = {
     holds,
     objects: await namedObjects(turn),
@@ -152,7 +150,7 @@ async function writeHolds(
   const former = ownCatalog(turn)?.holds
   const isSound = former?.every((name) => repository.has('tree', Buffer.from(name, 'hex')))
   const isContinued = isSound && !isCompacted
-  // A cold content that a damaged table hides would lose its hold.
+  // A cold file that a corrupt table hides would lose its hold.
   if (!isContinued) await (await turn.view()).checkFiles?.()
   const holds = new Set(isContinued ? former : [])
   const add = async (bytes: Buffer) => {

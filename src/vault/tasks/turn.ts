@@ -15,9 +15,7 @@ import {
 } from '../../base/index.js'
 import {
   type FileId,
-  type Getter,
   type History,
-  type KeyText,
   listNodes,
   type MemberKeys,
   readCluster,
@@ -420,24 +418,6 @@ export function rollbackOf({ repository, vault }: VaultTurn): string | undefined
   return listed.length < snapshots
     ? `it has lost ${plural(snapshots - listed.length, 'snapshot')}`
     : undefined
-}
-
-/**
- * For records whose absence would leave a lasting mark in the vault: it also checks the tables in which `read` has looked.
- *
- * @throws the errors of `View.checkFiles`
- */
-export async function readChecked<T>(view: View, read: (state: Getter) => T): Promise<T> {
-  const keys: KeyText[] = []
-  const get = (key: KeyText) => {
-    keys.push(key)
-    return view.get(key)
-  }
-  try {
-    return read({ get })
-  } finally {
-    await view.checkFiles?.(keys)
-  }
 }
 
 export async function newKey(

@@ -1,0 +1,88 @@
+/**
+ * The readable pages of a page store that was set aside. A page is named by its hash, so it is valid wherever it was found.
+ * A replica therefore fetches old states from here as it does from another member, and a single node keeps its history.
+ */
+import { existsSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type AbortOptions, batches, toDpsError } from '../../base/index.js'
+import { type HistoryKeys, type NewPage, type PageName, pageName } from '../../chain/index.js'
+import { type LevelDb, levelDb, openLevel, readableRows } from '../../leveldb/index.js'
+import { unpackPage } from './page-store.js'
+import type { OtherMembers } from './state-fetcher.js'
+
+/** A database in the folder that was set aside. It has each readable page under its name, still compressed and encrypted. */
+const BY_NAME = 'by-name'
+/** Its key that is written last. */
+const COMPLETE = Uint8Array.of(0)
+const SIZES = { writeBufferSize: 4 << 20, maxFileSize: 8 << 20, cacheSize: 1 << 20 }
+/** Unpacking this many pages takes a few milliseconds. */
+const PAGES_AT_ONCE = 64
+
+export class SalvagedPages implements OtherMembers {
+  readonly #path: string
+  readonly #keys: HistoryKeys | undefined
+  #db: LevelDb | undefined
+
+  /** @param path the folder that was set aside. It need not exist */
+  constructor(path: string, keys: HistoryKeys | undefined) {
+    this.#path = path
+    this.#keys = keys
+  }
+
+  get canAsk(): boolean {
+    return existsSync(this.#path)
+  }
+
+  /** The first call reads the whole folder. Calls must not overlap. */
+  async fetch(names: readonly PageName[], options: AbortOptions = {}): Promise<NewPage[]> {
+    if (!this.canAsk) return []
+    this.#db ??= await this.#open(options)
+    const found = await this.#db.getMany(names.map((name) => Buffer.from(name, 'hex')))
+    const pages = found.flatMap((stored) => (stored && this.#pageOf(stored)) ?? [])
+    return pages.filter(({ name }) => names.includes(name))
+  }
+
+  /** The next {@link fetch} opens the files again. */
+  async close(): Promise<void> {
+    const db = this.#db
+    this.#db = undefined
+    await db?.close()
+  }
+
+  async #open({ signal }: AbortOptions): Promise<LevelDb> {
+    const path = join(this.#path, BY_NAME)
+    const open = () => openLevel(() => levelDb(path, SIZES), path, { readsTables: true })
+    const db = await open().catch(async (error) => {
+      if (toDpsError(error).code !== 'DATA_LOSS') throw error
+      await rm(path, { recursive: true })
+      return open()
+    })
+    try {
+      if (await db.has(COMPLETE)) return db
+      const rows = readableRows(this.#path, { ranges: [], logs: [] })
+      for await (const batch of batches(rows, PAGES_AT_ONCE)) {
+        signal?.throwIfAborted()
+        const puts = batch.flatMap(([, value]) => {
+          const page = this.#pageOf(value)
+          return page ? { type: 'put' as const, key: Buffer.from(page.name, 'hex'), value } : []
+        })
+        await db.batch(puts, { sync: true })
+      }
+      await db.put(COMPLETE, COMPLETE)
+      return db
+    } catch (error) {
+      await db.close()
+      throw error
+    }
+  }
+
+  #pageOf(stored: Uint8Array): NewPage | undefined {
+    try {
+      const bytes = unpackPage(stored, this.#keys)
+      return { name: pageName(bytes), bytes }
+    } catch {
+      return undefined
+    }
+  }
+}

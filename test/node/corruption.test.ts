@@ -1,0 +1,145 @@
+// @module-tag full
+/** What the owner of a single node sees after corruption. Each hint is followed to its end. */
+import {
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { cli } from '../cli/support.js'
+import { startPeer } from '../support/nodes.js'
+import { eventually, tempDir } from '../support/temp.js'
+
+const NAMES = ['first', 'second', 'third']
+
+function commandsFor(dataDir: string) {
+  const run = (args: string, text = '') =>
+    cli([...args.split(' '), '--data-dir', dataDir], { stdin: [Buffer.from(text)] })
+  const ok = async (args: string, text = '') => {
+    const { code, stdout, stderr } = await run(args, text)
+    expect(code, `${args}: ${stdout}${stderr}`).toBe(0)
+    return stdout
+  }
+  const fileOf = (folder: string, name: RegExp) =>
+    join(dataDir, folder, readdirSync(join(dataDir, folder)).find((each) => name.test(each))!)
+  const start = () => startPeer('n0', {}, dataDir)
+  const expectFiles = async () => {
+    for (const name of NAMES) expect(await ok(`cat /${name}`)).toBe(name)
+  }
+  return { dataDir, run, ok, fileOf, start, expectFiles }
+}
+
+/** A stopped node with three files and a sealed state. `killed` is a copy of it, as `kill -9` would have left it. */
+async function stoppedNode() {
+  const [node, killed] = [commandsFor(tempDir()), commandsFor(tempDir())]
+  const peer = await node.start()
+  for (const name of NAMES) await node.ok(`put - /${name}`, name)
+  await node.ok('history seal')
+  const isCopied = (path: string) => !/(node\.lock|\.sock|api\.json)$/.test(path)
+  cpSync(node.dataDir, killed.dataDir, { recursive: true, filter: isCopied })
+  await peer.node.stop()
+  return { node, killed }
+}
+
+function flip(path: string, at: (file: Buffer) => number = ({ length }) => length >> 1): void {
+  const file = readFileSync(path)
+  file[at(file)]! ^= 1
+  writeFileSync(path, file)
+}
+
+const remove = (path: string) => rmSync(path, { recursive: true })
+
+test('a corrupt log after a clean stop costs nothing, and needs no person', async () => {
+  const { node } = await stoppedNode()
+  flip(node.fileOf('raft/log', /\.log$/))
+  await node.start()
+  await node.ok('put - /later', 'later')
+  await node.expectFiles()
+})
+
+test.for(['corrupt', 'truncated'])(
+  'a %s log after a crash waits for a person, and says how to go on',
+  async (how) => {
+    const { killed } = await stoppedNode()
+    const log = killed.fileOf('raft/log', /\.log$/)
+    if (how === 'corrupt') flip(log, ({ length }) => length - 10)
+    else truncateSync(log, readFileSync(log).length - 10)
+    await killed.start()
+    const refused = await killed.run('put - /later', 'later')
+    for (const text of [refused.stderr, (await killed.run('status')).stdout]) {
+      expect(text).toContain('dps-node cluster recover --force')
+      expect(text).not.toMatch(/offline|start the others/)
+    }
+    await killed.expectFiles()
+    await killed.ok('cluster recover --force')
+    await killed.ok('put - /later', 'later')
+    await killed.expectFiles()
+  },
+)
+
+test('if the state and its log are gone, the start names salvage, which saves the sealed files', async () => {
+  const { node } = await stoppedNode()
+  for (const name of ['state-0', 'log', 'log.promises']) remove(join(node.dataDir, 'raft', name))
+  const { hint } = await node.start().then(
+    () => ({ hint: 'it has started' }),
+    (error) => error,
+  )
+  expect(hint).toContain(`dps-node salvage ${node.dataDir} --to rescued`)
+  const out = join(tempDir(), 'rescued')
+  const { code, stdout } = await cli(['salvage', node.dataDir, '--to', out])
+  expect([code, stdout]).toEqual([3, expect.stringContaining('may be missing')])
+  for (const name of NAMES) expect(readFileSync(join(out, name), 'utf8')).toBe(name)
+})
+
+test('salvage without a state folder saves everything from the log', async () => {
+  const { node } = await stoppedNode()
+  remove(join(node.dataDir, 'raft', 'state-0'))
+  const out = join(tempDir(), 'rescued')
+  expect(await cli(['salvage', node.dataDir, '--to', out])).toMatchObject({ code: 0 })
+  expect(readdirSync(out).sort()).toEqual(NAMES)
+})
+
+test('salvage fails, rather than saves no files, if no names are left', async () => {
+  const { node } = await stoppedNode()
+  for (const name of ['state-0', 'log', 'pages']) remove(join(node.dataDir, 'raft', name))
+  const { code, stderr } = await cli(['salvage', node.dataDir, '--to', join(tempDir(), 'rescued')])
+  expect(code, stderr).not.toBe(0)
+  expect(stderr).toMatch(/missing/)
+})
+
+test('the history survives a corrupt index of its pages', async () => {
+  const { node } = await stoppedNode()
+  const peer = await node.start()
+  await node.ok('rm /first')
+  await node.ok('history seal')
+  await peer.node.stop()
+  truncateSync(node.fileOf('raft/pages/index', /^CURRENT$/))
+  await node.start()
+  await eventually('the first state is back', async () => {
+    return (await node.run('cat /first --at 1')).stdout === 'first'
+  })
+})
+
+test('a purge also covers the checkpoint, and a state that was set aside', async () => {
+  const { node } = await stoppedNode()
+  truncateSync(node.fileOf('raft/state-0', /^CURRENT$/))
+  let peer = await node.start()
+  const aside = join(node.dataDir, 'raft', 'state.damaged')
+  expect(existsSync(aside)).toBe(true)
+  await node.ok('purge /first --force')
+  await eventually('the copies are new', () => {
+    const folder = join(node.dataDir, 'raft', 'checkpoint')
+    const names = existsSync(folder) ? readdirSync(folder).sort().join() : ''
+    return /^snapshot-[\d-]+,verified$/.test(names) && !existsSync(aside)
+  })
+  await peer.node.stop()
+  remove(join(node.dataDir, 'raft', 'state-0'))
+  peer = await node.start()
+  expect((await node.run('cat /first --at 1')).stdout).toBe('')
+  expect(await node.ok('cat /second')).toBe('second')
+})
