@@ -24,8 +24,10 @@ const SYNCHRONOUS_BYTES = 64 * 1024
 const WRITE_BYTES = 1024 * 1024
 /** On a slow line, pieces wait at most about this long for others, so that a crash loses little. */
 const GATHER_MS = 1_000
-/** With these, a system says that it can't sync folders. */
-const NO_FOLDER_SYNC = ['EINVAL', 'ENOTSUP', 'ENOSYS', 'EPERM', 'EISDIR', 'EBADF']
+/** Errors that mean that a file system or a kind of entry doesn't support `fsync`, not that data was lost. */
+const NO_FSYNC = ['EINVAL', 'ENOTSUP', 'ENOSYS', 'EPERM', 'EISDIR', 'EBADF', 'EROFS']
+/** Also for a file that is read-only, that another program has locked, or that has just been renamed. */
+const NO_FILE_FSYNC = [...NO_FSYNC, 'EACCES', 'EBUSY', 'ENOENT']
 /** FAT has no symlinks, and Windows allows them only to some users. */
 const NO_SYMLINKS = ['ENOSYS', 'ENOTSUP', 'EPERM']
 
@@ -40,7 +42,7 @@ export class FolderDisk implements SyncDisk {
   readonly #running = new Set<Promise<unknown>>()
 
   /**
-   * @param options.platform decides which names are forbidden
+   * @param options.platform decides which names are forbidden, and how files are flushed
    * @param options.onStat shows that the disk answers, while a long listing blocks the event loop
    */
   constructor(
@@ -98,19 +100,33 @@ export class FolderDisk implements SyncDisk {
   open(path: string): DiskFile {
     // A named pipe may have taken the place of the file.
     const fd = fs.openSync(this.#at(path), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
-    const reads = new Set<Promise<unknown>>()
+    const calls = new Set<Promise<unknown>>()
+    const using: Track = (call) => {
+      calls.add(call)
+      return this.#track(call).finally(() => calls.delete(call))
+    }
     return {
       stat: () => diskStatOf(fs.fstatSync(fd)),
-      read: async (offset, length) => {
-        const reading = this.#track(readAt(fd, offset, length))
-        reads.add(reading)
-        return await reading.finally(() => reads.delete(reading))
-      },
+      read: (offset, length) => using(readAt(fd, offset, length)),
+      flush: () => using(this.#flush(path, fd)),
       close: () => {
         // Another file may get the number of the descriptor.
-        if (reads.size === 0) fs.closeSync(fd)
-        else void Promise.allSettled(reads).then(() => fs.close(fd, () => {}))
+        if (calls.size === 0) fs.closeSync(fd)
+        else void Promise.allSettled(calls).then(() => fs.close(fd, () => {}))
       },
+    }
+  }
+
+  /** @param fd open for reading, which is enough except on Windows: `FlushFileBuffers` needs write access */
+  async #flush(path: string, fd: number): Promise<void> {
+    let writable: number | undefined
+    try {
+      if (this.#platform === 'win32') writable = fs.openSync(this.#at(path), O_WRONLY)
+      await fsync(writable ?? fd)
+    } catch (error) {
+      if (!NO_FILE_FSYNC.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+    } finally {
+      if (writable !== undefined) fs.closeSync(writable)
     }
   }
 
@@ -194,7 +210,7 @@ export class FolderDisk implements SyncDisk {
       fd = fs.openSync(this.#at(path), O_RDONLY | O_NONBLOCK)
       await this.#track(fsync(fd))
     } catch (error) {
-      if (!NO_FOLDER_SYNC.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+      if (!NO_FSYNC.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
     } finally {
       if (fd !== undefined) fs.closeSync(fd)
     }

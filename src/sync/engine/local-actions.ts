@@ -106,7 +106,8 @@ export async function expectContent(
 ): Promise<void> {
   if (content === item.local!.content) return
   await inTurn?.()
-  tree.set(item, 'local', changed(item.local!, { content }))
+  // The next plan has the file read again, because these bytes may not be durable.
+  tree.set(item, 'local', changed(item.local!, { content: undefined }))
   tree.setBase(item, undefined)
   throw changedMeanwhile()
 }

@@ -57,7 +57,7 @@ function doubted(stamp: Stamp): Stamp {
   return { ...stamp, ctimeMs: stamp.ctimeMs - 1 }
 }
 
-/** A state that a file has had: its stamp, and the SHA-256 of its bytes in base64. */
+/** A state that a file has had: its stamp, and the SHA-256 of its bytes in base64. A power cut can't roll the file back past it. */
 export interface Snapshot {
   stamp: Stamp
   content: string
@@ -260,26 +260,24 @@ export class LocalFolder {
     }
     try {
       check()
-      return await use({ read, stat: () => file.stat(), close: () => {} })
+      return await use({ read, stat: () => file.stat(), flush: () => file.flush(), close() {} })
     } finally {
       file.close()
     }
   }
 
-  /** The SHA-256 of a file, or of its first `sizeBytes`, in base64. */
+  /** The SHA-256 of a file, or of its first `sizeBytes`, in base64. It is only for comparisons: see {@link durableHash}. */
   hash(
     path: string,
     stamp: Stamp,
     { signal, sizeBytes }: AbortOptions & { sizeBytes?: number },
   ): Promise<string> {
-    return this.reading(path, stamp, async (file) => {
-      const hash = createHash('sha256')
-      for await (const piece of piecesOf(file, sizeBytes)) {
-        signal?.throwIfAborted()
-        hash.update(piece)
-      }
-      return hash.digest('base64')
-    })
+    return this.reading(path, stamp, (file) => hashOf(piecesOf(file, sizeBytes), signal))
+  }
+
+  /** The SHA-256 of a file in base64, for recording it in the tree. See {@link durablePiecesOf}. */
+  durableHash(path: string, stamp: Stamp, { signal }: AbortOptions): Promise<string> {
+    return this.reading(path, stamp, (file) => hashOf(durablePiecesOf(file), signal))
   }
 
   /**
@@ -305,7 +303,8 @@ export class LocalFolder {
    */
   async snapshot(path: string, scanned: Stamp, options: AbortOptions): Promise<Snapshot> {
     try {
-      return { stamp: this.stampToKeep(scanned), content: await this.hash(path, scanned, options) }
+      const stamp = this.stampToKeep(scanned)
+      return { stamp, content: await this.durableHash(path, scanned, options) }
     } catch (error) {
       if (!isOutdated(error) || !this.isGrowing(path, scanned)) throw error
     }
@@ -323,6 +322,7 @@ export class LocalFolder {
       if (stamp.inode !== scanned.inode) throw changedMeanwhile()
       const snapshot = { stamp: this.stampToKeep(stamp), content: hash.digest('base64') }
       for await (const _ of piecesOfSnapshot(file, snapshot)) options.signal?.throwIfAborted()
+      await file.flush()
       return snapshot
     } finally {
       file.close()
@@ -419,6 +419,28 @@ export async function* piecesOf(
   for (let offset = 0; offset < sizeBytes; offset += PIECE_BYTES) {
     yield await file.read(offset, Math.min(PIECE_BYTES, sizeBytes - offset))
   }
+}
+
+/**
+ * Like {@link piecesOf}, but ends only when the bytes are durable. Every hash that the tree records for a local file must be
+ * of durable bytes: otherwise a power cut could roll the file back, and the next pass would upload that as an edit. The flush
+ * comes last, so that it also covers a write that has left the file's times unchanged.
+ */
+export async function* durablePiecesOf(
+  file: DiskFile,
+  sizeBytes?: number,
+): AsyncGenerator<Uint8Array> {
+  yield* piecesOf(file, sizeBytes)
+  await file.flush()
+}
+
+async function hashOf(pieces: Pieces, signal: AbortSignal | undefined): Promise<string> {
+  const hash = createHash('sha256')
+  for await (const piece of pieces) {
+    signal?.throwIfAborted()
+    hash.update(piece)
+  }
+  return hash.digest('base64')
 }
 
 async function* piecesOfSnapshot(

@@ -414,7 +414,9 @@ export class LocalScan {
         const { local } = this.#components
         await this.#turn()
         const isQuiet = local.untilQuietMs(each.stat) === 0
-        each.content = await local.hash(each.path, each.stat, this.#options).catch(() => undefined)
+        each.content = await local
+          .durableHash(each.path, each.stat, this.#options)
+          .catch(() => undefined)
         if (!isQuiet) this.#unquiet.add(each)
         this.#options.signal?.throwIfAborted()
       }

@@ -21,6 +21,8 @@ export interface DiskFile {
   stat(): DiskStat
   /** Returns fewer bytes only at the end of the file. */
   read(offset: number, length: number): Promise<Uint8Array>
+  /** Makes the file's bytes and attributes durable, whichever program wrote them. Does nothing if the system can't. */
+  flush(): Promise<void>
   close(): void
 }
 

@@ -12,6 +12,7 @@ import {
 import { expectContent, remoteVersionOf } from './local-actions.js'
 import {
   changedMeanwhile,
+  durablePiecesOf,
   isOutdated,
   type LocalFolder,
   piecesOf,
@@ -147,7 +148,7 @@ export class RemoteActions {
     let content: string | undefined
     async function* hashed(file: DiskFile) {
       const hash = known === undefined ? createHash('sha256') : undefined
-      for await (const piece of piecesOf(file, stamp.sizeBytes)) {
+      for await (const piece of (hash ? durablePiecesOf : piecesOf)(file, stamp.sizeBytes)) {
         hash?.update(piece)
         yield piece
       }

@@ -43,6 +43,14 @@ export const SYNC_BUGS: readonly Mutation[] = [
     ),
   },
   {
+    name: 'an upload of bytes that are not durable',
+    patches: patch(
+      'sync/engine/local-folder.ts',
+      'yield* piecesOf(file, sizeBytes)\n  await file.flush()',
+      'yield* piecesOf(file, sizeBytes)',
+    ),
+  },
+  {
     name: 'an edit that is missed because it keeps size and time',
     patches: patch('sync/engine/local-folder.ts', 'a.ctimeMs === b.ctimeMs', 'true'),
   },

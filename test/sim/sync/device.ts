@@ -115,10 +115,16 @@ export class Device {
     this.hasMerged ||= this.hasUnsaved
     this.#process.isAlive = false
     this.crash = this.running = this.report = undefined
-    if (isPowerCut) this.disk.losePower()
+    if (isPowerCut) this.disk.losePower((data) => this.#tear(data))
     this.noteIgnored()
     this.disk.watched.clear()
     this.#start()
+  }
+
+  /** Tears only contents that the cluster has acknowledged. No sync could tell another torn write from an edit. */
+  #tear(data: string): string {
+    const { cluster, users } = this.#world
+    return cluster.stored.has(data) && users.wanted.has(data) ? data.slice(0, -1) : data
   }
 
   backUp(): void {

@@ -1,4 +1,4 @@
-/** A file system in memory. A power cut takes back the names that no `syncFolder` has made durable. */
+/** A file system in memory. A power cut rolls back the names that no `syncFolder` has made durable, and tears unflushed files. */
 import {
   type DiskFile,
   type DiskStat,
@@ -46,6 +46,8 @@ export class MemoryDisk implements SyncDisk {
   /** Called with each folder whose content changes. */
   onChange: (folder: DiskNode) => void = () => {}
   readonly watched = new Map<DiskNode, string>()
+  /** Files whose bytes are only in the page cache. */
+  readonly unflushed = new Set<DiskNode>()
   readonly #world: DiskWorld
   #undo: { folder: DiskNode; undo: () => void }[] = []
   #nextInode = 1
@@ -118,10 +120,17 @@ export class MemoryDisk implements SyncDisk {
     this.#set(path, node)
   }
 
-  /** Writes in place. */
+  /** Creates a file as most programs do, without flushing it. */
+  createFile(path: string, data: string): void {
+    this.create(path, this.newNode('file', data, 0o644))
+    this.unflushed.add(this.#get(path))
+  }
+
+  /** Writes in place, without flushing. */
   overwrite(path: string, data: string, keepsTime = false): void {
     const node = this.#get(path)
     Object.assign(node, { data, ctimeMs: this.#time() }, !keepsTime && { mtimeMs: this.#time() })
+    this.unflushed.add(node)
     this.onChange(this.#place(path)[0])
   }
 
@@ -148,7 +157,10 @@ export class MemoryDisk implements SyncDisk {
     this.#undo = []
   }
 
-  losePower(): void {
+  /** @param tear returns what is left of the bytes of an unflushed file. Its times stay, as they are in the journal */
+  losePower(tear: (data: string) => string): void {
+    for (const node of this.unflushed) node.data = tear(node.data)
+    this.unflushed.clear()
     for (const { undo } of this.#undo.reverse()) undo()
     this.commit()
     if (!this.kind.isFat) return
@@ -199,6 +211,10 @@ export class MemoryDisk implements SyncDisk {
       read: async (offset, length) => {
         await this.#world.pause()
         return Buffer.from(node.data.slice(offset, offset + length), 'latin1')
+      },
+      flush: async () => {
+        await this.#world.pause()
+        this.unflushed.delete(node)
       },
       close() {},
     }

@@ -66,8 +66,7 @@ export class Users {
     const isFree = disk.find(free) === undefined
     const isInside = (path: string, folder: string) =>
       `${path}/`.toLowerCase().startsWith(`${folder}/`.toLowerCase())
-    const newFile = (path: string, data = this.#content()) =>
-      disk.create(path, disk.newNode('file', data, 0o644))
+    const newFile = (path: string, data = this.#content()) => disk.createFile(path, data)
     const replace = (path: string, write: () => void) => {
       this.#release(entries, path)
       write()
