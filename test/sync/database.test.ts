@@ -1,10 +1,11 @@
-/** Large writes to the database of a pair, which go through its journal. */
+/** The database of a pair: large writes, which go through its journal, and the verification before it is opened. */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
+import * as scan from '../../src/leveldb/index.js'
 import * as batches from '../../src/leveldb/write-batch.js'
 import { PairDatabase } from '../../src/sync/adapters/index.js'
-import { tempDir } from '../support/temp.js'
+import { eventually, tempDir } from '../support/temp.js'
 
 const { writeBatch } = batches
 const KEYS = Array.from({ length: 1000 }, (_, at) => String(1000 + at))
@@ -68,4 +69,68 @@ test.for<[string, (path: string) => void]>([
   const { path } = await writeLarge(2)
   damage(join(path, 'journal'))
   expect(await recordsAt(path)).toEqual([])
+})
+
+const VALUE = 'a value in which one bit flips'
+
+/** Creates a database that has {@link VALUE} in its log, or in a table. @returns a function that flips a bit inside the value */
+async function withValueIn(path: string, extension: '.log' | '.ldb'): Promise<() => void> {
+  const database = await PairDatabase.open(path)
+  await database.write([['first', VALUE]])
+  await database.write(BEFORE)
+  await database.close()
+  // Opening turns the log into a table.
+  if (extension === '.ldb') await recordsAt(path)
+  return () => {
+    const file = join(
+      path,
+      fs
+        .readdirSync(path)
+        .sort()
+        .findLast((name) => name.endsWith(extension))!,
+    )
+    const bytes = fs.readFileSync(file)
+    expect(bytes.includes(VALUE)).toBe(true)
+    bytes[bytes.indexOf(VALUE)]! ^= 1
+    fs.writeFileSync(file, bytes)
+  }
+}
+
+test.for(['.log', '.ldb'] as const)(
+  'a database with a flipped bit in a %s file is replaced',
+  async (extension) => {
+    const path = tempDir()
+    const database = await PairDatabase.open(path)
+    await database.write([['earlier', 'earlier']])
+    await database.close()
+    const flip = await withValueIn(path, extension)
+    flip()
+    expect(await recordsAt(path)).toEqual([])
+  },
+)
+
+test('a corrupt database is replaced only after its current user has closed it', async () => {
+  const path = tempDir()
+  const flip = await withValueIn(path, '.ldb')
+  const holder = await PairDatabase.open(path)
+  flip()
+  const waits = vi.fn()
+  const waiting = PairDatabase.open(path, { onWait: waits })
+  await eventually('it waits', () => waits.mock.calls.length > 0)
+  expect(fs.readdirSync(path).filter((name) => name.endsWith('.ldb'))).toHaveLength(1)
+  await holder.close()
+  const database = await waiting
+  expect(await database.get('old')).toBeUndefined()
+  await database.close()
+})
+
+test('a database that looks corrupt while another user changes it is kept', async () => {
+  const path = tempDir()
+  const holder = await PairDatabase.open(path)
+  vi.spyOn(scan, 'damagedLevelFiles').mockImplementationOnce(async () => {
+    await holder.write(BEFORE)
+    await holder.close()
+    return { logs: ['log 3, which is missing'], tables: [] }
+  })
+  expect(await recordsAt(path)).toEqual(BEFORE)
 })

@@ -1,9 +1,15 @@
 /** The database of a pair, in LevelDB. Its lock lets only one process at a time sync the pair. */
-import { rm } from 'node:fs/promises'
+import { readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Level } from 'level'
 import { type AbortOptions, DpsError, delay, syncFolder } from '../../base/index.js'
-import { levelCode, levelError, openLevel, writeBatch } from '../../leveldb/index.js'
+import {
+  damagedLevelFiles,
+  levelCode,
+  levelError,
+  openLevel,
+  writeBatch,
+} from '../../leveldb/index.js'
 import type { RecordStore } from '../engine/index.js'
 import {
   type JournalIndex,
@@ -22,6 +28,13 @@ const WRITE_BUFFER_BYTES = 1024 * 1024
 const JOURNAL = 'journal'
 const NAME = 'the database of this pair'
 
+interface OpenOptions extends AbortOptions {
+  /** Called repeatedly while it waits for another process. */
+  onWait?: (() => void) | undefined
+  /** Verifies only the MANIFEST and the logs, so that the cost doesn't depend on the number of files. */
+  skipsTables?: boolean
+}
+
 export class PairDatabase implements RecordStore {
   readonly #db: Level<string, string>
   readonly #journalPath: string
@@ -35,31 +48,36 @@ export class PairDatabase implements RecordStore {
   }
 
   /**
-   * Waits while another process has it open, and completes an interrupted write. A damaged database is replaced by an
-   * empty one.
-   *
-   * @param options.onWait called again and again while it waits
+   * Verifies and opens the database. It waits while another process has it open, and completes an interrupted write. A
+   * corrupt database is replaced by an empty one, which makes the next pass merge both sides.
    */
   static async open(
     path: string,
-    { onWait, ...options }: AbortOptions & { onWait?: (() => void) | undefined } = {},
+    { onWait, skipsTables = false, ...options }: OpenOptions = {},
   ): Promise<PairDatabase> {
     const create = () =>
       new Level<string, string>(path, { cacheSize: 0, writeBufferSize: WRITE_BUFFER_BYTES })
-    for (let isReplaced = false; ; ) {
+    let isReplaced = false
+    /** Undefined if another process is using the database. */
+    const attempt = async (): Promise<PairDatabase | undefined> => {
       try {
+        if (!(await verify(path, skipsTables))) return undefined
+        skipsTables = true
         const database = new PairDatabase(await openLevel(create, path))
         await database.#recover()
         return database
       } catch (error) {
-        if (levelCode(error) === 'LEVEL_LOCKED') {
-          onWait?.()
-          await delay(LOCKED_RETRY_MS, options)
-        } else if ((error as DpsError).code === 'DATA_LOSS' && !isReplaced) {
-          isReplaced = true
-          await rm(path, { recursive: true, force: true })
-        } else throw failureOf(error)
+        if (levelCode(error) === 'LEVEL_LOCKED') return undefined
+        if ((error as DpsError).code !== 'DATA_LOSS' || isReplaced) throw failureOf(error)
+        isReplaced = await destroy(path)
+        return isReplaced ? await attempt() : undefined
       }
+    }
+    for (;;) {
+      const database = await attempt()
+      if (database) return database
+      onWait?.()
+      await delay(LOCKED_RETRY_MS, options)
     }
   }
 
@@ -79,7 +97,7 @@ export class PairDatabase implements RecordStore {
   /** If damage was found meanwhile, it deletes the database. */
   async close(): Promise<void> {
     await this.#db.close()
-    if (this.#isDamaged) await rm(this.#db.location, { recursive: true, force: true })
+    if (this.#isDamaged) await destroy(this.#db.location)
   }
 
   get(key: string): Promise<string | undefined> {
@@ -160,6 +178,46 @@ export class PairDatabase implements RecordStore {
       this.#isDamaged ||= levelError(error, NAME).code === 'DATA_LOSS'
       throw failureOf(error)
     }
+  }
+}
+
+/**
+ * Checks LevelDB's files without holding its lock, which only opening would give. A finding counts only if no file has
+ * changed meanwhile, because the files of a healthy database may not fit together while another process writes them.
+ *
+ * @returns false if the check must be repeated for that reason
+ * @throws DATA_LOSS if the database is corrupt
+ */
+async function verify(path: string, skipsTables: boolean): Promise<boolean> {
+  const before = await fileStamps(path)
+  try {
+    const { logs, tables } = await damagedLevelFiles(path, { skipsTables })
+    if (logs.length + tables.length === 0) return true
+    throw new DpsError('DATA_LOSS', `${NAME} is damaged: ${[...logs, ...tables].join(', ')}`)
+  } catch (error) {
+    if ((await fileStamps(path)) === before) throw error
+    return false
+  }
+}
+
+/** A text that changes whenever LevelDB adds, removes or appends to a file. */
+async function fileStamps(path: string): Promise<string> {
+  const names = await readdir(path).catch((): string[] => [])
+  const stampOf = async (name: string) => {
+    const stats = await stat(join(path, name)).catch(() => undefined)
+    return `${name} ${stats?.size} ${stats?.mtimeMs}`
+  }
+  return (await Promise.all(names.sort().map(stampOf))).join('\n')
+}
+
+/** Deletes the database under LevelDB's lock, without reading it. @returns false if another process has it open */
+async function destroy(path: string): Promise<boolean> {
+  try {
+    await (Level as unknown as { destroy(path: string): Promise<void> }).destroy(path)
+    return true
+  } catch (error) {
+    if (levelCode(error) === 'LEVEL_LOCKED') return false
+    throw failureOf(error)
   }
 }
 

@@ -66,6 +66,8 @@ export class PairSync {
   readonly #engine: SyncEngine
   readonly #trash: LocalTrash
   readonly #status: StatusWriter
+  /** Only the first pass verifies the tables of the database. The checksum of the state reveals later corruption. */
+  #hasVerifiedTables = false
 
   constructor(components: PairSyncComponents, pair: SyncPair) {
     const { client, device, disk = new FolderDisk(pair.local), clock = systemClock } = components
@@ -126,7 +128,9 @@ export class PairSync {
     try {
       if (!this.#isCurrent()) throw CHANGED
       const own = { ...options, signal: stopping.signal }
-      database = await PairDatabase.open(databasePath(files, this.pair.id), own)
+      const opening = { ...own, skipsTables: this.#hasVerifiedTables }
+      database = await PairDatabase.open(databasePath(files, this.pair.id), opening)
+      this.#hasVerifiedTables = true
       if (!this.#isCurrent()) throw CHANGED
       return await (isDryRun ? this.#engine.pass(database, own) : this.#sync(database, own))
     } catch (error) {
