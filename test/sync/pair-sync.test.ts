@@ -266,6 +266,8 @@ test.each([
   a.write({ late: 'late' })
   // Damage that is found while reading fails one pass.
   await a.pass().catch(({ code }) => expect(code).toBe('DATA_LOSS'))
+  // An unreadable end of the log can't be told from a torn write, so it counts as a rollback.
+  if ((await a.sync()).halt?.cause === 'restored') await a.answer('merge')
   await drive.expectEverywhere([a], { ...files, second: 'second', late: 'late' })
 })
 

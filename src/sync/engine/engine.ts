@@ -830,6 +830,7 @@ export class SyncEngine {
     state.facts.savedAtMs = this.#components.clock.now()
     await state.save(store, this.#components.newId(), revision)
     touched.clear()
+    await this.#revision.confirm(revision)
   }
 
   #halted(halt: Halt): PassReport {
