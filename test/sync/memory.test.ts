@@ -20,7 +20,7 @@ test('a file takes less than 400 bytes before and after its upload and after a s
   expect(counts).toEqual([50_000, 50_000, 0, 50_000, 0])
   expect(planned).toBeLessThan(375)
   expect(uploaded).toBeLessThan(400)
-  // It is 364, and each field of an item adds 8.
+  // It is 372, and each field of an item adds 8.
   expect(loaded).toBeLessThan(375)
   expect(scanning).toBeLessThan(130)
 })

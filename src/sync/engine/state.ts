@@ -1,4 +1,5 @@
 /** What a pair keeps in its database: the tree, with one record for each item, and a few facts about the whole. */
+import { crc32 } from 'node:zlib'
 import { AssertionError, FORMAT, otherFormat } from '../../base/index.js'
 import {
   type AskedLoss,
@@ -43,7 +44,10 @@ export interface PairFacts {
 
 interface FactsRecord extends PairFacts {
   format: number
-  /** Differs after each write. */
+  /**
+   * Differs after each write. It ends with `#` and the checksum of all records, unless version 0.2.0 has written it. That
+   * version would keep a separate field without updating it.
+   */
   generation: string
   items: number
   nextKey: number
@@ -72,6 +76,8 @@ export class PairState {
   readonly tree: SyncTree
   readonly facts: PairFacts
   #generation = ''
+  /** The sum of the items' checksums, as a 32-bit integer. */
+  #itemsChecksum = 0
 
   constructor(facts: PairFacts) {
     this.facts = facts
@@ -91,7 +97,10 @@ export class PairState {
       const { format: _, generation, items, nextKey, ...facts } = record
       const state = new PairState(facts)
       const { tree } = state
-      await readItems(tree, store)
+      state.#itemsChecksum = await readItems(tree, store)
+      const [id = '', checksum] = generation.split('#')
+      if (checksum && state.#checksummed({ ...record, generation: id }) !== generation)
+        return undefined
       tree.nextKey = nextKey
       tree.unsaved.clear()
       state.#generation = generation
@@ -131,22 +140,44 @@ export class PairState {
       items: tree.size,
       nextKey: tree.nextKey,
     }
-    await store.write(recordsOf(tree, facts))
+    await store.write(this.#records(facts))
     tree.unsaved.clear()
     this.facts.revision = revision
-    this.#generation = generation
+    this.#generation = facts.generation
+  }
+
+  /**
+   * Yields the records of one write, and adds the checksum to `facts`. If the write fails, its items stay unsaved, so the
+   * checksums are right again after the next one.
+   */
+  *#records(facts: FactsRecord): Generator<[string, string | undefined]> {
+    const { tree } = this
+    for (const item of tree.unsaved) {
+      const isKept = item === tree.root || isKnown(item)
+      const key = String(item.key)
+      const text = isKept ? JSON.stringify(recordOf(item, tree.asked.get(item))) : undefined
+      const checksum = text === undefined ? 0 : checksumOf(key, text)
+      this.#itemsChecksum = (this.#itemsChecksum - item.checksum + checksum) | 0
+      item.checksum = checksum
+      yield [key, text]
+    }
+    facts.generation = this.#checksummed(facts)
+    yield [FACTS_KEY, JSON.stringify(facts)]
+  }
+
+  /**
+   * Appends the checksum of the facts and all items to the generation. LevelDB's own checksums are not enough, because a
+   * compaction gives a corrupt value a valid one, and they don't reveal a record that is missing or outdated.
+   */
+  #checksummed(facts: FactsRecord): string {
+    const checksum = (this.#itemsChecksum + checksumOf(FACTS_KEY, JSON.stringify(facts))) >>> 0
+    return `${facts.generation}#${checksum}`
   }
 }
 
-function* recordsOf(tree: SyncTree, facts: FactsRecord): Generator<[string, string | undefined]> {
-  yield [FACTS_KEY, JSON.stringify(facts)]
-  for (const item of tree.unsaved) {
-    const isKept = item === tree.root || isKnown(item)
-    yield [
-      String(item.key),
-      isKept ? JSON.stringify(recordOf(item, tree.asked.get(item))) : undefined,
-    ]
-  }
+/** Returns a signed 32-bit integer, which V8 stores without an allocation. Unlike ours, zlib's CRC-32 takes strings. */
+function checksumOf(key: string, text: string): number {
+  return crc32(text, crc32(key)) | 0
 }
 
 async function factsIn(store: RecordStore): Promise<FactsRecord | undefined> {
@@ -189,7 +220,9 @@ function entryRecord(entry: SyncEntry | undefined, before?: SyncEntry): EntryRec
   return record
 }
 
-async function readItems(tree: SyncTree, store: RecordStore): Promise<void> {
+/** @returns the sum of the items' checksums */
+async function readItems(tree: SyncTree, store: RecordStore): Promise<number> {
+  let sum = 0
   const folders = new Map([[0, tree.root]])
   const folderAt = (key: number) => {
     if (!folders.has(key)) folders.set(key, new SyncItem(key, true))
@@ -213,6 +246,8 @@ async function readItems(tree: SyncTree, store: RecordStore): Promise<void> {
       if (key === FACTS_KEY) continue
       const record: ItemRecord = JSON.parse(text)
       const item = record[5] < 0 ? new SyncItem(Number(key), false) : folderAt(Number(key))
+      item.checksum = checksumOf(key, text)
+      sum = (sum + item.checksum) | 0
       item.inode = record[2]
       item.diskMtimeMs = record[3]
       item.ctimeMs = record[4]
@@ -227,9 +262,10 @@ async function readItems(tree: SyncTree, store: RecordStore): Promise<void> {
     }
     tree.unsaved.clear()
   }
+  return sum
 }
 
-/** LevelDB drops damaged parts of its log without an error. Items may then be in folders that are missing. */
+/** Whether the folder of each item exists. This is the only check for a database that has no checksum yet. */
 function isConnected(tree: SyncTree): boolean {
   return SIDES.every((side) => {
     const absent = [...tree.unsettled].filter((item) => item[side] === undefined).length

@@ -101,6 +101,8 @@ export class SyncItem {
   inode: number
   diskMtimeMs: number
   ctimeMs: number
+  /** Only for `PairState`: the checksum of the item's record in the database, or 0 if it has none. */
+  checksum: number
   /** As JSON, which takes a sixth of the memory of the arrays. */
   declare private earlierJson: string | undefined
   /** During a merge in which the local file may be the newer one: the version of its last base, or 0 if that is unknown. */
@@ -110,7 +112,7 @@ export class SyncItem {
     this.key = key
     this.folder = isFolder ? new FolderContents() : undefined
     this.id = -1
-    this.version = this.inode = this.diskMtimeMs = this.ctimeMs = 0
+    this.version = this.inode = this.diskMtimeMs = this.ctimeMs = this.checksum = 0
   }
 
   /** Former bases of a file, the oldest first. */
