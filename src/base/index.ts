@@ -1,6 +1,7 @@
 /**
  * The basis of all other modules: errors, lifecycle, cancellation, clocks, randomness, queues, batches, concurrency and
- * rate limits, streams, background workers, the memory budget, checksums, commands in hints, and the format version.
+ * rate limits, streams, background workers, the memory budget, checksums, durable small files, commands in hints, and
+ * the format version.
  *
  * Goals: one error type with one table of codes; cancellation through all layers; time and
  * randomness that can be replaced in tests.
@@ -30,6 +31,7 @@ export * from './link-lifetime.js'
 export * from './majority.js'
 export * from './memory-budget.js'
 export * from './messages.js'
+export * from './mirrored-file.js'
 export { likeMatcher, nameMatcher, SEARCH_CHARACTERS_MAX } from './name-matcher.js'
 export type { PacedWorkerComponents } from './paced-worker.js'
 export * from './paced-worker.js'
@@ -50,4 +52,5 @@ export type { Table } from './table.js'
 export * from './turns.js'
 export * from './versions.js'
 export * from './worker-registry.js'
+export { writeFileDurably } from './write-file.js'
 export * from './write-watch.js'

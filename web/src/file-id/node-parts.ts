@@ -32,3 +32,9 @@ export const lstatSync = undefined
 
 /** Only imported, for looking at other processes. */
 export const readFileSync = undefined
+
+/** Only imported, for the small files of a data directory. */
+export const existsSync = undefined
+export const rmSync = undefined
+export const dirname = undefined
+export const join = undefined

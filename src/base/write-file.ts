@@ -1,0 +1,29 @@
+// Not `node:fs/promises`: every command loads this module, and most never need that one.
+import { promises as fs } from 'node:fs'
+import { dirname } from 'node:path'
+import { syncFolder } from './sync-folder.js'
+
+/**
+ * Writes a file completely or not at all, even at a power loss: to a temporary file, synced, then
+ * renamed. Mode 0600.
+ *
+ * @param aside the temporary file, on the same file system
+ */
+export async function writeFileDurably(
+  path: string,
+  content: string | Uint8Array | AsyncIterable<Uint8Array>,
+  aside = `${path}.${process.pid}.new`,
+): Promise<void> {
+  const file = await fs.open(aside, 'w', 0o600)
+  try {
+    await fs.writeFile(file, content)
+    await file.sync()
+  } catch (error) {
+    await fs.rm(aside, { force: true }).catch(() => {})
+    throw error
+  } finally {
+    await file.close()
+  }
+  await fs.rename(aside, path)
+  await syncFolder(dirname(path))
+}
