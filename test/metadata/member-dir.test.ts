@@ -1,7 +1,8 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { checkOf, foundingOf, MemberDir } from '../../src/metadata/cluster/member-dir.js'
+import { FILE_FAULTS } from '../support/file-faults.js'
 import { tempDir } from '../support/temp.js'
 
 const FILES = ['member.json', 'member.copy.json']
@@ -61,6 +62,21 @@ test('member: the next start completes a swap after a crash between the two rena
   expect((await open(raft)).current).toEqual(NEXT)
   expect(existsSync(kept)).toBe(true)
   expect(existsSync(join(root, 'raft.new'))).toBe(false)
+})
+
+test.each([
+  ...FILE_FAULTS,
+  { fault: 'the text `null`', inject: (path: string) => writeFileSync(path, 'null') },
+])('member: $fault in either file is repaired, with a warning', async ({ inject }) => {
+  const { raft } = place()
+  const { current } = await open(raft)
+  for (const path of FILES.map((name) => join(raft, name))) {
+    const [before, warn] = [readFileSync(path), vi.fn()]
+    inject(path)
+    expect((await MemberDir.open(raft, FOUNDER, { warn })).current).toEqual(current)
+    expect(warn.mock.calls).toEqual([[expect.stringContaining(`${path} is corrupt`)]])
+    expect(readFileSync(path)).toEqual(before)
+  }
 })
 
 test('member: unreadable files are an error with a hint', async () => {

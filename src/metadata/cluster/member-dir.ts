@@ -15,8 +15,9 @@ import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { base58btc } from 'multiformats/bases/base58'
-import { DpsError } from '../../base/index.js'
+import { DpsError, isCorruptionError } from '../../base/index.js'
 import { LOST_IDENTITY_HINT } from '../../network/index.js'
+import type { Log } from '../../observability/index.js'
 import {
   type Configuration,
   configurationOf,
@@ -72,9 +73,13 @@ export class MemberDir {
    * @throws DATA_LOSS if the membership is unreadable: with a guess this node might vote twice. Also if it is that of
    * another peer id: the state gives no file to this one, so the node would free all its chunks
    */
-  static async open(path: string, founder: { peerId: string; mode: string }): Promise<MemberDir> {
+  static async open(
+    path: string,
+    founder: { peerId: string; mode: string },
+    log?: Pick<Log, 'warn'>,
+  ): Promise<MemberDir> {
     const aside = `${path}.new`
-    let current = await readMember(path)
+    let current = await readMember(path, log)
     if (current === undefined) {
       if ((await readMember(aside)) === undefined) {
         await rm(aside, { recursive: true, force: true })
@@ -207,7 +212,10 @@ export function checkOf(value: object): string {
  * @returns undefined if the directory doesn't exist, or is an unfinished `raft.new/`
  * @throws DATA_LOSS if neither file can be read
  */
-export async function readMember(path: string): Promise<Membership | undefined> {
+export async function readMember(
+  path: string,
+  log?: Pick<Log, 'warn'>,
+): Promise<Membership | undefined> {
   const [found, copy] = [await foundIn(path, MEMBER_FILE), await foundIn(path, COPY_FILE)]
   const usable = found.membership ?? copy.membership
   if (usable === undefined) {
@@ -215,6 +223,13 @@ export async function readMember(path: string): Promise<Membership | undefined> 
     if (found.failure !== undefined) throw found.failure
     if (names.length === 0 || path.endsWith('.new')) return undefined
     throw damaged(join(path, MEMBER_FILE), 'it is missing')
+  }
+  for (const [name, { membership }] of [
+    [MEMBER_FILE, found],
+    [COPY_FILE, copy],
+  ] as const) {
+    if (membership === undefined)
+      log?.warn(`${join(path, name)} is corrupt or was deleted; its copy is used instead`)
   }
   // If this fails, for example on a full disk, one good file is still there.
   if (!isDeepStrictEqual(found, copy)) await writeMember(path, usable).catch(() => {})
@@ -240,11 +255,11 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
     text = await readFile(file, 'utf8')
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
+    throw isCorruptionError(error) ? damaged(file, "it can't be read", error) : error
   }
   let value: Partial<Membership> & { format?: unknown; check?: unknown }
   try {
-    value = JSON.parse(text)
+    value = JSON.parse(text) ?? {}
   } catch (cause) {
     throw damaged(file, 'it is not JSON', cause)
   }
@@ -281,7 +296,7 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
 }
 
 function damaged(file: string, why: string, cause?: unknown): DpsError {
-  return new DpsError('DATA_LOSS', `${file} is damaged: ${why}`, {
+  return new DpsError('DATA_LOSS', `${file} is corrupt: ${why}`, {
     cause,
     hint: `move ${dirname(file)} away to continue as a cluster of one, then join again`,
   })
