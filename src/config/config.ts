@@ -8,7 +8,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, join, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { DpsError, HIDDEN } from '../base/index.js'
+import { DpsError, HIDDEN, isCorruptionError, shellWord } from '../base/index.js'
 import { hostNameAsName } from '../node/index.js'
 import { nearestOf } from './shapes.js'
 import {
@@ -85,7 +85,7 @@ export function configPathOf(dataDir: string): string {
  * `config.toml`, which overrides the defaults. docs/reference/settings.md lists all keys.
  *
  * @throws INVALID_ARGUMENT for an unknown key, or a wrong value in the file or the environment; PERMISSION_DENIED if
- * `config.toml` exists and can't be read
+ * `config.toml` exists and may not be read; DATA_LOSS if the disk can't read it
  */
 export async function loadSettings(options: LoadOptions = {}): Promise<Settings> {
   return (await loadSettingsWithSources(options)).settings
@@ -96,20 +96,56 @@ export async function loadSettingsWithSources(options: LoadOptions = {}): Promis
   const env = options.env ?? process.env
   const dataDir = dataDirOf(options)
   const path = configPathOf(dataDir)
-  let file = ''
-  try {
-    file = readFileSync(path, 'utf8')
-  } catch (error) {
-    if (!isMissing(error)) {
-      const message = `${path} can't be read: ${(error as Error).message}`
-      throw new DpsError('PERMISSION_DENIED', message, { cause: error })
-    }
-  }
   const layers = new Layers()
-  layers.add('file', await parseConfigFile(file, path))
+  try {
+    layers.add('file', await parseConfigFile(readConfigFile(path), path))
+  } catch (error) {
+    throw await withRestoreHint(error as DpsError, path)
+  }
   layers.add('env', parseEnvironment(env))
   layers.add('flag', flagValues(options))
   return layers.assembled(dataDir)
+}
+
+/** Returns the text of a `config.toml`, which is empty if the file is missing. @throws DATA_LOSS, PERMISSION_DENIED */
+export function readConfigFile(path: string): string {
+  try {
+    return readFileSync(path, 'utf8')
+  } catch (cause) {
+    if (isMissing(cause)) return ''
+    const { message } = cause as Error
+    if (!isCorruptionError(cause))
+      throw new DpsError('PERMISSION_DENIED', `${path} can't be read: ${message}`, { cause })
+    const hint = 'delete it to continue with the default settings'
+    throw new DpsError('DATA_LOSS', `${path} is corrupt: ${message}`, { cause, hint })
+  }
+}
+
+/** Reads the copy of the `config.toml` at `path`. Returns undefined if it is missing or invalid. */
+export async function readValidCopy(
+  path: string,
+): Promise<{ text: string; values: ReadonlyMap<string, unknown> } | undefined> {
+  try {
+    const text = readFileSync(`${path}.copy`, 'utf8')
+    return { text, values: await parseConfigFile(text, path) }
+  } catch {
+    return undefined
+  }
+}
+
+/** Returns the shell command that replaces the `config.toml` at `path` by its copy. */
+export function restoreCommand(path: string): string {
+  const copy = process.platform === 'win32' ? 'copy' : 'cp'
+  return `${copy} ${shellWord(`${path}.copy`)} ${shellWord(path)}`
+}
+
+/** Adds {@link restoreCommand} to the hint of an error in `config.toml`, if the file has a valid copy. */
+export async function withRestoreHint(error: DpsError, path: string): Promise<DpsError> {
+  const { code, message, hint, cause } = error
+  if (code === 'PERMISSION_DENIED' || (await readValidCopy(path)) === undefined) return error
+  const restore = `if the file is corrupt, restore its last valid version with: ${restoreCommand(path)}`
+  const keepsHint = hint !== undefined && code !== 'DATA_LOSS'
+  return new DpsError(code, message, { cause, hint: keepsHint ? `${hint}; ${restore}` : restore })
 }
 
 /**

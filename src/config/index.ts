@@ -6,4 +6,5 @@
  * Non-goals: deciding what a setting does; the parts of the node do that.
  */
 export * from './config.js'
+export { lostSettingsError, updateConfigCopy } from './copy.js'
 export { saveSetting } from './save.js'

@@ -2,6 +2,7 @@
 import { promises } from 'node:fs'
 import { DpsError, SerialQueue } from '../base/index.js'
 import { configPathOf, defaultConfigFile, formatSetting, parseConfigFile } from './config.js'
+import { lostSettingsError, updateConfigCopy } from './copy.js'
 import { setInToml } from './set-in-toml.js'
 
 const saves = new SerialQueue()
@@ -10,13 +11,16 @@ const saves = new SerialQueue()
  * Writes the setting into the file of a data directory, completely or not at all. Comments and other settings stay.
  *
  * @param value of the type that it has in `Settings`
- * @throws INVALID_ARGUMENT if the file or the value is invalid
+ * @throws INVALID_ARGUMENT if the file or the value is invalid, DATA_LOSS if the file has lost settings
  */
 export function saveSetting(dataDir: string, key: string, value: unknown): Promise<void> {
   return saves.run(async () => {
     // Every command loads this file, and most of them must not load `fs/promises`.
     const { open, readFile, rename, rm } = promises
     const path = configPathOf(dataDir)
+    // Saving would replace the copy, which is the only place that still has them.
+    const loss = await lostSettingsError(dataDir)
+    if (loss !== undefined) throw loss
     const before = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return defaultConfigFile()
       throw error
@@ -40,5 +44,6 @@ export function saveSetting(dataDir: string, key: string, value: unknown): Promi
       await rm(temporary, { force: true })
       throw error
     }
+    await updateConfigCopy(dataDir)
   })
 }

@@ -1,5 +1,4 @@
 /** `config show|get|set|check`. */
-import { readFile } from 'node:fs/promises'
 import type { DpsError } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
 import {
@@ -7,14 +6,17 @@ import {
   formatSetting,
   hideIfSecret,
   loadSettingsWithSources,
+  lostSettingsError,
   parseConfigFile,
   parseEnvironment,
   parseSetting,
+  readConfigFile,
   saveSetting,
   settingOf,
   settingsTable,
   settingValue,
   shownValue,
+  withRestoreHint,
 } from '../../config/index.js'
 import { type CliCommand, noDataDirError } from '../api/context.js'
 import { reportOf, tilde } from '../output/errors.js'
@@ -87,13 +89,18 @@ export const configCheck: CliCommand = async (context) => {
   const { dataDir } = context.settings
   if (!hasDataDir(dataDir)) throw noDataDirError(dataDir)
   const path = configPathOf(dataDir)
-  const file = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return ''
-    throw error
-  })
   const problems: DpsError[] = []
   const collect = (problem: DpsError) => problems.push(problem)
-  await parseConfigFile(file, path, collect)
+  try {
+    await parseConfigFile(readConfigFile(path), path, collect)
+  } catch (error) {
+    collect(error as DpsError)
+  }
+  const lastOfFile = problems.pop()
+  const problem = lastOfFile
+    ? await withRestoreHint(lastOfFile, path)
+    : await lostSettingsError(dataDir)
+  if (problem !== undefined) collect(problem)
   parseEnvironment(context.io.env, collect)
   const last = problems.pop()
   for (const problem of problems) {

@@ -2,7 +2,12 @@
 import { writeFile } from 'node:fs/promises'
 import { DpsError } from '../../base/index.js'
 import { findRunningNode, hasDataDir } from '../../client/index.js'
-import { configPathOf, defaultConfigFile, type Settings } from '../../config/index.js'
+import {
+  configPathOf,
+  defaultConfigFile,
+  lostSettingsError,
+  type Settings,
+} from '../../config/index.js'
 import type { CliCommand } from '../api/context.js'
 import { tilde } from '../output/errors.js'
 
@@ -48,6 +53,8 @@ export async function ensureDataDir(settings: Settings): Promise<boolean> {
     const directory = await DataDir.open(dataDir, { create: true })
     await directory.close()
   }
+  // A new file would hide the loss from later starts.
+  if ((await lostSettingsError(dataDir)) !== undefined) return created
   try {
     await writeFile(configPathOf(dataDir), defaultConfigFile(), { flag: 'wx', mode: 0o600 })
   } catch (error) {

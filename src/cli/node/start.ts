@@ -1,7 +1,14 @@
 /** `start` runs a node until a signal or `dps-node stop` ends it. */
 import { commandIn, DpsError, needsClone, raceSignal } from '../../base/index.js'
 import { findRunningNode, isDevice } from '../../client/index.js'
-import { envNameOf, packageVersion, type Settings, saveSetting } from '../../config/index.js'
+import {
+  envNameOf,
+  lostSettingsError,
+  packageVersion,
+  type Settings,
+  saveSetting,
+  updateConfigCopy,
+} from '../../config/index.js'
 import type { DpsNode } from '../../node/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { startDevice } from '../device/start.js'
@@ -32,8 +39,11 @@ export const start: CliCommand = async (context) => {
       { exitCode: 11, hint },
     )
   }
+  if (!asDevice) await ensureDataDir(settings)
+  const loss = await lostSettingsError(settings.dataDir)
+  if (loss === undefined) await updateConfigCopy(settings.dataDir)
+  else context.noteAsIs(`warning: ${loss.message}; ${loss.hint}`)
   if (asDevice) return await startDevice(context, logOf(context))
-  await ensureDataDir(settings)
   const { createNode } = await import('../../node/index.js')
   const node = await createNode({
     ...settings,

@@ -265,5 +265,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       'salvage /mnt/disk-a/.dps /mnt/disk-b/.dps --to rescued',
     ).requiredOption('--to <out>', 'the folder to write to'),
     async () => (await import('../content/salvage.js')).salvage,
+    // It needs no settings, so a corrupt `config.toml` must not stop it.
+    true,
   )
 }

@@ -1,0 +1,45 @@
+/**
+ * Keeps the last valid `config.toml` as `config.toml.copy`. People edit the settings, so the copy never overrules the
+ * file: errors and warnings only print the command that restores it.
+ */
+import { promises } from 'node:fs'
+import { isDeepStrictEqual } from 'node:util'
+import { DpsError, shellWord, writeFileDurably } from '../base/index.js'
+import {
+  configPathOf,
+  parseConfigFile,
+  readConfigFile,
+  readValidCopy,
+  restoreCommand,
+} from './config.js'
+
+/**
+ * Returns a DATA_LOSS error if `config.toml` is missing or is a truncation of its copy, and has lost settings that way.
+ * Such a file still parses, so nothing else would notice.
+ */
+export async function lostSettingsError(dataDir: string): Promise<DpsError | undefined> {
+  const path = configPathOf(dataDir)
+  const [text, copy] = [readConfigFile(path), await readValidCopy(path)]
+  if (copy === undefined || !copy.text.startsWith(text)) return undefined
+  if (isDeepStrictEqual(await parseConfigFile(text, path, () => {}), copy.values)) return undefined
+  const remove = `${process.platform === 'win32' ? 'del' : 'rm'} ${shellWord(`${path}.copy`)}`
+  const what = `${path} is corrupt or was deleted: settings that it had before are missing, so their defaults apply`
+  return new DpsError('DATA_LOSS', what, {
+    hint: `restore them with: ${restoreCommand(path)}; if you removed them on purpose: ${remove}`,
+  })
+}
+
+/**
+ * Updates the copy, if the file is valid. It never fails, so that a node also starts on a full disk. The caller must
+ * have checked {@link lostSettingsError}.
+ */
+export async function updateConfigCopy(dataDir: string): Promise<void> {
+  const path = configPathOf(dataDir)
+  try {
+    const text = await promises.readFile(path, 'utf8')
+    await parseConfigFile(text, path)
+    if ((await readValidCopy(path))?.text !== text) await writeFileDurably(`${path}.copy`, text)
+  } catch {
+    // The next start tries again.
+  }
+}
