@@ -2,14 +2,29 @@
  * The folder `sync` of a data directory. Commands and the process that syncs talk through its files, so each works without
  * the other. docs/internals/formats.md describes them.
  */
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
-import { DpsError, FORMAT, otherFormat, parseStamp } from '../../base/index.js'
+import {
+  FORMAT,
+  type FormatStamp,
+  isCorruptionError,
+  MirroredFile,
+  otherFormat,
+  parseStamp,
+} from '../../base/index.js'
 import { writeFileDurably } from '../../store/index.js'
 import type { SyncAnswer, SyncEngineInit } from '../engine/index.js'
 import { NEW_STATUS, type SyncStatus } from './status.js'
 
-const SETTINGS = /^([0-9a-f]{16})\.json$/
+const SETTINGS = /^([0-9a-f]{16})\.json(\.copy)?$/
 
 /** The settings of a local folder and a folder of the cluster that are kept equal. */
 export interface SyncPair extends Omit<SyncEngineInit, 'pairId' | 'device'> {
@@ -34,32 +49,57 @@ export class PairFiles {
   /** The ids of all pairs, in no particular order. */
   ids(): string[] {
     const names = unlessMissing(() => readdirSync(this.folder)) ?? []
-    return names.flatMap((name) => SETTINGS.exec(name)?.[1] ?? [])
+    const ids = new Set(names.flatMap((name) => SETTINGS.exec(name)?.[1] ?? []))
+    return [...ids].filter((id) => !this.#isRemoved(id))
   }
 
-  /** Undefined if the pair was removed. @throws FAILED_PRECONDITION if its file is damaged, or has another format */
+  /**
+   * Returns undefined if the pair was removed.
+   *
+   * @throws DATA_LOSS if its file is corrupt and has no intact copy, FAILED_PRECONDITION if it has another format
+   */
   read(id: string): SyncPair | undefined {
-    const path = join(this.folder, `${id}.json`)
-    const text = unlessMissing(() => readFileSync(path, 'utf8'))
-    if (text === undefined) return undefined
-    const { format, ...pair } = parsed<SyncPair & { format: number }>(text) ?? {}
-    if (format === FORMAT) return { ...(pair as SyncPair), id }
-    const hint = 'delete it, and add the folder again'
-    const stamp = parseStamp(text)
-    if (stamp !== undefined) throw otherFormat(path, stamp, hint)
-    throw new DpsError('FAILED_PRECONDITION', `${path} is damaged`, { hint })
+    if (this.#isRemoved(id)) return undefined
+    const file = this.#settings(id)
+    const { value, isCorrupt } = file.readSync()
+    const hint = () => `set it aside with: ${file.setAsideCommand()}; then add the folder again`
+    if (isCorrupt) throw file.corruptError(hint())
+    if (value === undefined) return undefined
+    if (value.stamp.format !== FORMAT) throw otherFormat(file.path, value.stamp, hint())
+    return value.pair
+  }
+
+  /** Repairs the settings of a pair that {@link read} has returned. See `MirroredContent.repair`. */
+  async repair(id: string, options: { createsFiles: boolean }): Promise<string | undefined> {
+    return await this.#settings(id).readSync().repair(options)
+  }
+
+  #settings(id: string): MirroredFile<{ stamp: FormatStamp; pair: SyncPair }> {
+    return new MirroredFile(join(this.folder, `${id}.json`), (bytes) => {
+      const stamp = parseStamp(bytes.toString())
+      const { format, ...pair } = JSON.parse(bytes.toString())
+      const hasFolders = typeof pair.local === 'string' && typeof pair.remote === 'string'
+      return stamp && (hasFolders || format !== FORMAT)
+        ? { stamp, pair: { ...pair, id } }
+        : undefined
+    })
+  }
+
+  /** `sync rm` of release 0.2.0 deletes the settings and the state folder, but leaves the copy. */
+  #isRemoved(id: string): boolean {
+    return !existsSync(this.#settings(id).path) && !existsSync(this.stateFolder(id))
   }
 
   /** Creates or replaces the settings of a pair, durably. */
   async write({ id, ...pair }: SyncPair): Promise<void> {
     mkdirSync(this.stateFolder(id), { recursive: true, mode: 0o700 })
     const text = JSON.stringify({ format: FORMAT, ...pair }, undefined, 2)
-    await writeFileDurably(join(this.folder, `${id}.json`), `${text}\n`)
+    await this.#settings(id).write(`${text}\n`)
   }
 
   /** Deletes the settings and the answer of a pair, so no further pass begins. Its state folder stays. */
   remove(id: string): void {
-    rmSync(join(this.folder, `${id}.json`), { force: true })
+    this.#settings(id).remove()
     this.removeAnswer(id)
   }
 
@@ -70,7 +110,10 @@ export class PairFiles {
 
   /** The port on loopback at which the sync daemon answers with its id. The daemon may have ended. */
   readDaemon(): { id: string; port: number } | undefined {
-    return readJson(join(this.folder, 'port'))
+    const { id, port = 0 } =
+      readJson<{ id?: string; port?: number }>(join(this.folder, 'port')) ?? {}
+    const isPort = Number.isInteger(port) && port > 0 && port < 2 ** 16
+    return id !== undefined && isPort ? { id, port } : undefined
   }
 
   writeDaemon(daemon: { id: string; port: number }): void {
@@ -92,7 +135,7 @@ export class PairFiles {
 
   /** A pair without a readable status counts as `syncing`. */
   readStatus(id: string): SyncStatus {
-    return readJson(join(this.stateFolder(id), 'status.json')) ?? NEW_STATUS
+    return { ...NEW_STATUS, ...readJson<SyncStatus>(join(this.stateFolder(id), 'status.json')) }
   }
 
   /** Never throws. If the disk is full, the old status is deleted to make room, so an outdated one is never shown. */
@@ -113,15 +156,13 @@ export class PairFiles {
   }
 }
 
+/** Returns undefined if the file is missing or corrupt. Such files are written again when they are needed. */
 function readJson<T>(path: string): T | undefined {
-  return parsed(unlessMissing(() => readFileSync(path, 'utf8')) ?? '')
-}
-
-function parsed<T>(text: string): T | undefined {
   try {
-    return JSON.parse(text) ?? undefined
-  } catch {
-    return undefined
+    return JSON.parse(unlessMissing(() => readFileSync(path, 'utf8')) ?? '') ?? undefined
+  } catch (error) {
+    if (error instanceof SyntaxError || isCorruptionError(error)) return undefined
+    throw error
   }
 }
 

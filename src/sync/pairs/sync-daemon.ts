@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
+import { isDeepStrictEqual } from 'node:util'
 import type { PacedWorker, Part } from '../../base/index.js'
 import { createLog, type LogInit } from '../../observability/index.js'
 import { Messenger, type MessengerComponents } from './messenger.js'
@@ -24,8 +25,11 @@ export class SyncDaemon implements Part {
   readonly #pairs = new Map<string, { pair: SyncPair; status: SyncStatus; live?: PairProcess }>()
   /** Ids of pairs whose settings can't be read. */
   readonly #damaged = new Set<string>()
+  /** The last warning about the settings of each pair, so that it isn't logged at every check. */
+  readonly #warnings = new Map<string, string>()
   /** Of processes with earlier settings. */
   readonly #stops = new Set<Promise<void>>()
+  #isFirstUpdate = true
   readonly #id = randomUUID()
   /** Sends `#id` on each connection, once the status files are true. Commands can't tell that from a file or a process id. */
   readonly #server = createServer((socket) => {
@@ -83,6 +87,8 @@ export class SyncDaemon implements Part {
 
   async #update(): Promise<void> {
     const { files } = this.#components
+    await this.#repairSettings({ createsFiles: this.#isFirstUpdate })
+    this.#isFirstUpdate = false
     for (const id of new Set([...this.#pairs.keys(), ...files.ids()])) {
       const [pair, known] = [this.#read(id), this.#pairs.get(id)]
       if (known && isSamePair(pair, known.pair)) {
@@ -101,8 +107,21 @@ export class SyncDaemon implements Part {
       void live.check()
     }
     this.#report()
-    if (this.#pairs.size === 0 || files.readDaemon()?.id === this.#id) return
-    files.writeDaemon({ id: this.#id, port: (this.#server.address() as AddressInfo).port })
+    // There is no address once the daemon is stopping.
+    const address = this.#server.address() as AddressInfo | null
+    if (this.#pairs.size === 0 || address === null) return
+    const daemon = { id: this.#id, port: address.port }
+    if (!isDeepStrictEqual(files.readDaemon(), daemon)) files.writeDaemon(daemon)
+  }
+
+  async #repairSettings(options: { createsFiles: boolean }): Promise<void> {
+    const { files, log } = this.#components
+    for (const id of files.ids()) {
+      const warning = this.#read(id) && (await files.repair(id, options))
+      if (warning !== undefined && warning !== this.#warnings.get(id)) log.warn(warning)
+      if (warning === undefined) this.#warnings.delete(id)
+      else this.#warnings.set(id, warning)
+    }
   }
 
   #read(id: string): SyncPair | undefined {
