@@ -18,7 +18,7 @@ import {
   rm,
   writeFile,
 } from 'node:fs/promises'
-import { DpsError, isAlive, startTimeOf } from '../../base/index.js'
+import { DpsError, isAlive, isCorruptionError, startTimeOf } from '../../base/index.js'
 
 const EXIT_IN_USE = 11
 const TRIES_MAX = 10
@@ -94,7 +94,10 @@ async function take(path: string, what: string): Promise<boolean> {
     })
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       if (await linkOrCopy(mine, path)) return wasLeft
-      const text = await readFile(path, 'utf8').catch(() => undefined)
+      // A corrupt lock names no holder, and would otherwise block every start.
+      const text = await readFile(path, 'utf8').catch((error) =>
+        isCorruptionError(error) ? '' : undefined,
+      )
       if (text === undefined) continue
       const holder = parse(text)
       if (holder !== undefined && holdsLock(path, holder)) throw inUse(what, holder.pid)
