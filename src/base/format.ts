@@ -1,5 +1,7 @@
 /** The one number of all that dps-node stores and sends. See docs/internals/formats.md#the-number-of-the-format. */
+import { join } from 'node:path'
 import { DpsError, shellWord } from './errors.js'
+import { MirroredFile } from './mirrored-file.js'
 
 /**
  * The format version of all stored and sent data. Format 6 is frozen: a program with a higher number must still read it,
@@ -120,16 +122,27 @@ export function refuseNewerData(subject: string, level: number | undefined): voi
   if (error !== undefined) throw error
 }
 
+/** Returns the `version.json` of a data directory. */
+export function versionFileOf(dataDir: string): MirroredFile<FormatStamp> {
+  return new MirroredFile(join(dataDir, 'version.json'), (bytes) => {
+    const text = bytes.toString()
+    // Builds from before the number wrote `{"format":1}`.
+    return parseStamp(text, 'dataFormat') ?? (parseStamp(text) && { format: 0 })
+  })
+}
+
 /**
- * Checks the format in the text of a data directory's `version.json`. One that is empty or damaged passes.
+ * Checks the format in a data directory's `version.json`.
  *
+ * @param stamp undefined if the file is missing or corrupt, which passes
  * @returns the feature level of the directory
  * @throws the error of {@link otherFormat}
  */
-export function checkVersionFile(text: string, dataDir: string, { isDevice = false } = {}): number {
-  // Builds from before the number wrote `{"format":1}`.
-  const stamp: FormatStamp | undefined =
-    parseStamp(text, 'dataFormat') ?? (parseStamp(text) && { format: 0 })
+export function checkVersionFile(
+  stamp: FormatStamp | undefined,
+  dataDir: string,
+  { isDevice = false } = {},
+): number {
   if (stamp === undefined || stamp.format === FORMAT) return stamp?.level ?? 1
   const flag = `--data-dir ${shellWord(dataDir)}`
   const wayOut = isDevice

@@ -13,7 +13,13 @@
  * getRow(new TreeCursor(pages, root), key)
  */
 export * from './blocks/block.js'
-export { HISTORY_KEY_BYTES, HistoryKey, HistoryKeys, keyIdOf } from './blocks/encryption.js'
+export {
+  HISTORY_KEY_BYTES,
+  HistoryKey,
+  HistoryKeys,
+  historyKeysFile,
+  keyIdOf,
+} from './blocks/encryption.js'
 export {
   EXPORT_START,
   type ExportItem,

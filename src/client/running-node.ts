@@ -1,8 +1,15 @@
 /** Tells what a data directory is, and finds the node that runs on it. */
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { checkVersionFile, FEATURE_LEVEL, isAlive } from '../base/index.js'
+import {
+  checkVersionFile,
+  FEATURE_LEVEL,
+  isAlive,
+  MirroredFile,
+  versionFileOf,
+} from '../base/index.js'
+import type { KnownNode } from '../contract/index.js'
 
 export interface RunningNode {
   url: string
@@ -61,13 +68,39 @@ function answers(url: string): Promise<boolean> {
   })
 }
 
+/** The content of `device.json`, which makes a data directory that of a device. */
+export interface DeviceFile {
+  id: string
+  name: string
+  token: string
+  clusterId: string
+  /** In the order in which they are preferred. */
+  nodes: KnownNode[]
+}
+
+export function deviceFileOf(dataDir: string): MirroredFile<DeviceFile> {
+  return new MirroredFile(join(dataDir, 'device.json'), (bytes) => {
+    const { id, name, token, clusterId, nodes } = JSON.parse(bytes.toString())
+    const isWhole = areTexts([id, name, token, clusterId]) && nodes.every(isNode)
+    return isWhole ? { id, name, token, clusterId, nodes } : undefined
+  })
+}
+
+function isNode({ peerId, name, addrs }: KnownNode): boolean {
+  return areTexts([peerId, name]) && areTexts(addrs)
+}
+
+function areTexts(values: readonly unknown[]): boolean {
+  return values.every((value) => typeof value === 'string')
+}
+
 /** Whether the data directory is that of a device, which runs no node. */
 export function isDevice(dataDir: string): boolean {
-  return existsSync(join(dataDir, 'device.json'))
+  return deviceFileOf(dataDir).exists()
 }
 
 export function hasDataDir(dataDir: string): boolean {
-  return existsSync(join(dataDir, 'version.json'))
+  return versionFileOf(dataDir).exists()
 }
 
 /**
@@ -78,6 +111,6 @@ export function hasDataDir(dataDir: string): boolean {
  */
 export function checkDataFormat(dataDir: string): number {
   if (!hasDataDir(dataDir)) return FEATURE_LEVEL
-  const text = readFileSync(join(dataDir, 'version.json'), 'utf8')
-  return checkVersionFile(text, dataDir, { isDevice: isDevice(dataDir) })
+  const { value } = versionFileOf(dataDir).readSync()
+  return checkVersionFile(value, dataDir, { isDevice: isDevice(dataDir) })
 }

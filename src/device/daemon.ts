@@ -5,7 +5,7 @@ import { rm } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Lifecycle, type Part } from '../base/index.js'
-import { type ApiClient, DeviceReporter } from '../client/index.js'
+import { type ApiClient, DeviceReporter, deviceFileOf } from '../client/index.js'
 import type { PairReport } from '../contract/index.js'
 import { createLog, type Log, type LogInit } from '../observability/index.js'
 import { DataDir, writeFileDurably } from '../store/index.js'
@@ -70,6 +70,8 @@ export class DeviceDaemon {
     }
     try {
       dir = await DataDir.open(dataDir, { create: false })
+      const warnings = [dir.warning, await deviceFileOf(dataDir).readSync().repair()]
+      for (const warning of warnings) if (warning !== undefined) log.warn(warning)
       const reporter = new DeviceReporter(client, log, init.version)
       link.onChange = () => reporter.repeat()
       const { name } = link.status()

@@ -1,38 +1,21 @@
 /** `device.json` makes a data directory that of a device. Only its owner can read it. */
-import { readFileSync } from 'node:fs'
 import { DpsError } from '../base/index.js'
+import { type DeviceFile, deviceFileOf } from '../client/index.js'
 import type { KnownNode } from '../contract/index.js'
-import { DataDir, writeFileDurably } from '../store/index.js'
 
-export interface DeviceFile {
-  id: string
-  name: string
-  token: string
-  clusterId: string
-  /** In the order in which they are preferred. */
-  nodes: KnownNode[]
-}
+export type { DeviceFile }
 
-/** @throws FAILED_PRECONDITION if the directory is not that of a device, DATA_LOSS if the file is damaged */
+/** @throws FAILED_PRECONDITION if the directory is not that of a device, DATA_LOSS if the file and its copy are corrupt */
 export function readDeviceFile(dataDir: string): DeviceFile {
-  const path = DataDir.pathsOf(dataDir).device
-  try {
-    const { id, name, token, clusterId, nodes } = JSON.parse(readFileSync(path, 'utf8'))
-    const isWhole = areTexts([id, name, token, clusterId]) && nodes.every(isNode)
-    if (isWhole) return { id, name, token, clusterId, nodes }
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException
-    if (code === 'ENOENT') throw new DpsError('FAILED_PRECONDITION', 'this computer is no device')
-    // The message of another error may quote the token.
-    if (code !== undefined) throw error
-  }
-  throw new DpsError('DATA_LOSS', `${path} is damaged`, {
-    hint: 'join again with a new code, after: dps-node device leave --force',
-  })
+  const file = deviceFileOf(dataDir)
+  const { value, isCorrupt } = file.readSync()
+  if (value !== undefined) return value
+  if (!isCorrupt) throw new DpsError('FAILED_PRECONDITION', 'this computer is no device')
+  throw file.corruptError('join again with a new code, after: dps-node device leave --force')
 }
 
 export function writeDeviceFile(dataDir: string, file: DeviceFile): Promise<void> {
-  return writeFileDurably(DataDir.pathsOf(dataDir).device, `${JSON.stringify(file, null, 2)}\n`)
+  return deviceFileOf(dataDir).write(`${JSON.stringify(file, null, 2)}\n`)
 }
 
 /**
@@ -55,12 +38,4 @@ export function nodesAt(addrs: readonly string[]): KnownNode[] {
     nodes.set(peerId, { peerId, name: '', addrs: [...(nodes.get(peerId)?.addrs ?? []), addr] })
   }
   return [...nodes.values()]
-}
-
-function isNode({ peerId, name, addrs }: KnownNode): boolean {
-  return areTexts([peerId, name]) && areTexts(addrs)
-}
-
-function areTexts(values: readonly unknown[]): boolean {
-  return values.every((value) => typeof value === 'string')
 }

@@ -1,11 +1,10 @@
 /** Makes a data directory that of a device, and ends that again. */
 import { randomBytes } from 'node:crypto'
-import { rm } from 'node:fs/promises'
 import { type AbortOptions, DpsError, toDpsError, withDeadline } from '../base/index.js'
+import { deviceFileOf } from '../client/index.js'
 import type { DeviceHello, KnownNode, NodeNotice } from '../contract/index.js'
 import { checkDeviceName, decodeDeviceCode, tokenFrom } from '../metadata/index.js'
 import { Dialer } from '../network/index.js'
-import { DataDir } from '../store/index.js'
 import { mergeNodes, nodesAt, readDeviceFile, writeDeviceFile } from './file.js'
 import { withAddrs } from './link.js'
 import { findNode } from './search.js'
@@ -89,7 +88,7 @@ export async function leaveCluster(dataDir: string, options: PairingOptions = {}
 
 /** Deletes the token and the addresses. Nothing else in the directory is touched. */
 export async function forgetCluster(dataDir: string): Promise<void> {
-  await rm(DataDir.pathsOf(dataDir).device, { force: true })
+  deviceFileOf(dataDir).remove()
 }
 
 async function withNode<T>(

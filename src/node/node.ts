@@ -16,6 +16,7 @@ import {
   toDpsError,
   WorkerRegistry,
 } from '../base/index.js'
+import { historyKeysFile } from '../chain/index.js'
 import { SlabPool } from '../content/index.js'
 import type { DriveAddress } from '../contract/index.js'
 import { type ApiServer, AuditLog } from '../gateway/index.js'
@@ -183,6 +184,9 @@ async function startParts(
     const bindings = { node_id: peerId, instance_id: instanceId }
     const workers = new WorkerRegistry()
     const log = await createLog({ level, format, bindings, workers })
+    const keysWarning = await historyKeysFile(dir.paths.historyKeys).readSync().repair()
+    for (const warning of [dir.warning, identity.warning, keysWarning])
+      if (warning !== undefined) log.warn(warning)
     const metrics = new Metrics()
     metrics.collectProcess()
     workerMetrics(metrics, workers)

@@ -9,11 +9,12 @@ export type Storage = ReturnType<typeof storageOf>
 
 /** @param isOnline whether other nodes may ask for chunks */
 export function storageOf(environment: Environment, { isOnline }: { isOnline: boolean }) {
-  const { settings, dir, meta, clock, log, metrics } = environment
+  const { settings, peerId, dir, meta, clock, log, metrics } = environment
   const disks = new Disks(
     { log, metrics, ...(settings.reportsDamage && { onDamage: () => {} }) },
     {
       paths: dir.paths,
+      peerId,
       capacityBytes: settings.store.capacityBytes,
       reserveBytes: settings.store.reserveBytes < 0 ? undefined : settings.store.reserveBytes,
       repair: settings.repair,

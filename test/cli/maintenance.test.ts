@@ -1,5 +1,5 @@
 /** Commands that change how a node or the cluster takes care of its data. */
-import { readdirSync, readFileSync, renameSync } from 'node:fs'
+import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -61,6 +61,7 @@ test('a data directory that has lost its key is refused, and works again with it
   expect((await run('put', '-', '/letter')).code).toBe(0)
   const [key, kept] = [join(dataDir, 'identity.key'), join(await tempDir(), 'key')]
   renameSync(key, kept)
+  rmSync(`${key}.copy`)
   expect((await run('gc')).stderr).toMatch(/identity.key was lost or replaced.*salvage/s)
   renameSync(kept, key)
   expect((await run('cat', '/letter')).stdout).toBe('a letter')

@@ -161,6 +161,10 @@ test('link: a damaged file is reported without its token', async () => {
   await writeDeviceFile(dataDir, { id, name: 'laptop', token, clusterId: 'c', nodes: [] })
   const path = join(dataDir, 'device.json')
   writeFileSync(path, readFileSync(path, 'utf8').replace('"dps_', 'dps_'))
-  const error = expect.objectContaining({ code: 'DATA_LOSS', message: `${path} is damaged` })
+  writeFileSync(`${path}.copy`, '')
+  const error = expect.objectContaining({
+    code: 'DATA_LOSS',
+    message: `${path} is corrupt, and has no intact copy`,
+  })
   expect(() => DeviceLink.open(dataDir)).toThrow(error)
 })

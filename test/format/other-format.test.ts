@@ -39,10 +39,11 @@ test('beside a node of a higher feature level, commands only call it', async () 
 describe.each([1, FORMAT + 1])('format %i', (format) => {
   const said = `has format ${format}`
 
-  /** Changes the number that this program has written into a file. */
+  /** Changes the number that this program has written into a file. An outdated copy would mark that as corruption. */
   function renumber(file: string): void {
     const number = new RegExp(`(?<=ormat": ?|dps-history )${FORMAT}`)
     writeFileSync(file, readFileSync(file, 'utf8').replace(number, String(format)))
+    rmSync(`${file}.copy`, { force: true })
   }
 
   async function expectRefused(dataDir: string, commands: string[], untouched = dataDir) {
@@ -85,7 +86,7 @@ describe.each([1, FORMAT + 1])('format %i', (format) => {
     renumber(join(disk, 'disk.json'))
     const salvage = `salvage ${dataDir} ${disk} --to ${tempDir()}`
     await expectRefused(dataDir, ['ls /', salvage, 'reset --force'], disk)
-    rmSync(join(dataDir, 'disks.json'))
+    for (const name of ['disks.json', 'disks.json.copy']) rmSync(join(dataDir, name))
     await expectRefused(dataDir, [add], disk)
   })
 

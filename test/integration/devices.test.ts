@@ -69,9 +69,12 @@ test('a device uses the drive, runs also while it is offline, and is told that i
   await untilListed(node, 'offline')
   expect(readdirSync(dataDir).sort()).toEqual([
     'config.toml',
+    'config.toml.copy',
     'device.json',
+    'device.json.copy',
     'sync',
     'version.json',
+    'version.json.copy',
   ])
 
   const events = spawnCli(['events', '--data-dir', dataDir])

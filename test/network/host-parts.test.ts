@@ -1,4 +1,4 @@
-import { chmod, readdir, readFile, stat, truncate, writeFile } from 'node:fs/promises'
+import { chmod, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises'
 import os from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
@@ -26,7 +26,7 @@ test('identity: created once and readable only by its owner, also when processes
   const all = await Promise.all(Array.from({ length: 8 }, () => loadIdentity(path)))
   expect(new Set(all.map(({ peerId }) => peerId)).size).toBe(1)
   expect((await stat(path)).mode & 0o777).toBe(0o600)
-  expect(await readdir(dir)).toEqual(['identity.key'])
+  expect((await readdir(dir)).sort()).toEqual(['identity.key', 'identity.key.copy'])
   expect((await loadIdentity(path)).peerId).toBe(all[0]?.peerId)
 })
 
@@ -39,9 +39,10 @@ test('identity: the permissions of a key that others can read are corrected and 
   expect((await stat(path)).mode & 0o777).toBe(0o600)
 })
 
-test('identity: a damaged key is an error, never a new identity', async () => {
+test('identity: a damaged key without a copy is an error, never a new identity', async () => {
   const path = join(tempDir(), 'identity.key')
   await loadIdentity(path)
+  await rm(`${path}.copy`)
   const good = await readFile(path)
   const damages: [string, () => Promise<void>][] = [
     ['empty', () => truncate(path, 0)],
@@ -54,11 +55,25 @@ test('identity: a damaged key is an error, never a new identity', async () => {
     const left = await readFile(path)
     await expect(loadIdentity(path)).rejects.toMatchObject({
       code: 'DATA_LOSS',
-      hint: expect.stringContaining('copy'),
+      hint: expect.stringContaining('backup'),
     })
     expect(await readFile(path)).toEqual(left)
     await writeFile(path, good)
   }
+})
+
+test('identity: every flipped bit in the key is detected without a copy, and is not copied', async () => {
+  const dir = tempDir()
+  const path = join(dir, 'identity.key')
+  await loadIdentity(path)
+  await rm(`${path}.copy`)
+  const good = await readFile(path)
+  // The two halves of the key follow four bytes of protobuf.
+  for (let bit = 4 * 8; bit < good.length * 8; bit++) {
+    await writeFile(path, good.with(bit >> 3, good[bit >> 3]! ^ (1 << (bit & 7))))
+    await expect(loadIdentity(path), `bit ${bit}`).rejects.toThrow(`${path} is corrupt`)
+  }
+  expect(await readdir(dir)).toEqual(['identity.key'])
 })
 
 test('limiter: an address has a burst, then a rate; other addresses are not affected', () => {

@@ -45,7 +45,7 @@ test('data dir: is created with private permissions and a version, and opens aga
   expect(JSON.parse(await readFile(dir.paths.version, 'utf8'))).toEqual({ dataFormat: FORMAT })
   await dir.close()
   await (await DataDir.open(path, { create: false })).close()
-  expect(await readdir(path)).toEqual(['version.json'])
+  expect((await readdir(path)).sort()).toEqual(['version.json', 'version.json.copy'])
 })
 
 test("data dir: refuses a folder with other files, and doesn't change it", async () => {
@@ -188,6 +188,13 @@ test('meta: a second user gets an error; damage is DATA_LOSS with a hint', async
     code: 'DATA_LOSS',
     hint: expect.stringContaining('aside'),
   })
+})
+
+test('data dir: a new one does not get the identity that release 0.2.0 has erased', async () => {
+  const path = tempDir()
+  await writeFile(join(path, 'identity.key.copy'), 'x')
+  await (await DataDir.open(path, { create: true })).close()
+  expect(await readdir(path)).not.toContain('identity.key.copy')
 })
 
 test('data dir: erasing keeps settings, the identity and other files', async () => {

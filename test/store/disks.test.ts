@@ -164,7 +164,7 @@ test('disks: a node that stops while it retires a disk uses the disk again', asy
 test('disks: the loss of a missing disk is reported when it is retired', async () => {
   const { disks, folders, root } = await several(2)
   await disks.stop()
-  await rm(join(folders[1]!, 'disk.json'))
+  for (const name of ['disk.json', 'disk.json.copy']) await rm(join(folders[1]!, name))
   const again = await openDisks(root)
   let reports = 0
   again.watch(async () => void reports++)

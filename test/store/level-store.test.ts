@@ -108,6 +108,7 @@ test('level store: refuses a disk with a newer format, or without its marker', a
   await (await openStore(path)).stop()
   const marker = join(path, 'disk.json')
   const text = await readFile(marker, 'utf8')
+  await rm(`${marker}.copy`)
   await writeFile(marker, text.replace(`"format":${FORMAT}`, `"format":${FORMAT + 1}`))
   await expect(openStore(path)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
   await rm(marker)

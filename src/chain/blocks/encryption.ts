@@ -1,7 +1,6 @@
 /** Encrypts the pages and files of a history with a key that only the members of the cluster have. */
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from 'node:crypto'
-import { existsSync, readFileSync } from 'node:fs'
-import { assert, DpsError, SerialQueue } from '../../base/index.js'
+import { assert, DpsError, MirroredFile, SerialQueue } from '../../base/index.js'
 
 export const HISTORY_KEY_BYTES = 32
 /** The first byte of everything that is encrypted. Text and compressed pages never begin with it. */
@@ -62,6 +61,18 @@ export function keyIdOf(bytes: Uint8Array): string | undefined {
   return Buffer.from(bytes.subarray(1, 1 + ID_BYTES)).toString('hex')
 }
 
+/** Returns the file with the secrets of {@link HistoryKeys}: one on each line, in hexadecimal. It is never empty. */
+export function historyKeysFile(path: string): MirroredFile<Uint8Array[]> {
+  return new MirroredFile(path, (bytes) => {
+    const lines = bytes
+      .toString()
+      .split('\n')
+      .filter((line) => line !== '')
+    const isValid = lines.length > 0 && lines.every((line) => /^[0-9a-f]{64}$/.test(line))
+    return isValid ? lines.map((line) => Buffer.from(line, 'hex')) : undefined
+  })
+}
+
 /** The keys that a node knows, stored in a file that only its owner can read. */
 export class HistoryKeys {
   readonly #path: string
@@ -69,15 +80,17 @@ export class HistoryKeys {
   /** One after the other: each write replaces the whole file. */
   readonly #writing = new SerialQueue()
 
-  /** @throws DATA_LOSS if the file is damaged */
+  /** @throws DATA_LOSS if the file is corrupt and has no intact copy */
   constructor(path: string) {
     this.#path = path
-    if (!existsSync(path)) return
-    for (const line of readFileSync(path, 'utf8').split('\n')) {
-      if (line === '') continue
-      if (!/^[0-9a-f]{64}$/.test(line)) throw new DpsError('DATA_LOSS', `${path} is damaged`)
-      this.#put(new HistoryKey(Buffer.from(line, 'hex')))
+    const file = historyKeysFile(path)
+    const { value: secrets = [], isCorrupt } = file.readSync()
+    if (isCorrupt) {
+      throw file.corruptError(
+        `restore it from a backup, or set it aside with: ${file.setAsideCommand()}; other members then send the keys, and on a single node you add the key of the history with: dps-node history key add`,
+      )
     }
+    for (const secret of secrets) this.#put(new HistoryKey(secret))
   }
 
   #put(key: HistoryKey): void {

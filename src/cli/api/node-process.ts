@@ -1,5 +1,5 @@
 /** Checks a data directory for a command, and waits for the process that uses it. */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   type AbortOptions,
@@ -8,7 +8,13 @@ import {
   FEATURE_LEVEL,
   refuseNewerData,
 } from '../../base/index.js'
-import { checkDataFormat, findRunningNode, isDevice, type RunningNode } from '../../client/index.js'
+import {
+  checkDataFormat,
+  deviceFileOf,
+  findRunningNode,
+  isDevice,
+  type RunningNode,
+} from '../../client/index.js'
 import { tilde } from '../output/errors.js'
 
 export interface AwaitOptions extends AbortOptions {
@@ -85,8 +91,7 @@ export async function admitCommand(command: string, dataDir: string): Promise<vo
 /** Returns the name of the device. Undefined if the data directory is that of a node, or its file is damaged. */
 export function deviceNameOf(dataDir: string): string | undefined {
   try {
-    const { name } = JSON.parse(readFileSync(join(dataDir, 'device.json'), 'utf8'))
-    return typeof name === 'string' ? name : undefined
+    return deviceFileOf(dataDir).readSync().value?.name
   } catch {
     return undefined
   }

@@ -5,8 +5,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
-import { HISTORY_KEY_BYTES, HistoryKey, HistoryKeys } from '../../chain/index.js'
-import { writeFileDurably } from '../../store/index.js'
+import { HISTORY_KEY_BYTES, HistoryKey, HistoryKeys, historyKeysFile } from '../../chain/index.js'
 import {
   CLUSTER_METHOD,
   type ClusterCall,
@@ -31,7 +30,7 @@ export class MemberKeys {
   readonly keys: HistoryKeys
   readonly #components: MemberKeysComponents
 
-  /** @throws DATA_LOSS if the file is damaged */
+  /** @throws DATA_LOSS if the file is corrupt and has no intact copy */
   constructor(components: MemberKeysComponents) {
     this.#components = components
     this.keys = new HistoryKeys(components.path)
@@ -87,7 +86,7 @@ export class MemberKeys {
   }
 
   add(key: HistoryKey): Promise<void> {
-    return this.keys.add(key, writeFileDurably)
+    return this.keys.add(key, (path, text) => historyKeysFile(path).write(text))
   }
 
   /** Creates a key for secrets in the replicated state. */

@@ -1,14 +1,14 @@
 /**
- * A node's private key, which determines its peer id. It is stored in one file that only its owner
- * can read.
+ * A node's private key, which determines its peer id. It is stored in a file and its copy, which only
+ * their owner can read.
  */
-import { randomBytes } from 'node:crypto'
-import { type FileHandle, link, open, unlink } from 'node:fs/promises'
+import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto'
+import { chmod, link, open, stat, unlink } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, MirroredFile } from '../../base/index.js'
 
 export interface Identity {
   privateKey: PrivateKey
@@ -16,13 +16,16 @@ export interface Identity {
   peerId: string
   /** True if other users could read the file. Its permissions have been corrected. */
   wasOpenToOthers: boolean
+  /** For the log, if the file or its copy was corrupt. */
+  warning?: string | undefined
 }
 
 export const LOST_IDENTITY_HINT =
-  'restore the key from a copy. Without one, read docs/how-to/recovery.md, and save the files with: dps-node salvage --help'
+  'restore the key from a backup. Without one, read docs/how-to/recovery.md, and save the files with: dps-node salvage --help'
 
 /** No key type of libp2p needs more, so a larger file is not a key. */
 const KEY_FILE_BYTES_MAX = 16 * 1024
+const ED25519_SECRET_BYTES = 32
 const OWNER_ONLY = 0o600
 const OTHERS = 0o077
 
@@ -30,8 +33,8 @@ const OTHERS = 0o077
  * Loads the key at `path` (libp2p's protobuf of a private key), and creates it at the first call.
  * If two processes create it at the same time, both get the same key.
  *
- * @throws DpsError DATA_LOSS if the file is damaged. It is not replaced automatically, because a
- * new key is a new peer id, and all peers that know the old one would lose this node.
+ * @throws DpsError DATA_LOSS if the file is corrupt and has no intact copy. It is not replaced,
+ * because a new key is a new peer id, and all peers that know the old one would lose this node.
  */
 export async function loadIdentity(path: string, options: AbortOptions = {}): Promise<Identity> {
   options.signal?.throwIfAborted()
@@ -46,54 +49,52 @@ export async function loadIdentity(path: string, options: AbortOptions = {}): Pr
 }
 
 async function readKey(path: string): Promise<Identity | undefined> {
-  let file: FileHandle
-  try {
-    file = await open(path, 'r')
-  } catch (cause) {
-    if (isErrno(cause, 'ENOENT')) return undefined
+  const file = new MirroredFile(path, decodeKey)
+  const {
+    value: privateKey,
+    isCorrupt,
+    repair,
+  } = await file.read().catch((cause) => {
     throw new DpsError('PERMISSION_DENIED', `identity key ${path} cannot be read`, {
       cause,
       hint: 'run as the owner of the data directory',
     })
-  }
-  try {
-    const stat = await file.stat()
-    if (!stat.isFile()) throw damaged(path, 'it is not a file')
-    if (stat.size > KEY_FILE_BYTES_MAX) throw damaged(path, `it is too large (${stat.size} bytes)`)
-    // Windows has no such permissions. There, the folder of the user's profile protects the file.
-    const wasOpenToOthers = process.platform !== 'win32' && (stat.mode & OTHERS) !== 0
-    if (wasOpenToOthers) await closeToOthers(file, path)
-    return { ...decodeKey(path, await file.readFile()), wasOpenToOthers }
-  } finally {
-    await file.close()
-  }
+  })
+  if (isCorrupt) throw file.corruptError(LOST_IDENTITY_HINT)
+  if (privateKey === undefined) return undefined
+  const warning = await repair()
+  const wereOpen = [await closeToOthers(path), await closeToOthers(file.copyPath)]
+  const peerId = peerIdFromPrivateKey(privateKey).toString()
+  return { privateKey, peerId, wasOpenToOthers: wereOpen.includes(true), warning }
 }
 
-async function closeToOthers(file: FileHandle, path: string): Promise<void> {
-  try {
-    await file.chmod(OWNER_ONLY)
-  } catch (cause) {
+/** @returns whether other users could read the file */
+async function closeToOthers(path: string): Promise<boolean> {
+  // Windows has no such permissions. There, the folder of the user's profile protects the file.
+  if (process.platform === 'win32') return false
+  const found = await stat(path).catch(() => undefined)
+  if (!found?.isFile() || (found.mode & OTHERS) === 0) return false
+  await chmod(path, OWNER_ONLY).catch((cause) => {
     throw new DpsError('PERMISSION_DENIED', `other users can read the identity key ${path}`, {
       cause,
       hint: `run: chmod 600 ${path}`,
     })
-  }
-}
-
-function decodeKey(path: string, bytes: Uint8Array): Omit<Identity, 'wasOpenToOthers'> {
-  try {
-    const privateKey = privateKeyFromProtobuf(bytes)
-    return { privateKey, peerId: peerIdFromPrivateKey(privateKey).toString() }
-  } catch (cause) {
-    throw damaged(path, 'it does not contain a private key', cause)
-  }
-}
-
-function damaged(path: string, why: string, cause?: unknown): DpsError {
-  return new DpsError('DATA_LOSS', `identity key ${path} is damaged: ${why}`, {
-    cause,
-    hint: LOST_IDENTITY_HINT,
   })
+  return true
+}
+
+/**
+ * An Ed25519 key is stored as its secret half followed by its public half, and libp2p doesn't check that they belong
+ * together. If they don't, the node keeps its peer id, but nobody accepts its signatures.
+ */
+function decodeKey(bytes: Buffer): PrivateKey | undefined {
+  if (bytes.length > KEY_FILE_BYTES_MAX) return undefined
+  const privateKey = privateKeyFromProtobuf(bytes)
+  if (privateKey.type !== 'Ed25519') return privateKey
+  const d = Buffer.from(privateKey.raw.subarray(0, ED25519_SECRET_BYTES)).toString('base64url')
+  const x = Buffer.from(privateKey.publicKey.raw).toString('base64url')
+  const secret = createPrivateKey({ format: 'jwk', key: { kty: 'OKP', crv: 'Ed25519', d, x } })
+  return createPublicKey(secret).export({ format: 'jwk' }).x === x ? privateKey : undefined
 }
 
 async function createKey(path: string): Promise<void> {

@@ -3,22 +3,20 @@
  * disk, or on a read-only one. Opens them again after an I/O error.
  */
 import { randomUUID } from 'node:crypto'
-import { mkdir, readFile, rename, rm, stat } from 'node:fs/promises'
+import { mkdir, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import {
-  type AbortOptions,
-  DpsError,
-  memoryFor,
-  OWN_STAMP,
-  parseStamp,
-  SerialQueue,
-} from '../../base/index.js'
+import { type AbortOptions, DpsError, memoryFor, SerialQueue } from '../../base/index.js'
 import { finishReplacing, replaceLevel, salvageLevel, scanLevel } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
-import { checkDiskFormat } from '../disk/disk-list.js'
+import {
+  checkDiskFormat,
+  diskIdOf,
+  lostMarkerError,
+  markerFileOf,
+  writeMarker,
+} from '../disk/disk-list.js'
 import { BALLAST_BYTES, type DiskSpace, diskBytesOf } from '../disk/disk-space.js'
 import { makePrivate } from '../disk/private-folder.js'
-import { writeFileDurably } from '../disk/write-file.js'
 import { ChunkIndex, type IndexEntry, type IndexState, REBUILD_SUFFIX } from './chunk-index.js'
 import { ChunkLog, type SharedSequence } from './chunk-log.js'
 import { recordBytes, recordOfKey, type SequenceRange } from './keys.js'
@@ -59,7 +57,7 @@ export class Databases {
   #checkpoint = 0
   #diskBytes = Number.POSITIVE_INFINITY
   #failure: unknown
-  /** The text of `disk.json`. */
+  /** The id in `disk.json`. */
   #marker: string | undefined
   #reopening: Promise<void> | undefined
   #lastAttemptMs = Number.NEGATIVE_INFINITY
@@ -241,7 +239,7 @@ export class Databases {
   async #reopen(): Promise<void> {
     const { space, log } = this.#components
     // Opening would create new databases, on whatever disk this folder is on now.
-    if ((await this.#readMarker()) !== this.#marker) {
+    if ((await diskIdOf(this.#path)) !== this.#marker) {
       throw new DpsError('UNAVAILABLE', `the disk of ${this.#path} is missing`)
     }
     // It can be read for as long as its databases stay open.
@@ -503,28 +501,19 @@ export class Databases {
     }
   }
 
-  /** Checks `disk.json`, which marks a directory as a disk of dps-node. */
+  /** Checks and repairs `disk.json`, which marks a directory as a disk of dps-node, or creates it for a new disk. */
   async #checkMarker(): Promise<void> {
     await mkdir(this.#path, { recursive: true, mode: 0o700 })
-    const path = join(this.#path, 'disk.json')
-    const text = await this.#readMarker()
-    this.#marker = text
-    if (text === undefined) {
-      if (await exists(this.#chunksPath)) {
-        throw new DpsError('DATA_LOSS', `${path} is missing, although there are chunks beside it`, {
-          hint: 'check that the right disk is mounted there, then restore that file',
-        })
-      }
-      this.#marker = `${JSON.stringify({ ...OWN_STAMP, id: randomUUID() })}\n`
-      await writeFileDurably(path, this.#marker)
-      return
-    }
-    if (parseStamp(text) === undefined) throw new DpsError('DATA_LOSS', `${path} is damaged`)
     await checkDiskFormat(this.#path)
-  }
-
-  #readMarker(): Promise<string | undefined> {
-    return readFile(join(this.#path, 'disk.json'), 'utf8').catch(() => undefined)
+    const { value, isCorrupt, repair } = await markerFileOf(this.#path).read()
+    const id = value?.id ?? randomUUID()
+    this.#marker = id
+    if (value === undefined) {
+      if (isCorrupt || (await exists(this.#chunksPath))) throw lostMarkerError(this.#path, { id })
+      await writeMarker(this.#path, { id })
+    }
+    const warning = await repair()
+    if (warning !== undefined) this.#components.log.warn(warning)
   }
 
   get #chunksPath(): string {

@@ -1,6 +1,5 @@
 /** Reads the chunks of a disk that no node uses any more, without writing to it. */
-import { copyFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { writeMarker } from '../disk/disk-list.js'
 import { LevelChunkStore } from './level-chunk-store.js'
 import { linkDisk } from './read-only.js'
 
@@ -12,7 +11,8 @@ import { linkDisk } from './read-only.js'
  */
 export async function openSavedDisk(path: string, scratch: string): Promise<LevelChunkStore> {
   await linkDisk(path, scratch)
-  await copyFile(join(path, 'disk.json'), join(scratch, 'disk.json'))
+  // The store needs some marker, and that of the disk may be corrupt.
+  await writeMarker(scratch, { id: 'saved' })
   const store = new LevelChunkStore({}, { path: scratch, ballastBytes: 0, repair: true })
   await store.start()
   return store

@@ -1,23 +1,22 @@
 /** A node's data directory: its layout, its format version, and a lock against a second process. */
-import { chmod, mkdir, readdir, readFile, rm, stat } from 'node:fs/promises'
+import { chmod, mkdir, readdir, rm, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import {
   checkVersionFile,
   DpsError,
   FORMAT,
   OWN_STAMP,
-  parseStamp,
   refuseNewerData,
   shellWord,
   toDpsError,
+  versionFileOf,
+  writeCommand,
 } from '../../base/index.js'
 import { checkDiskFormat, diskIdOf, eraseDisk, otherDisks } from './disk-list.js'
 import { makeRoom } from './disk-space.js'
 import { LockFile } from './lock-file.js'
 import { makePrivate } from './private-folder.js'
-import { writeFileDurably } from './write-file.js'
 
-const VERSION_TEXT = JSON.stringify({ dataFormat: FORMAT })
 const EXIT_NO_DATA_DIR = 10
 
 /** The absolute paths of the files and folders in a data directory. See docs/internals/formats.md#data-directory. */
@@ -29,8 +28,6 @@ export interface DataDirPaths {
   identity: string
   /** Exists while a node runs: the address and the token of its API. Only the owner can read it. */
   api: string
-  /** Exists if the directory is that of a device: its token, and the addresses of the nodes. */
-  device: string
   disk: string
   /** Lists the disks of the node if it has others than `disk`. */
   disks: string
@@ -51,10 +48,13 @@ export interface DataDirPaths {
 /** A data directory that this process has locked. */
 export class DataDir {
   readonly paths: DataDirPaths
+  /** For the log, if `version.json` or its copy was corrupt. */
+  readonly warning: string | undefined
   readonly #lock: LockFile
 
-  private constructor(paths: DataDirPaths, lock: LockFile) {
+  private constructor(paths: DataDirPaths, lock: LockFile, warning: string | undefined) {
     this.paths = paths
+    this.warning = warning
     this.#lock = lock
   }
 
@@ -67,7 +67,6 @@ export class DataDir {
       lock: join(root, 'lock'),
       identity: join(root, 'identity.key'),
       api: join(root, 'api.json'),
-      device: join(root, 'device.json'),
       disk: join(root, 'disk'),
       disks: join(root, 'disks.json'),
       meta: join(root, 'meta'),
@@ -82,10 +81,7 @@ export class DataDir {
 
   /** Whether there is a data directory, of any version. */
   static async exists(path: string): Promise<boolean> {
-    return stat(DataDir.pathsOf(path).version).then(
-      () => true,
-      () => false,
-    )
+    return versionFileOf(path).exists()
   }
 
   /**
@@ -93,7 +89,7 @@ export class DataDir {
    *
    * @throws FAILED_PRECONDITION when there is no data directory (exit 10), when another process
    * uses it (exit 11), when it has another format, or when the folder holds other files (in both
-   * cases nothing is touched); DATA_LOSS when its version file is unreadable.
+   * cases nothing is touched); DATA_LOSS when its version file is corrupt and has no intact copy.
    */
   static async open(path: string, { create }: { create: boolean }): Promise<DataDir> {
     const paths = DataDir.pathsOf(path)
@@ -111,7 +107,7 @@ export class DataDir {
           'DATA_LOSS',
           `${paths.version} is missing, although there is data beside it`,
           {
-            hint: `restore it: ${VERSION_TEXT}`,
+            hint: versionHint(paths),
           },
         )
       }
@@ -121,13 +117,13 @@ export class DataDir {
     const lock = await takeLock(paths)
     try {
       await makeRoom(paths.disk)
-      await checkVersion(paths, create)
+      const warning = await checkVersion(paths, create)
       await makePrivate(paths.root)
+      return new DataDir(paths, lock, warning)
     } catch (error) {
       await lock.release()
       throw error
     }
-    return new DataDir(paths, lock)
   }
 
   /**
@@ -138,17 +134,20 @@ export class DataDir {
    * @throws FAILED_PRECONDITION with the reason OTHER_FORMAT
    */
   static async checkFormat(path: string): Promise<void> {
-    const { root, disk, version } = DataDir.pathsOf(path)
-    refuseNewerData(root, checkVersionFile(await readFile(version, 'utf8').catch(() => ''), root))
+    const { root, disk } = DataDir.pathsOf(path)
+    const version = await versionFileOf(root)
+      .read()
+      .catch(() => undefined)
+    refuseNewerData(root, checkVersionFile(version?.value, root))
     await checkDiskFormat(disk)
     await checkDiskFormat(root)
   }
 
   /** From now on, programs of a lower feature level refuse the directory. The level never falls. */
   static async raiseLevel(path: string, level: number): Promise<void> {
-    const { root, version } = DataDir.pathsOf(path)
-    if (checkVersionFile(await readFile(version, 'utf8'), root) < level)
-      await writeVersion(version, level)
+    const { root } = DataDir.pathsOf(path)
+    const { value } = await versionFileOf(root).read()
+    if (checkVersionFile(value, root) < level) await writeVersion(root, level)
   }
 
   /** Process id of another process that uses the directory. */
@@ -194,13 +193,15 @@ export class DataDir {
         paths.version,
       ]) {
         const name = basename(data)
-        for (const found of await readdir(paths.root)) {
+        // In reverse order, so that `<name>.copy` is deleted before its file.
+        for (const found of (await readdir(paths.root)).sort().reverse()) {
           // Earlier states of a replica are stored beside it, as `raft.<something>`.
           if (found !== name && !found.startsWith(`${name}.`)) continue
           await rm(join(paths.root, found), { recursive: true, force: true })
         }
       }
-      if (identity) await rm(paths.identity, { force: true })
+      if (!identity) return
+      for (const key of [`${paths.identity}.copy`, paths.identity]) await rm(key, { force: true })
     } finally {
       await lock.release()
     }
@@ -294,20 +295,24 @@ async function takeLock(paths: DataDirPaths): Promise<LockFile> {
   }
 }
 
-function writeVersion(path: string, level?: number): Promise<void> {
+function writeVersion(root: string, level?: number): Promise<void> {
   const stamp = { dataFormat: FORMAT, commit: OWN_STAMP.commit, level }
-  return writeFileDurably(path, `${JSON.stringify(stamp)}\n`)
+  return versionFileOf(root).write(`${JSON.stringify(stamp)}\n`)
 }
 
-async function checkVersion({ version }: DataDirPaths, create: boolean): Promise<void> {
-  const text = await readFile(version, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT' && create) return undefined
-    throw error
-  })
-  if (text === undefined) return await writeVersion(version)
-  if (parseStamp(text, 'dataFormat') === undefined) {
-    throw new DpsError('DATA_LOSS', `${version} is damaged`, {
-      hint: `restore it: ${VERSION_TEXT}`,
-    })
-  }
+/** Creates or repairs the version file. @returns a warning if it was corrupt */
+async function checkVersion(paths: DataDirPaths, create: boolean): Promise<string | undefined> {
+  const file = versionFileOf(paths.root)
+  const { value, isCorrupt, repair } = await file.read()
+  if (value !== undefined) return await repair()
+  if (isCorrupt || !create) throw file.corruptError(versionHint(paths))
+  // `reset --identity` of release 0.2.0 leaves the copy behind, which must not bring the old identity back.
+  if (!(await stat(paths.identity).catch(() => undefined)))
+    await rm(`${paths.identity}.copy`, { force: true })
+  await writeVersion(paths.root)
+  return undefined
+}
+
+function versionHint({ version }: DataDirPaths): string {
+  return `create it again with: ${writeCommand(version, JSON.stringify({ dataFormat: FORMAT }))}`
 }

@@ -5,17 +5,19 @@
  * isn't mounted, or was replaced. Then nothing is written there.
  */
 import { randomUUID } from 'node:crypto'
-import { readdir, readFile, rm } from 'node:fs/promises'
+import { readdir, rm } from 'node:fs/promises'
 import { isAbsolute, join, relative, resolve } from 'node:path'
 import {
   DpsError,
   FORMAT,
+  type FormatStamp,
+  MirroredFile,
   OWN_STAMP,
   otherFormat,
   parseStamp,
   shellWord,
+  writeCommand,
 } from '../../base/index.js'
-import { writeFileDurably } from './write-file.js'
 
 const MARKER = 'disk.json'
 /** The files of a disk. Everything else in its folder belongs to others. */
@@ -26,6 +28,7 @@ const FILES = [
   'index.rebuild',
   'index.salvaged',
   'ballast',
+  `${MARKER}.copy`,
   MARKER,
 ]
 /** What a newly formatted disk contains. */
@@ -50,41 +53,47 @@ export interface DiskMarker {
 }
 
 export class DiskList {
-  readonly #file: string
+  readonly #file: MirroredFile<FormatStamp & { disks: ListedDisk[] }>
   readonly #root: string
   disks: ListedDisk[] = []
 
   constructor({ file, root, own }: { file: string; root: string; own: string }) {
-    this.#file = file
+    this.#file = new MirroredFile(file, (bytes) => {
+      const stamp = parseStamp(bytes.toString())
+      if (stamp?.format !== FORMAT) return stamp && { ...stamp, disks: [] }
+      const disks: ListedDisk[] = JSON.parse(bytes.toString()).disks
+      return disks.every(({ path }) => typeof path === 'string') ? { ...stamp, disks } : undefined
+    })
     this.#root = root
     this.disks = [{ path: relative(root, own) }]
   }
 
-  /** @throws DATA_LOSS if the list is damaged, FAILED_PRECONDITION if it has another format */
-  async load(): Promise<void> {
-    const text = await readFile(this.#file, 'utf8').catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return undefined
-      throw error
-    })
-    if (text === undefined) return
-    const hint = 'delete it, then add the disks again: dps-node disk add DIR'
-    const stamp = parseStamp(text)
-    if (stamp !== undefined && stamp.format !== FORMAT) throw otherFormat(this.#file, stamp, hint)
-    const disks = stamp && JSON.parse(text).disks
-    if (!Array.isArray(disks) || disks.some((disk) => typeof disk?.path !== 'string')) {
-      throw new DpsError('DATA_LOSS', `${this.#file} is damaged`, { hint })
-    }
-    this.disks = disks
+  /**
+   * Reads the list without changing anything.
+   *
+   * @returns a function that repairs the file or its copy, and returns a warning if one of them was corrupt
+   * @throws DATA_LOSS if both are corrupt, FAILED_PRECONDITION if the list has another format
+   */
+  async load(): Promise<() => Promise<string | undefined>> {
+    const file = this.#file
+    const { value, isCorrupt, repair } = await file.read()
+    const hint = () =>
+      `set it aside with: ${file.setAsideCommand()}; then add each disk again, which keeps its files: dps-node disk add DIR`
+    if (isCorrupt) throw file.corruptError(hint())
+    if (value === undefined) return repair
+    if (value.format !== FORMAT) throw otherFormat(file.path, value, hint())
+    this.disks = value.disks
+    return repair
   }
 
   async save(): Promise<void> {
     const [first, second] = this.disks
     if (first !== undefined && isOwn(first) && second === undefined) {
-      await rm(this.#file, { force: true })
+      this.#file.remove()
       return
     }
     const text = JSON.stringify({ format: FORMAT, disks: this.disks }, undefined, 2)
-    await writeFileDurably(this.#file, `${text}\n`)
+    await this.#file.write(`${text}\n`)
   }
 
   pathOf({ path }: ListedDisk): string {
@@ -106,7 +115,7 @@ export function isOwn({ path }: ListedDisk): boolean {
  * The disks of a node besides the one in its data directory.
  *
  * @param root the data directory
- * @throws DATA_LOSS if `disks.json` is damaged, FAILED_PRECONDITION if it has another format
+ * @throws DATA_LOSS if `disks.json` and its copy are corrupt, FAILED_PRECONDITION if it has another format
  */
 export async function otherDisks(root: string): Promise<{ id: string; path: string }[]> {
   const list = new DiskList({ file: join(root, 'disks.json'), root, own: join(root, 'disk') })
@@ -121,19 +130,40 @@ export async function diskIdOf(folder: string): Promise<string | undefined> {
   return (await readMarker(folder))?.id
 }
 
+/** Returns the `disk.json` of a folder. A marker of another format may be missing all fields but its stamp. */
+export function markerFileOf(folder: string): MirroredFile<FormatStamp & DiskMarker> {
+  return new MirroredFile(join(folder, MARKER), (bytes) => {
+    const stamp = parseStamp(bytes.toString())
+    const { id, peerId, clusterId } = JSON.parse(bytes.toString())
+    if (stamp === undefined || (stamp.format === FORMAT && typeof id !== 'string')) return undefined
+    return { ...stamp, id, peerId, clusterId }
+  })
+}
+
 /** Returns undefined if the folder has no readable marker. */
-export async function readMarker(folder: string): Promise<DiskMarker | undefined> {
-  try {
-    const marker = JSON.parse(await readFile(join(folder, MARKER), 'utf8')) as DiskMarker
-    return typeof marker.id === 'string' ? marker : undefined
-  } catch {
-    return undefined
-  }
+export async function readMarker(folder: string): Promise<(FormatStamp & DiskMarker) | undefined> {
+  const found = await markerFileOf(folder)
+    .read()
+    .catch(() => undefined)
+  return found?.value
+}
+
+export function writeMarker(folder: string, marker: DiskMarker): Promise<void> {
+  return markerFileOf(folder).write(`${JSON.stringify({ ...OWN_STAMP, ...marker })}\n`)
+}
+
+/** Returns the DATA_LOSS error for a disk without a usable marker. Its hint writes `marker`. */
+export function lostMarkerError(folder: string, marker: DiskMarker): DpsError {
+  const path = join(folder, MARKER)
+  const command = writeCommand(path, JSON.stringify({ format: FORMAT, ...marker }))
+  return new DpsError('DATA_LOSS', `${path} is corrupt or missing, and has no intact copy`, {
+    hint: `check that the right disk is mounted there, then create the file again with: ${command}`,
+  })
 }
 
 /** A folder without a readable marker passes. @throws FAILED_PRECONDITION with the reason OTHER_FORMAT */
 export async function checkDiskFormat(folder: string): Promise<void> {
-  const stamp = parseStamp(await readFile(join(folder, MARKER), 'utf8').catch(() => ''))
+  const stamp = await readMarker(folder)
   if (stamp === undefined || stamp.format === FORMAT) return
   throw otherFormat(`the disk ${folder}`, stamp, {
     goal: 'get its files',
@@ -171,7 +201,7 @@ export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): P
     })
   }
   const marker = { id: before?.id ?? randomUUID(), ...owner }
-  await writeFileDurably(join(folder, MARKER), `${JSON.stringify({ ...OWN_STAMP, ...marker })}\n`)
+  await writeMarker(folder, marker)
   return marker
 }
 

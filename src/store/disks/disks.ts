@@ -35,7 +35,9 @@ import {
   eraseDisk,
   isOwn,
   type ListedDisk,
+  lostMarkerError,
   markDisk,
+  markerFileOf,
   readMarker,
 } from '../disk/disk-list.js'
 import { makeRoom } from '../disk/disk-space.js'
@@ -51,6 +53,8 @@ export interface DisksComponents {
 
 export interface DisksInit {
   paths: Pick<DataDirPaths, 'root' | 'disk' | 'disks'>
+  /** The node's peer id, for the hint that recreates a lost marker. */
+  peerId?: string
   /** Largest total size of the chunks in the data directory; 0: limited only by the disk. */
   capacityBytes: number
   /** Undefined: by the size of each disk. */
@@ -93,6 +97,8 @@ interface Disk {
   stalls: StallWatch
   /** Set while a check waits for the disk. */
   looking?: Promise<{ id: string | undefined }> | undefined
+  /** The last warning about its marker, so that one which can't be repaired isn't logged at every check. */
+  markerWarning?: string | undefined
   /** Set until the store of a broken disk is closed. That takes as long as the disk hangs. */
   closing?: Promise<void> | undefined
 }
@@ -147,8 +153,10 @@ export class Disks implements Part {
 
   /** @throws the error of the first disk if none can be opened, FAILED_PRECONDITION if one has another format */
   async start(): Promise<void> {
-    await this.#list.load()
+    const repairList = await this.#list.load()
     for (const listed of this.#list.disks) await checkDiskFormat(this.#list.pathOf(listed))
+    const warning = await repairList()
+    if (warning !== undefined) this.#components.log.warn(warning)
     this.#disks = this.#list.disks.map((listed) => this.#diskOf(listed))
     this.chunks.hasSeveral = this.#disks.length > 1
     for (const disk of this.#disks) await this.#open(disk)
@@ -515,10 +523,15 @@ export class Disks implements Part {
   async #open(disk: Disk): Promise<void> {
     const { listed } = disk
     const { log, onDamage } = this.#components
-    const { reserveBytes, repair, capacityBytes, layout } = this.#init
+    const { reserveBytes, repair, capacityBytes, layout, peerId } = this.#init
     const path = this.#list.pathOf(listed)
     try {
       if (!isOwn(listed) && (await readMarker(path))?.id !== listed.id) {
+        const marker = await markerFileOf(path)
+          .read()
+          .catch(() => undefined)
+        if (marker?.isCorrupt)
+          throw lostMarkerError(path, { id: listed.id ?? '', ...(peerId && { peerId }) })
         throw new DpsError('NOT_FOUND', `the disk of ${path} is missing`, {
           hint: `mount it; if it is lost for good: dps-node disk retire ${path}`,
         })
@@ -561,12 +574,12 @@ export class Disks implements Part {
 
   /** Reads the id in the marker of a disk. @returns undefined if the disk doesn't answer now */
   async #look(disk: Disk): Promise<{ id: string | undefined } | undefined> {
-    const { listed, stalls } = disk
+    const { stalls } = disk
     // Each call that hangs blocks a thread, so no further one is made.
     if (disk.looking !== undefined || stalls.problem() !== undefined) return undefined
     const read = async () => {
       await stalls.probe()
-      return { id: (await stalls.track(readMarker(this.#list.pathOf(listed))))?.id }
+      return { id: await stalls.track(this.#pollMarker(disk)) }
     }
     const looking = read().finally(() => {
       disk.looking = undefined
@@ -575,6 +588,18 @@ export class Disks implements Part {
     return withDeadline(this.#init.checkMs ?? CHECK_MS, 'a disk', () => looking).catch(
       () => undefined,
     )
+  }
+
+  /** Returns the id in the marker of a disk, and repairs the marker if it is that of the open disk. */
+  async #pollMarker(disk: Disk): Promise<string | undefined> {
+    const file = markerFileOf(this.#list.pathOf(disk.listed))
+    const { value, repair } = (await file.read().catch(() => undefined)) ?? {}
+    if (value === undefined || value.id !== disk.opened?.id) return value?.id
+    // If the disk is being emptied, a recreated marker would hide that.
+    const warning = await repair?.({ createsFiles: false })
+    if (warning !== undefined && warning !== disk.markerWarning) this.#components.log.warn(warning)
+    disk.markerWarning = warning
+    return value.id
   }
 
   async #closeBroken(
