@@ -81,6 +81,26 @@ export class ExtentSession implements ContentSession {
   }
 
   async fetch(ref: BlockRef, into?: Uint8Array, options: AbortOptions = {}): Promise<Uint8Array> {
+    try {
+      return await this.#fetch(ref, into, options)
+    } catch (cause) {
+      if (toDpsError(cause).code !== 'NOT_FOUND') throw cause
+      // A client must not conclude that a file of the drive doesn't exist, only because its data is missing.
+      const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
+      if (view === undefined || contentOf(view, this.#root.bytes) === undefined) throw cause
+      const what = `the data of this file is corrupt or missing: ${toDpsError(cause).message}`
+      throw new DpsError('DATA_LOSS', what, {
+        cause,
+        hint: 'list the lost files: dps-node repair ls',
+      })
+    }
+  }
+
+  async #fetch(
+    ref: BlockRef,
+    into: Uint8Array | undefined,
+    options: AbortOptions,
+  ): Promise<Uint8Array> {
     // The replica may be unavailable for a moment.
     const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
     const layout = this.#layoutIn(view)
