@@ -122,6 +122,20 @@ test('level scan: files that a crash left half-written or replayed are not damag
   expect(await faultsOf(path)).toContainEqual(expect.stringContaining('.log is missing'))
 })
 
+test('level scan: the changes of a process that has the database open are not damage', async () => {
+  const path = tempDir()
+  const db = new Level(path, { writeBufferSize: 64 * 1024 })
+  await db.open()
+  let isDone = false
+  const writing = (async () => {
+    for (let n = 0; n < 3000; n++) await db.put(`key ${n % 50}`, `${n}`.repeat(2000))
+    isDone = true
+  })()
+  while (!isDone) expect(await faultsOf(path)).toEqual([])
+  await writing
+  await db.close()
+})
+
 test('level scan: files of one size are read into one buffer', async () => {
   const path = tempDir()
   const db = new Level(path)

@@ -2,7 +2,6 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
-import * as scan from '../../src/leveldb/index.js'
 import * as batches from '../../src/leveldb/write-batch.js'
 import { PairDatabase } from '../../src/sync/adapters/index.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -122,15 +121,4 @@ test('a corrupt database is replaced only after its current user has closed it',
   const database = await waiting
   expect(await database.get('old')).toBeUndefined()
   await database.close()
-})
-
-test('a database that looks corrupt while another user changes it is kept', async () => {
-  const path = tempDir()
-  const holder = await PairDatabase.open(path)
-  vi.spyOn(scan, 'damagedLevelFiles').mockImplementationOnce(async () => {
-    await holder.write(BEFORE)
-    await holder.close()
-    return { logs: ['log 3, which is missing'], tables: [] }
-  })
-  expect(await recordsAt(path)).toEqual(BEFORE)
 })

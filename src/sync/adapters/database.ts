@@ -1,15 +1,9 @@
 /** The database of a pair, in LevelDB. Its lock lets only one process at a time sync the pair. */
-import { readdir, rm, stat } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Level } from 'level'
 import { type AbortOptions, DpsError, delay, syncFolder } from '../../base/index.js'
-import {
-  damagedLevelFiles,
-  levelCode,
-  levelError,
-  openLevel,
-  writeBatch,
-} from '../../leveldb/index.js'
+import { levelCode, levelError, openLevel, writeBatch } from '../../leveldb/index.js'
 import type { RecordStore } from '../engine/index.js'
 import {
   type JournalIndex,
@@ -57,13 +51,16 @@ export class PairDatabase implements RecordStore {
   ): Promise<PairDatabase> {
     const create = () =>
       new Level<string, string>(path, { cacheSize: 0, writeBufferSize: WRITE_BUFFER_BYTES })
+    // While it waits for another process, it doesn't read the tables again and again.
+    const beforeOpen = async () => {
+      skipsTables = true
+    }
     let isReplaced = false
     /** Undefined if another process is using the database. */
     const attempt = async (): Promise<PairDatabase | undefined> => {
       try {
-        if (!(await verify(path, skipsTables))) return undefined
-        skipsTables = true
-        const database = new PairDatabase(await openLevel(create, path))
+        const checks = { readsTables: !skipsTables, beforeOpen }
+        const database = new PairDatabase(await openLevel(create, path, checks))
         await database.#recover()
         return database
       } catch (error) {
@@ -179,35 +176,6 @@ export class PairDatabase implements RecordStore {
       throw failureOf(error)
     }
   }
-}
-
-/**
- * Checks LevelDB's files without holding its lock, which only opening would give. A finding counts only if no file has
- * changed meanwhile, because the files of a healthy database may not fit together while another process writes them.
- *
- * @returns false if the check must be repeated for that reason
- * @throws DATA_LOSS if the database is corrupt
- */
-async function verify(path: string, skipsTables: boolean): Promise<boolean> {
-  const before = await fileStamps(path)
-  try {
-    const { logs, tables } = await damagedLevelFiles(path, { skipsTables })
-    if (logs.length + tables.length === 0) return true
-    throw new DpsError('DATA_LOSS', `${NAME} is damaged: ${[...logs, ...tables].join(', ')}`)
-  } catch (error) {
-    if ((await fileStamps(path)) === before) throw error
-    return false
-  }
-}
-
-/** A text that changes whenever LevelDB adds, removes or appends to a file. */
-async function fileStamps(path: string): Promise<string> {
-  const names = await readdir(path).catch((): string[] => [])
-  const stampOf = async (name: string) => {
-    const stats = await stat(join(path, name)).catch(() => undefined)
-    return `${name} ${stats?.size} ${stats?.mtimeMs}`
-  }
-  return (await Promise.all(names.sort().map(stampOf))).join('\n')
 }
 
 /** Deletes the database under LevelDB's lock, without reading it. @returns false if another process has it open */
