@@ -16,14 +16,21 @@ import {
 /**
  * Returns a DATA_LOSS error if `config.toml` is missing or is a truncation of its copy, and has lost settings that way.
  * Such a file still parses, so nothing else would notice.
+ *
+ * @param options.ignoresEdits ignores a file that ends after a whole line, because a person may have deleted the rest
  */
-export async function lostSettingsError(dataDir: string): Promise<DpsError | undefined> {
+export async function lostSettingsError(
+  dataDir: string,
+  { ignoresEdits = false } = {},
+): Promise<DpsError | undefined> {
   const path = configPathOf(dataDir)
   const [text, copy] = [readConfigFile(path), await readValidCopy(path)]
   if (copy === undefined || !copy.text.startsWith(text)) return undefined
+  const endsWithLine = text.endsWith('\n') || /^\r?\n/.test(copy.text.slice(text.length))
+  if (ignoresEdits && text !== '' && endsWithLine) return undefined
   if (isDeepStrictEqual(await parseConfigFile(text, path, () => {}), copy.values)) return undefined
   const remove = `${process.platform === 'win32' ? 'del' : 'rm'} ${shellWord(`${path}.copy`)}`
-  const what = `${path} is corrupt or was deleted: settings that it had before are missing, so their defaults apply`
+  const what = `${path} is corrupt or was deleted: settings that it had before are missing`
   return new DpsError('DATA_LOSS', what, {
     hint: `restore them with: ${restoreCommand(path)}; if you removed them on purpose: ${remove}`,
   })

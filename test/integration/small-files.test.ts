@@ -247,19 +247,19 @@ test.skipIf(process.platform === 'win32')(
       }
     }
 
-    for (const lose of [
-      () => truncateSync(path, text.indexOf('[gc]')),
-      () => truncateSync(path),
-      () => rmSync(path),
-    ]) {
-      lose()
-      // The second start shows that the first has kept the copy.
-      await node.restart()
-      const logged = node.log.length
-      await node.restart()
-      expect((await node.run(['config', 'set', 'node.name', 'other'])).code).not.toBe(0)
-      followHint({ stderr: node.log.slice(logged) }, path)
+    for (const lose of [truncateSync, rmSync]) {
+      lose(path)
+      followHint(await runCli(['start', '--data-dir', node.dataDir]), path)
       expect(readFileSync(path, 'utf8')).toBe(text)
     }
+
+    // A person may have deleted these lines, so the node starts. The second start shows that the first has kept the copy.
+    truncateSync(path, text.indexOf('[gc]'))
+    await node.restart()
+    const logged = node.log.length
+    await node.restart()
+    expect((await node.run(['config', 'set', 'node.name', 'other'])).code).not.toBe(0)
+    followHint({ stderr: node.log.slice(logged) }, path)
+    expect(readFileSync(path, 'utf8')).toBe(text)
   },
 )

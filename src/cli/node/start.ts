@@ -40,6 +40,9 @@ export const start: CliCommand = async (context) => {
     )
   }
   if (!asDevice) await ensureDataDir(settings)
+  // The defaults could open the node to the network, or let it delete what its settings have kept.
+  const corruption = await lostSettingsError(settings.dataDir, { ignoresEdits: true })
+  if (corruption !== undefined) throw corruption
   const loss = await lostSettingsError(settings.dataDir)
   if (loss === undefined) await updateConfigCopy(settings.dataDir)
   else context.noteAsIs(`warning: ${loss.message}; ${loss.hint}`)
