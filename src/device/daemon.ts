@@ -4,11 +4,11 @@ import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { Lifecycle, type Part } from '../base/index.js'
+import { Lifecycle, type Part, writeFileDurably } from '../base/index.js'
 import { type ApiClient, DeviceReporter, deviceFileOf } from '../client/index.js'
 import type { PairReport } from '../contract/index.js'
 import { createLog, type Log, type LogInit } from '../observability/index.js'
-import { DataDir, writeFileDurably } from '../store/index.js'
+import { DataDir } from '../store/index.js'
 import { DeviceLink, type DeviceLinkStatus } from './link.js'
 
 /** What a part of a running device gets. */

@@ -15,7 +15,7 @@ import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { base58btc } from 'multiformats/bases/base58'
-import { DpsError, isCorruptionError } from '../../base/index.js'
+import { DpsError, isCorruptionError, writeFileDurably } from '../../base/index.js'
 import { LOST_IDENTITY_HINT } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
 import {
@@ -25,7 +25,6 @@ import {
   nodeIdOf,
   peerOf,
 } from '../../raft/index.js'
-import { writeFileDurably } from '../../store/index.js'
 import type { MemberAddress } from '../members/index.js'
 
 const MEMBER_FORMAT = 1

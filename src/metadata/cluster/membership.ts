@@ -83,7 +83,7 @@ export class ClusterMembership {
   /** Reads which cluster this node is in. A node without a membership creates a cluster of its own. */
   async load(): Promise<void> {
     const { path, peerId, mode } = this.#init
-    this.#dir ??= await MemberDir.open(path, { peerId, mode })
+    this.#dir ??= await MemberDir.open(path, { peerId, mode }, this.#log)
     const { members, removed } = this.#dir.current
     this.members.reset(removed ? [] : members)
   }

@@ -32,10 +32,10 @@ import {
   type Timers,
   toDpsError,
   untilMultipleOf,
+  writeFileDurably,
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { type Entry, encodeLogSegment, type LogArchive } from '../../raft/index.js'
-import { writeFileDurably } from '../../store/index.js'
 import type { MetadataMachine } from '../machine/index.js'
 import {
   type Chain,

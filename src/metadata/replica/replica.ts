@@ -10,6 +10,7 @@ import {
   syncFolder,
   type Timers,
   toDpsError,
+  writeFileDurably,
 } from '../../base/index.js'
 import { type OpenChecked, TableScrubber } from '../../leveldb/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
@@ -24,7 +25,6 @@ import {
   type RunnerInit,
   type Transport,
 } from '../../raft/index.js'
-import { writeFileDurably } from '../../store/index.js'
 import { handlerOf } from '../commands/index.js'
 import {
   type AppliedListener,

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { AbstractBatchOperation } from 'abstract-level'
-import { DpsError, memoryFor } from '../../base/index.js'
+import { DpsError, memoryFor, writeFileDurably } from '../../base/index.js'
 import {
   finishReplacing,
   MIRROR,
@@ -17,7 +17,6 @@ import {
 } from '../../leveldb/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
 import { REPAIR_HINT } from '../chunks/volumes.js'
-import { writeFileDurably } from '../disk/write-file.js'
 
 /** A wrong row in these sublevels could delete a needed chunk. */
 const MIRRORED = ['refs', 'pins', 'placed', 'former', 'kept']

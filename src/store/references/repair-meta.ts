@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs'
 import { rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { batches, systemClock, toDpsError } from '../../base/index.js'
+import { batches, systemClock, toDpsError, writeFileDurably } from '../../base/index.js'
 import { cidOfBytes, parseCid } from '../../content/index.js'
 import {
   type Losses,
@@ -17,7 +17,6 @@ import {
   scanLevel,
 } from '../../leveldb/index.js'
 import { silentLog } from '../../observability/index.js'
-import { writeFileDurably } from '../disk/write-file.js'
 import {
   bothCopies,
   bytesTable,

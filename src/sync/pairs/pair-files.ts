@@ -19,8 +19,8 @@ import {
   MirroredFile,
   otherFormat,
   parseStamp,
+  writeFileDurably,
 } from '../../base/index.js'
-import { writeFileDurably } from '../../store/index.js'
 import type { SyncAnswer, SyncEngineInit } from '../engine/index.js'
 import { NEW_STATUS, type SyncStatus } from './status.js'
 

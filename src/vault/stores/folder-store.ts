@@ -12,8 +12,8 @@ import {
   raceSignal,
   syncFolder,
   toDpsError,
+  writeFileDurably,
 } from '../../base/index.js'
-import { writeFileDurably } from '../../store/index.js'
 import { Patience } from './patience.js'
 import { type Moved, watchSilence } from './silence.js'
 import {

@@ -1,1 +1,0 @@
-export { writeFileDurably } from '../../base/index.js'
