@@ -53,7 +53,7 @@ export interface ChangedRange {
 
 /**
  * Whether a repaired database has a table that was missing during the repair. LevelDB would delete it, so repair it again.
- * A table that a crash has left is newer than MANIFEST.
+ * A half-written table is newer than MANIFEST. One that a crash has left after its merge only causes a needless repair.
  */
 export function hasReturnedTables({ manifest, names }: LevelFiles): boolean {
   const hasReturned = (number: number) =>

@@ -22,8 +22,8 @@ const LAST_KEY = Buffer.alloc(64, 0xff)
 export interface Losses {
   /** Ranges of keys, including both ends. */
   ranges: { first: Buffer; last: Buffer }[]
-  /** The numbers of the logs that are missing or incomplete. Their records may have had any key. */
-  logs: number[]
+  /** Where logs are missing or incomplete: the positions of their first lost records. These may have had any key. */
+  logs: LogPosition[]
 }
 
 export interface SalvageOptions {
@@ -161,14 +161,15 @@ async function logSources(
   { stopsAtGap = false, syncedTo }: SalvageOptions,
 ): Promise<Source[]> {
   const { manifest, names, missing } = files
-  losses.logs.push(...missing.filter((name) => LOG_NAME.test(name)).map(numberOf))
+  for (const name of missing.filter((each) => LOG_NAME.test(each)))
+    losses.logs.push({ number: numberOf(name), bytes: 0 })
   const logs = names.filter((name) => LOG_NAME.test(name) && numberOf(name) >= manifest.log)
   const sources: Source[] = []
   for (const name of logs.sort((a, b) => numberOf(a) - numberOf(b))) {
     if (stopsAtGap && losses.logs.length > 0) break
     const log = readLevelLog(await readWholeFile(join(path, name)))
     if (endsBefore(name, log, syncedTo) || log.corruptAt !== undefined)
-      losses.logs.push(numberOf(name))
+      losses.logs.push({ number: numberOf(name), bytes: log.corruptAt ?? log.end })
     const entries = completeRecords(log, stopsAtGap ? log.corruptAt : undefined)
       .flatMap(decodeBatch)
       .sort((a, b) => Buffer.compare(a.key, b.key))

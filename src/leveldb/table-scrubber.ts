@@ -4,15 +4,15 @@
  * LevelDB verifies no checksums in tables, so a corrupt one can hide a row, return an outdated one, or end the process. This
  * file keeps three invariants against that:
  *
- * 1. No result is used before the tables with its keys have been verified, once since the database was opened. Tables that
- *    were written since then count as verified. Readers call {@link Scrubbed.verify} or {@link Scrubbed.verifySync}.
+ * 1. A reader can have the tables with its keys verified, once since the database was opened, by {@link Scrubbed.verify} or
+ *    {@link Scrubbed.verifySync}. Tables that were written since then count as verified.
  * 2. Each table is verified once a week in the background, and a start continues that pass with a few tables.
  * 3. After repeated abnormal exits, or once corruption has been found, all tables are verified before LevelDB opens them.
  *    LevelDB merges tables on its own, so it can still meet a corrupt one first, but that can't become a crash loop.
  *
  * See docs/decisions/0127-starts-seals-and-joins.md and 0160-recovery-from-corruption.md.
  */
-import { link, open, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { link, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
   type AbortOptions,
@@ -40,7 +40,7 @@ export interface KeySpan {
 
 export type ScrubbedDb = LevelDb & Scrubbed
 
-/** The methods that verify throw DATA_LOSS if any table is known to be corrupt, and UNAVAILABLE if the disk fails. */
+/** The methods that verify throw DATA_LOSS if a table with these keys is corrupt, and UNAVAILABLE if the disk fails. */
 export interface Scrubbed {
   /**
    * Verifies the tables that may have these keys, unless that was done since the database was opened.
@@ -308,10 +308,11 @@ class Scrub implements Scrubbed {
   readonly #reading = new SerialQueue()
   readonly #saving = new SerialQueue()
   readonly #progress: Progress
-  /** The tables from before the start that were not read since, by their numbers. */
+  /** The tables from before the start that were not read since, and the corrupt ones, by their numbers. */
   readonly #unchecked = new Map<number, Table>()
   /** The monotonic times at which tables were last verified, by their numbers. */
   readonly #verifiedMs = new Map<number, number>()
+  readonly #corrupt = new Set<number>()
   #hasBegun = false
   /** A call of {@link noteLogEnd} that has not begun to measure yet, so that later calls can share it. */
   #nextNote: Promise<void> | undefined
@@ -395,6 +396,16 @@ class Scrub implements Scrubbed {
     return failed
   }
 
+  /** Copying a directory may turn the links into files of their own, so those are replaced. */
+  async #linkAll(): Promise<void> {
+    const tables = await liveTables(this.#path)
+    for (const { name } of tables) {
+      const stats = await stat(join(this.#path, name)).catch(() => undefined)
+      if (stats?.nlink === 1) await rm(join(this.#path, name + UNCHECKED), { force: true })
+    }
+    await this.#link(tables)
+  }
+
   /** Verifies the tables that LevelDB has merged, so that their links free their space. */
   async #checkMerged(): Promise<void> {
     const read = fileReader()
@@ -405,7 +416,7 @@ class Scrub implements Scrubbed {
   step(): Promise<boolean> {
     return this.#reading.run(async () => {
       await this.#checkMerged()
-      if (this.#init.checksMerges) await this.#link(await liveTables(this.#path))
+      if (this.#init.checksMerges) await this.#linkAll()
       for (const [number, atMs] of this.#verifiedMs) {
         if (this.#clock.monotonicMs() - atMs > DISK_REST_MS) this.#verifiedMs.delete(number)
       }
@@ -425,38 +436,38 @@ class Scrub implements Scrubbed {
   async verify(keys?: readonly (Uint8Array | KeySpan)[]): Promise<void> {
     let read: FileReader | undefined
     for (const table of this.#unchecked.values()) {
-      if (this.#damage !== undefined) break
       if (keys !== undefined && !keys.some((key) => overlaps(table, key))) continue
       await this.#reading.run(async () => {
         read ??= fileReader()
-        if (this.#unchecked.has(table.number)) await this.#checkTable(table, read)
+        const isUnknown = this.#unchecked.has(table.number) && !this.#corrupt.has(table.number)
+        if (isUnknown) await this.#checkTable(table, read)
       })
+      if (this.#corrupt.has(table.number)) throw this.#damage
     }
-    if (this.#damage !== undefined) throw this.#damage
   }
 
   verifySync(key: Uint8Array): void {
     if (this.isVerified(key)) return
+    const readIfThere = (path: string) => {
+      try {
+        return readWholeFileSync(path)
+      } catch (error) {
+        return unlessMissing(path, error)
+      }
+    }
     for (const table of this.#unchecked.values()) {
-      if (this.#damage !== undefined) break
       if (!overlaps(table, key)) continue
       const path = join(this.#path, table.name)
-      const readIfThere = (path: string) => {
-        try {
-          return readWholeFileSync(path)
-        } catch (error) {
-          return unlessMissing(path, error)
-        }
-      }
-      void this.#judge(table, readIfThere(path) ?? readIfThere(path + UNCHECKED))
+      if (!this.#corrupt.has(table.number))
+        void this.#judge(table, readIfThere(path) ?? readIfThere(path + UNCHECKED))
+      if (this.#corrupt.has(table.number)) throw this.#damage
     }
-    if (this.#damage !== undefined) throw this.#damage
   }
 
   isVerified(key: Uint8Array): boolean {
     if (this.#unchecked.size > 0)
       for (const table of this.#unchecked.values()) if (overlaps(table, key)) return false
-    return this.#damage === undefined
+    return true
   }
 
   async scrub({ signal, spans, validMs = 0 }: ScrubOptions = {}): Promise<void> {
@@ -507,7 +518,9 @@ class Scrub implements Scrubbed {
    *
    * @param file undefined if LevelDB has replaced the table meanwhile. It reports a lost one itself
    */
-  async #judge({ name, number, isMerged }: Table, file: Buffer | undefined): Promise<void> {
+  async #judge(table: Table, file: Buffer | undefined): Promise<void> {
+    const { name, number, isMerged } = table
+    if (this.#corrupt.has(number)) return
     if (file === undefined || isWholeTable(file)) {
       this.#verifiedMs.set(number, this.#clock.monotonicMs())
       const wasUnchecked = this.#unchecked.delete(number)
@@ -515,6 +528,8 @@ class Scrub implements Scrubbed {
         await rm(join(this.#path, name + UNCHECKED)).catch(() => {})
       return
     }
+    this.#unchecked.set(number, table)
+    this.#corrupt.add(number)
     this.#damage ??= corruptDatabase(this.#path, name)
     this.#progress.crashes = CRASHES_SUSPECT
     this.onDamage(this.#damage)

@@ -187,7 +187,10 @@ test('table scrubber: a check of some keys reads their tables, each once, and da
   await Promise.all([check(1, 4), check(3, 5)])
   expect(tablesRead()).toBe(4)
   await expect(check(0, 1)).rejects.toMatchObject(LOST)
-  await expect(check(1, 2)).rejects.toMatchObject(LOST)
+  flip(oldest)
+  await expect(check(0, 1)).rejects.toMatchObject(LOST)
+  // On a disk that has become read-only, the other tables are all that is left.
+  await check(1, 9)
   expect(damage).toHaveLength(1)
   await stop()
 })

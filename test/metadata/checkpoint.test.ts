@@ -5,6 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { DiskFullError } from '../../src/base/index.js'
 import { MetadataMachine, PREFIX } from '../../src/metadata/index.js'
 import { rangeOf } from '../../src/metadata/machine/index.js'
+import { readChain } from '../../src/metadata/replica/checkpoint-files.js'
 import { eventually, PATIENCE_MS, tempDir } from '../support/temp.js'
 import { LocalCluster, type Member } from './local-cluster.js'
 import { putLinks } from './machine-support.js'
@@ -130,6 +131,38 @@ test('checkpoint: it is reported if it cannot be written, and the replica goes o
   const { replica } = await node.start()
   expect((await eventually('a problem', () => replica.checkpointProblem)).message).toContain('full')
   await node.add()
+})
+
+test('checkpoint: it keeps no entries from before its snapshot, even if the log is compacted meanwhile', async () => {
+  const node = await single()
+  await node.age()
+  await node.stop()
+  writeFileSync(join(node.path, 'checkpoint', 'outdated'), '')
+  const scrub = vi.spyOn(MetadataMachine.prototype, 'scrub')
+  onTestFinished(() => scrub.mockRestore())
+  let finish = () => {}
+  scrub.mockReturnValueOnce(new Promise((resolve) => (finish = resolve)))
+  await node.start()
+  await eventually('the snapshot is written', () => scrub.mock.calls.length > 0)
+  for (let n = 0; n < 10; n++) await node.add()
+  finish()
+  await eventually('it is adopted', () => node.files('checkpoint', /^outdated$/).length === 0)
+  await node.stop()
+  const { snapshot, segments } = await readChain(join(node.path, 'checkpoint'))
+  expect(segments[0]!.first).toBe(snapshot!.index + 1)
+})
+
+test('checkpoint: on a full disk, the corrupt state makes way for the rebuilt one', async () => {
+  const node = await single()
+  await node.age()
+  await node.stop()
+  truncateSync(join(node.path, 'state-0', 'CURRENT'))
+  const install = vi.spyOn(MetadataMachine.prototype, 'install')
+  onTestFinished(() => install.mockRestore())
+  install.mockRejectedValueOnce(new DiskFullError('the disk is full'))
+  await node.start()
+  await node.expectAll()
+  expect(node.files('', /^state\./)).toEqual([])
 })
 
 test('checkpoint: the bytes written follow the changes, not the size of the state', async () => {

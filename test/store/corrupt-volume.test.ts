@@ -142,6 +142,9 @@ test('corrupt volume: an erased chunk does not stay in the files that a repair h
   await listAll(store)
   const lost = await unreadable(store, chunks)
   expect(readdirSync(join(volumesOf(path)[0]!, 'lost'))).toHaveLength(1)
+  // The chunk moves to another volume first.
+  await store.quarantine(secret.digest, 'a test')
+  await store.put([secret])
   await store.collect(each([secret.digest]), { isGarbage: () => true, erases: true })
   await store.reclaim()
   expect(await unreadable(store, chunks)).toEqual(lost)

@@ -1,7 +1,7 @@
 // @module-tag full
 /** A disk whose chunks are in many volumes. */
 import { appendFile, cp, readdir, rename, rm, stat, truncate } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { Level } from 'level'
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
@@ -93,6 +93,21 @@ test('volumes: their size may change between two starts', async () => {
   }
   await rm(join(path, 'index'), { recursive: true })
   expect(await unreadable(await open(path), chunks)).toEqual([])
+})
+
+test('volumes: an interrupted rebuild of the index continues after the last complete one', async () => {
+  const { path, chunks } = await filledDisk()
+  await rm(join(path, 'index'), { recursive: true })
+  const { keysFrom } = ChunkLog.prototype
+  const spy = vi.spyOn(ChunkLog.prototype, 'keysFrom')
+  cleanUp(() => spy.mockRestore())
+  spy.mockImplementationOnce(keysFrom).mockImplementationOnce(() => {
+    throw new Error('interrupted')
+  })
+  await expect(open(path)).rejects.toThrow('interrupted')
+  spy.mockClear()
+  expect(await unreadable(await open(path), chunks)).toEqual([])
+  expect(spy.mock.calls[0]![0]).toBe(Number(basename(volumesOf(path)[1]!)))
 })
 
 test('volumes: the used bytes are those of the files', async () => {

@@ -178,16 +178,23 @@ export class ClusterMembership {
         // A replica that needs the leader's state may not vote until it has it, so the others must be able to elect
         // a leader without it.
         const canHeal = replica.canRebuildState || others.length >= majorityOf(voters.length)
-        const nowMs = this.#components.clock.monotonicMs()
-        if (this.current.diverged) return
-        if (replica !== this.replica || !canHeal || nowMs - this.#healedMs < HEAL_EVERY_MS) return
-        this.#healedMs = nowMs
+        if (this.current.diverged || replica !== this.replica || !canHeal) return
+        const { clock, timers } = this.#components
+        const waitMs = this.#healedMs + HEAL_EVERY_MS - clock.monotonicMs()
+        if (waitMs > 0) {
+          this.#unhook.push(timers.after(waitMs, () => void this.#heal(replica)))
+          return
+        }
+        this.#healedMs = clock.monotonicMs()
         // The new log may be empty. Until it contains the members again, use the current ones.
         this.members.setNamedByOthers(this.members.addresses())
         await this.#close()
         await this.#open()
       })
-      .catch((err) => this.#log.error({ err }, 'the damaged replica could not be opened again'))
+      .catch((err) => {
+        this.#log.error({ err }, 'the damaged replica could not be opened again')
+        this.#reopenAfter(toDpsError(err))
+      })
   }
 
   /**

@@ -201,9 +201,11 @@ export async function buildRecovered(
   options: AbortOptions = {},
 ): Promise<Membership> {
   const { generation } = await readLog(from, membership.boot)
+  // The links to tables would become second copies.
+  const filter = (path: string) => !path.endsWith('.unchecked')
   // Without a state on disk, the log contains everything.
   for (const name of [`state-${generation}`, PAGES_DIRECTORY]) {
-    await cp(join(from, name), join(to, name), { recursive: true }).catch((error) => {
+    await cp(join(from, name), join(to, name), { recursive: true, filter }).catch((error) => {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
     })
   }

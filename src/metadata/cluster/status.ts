@@ -178,7 +178,8 @@ export function replicaFailureOf(membership: ClusterMembership): DpsError | unde
     })
   }
   if (status === undefined) return undefined
-  if (status.diskStalledMs < STALLED_MS) return lostLogError(status)
+  if (status.diskStalledMs < STALLED_MS)
+    return lostLogError(status, membership.members.others().length > 0)
   const seconds = Math.round(status.diskStalledMs / 1000)
   return new DpsError(
     'UNAVAILABLE',
@@ -217,7 +218,7 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
   const failure = replicaFailureOf(membership)
   if (failure !== undefined)
     warnings.push({ message: failure.message, hint: failure.hint ?? '', problem: true })
-  const awaitsRecovery = status !== undefined && lostLogError(status) !== undefined
+  const awaitsRecovery = status?.healing === true && members.others().length === 0
   if (status?.healing && !awaitsRecovery) {
     const cause =
       status.setBacks > 0
@@ -250,11 +251,8 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
     warnings.push({ message, hint: '', problem: true })
   }
   if (checkpointProblem !== undefined) {
-    warnings.push({
-      message: `the list of files has no second copy on this machine, so a bad sector could destroy it: ${checkpointProblem.message}`,
-      hint: checkpointProblem.hint ?? 'check the disk of the data directory',
-      problem: true,
-    })
+    const { message, hint = '' } = checkpointProblem
+    warnings.push({ message, hint, problem: true })
   }
   if (refusal !== undefined) {
     warnings.push({

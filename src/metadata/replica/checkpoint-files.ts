@@ -115,18 +115,22 @@ export function fitOf(
   return known?.term === end.term ? 'continues' : 'foreign'
 }
 
-/** Adds the length before each piece of a snapshot. */
-export async function* framed(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+/** Adds the length before each piece of a snapshot. @param pace awaited after each piece */
+export async function* framed(
+  pieces: AsyncIterable<Uint8Array>,
+  pace: () => Promise<void>,
+): AsyncGenerator<Uint8Array> {
   for await (const piece of pieces) {
     const length = Buffer.alloc(LENGTH_BYTES)
     length.writeUInt32BE(piece.length)
     yield length
     yield piece
+    await pace()
   }
 }
 
 /** Reads the pieces of a snapshot, and verifies each one. @throws DATA_LOSS, and the errors of the file system */
-export async function* piecesOf(path: string): AsyncGenerator<Uint8Array> {
+async function* piecesOf(path: string): AsyncGenerator<Uint8Array> {
   const file = await open(path).catch((error) => corrupt(path, error))
   const read = async (length: number) => {
     const { buffer, bytesRead } = await file.read(Buffer.allocUnsafeSlow(length), 0, length)
@@ -159,6 +163,28 @@ export async function entriesOf(
     return decodeLogSegment(first, await readFile(path))
   } catch (error) {
     return corrupt(path, error)
+  }
+}
+
+/**
+ * Reads all files of a chain.
+ *
+ * @param pace awaited after each piece and each segment
+ * @throws DATA_LOSS, and the errors of the file system
+ */
+export async function verifyChain(
+  folder: string,
+  {
+    snapshot,
+    segments,
+  }: { snapshot: Pick<CheckpointFile, 'name'> | undefined; segments: readonly Segment[] },
+  pace = async () => {},
+): Promise<void> {
+  if (snapshot !== undefined)
+    for await (const _ of piecesOf(join(folder, snapshot.name))) await pace()
+  for (const segment of segments) {
+    await entriesOf(folder, segment)
+    await pace()
   }
 }
 

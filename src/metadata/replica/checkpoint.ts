@@ -8,7 +8,8 @@
  *
  * 1. The snapshot, the segments and the log have no gap between them. If they do, after an update from 0.2.0 or a snapshot from
  *    the leader, a new snapshot is written at once, and {@link Checkpoint.problem} reports a failure to do so.
- * 2. A file is deleted only after its replacement was read back, and the state's tables were found intact after that.
+ * 2. A file is deleted only after its replacement was read back, and the state's tables were found intact after that. On a
+ *    disk without space for both, the old files go first, if the state's tables are intact.
  * 3. A new snapshot is written when the segments have half the size of the last one. So the work follows the number of
  *    changes, and the checkpoint takes at most about 1.5 times the size of the state.
  *
@@ -22,7 +23,7 @@ import {
   DAY_MS,
   DISK_REST_MS,
   DiskFullError,
-  type DpsError,
+  DpsError,
   delay,
   humanBytes,
   PacedWorker,
@@ -44,10 +45,10 @@ import {
   framed,
   type LogTail,
   namesIn,
-  piecesOf,
   readChain,
   segmentName,
   snapshotName,
+  verifyChain,
 } from './checkpoint-files.js'
 
 /** An empty file that asks for a new snapshot, even after a restart. */
@@ -110,9 +111,15 @@ export class Checkpoint implements LogArchive {
     return !this.#isCorrupt && this.#chain.end.index + 1 >= this.#components.firstIndex()
   }
 
-  /** Why the state has no second copy. Undefined if it has one, or while the first attempt to make one is running. */
+  /** Why the checkpoint is missing or outdated. Undefined if it isn't, or while the first attempt to replace it is running. */
   problem(): DpsError | undefined {
-    return this.#failure && !this.isComplete ? this.#failure : undefined
+    const failure = this.#failure
+    if (failure === undefined || (this.isComplete && !this.#isOutdated)) return undefined
+    const what = this.isComplete
+      ? 'the second copy of the list of files is outdated, and may still describe purged files'
+      : 'the list of files has no second copy on this machine, so a bad sector could destroy it'
+    const hint = failure.hint ?? 'check the disk of the data directory'
+    return new DpsError(failure.code, `${what}: ${failure.message}`, { hint })
   }
 
   async open(log: LogTail): Promise<void> {
@@ -135,20 +142,23 @@ export class Checkpoint implements LogArchive {
 
   async keep(entries: readonly Entry[]): Promise<void> {
     try {
-      await this.#change(async () => {
-        const added = entries.filter(({ index }) => index > this.#chain.end.index)
-        if (added.length === 0) return
-        const segment = { name: segmentName(added), first: added[0]!.index }
-        await this.#create()
-        await writeFileDurably(join(this.#folder, segment.name), encodeLogSegment(added))
-        await entriesOf(this.#folder, segment).catch(async (error) => {
-          await this.#remove([segment.name])
-          throw error
-        })
-      })
+      await this.#change(() => this.#writeSegment(entries, this.#chain.end.index))
     } finally {
       this.#worker.wake()
     }
+  }
+
+  /** Writes the entries after this index, and reads them back. */
+  async #writeSegment(entries: readonly Entry[], after: number): Promise<void> {
+    const added = entries.filter(({ index }) => index > after)
+    if (added.length === 0) return
+    const segment = { name: segmentName(added), first: added[0]!.index }
+    await this.#create()
+    await writeFileDurably(join(this.#folder, segment.name), encodeLogSegment(added))
+    await entriesOf(this.#folder, segment).catch(async (error) => {
+      await this.#remove([segment.name])
+      throw error
+    })
   }
 
   /** Replaces the checkpoint soon, because the state has dropped something that must not stay on the disk, or was replaced. */
@@ -171,11 +181,7 @@ export class Checkpoint implements LogArchive {
   async verify(options: AbortOptions = {}): Promise<void> {
     const { snapshot, segments } = await this.#change(async () => {})
     try {
-      if (snapshot !== undefined) await this.#verifySnapshot(snapshot.name, options)
-      for (const segment of segments) {
-        options.signal?.throwIfAborted()
-        await entriesOf(this.#folder, segment)
-      }
+      await verifyChain(this.#folder, { snapshot, segments }, this.#pacer(options))
     } catch (err) {
       if (toDpsError(err).code !== 'DATA_LOSS') throw err
       // A new snapshot has replaced these files meanwhile.
@@ -212,17 +218,18 @@ export class Checkpoint implements LogArchive {
     const state = this.#components.state()
     const requests = this.#requests
     await this.#create()
-    await this.#checkSpace(await state.sizeBytes())
+    await this.#makeRoom(options)
     const snapshot = await state.snapshot(options)
     const { index } = snapshot.meta
     const name = snapshotName(snapshot.meta)
     const unverified = `${name}.new`
     try {
-      const content = framed(this.#paced(snapshot.chunks(), options))
+      const content = framed(snapshot.chunks(), this.#pacer(options))
       await writeFileDurably(join(this.#folder, unverified), content).finally(() =>
         snapshot.close(),
       )
-      await this.#verifySnapshot(unverified, options)
+      const written = { snapshot: { name: unverified }, segments: [] }
+      await verifyChain(this.#folder, written, this.#pacer(options))
       // A table that has become corrupt since it was first read may have hidden rows from this snapshot.
       await state.scrub(options)
       await this.#change(() => this.#adopt(unverified, name, { index, requests }))
@@ -235,6 +242,13 @@ export class Checkpoint implements LogArchive {
   async #adopt(from: string, name: string, made: { index: number; requests: number }) {
     await rename(join(this.#folder, from), join(this.#folder, name))
     await syncFolder(this.#folder)
+    // A compaction meanwhile may have archived entries from both sides of the snapshot.
+    for (const segment of (await readChain(this.#folder)).segments) {
+      if (segment.first > made.index) continue
+      const entries = await entriesOf(this.#folder, segment)
+      await this.#writeSegment(entries, made.index)
+      await this.#remove([segment.name])
+    }
     const isReplaced = (other: string) =>
       other !== name && Number(/-(\d+)-\d+$/.exec(other)?.[1]) <= made.index
     await this.#remove((await namesIn(this.#folder)).filter(isReplaced))
@@ -245,31 +259,30 @@ export class Checkpoint implements LogArchive {
     await this.#remove([OUTDATED_FILE])
   }
 
-  /** A snapshot must not take the space that the log needs. Files that can't rebuild the state make way for it. */
-  async #checkSpace(stateBytes: number): Promise<void> {
-    const neededBytes = stateBytes + SPARE_BYTES
-    const isEnough = async () => {
-      const { bavail, bsize } = await statfs(this.#folder)
-      return bavail * bsize >= neededBytes
+  /** A snapshot must not take the space that the log needs. If necessary, the old files make way for it. */
+  async #makeRoom(options: AbortOptions): Promise<void> {
+    const state = this.#components.state()
+    const neededBytes = (await state.sizeBytes()) + SPARE_BYTES
+    const { bavail, bsize } = await statfs(this.#folder)
+    if (bavail * bsize >= neededBytes) return
+    const { snapshot, segments } = this.#chain
+    const ownBytes = segments.reduce((sum, { bytes }) => sum + bytes, snapshot?.bytes ?? 0)
+    const wouldFit = bavail * bsize + ownBytes >= neededBytes
+    if (wouldFit || !this.isComplete) {
+      await state.scrub(options)
+      await this.#change(async () => this.#remove(await namesIn(this.#folder)))
     }
-    if (await isEnough()) return
-    if (!this.isComplete) await this.#change(async () => this.#remove(await namesIn(this.#folder)))
-    if (await isEnough()) return
+    if (wouldFit) return
     throw new DiskFullError(`${this.#folder} needs ${humanBytes(neededBytes)} of free space`, {
       hint: 'free space on that disk',
     })
   }
 
-  async #verifySnapshot(name: string, options: AbortOptions): Promise<void> {
-    for await (const _ of this.#paced(piecesOf(join(this.#folder, name)), options));
-  }
-
-  /** Rests after each piece, so that requests stay fast. */
-  async *#paced(pieces: AsyncIterable<Uint8Array>, options: AbortOptions) {
+  /** Returns a function that rests in proportion to the work since its last call, so that requests stay fast. */
+  #pacer(options: AbortOptions): () => Promise<void> {
     const { clock } = this.#components
     let startedMs = clock.monotonicMs()
-    for await (const piece of pieces) {
-      yield piece
+    return async () => {
       const restMs = restAfter(clock.monotonicMs() - startedMs, TIME_SHARE)
       await delay(Math.min(REST_MS_MAX, restMs), options)
       startedMs = clock.monotonicMs()

@@ -41,7 +41,7 @@ import { lastChangeOf } from '../namespace/index.js'
 import { HISTORY_KEY_KEY, RETAINED_KEY } from '../seals/index.js'
 import { ChangeJournal } from './change-journal.js'
 import { Checkpoint } from './checkpoint.js'
-import { CHECKPOINT_DIRECTORY, restoreState } from './checkpoint-files.js'
+import { CHECKPOINT_DIRECTORY, readChain, restoreState, verifyChain } from './checkpoint-files.js'
 import { checkReceivedChain } from './received-chain.js'
 import { SealingMachine } from './sealing-machine.js'
 import { StateSealer, type StateSealerComponents } from './state-sealer.js'
@@ -180,7 +180,7 @@ export class Replica implements Part {
     return this.divergence === undefined && this.#checkpoint.isComplete
   }
 
-  /** Why the state has no second copy on this disk. Undefined if it has one, or is about to. */
+  /** See {@link Checkpoint.problem}. */
   get checkpointProblem(): DpsError | undefined {
     return this.#checkpoint.problem()
   }
@@ -295,11 +295,11 @@ export class Replica implements Part {
     await this.#scrubber.checkAll(options)
   }
 
-  /** Nothing that a purge has removed from the state may stay in its copies. */
+  /** The checkpoint and the corrupt databases that were set aside still have the records of a purged file. */
   #dropOldCopies(): void {
     this.#checkpoint.renew()
-    const aside = join(this.#init.path, DAMAGED_STATE_DIRECTORY)
-    rm(aside, { recursive: true, force: true }).catch(() => {})
+    for (const name of [DAMAGED_STATE_DIRECTORY, 'log.damaged'])
+      rm(join(this.#init.path, name), { recursive: true, force: true }).catch(() => {})
   }
 
   #checkState(): void {
@@ -349,7 +349,15 @@ export class Replica implements Part {
     await this.#withLog(async (log, contents) => {
       const from = join(path, CHECKPOINT_DIRECTORY)
       try {
-        const generation = await restoreState({ from, to, boot, log: contents })
+        const restore = () => restoreState({ from, to, boot, log: contents })
+        const generation = await restore().catch(async (error) => {
+          if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
+          // The corrupt state makes way, but only for a checkpoint that is intact.
+          await verifyChain(from, await readChain(from))
+          await store.setAside(contents.generation)
+          await rm(join(path, DAMAGED_STATE_DIRECTORY), { recursive: true, force: true })
+          return restore()
+        })
         await store.setAside(contents.generation)
         await rename(new LevelStateStore(to).pathOf(generation), store.pathOf(contents.generation))
       } catch (err) {

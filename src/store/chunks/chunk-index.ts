@@ -590,7 +590,8 @@ export class ChunkIndex {
       // Without its folder, the index isn't damaged: the disk was emptied or removed.
       const isHere = failure.code === 'DATA_LOSS' && existsSync(this.#path)
       if (isHere) {
-        await writeFile(`${this.#path}${REBUILD_SUFFIX}`, '')
+        // The disk may be full or read-only.
+        await writeFile(`${this.#path}${REBUILD_SUFFIX}`, '').catch(() => {})
         this.#init.onDamage?.(failure)
       }
       throw failure

@@ -381,6 +381,12 @@ export class Databases {
     const clearing = state?.clearing
     this.#clearingRange = clearing
     let found = await this.#recoverVolumes(state)
+    const { volumes } = this.#log
+    // Rebuilding the index of a large disk takes hours, so it continues after a restart.
+    for (const { from, to } of volumes.within({ from: this.#checkpoint, to: volumes.last.first })) {
+      found += await this.#indexRecords({ from, to })
+      await this.checkpoint(to)
+    }
     found += await this.#indexRecords({ from: this.#checkpoint })
     const part = this.#state(this.nextSequence)
     if (found > 0) {
@@ -427,6 +433,8 @@ export class Databases {
     const isKept = this.keptRecords()
     let found = 0
     for await (const keys of this.#log.keysFrom(from, to)) {
+      if (this.#closed && this.#reopening !== undefined)
+        throw new DpsError('CANCELLED', 'the chunk store is closing')
       const entries = keys.flatMap((key) => recordOfKey(key) ?? []).filter(isKept)
       await this.#index.add(entries)
       found += entries.length

@@ -8,7 +8,6 @@
  */
 import { type AbortOptions, DiskFullError, type DpsError } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
-import { deleteLostFiles } from '../../leveldb/index.js'
 import type { IndexMove } from './chunk-index.js'
 import type { ChunkLog, NewRecord } from './chunk-log.js'
 import type { ReclaimOptions } from './chunk-store.js'
@@ -191,8 +190,8 @@ async function clearRange(
   for (const gap of clearableParts(databases, { from, to })) {
     await databases.clear(gap, indexedBelow(), options)
   }
-  // The corrupt files that a repair has kept may contain purged bytes too.
-  for (const { volume } of places) if (volume !== undefined) await deleteLostFiles(volume.path)
+  // The corrupt files that repairs have kept may contain purged bytes too, even if the chunk has moved since.
+  if (places.length > 0) await log.volumes.deleteLostFiles()
   const deadBytes = await index.cleared(
     regions.filter((region) => !isDamaged(log, region)),
     // A volume may have turned out to be damaged meanwhile.

@@ -8,7 +8,13 @@
  */
 import { mkdir } from 'node:fs/promises'
 import { DpsError, SerialQueue, syncFolder, toDpsError } from '../../base/index.js'
-import { type LevelDb, OpenTables, retryLostFiles, wholePage } from '../../leveldb/index.js'
+import {
+  deleteLostFiles,
+  type LevelDb,
+  OpenTables,
+  retryLostFiles,
+  wholePage,
+} from '../../leveldb/index.js'
 import type { Locate } from './carving.js'
 import { CHUNK_KEY_BYTES, type SequenceRange, sequenceKey, sequenceOfKey } from './keys.js'
 import { Volume } from './volume.js'
@@ -388,6 +394,13 @@ export class Volumes {
     return this.use(volume, work, range).catch((error) => {
       if (volume.damage === undefined) throw error
       return undefined
+    })
+  }
+
+  /** Deletes the corrupt files that the repairs of all volumes have kept. */
+  deleteLostFiles(): Promise<void> {
+    return this.#using.run(async () => {
+      for (const { path } of this.#all) await deleteLostFiles(path)
     })
   }
 

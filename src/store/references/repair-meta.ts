@@ -88,12 +88,15 @@ async function rebuild(
   const syncedTo = logEnd === 'none' ? undefined : logEnd
   // Without a fault in the files, LevelDB has merged the corrupt table, and nobody knows which rows it has dropped.
   const isExplained = (await scanLevel(path, { readsTables: true, syncedTo })).faults.length > 0
+  // A power cut can leave a hole behind the last synced write.
+  const mayHaveHadPin = ({ number, bytes }: Losses['logs'][number]) =>
+    logEnd !== 'none' && (!logEnd || (number - logEnd.number || bytes - logEnd.bytes) < 0)
   try {
     const losses = await salvageLevel(path, salvaged, { syncedTo })
     const mayLackPins =
       !isExplained ||
       existsSync(join(path, UNCONFIRMED_FILE)) ||
-      losses.logs.some((number) => logEnd !== 'none' && number <= (logEnd?.number ?? number)) ||
+      losses.logs.some(mayHaveHadPin) ||
       IRREPLACEABLE.some(
         (name) => touches(losses, `!${name}!`) && touches(losses, `!${MIRROR}!!${name}!`),
       )
