@@ -101,7 +101,7 @@ export interface Openable {
   once(event: 'closed', listener: () => void): unknown
 }
 
-export interface OpenOptions extends ScanOptions {
+export interface OpenLevelOptions extends ScanOptions {
   /** Runs when the files have passed their check. It may refuse them by throwing. */
   beforeOpen?(files: LevelFiles): Promise<void>
 }
@@ -115,7 +115,7 @@ export interface OpenOptions extends ScanOptions {
 export async function openLevel<DB extends Openable>(
   make: () => DB,
   path: string,
-  { beforeOpen, ...options }: OpenOptions = {},
+  { beforeOpen, ...options }: OpenLevelOptions = {},
 ): Promise<DB> {
   try {
     const files = await scanLevel(path, options)

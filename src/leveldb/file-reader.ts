@@ -16,13 +16,13 @@ const FILLER = 0xff
 const PROBE_FILE = 'PROBE'
 
 /** Returns the content of a file. Throws the errors of the file system, and EIO only if the whole disk fails. */
-export type FileReader = (path: string) => Promise<Buffer>
+export type ReadFile = (path: string) => Promise<Buffer>
 
 /**
  * Creates a reader that reuses one buffer, so the bytes of a file are valid only until the next one is read. With a buffer
  * for each file, a large database would fill the memory faster than it is collected.
  */
-export function fileReader(): FileReader {
+export function fileReader(): ReadFile {
   let buffer = Buffer.alloc(0)
   return async (path) => {
     const file = await open(path)
@@ -41,7 +41,7 @@ export function fileReader(): FileReader {
   }
 }
 
-/** Reads a file into a buffer of its own. See {@link FileReader}. */
+/** Reads a file into a buffer of its own. See {@link ReadFile}. */
 export function readWholeFile(path: string): Promise<Buffer> {
   return fileReader()(path)
 }

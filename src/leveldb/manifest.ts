@@ -51,7 +51,7 @@ export interface Version {
   lastSequence: number
 }
 
-export interface Manifest extends Version {
+export interface LevelManifest extends Version {
   /** Empty if CURRENT can't be read. */
   name: string
   /** The size of its file. */
@@ -78,7 +78,7 @@ export function numberOf(name: string): number {
 }
 
 /** Reads the MANIFEST of a database, which may be open. @throws the errors of the file system, except ENOENT */
-export async function readManifest(path: string): Promise<Manifest> {
+export async function readManifest(path: string): Promise<LevelManifest> {
   const version: Version = { tables: new Map(), log: 0, nextFile: 0, lastSequence: 0 }
   const without = (fault: string, name = '') => ({ ...version, name, bytes: 0, fault })
   const current = await readIfThere(join(path, 'CURRENT'))
@@ -150,7 +150,8 @@ function applyEdit(edit: Buffer, version: Version): void {
       const [smallest, largest] = [reader.sized(), reader.sized()]
       const [first, last] = [userKeyOf(smallest), userKeyOf(largest)]
       version.tables.set(number, { number, level: value, bytes, first, last, smallest, largest })
-    } else if (field !== PREVIOUS_LOG_NUMBER) throw new RangeError(`unknown field ${field}`)
+    } else if (field !== PREVIOUS_LOG_NUMBER)
+      throw new DpsError('DATA_LOSS', `unknown field ${field}`)
   }
 }
 

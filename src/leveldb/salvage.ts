@@ -11,7 +11,7 @@ import { decodeBatch, type LevelEntry } from './entries.js'
 import { fileReader, readWholeFile } from './file-reader.js'
 import { completeRecords, readLevelLog } from './log-format.js'
 import { LOG_NAME, numberOf, TABLE_NAME } from './manifest.js'
-import { endsBefore, type LevelFiles, type LogPosition, scanLevel } from './scan.js'
+import { endsBefore, type LevelFiles, type LogOffset, scanLevel } from './scan.js'
 import { blocksOfTable } from './table.js'
 
 const WRITTEN_TOGETHER = 1000
@@ -23,7 +23,7 @@ export interface Losses {
   /** Ranges of keys, including both ends. */
   ranges: { first: Buffer; last: Buffer }[]
   /** Where logs are missing or incomplete: the positions of their first lost records. These may have had any key. */
-  logs: LogPosition[]
+  logs: LogOffset[]
 }
 
 export interface SalvageOptions {
@@ -33,7 +33,7 @@ export interface SalvageOptions {
    */
   stopsAtGap?: boolean
   /** See `ScanOptions`. */
-  syncedTo?: LogPosition | undefined
+  syncedTo?: LogOffset | undefined
 }
 
 /** Entries in the order of their keys. It is opened only when the merge reaches its first key. */

@@ -17,8 +17,8 @@ import { fileReader } from './file-reader.js'
 import { type LevelLogFile, readLevelLog } from './log-format.js'
 import {
   fileNameOf,
+  type LevelManifest,
   LOG_NAME,
-  type Manifest,
   numberOf,
   readIfThere,
   readManifest,
@@ -27,7 +27,7 @@ import {
 import { isWholeTable } from './table.js'
 
 /** A place in a log up to which all records were synced. */
-export interface LogPosition {
+export interface LogOffset {
   number: number
   bytes: number
 }
@@ -36,12 +36,12 @@ export interface ScanOptions {
   /** Also verifies all tables, and so reads the whole database. @default false */
   readsTables?: boolean
   /** A log that ends before this position was truncated, even though that looks like a crash. */
-  syncedTo?: LogPosition | undefined
+  syncedTo?: LogOffset | undefined
 }
 
 /** The files of a database, and what is wrong with them. */
 export interface LevelFiles {
-  manifest: Manifest
+  manifest: LevelManifest
   /** The names of all files in the folder. */
   names: string[]
   /** The tables and the log that MANIFEST names, but that don't exist. */
@@ -69,7 +69,7 @@ export async function scanLevel(path: string, options: ScanOptions = {}): Promis
 
 async function scan(
   path: string,
-  manifest: Manifest,
+  manifest: LevelManifest,
   { readsTables = false, syncedTo }: ScanOptions,
 ): Promise<LevelFiles> {
   const names = await readdir(path).catch((error: NodeJS.ErrnoException) => {
@@ -105,7 +105,7 @@ async function scan(
 }
 
 /** Whether a log has lost records that were synced. */
-export function endsBefore(name: string, { end }: LevelLogFile, syncedTo?: LogPosition): boolean {
+export function endsBefore(name: string, { end }: LevelLogFile, syncedTo?: LogOffset): boolean {
   return numberOf(name) === syncedTo?.number && end < syncedTo.bytes
 }
 

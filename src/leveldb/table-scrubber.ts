@@ -27,9 +27,9 @@ import {
   untilMultipleOf,
 } from '../base/index.js'
 import { type LevelDb, type LevelDbInit, levelDb, type Openable, openLevel } from './database.js'
-import { type FileReader, fileReader, readWholeFileSync } from './file-reader.js'
+import { fileReader, type ReadFile, readWholeFileSync } from './file-reader.js'
 import { fileNameOf, type LiveTable, LOG_NAME, liveTables, numberOf } from './manifest.js'
-import { corruptDatabase, type LogPosition } from './scan.js'
+import { corruptDatabase, type LogOffset } from './scan.js'
 import { isWholeTable } from './table.js'
 
 /** The keys from `gte` up to, but without, `lt`. */
@@ -154,7 +154,7 @@ export async function openScrubbed<DB extends Closable>(
  *
  * @returns `'none'` if it was never called, and undefined if that is not known
  */
-export async function notedLogEnd(path: string): Promise<LogPosition | 'none' | undefined> {
+export async function notedLogEnd(path: string): Promise<LogOffset | 'none' | undefined> {
   return (await loadProgress(path)).logEnd
 }
 
@@ -273,7 +273,7 @@ interface Progress {
   /** Abnormal exits since the database was last closed or completely verified. */
   crashes: number
   /** See {@link notedLogEnd}. */
-  logEnd?: LogPosition | 'none'
+  logEnd?: LogOffset | 'none'
 }
 
 async function loadProgress(path: string): Promise<Partial<Progress>> {
@@ -434,7 +434,7 @@ class Scrub implements Scrubbed {
   }
 
   async verify(keys?: readonly (Uint8Array | KeySpan)[]): Promise<void> {
-    let read: FileReader | undefined
+    let read: ReadFile | undefined
     for (const table of this.#unchecked.values()) {
       if (keys !== undefined && !keys.some((key) => overlaps(table, key))) continue
       await this.#reading.run(async () => {
@@ -500,14 +500,14 @@ class Scrub implements Scrubbed {
   }
 
   /** Like `#checkTable`, but a failure of the disk is only noted for the worker. */
-  async #tryTable(table: Table, read: FileReader): Promise<void> {
+  async #tryTable(table: Table, read: ReadFile): Promise<void> {
     await this.#checkTable(table, read).catch((error) => {
       this.failure = error
     })
   }
 
   /** Reports the table if it is corrupt. @throws UNAVAILABLE */
-  async #checkTable(table: Table, read: FileReader): Promise<void> {
+  async #checkTable(table: Table, read: ReadFile): Promise<void> {
     const path = join(this.#path, table.name)
     const readIfThere = (path: string) => read(path).catch((error) => unlessMissing(path, error))
     await this.#judge(table, (await readIfThere(path)) ?? (await readIfThere(path + UNCHECKED)))
@@ -567,7 +567,7 @@ class Scrub implements Scrubbed {
 }
 
 /** The end of the newest log. It is synced first, so that no power cut can leave it shorter. */
-async function syncedLogEnd(path: string): Promise<LogPosition> {
+async function syncedLogEnd(path: string): Promise<LogOffset> {
   const logs = (await readdir(path)).filter((name) => LOG_NAME.test(name))
   const number = Math.max(...logs.map(numberOf))
   const file = await open(join(path, fileNameOf(number, 'log')), 'r+')

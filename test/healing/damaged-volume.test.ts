@@ -54,5 +54,5 @@ test('a node that is alone waits for no peer in a repair, and names the real obs
 
   await peer.node.stop()
   writeFileSync(join(peer.dataDir, 'meta', 'DAMAGED'), 'meta is damaged')
-  expect((await run(peer, 'gc')).stderr).toMatch(/meta is damaged.*\nhint: .*verify --repair/)
+  expect((await run(peer, 'gc')).stderr).toMatch(/meta was corrupt.*\nhint: .*verify --repair/)
 })

@@ -46,7 +46,7 @@ async function single() {
     },
     async expectAll() {
       let found = 0
-      const view = await member().metadata.read({ stale: true })
+      const view = await member().metadata.read({ timeoutMs: PATIENCE_MS })
       for await (const rows of view.range(rangeOf(PREFIX.entries))) found += rows.length
       expect(found).toBe(names)
     },

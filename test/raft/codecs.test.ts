@@ -345,9 +345,9 @@ describe('raft codecs: input from other nodes', () => {
     for (let bit = 0; bit < value.length * 8; bit++) {
       const changed = new Uint8Array(value)
       changed[bit >> 3]! ^= 1 << (bit & 7)
-      expect(() => decodePack(key, changed)).toThrow('damaged')
+      expect(() => decodePack(key, changed)).toThrow('corrupt')
     }
-    expect(() => decodePack(packKey(8), value)).toThrow('damaged')
+    expect(() => decodePack(packKey(8), value)).toThrow('corrupt')
   })
 
   test('raft codecs: entries of any kind are decoded unchanged', () => {

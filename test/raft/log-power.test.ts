@@ -106,7 +106,9 @@ async function lostSave(ignored?: 'database' | 'promises'): Promise<number | und
     await cp(path, join(written, 'log'), { recursive: true })
     await cp(`${path}.promises`, join(written, 'log.promises'))
     await cp(disk, left, { recursive: true })
-    const promises = (of: string) => readFile(join(of, 'log.promises'), 'latin1')
+    // The third slot is only a hint, and is never synced.
+    const promises = async (of: string) =>
+      (await readFile(join(of, 'log.promises'))).toString('latin1', 0, 4096 + 512)
     const samePromises = (await promises(left)) === (await promises(written))
     const same = (await stateOf(join(left, 'log'))) === (await stateOf(join(written, 'log')))
     if (samePromises && same) continue

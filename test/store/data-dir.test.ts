@@ -178,7 +178,7 @@ test('data dir: a damaged or missing version is an error, and old data stays', a
   await expect(DataDir.open(other, { create: true })).rejects.toMatchObject({ code: 'DATA_LOSS' })
 })
 
-test('meta: a second user gets an error; damage is DATA_LOSS with a hint', async () => {
+test('meta: a second user gets an error; damage is DATA_LOSS', async () => {
   const path = join(tempDir(), 'meta')
   const meta = await openMeta(path)
   await expect(openMeta(path)).rejects.toMatchObject({ exitCode: 11 })
@@ -186,7 +186,7 @@ test('meta: a second user gets an error; damage is DATA_LOSS with a hint', async
   await writeFile(join(path, 'CURRENT'), 'MANIFEST-999999\n')
   await expect(openMeta(path)).rejects.toMatchObject({
     code: 'DATA_LOSS',
-    hint: expect.stringContaining('aside'),
+    message: expect.stringContaining('MANIFEST-999999 is missing'),
   })
 })
 

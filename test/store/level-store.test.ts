@@ -202,9 +202,10 @@ test('level store: a part with a flipped bit is not returned, the others are', a
   const { digest, bytes } = first!
   await store.put([first!, ...others])
   await store.stop()
-  await flipInTables(lastVolume(path), bytes.subarray(500_000, 500_032))
   const again = await openStore(path)
   cleanUp(() => again.stop())
+  // After the start, which would repair the volume.
+  await flipInTables(lastVolume(path), bytes.subarray(500_000, 500_032))
   const parts = [0, 500_000, 900_000].map((offset) => again.getPart(digest, { offset, length: 9 }))
   const expected = [bytes.slice(0, 9), undefined, bytes.slice(900_000, 900_009)]
   expect((await Promise.all(parts)).map((part) => part && Uint8Array.from(part))).toEqual(expected)

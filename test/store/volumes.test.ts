@@ -496,7 +496,7 @@ test('counts: a start after a crash, the statistics and a reclaim read no other 
   expect(await store.stats()).toMatchObject({ chunks: 4999 })
   await all(store.damaged())
   await store.reclaim()
-  expect((await Promise.all(rows)).flat(), 'only the last key of the log').toHaveLength(1)
+  expect((await Promise.all(rows)).flat()).toEqual([])
   expect(find).not.toHaveBeenCalled()
 })
 

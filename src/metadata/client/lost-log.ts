@@ -19,7 +19,7 @@ export function lostLogError(
 ): DpsError | undefined {
   if (!status.healing || hasOthers) return undefined
   return new DpsError(
-    'FAILED_PRECONDITION',
+    'UNAVAILABLE',
     'the log of recent changes is corrupt, so the last changes before this node stopped may be lost. The drive is read-only until you accept that',
     { hint: 'continue with everything that is intact: dps-node cluster recover --force' },
   )

@@ -7,7 +7,7 @@
  * Invariants:
  *
  * 1. The snapshot, the segments and the log have no gap between them. If they do, after an update from 0.2.0 or a snapshot from
- *    the leader, a new snapshot is written at once, and {@link Checkpoint.problem} reports a failure to do so.
+ *    the leader, a new snapshot is written at once, and {@link StateCheckpoint.problem} reports a failure to do so.
  * 2. A file is deleted only after its replacement was read back, and the state's tables were found intact after that. On a
  *    disk without space for both, the old files go first, if the state's tables are intact.
  * 3. A new snapshot is written when the segments have half the size of the last one. So the work follows the number of
@@ -76,7 +76,7 @@ export interface CheckpointComponents {
   log: Log
 }
 
-export class Checkpoint implements LogArchive {
+export class StateCheckpoint implements LogArchive {
   readonly #components: CheckpointComponents
   readonly #folder: string
   readonly #worker: PacedWorker

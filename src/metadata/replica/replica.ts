@@ -40,7 +40,7 @@ import {
 import { lastChangeOf } from '../namespace/index.js'
 import { HISTORY_KEY_KEY, RETAINED_KEY } from '../seals/index.js'
 import { ChangeJournal } from './change-journal.js'
-import { Checkpoint } from './checkpoint.js'
+import { StateCheckpoint } from './checkpoint.js'
 import { CHECKPOINT_DIRECTORY, readChain, restoreState, verifyChain } from './checkpoint-files.js'
 import { checkReceivedChain } from './received-chain.js'
 import { SealingMachine } from './sealing-machine.js'
@@ -97,7 +97,7 @@ export class Replica implements Part {
   readonly #journal = new ChangeJournal()
   readonly #scrubber: TableScrubber
   readonly #openChecked: OpenChecked = (...args) => this.#scrubber.open(...args)
-  readonly #checkpoint: Checkpoint
+  readonly #checkpoint: StateCheckpoint
   readonly #sealer: StateSealer | undefined
   /** Says how this node's state differs from that of the other members. Undefined if it doesn't. */
   divergence: string | undefined
@@ -120,7 +120,7 @@ export class Replica implements Part {
       verifiesAll: init.verifiesAll ?? false,
       onError: (err) => log.warn({ component: 'metadata', err }, 'could not check the metadata'),
     })
-    this.#checkpoint = new Checkpoint(
+    this.#checkpoint = new StateCheckpoint(
       {
         state: () => this.#machine,
         firstIndex: () => this.#runner.status().firstIndex,
@@ -180,7 +180,7 @@ export class Replica implements Part {
     return this.divergence === undefined && this.#checkpoint.isComplete
   }
 
-  /** See {@link Checkpoint.problem}. */
+  /** See {@link StateCheckpoint.problem}. */
   get checkpointProblem(): DpsError | undefined {
     return this.#checkpoint.problem()
   }

@@ -433,8 +433,12 @@ export class LevelChunkStore implements ChunkStore, Part {
     // A caller that has protected the chunk too late must not rely on it.
     const key = this.#deleting.size > 0 ? digestKey(digest) : undefined
     if (key !== undefined && this.#deleting.has(key) && !this.#recent.has(key)) return undefined
+    // A repair may take the chunk out of quarantine during the lookup.
+    const quarantined = this.hasQuarantined
+      ? this.#databases.index.findQuarantined(digest)
+      : undefined
     const [at] = this.#locateNow([digest]) ?? (await this.#lookUp([digest]))
-    if (at === undefined) return this.#retryQuarantined(digest)
+    if (at === undefined) return this.#retryQuarantined(digest, quarantined)
     const bytes = this.#reads.readNow(digest, at)
     if (bytes !== undefined) return { kind: at.kind, bytes }
     const read = await this.#stalls.track(this.#reads.read(digest, at))
@@ -453,8 +457,11 @@ export class LevelChunkStore implements ChunkStore, Part {
   }
 
   /** The failure may have passed: a loose cable, a server that was away, too many open files. */
-  async #retryQuarantined(digest: Digest): Promise<StoredChunk | undefined> {
-    const at = this.#databases.index.findQuarantined(digest)
+  async #retryQuarantined(
+    digest: Digest,
+    before: Location | undefined,
+  ): Promise<StoredChunk | undefined> {
+    const at = this.#databases.index.findQuarantined(digest) ?? before
     const read = at && (await this.#stalls.track(this.#reads.read(digest, at)))
     if (read === undefined || !('bytes' in read)) return undefined
     if (Buffer.compare(sha256(read.bytes), digest) !== 0) return undefined

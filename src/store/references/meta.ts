@@ -160,6 +160,6 @@ function unrepaired(message: string): DpsError {
 function unconfirmed(path: string): DpsError {
   const message = `${path} was corrupt and has been rebuilt. The drive is not affected, but pins of published files may be missing, so no space is freed for now`
   return new DpsError('DATA_LOSS', message, {
-    hint: `add any missing pins again. Then ${REPAIR_HINT}`,
+    hint: `add any missing pins again, ${REPAIR_HINT}`,
   })
 }

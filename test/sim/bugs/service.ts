@@ -167,11 +167,7 @@ export const SERVICE_BUGS: readonly Bug[] = [
   {
     name: 'the log drops entries that the state has not stored',
     story: 'Compaction uses the applied index instead of the index that is on disk.',
-    patches: patch(
-      'raft/runner/compactor.ts',
-      'if (machine.durableIndex < meta.index) return undefined',
-      '',
-    ),
+    patches: patch('raft/runner/compactor.ts', 'machine.durableIndex < meta.index || ', ''),
     by: 'asserts',
     also: without('asserts'),
   },
