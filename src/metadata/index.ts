@@ -72,6 +72,7 @@ export {
   type Holder,
   hasBytes,
   hasColdContents,
+  hasLedgerLost,
   hasRepeatedNode,
   hasTimeOfUse,
   holdersOf,

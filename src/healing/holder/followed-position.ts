@@ -8,6 +8,7 @@ import type { Table } from '../../base/index.js'
 import {
   endOfPage,
   type Getter,
+  hasLedgerLost,
   type KeyText,
   type LedgerPage,
   type LedgerPosition,
@@ -77,6 +78,11 @@ export class FollowedPosition {
     const { followed, seen } = this.#saved ?? {}
     if (!followed || !seen || ledgerKeysSince(state, seen) === undefined) return undefined
     return ledgerKeysSince(state, followed)
+  }
+
+  /** Whether the state is older than the placements, for example because only `raft/` was restored from a backup. */
+  isAheadOf(state: Getter): boolean {
+    return this.#saved?.seen !== undefined && hasLedgerLost(state, this.#saved.seen)
   }
 
   /** Call it before everything is compared, because the placements then no longer belong to the saved position. */

@@ -418,12 +418,14 @@ export class PlacementSync implements Part, LocalPlacements {
   ): Promise<void> {
     const { references } = this.#components
     const noteFollowed = this.#position.begin()
+    // The files that the state has forgotten may be the only copies of newer work, so a person must release them.
+    const keeps = this.#position.isAheadOf(view)
     await this.#position.forget()
     for await (const fileIds of contentsPlacedOn(view, this.#peerId, options)) {
       const own = fileIds.filter((fileId) => isPlacedOn(view, this.#peerId, fileId))
       await this.#placed.place(view, own.map(cidOfBytes), options)
     }
-    const extra = new Batch((cids) => this.#drop(cids, options))
+    const extra = new Batch((cids) => this.#drop(cids, { ...options, keeps }))
     for await (const { cid } of references.placed(options)) {
       if (!isPlacedOn(view, this.#peerId, cid.bytes)) await extra.add(cid)
     }
@@ -535,8 +537,15 @@ export class PlacementSync implements Part, LocalPlacements {
     }
   }
 
-  /** Drops contents, but reads the state again first and keeps those that it lists. */
-  async #drop(cids: readonly CID[], options: { signal: AbortSignal }): Promise<void> {
+  /**
+   * Drops contents, but reads the state again first and keeps those that it lists.
+   *
+   * @param options.keeps keeps their chunks like those of a former cluster
+   */
+  async #drop(
+    cids: readonly CID[],
+    { keeps = false, ...options }: { signal: AbortSignal; keeps?: boolean },
+  ): Promise<void> {
     const { metadata, references, importing } = this.#components
     while (importing?.()) await delay(IMPORT_POLL_MS, options)
     const placedBy = (await references.placedBy()) ?? ''
@@ -560,7 +569,10 @@ export class PlacementSync implements Part, LocalPlacements {
     // Checked and dropped without an `await` in between, so that a put can't place them between
     // the two.
     const gone = unwanted.filter(isGoneIn(view))
-    await this.#placed.unplace(gone, hasLeft ? { former: placedBy } : {})
+    await this.#placed.unplace(
+      gone,
+      hasLeft || (keeps && placedBy !== '') ? { former: placedBy } : {},
+    )
   }
 
   /** Afterwards, all changes that these transactions have committed are known here. */

@@ -82,6 +82,12 @@ export function ledgerKeysSince(state: Getter, from: LedgerPosition): KeyText[] 
   return [...keys]
 }
 
+/** Whether this state is known not to have passed a position. That means that it was rolled back. */
+export function hasLedgerLost(state: Getter, position: LedgerPosition): boolean {
+  const isKept = latestLedgerPage(state).number - position.page < PAGES
+  return isKept && ledgerKeysSince(state, position) === undefined
+}
+
 function pageKey(number: number): KeyText {
   return keyOf(PREFIX.ledgerChanges, number % PAGES)
 }

@@ -24,7 +24,13 @@ export type {
   WrittenContent,
   WrittenExtent,
 } from '../../wire/state/types.js'
-export { endOfPage, type LedgerPosition, latestLedgerPage, ledgerKeysSince } from './changes.js'
+export {
+  endOfPage,
+  hasLedgerLost,
+  type LedgerPosition,
+  latestLedgerPage,
+  ledgerKeysSince,
+} from './changes.js'
 export {
   CONTENTS,
   EXTENTS,
