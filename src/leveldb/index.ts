@@ -9,7 +9,7 @@
  * const db = await openLevel(() => reopeningLevel(path, encodings), path)
  */
 export * from './database.js'
-export { copyReadable, fileReader } from './file-reader.js'
+export { copyReadable, fileReader, readWholeFile } from './file-reader.js'
 export { linkedCopy } from './linked-copy.js'
 export { fileNameOf, type ListedTable, listTables, ManifestError } from './manifest.js'
 export { BOTH_COPIES, MIRROR, mirroredLevel } from './mirrored.js'

@@ -8,8 +8,9 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs'
+import { type FileHandle, open } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { LevelLogStore, type LogContents } from '../../src/raft/index.js'
 import { BOOT, commands, metaAt, plain } from '../support/log-store-suite.js'
@@ -209,6 +210,24 @@ test('log damage: if database and promises file are both damaged, the error says
   const found = await openChanged(image, manifest, bad)
   expect(found).toBeInstanceOf(DpsError)
   expect(found).toMatchObject({ code: 'DATA_LOSS' })
+})
+
+test('log damage: a bad sector in the promises file costs nothing', async () => {
+  const path = join(tempDir(), 'log')
+  const first = new LevelLogStore({}, { path })
+  await first.open(BOOT)
+  await first.save({ hardState: { term: 3, vote: undefined, commit: 0 }, entries: [], sync: true })
+  await first.close()
+  const { ino } = statSync(`${path}.promises`)
+  const file = await open(`${path}.promises`)
+  await file.close()
+  const read = vi.spyOn(Object.getPrototypeOf(file) as FileHandle, 'read')
+  onTestFinished(() => read.mockRestore())
+  read.mockRejectedValueOnce(Object.assign(new Error('EIO'), { code: 'EIO' }))
+  const store = new LevelLogStore({}, { path })
+  expect(await store.open(BOOT)).toMatchObject({ hardState: { term: 3 }, damaged: false })
+  await store.close()
+  expect(statSync(`${path}.promises`).ino, 'it is in new sectors').not.toBe(ino)
 })
 
 test('log damage: an interrupted start remembers the damage', async () => {

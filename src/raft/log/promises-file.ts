@@ -30,7 +30,8 @@
  */
 import { type FileHandle, open } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { crc32c, DpsError } from '../../base/index.js'
+import { crc32c, DpsError, writeFileDurably } from '../../base/index.js'
+import { readWholeFile } from '../../leveldb/index.js'
 import type { NodeId } from '../core/configuration.js'
 import { nodeIdFrom, readUint64, writeUint64 } from './entry-codec.js'
 
@@ -85,7 +86,15 @@ export class PromisesFile {
     if (file === undefined) return undefined
     this.#file = file
     const bytes = Buffer.alloc(FILE_BYTES)
-    await file.read(bytes, 0, FILE_BYTES, 0)
+    await file.read(bytes, 0, FILE_BYTES, 0).catch(async (error: NodeJS.ErrnoException) => {
+      if (error.code !== 'EIO') throw error
+      // A slot in a bad sector could not be written either, so the readable ones move to a new file.
+      await this.close()
+      const readable = await readWholeFile(this.#path)
+      readable.copy(bytes)
+      await writeFileDurably(this.#path, bytes)
+      this.#file = await open(this.#path, 'r+')
+    })
     let newest: Promises | undefined
     for (const at of [0, SLOT_PITCH_BYTES]) {
       const slot = decodePromises(bytes.subarray(at, at + SLOT_BYTES))
