@@ -4,8 +4,8 @@
  * LevelDB verifies no checksums in tables, so a corrupt one can hide a row, return an outdated one, or end the process. This
  * file keeps three invariants against that:
  *
- * 1. A reader can have the tables with its keys verified, once since the database was opened, by {@link Scrubbed.verify} or
- *    {@link Scrubbed.verifySync}. Tables that were written since then count as verified.
+ * 1. A reader can have the tables with its keys verified, once after the start and then once an hour, by {@link Scrubbed.verify} or
+ *    {@link Scrubbed.verifySync}. New tables count as verified until the scrubber's next step.
  * 2. Each table is verified once a week in the background, and a start continues that pass with a few tables.
  * 3. After repeated abnormal exits, or once corruption has been found, all tables are verified before LevelDB opens them.
  *    LevelDB merges tables on its own, so it can still meet a corrupt one first, but that can't become a crash loop.
@@ -20,6 +20,7 @@ import {
   DAY_MS,
   DISK_REST_MS,
   DpsError,
+  HOUR_MS,
   PacedWorker,
   type PacedWorkerComponents,
   SerialQueue,
@@ -43,7 +44,7 @@ export type ScrubbedDb = LevelDb & Scrubbed
 /** The methods that verify throw DATA_LOSS if a table with these keys is corrupt, and UNAVAILABLE if the disk fails. */
 export interface Scrubbed {
   /**
-   * Verifies the tables that may have these keys, unless that was done since the database was opened.
+   * Verifies the tables that may have these keys, unless that was done in this hour.
    *
    * @param keys single keys and spans. @default all keys
    */
@@ -114,6 +115,8 @@ type Closable = Openable & Pick<LevelDb, 'attachResource'>
 
 /** Time in which each table is verified once. */
 const PERIOD_MS = 7 * DAY_MS
+/** How long reads rely on the check of a table. */
+const VERIFIED_MS = HOUR_MS
 /** A node that was off catches up after this time. */
 const FIRST_STEP_MS = 60_000
 const SHARE = 0.1
@@ -308,11 +311,15 @@ class Scrub implements Scrubbed {
   readonly #reading = new SerialQueue()
   readonly #saving = new SerialQueue()
   readonly #progress: Progress
-  /** The tables from before the start that were not read since, and the corrupt ones, by their numbers. */
+  /** The tables that were not verified in this hour, and the corrupt ones, by their numbers. */
   readonly #unchecked = new Map<number, Table>()
   /** The monotonic times at which tables were last verified, by their numbers. */
   readonly #verifiedMs = new Map<number, number>()
   readonly #corrupt = new Set<number>()
+  /** The live tables as of the last step. */
+  #known: readonly Table[] = []
+  /** When all known tables become unverified again. A monotonic time. */
+  #expiresAtMs: number
   #hasBegun = false
   /** A call of {@link noteLogEnd} that has not begun to measure yet, so that later calls can share it. */
   #nextNote: Promise<void> | undefined
@@ -325,6 +332,7 @@ class Scrub implements Scrubbed {
     this.#path = path
     this.#clock = clock
     this.#init = init
+    this.#expiresAtMs = clock.monotonicMs() + VERIFIED_MS
     this.#progress = {
       below: NEWEST,
       doneUntilMs: clock.now(),
@@ -340,7 +348,8 @@ class Scrub implements Scrubbed {
     progress.crashes = progress.isOpen ? progress.crashes + 1 : 0
     progress.isOpen = true
     this.#hasBegun = true
-    for (const table of await liveTables(this.#path)) this.#unchecked.set(table.number, table)
+    this.#known = await liveTables(this.#path)
+    for (const table of this.#known) this.#unchecked.set(table.number, table)
     const merged = await this.#merged()
     for (const table of merged) this.#unchecked.set(table.number, table)
     if (verifiesAll || progress.crashes >= CRASHES_SUSPECT) {
@@ -397,8 +406,7 @@ class Scrub implements Scrubbed {
   }
 
   /** Copying a directory may turn the links into files of their own, so those are replaced. */
-  async #linkAll(): Promise<void> {
-    const tables = await liveTables(this.#path)
+  async #linkAll(tables: readonly Table[]): Promise<void> {
     for (const { name } of tables) {
       const stats = await stat(join(this.#path, name)).catch(() => undefined)
       if (stats?.nlink === 1) await rm(join(this.#path, name + UNCHECKED), { force: true })
@@ -416,7 +424,8 @@ class Scrub implements Scrubbed {
   step(): Promise<boolean> {
     return this.#reading.run(async () => {
       await this.#checkMerged()
-      if (this.#init.checksMerges) await this.#linkAll()
+      this.#known = await liveTables(this.#path)
+      if (this.#init.checksMerges) await this.#linkAll(this.#known)
       for (const [number, atMs] of this.#verifiedMs) {
         if (this.#clock.monotonicMs() - atMs > DISK_REST_MS) this.#verifiedMs.delete(number)
       }
@@ -434,6 +443,7 @@ class Scrub implements Scrubbed {
   }
 
   async verify(keys?: readonly (Uint8Array | KeySpan)[]): Promise<void> {
+    this.#expire()
     let read: ReadFile | undefined
     for (const table of this.#unchecked.values()) {
       if (keys !== undefined && !keys.some((key) => overlaps(table, key))) continue
@@ -464,7 +474,16 @@ class Scrub implements Scrubbed {
     }
   }
 
+  /** A table that has not been read for long may have left the page cache, so LevelDB would get it from the disk again. */
+  #expire(): void {
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs < this.#expiresAtMs) return
+    this.#expiresAtMs = nowMs + VERIFIED_MS
+    for (const table of this.#known) this.#unchecked.set(table.number, table)
+  }
+
   isVerified(key: Uint8Array): boolean {
+    this.#expire()
     if (this.#unchecked.size > 0)
       for (const table of this.#unchecked.values()) if (overlaps(table, key)) return false
     return true

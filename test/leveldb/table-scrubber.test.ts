@@ -10,7 +10,7 @@ import {
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, type MockInstance, onTestFinished, test, vi } from 'vitest'
-import { DAY_MS, type DpsError } from '../../src/base/index.js'
+import { DAY_MS, type DpsError, HOUR_MS } from '../../src/base/index.js'
 import { levelDb, TableScrubber } from '../../src/leveldb/index.js'
 import { liveTables } from '../../src/leveldb/manifest.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -207,9 +207,6 @@ test('table scrubber: a pass goes on after a table that it cannot read, and repo
   expect(node.errors).toMatchObject([
     { message: expect.stringMatching(/\.ldb can't be read: ENOMEM/) },
   ])
-  await node.db.verify()
-  // The start and the pass have checked four.
-  expect(tablesRead()).toBe(TABLES - 4)
   await node.stop()
 })
 
@@ -256,6 +253,18 @@ test('table scrubber: a full check also reads the tables that were checked befor
   flip(oldest)
   await expect(node.scrubber.checkAll()).rejects.toMatchObject(LOST)
   expect(node.damage).toHaveLength(1)
+  await node.stop()
+})
+
+test('table scrubber: a read verifies its table again after an hour', async () => {
+  const { start, flip, oldest } = await database()
+  const node = await start()
+  node.db.verifySync(Uint8Array.of(0))
+  flip(oldest)
+  await node.run(HOUR_MS - 1)
+  node.db.verifySync(Uint8Array.of(0))
+  await node.run(1)
+  expect(() => node.db.verifySync(Uint8Array.of(0))).toThrow(oldest)
   await node.stop()
 })
 
