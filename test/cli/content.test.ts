@@ -992,7 +992,7 @@ describe('ls, stat, pin, gc, verify', () => {
       expect((await cli(['verify', '--repair'])).stderr).toBe(
         exit === 0
           ? ''
-          : 'hint: run it again when a peer that has the missing chunks is connected\n',
+          : 'hint: run it again when a peer that has the missing chunks is connected, or put these files again from a copy\n',
       )
     },
   )

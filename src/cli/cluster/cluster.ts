@@ -315,6 +315,7 @@ export const clusterRecover: CliCommand = async (context, _, options) => {
   context.line(`recovered ${formerClusterId} as ${clusterId}, with this node alone`)
   for (const peerId of lost) context.line(`no longer a member: ${peerId}`)
   noteKept(context, keptAside)
+  if (lost.length === 0) return
   context.note('if one of them is in other hands, lock it out: dps-node node remove --lost NAME')
   context.note(`invite the others again with: dps-node cluster invite`)
 }

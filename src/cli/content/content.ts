@@ -339,7 +339,8 @@ export async function reportVerify(
 
 function repairHint({ repair, offline }: { repair: boolean; offline: boolean }): string {
   if (!repair) return 'fetch damaged chunks from other peers with: dps-node verify --repair'
-  if (!offline) return 'run it again when a peer that has the missing chunks is connected'
+  if (!offline)
+    return 'run it again when a peer that has the missing chunks is connected, or put these files again from a copy'
   return 'only a running node can fetch from other peers; start one with: dps-node'
 }
 
