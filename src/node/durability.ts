@@ -222,6 +222,7 @@ export function durabilityPlane(
         ),
     }),
     pathsOf: paths.pathsOf,
+    checkMetadata: metadataParts.scrub,
     onLost: async (roots, options) => {
       await paths.noteIncomplete(roots, options)
       reports.noteChange()

@@ -4,6 +4,7 @@
  */
 
 import { randomUUID } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { uptime } from 'node:os'
 import {
   DpsError,
@@ -35,7 +36,14 @@ import {
   UserDelays,
   workerMetrics,
 } from '../observability/index.js'
-import { DataDir, diskBytesOf, makeRoom, openOrRepairMeta, type SavedRows } from '../store/index.js'
+import {
+  DataDir,
+  diskBytesOf,
+  makeRoom,
+  openOrRepairMeta,
+  type SavedRows,
+  wasInCluster,
+} from '../store/index.js'
 import { dataPlane } from './data.js'
 import { durabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
@@ -209,6 +217,11 @@ async function startParts(
       metrics,
       workers,
       userDelays,
+    }
+    if (!existsSync(dir.paths.raft) && (await wasInCluster(meta))) {
+      log.error(
+        `${dir.paths.raft} is missing, so this node starts with an empty drive. The data of its files stays on the disk. If you didn't intend that, stop the node, and put that folder back`,
+      )
     }
     const { parts, ...running } = await createParts(shared, askToStop)
     const lifecycle = new Lifecycle(parts)

@@ -5,6 +5,7 @@ import {
   existsSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   truncateSync,
   writeFileSync,
@@ -49,7 +50,7 @@ async function stoppedNode() {
 function flip(path: string, at: (file: Buffer) => number = ({ length }) => length >> 1): void {
   const file = readFileSync(path)
   file[at(file)]! ^= 1
-  writeFileSync(path, file)
+  writeFileSync(path, file, { flag: 'r+' })
 }
 
 const remove = (path: string) => rmSync(path, { recursive: true })
@@ -110,6 +111,38 @@ test('salvage fails, rather than saves no files, if no names are left', async ()
   const { code, stderr } = await cli(['salvage', node.dataDir, '--to', join(tempDir(), 'rescued')])
   expect(code, stderr).not.toBe(0)
   expect(stderr).toMatch(/missing/)
+})
+
+test('verify on a running node finds a table of the state that has become corrupt, and the node rebuilds it', async () => {
+  const { node } = await stoppedNode()
+  await node.start()
+  await node.expectFiles()
+  // The checksum of its index, which LevelDB doesn't read.
+  flip(node.fileOf('raft/state-0', /\.ldb$/), ({ length }) => length - 49)
+  expect((await node.run('verify')).stderr).toMatch(/is corrupt.*\nhint: try again/)
+  await eventually('it works again', async () => (await node.run('verify')).code === 0)
+  await node.expectFiles()
+  expect(await node.ok('status')).not.toContain('clock')
+})
+
+test('an older raft/ frees no newer files, so that the mistake can be undone', async () => {
+  const { node } = await stoppedNode()
+  const [raft, old, newer] = [join(node.dataDir, 'raft'), tempDir(), join(tempDir(), 'raft')]
+  cpSync(raft, old, { recursive: true })
+  let peer = await node.start()
+  await node.ok('put - /later', 'later')
+  // It waits until the node has followed this change.
+  await node.ok('gc')
+  await peer.node.stop()
+  renameSync(raft, newer)
+  cpSync(old, raft, { recursive: true })
+  peer = await node.start()
+  await eventually('a collection runs', async () => (await node.run('gc')).code === 0)
+  await peer.node.stop()
+  remove(raft)
+  renameSync(newer, raft)
+  await node.start()
+  expect(await node.ok('cat /later')).toBe('later')
 })
 
 test('the history survives a corrupt index of its pages', async () => {

@@ -52,6 +52,8 @@ export interface VerifierComponents {
   onLost?(roots: readonly CID[], options: AbortOptions): Promise<void>
   /** Returns the paths of these contents in the cluster's namespace, by the text of their CIDs. */
   pathsOf?(cids: readonly CID[], options: AbortOptions): Promise<ReadonlyMap<string, string[]>>
+  /** Verifies the files of the metadata. @throws DATA_LOSS */
+  checkMetadata?(options: AbortOptions): Promise<void>
   /** Throws if the content was destroyed on purpose. */
   checkPurged?(cid: CID, options: AbortOptions): Promise<void>
 }
@@ -130,6 +132,7 @@ export class Verifier {
 
   /** Reports each damaged chunk once, at the end, together with the files that need it. */
   async *verify(options: VerifyOptions = {}): AsyncGenerator<VerifyEvent> {
+    if (options.cid === undefined && !options.quick) await this.#components.checkMetadata?.(options)
     yield* new VerifyRun(this.#components, options).run()
   }
 

@@ -87,5 +87,5 @@ export type {
   StoreWrite,
 } from './state-store.js'
 export { StateValue } from './state-value.js'
-export { checkedValue, storeWrite, withChecksum } from './values.js'
+export { CORRUPT_STATE_HINT, checkedValue, storeWrite, withChecksum } from './values.js'
 export type { Getter, KeyRange, PageRange, Row, View } from './view.js'

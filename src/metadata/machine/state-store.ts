@@ -59,7 +59,7 @@ export interface StateGeneration {
   get(key: Uint8Array): Uint8Array | undefined
   /** Reads the state at the moment of this call. Later writes are not visible. */
   cursor(range: CursorRange): StoreCursor
-  /** Reads and verifies its files now. Reads do that only once after `open`. @throws DATA_LOSS, UNAVAILABLE */
+  /** Reads and verifies its files now. Reads do that only once an hour. @throws DATA_LOSS, UNAVAILABLE */
   scrub?(options?: ScrubOptions): Promise<void>
   /** The size of its files. */
   sizeBytes?(): Promise<number>

@@ -53,7 +53,7 @@ export interface View extends Getter {
   ): Promise<T>
   /**
    * Verifies the files with these keys again, unless that was done in the last ten minutes. Reads verify a file only once
-   * after a start, so call this before anything is destroyed because a record is absent. A view without files lacks it.
+   * an hour, so call this before anything is destroyed because a record is absent. A view without files lacks it.
    *
    * @param keys @default all keys
    * @throws DATA_LOSS, UNAVAILABLE

@@ -203,6 +203,8 @@ export interface RestoreInit {
   /** The configuration at index 0. */
   boot: Configuration
   log: Pick<LogContents, 'snapshot' | 'entries' | 'damaged'>
+  /** An index up to which the entries of the log are known to be committed. @default that of its snapshot */
+  committed?: number
 }
 
 /**
@@ -212,7 +214,13 @@ export interface RestoreInit {
  * @returns the generation of the new state in `to`
  * @throws DATA_LOSS if the checkpoint is corrupt, or entries are missing between it and the log. RESOURCE_EXHAUSTED
  */
-export async function restoreState({ from, to, boot, log }: RestoreInit): Promise<number> {
+export async function restoreState({
+  from,
+  to,
+  boot,
+  log,
+  committed = 0,
+}: RestoreInit): Promise<number> {
   const { snapshot, segments, end } = await readChain(from)
   const fit = fitOf(end, log)
   // A damaged log may have lost the end of the chain. The replica then knows that it is missing entries.
@@ -228,7 +236,7 @@ export async function restoreState({ from, to, boot, log }: RestoreInit): Promis
   try {
     if (snapshot !== undefined) await installSnapshot(machine, join(from, snapshot.name))
     for (const segment of segments) await apply(await entriesOf(from, segment), segment.index)
-    await apply(log.entries, log.snapshot.index)
+    await apply(log.entries, Math.max(log.snapshot.index, committed))
   } finally {
     await machine.close()
   }

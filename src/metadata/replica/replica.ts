@@ -29,6 +29,7 @@ import { handlerOf } from '../commands/index.js'
 import {
   type AppliedListener,
   type ChangeFeed,
+  CORRUPT_STATE_HINT,
   DAMAGED_STATE_DIRECTORY,
   LevelStateStore,
   type MachineComponents,
@@ -292,7 +293,10 @@ export class Replica implements Part {
    */
   async scrub(options?: AbortOptions): Promise<void> {
     await this.#checkpoint.verify(options)
-    await this.#scrubber.checkAll(options)
+    await this.#scrubber.checkAll(options).catch((cause) => {
+      if (toDpsError(cause).code !== 'DATA_LOSS') throw cause
+      throw new DpsError('DATA_LOSS', cause.message, { cause, hint: CORRUPT_STATE_HINT })
+    })
   }
 
   /** The checkpoint and the corrupt databases that were set aside still have the records of a purged file. */
@@ -349,7 +353,9 @@ export class Replica implements Part {
     await this.#withLog(async (log, contents) => {
       const from = join(path, CHECKPOINT_DIRECTORY)
       try {
-        const restore = () => restoreState({ from, to, boot, log: contents })
+        // Otherwise readers would see an older state until the log has been applied again.
+        const committed = committedIn(contents, this.#init.id)
+        const restore = () => restoreState({ from, to, boot, log: contents, committed })
         const generation = await restore().catch(async (error) => {
           if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
           // The corrupt state makes way, but only for a checkpoint that is intact.
@@ -405,4 +411,13 @@ function configurationIn({ snapshot, entries }: LogContents): Configuration {
     configuration = changeConfiguration(configuration, entry.change)
   }
   return configuration
+}
+
+/** The index up to which no leader will ever replace the entries of this log. */
+function committedIn({ snapshot, entries, hardState, damaged }: LogContents, self: NodeId): number {
+  const { voters, learners } = snapshot.configuration
+  const isAlone =
+    [...voters, ...learners].join() === self && entries.every(({ kind }) => kind !== 'config')
+  if (isAlone) return Number.POSITIVE_INFINITY
+  return damaged ? 0 : hardState.commit
 }

@@ -699,6 +699,11 @@ export class References implements Part {
 export const RECOUNT = 'recount'
 export const PLACED_BY = 'placed-by'
 
+/** Whether this node has ever followed the placements of a cluster. */
+export function wasInCluster(meta: MetaDb): Promise<boolean> {
+  return textTable(meta, 'refs-flags').has(PLACED_BY)
+}
+
 function countDistinct(cids: readonly CID[], isCounted: (at: number) => boolean): number {
   const counted = cids.filter((_, i) => isCounted(i))
   return new Set(counted.map(({ bytes }) => Buffer.from(bytes).toString('latin1'))).size
