@@ -11,7 +11,7 @@
 export * from './database.js'
 export { copyReadable, fileReader, readWholeFile } from './file-reader.js'
 export { linkedCopy } from './linked-copy.js'
-export { fileNameOf, type ListedTable, listTables, ManifestError } from './manifest.js'
+export { fileNameOf, type ListedTable, listTables } from './manifest.js'
 export { BOTH_COPIES, MIRROR, mirroredLevel } from './mirrored.js'
 export { OpenTables, type TableFile } from './open-tables.js'
 export { type ReopeningLevel, reopeningLevel } from './reopening.js'
@@ -33,7 +33,7 @@ export {
 } from './salvage.js'
 export { corruptDatabase, scanLevel } from './scan.js'
 export { fileBytes, levelBytes } from './size.js'
-export { isWholeTable, type TableBlock } from './table.js'
+export { isWholeTable } from './table.js'
 export {
   type KeySpan,
   notedLogEnd,

@@ -60,13 +60,6 @@ export interface LevelManifest extends Version {
   fault: string | undefined
 }
 
-/** CURRENT or MANIFEST is corrupt, which concerns the whole database and not just one table. */
-export class ManifestError extends DpsError {
-  constructor(path: string, fault: string) {
-    super('DATA_LOSS', `${path} is corrupt: ${fault}`)
-  }
-}
-
 /** The name of a table or a log, as LevelDB writes it. */
 export function fileNameOf(number: number, ending: 'ldb' | 'log'): string {
   return `${String(number).padStart(6, '0')}.${ending}`
@@ -109,11 +102,11 @@ export function readIfThere(path: string, read = readWholeFile): Promise<Buffer 
 /**
  * Lists the tables that MANIFEST names, by their numbers.
  *
- * @throws ManifestError (DATA_LOSS) if CURRENT or MANIFEST is missing or corrupt, and other errors of the file system
+ * @throws DATA_LOSS if CURRENT or MANIFEST is missing or corrupt, and other errors of the file system
  */
 export async function listTables(path: string): Promise<Map<number, ListedTable>> {
   const { tables, fault } = await readManifest(path)
-  if (fault !== undefined) throw new ManifestError(path, fault)
+  if (fault !== undefined) throw new DpsError('DATA_LOSS', `${path} is corrupt: ${fault}`)
   return tables
 }
 
