@@ -12,7 +12,7 @@ export interface Targets {
   /** Against {@link BASELINE_COMMIT}. */
   must?: RatioLimit
   /** Against the peer. */
-  aim: RatioLimit
+  aim?: RatioLimit
   /** A limit for our figure itself. */
   atMost?: number
 }
