@@ -188,6 +188,8 @@ test('damaged meta/: the copies of the roots make up for a corrupt block, withou
   renameSync(path, `${path}.repaired`)
   const { meta, references, gc } = await start()
   expect(meta.damage()).toBeUndefined()
+  // A pin with only one row may have a wrong end, so it gets none.
+  expect((await pinsOf(references)).get(formatCid(b.cid))).toBeUndefined()
   expect(await meta.sublevel('wishes').has('99')).toBe(true)
   expect([...(await pinsOf(references)).keys()].sort()).toEqual(
     [a.cid, b.cid].map(formatCid).sort(),

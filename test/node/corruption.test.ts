@@ -11,7 +11,8 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { References } from '../../src/store/index.js'
 import { cli } from '../cli/support.js'
 import { startPeer } from '../support/nodes.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -136,7 +137,12 @@ test('an older raft/ frees no newer files, so that the mistake can be undone', a
   await peer.node.stop()
   renameSync(raft, newer)
   cpSync(old, raft, { recursive: true })
+  // The first attempt to drop the file is interrupted.
+  const unplace = vi.spyOn(References.prototype, 'unplace')
+  onTestFinished(() => unplace.mockRestore())
+  unplace.mockRejectedValueOnce(new Error('interrupted'))
   peer = await node.start()
+  await eventually('it is dropped', () => unplace.mock.calls.length > 1)
   await eventually('a collection runs', async () => (await node.run('gc')).code === 0)
   await peer.node.stop()
   remove(raft)

@@ -219,8 +219,8 @@ export function contentService({
     verify: {
       verb: 'manage',
       run({ cid, repair, progressHz }, call) {
-        const root = cid === '' ? {} : { cid: parseCid(cid) }
-        const events = verifier.verify({ ...root, repair, ...call.options })
+        const scope = cid === '' ? { checksMetadata: true } : { cid: parseCid(cid) }
+        const events = verifier.verify({ ...scope, repair, ...call.options })
         return map(throttleProgress(events, progressHz), eventToWire)
       },
     },

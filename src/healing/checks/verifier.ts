@@ -64,6 +64,8 @@ export interface VerifyOptions extends AbortOptions {
    * be here.
    */
   cid?: CID
+  /** Also verifies the files of the metadata. */
+  checksMetadata?: boolean
   /** Fetches damaged chunks from peers. */
   repair?: boolean
   /** Reads only manifests: finds chunks that are missing, and damage that earlier reads have found. */
@@ -132,8 +134,12 @@ export class Verifier {
 
   /** Reports each damaged chunk once, at the end, together with the files that need it. */
   async *verify(options: VerifyOptions = {}): AsyncGenerator<VerifyEvent> {
-    if (options.cid === undefined && !options.quick) await this.#components.checkMetadata?.(options)
-    yield* new VerifyRun(this.#components, options).run()
+    for await (const event of new VerifyRun(this.#components, options).run()) {
+      // Last, so that its error doesn't keep the chunks from being repaired.
+      if (event.type === 'summary' && options.checksMetadata)
+        await this.#components.checkMetadata?.(options)
+      yield event
+    }
   }
 
   /**

@@ -22,9 +22,11 @@ const UNSAVED_PAGES_MAX = 16
 
 interface Saved {
   /** All changes before it were followed. */
-  followed: LedgerPosition
+  followed?: LedgerPosition
   /** Nothing was dropped because of a later change. A state that has not passed it may still place such a content. */
-  seen: LedgerPosition
+  seen?: LedgerPosition
+  /** Takes the place of both until the placements were compared with a state that was rolled back. */
+  isAhead?: boolean
 }
 
 interface Hold {
@@ -80,15 +82,20 @@ export class FollowedPosition {
     return ledgerKeysSince(state, followed)
   }
 
-  /** Whether the state is older than the placements, for example because only `raft/` was restored from a backup. */
-  isAheadOf(state: Getter): boolean {
-    return this.#saved?.seen !== undefined && hasLedgerLost(state, this.#saved.seen)
-  }
-
-  /** Call it before everything is compared, because the placements then no longer belong to the saved position. */
-  async forget(): Promise<void> {
-    if (this.#saved !== undefined) await this.#table.del(KEY)
-    this.#saved = undefined
+  /**
+   * Call it before everything is compared, because the placements then no longer belong to the saved position.
+   *
+   * @returns whether the state is older than the placements, for example because only `raft/` was restored from a backup.
+   * That stays true until the next {@link save}, even after a restart
+   */
+  async forget(state: Getter): Promise<boolean> {
+    const { seen, isAhead = seen !== undefined && hasLedgerLost(state, seen) } = this.#saved ?? {}
+    if (isAhead) await this.#write({ isAhead })
+    else if (this.#saved !== undefined) {
+      await this.#table.del(KEY)
+      this.#saved = undefined
+    }
+    return isAhead
   }
 
   /** Call it before contents are dropped because of this state. */

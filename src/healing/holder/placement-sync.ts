@@ -419,8 +419,7 @@ export class PlacementSync implements Part, LocalPlacements {
     const { references } = this.#components
     const noteFollowed = this.#position.begin()
     // The files that the state has forgotten may be the only copies of newer work, so a person must release them.
-    const keeps = this.#position.isAheadOf(view)
-    await this.#position.forget()
+    const keeps = await this.#position.forget(view)
     for await (const fileIds of contentsPlacedOn(view, this.#peerId, options)) {
       const own = fileIds.filter((fileId) => isPlacedOn(view, this.#peerId, fileId))
       await this.#placed.place(view, own.map(cidOfBytes), options)

@@ -5,6 +5,7 @@
  * may have acknowledged them. The recovered cluster gets a new id. Lost members that return later, even a
  * majority of them, then belong to another cluster and can't disturb it.
  */
+import { existsSync } from 'node:fs'
 import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
@@ -201,8 +202,9 @@ export async function buildRecovered(
   options: AbortOptions = {},
 ): Promise<Membership> {
   const { generation } = await readLog(from, membership.boot)
-  // The links to tables would become second copies.
-  const filter = (path: string) => !path.endsWith('.unchecked')
+  // The links to live tables would become second copies. Those of merged tables must still be verified.
+  const filter = (path: string) =>
+    !path.endsWith('.unchecked') || !existsSync(path.replace(/\.unchecked$/, ''))
   // Without a state on disk, the log contains everything.
   for (const name of [`state-${generation}`, PAGES_DIRECTORY]) {
     await cp(join(from, name), join(to, name), { recursive: true, filter }).catch((error) => {

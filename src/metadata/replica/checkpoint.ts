@@ -247,10 +247,9 @@ export class StateCheckpoint implements LogArchive {
       if (segment.first > made.index) continue
       const entries = await entriesOf(this.#folder, segment)
       await this.#writeSegment(entries, made.index)
-      await this.#remove([segment.name])
     }
     const isReplaced = (other: string) =>
-      other !== name && Number(/-(\d+)-\d+$/.exec(other)?.[1]) <= made.index
+      other !== name && Number(/^(?:snapshot|log)-(\d+)-[\d-]+$/.exec(other)?.[1]) <= made.index
     await this.#remove((await namesIn(this.#folder)).filter(isReplaced))
     await this.#touch(VERIFIED_FILE)
     this.#isCorrupt = false

@@ -366,6 +366,8 @@ export class Replica implements Part {
         })
         await store.setAside(contents.generation)
         await rename(new LevelStateStore(to).pathOf(generation), store.pathOf(contents.generation))
+        // The entries that it has applied may include a purge.
+        this.#checkpoint.renew()
       } catch (err) {
         if (toDpsError(err).code !== 'DATA_LOSS') throw err
         logger.warn({ err }, 'the checkpoint of the state is not usable')

@@ -86,7 +86,11 @@ export class PromisesFile {
     if (file === undefined) return undefined
     this.#file = file
     const bytes = Buffer.alloc(FILE_BYTES)
-    await file.read(bytes, 0, FILE_BYTES, 0).catch(async (error: NodeJS.ErrnoException) => {
+    // One slot at a time, because a longer read would just end before a bad sector.
+    const slots = [0, SLOT_PITCH_BYTES, AT_END_SLOT].map((at) =>
+      file.read(bytes, at, SLOT_BYTES, at),
+    )
+    await Promise.all(slots).catch(async (error: NodeJS.ErrnoException) => {
       if (error.code !== 'EIO') throw error
       // A slot in a bad sector could not be written either, so the readable ones move to a new file.
       await this.close()

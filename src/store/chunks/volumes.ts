@@ -400,7 +400,12 @@ export class Volumes {
   /** Deletes the corrupt files that the repairs of all volumes have kept. */
   deleteLostFiles(): Promise<void> {
     return this.#using.run(async () => {
-      for (const { path } of this.#all) await deleteLostFiles(path)
+      for (const { path, damage } of this.#all) {
+        await deleteLostFiles(path).catch((error) => {
+          // An unreadable volume must not block the erasing of chunks in all others.
+          if (damage === undefined) throw error
+        })
+      }
     })
   }
 
