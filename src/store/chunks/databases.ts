@@ -34,6 +34,8 @@ export interface DatabasesComponents {
   space: DiskSpace
   /** Called after the databases are open again, before they are used. */
   reopened(): Promise<void>
+  /** Called when a corrupt volume was repaired, and the chunks that this has cost are in quarantine. */
+  onRepaired(cause: DpsError, lostChunks: number): void
 }
 
 export interface DatabasesInit {
@@ -64,8 +66,8 @@ export class Databases {
   /** Part of each checkpoint until it is cleared. */
   #clearingRange: SequenceRange | undefined
   #clearing: Promise<void> = Promise.resolve()
-  /** The ranges that repairs of volumes have changed, and that were not yet compared with the index. */
-  readonly #repaired: RepairedRange[] = []
+  /** The repairs of volumes whose changed ranges were not yet compared with the index. */
+  readonly #repaired: { cause: DpsError; ranges: RepairedRange[] }[] = []
   readonly #comparing = new SerialQueue()
   #losses = 0
 
@@ -88,8 +90,7 @@ export class Databases {
         locate: async (digest) =>
           ((await this.#index.find([digest]))[0] ?? this.#index.findQuarantined(digest))?.sequence,
         onRepaired: (cause, ranges) => {
-          this.#components.log.warn({ err: cause }, 'repaired a corrupt volume; check this disk')
-          this.#repaired.push(...ranges)
+          this.#repaired.push({ cause, ranges })
           if (this.#opened) this.checkRepairs().catch((error) => this.reportFailure(error))
         },
       },
@@ -340,8 +341,10 @@ export class Databases {
    */
   checkRepairs(): Promise<void> {
     return this.#comparing.run(async () => {
-      const ranges = this.#repaired.slice()
-      if (ranges.length === 0) return
+      const repairs = this.#repaired.slice()
+      if (repairs.length === 0) return
+      const ranges = repairs.flatMap(({ ranges }) => ranges)
+      let lostChunks = 0
       for (const range of ranges) if (range.hasReturned) await this.#indexRecords(range)
       for await (const entries of this.#index.list()) {
         for (const { digest, at } of entries) {
@@ -349,12 +352,15 @@ export class Databases {
           const bytes = await this.#log.read(digest, at).catch((error) => {
             if (error.code !== 'DATA_LOSS') throw error
           })
-          if (!bytes) await this.#index.quarantine(digest, at, 'its record was in a corrupt file')
+          if (bytes) continue
+          await this.#index.quarantine(digest, at, 'its record was in a corrupt file')
+          lostChunks++
         }
       }
       await this.checkpoint(this.#checkpoint)
-      this.#repaired.splice(0, ranges.length)
+      this.#repaired.splice(0, repairs.length)
       this.#losses++
+      for (const { cause } of repairs) this.#components.onRepaired(cause, lostChunks)
     })
   }
 

@@ -154,6 +154,11 @@ export class LevelChunkStore implements ChunkStore, Part {
       {
         log: this.#log,
         space: this.#space,
+        onRepaired: (err, lostChunks) => {
+          // Such a caller reports the damaged chunks itself.
+          if (lostChunks > 0 && this.#onDamage !== undefined) return
+          this.#log.warn({ err, lostChunks }, 'repaired a corrupt volume; check this disk')
+        },
         reopened: () => {
           this.#durable = []
           return this.#lost.afterOpen(this.#databases.index, this.#recent.clear())
