@@ -4,6 +4,7 @@ import {
   readdirSync,
   readFileSync,
   renameSync,
+  rmSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs'
@@ -92,6 +93,9 @@ async function flipAndMerge(...args: Parameters<typeof flip>) {
   expect((await scanLevel(args[0], { readsTables: true })).faults).toEqual([])
 }
 
+/** As if the node had been killed right after a pin was written. */
+const dropCopy = (path: string) => rmSync(join(path, 'ROOTS'), { force: true })
+
 type World = Awaited<ReturnType<typeof world>>
 type Case = (it: World) => {
   row: [sublevel: string, key: Uint8Array | string, distance: number]
@@ -144,6 +148,7 @@ test.each(Object.keys(CASES))('damaged meta/: nothing needed is freed: %s', asyn
   expect(failure).toMatchObject(DAMAGED)
   await meta.close()
   // The next start rebuilds it. Nobody knows what LevelDB has dropped, so a person must confirm the pins.
+  dropCopy(it.path)
   expect((await it.start()).meta.damage(), 'after a restart').toMatchObject(DAMAGED)
 })
 
@@ -162,6 +167,7 @@ test('damaged meta/: a start rebuilds it, and frees nothing until a person has a
   const { path, store, start, a, b } = await world()
   // In so small a database, a pin and its copy share a block.
   await flip(path, 'pins', formatCid(b.cid), VALUE + 3)
+  dropCopy(path)
   const rebuilt = await start()
   expect(existsSync(`${path}.damaged`)).toBe(true)
   await expect(rebuilt.gc()).rejects.toMatchObject(DAMAGED)
@@ -173,6 +179,19 @@ test('damaged meta/: a start rebuilds it, and frees nothing until a person has a
   await again.meta.close()
   await (await start({ isAsked: true })).gc()
   expect(await store.has([OF_A.digest])).toEqual([true])
+})
+
+test('damaged meta/: no root is lost with all tables, and none returns', async () => {
+  const { path, start, a, former } = await world()
+  const before = await start()
+  await before.references.unpin(a.cid)
+  const pins = await pinsOf(before.references)
+  await before.meta.close()
+  await compact(path)
+  for (const { name } of await liveTables(path)) rmSync(join(path, name))
+  const { meta, references } = await start()
+  expect([meta.damage(), await pinsOf(references)]).toEqual([undefined, pins])
+  expect((await all(references.former({ of: 'a cluster' }))).flat()).toEqual<CID[]>([former])
 })
 
 test('damaged meta/: the copies of the roots make up for a corrupt block, without a person', async () => {
@@ -206,6 +225,7 @@ test('damaged meta/: a repair saves a hidden pin, and leaves a whole database al
   expect(existsSync(`${path}.damaged`)).toBe(false)
   await withLevel(path, (db) => db.del(Buffer.from(`!pins!${formatCid(b.cid)}`)))
   writeFileSync(join(path, 'DAMAGED'), 'a test')
+  dropCopy(path)
   expect(await pinsOf((await start({ isAsked: true })).references)).toEqual(
     new Map([
       [formatCid(a.cid), expect.any(Number)],
@@ -242,6 +262,7 @@ test.each([
   for (let twice = 0; twice < 2; twice++) await references.pin(c.cid)
   await meta.close()
   corrupt(join(path, readdirSync(path).find((name) => name.endsWith('.log'))!))
+  dropCopy(path)
   await (await start()).meta.close()
   const garbage = chunkOf('garbage')
   await store.put([garbage])

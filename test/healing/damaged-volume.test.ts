@@ -1,6 +1,6 @@
 // @module-tag full
 /** What people are told about a volume that can't be repaired, and what a repair waits for. */
-import { writeFileSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { FetchSession } from '../../src/exchange/index.js'
@@ -53,6 +53,7 @@ test('a node that is alone waits for no peer in a repair, and names the real obs
   expect(fetch).not.toHaveBeenCalled()
 
   await peer.node.stop()
+  rmSync(join(peer.dataDir, 'meta', 'ROOTS'))
   writeFileSync(join(peer.dataDir, 'meta', 'DAMAGED'), 'meta is damaged')
   expect((await run(peer, 'gc')).stderr).toMatch(/meta was corrupt.*\nhint: .*verify --repair/)
 })

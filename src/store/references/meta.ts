@@ -17,6 +17,7 @@ import {
 } from '../../leveldb/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
 import { REPAIR_HINT } from '../chunks/volumes.js'
+import { type RootRow, RootsCopy } from './roots-copy.js'
 
 /** A wrong row in these sublevels could delete a needed chunk. */
 const MIRRORED = ['refs', 'pins', 'placed', 'former', 'kept']
@@ -85,7 +86,9 @@ export async function openMeta(
     mark.note(`${path} is corrupt: a row of "${sublevel}" differs from its copy`)
   // A row and its copy are in the same log, so the next start must notice if that log has lost its end.
   const onWritten = (sublevels: ReadonlySet<string>) =>
-    IRREPLACEABLE.some((name) => sublevels.has(name)) ? scrubbed.noteLogEnd() : undefined
+    IRREPLACEABLE.some((name) => sublevels.has(name))
+      ? Promise.all([scrubbed.noteLogEnd(), copy.outdate()]).then(() => {})
+      : undefined
   const make = () =>
     mirroredLevel<string, Uint8Array>(
       path,
@@ -100,9 +103,21 @@ export async function openMeta(
     onError: (err) => log.warn({ component: 'store', err }, 'could not check meta/'),
     onDamage: ({ message }) => mark.note(message),
   })
-  const { scrub } = scrubbed
+  async function* rootRows(): AsyncGenerator<RootRow> {
+    const base64 = (bytes: Uint8Array) => Buffer.from(bytes).toString('base64')
+    for (const name of IRREPLACEABLE) {
+      await scrubbed.verify([{ gte: Buffer.from(`!${name}!`), lt: Buffer.from(`!${name}"`) }])
+      for await (const [key, value] of bytesTable(db, name).iterator())
+        yield [name, base64(key), base64(value)]
+    }
+    if (mark.damage !== undefined) throw mark.damage
+  }
+  const copy = new RootsCopy(path, rootRows)
+  const [{ scrub }, closeLevel] = [scrubbed, scrubbed.close.bind(scrubbed)]
   const db: MetaDb = Object.assign(scrubbed as ReopeningLevel<string, Uint8Array>, {
     damage: () => mark.damage,
+    // The rows can't be read any more once the closing has begun.
+    close: () => copy.flush().then(closeLevel),
     scrub: (options) => mark.after(scrub(options)),
   } satisfies Partial<MetaDb>)
   const close = () => Promise.allSettled([mark.saved]).then(() => {})

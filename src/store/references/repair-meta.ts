@@ -31,6 +31,7 @@ import {
 } from './meta.js'
 import { PLACED_BY, RECOUNT } from './references.js'
 import { type PinRow, Roots, rowOf } from './roots.js'
+import { type RootRow, readRootsCopy } from './roots-copy.js'
 
 const COPIED_TOGETHER = 1000
 
@@ -93,13 +94,16 @@ async function rebuild(
     logEnd !== 'none' && (!logEnd || (number - logEnd.number || bytes - logEnd.bytes) < 0)
   try {
     const losses = await salvageLevel(path, salvaged, { syncedTo })
-    const mayLackPins =
+    const roots = await readRootsCopy(path)
+    const mayLackRows =
       !isExplained ||
       existsSync(join(path, UNCONFIRMED_FILE)) ||
       losses.logs.some(mayHaveHadPin) ||
       IRREPLACEABLE.some(
         (name) => touches(losses, `!${name}!`) && touches(losses, `!${MIRROR}!!${name}!`),
       )
+    const mayLackPins = mayLackRows && roots === undefined
+    if (mayLackRows && roots !== undefined) await addRoots(salvaged, roots)
     const isLossless = isExplained && !isMarked && losses.logs.length + losses.ranges.length === 0
     await rm(repaired, { recursive: true, force: true })
     await (isLossless ? rename(salvaged, repaired) : copyRoots(salvaged, repaired, saved))
@@ -119,6 +123,23 @@ async function rebuild(
 function touches({ ranges }: Losses, prefix: string): boolean {
   const [gte, lt] = [Buffer.from(prefix), Buffer.from(`${prefix.slice(0, -1)}"`)]
   return ranges.some(({ first, last }) => first.compare(lt) < 0 && last.compare(gte) >= 0)
+}
+
+async function addRoots(path: string, roots: readonly RootRow[]): Promise<void> {
+  const meta = await openMeta(path)
+  try {
+    const sublevels = new Map(IRREPLACEABLE.map((name) => [name, bytesTable(meta, name)]))
+    for await (const rows of batches(roots, COPIED_TOGETHER)) {
+      const batch = meta.batch()
+      for (const [name, key, value] of rows) {
+        const sublevel = sublevels.get(name)
+        batch.put(Buffer.from(key, 'base64'), Buffer.from(value, 'base64'), { sublevel })
+      }
+      await batch.write({ sync: true })
+    }
+  } finally {
+    await meta.close()
+  }
 }
 
 /** A root that is in only one of its two rows is saved too. */
