@@ -16,6 +16,9 @@ const LIST_EVERY_MS = 1000
 /** The numbers of one table in the list. A large disk has 100,000 tables, so they are no objects. */
 const [FIRST, LAST, NUMBER, SIZE, FIELDS] = [0, 1, 2, 3, 4]
 
+/** The table could be read, but the bytes of this record are corrupt. No repair can bring them back. */
+export class CorruptRecordError extends DpsError {}
+
 export class TableReader {
   readonly #path: string
   readonly #open: OpenTables
@@ -59,7 +62,8 @@ export class TableReader {
       })
       if (value !== undefined) return value
     }
-    if (corrupt !== undefined) throw new DpsError('DATA_LOSS', `${corrupt.path} is corrupt`)
+    if (corrupt !== undefined)
+      throw new CorruptRecordError('DATA_LOSS', `${corrupt.path} is corrupt`)
     return undefined
   }
 

@@ -17,6 +17,7 @@ import {
 } from '../../leveldb/index.js'
 import type { Locate } from './carving.js'
 import { CHUNK_KEY_BYTES, type SequenceRange, sequenceKey, sequenceOfKey } from './keys.js'
+import { CorruptRecordError } from './table-reader.js'
 import { Volume } from './volume.js'
 
 /** The range of sequences of one volume. It then has about 1,400 tables. */
@@ -225,7 +226,8 @@ export class Volumes {
       const value = await volume.read(key, sizeBytes)
       if (value !== undefined || wasOpen || volume.damage !== undefined) return value
     } catch (error) {
-      if (!isCorruption(error) || volume.damage !== undefined) throw error
+      const mayHelp = isCorruption(error) && !(error.cause instanceof CorruptRecordError)
+      if (!mayHelp || volume.damage !== undefined) throw error
     }
     const from = sequenceOfKey(key)
     // If a full disk keeps it from opening, nothing is known about the record.
