@@ -13,11 +13,8 @@ function mayHaveOthers({ id, leader, lastIndex, configuration }: RunnerStatus): 
  * Returns the error of a node that has no other member, and may have lost the end of its log. No leader will ever confirm
  * that log, so a person must accept the loss. Undefined for any other node.
  */
-export function lostLogError(
-  status: RunnerStatus,
-  hasOthers = mayHaveOthers(status),
-): DpsError | undefined {
-  if (!status.healing || hasOthers) return undefined
+export function lostLogError(status: RunnerStatus, hasOthers?: boolean): DpsError | undefined {
+  if (!status.healing || (hasOthers ?? mayHaveOthers(status))) return undefined
   return new DpsError(
     'UNAVAILABLE',
     'the log of recent changes is corrupt, so the last changes before this node stopped may be lost. The drive is read-only until you accept that',
