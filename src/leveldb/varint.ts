@@ -29,10 +29,6 @@ export class VarintReader {
     }
   }
 
-  skip(bytes: number): void {
-    this.#at += bytes
-  }
-
   bytes(length: number): Buffer {
     this.#at += length
     return this.#bytes.subarray(this.#at - length, this.#at)

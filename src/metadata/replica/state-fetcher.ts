@@ -70,7 +70,7 @@ export class StateFetcher {
   }
 
   /** Replaces the pages that readers have found damaged. @throws UNAVAILABLE if no member has all of them */
-  async mend(store: PageStore, options: AbortOptions): Promise<void> {
+  async repairPages(store: PageStore, options: AbortOptions): Promise<void> {
     while (store.damaged.size > 0) {
       const names = [...store.damaged].slice(0, PAGES_AT_ONCE)
       await store.replace(await this.#fetchAll(names, options))

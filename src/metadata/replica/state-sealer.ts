@@ -213,7 +213,7 @@ export class StateSealer implements Part {
     }
     const fetcher = this.#fetcher
     if (!others?.canAsk && !pages.salvaged.canAsk) return undefined
-    if (others?.canAsk) await fetcher.mend(store, { signal })
+    if (others?.canAsk) await fetcher.repairPages(store, { signal })
     const missing = blocks.filter(({ index }) => !stored.has(index))
     const newest = store.versions.at(-1)?.index ?? 0
     if (missing.some(({ index }) => index > newest)) await this.#storeCurrent(signal)
@@ -332,11 +332,11 @@ export class StateSealer implements Part {
     const { others, pages } = this.#components
     const store = await pages.open()
     if (others?.canAsk === true && store.damaged.size > 0) {
-      const isMended = await this.#fetcher.mend(store, { signal }).then(
+      const isRepaired = await this.#fetcher.repairPages(store, { signal }).then(
         () => true,
         () => false,
       )
-      if (isMended) return
+      if (isRepaired) return
     }
     await pages.reopen(failure)
   }
