@@ -33,15 +33,16 @@ async function single() {
       await member().metadata.execute(command, { timeoutMs: PATIENCE_MS })
       names += 10
     },
-    /** Adds names until the checkpoint has a snapshot and a segment, and is not about to replace them. */
+    /**
+     * Adds names until the checkpoint has a snapshot and a segment, and is not about to replace them. The sizes of the segments
+     * would not show that, because the log may still hold any number of entries that will move there.
+     */
     async age() {
       while (names < 1000) await it.add()
-      await eventually('a snapshot and a segment', async () => {
+      await eventually('a recent snapshot and a segment', async () => {
         await it.add()
-        const bytes = (name: RegExp) =>
-          it.files('checkpoint', name).reduce((sum, file) => sum + readFileSync(file).length, 0)
-        const [segments, snapshot] = [bytes(/^log-[\d-]+$/), bytes(/^snapshot-[\d-]+$/)]
-        return segments > 0 && segments < snapshot / 4
+        const { snapshot, segments } = await readChain(join(path, 'checkpoint'))
+        return segments.length > 0 && names / 10 < 1.25 * (snapshot?.index ?? 0)
       })
     },
     async expectAll() {
