@@ -73,6 +73,8 @@ export interface SpawnOptions {
   dataDir?: string
   /** Multiaddr to listen on. @default a free port on 127.0.0.1 */
   listen?: string
+  /** Passes neither `--no-mdns` nor a default `--listen`. Only for a node in a network namespace: see `lan.ts`. */
+  usesDefaultNetwork?: boolean
   /** Flags for node itself, before the script: `--expose-gc`. */
   nodeFlags?: readonly string[]
   /** A command that becomes the node, and the commands for it: `nsenter --net=FILE`. */
@@ -277,16 +279,10 @@ export class TestNode {
 
   async start(): Promise<void> {
     const { bootstrap = [], flags = [], env, nodeFlags, prefix, listen } = this.#options
-    const args = [
-      'start',
-      '--json',
-      '--data-dir',
-      this.dataDir,
-      '--api',
-      '127.0.0.1:0',
-      '--no-mdns',
-    ]
-    args.push('--listen', listen ?? '/ip4/127.0.0.1/tcp/0')
+    const { usesDefaultNetwork = false } = this.#options
+    const args = ['start', '--json', '--data-dir', this.dataDir, '--api', '127.0.0.1:0']
+    if (!usesDefaultNetwork) args.push('--no-mdns')
+    if (!usesDefaultNetwork || listen) args.push('--listen', listen ?? '/ip4/127.0.0.1/tcp/0')
     for (const addr of bootstrap) args.push('--bootstrap', addr)
     args.push(...flags)
     const child = spawnCli(args, {
