@@ -171,7 +171,9 @@ class Layers {
   }
 
   assembled(dataDir: string): LoadedSettings {
-    return { settings: assemble(dataDir, this.#values), sources: this.#sources }
+    const settings = assemble(dataDir, this.#values)
+    if (this.#sources.get('network.listen') === 'default') settings.network.isDefaultListen = true
+    return { settings, sources: this.#sources }
   }
 }
 

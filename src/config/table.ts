@@ -93,7 +93,7 @@ const TABLE: Table = {
   network: {
     listen: {
       key: 'network.listen',
-      doc: 'Addresses to listen on; port 0 takes a free one. With an address like /ip4/0.0.0.0/udp/4101/quic-v1, the node also speaks QUIC.',
+      doc: 'Addresses to listen on; port 0 takes a free one. If unset, the local network and members can also connect over IPv6 (except in the mode cloud). With an address like /ip4/0.0.0.0/udp/4101/quic-v1, the node also speaks QUIC.',
       fallback: ['/ip4/0.0.0.0/tcp/4101'],
       shape: list(text.multiaddr('/ip4/0.0.0.0/tcp/4101')),
     },

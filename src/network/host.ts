@@ -1,7 +1,7 @@
 /** The libp2p host: the node's identity, its listeners and its connections. */
 import './host/polyfill.js'
 import type { Connection, IdentifyResult, Stream } from '@libp2p/interface'
-import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
+import { multiaddr } from '@multiformats/multiaddr'
 import {
   type AbortOptions,
   type Clock,
@@ -20,11 +20,15 @@ import { agentOf, nameOfAgent } from './host/agent.js'
 import { BackgroundWork } from './host/background.js'
 import { listenError } from './host/errors.js'
 import type { HostComponents, HostInit, HostMembers } from './host/init.js'
+import { readInterfaces } from './host/interfaces.js'
 import { isolate } from './host/isolate.js'
 import { type KnownPeer, KnownPeers } from './host/known-peers.js'
 import { createLibp2pNode, type DpsLibp2p, kadProtocolOf, PING_PROTOCOL } from './host/libp2p.js'
 import { InboundLimiter } from './host/limits.js'
 import { libp2pLogger } from './host/log.js'
+import { NetworkMonitor } from './host/monitor.js'
+import { Neighbours } from './host/neighbours.js'
+import { listenAddrsOf, publishedAddrs } from './host/own-addresses.js'
 import { PEER_ADDRS_MAX } from './host/peer-store.js'
 import {
   type ConnectedPeer,
@@ -37,6 +41,7 @@ import { loadTransports } from './host/quic.js'
 import { type DialAddress, dial, pingOn } from './host/reach.js'
 import { type DialTarget, Redialler } from './host/redial.js'
 import type { ReservedStream } from './host/reserved.js'
+import { describeSearch } from './host/search-report.js'
 import { type HostStore, openHostStore } from './host/store.js'
 import { isDialled } from './nat/hole-punch.js'
 import type { Reachability } from './nat/reachability.js'
@@ -66,6 +71,9 @@ export class Host implements Part, StreamOpener {
   readonly #redial: Redialler
   readonly #admission: ConnectionAdmission
   readonly #streams: PeerStreams
+  readonly #monitor: NetworkMonitor
+  /** Undefined if mDNS is off. */
+  readonly #neighbours: Neighbours | undefined
   readonly #handlers = new Map<string, { listener: StreamListener; options: HandleOptions }>()
   readonly #onConnect = new Set<PeerListener>()
   readonly #onDisconnect = new Set<PeerListener>()
@@ -129,10 +137,26 @@ export class Host implements Part, StreamOpener {
           if (this.#members.isMember(peerId) || this.#redial.isWanted(peerId)) return true
           return connection.direction === 'outbound' && this.#streams.reserved.has(connection)
         },
+        ...(init.localIpv6 && {
+          localIpv6: {
+            interfaces: readInterfaces,
+            isMember: (peerId) => this.#members.isMember(peerId),
+            hasOtherMembers: () =>
+              [...this.#members.names().keys()].some((id) => id !== this.peerId),
+          },
+        }),
       },
       init,
     )
     this.peerId = components.identity.peerId
+    this.#neighbours = init.mdns ? this.#createNeighbours() : undefined
+    this.#monitor = new NetworkMonitor({
+      log: this.#log,
+      onChange: (interfaces) => {
+        void this.#neighbours?.use(interfaces)
+        this.#redial.retryNow()
+      },
+    })
   }
 
   /**
@@ -141,7 +165,7 @@ export class Host implements Part, StreamOpener {
    */
   async start(): Promise<void> {
     const { identity, dhtPath, log } = this.#parts
-    const { listen, bootstrap = [], announce = [], mdns = false } = this.#init
+    const { listen, bootstrap = [], announce = [] } = this.#init
     for (const addr of [...listen, ...announce, ...bootstrap]) parseMultiaddr(addr)
     if (identity.wasOpenToOthers) {
       this.#log.warn('other users could read the identity key; its permissions are corrected now')
@@ -153,24 +177,24 @@ export class Host implements Part, StreamOpener {
       )
     this.#store = await openHostStore(dhtPath, onDamage, this.#init.providerRecords)
     try {
+      const addrs = { listen: listenAddrsOf(this.#init), announce }
       this.#node = await createLibp2pNode({
         privateKey: identity.privateKey,
         store: this.#store,
-        log,
         logger: libp2pLogger(log, this.#clock, this.#stopping.signal),
-        ...(await loadTransports(this.#init, this.#dialTimeoutMs, this.#log)),
+        ...(await loadTransports(addrs, this.#dialTimeoutMs, this.#log)),
+        publish: (bound) => publishedAddrs(bound, this.#init),
         foundAddrs: () => this.#reachability?.addrs() ?? [],
         agent: agentOf(this.#init.version, this.#init.name),
         dialTimeoutMs: this.#dialTimeoutMs,
         addressAgeMs: this.#addressAgeMs,
         kadProtocol: this.kadProtocol,
         dhtAdmits: (peerId) => this.#mayDial(peerId),
-        mdns,
-        mdnsIntervalMs: this.#init.mdnsIntervalMs ?? 10_000,
         gater: this.#admission.gater,
-        onMdnsPeer: (peer) => this.#dialMdnsPeer(peer.id.toString(), peer.multiaddrs),
+        lanAddrsOf: (peerId) => this.#neighbours?.addrsOf(peerId) ?? [],
       })
       this.#store.setPeers(this.peerId, (peerId) => this.#addresses.isReachable(peerId))
+      this.#monitor.start(this.#node)
       this.#listenToNode(this.#node)
       await this.#streams.serve(this.#node)
       this.#reachability = await this.#serveTraversal()
@@ -191,6 +215,8 @@ export class Host implements Part, StreamOpener {
       connected: () => this.#facts.size,
       known: () => this.#known.all().length,
     })
+    // Starts mDNS.
+    this.#monitor.refresh()
     this.#dialKnown(bootstrap)
     this.#reachability?.start()
     this.#renewing = setInterval(() => {
@@ -206,9 +232,10 @@ export class Host implements Part, StreamOpener {
       this.#stopping.abort(new DpsError('CANCELLED', 'this node is stopping'))
     }
     this.#redial.stop()
+    this.#monitor.stop()
     clearInterval(this.#renewing)
     try {
-      await Promise.all([this.#reachability?.stop(), this.#node?.stop()])
+      await Promise.all([this.#neighbours?.stop(), this.#reachability?.stop(), this.#node?.stop()])
     } finally {
       await this.#background.ended()
       await this.#store?.close()
@@ -268,6 +295,18 @@ export class Host implements Part, StreamOpener {
     return [...byPeer].map(([peerId, connections]) =>
       describePeer(peerId, connections, this.#facts.get(peerId)),
     )
+  }
+
+  /**
+   * Says how this node has looked for peers and what came of it, for a user who wonders why it has none: the interfaces
+   * of mDNS, and the latest error of each bootstrap address and known peer. The text is one line.
+   */
+  describeSearch(): string {
+    return describeSearch({
+      mdns: this.#neighbours?.describe(),
+      bootstrap: (this.#init.bootstrap ?? []).flatMap((addr) => this.#redial.describe(addr) ?? []),
+      known: this.known().flatMap(({ peerId }) => this.#redial.describe(peerId) ?? []),
+    })
   }
 
   /** Peers remembered across restarts, connected or not. */
@@ -364,7 +403,7 @@ export class Host implements Part, StreamOpener {
    * connection that either side has reserved for this protocol, or dials a new one. Such a
    * connection is not closed when there are too many.
    *
-   * @param options.addrs multiaddrs to dial. If empty, the known addresses are used
+   * @param options.addrs multiaddrs to dial. The known addresses are tried too
    */
   openReservedStream(
     peerId: string,
@@ -490,13 +529,16 @@ export class Host implements Part, StreamOpener {
     return this.#addresses.renew(peerId, this.#facts.get(peerId)?.listenAddrs ?? [])
   }
 
-  #dialMdnsPeer(peerId: string, addrs: readonly Multiaddr[]): void {
-    if (peerId === this.peerId || this.isConnected(peerId) || !this.#mayDial(peerId)) return
-    const dial = async () => {
-      await this.libp2p.peerStore.merge(parsePeerId(peerId), { multiaddrs: [...addrs] })
-      await this.#dial(parsePeerId(peerId), peerId, { signal: this.#stopping.signal })
+  #createNeighbours(): Neighbours {
+    const { signal } = this.#stopping
+    const parts = {
+      peerId: this.peerId,
+      boundAddrs: () => this.libp2p.services.connector.listenAddrs(),
+      wants: (peerId: string) => !this.isConnected(peerId) && this.#mayDial(peerId),
+      dial: (peerId: string) => this.#dial(parsePeerId(peerId), peerId, { signal }),
+      background: this.#background,
     }
-    this.#background.run(dial())
+    return new Neighbours(parts, this.#init)
   }
 
   #dialKnown(bootstrap: readonly string[]): void {

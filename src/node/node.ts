@@ -302,6 +302,7 @@ function hostOf(environment: Environment, members: ClusterMembers): Host {
     },
     {
       listen: network.listen,
+      localIpv6: network.isDefaultListen === true && settings.node.mode !== 'cloud',
       announce: network.announce,
       bootstrap: network.bootstrap,
       mdns: network.mdns && settings.node.mode !== 'cloud',

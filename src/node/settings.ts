@@ -34,6 +34,8 @@ export interface NodeSettings {
   network: {
     /** Multiaddrs, like `/ip4/0.0.0.0/tcp/4101`. So are `announce` and `bootstrap`. */
     listen: string[]
+    /** True if nobody has set `listen`. The node then also listens on IPv6, for the local network. */
+    isDefaultListen?: boolean
     announce: string[]
     bootstrap: string[]
     mdns: boolean

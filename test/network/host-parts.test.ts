@@ -1,5 +1,4 @@
 import { chmod, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises'
-import os from 'node:os'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -7,7 +6,6 @@ import { DpsError } from '../../src/base/index.js'
 import { agentOf, nameOfAgent } from '../../src/network/host/agent.js'
 import { loadIdentity } from '../../src/network/host/identity.js'
 import { KnownPeers } from '../../src/network/host/known-peers.js'
-import { followInterfaces } from '../../src/network/host/libp2p.js'
 import { InboundLimiter } from '../../src/network/host/limits.js'
 import { formatMessage, libp2pLogger } from '../../src/network/host/log.js'
 import { type DialTarget, Redialler } from '../../src/network/host/redial.js'
@@ -376,22 +374,4 @@ test('redial: a peer without known addresses is no longer dialled', async () => 
   const before = dials.length
   await eventually('the other is dialled on', () => dials.length > before + 20)
   expect(dials.slice(before).filter(({ key }) => key === 'forgotten')).toEqual([])
-})
-
-test('mDNS starts again when the interfaces of the machine change, and only then', async () => {
-  const calls: string[] = []
-  const discovery = { start: () => void calls.push('start'), stop: () => void calls.push('stop') }
-  const interfaces = vi.spyOn(os, 'networkInterfaces').mockReturnValue({})
-  try {
-    followInterfaces(discovery, 1, silentLog)
-    await discovery.start()
-    await eventually('some looks', () => interfaces.mock.calls.length > 3)
-    expect(calls).toEqual(['start'])
-    interfaces.mockReturnValue({ eth0: [] })
-    await eventually('a restart', () => calls.length === 3)
-    await discovery.stop()
-    expect(calls).toEqual(['start', 'stop', 'start', 'stop'])
-  } finally {
-    interfaces.mockRestore()
-  }
 })

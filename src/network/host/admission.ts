@@ -5,10 +5,12 @@
  * new connection is accepted and replaces an old one. The address with the most connections loses
  * one first, because attackers have few addresses.
  */
+import type { Socket } from 'node:net'
 import type { Connection, ConnectionGater, MultiaddrConnection } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { DpsError } from '../../base/index.js'
 import { networkOf } from '../../parsing/index.js'
+import { type InterfaceAddress, isNearby } from './interfaces.js'
 import type { InboundLimiter } from './limits.js'
 import { hangUp, isDataStream } from './reserved.js'
 
@@ -20,6 +22,12 @@ export interface AdmissionComponents {
    * Such connections are never closed for others.
    */
   isKept(connection: Connection): boolean
+  /** Present if the IPv6 listener is meant only for the local network, and for the members of the cluster. */
+  localIpv6?: {
+    interfaces(): readonly InterfaceAddress[]
+    isMember(peerId: string): boolean
+    hasOtherMembers(): boolean
+  }
 }
 
 export interface AdmissionInit {
@@ -33,6 +41,9 @@ export interface AdmissionInit {
   /** Incoming connections that have not completed their handshake. @default 30 */
   maxPendingInbound?: number
 }
+
+/** All handshakes from outside count as one address, so that they can't displace those of the local network. */
+const OUTSIDE = 'outside'
 
 export class ConnectionAdmission {
   /** While true, there are no new connections in either direction. */
@@ -56,7 +67,7 @@ export class ConnectionAdmission {
 
   /** libp2p asks this object before, during and after each handshake. */
   get gater(): ConnectionGater {
-    const { limiter, connections } = this.#parts
+    const { limiter, connections, localIpv6 } = this.#parts
     return {
       // libp2p's default refuses private addresses in browsers only. Here all addresses are
       // allowed.
@@ -65,13 +76,19 @@ export class ConnectionAdmission {
       denyOutboundConnection: () => this.isClosed,
       denyInboundConnection: (connection) => {
         if (this.isClosed) return true
-        if (!limiter.admit(hostOf(connection.remoteAddr))) return true
-        this.#begin(connection)
+        const isOutside = this.#isFromOutside(connection)
+        // Only the handshake can show that the peer is a member. Without members, it needn't even begin.
+        if (isOutside && !localIpv6?.hasOtherMembers()) return true
+        const host = hostOf(connection.remoteAddr)
+        if (!limiter.admit(host)) return true
+        this.#begin(connection, isOutside ? OUTSIDE : networkOf(host))
         return false
       },
-      denyInboundEncryptedConnection: (peerId) =>
-        connections().filter(({ remotePeer }) => remotePeer.equals(peerId)).length >=
-        this.#maxConnectionsPerPeer,
+      denyInboundEncryptedConnection: (peerId, connection) => {
+        if (this.#isFromOutside(connection) && !localIpv6?.isMember(peerId.toString())) return true
+        const own = connections().filter(({ remotePeer }) => remotePeer.equals(peerId))
+        return own.length >= this.#maxConnectionsPerPeer
+      },
       denyInboundUpgradedConnection: (_peerId, connection) => {
         this.#pending.delete(connection)
         return false
@@ -90,12 +107,26 @@ export class ConnectionAdmission {
     )
   }
 
-  #begin(connection: MultiaddrConnection): void {
+  /** Whether a socket has reached the IPv6 listener for the local network from somewhere else. */
+  #isFromOutside(connection: MultiaddrConnection): boolean {
+    const { localIpv6 } = this.#parts
+    // A relayed connection has no socket. Its relay has already checked the peer.
+    const { socket } = connection as { socket?: Socket }
+    if (localIpv6 === undefined || socket === undefined) return false
+    const remote = hostOf(connection.remoteAddr)
+    if (!remote.includes(':') || isNearby(remote, [])) return false
+    const all = localIpv6.interfaces()
+    const reached = all.find(({ address }) => address === socket.localAddress)?.name
+    const subnets = all.filter(({ name }) => name === reached)
+    return !isNearby(remote, subnets)
+  }
+
+  #begin(connection: MultiaddrConnection, key: string): void {
     if (this.#pending.size >= this.#maxPendingInbound) {
       const most = largestGroup([...this.#pending], ([, key]) => key)
       most[0]?.[0].abort(new DpsError('RESOURCE_EXHAUSTED', 'too many handshakes at once'))
     }
-    this.#pending.set(connection, networkOf(hostOf(connection.remoteAddr)))
+    this.#pending.set(connection, key)
     connection.addEventListener('close', () => this.#pending.delete(connection), { once: true })
   }
 }
@@ -154,5 +185,5 @@ function keyOf({ remoteAddr }: Connection): string {
 }
 
 function hostOf(addr: Multiaddr): string {
-  return addr.getComponents()[0]?.value ?? ''
+  return addr.getComponents().find(({ name }) => name !== 'ip6zone')?.value ?? ''
 }

@@ -38,6 +38,13 @@ export interface HostInit extends AdmissionInit {
   /** Multiaddrs to listen on. Port 0 chooses a free one. */
   listen: readonly string[]
   /**
+   * Whether each TCP listener on 0.0.0.0 gets a counterpart on all IPv6 addresses, for the local network. IPv6 has no
+   * NAT that would hide the node, so strangers are admitted only from private addresses and from the subnets of the
+   * interface. The host also starts if IPv6 is not available. Don't combine it with IPv6 addresses in `listen`.
+   * @default false
+   */
+  localIpv6?: boolean
+  /**
    * Multiaddrs that other peers are told instead of those in `listen`, for example behind a
    * forwarded port.
    */

@@ -1,33 +1,243 @@
-/** Asks the local network for nodes, with multicast DNS (RFC 6762), for a program that is no node. */
-import type { ComponentLogger, Startable } from '@libp2p/interface'
-import { mdns } from '@libp2p/mdns'
-import { isPrivate } from '@libp2p/utils'
-
-/** The mDNS service name, which only nodes of this program use. */
-export const MDNS_SERVICE = '_dps._udp.local'
-/** The shortest interval that RFC 6762 allows. */
-const QUERY_MS = 1_000
-
-type MdnsComponents = Parameters<ReturnType<typeof mdns>>[0]
-
 /**
- * Asks each second, and answers no questions itself. Anybody on the network can send these answers, so they prove nothing.
+ * Finds peers on the local network with multicast DNS (RFC 6762), for nodes and devices. It uses every interface, over
+ * IPv4 and IPv6, and needs no route.
  *
- * @param onNode gets private TCP multiaddrs, without the peer id
- * @returns the function that ends it
+ * It stays on the link: packets from outside the subnets of this machine are ignored, and a response is multicast only
+ * on the interface on which the query arrived.
  */
-export function searchLan(
-  logger: ComponentLogger,
-  onNode: (peerId: string, addrs: string[]) => void,
-): () => void {
-  const create = mdns({ serviceTag: MDNS_SERVICE, interval: QUERY_MS, broadcast: false })
-  const addressManager = { getAddresses: () => [] } as unknown as MdnsComponents['addressManager']
-  const discovery = create({ logger, addressManager })
-  discovery.addEventListener('peer', ({ detail: { id, multiaddrs } }) => {
-    const direct = multiaddrs.filter((addr) => /^\/ip[46]\/[^/]+\/tcp\/\d+$/.test(`${addr}`))
-    onNode(id.toString(), direct.filter(isPrivate).map(String))
-  })
-  const startable = discovery as typeof discovery & Startable
-  void startable.start()
-  return () => void startable.stop()
+import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
+import { once } from 'node:events'
+import type { Multiaddr } from '@multiformats/multiaddr'
+import { isLoopback } from '../../parsing/index.js'
+import { type InterfaceAddress, ipOf, isInSubnet, isLinkLocal, isNearby } from './interfaces.js'
+import { decodeLanPacket, encodeLanQuery, encodeLanResponse } from './lan-packets.js'
+
+const MDNS_PORT = 5353
+const GROUPS = { 4: '224.0.0.251', 6: 'ff02::fb' }
+/**
+ * Pause after the first query on a link. It doubles up to the regular interval, because multicast is often lost on
+ * Wi-Fi, and a new IPv6 address can't send during its first second.
+ */
+const FIRST_PAUSE_MS = 1000
+/** Minimum time between two responses on one link. A query that comes earlier is answered when this time is over. */
+const RESPONSE_GAP_MS = 150
+/** IP addresses with a port of TCP or QUIC. Names and relays would let anybody direct a peer to other hosts. */
+const DIRECT_ADDR = /^\/ip[46]\/[^/]+\/(tcp\/\d+|udp\/\d+\/quic-v1)$/
+
+export interface LanDiscoveryInit {
+  /** Time between two queries on a link, apart from the first few. */
+  intervalMs: number
+  /** The peer that this program announces. Without it, it only asks. */
+  self?: {
+    peerId: string
+    /** Returns the multiaddrs, without the peer id, to announce on the interface of this address. */
+    addrsOn(link: InterfaceAddress): string[]
+  }
+  /**
+   * Called for each response of another peer. Anybody on the network can send one, so it proves nothing.
+   *
+   * @param addrs multiaddrs without the peer id. All are private, or in a subnet of this machine
+   */
+  onPeer(peerId: string, addrs: string[]): void
+}
+
+/** One subnet of IPv4, or all of IPv6, on one interface. */
+interface LanLink {
+  own: InterfaceAddress
+  socket: Socket | undefined
+  /** Why the socket could not be set up, or why the latest packet could not be sent. */
+  error?: string | undefined
+  /** When another peer last asked on this link. */
+  heardQueryMs: number
+  respondedMs: number
+  responseTimer?: NodeJS.Timeout | undefined
+}
+
+/** Does nothing before the first call of {@link use}. No method throws: {@link describe} reports the failures. */
+export class LanDiscovery {
+  readonly #init: LanDiscoveryInit
+  #interfaces: readonly InterfaceAddress[] = []
+  #links: LanLink[] = []
+  #sockets: Socket[] = []
+  #queryTimer: NodeJS.Timeout | undefined
+  /** Orders all work on the sockets, because the outgoing interface is a setting of the socket and not of a packet. */
+  #queue: Promise<void> = Promise.resolve()
+  #isStopped = false
+
+  constructor(init: LanDiscoveryInit) {
+    this.#init = init
+  }
+
+  /** Starts, or starts again after the interfaces have changed. Resolves when the sockets are open. */
+  use(interfaces: readonly InterfaceAddress[]): Promise<void> {
+    return this.#inTurn(async () => {
+      this.#close()
+      if (this.#isStopped) return
+      this.#interfaces = interfaces
+      const links = linksOf(interfaces)
+      for (const family of [4, 6] as const) {
+        await this.#open(links.filter(({ own }) => own.family === family))
+      }
+      this.#links = links
+      this.#query(Math.min(FIRST_PAUSE_MS, this.#init.intervalMs))
+    })
+  }
+
+  stop(): Promise<void> {
+    this.#isStopped = true
+    return this.#inTurn(async () => this.#close())
+  }
+
+  /** Lists the links, each with its failure if it has one: `eth0 (IPv4), eth0 (IPv6 fails: EADDRINUSE)`. */
+  describe(): string {
+    const texts = this.#links.map(
+      ({ own, error }) => `${own.name} (IPv${own.family}${error ? ` fails: ${error}` : ''})`,
+    )
+    return [...new Set(texts)].join(', ') || 'no interface'
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    this.#queue = this.#queue.then(work).catch(() => {})
+    return this.#queue
+  }
+
+  /** Opens one socket for these links, which all have the same IP version. */
+  async #open(links: readonly LanLink[]): Promise<void> {
+    const family = links[0]?.own.family
+    if (family === undefined) return
+    const socket = createSocket({ type: `udp${family}`, reuseAddr: true, ipv6Only: family === 6 })
+    this.#sockets.push(socket)
+    socket.on('error', () => {})
+    socket.on('message', (bytes, from) => this.#receive(bytes, from))
+    try {
+      await once(socket.bind(MDNS_PORT), 'listening')
+      socket.setMulticastTTL(255)
+      // Other peers on this machine must hear the packets too.
+      socket.setMulticastLoopback(true)
+    } catch (error) {
+      for (const link of links) link.error = codeOf(error)
+      return
+    }
+    for (const link of links) {
+      try {
+        socket.addMembership(GROUPS[family], multicastInterfaceOf(link.own))
+        link.socket = socket
+      } catch (error) {
+        // The socket has already joined the group for another subnet of this interface.
+        if (codeOf(error) === 'EADDRINUSE') link.socket = socket
+        else link.error = codeOf(error)
+      }
+    }
+  }
+
+  #close(): void {
+    clearTimeout(this.#queryTimer)
+    for (const { responseTimer } of this.#links.splice(0)) clearTimeout(responseTimer)
+    for (const socket of this.#sockets.splice(0)) socket.close()
+  }
+
+  /** Asks on each link. A peer also receives and answers its own query, and so announces itself. */
+  #query(pauseMs: number, isRegular = false): void {
+    const { intervalMs } = this.#init
+    for (const link of this.#links) {
+      // Responses are multicast, so the query of one peer serves all (RFC 6762, section 7.3).
+      const isServed = isRegular && performance.now() - link.heardQueryMs < 0.9 * intervalMs
+      if (!isServed) this.#send(link, encodeLanQuery())
+    }
+    const next = () => this.#query(Math.min(2 * pauseMs, intervalMs), pauseMs === intervalMs)
+    this.#queryTimer = setTimeout(next, pauseMs)
+  }
+
+  #send(link: LanLink, bytes: Buffer): void {
+    const { socket, own } = link
+    if (socket === undefined) return
+    void this.#inTurn(async () => {
+      try {
+        socket.setMulticastInterface(multicastInterfaceOf(own))
+        await new Promise<void>((resolve, reject) => {
+          const done = (error: Error | null) => (error ? reject(error) : resolve())
+          socket.send(bytes, MDNS_PORT, GROUPS[own.family], done)
+        })
+        link.error = undefined
+      } catch (error) {
+        link.error = codeOf(error)
+      }
+    })
+  }
+
+  #receive(bytes: Buffer, { address }: RemoteInfo): void {
+    const packet = decodeLanPacket(bytes)
+    if (packet === undefined) return
+    const [ip = '', zone] = address.split('%')
+    const isFromHere = this.#interfaces.some((own) => own.address === ip)
+    const links = this.#linksTo(ip, zone)
+    if (packet.kind === 'query') {
+      for (const link of links) {
+        if (!isFromHere) link.heardQueryMs = performance.now()
+        this.#respond(link)
+      }
+    } else if (links[0] !== undefined && packet.peerId !== this.#init.self?.peerId) {
+      const { own } = links[0]
+      const addrs = packet.addrs.flatMap((addr) => this.#dialable(addr, own, isFromHere))
+      if (addrs.length > 0) this.#init.onPeer(packet.peerId, addrs)
+    }
+  }
+
+  /**
+   * Returns the links on which a sender can be: none if it is outside of this machine's subnets. Node.js doesn't tell
+   * on which interface a packet has arrived, so its source address has to.
+   */
+  #linksTo(ip: string, zone: string | undefined): LanLink[] {
+    return this.#links.filter(({ own }) => {
+      if (own.family === 4) return isInSubnet(ip, own)
+      if (zone !== undefined) return zone === own.zone
+      return this.#interfaces.some((other) => other.name === own.name && isInSubnet(ip, other))
+    })
+  }
+
+  /** Returns the form in which this machine can dial an announced address, or nothing if it shouldn't. */
+  #dialable(addr: Multiaddr, link: InterfaceAddress, isFromHere: boolean): string[] {
+    const [text, ip] = [addr.toString(), ipOf(addr)]
+    if (!DIRECT_ADDR.test(text) || !isNearby(ip, this.#interfaces)) return []
+    if (isLoopback(ip)) return isFromHere ? [text] : []
+    if (!ip.includes(':') || !isLinkLocal(ip)) return [text]
+    return text.includes('/tcp/') && /^[\w.-]+$/.test(link.zone)
+      ? [`/ip6zone/${link.zone}${text}`]
+      : []
+  }
+
+  #respond(link: LanLink): void {
+    const { self } = this.#init
+    if (self === undefined || link.responseTimer !== undefined) return
+    const respond = () => {
+      link.responseTimer = undefined
+      link.respondedMs = performance.now()
+      const addrs = self.addrsOn(link.own)
+      if (addrs.length > 0) this.#send(link, encodeLanResponse(self.peerId, addrs))
+    }
+    const waitMs = link.respondedMs + RESPONSE_GAP_MS - performance.now()
+    if (waitMs > 0) link.responseTimer = setTimeout(respond, waitMs)
+    else respond()
+  }
+}
+
+/** A machine without a network uses loopback, so that the peers on it still find each other. */
+function linksOf(interfaces: readonly InterfaceAddress[]): LanLink[] {
+  const lan = interfaces.filter(({ isLan }) => isLan)
+  const loopback = interfaces.filter(({ address }) => address === '127.0.0.1')
+  const usable = lan.some(({ family }) => family === 4) ? lan : [...lan, ...loopback]
+  const isSameLink = (a: InterfaceAddress, b: InterfaceAddress) =>
+    a.name === b.name && a.family === b.family && (a.family === 6 || isInSubnet(a.address, b))
+  return usable
+    .filter((own) => usable.find((other) => isSameLink(own, other)) === own)
+    .map((own) => ({ own, socket: undefined, heardQueryMs: -Infinity, respondedMs: -Infinity }))
+}
+
+/** The form in which `node:dgram` wants an interface. */
+function multicastInterfaceOf({ family, address, zone }: InterfaceAddress): string {
+  return family === 4 ? address : `::%${zone}`
+}
+
+function codeOf(error: unknown): string {
+  return (error as NodeJS.ErrnoException).code ?? String(error)
 }

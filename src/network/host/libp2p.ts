@@ -1,8 +1,5 @@
 /** Configures libp2p for this program, with the reason for each setting. */
 
-import os from 'node:os'
-import { PacedWorker, systemTime } from '../../base/index.js'
-import type { Log } from '../../observability/index.js'
 import './polyfill.js'
 import { identify, identifyPush } from '@libp2p/identify'
 import type {
@@ -11,26 +8,24 @@ import type {
   ConnectionGater,
   Libp2p,
   MultiaddrConnection,
-  PeerInfo,
   PrivateKey,
-  Startable,
   Upgrader,
   UpgraderOptions,
 } from '@libp2p/interface'
 import type { KadDHT } from '@libp2p/kad-dht'
-import { mdns } from '@libp2p/mdns'
 import { type Ping, ping } from '@libp2p/ping'
-import { tcp } from '@libp2p/tcp'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { withPeer } from './address.js'
+import type { RaceComponents } from './address-race.js'
 import { swarmDht } from './dht.js'
-import { MDNS_SERVICE } from './lan.js'
+import { type DialQueueInit, raceAddresses } from './dial-queue.js'
 import { nodeNoise } from './noise.js'
 import { limitPeerStore } from './peer-store.js'
 import { withMembers } from './proxy.js'
 import type { Transports } from './quic.js'
 import type { HostStore } from './store.js'
+import { nodeTcp } from './tcp.js'
 import { nodeYamux } from './yamux.js'
 
 /** A DHT of our own. Peers of other systems never enter its routing tables. */
@@ -60,6 +55,8 @@ export interface DpsServices extends Record<string, unknown> {
   connector: {
     /** Turns any stream of bytes into a connection. */
     upgrader: Upgrader
+    transportManager: RaceComponents['transportManager']
+    connectionManager: unknown
     /** All addresses on which this node listens, with its peer id. */
     listenAddrs(): Multiaddr[]
     /** Dials without libp2p's queue, which would join another dial to the same peer. */
@@ -74,7 +71,6 @@ export type DpsLibp2p = Libp2p<DpsServices>
 export interface Libp2pSettings extends Transports {
   privateKey: PrivateKey
   store: HostStore
-  log: Log
   logger: ComponentLogger
   /** Public addresses that the node has found itself, without its peer id. */
   foundAddrs(): readonly string[]
@@ -84,10 +80,10 @@ export interface Libp2pSettings extends Transports {
   kadProtocol: string
   /** Whether a peer may take part in the DHT. */
   dhtAdmits(peerId: string): boolean
-  mdns: boolean
-  mdnsIntervalMs: number
   gater: ConnectionGater
-  onMdnsPeer(peer: PeerInfo): void
+  lanAddrsOf: DialQueueInit['lanAddrsOf']
+  /** Chooses which addresses of the listeners other peers are told. */
+  publish(bound: Multiaddr[]): Multiaddr[]
 }
 
 export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLibp2p> {
@@ -95,7 +91,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
   // happens in a small cluster.
   const announceFilter = (confirmed: Multiaddr[]): Multiaddr[] => {
     if (settings.announce.length > 0) return confirmed
-    const listening = node.services.connector.listenAddrs()
+    const listening = settings.publish(node.services.connector.listenAddrs())
     const found = settings.foundAddrs().map((addr) => withPeer(addr, node.peerId.toString()))
     if (found.length === 0) return listening
     return [...new Set([...found, ...listening.map(String)])].map((addr) => multiaddr(addr))
@@ -107,7 +103,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
     logger: settings.logger,
     nodeInfo: { userAgent: settings.agent },
     addresses: { listen: [...settings.listen], announce: [...settings.announce], announceFilter },
-    transports: [tcp({ backlog: 511 }), ...(settings.quic ? [settings.quic] : [])],
+    transports: [nodeTcp(), ...(settings.quic ? [settings.quic] : [])],
     connectionEncrypters: [nodeNoise()],
     streamMuxers: [nodeYamux()],
     connectionManager: {
@@ -120,19 +116,19 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
       // `Redialler` reconnects, because libp2p gives up after some attempts.
       reconnectRetries: 0,
     },
-    // A single lost ping doesn't mean that the connection is dead: pings are late during bulk
-    // transfers. These pings only measure the latency, and each opens a stream. The cheap ones of yamux keep
-    // connections open.
+    // These pings only measure the latency. They are late during bulk transfers, so `Liveness` decides which
+    // connections are dead.
     connectionMonitor: { abortConnectionOnPingFailure: false, pingInterval: 5 * 60_000 },
     connectionGater: settings.gater,
     peerStore: { maxAddressAge: settings.addressAgeMs, maxPeerAge: settings.addressAgeMs },
-    ...(settings.mdns ? { peerDiscovery: [lanDiscovery(settings)] } : {}),
     services: {
       identify: identify({ maxInboundStreams: 4, maxOutboundStreams: 4 }),
       identifyPush: identifyPush({ maxInboundStreams: 4, maxOutboundStreams: 4 }),
       ping: ping({ maxInboundStreams: 8, maxOutboundStreams: 8 }),
-      connector: ({ peerId, transportManager, upgrader }) => ({
+      connector: ({ peerId, transportManager, upgrader, connectionManager }) => ({
         upgrader,
+        transportManager,
+        connectionManager,
         dialAtOnce: (addr, options) => {
           // With `initiator: false`, libp2p still lets yamux play the client, unless the direction
           // of the socket is changed too.
@@ -153,51 +149,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
     },
   })
   limitPeerStore(node.peerStore)
+  const { dialTimeoutMs: attemptMs, lanAddrsOf } = settings
+  raceAddresses(node, node.services.connector, { attemptMs, lanAddrsOf })
   return node
-}
-
-type DiscoveryFactory = ReturnType<typeof mdns>
-
-/** libp2p only stores the addresses of peers found by mDNS. This code connects to them. */
-function lanDiscovery(settings: Libp2pSettings): DiscoveryFactory {
-  const create = mdns({ serviceTag: MDNS_SERVICE, interval: settings.mdnsIntervalMs })
-  return (components) => {
-    const discovery = create(components)
-    discovery.addEventListener('peer', (event) => settings.onMdnsPeer(event.detail))
-    followInterfaces(
-      discovery as typeof discovery & Startable,
-      settings.mdnsIntervalMs,
-      settings.log,
-    )
-    return discovery
-  }
-}
-
-/**
- * Starts mDNS again when the machine's interfaces change. The library joins the multicast group once for each address,
- * so it hears nothing on an interface that comes back with an address from before.
- */
-export function followInterfaces(discovery: Startable, intervalMs: number, log: Log): void {
-  const start = discovery.start.bind(discovery)
-  const stop = discovery.stop.bind(discovery)
-  const look = () => JSON.stringify(os.networkInterfaces())
-  let known = ''
-  const step = async () => {
-    const current = look()
-    if (current === known) return intervalMs
-    await stop()
-    await start()
-    known = current
-    return intervalMs
-  }
-  const worker = new PacedWorker({ ...systemTime, log }, step, { name: 'mdns-interfaces' })
-  discovery.start = async () => {
-    await start()
-    known = look()
-    worker.start(intervalMs)
-  }
-  discovery.stop = async () => {
-    await worker.stop()
-    await stop()
-  }
 }

@@ -36,7 +36,8 @@ export async function loadTransports(
     const { quic } = await import('@chainsafe/libp2p-quic')
     const transport = quic({
       handshakeTimeout: handshakeTimeoutMs,
-      maxIdleTimeout: 30_000,
+      // The same time after which `Liveness` gives up on a TCP connection.
+      maxIdleTimeout: 20_000,
       // The same limits as for streams over TCP.
       maxConcurrentStreamLimit: 1024,
       maxStreamData: 2 * MIB,

@@ -57,6 +57,8 @@ interface State {
   target: DialTarget
   /** Failed attempts since the last connection. */
   failures: number
+  /** Why the latest attempt failed. Undefined after a connection. */
+  error?: string | undefined
   /** Short connections in a row. */
   shortLived: number
   connectedAtMs: number
@@ -113,6 +115,7 @@ export class Redialler {
       clearTimeout(state.timer)
       state.timer = undefined
       state.failures = 0
+      state.error = undefined
       state.connectedAtMs = performance.now()
       state.isSuspended = false
     }
@@ -128,6 +131,23 @@ export class Redialler {
     for (const state of this.#states.values()) {
       if (state.target.keep === 'if-needed' && state.timer === undefined) this.#later(state)
     }
+  }
+
+  /** Cuts all pauses short, because this machine has joined another network. */
+  retryNow(): void {
+    for (const state of this.#states.values()) {
+      state.failures = Math.min(state.failures, 1)
+      if (state.timer !== undefined) this.#schedule(state, 0)
+    }
+  }
+
+  /** Says in one sentence how the attempts to reach a target have ended. Undefined if there is no such target. */
+  describe(key: string): string | undefined {
+    const state = this.#states.get(key)
+    if (state === undefined) return undefined
+    if (this.#isConnected(state.target)) return `connected to ${key}`
+    if (state.isSuspended) return `${key} was disconnected by a command`
+    return state.error ?? `${key} has not answered yet`
   }
 
   /** Whether the user asked for this peer, or it is a bootstrap peer. */
@@ -189,6 +209,7 @@ export class Redialler {
     try {
       target.peerId = await this.#parts.dial(target, signal)
       state.failures = 0
+      state.error = undefined
       this.#parts.log.info({ peer: target.peerId }, `connected to ${target.key}`)
     } catch (err) {
       state.failures += 1
@@ -196,6 +217,7 @@ export class Redialler {
       const level = state.failures === 1 && target.keep === 'always' ? 'warn' : 'debug'
       if (!this.#stopping.signal.aborted) {
         const { message } = err instanceof Error ? err : { message: String(err) }
+        state.error = message
         this.#parts.log[level]({ failures: state.failures }, `${message}; will retry`)
       }
     } finally {

@@ -149,16 +149,8 @@ export class ReservedConnections {
     const peer = parsePeerId(peerId)
     const plain = addrs.map((addr) => withoutPeer(parseMultiaddr(addr)))
     const multiaddrs = plain.map((addr) => multiaddr(withPeer(addr, peerId)))
-    const dial = (target: Parameters<typeof libp2p.dial>[0]) =>
-      libp2p.dial(target, { signal, force: true })
-    if (multiaddrs.length === 0) return dial(peer)
-    try {
-      return await dial(multiaddrs)
-    } catch {
-      signal.throwIfAborted()
-      // The peer may have moved, and the swarm may know its new address.
-      return dial(peer)
-    }
+    // The peer may have moved, so the dial also races the addresses that are known from other sources.
+    return await libp2p.dial(multiaddrs.length > 0 ? multiaddrs : peer, { signal, force: true })
   }
 
   #markShared(connection: Connection): void {

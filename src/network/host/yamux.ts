@@ -35,7 +35,13 @@ export function nodeYamux(): () => YamuxFactory {
     // Long-lived streams are often idle. If this timeout closes one, the next call opens a new stream.
     inactivityTimeout: 10 * 60_000,
   }
-  const init = { streamOptions, maxInboundStreams: 1024, maxOutboundStreams: 1024 }
+  const init = {
+    streamOptions,
+    maxInboundStreams: 1024,
+    maxOutboundStreams: 1024,
+    // These pings only measure the round trip, from which yamux sizes its windows. `Liveness` sends the heartbeats.
+    keepAliveInterval: 5 * 60_000,
+  }
   return limitedYamux(init, WINDOW_BYTES_MAX)
 }
 

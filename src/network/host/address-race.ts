@@ -1,0 +1,177 @@
+/**
+ * Connects to a peer at whichever of its addresses works first (Happy Eyeballs, RFC 8305). Nodes and devices make all
+ * their direct connections this way, because peers also announce addresses that silently drop packets: those of Docker
+ * bridges, of VPNs and of networks that they have left.
+ */
+import type { Connection, Transport, Upgrader } from '@libp2p/interface'
+import type { Multiaddr } from '@multiformats/multiaddr'
+import { DpsError } from '../../base/index.js'
+import { withMembers } from './proxy.js'
+import { isQuic } from './quic.js'
+
+/** Time after which the next address is tried beside the earlier ones. */
+const NEXT_ADDR_MS = 100
+/**
+ * The same while an earlier address has accepted the socket and is in its handshake, so that a busy peer isn't made
+ * to do one handshake for each of its addresses. QUIC also waits this long for TCP, which is faster.
+ */
+const HEAD_START_MS = 1000
+/** Maximum number of attempts that run or wait in one race. Addresses come from other peers. */
+const ATTEMPTS_MAX = 48
+
+/** The parts of libp2p that open a connection. */
+export interface RaceComponents {
+  upgrader: Upgrader
+  transportManager: { dialTransportForMultiaddr(addr: Multiaddr): Transport | undefined }
+}
+
+interface Attempt {
+  controller: AbortController
+  timeout: NodeJS.Timeout
+  startedMs: number
+  isInHandshake: boolean
+}
+
+/** One race. Addresses can be added while it runs. Call {@link add} right after the constructor. */
+export class AddressRace {
+  /**
+   * The first connection that is established. All other attempts are then cancelled. Rejects with the signal's reason,
+   * or with an AggregateError of the last error of each address, in the order in which the addresses were added.
+   */
+  readonly winner: Promise<Connection>
+  readonly #parts: RaceComponents
+  readonly #attemptMs: number
+  readonly #waiting = new Map<string, Multiaddr>()
+  readonly #running = new Map<string, Attempt>()
+  /** Has an entry for each address that was started, which is undefined until it fails. */
+  readonly #errors = new Map<string, unknown>()
+  readonly #settle: { resolve(connection: Connection): void; reject(error: unknown): void }
+  #lookups = 0
+  #lookupError: unknown
+  #timer: NodeJS.Timeout | undefined
+  #isOver = false
+
+  /** @param options.attemptMs the time limit for one address, including the handshake */
+  constructor(parts: RaceComponents, options: { signal: AbortSignal; attemptMs: number }) {
+    const { signal, attemptMs } = options
+    this.#parts = parts
+    this.#attemptMs = attemptMs
+    let settle!: { resolve(connection: Connection): void; reject(error: unknown): void }
+    const onAbort = () => this.#fail(signal.reason)
+    this.winner = new Promise<Connection>((resolve, reject) => {
+      settle = { resolve, reject }
+    }).finally(() => signal.removeEventListener('abort', onAbort))
+    this.#settle = settle
+    if (signal.aborted) onAbort()
+    else signal.addEventListener('abort', onAbort)
+  }
+
+  /**
+   * Adds addresses, the most promising one first. They go before those that are still waiting. An address that is being
+   * tried is skipped, and one that has failed is tried again. The race doesn't fail while a promise is pending.
+   *
+   * @param addrs multiaddrs that end with the peer id, if it is known
+   */
+  add(addrs: readonly Multiaddr[] | Promise<readonly Multiaddr[]>): void {
+    this.#lookups++
+    void Promise.resolve(addrs)
+      .then((found) => this.#enqueue(found))
+      .catch((error: unknown) => {
+        this.#lookupError ??= error
+      })
+      .then(() => {
+        this.#lookups--
+        this.#advance()
+      })
+  }
+
+  #enqueue(addrs: readonly Multiaddr[]): void {
+    const all = [...addrs, ...this.#waiting.values()]
+    // Untried addresses go first, so that frequent retries of the others can't starve them.
+    all.sort((a, b) => Number(this.#errors.has(`${a}`)) - Number(this.#errors.has(`${b}`)))
+    this.#waiting.clear()
+    for (const addr of all) {
+      if (this.#waiting.size + this.#running.size >= ATTEMPTS_MAX) break
+      if (!this.#running.has(`${addr}`)) this.#waiting.set(`${addr}`, addr)
+    }
+  }
+
+  /** Starts the attempts that are due, and ends the race if nothing is left to try. */
+  #advance(): void {
+    clearTimeout(this.#timer)
+    if (this.#isOver) return
+    for (const [key, addr] of this.#waiting) {
+      const waitMs = this.#dueMs(key) - performance.now()
+      if (waitMs > 0) {
+        this.#timer = setTimeout(() => this.#advance(), waitMs)
+        return
+      }
+      this.#waiting.delete(key)
+      void this.#attempt(key, addr)
+    }
+    if (this.#running.size > 0 || this.#lookups > 0) return
+    if (this.#errors.size > 0) this.#fail(new AggregateError(this.#errors.values()))
+    else this.#fail(this.#lookupError ?? new DpsError('UNAVAILABLE', 'it has no address'))
+  }
+
+  /** The time at which this address may start, given the attempts that are running. */
+  #dueMs(next: string): number {
+    const ends = [...this.#running].map(([key, { startedMs, isInHandshake }]) => {
+      const isPreferred = isInHandshake || (isQuic(next) && !isQuic(key))
+      return startedMs + (isPreferred ? HEAD_START_MS : NEXT_ADDR_MS)
+    })
+    return Math.max(0, ...ends)
+  }
+
+  async #attempt(key: string, addr: Multiaddr): Promise<void> {
+    const controller = new AbortController()
+    const late = () => controller.abort(new DOMException('no answer in time', 'TimeoutError'))
+    const timeout = setTimeout(late, this.#attemptMs)
+    const attempt = { controller, timeout, startedMs: performance.now(), isInHandshake: false }
+    this.#running.set(key, attempt)
+    if (!this.#errors.has(key)) this.#errors.set(key, undefined)
+    try {
+      const connection = await this.#connect(addr, attempt)
+      // The socket keeps its signal, so the winner's controller must never be aborted.
+      this.#running.delete(key)
+      if (this.#isOver) connection.abort(new DpsError('CANCELLED', 'another address was faster'))
+      this.#end()
+      this.#settle.resolve(connection)
+    } catch (error) {
+      this.#running.delete(key)
+      this.#errors.set(key, error)
+      this.#advance()
+    } finally {
+      clearTimeout(timeout)
+    }
+  }
+
+  async #connect(addr: Multiaddr, attempt: Attempt): Promise<Connection> {
+    const { upgrader, transportManager } = this.#parts
+    const transport = transportManager.dialTransportForMultiaddr(addr)
+    if (transport === undefined) throw new DpsError('UNAVAILABLE', `no transport for ${addr}`)
+    const upgradeOutbound: Upgrader['upgradeOutbound'] = (socket, options) => {
+      attempt.isInHandshake = true
+      return upgrader.upgradeOutbound(socket, options)
+    }
+    const { signal } = attempt.controller
+    return await transport.dial(addr, {
+      signal,
+      upgrader: withMembers(upgrader, { upgradeOutbound }),
+    })
+  }
+
+  #fail(error: unknown): void {
+    this.#end()
+    this.#settle.reject(error)
+  }
+
+  #end(): void {
+    this.#isOver = true
+    clearTimeout(this.#timer)
+    for (const { controller, timeout } of this.#running.values()) {
+      clearTimeout(timeout)
+      controller.abort()
+    }
+  }
+}

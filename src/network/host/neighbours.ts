@@ -1,0 +1,101 @@
+/** Connects a node to the peers that mDNS finds, and remembers their addresses for later dials. */
+import type { Multiaddr } from '@multiformats/multiaddr'
+import { LRUCache } from 'lru-cache'
+import type { BackgroundWork } from './background.js'
+import type { HostInit } from './init.js'
+import type { InterfaceAddress } from './interfaces.js'
+import { LanDiscovery } from './lan.js'
+import { addrsOnLink } from './own-addresses.js'
+import { PEER_ADDRS_MAX } from './peer-store.js'
+
+const QUERY_INTERVAL_MS = 10_000
+/** Anybody on the network can invent peers, so both their number and that of the dials to them are limited. */
+const NEIGHBOURS_MAX = 512
+const DIALS_MAX = 32
+/** Time for which a peer's addresses are used after its last response. It is the TTL of the records. */
+const FORGET_MS = 120_000
+
+export interface NeighboursComponents {
+  peerId: string
+  /** The addresses of this node's listeners. */
+  boundAddrs(): Multiaddr[]
+  /** Whether the node should connect to this peer now. */
+  wants(peerId: string): boolean
+  dial(peerId: string): Promise<unknown>
+  background: BackgroundWork
+}
+
+interface Neighbour {
+  /** The most recently announced first. */
+  addrs: string[]
+  /** Why the latest dial failed. */
+  error?: string | undefined
+}
+
+export class Neighbours {
+  readonly #parts: NeighboursComponents
+  readonly #discovery: LanDiscovery
+  /** Kept apart from the peer store, because these addresses are unproven, and some are valid only on this machine. */
+  readonly #heard = new LRUCache<string, Neighbour>({ max: NEIGHBOURS_MAX, ttl: FORGET_MS })
+  readonly #dialling = new Set<string>()
+  #interfaces: readonly InterfaceAddress[] = []
+
+  constructor(parts: NeighboursComponents, init: HostInit) {
+    this.#parts = parts
+    this.#discovery = new LanDiscovery({
+      intervalMs: init.mdnsIntervalMs ?? QUERY_INTERVAL_MS,
+      self: {
+        peerId: parts.peerId,
+        addrsOn: (link) => addrsOnLink(link, this.#interfaces, parts.boundAddrs(), init),
+      },
+      onPeer: (peerId, addrs) => this.#found(peerId, addrs),
+    })
+  }
+
+  /** Starts, or starts again after the interfaces have changed. */
+  use(interfaces: readonly InterfaceAddress[]): Promise<void> {
+    this.#interfaces = interfaces
+    return this.#discovery.use(interfaces)
+  }
+
+  stop(): Promise<void> {
+    return this.#discovery.stop()
+  }
+
+  /** Returns the multiaddrs, without the peer id, that the peer has recently announced. */
+  addrsOf(peerId: string): readonly string[] {
+    return this.#heard.get(peerId)?.addrs ?? []
+  }
+
+  /** Says where mDNS asks, and what came of it. */
+  describe(): string {
+    const heard = [...this.#heard.values()]
+    const error = heard.find((neighbour) => neighbour.error !== undefined)?.error
+    const count = heard.length === 1 ? '1 peer' : `${heard.length || 'no'} peers`
+    return `mDNS on ${this.#discovery.describe()}: ${count} answered${error ? ` (${error})` : ''}`
+  }
+
+  #found(peerId: string, addrs: readonly string[]): void {
+    const neighbour = this.#heard.get(peerId) ?? { addrs: [] }
+    const hasNews = addrs.some((addr) => !neighbour.addrs.includes(addr))
+    neighbour.addrs = [...new Set([...addrs, ...neighbour.addrs])].slice(0, PEER_ADDRS_MAX)
+    this.#heard.set(peerId, neighbour)
+    if (!this.#parts.wants(peerId)) return
+    // A second dial joins the running one, and gives it the new addresses.
+    if (this.#dialling.has(peerId) ? !hasNews : this.#dialling.size >= DIALS_MAX) return
+    this.#parts.background.run(this.#dial(peerId, neighbour))
+  }
+
+  async #dial(peerId: string, neighbour: Neighbour): Promise<void> {
+    this.#dialling.add(peerId)
+    try {
+      await this.#parts.dial(peerId)
+      neighbour.error = undefined
+    } catch (error) {
+      neighbour.error = (error as Error).message
+      throw error
+    } finally {
+      this.#dialling.delete(peerId)
+    }
+  }
+}

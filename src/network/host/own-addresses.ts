@@ -1,0 +1,68 @@
+/** Chooses where a node listens, and which of its addresses it tells to other peers. */
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
+import { isLoopback } from '../../parsing/index.js'
+import { withoutPeer } from './address.js'
+import type { HostInit } from './init.js'
+import {
+  announcedIpv6,
+  type InterfaceAddress,
+  ipOf,
+  isLinkLocal,
+  readInterfaces,
+} from './interfaces.js'
+import { PEER_ADDRS_MAX } from './peer-store.js'
+
+/** Returns `listen`, plus an IPv6 listener for each TCP listener on all IPv4 addresses if `localIpv6` is set. */
+export function listenAddrsOf({ listen, localIpv6 }: HostInit): string[] {
+  const ports = listen.flatMap((addr) => /^\/ip4\/0\.0\.0\.0\/tcp\/(\d+)$/.exec(addr)?.[1] ?? [])
+  return [...listen, ...(localIpv6 ? ports.map((port) => `/ip6/::/tcp/${port}`) : [])]
+}
+
+/**
+ * Chooses the addresses that all peers are told. Those of the listener that `localIpv6` adds come last and are thinned
+ * out, because invitations have space for only a few, and a member's record for {@link PEER_ADDRS_MAX}.
+ *
+ * @param bound the addresses of the listeners, with wildcards expanded
+ */
+export function publishedAddrs(bound: Multiaddr[], { localIpv6 }: HostInit): Multiaddr[] {
+  if (!localIpv6) return bound
+  const isIpv6 = (addr: Multiaddr) => ipOf(addr).includes(':')
+  const chosen = announcedIpv6(readInterfaces()).map(({ address }) => address)
+  const ipv4 = bound.filter((addr) => !isIpv6(addr))
+  const ipv6 = bound.filter((addr) => chosen.includes(ipOf(addr)))
+  return [...ipv4, ...ipv6.slice(0, Math.max(0, PEER_ADDRS_MAX - ipv4.length))]
+}
+
+/**
+ * Returns the multiaddrs, without the peer id, at which neighbours on one interface can reach this node. Unlike the
+ * addresses that all peers are told, they include link-local ones. A node that doesn't listen on this interface gives
+ * its loopback addresses, which only peers on the same machine use.
+ *
+ * @param bound the addresses of the listeners, with wildcards expanded
+ */
+export function addrsOnLink(
+  link: InterfaceAddress,
+  interfaces: readonly InterfaceAddress[],
+  bound: readonly Multiaddr[],
+  init: HostInit,
+): string[] {
+  const here = interfaces.filter(({ name }) => name === link.name)
+  // A link-local IPv6 address is only useful to a peer that hears it over IPv6, and so knows its zone.
+  const ipv6 = announcedIpv6(here).filter((own) => link.family === 6 || !isLinkLocal(own.address))
+  const preferred = [...here.filter(({ family }) => family === 4), ...ipv6]
+  const wildcards = listenAddrsOf(init).filter((addr) => /^\/ip.\/(0\.0\.0\.0|::)\//.test(addr))
+  const addrs = bound.flatMap((addr) => {
+    const [text, ip] = [withoutPeer(addr), ipOf(addr)]
+    const [, version, , ...rest] = text.split('/')
+    const at = (host: string) => ['', version, host, ...rest].join('/')
+    const any = at(version === 'ip4' ? '0.0.0.0' : '::')
+    const anyPort = any.replace(/\/(tcp|udp)\/\d+/, '/$1/0')
+    if (!wildcards.includes(any) && !wildcards.includes(anyPort)) {
+      return here.some(({ address }) => address === ip) ? [text] : []
+    }
+    return preferred.filter(({ family }) => `ip${family}` === version).map((own) => at(own.address))
+  })
+  const loopback = bound.filter((addr) => isLoopback(ipOf(addr))).map(withoutPeer)
+  const announced = (init.announce ?? []).map((addr) => withoutPeer(multiaddr(addr)))
+  return [...new Set([...(addrs.length > 0 ? addrs : loopback), ...announced])]
+}
