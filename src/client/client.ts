@@ -125,6 +125,8 @@ export interface UploadOptions extends TransferOptions<PublishEvent> {
   replicate?: number
   /** The pin expires after this time. @default never */
   ttlMs?: number
+  /** Also publishes the entries of a folder whose names begin with a dot, unless a `.dpsignore` lists them. @default false */
+  hidden?: boolean
 }
 
 /** Options of {@link ApiClient.put}. For `chunkSizeBytes` and `chunker` see {@link UploadOptions}. A folder's entries keep their own names and attributes. */
@@ -505,19 +507,25 @@ export class ApiClient {
   /**
    * Publishes a file or folder, so that other peers can read it by its CID. Resolves when the bytes are durable.
    *
-   * Nothing is published if the source fails, or `signal` aborts before all bytes are sent.
+   * Nothing is published if the source fails, or `signal` aborts before all bytes are sent. The hidden entries of a
+   * folder, and those that a `.dpsignore` in it lists, are not published; `excluded` in the result reports them.
    *
-   * @throws INVALID_ARGUMENT for a wrong source or option, RESOURCE_EXHAUSTED if the node's disk is full, and the error of
+   * @throws NOT_FOUND for a folder if the node runs version 0.2.0, which would publish all its entries.
+   * FAILED_PRECONDITION if a `.dpsignore` can't be read. INVALID_ARGUMENT for a wrong source or option, RESOURCE_EXHAUSTED if the node's disk is full, and the error of
    * the source as a `DpsError`. FAILED_PRECONDITION if entries of a folder were left out, or changed while they were read:
    * the others are stored
    */
   async publish(source: UploadSource, options: UploadOptions = {}): Promise<PublishResult> {
     const { bytes, folder, sizeBytes, name } = await openSource(source)
-    const { signal, progressHz, parameters } = splitOptions(options)
+    const { hidden, ...others } = options
+    const { signal, progressHz, parameters } = splitOptions(others)
     const query = queryOf({ name, ...parameters, progressHz })
     const events = folder
-      ? this.content.publishPaths(
-          { sources: [folder], recursive: true, options: parameters, progressHz },
+      ? this.content.publishFilteredPaths(
+          {
+            paths: { sources: [folder], recursive: true, options: parameters, progressHz },
+            hidden,
+          },
           { signal },
         )
       : this.#upload<PublishEvent>(

@@ -6,6 +6,7 @@ import type { AbortOptions } from '../base/index.js'
 import { localPath, nameOfBytes } from '../content/index.js'
 import type { Attributes } from '../metadata/index.js'
 import { pathError } from './paths.js'
+import type { PublishFilter } from './publish-filter.js'
 
 /** Number of entries whose attributes are read at the same time, to hide the latency of a disk. */
 const ENTRIES_TOGETHER = 128
@@ -29,27 +30,33 @@ export interface LostEntry {
   error: Error
 }
 
+export interface ListFolderOptions extends AbortOptions {
+  /** Leaves out the entries that are not to be published. */
+  filter?: PublishFilter | undefined
+}
+
 /**
  * Lists a folder in byte order of the names, some entries at a time. Symbolic links are listed and
  * never followed, and the system refuses paths of more than 4,096 bytes. So a walk that lists the
  * folders which this returns always ends.
  *
- * @throws the error of the system, with the path, when the folder can't be listed at all
+ * @throws the error of the system, with the path, when the folder can't be listed at all; the errors of the filter
  */
 export async function listFolder(
   folder: string,
-  options: AbortOptions = {},
+  options: ListFolderOptions = {},
 ): Promise<AsyncIterable<(FoundEntry | LostEntry)[]>> {
   const raw = await readdir(localPath(folder), { encoding: 'buffer' }).catch((error) => {
     throw pathError(folder, error)
   })
-  return entriesOf(folder, raw.sort(Buffer.compare).map(nameOfBytes), options)
+  const names = raw.sort(Buffer.compare).map(nameOfBytes)
+  return entriesOf(folder, names, await options.filter?.open(folder, names), options)
 }
 
 /** Like {@link listFolder}, one entry at a time. */
 export async function folderEntries(
   folder: string,
-  options: AbortOptions,
+  options: ListFolderOptions,
 ): Promise<AsyncIterable<FoundEntry | LostEntry>> {
   const pages = await listFolder(folder, options)
   return (async function* () {
@@ -60,11 +67,12 @@ export async function folderEntries(
 async function* entriesOf(
   folder: string,
   names: readonly string[],
+  isWanted: ((name: string, isFolder: boolean | undefined) => boolean) | undefined,
   { signal }: AbortOptions,
 ): AsyncGenerator<(FoundEntry | LostEntry)[]> {
   for (let at = 0; at < names.length; at += ENTRIES_TOGETHER) {
     signal?.throwIfAborted()
-    yield await Promise.all(
+    const page: (FoundEntry | LostEntry)[] = await Promise.all(
       names.slice(at, at + ENTRIES_TOGETHER).map(async (name) => {
         const path = join(folder, name)
         try {
@@ -73,6 +81,10 @@ async function* entriesOf(
           return { name, path, error: error as Error }
         }
       }),
+    )
+    yield page.filter(
+      (entry) =>
+        isWanted?.(entry.name, 'stats' in entry ? entry.stats.isDirectory() : undefined) ?? true,
     )
   }
 }

@@ -6,7 +6,12 @@ import type { Lease } from '../store/index.js'
 import { SMALL_FILE_BYTES } from './file-limit.js'
 import type { Ingest, Ingested, IngestOptions } from './ingest.js'
 import type { KnownFiles, LocalFile } from './known-files.js'
-import { type FoundEntry, type LostEntry, listFolder } from './list-folder.js'
+import {
+  type FoundEntry,
+  type ListFolderOptions,
+  type LostEntry,
+  listFolder,
+} from './list-folder.js'
 import { readFile } from './read-file.js'
 import type { SmallReads } from './small-reads.js'
 
@@ -52,9 +57,9 @@ export class LocalFiles {
   /** Lists a folder in byte order of the names. Rejects when it can't be listed. */
   async list(
     folder: string,
-    options: AbortOptions = {},
+    { filter, ...options }: ListFolderOptions = {},
   ): Promise<AsyncIterable<LocalEntry | LostEntry>> {
-    return this.#entries(await listFolder(folder, options), options)
+    return this.#entries(await listFolder(folder, { ...options, filter }), options)
   }
 
   /** Prepares the next page while the caller works on the current one. */

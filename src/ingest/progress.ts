@@ -4,7 +4,7 @@
  */
 
 import type { LocalFile } from './known-files.js'
-import { totalBytes } from './total.js'
+import { type FilterOfRoot, totalBytes } from './total.js'
 import type { PublishProgress } from './types.js'
 
 const EVERY_MS = 100
@@ -25,8 +25,8 @@ export class ProgressReporter {
   }
 
   /** Counts the total in the background. Until then it is reported as 0. */
-  expect(sources: readonly LocalFile[]): void {
-    totalBytes(sources, { signal: this.#ended.signal }).then(
+  expect(sources: readonly LocalFile[], filterOf?: FilterOfRoot): void {
+    totalBytes(sources, { signal: this.#ended.signal, filterOf }).then(
       (bytes) => {
         this.#totalBytes = bytes
       },

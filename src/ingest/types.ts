@@ -27,6 +27,20 @@ export interface PublishOptions {
   forceRead?: boolean
   /** Counts the total number of bytes, for progress events. */
   total?: boolean
+  /** Also publishes the entries of folders whose names begin with a dot. See `PublishFilter`. */
+  hidden?: boolean
+  /** Publishes all entries of folders, regardless of `hidden` and `.dpsignore`, as version 0.2.0 did. */
+  unfiltered?: boolean
+}
+
+/** The entries that a publish has left out on purpose. A folder counts as one entry. */
+export interface ExcludedEntries {
+  /** Number of entries that match a pattern of a `.dpsignore`. */
+  ignored: number
+  /** Number of other entries whose names begin with a dot. */
+  hidden: number
+  /** The first 100 of them, named as in `added` events. The path of a folder ends with a slash. */
+  paths: string[]
 }
 
 /**
@@ -76,6 +90,8 @@ export interface PublishSummary {
   newBytes: number
   /** Number of entries that were left out. Each one was reported by a notice. */
   failed: number
+  /** Absent if no entry was excluded. */
+  excluded?: ExcludedEntries
   /** Whether the announcement has reached a peer already. */
   announced: boolean
   /** One result for each attempt to create a copy on another peer. */

@@ -23,6 +23,7 @@ import {
   type AddedEvent,
   type CopyResult,
   type EntryKind,
+  type ExcludedEntries,
   FolderWalker,
   Ingest,
   type KnownFiles,
@@ -31,6 +32,7 @@ import {
   LocalFiles,
   ProgressReporter,
   type PublishEvent,
+  PublishFilter,
   type PublishOptions,
   SmallReads,
 } from '../ingest/index.js'
@@ -79,6 +81,7 @@ export class PublishRun {
   readonly #smallReads = new SmallReads()
   readonly #roots: CID[] = []
   readonly #unannounced: CID[] = []
+  readonly #excluded: ExcludedEntries = { ignored: 0, hidden: 0, paths: [] }
   /**
    * Number of chunks and new bytes of each item below the next root, in the order in which the
    * items are reported. Everything else is read from the manifests at that time, so a million
@@ -122,18 +125,33 @@ export class PublishRun {
     return { kind: 'file', cid, sizeBytes, chunks, newBytes }
   }
 
+  /** Starts to count the bytes of the sources, for progress events. */
+  expect(sources: readonly LocalFile[]): void {
+    this.progress.expect(sources, (root) => this.#filterOf(root))
+  }
+
+  /** Stores a folder that was given as a source, without the entries that its filter excludes. */
+  directory(path: string, name: string): Promise<Item> {
+    return this.#directory(path, name, this.#filterOf(path, { excluded: this.#excluded }))
+  }
+
+  #filterOf(root: string, report: { excluded?: ExcludedEntries } = {}): PublishFilter | undefined {
+    const { hidden, unfiltered } = this.#init.options
+    return unfiltered ? undefined : new PublishFilter(root, { hidden, ...report })
+  }
+
   /** @param name path from the root on, used in `added` events */
-  async directory(path: string, name: string): Promise<Item> {
+  async #directory(path: string, name: string, filter: PublishFilter | undefined): Promise<Item> {
     const { signal } = this.#init
     const builder = this.directoryBuilder()
     const childOf = (name: string, item: Item): Child => {
       const { kind, cid, sizeBytes } = item
       return { entry: { name, kind, cid, sizeBytes }, item }
     }
-    await this.#walker.walk<LocalEntry, Child>(await this.#files.list(path, { signal }), {
+    await this.#walker.walk<LocalEntry, Child>(await this.#files.list(path, { signal, filter }), {
       file: async (child) => childOf(child.name, await this.file(child)),
       folder: async (child) =>
-        childOf(child.name, await this.directory(child.path, `${name}/${child.name}`)),
+        childOf(child.name, await this.#directory(child.path, `${name}/${child.name}`, filter)),
       symlink: async ({ name }, target) => ({
         entry: { name, kind: 'symlink', target, sizeBytes: 0 },
       }),
@@ -225,6 +243,7 @@ export class PublishRun {
       sizeBytes: this.#sizeBytes,
       newBytes: this.#newBytes,
       failed: this.#walker.failed,
+      ...(this.#excluded.paths.length > 0 && { excluded: this.#excluded }),
       announced,
       copies,
       copiesWanted,

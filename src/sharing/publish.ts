@@ -43,7 +43,7 @@ export class Publisher {
     const work = async (run: PublishRun) => {
       const opened = []
       for (const source of sources) opened.push(await checkSource(source, options.recursive))
-      if (options.total) run.progress.expect(opened)
+      if (options.total) run.expect(opened)
       for (const file of opened) {
         const name = basename(resolvePath(file.path))
         const isFolder = file.stats.isDirectory()

@@ -5,7 +5,12 @@ import { browserSessions, memoryTable, startApi } from './fakes.js'
 const DAY_MS = 86_400_000
 const ID = '/dps.api.v1.NodeService/Id'
 /** The node would read or write at a path in the message. */
-const LOCAL = ['ContentService/PublishPaths', 'DiskService/AddDisk', 'HistoryService/Rebuild']
+const LOCAL = [
+  'ContentService/PublishPaths',
+  'ContentService/PublishFilteredPaths',
+  'DiskService/AddDisk',
+  'HistoryService/Rebuild',
+]
 
 interface Answer {
   status: number

@@ -291,6 +291,7 @@ describe('rpc: content methods', () => {
       [source],
       {
         recursive: true,
+        unfiltered: true,
         chunkSizeBytes: 65536,
         chunker: 'fastcdc',
         replicate: 2,
@@ -300,7 +301,7 @@ describe('rpc: content methods', () => {
         noPin: false,
       },
       [source],
-      { recursive: false, onlyHash: false, noPin: false },
+      { recursive: false, unfiltered: true, onlyHash: false, noPin: false },
     ])
   })
 

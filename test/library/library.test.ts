@@ -356,3 +356,14 @@ test('library: startPeer refuses wrong settings, and a data directory that is in
   }
   await refused(startPeer({ dataDir, settings }), 'FAILED_PRECONDITION')
 })
+
+test('library: publish leaves out the hidden and ignored entries of a folder', async () => {
+  const path = await tempDir()
+  const files = { page: 'page', '.env': 'KEY=1', 'id.key': 'key', '.dpsignore': '*.key' }
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(path, name), text)
+  expect(await peer.publish({ path })).toMatchObject({
+    files: 1,
+    excluded: { ignored: 1, hidden: 2 },
+  })
+  expect(await peer.publish({ path }, { hidden: true })).toMatchObject({ files: 3 })
+})

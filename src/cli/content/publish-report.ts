@@ -1,13 +1,15 @@
 /** Prints each published entry, and one summary for all calls of a command. */
 
-import type { Added, Copy, PublishEvent } from '../../contract/index.js'
+import type { Added, Copy, Excluded, PublishEvent } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'
-import { count, entries, shown, transferred } from '../output/format.js'
+import { count, entries, grouped, shown, transferred } from '../output/format.js'
 
 /** Notices that don't change the exit code. */
 const HARMLESS = ['SKIPPED', 'KEPT']
+/** Maximum number of excluded entries that the text output lists. */
+const EXCLUDED_SHOWN_MAX = 10
 
 export interface PublishReportInit {
   /** All lines, CIDs only, or the CID of the last root only. */
@@ -25,6 +27,7 @@ export class PublishReport {
   readonly #startedAtMs = performance.now()
   #sum = { root: '', files: 0, sizeBytes: 0, newBytes: 0, failed: 0, announced: true }
   #copies: Pick<Copy, 'peerId' | 'where' | 'error' | 'code'>[] = []
+  readonly #excluded: Excluded = { ignored: 0, hidden: 0, paths: [] }
   #copiesWanted = 0
   #copiesMissing = false
   #summaries = 0
@@ -49,9 +52,11 @@ export class PublishReport {
     if (context.json) {
       const replicas = this.#copiesWanted > 0 ? { copiesWanted: this.#copiesWanted, copies } : {}
       const totals = { files, sizeBytes, newBytes, failed, announced }
-      context.value({ event: 'summary', root, ...totals, ...replicas })
+      const excluded = this.#excluded.paths.length > 0 ? { excluded: this.#excluded } : {}
+      context.value({ event: 'summary', root, ...totals, ...excluded, ...replicas })
     } else {
       if (this.#init.style === 'root' && root !== '') context.line(root)
+      this.#printExcluded()
       this.#printCopies()
       const { style, verb } = this.#init
       const elapsedMs = performance.now() - this.#startedAtMs
@@ -59,6 +64,22 @@ export class PublishReport {
       if (failed > 0) context.note(`${entries(failed)} left out`)
     }
     return this.#partly || failed > 0 || this.#copiesMissing ? EXIT_PARTLY : 0
+  }
+
+  #printExcluded(): void {
+    const context = this.#context
+    const { ignored, hidden, paths } = this.#excluded
+    if (paths.length === 0) return
+    const reasons = [
+      ...(ignored > 0 ? [`${grouped(ignored)} listed in .dpsignore`] : []),
+      ...(hidden > 0 ? [`${grouped(hidden)} hidden`] : []),
+    ]
+    context.note(`left out ${entries(ignored + hidden)} (${reasons.join(', ')}):`)
+    const listed = paths.slice(0, EXCLUDED_SHOWN_MAX)
+    for (const path of listed) context.noteAsIs(`  ${shown(path)}`)
+    const more = ignored + hidden - listed.length
+    if (more > 0) context.note(`  and ${grouped(more)} more`)
+    if (hidden > 0) context.note('hint: to publish hidden entries too, add --hidden')
   }
 
   #printCopies(): void {
@@ -103,6 +124,10 @@ export class PublishReport {
           failed: sum.failed + failed,
           announced: sum.announced && announced,
         }
+        const { ignored = 0, hidden = 0, paths = [] } = event.value.excluded ?? {}
+        this.#excluded.ignored += ignored
+        this.#excluded.hidden += hidden
+        this.#excluded.paths.push(...paths)
         const made = copies.filter(({ error }) => error === '').length
         if (made < copiesWanted) this.#copiesMissing = true
         this.#copiesWanted = Math.max(this.#copiesWanted, copiesWanted)

@@ -1,5 +1,6 @@
 /** The command `publish`. The node reads the files itself if it can. If not, this process sends their bytes. */
 
+import { toDpsError } from '../../base/index.js'
 import {
   type CliCommand,
   type CommandContext,
@@ -16,6 +17,7 @@ import { PublishReport } from './publish-report.js'
 export const publish: CliCommand = async (context, [given], options) => {
   const paths = given as string[]
   const recursive = options.recursive === true
+  const hidden = options.hidden === true
   if (paths.filter((path) => path === '-').length > 1)
     throw usageError('"-" (stdin) can be given only once')
   const { publish: settings } = context.settings
@@ -36,7 +38,7 @@ export const publish: CliCommand = async (context, [given], options) => {
   })
   if (options.onlyHash === true) {
     context.progress.start('hashing')
-    await hashOnly(context, { paths, sources, recursive, report })
+    await hashOnly(context, { paths, sources, recursive, hidden, report })
     return report.finish()
   }
   const connection = await context.node()
@@ -65,7 +67,13 @@ export const publish: CliCommand = async (context, [given], options) => {
   let pathsRun: PathSource[] = []
   const publishRun = async () => {
     if (pathsRun.length > 0) {
-      await publishPaths(context, connection, pathsRun, { recursive, forceRead, wire, report })
+      await publishPaths(context, connection, pathsRun, {
+        recursive,
+        hidden,
+        forceRead,
+        wire,
+        report,
+      })
     }
     pathsRun = []
   }
@@ -116,6 +124,7 @@ async function offerToIpfs(
 
 interface RunOptions {
   recursive: boolean
+  hidden: boolean
   forceRead: boolean
   wire: WireOptions
   report: PublishReport
@@ -125,7 +134,7 @@ async function publishPaths(
   context: CommandContext,
   connection: Connection,
   sources: readonly PathSource[],
-  { recursive, forceRead, wire, report }: RunOptions,
+  { recursive, hidden, forceRead, wire, report }: RunOptions,
 ): Promise<void> {
   const { client } = connection
   const request = {
@@ -137,15 +146,22 @@ async function publishPaths(
   }
   const before = report.added
   try {
-    await report.follow(client.content.publishPaths(request, { signal: context.signal }))
+    const call = { signal: context.signal }
+    await report.follow(
+      sources.some(({ isDirectory }) => isDirectory)
+        ? client.content.publishFilteredPaths({ paths: request, hidden }, call)
+        : client.content.publishPaths(request, call),
+    )
     return
   } catch (error) {
-    if (report.added > before || connection.offline || !isUnreadableForNode(error)) throw error
+    // A node of version 0.2.0 can't filter folders, and answers NOT_FOUND or UNIMPLEMENTED.
+    const needsUpload = isUnreadableForNode(error) || toDpsError(error).code === 'UNIMPLEMENTED'
+    if (report.added > before || connection.offline || !needsUpload) throw error
   }
   // The node may run in a container or as another user. This process can read the paths.
   const { uploadPath } = await import('../namespace/upload.js')
   for (const source of sources) {
-    await report.follow(uploadPath(context, client, source, wire))
+    await report.follow(uploadPath(context, client, source, { ...wire, hidden }))
   }
 }
 
@@ -155,17 +171,18 @@ interface HashOnlyInit {
   /** The paths other than "-", in the same order. */
   sources: readonly PathSource[]
   recursive: boolean
+  hidden: boolean
   report: PublishReport
 }
 
 /** Computes CIDs in this process, without a node or a data directory. */
 async function hashOnly(context: CommandContext, init: HashOnlyInit): Promise<void> {
-  const { paths, sources, recursive, report } = init
+  const { paths, sources, recursive, hidden, report } = init
   const { chunker, chunkSizeBytes } = context.settings.publish
   const { OnlyHash } = await import('../../sharing/index.js')
   const { asReceived } = await import('../../gateway/index.js')
   const hasher = new OnlyHash()
-  const options = { chunker, chunkSizeBytes, recursive, total: context.progress.enabled }
+  const options = { chunker, chunkSizeBytes, recursive, hidden, total: context.progress.enabled }
   const rest = [...sources]
   try {
     for (const path of paths) {

@@ -23,10 +23,12 @@ import {
   type PublishEvent,
 } from '../../contract/index.js'
 import {
+  type ExcludedEntries,
   FolderWalker,
   type FoundEntry,
   folderEntries,
   leftOut,
+  PublishFilter,
   readTarget,
 } from '../../ingest/index.js'
 import type { CommandContext } from '../api/context.js'
@@ -64,13 +66,15 @@ export function uploadPath(
   context: CommandContext,
   client: ApiClient,
   source: PathSource,
-  options: WireOptions,
+  { hidden, ...options }: WireOptions & { hidden: boolean },
 ): AsyncGenerator<PublishEvent> {
   const name = basename(source.path)
   return streamEvents<PublishEvent>(
     async (push) => {
-      const upload = new PathUpload(context, client, options, push)
-      if (source.isDirectory) await checkFolders(source.path, context.signal)
+      const upload = new PathUpload(context, client, options, push, { root: source.path, hidden })
+      if (source.isDirectory) {
+        await checkFolders(source.path, new PublishFilter(source.path, { hidden }), context.signal)
+      }
       await upload[source.isDirectory ? 'folder' : 'file'](source.path, name, true)
     },
     context.signal,
@@ -81,12 +85,21 @@ export function uploadPath(
 /**
  * The entries of a folder must fit into one request, which is sent after all its files. The upload reports what can't be read.
  *
- * @throws RESOURCE_EXHAUSTED
+ * @throws RESOURCE_EXHAUSTED, and the errors of the filter
  */
-async function checkFolders(folder: string, signal: AbortSignal): Promise<void> {
+async function checkFolders(
+  folder: string,
+  filter: PublishFilter,
+  signal: AbortSignal,
+): Promise<void> {
   signal.throwIfAborted()
   const listing = readdir(localPath(folder), { encoding: 'buffer', withFileTypes: true })
-  const children = await listing.catch(() => [])
+  const all = await listing.catch(() => [])
+  const isWanted = await filter.open(
+    folder,
+    all.map(({ name }) => nameOfBytes(name)),
+  )
+  const children = all.filter((child) => isWanted(nameOfBytes(child.name), child.isDirectory()))
   if (children.length > DIRECTORY_ENTRIES_MAX) {
     throw tooLarge(folder, `it has more than ${grouped(DIRECTORY_ENTRIES_MAX)} entries`)
   }
@@ -99,7 +112,7 @@ async function checkFolders(folder: string, signal: AbortSignal): Promise<void> 
     if (bytes > DIRECTORY_BYTES_MAX) {
       throw tooLarge(folder, `the list of its entries exceeds ${humanBytes(DIRECTORY_BYTES_MAX)}`)
     }
-    if (child.isDirectory()) await checkFolders(path, signal)
+    if (child.isDirectory()) await checkFolders(path, filter, signal)
   }
 }
 
@@ -120,6 +133,8 @@ class PathUpload {
   readonly #options: WireOptions
   readonly #push: EventQueue<PublishEvent>['push']
   readonly #walker: FolderWalker
+  readonly #filter: PublishFilter
+  readonly #excluded: ExcludedEntries = { ignored: 0, hidden: 0, paths: [] }
   readonly #added: PublishEvent[] = []
   readonly #sums = { files: 0, sizeBytes: 0, newBytes: 0 }
 
@@ -128,7 +143,9 @@ class PathUpload {
     client: ApiClient,
     options: WireOptions,
     push: EventQueue<PublishEvent>['push'],
+    { root, hidden }: { root: string; hidden: boolean },
   ) {
+    this.#filter = new PublishFilter(root, { hidden, excluded: this.#excluded })
     this.#context = context
     this.#client = client
     this.#options = options
@@ -157,7 +174,8 @@ class PathUpload {
   async folder(path: string, name: string, isRoot = false): Promise<NewEntry> {
     const { signal } = this.#context
     const entries: NewEntry[] = []
-    await this.#walker.walk<FoundEntry, NewEntry>(await folderEntries(path, { signal }), {
+    const children = await folderEntries(path, { signal, filter: this.#filter })
+    await this.#walker.walk<FoundEntry, NewEntry>(children, {
       file: (child) => this.file(child.path, `${name}/${child.name}`),
       folder: (child) => this.folder(child.path, `${name}/${child.name}`),
       symlink: async ({ name }, target) => ({
@@ -201,6 +219,7 @@ class PathUpload {
         for (const key of ['files', 'sizeBytes', 'newBytes'] as const) this.#sums[key] += value[key]
         if (!isRoot) return
         Object.assign(value, this.#sums, { failed: this.#walker.failed })
+        if (this.#excluded.paths.length > 0) value.excluded = this.#excluded
         for (const each of [...this.#added, event]) await this.#push(each)
       } else {
         await this.#push(event)

@@ -21,6 +21,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
       'publish -r photos --name holiday',
     )
       .option('-r, --recursive', 'publish folders and everything in them')
+      .option('--hidden', 'with -r, also publish entries whose names begin with a dot')
       .option('-q, --quiet', 'print only CIDs')
       .option('-Q, --quieter', 'print only the CID of the last file or folder')
       .option('--only-hash', 'compute CIDs without storing anything')

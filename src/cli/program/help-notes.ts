@@ -33,6 +33,10 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   status: ['It exits with 3 if files cannot be read.'],
   'repair ls': ['It exits with 3 if a file cannot be read.'],
   'node remove': ['Pins and published files without a policy stay on the node.'],
+  publish: [
+    'A CID is announced to other peers, so it is not a secret: anybody who can reach this node can fetch what you publish.',
+    'With -r, hidden entries and those that a .dpsignore lists are left out. That file has the syntax of .gitignore, and applies even with --hidden. A path that you name is always published.',
+  ],
   policy: [
     'These policies always exist. default: three copies, or one on each node while there are fewer. 1-copies to 9-copies: that many. 2+1 to 16+4: a Reed-Solomon erasure code.',
     'public is like default, but everybody may read the files, and each copy is on one node, however large it is. Only admins can give a path this policy, or another one that announces files.',

@@ -11,6 +11,7 @@ import {
   type FetchEvent,
   type FetchRequest,
   type Init,
+  type PublishPathsRequest,
 } from '../../contract/index.js'
 import type {
   CallOptions,
@@ -60,24 +61,38 @@ export function contentService({
   copies,
   ipfs,
 }: ContentServiceComponents): ServiceMethods<typeof ContentService> {
+  const publishPaths = (
+    request: PublishPathsRequest,
+    filter: { hidden: boolean } | { unfiltered: true },
+    { options }: ApiCall,
+  ) => {
+    const events = files.publishPaths(
+      sourcesFromWire(request),
+      {
+        ...publishOptionsFromWire(request.options),
+        ...filter,
+        recursive: request.recursive,
+        ...(request.progressHz > 0 && { total: true }),
+      },
+      options,
+    )
+    const throttled = throttleProgress(events, request.progressHz)
+    return request.batches ? publishBatches(throttled) : map(throttled, eventToWire)
+  }
+  // Only the owner can call these methods.
+  const pathsSize = { requestBytesMax: 16 * MIB, itemsMax: 1_000_000 }
   return {
     publishPaths: {
       verb: 'local',
-      // Only the owner can call it.
-      size: { requestBytesMax: 16 * MIB, itemsMax: 1_000_000 },
-      run(request, call) {
-        const options = publishOptionsFromWire(request.options)
-        const events = files.publishPaths(
-          sourcesFromWire(request),
-          {
-            ...options,
-            recursive: request.recursive,
-            ...(request.progressHz > 0 && { total: true }),
-          },
-          call.options,
-        )
-        const throttled = throttleProgress(events, request.progressHz)
-        return request.batches ? publishBatches(throttled) : map(throttled, eventToWire)
+      size: pathsSize,
+      run: (request, call) => publishPaths(request, { unfiltered: true }, call),
+    },
+    publishFilteredPaths: {
+      verb: 'local',
+      size: pathsSize,
+      run({ paths, hidden }, call) {
+        if (paths === undefined) throw new DpsError('INVALID_ARGUMENT', 'paths: it is missing')
+        return publishPaths(paths, { hidden }, call)
       },
     },
     publishDirectory: {

@@ -1,26 +1,14 @@
 /** Says which paths of a pair are synced. */
-import ignore, { type Ignore } from 'ignore'
+import { IgnorePatterns, isPattern, tooComplexLines } from '../../parsing/index.js'
 import { IGNORE_FILE, isInterimName, withoutInterimNames } from '../plan/index.js'
 
-export { IGNORE_FILE }
+export { IGNORE_FILE, isPattern }
 
 /** In the local folder of a pair. It has the marker, unfinished downloads and the local trash. */
 export const STATE_FOLDER = '.dps-sync'
 
 /** Files that file managers and editors leave behind, and that mean nothing on another machine. */
 const LITTER = /^(?:\.DS_Store|Thumbs\.db|desktop\.ini|~\$.*|\.~lock\..*#|\..+\.sw[px])$/is
-/** The library remembers each path that it was asked about. */
-const REMEMBERED_MAX = 10_000
-
-/** The time to match a pattern grows steeply with its wildcards, and whoever may write to the folder can choose it. */
-const WILDCARDS_MAX = 4
-const DOUBLE_WILDCARDS_MAX = 2
-
-function isAffordable(line: string): boolean {
-  const wildcards = line.startsWith('#') ? [] : (line.match(/\*+/g) ?? [])
-  const doubles = wildcards.filter(({ length }) => length > 1).length
-  return wildcards.length - doubles <= WILDCARDS_MAX && doubles <= DOUBLE_WILDCARDS_MAX
-}
 
 export function isLitter(name: string): boolean {
   return LITTER.test(name)
@@ -44,34 +32,14 @@ export function patternOfPath(path: string): string {
   return `/${path.replace(/[\\*[\]\r\n]|\s$/g, '?')}`
 }
 
-/** Whether a text can be a gitignore(5) pattern here: one line, not blank, no comment, not too many wildcards. */
-export function isPattern(text: string): boolean {
-  return text.trim() !== '' && !/^#|\n/.test(text) && isAffordable(text)
-}
-
-/** Patterns as in gitignore(5). */
-export class PatternList {
-  readonly lines: readonly string[]
-  #matcher: Ignore | undefined
-  #asked = 0
-
-  constructor(lines: readonly string[]) {
-    this.lines = lines.filter(isPattern)
-  }
-
+/** Patterns as sync applies them: they never match `.dpsignore` itself, and they see through interim names. */
+export class PatternList extends IgnorePatterns {
   static parse(text: string): PatternList {
-    return new PatternList(text.split(/\r?\n/))
+    return new PatternList(text)
   }
 
-  /** The line that ignores the path, or a folder above it. */
-  match(path: string, isFolder: boolean): string | undefined {
-    if (this.lines.length === 0 || path === IGNORE_FILE) return undefined
-    if (this.#asked++ % REMEMBERED_MAX === 0) {
-      const marked = this.lines.map((pattern) => ({ pattern, mark: pattern }))
-      // With case, so that a path is ignored on all devices or on none.
-      this.#matcher = ignore({ ignoreCase: false, allowRelativePaths: true }).add(marked)
-    }
-    return this.#matcher!.test(withoutInterimNames(isFolder ? `${path}/` : path)).rule?.mark
+  override match(path: string, isFolder: boolean): string | undefined {
+    return path === IGNORE_FILE ? undefined : super.match(withoutInterimNames(path), isFolder)
   }
 }
 
@@ -88,11 +56,9 @@ export class PathFilter {
   constructor(patterns: string, selection: FolderSelection) {
     this.patterns = patterns
     this.#lists = [PatternList.parse(patterns), new PatternList(selection.ignore ?? [])]
-    this.problems = patterns
-      .split('\n')
-      .flatMap((line, at) =>
-        isAffordable(line) ? [] : `line ${at + 1} has too many wildcards, and ignores nothing`,
-      )
+    this.problems = tooComplexLines(patterns).map(
+      (line) => `line ${line} has too many wildcards, and ignores nothing`,
+    )
     this.#selection = selection
   }
 

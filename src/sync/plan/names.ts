@@ -2,7 +2,7 @@
 
 import { parseConflictName } from '../../base/index.js'
 
-export const IGNORE_FILE = '.dpsignore'
+export { IGNORE_FILE } from '../../parsing/index.js'
 
 const NAME_BYTES_MAX = 255
 const INTERIM = '.dps-moving-'

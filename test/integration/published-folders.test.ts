@@ -1,0 +1,31 @@
+/** Folders that one node publishes and a stranger fetches. */
+import { mkdir, readdir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { spawnNode } from '../support/processes.js'
+import { tempDir } from '../support/temp.js'
+
+test('publish -r: the secrets of a project folder do not reach a stranger', {
+  tags: 'slow',
+}, async () => {
+  const cwd = await tempDir()
+  await mkdir(join(cwd, 'site/.git'), { recursive: true })
+  const files = {
+    'index.html': 'page',
+    '.env': 'KEY=1',
+    '.git/config': 'remote',
+    'id.key': 'key',
+    '.dpsignore': '*.key',
+  }
+  for (const [name, text] of Object.entries(files)) await writeFile(join(cwd, 'site', name), text)
+  const a = await spawnNode()
+  const b = await spawnNode({ bootstrap: a.addrs })
+  await b.connectedTo(a)
+  const publish = async () => (await a.ok(['publish', '-r', '-Q', 'site'], { cwd })).stdout.trim()
+  const cid = await publish()
+  await b.ok(['get', cid, '-o', 'copy'], { cwd })
+  expect(await readdir(join(cwd, 'copy'))).toEqual(['index.html'])
+  // Without a running node, the command opens the data directory itself.
+  await a.stop()
+  expect(await publish()).toBe(cid)
+})
