@@ -14,11 +14,11 @@ import {
   type Stats,
   utimesSync,
 } from 'node:fs'
-import { mkdir, rm, symlink } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { mkdir, readlink, rm, symlink } from 'node:fs/promises'
+import { basename, dirname, join, sep } from 'node:path'
 import { promisify } from 'node:util'
 import { DpsError, syncFolder, toDpsError, withPath } from '../base/index.js'
-import { localPath } from '../content/index.js'
+import { localPath, nameOfBytes } from '../content/index.js'
 import { type FetchedSymlink, staysInside } from './symlinks.js'
 
 /** Attributes of a file in the namespace. */
@@ -36,11 +36,19 @@ const PERMISSIONS = 0o777
 /** A file system writes files together if they wait together. Each one keeps a descriptor open. */
 const SYNCS_AT_ONCE = 64
 
+const fsyncAsync = promisify(fsync)
+
 /** Paths are lists of names below `root`. Call {@link finish} or {@link abandon} at the end. */
 export class LocalWriter {
   readonly #root: string
   /** Children before their parents. */
-  readonly #folders: { path: string; attributes: FileAttributes | undefined }[] = []
+  readonly #folders: {
+    path: string
+    attributes?: FileAttributes | undefined
+    onlyIfChanged?: boolean
+  }[] = []
+  /** The folders in which this writer has created or replaced an entry. */
+  readonly #changed = new Set<string>()
   /** The oldest first. */
   readonly #syncs: Promise<void>[] = []
   #syncFailure: { error: unknown } | undefined
@@ -67,12 +75,35 @@ export class LocalWriter {
     if (stats?.isDirectory()) return false
     if (stats !== undefined) throw inTheWay()
     await mkdir(localPath(path), isPrivate ? { mode: NEW_FOLDER_MODE } : {})
+    this.#changed.add(dirname(path))
     return true
   }
 
   /** Notes a folder for {@link finish}. With attributes, call it after its subfolders: they are set last, because new entries change the time. */
   endFolder(names: readonly string[], attributes?: FileAttributes): void {
     this.#folders.push({ path: this.pathOf(names), attributes })
+  }
+
+  /** Like {@link endFolder}, for a folder that existed before. It is synced only if this writer changes its entries. */
+  endExistingFolder(names: readonly string[]): void {
+    this.#folders.push({ path: this.pathOf(names), onlyIfChanged: true })
+  }
+
+  /**
+   * Keeps an existing file that has the right bytes, and corrects its attributes if they differ.
+   *
+   * @param stats of the file, which {@link mayKeep} has accepted
+   */
+  async keep(names: readonly string[], stats: Stats, attributes?: FileAttributes): Promise<void> {
+    if (attributes === undefined || hasAttributes(stats, attributes)) return
+    const path = this.pathOf(names)
+    // Opened first, because the new mode may forbid it.
+    const file = openSync(localPath(path), 'r')
+    try {
+      restoreAttributes(path, attributes)
+    } finally {
+      await this.#inBackground(syncFile(file).finally(() => closeSync(file)))
+    }
   }
 
   /**
@@ -101,6 +132,7 @@ export class LocalWriter {
         if (syncsFirst || statOf(path) !== undefined) await syncFile(file)
         beforeRename?.()
         renameSync(localPath(written), localPath(path))
+        this.#changed.add(dirname(path))
       }
     } catch (error) {
       closeSync(file)
@@ -125,7 +157,9 @@ export class LocalWriter {
     if (!mayLeadOut && !(await staysInside(this.#root, link))) {
       return `the symlink may lead out of the folder: ${link.target}`
     }
+    if (stats?.isSymbolicLink() && (await hasTarget(path, link.target))) return undefined
     if (stats !== undefined) await rm(localPath(path))
+    this.#changed.add(dirname(path))
     try {
       await symlink(localPath(link.target), localPath(path))
       return undefined
@@ -138,7 +172,8 @@ export class LocalWriter {
 
   /** Gives the folders their attributes, and waits until everything is on the disk. @throws if a file could not be written */
   async finish(): Promise<void> {
-    for (const { path, attributes } of this.#folders.splice(0)) {
+    for (const { path, attributes, onlyIfChanged } of this.#folders.splice(0)) {
+      if (onlyIfChanged && !this.#changed.has(path)) continue
       if (attributes !== undefined) restoreAttributes(path, attributes)
       await this.#inBackground(syncFolder(localPath(path)))
     }
@@ -192,13 +227,38 @@ export function statOf(path: string): Stats | undefined {
   return lstatSync(localPath(path), { throwIfNoEntry: false })
 }
 
+/**
+ * Whether an existing entry could stay in the place of a new file, if it has the same bytes. Its attributes can't be
+ * corrected if it has another owner, or if that would also change other hard links, such as those of a backup.
+ */
+export function mayKeep(stats: Stats, sizeBytes: number, attributes?: FileAttributes): boolean {
+  if (!stats.isFile() || stats.size !== sizeBytes) return false
+  if (attributes === undefined || hasAttributes(stats, attributes)) return true
+  const user = process.getuid?.() ?? 0
+  return stats.nlink === 1 && (user === 0 || stats.uid === user)
+}
+
+/** Times are set as floating point numbers, so they may be off by a microsecond. Windows has no modes to compare. */
+function hasAttributes(stats: Stats, { mode, mtimeNs }: FileAttributes): boolean {
+  const compared = process.platform === 'win32' ? 0o200 : 0o7777
+  return (
+    (stats.mode & compared) === (mode & PERMISSIONS & compared) &&
+    Math.abs(stats.mtimeMs - Number(mtimeNs) / 1e6) < 0.01
+  )
+}
+
+async function hasTarget(path: string, target: string): Promise<boolean> {
+  const bytes = await readlink(localPath(path), { encoding: 'buffer' })
+  return nameOfBytes(bytes).replaceAll(sep, '/') === target
+}
+
 export function inTheWay(): DpsError {
   return new DpsError('ALREADY_EXISTS', 'something else with this name is in the way')
 }
 
 /** Some file systems can't sync. They answer EINVAL or ENOTSUP. */
 async function syncFile(file: number): Promise<void> {
-  await promisify(fsync)(file).catch((error) => {
+  await fsyncAsync(file).catch((error) => {
     if (error.code !== 'EINVAL' && !isUnsupported(error)) throw error
   })
 }

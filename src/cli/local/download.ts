@@ -1,7 +1,7 @@
 /** Gets the bytes of files from a node, and writes them to new local files. */
 
-import { constants, writeFileSync } from 'node:fs'
-import { chmod, copyFile, type FileHandle, lstat, open, rename } from 'node:fs/promises'
+import { writeFileSync } from 'node:fs'
+import { chmod, type FileHandle, lstat, open, rename } from 'node:fs/promises'
 import { DpsError, toDpsError, WriteWatch, writeSparse } from '../../base/index.js'
 import { compareDigests, localPath, sha256 } from '../../content/index.js'
 import { type FileAttributes, NEW_FILE_MODE, saveFile, statOf } from '../../localfs/index.js'
@@ -70,8 +70,6 @@ export interface DownloadInit {
   path: string
   /** Files that may begin with the right bytes. The first one that exists is moved to `path`. */
   earlier?: readonly string[]
-  /** A file that may have the right bytes. It is copied if none of `earlier` exists. */
-  similar?: string | undefined
   /** True if the caller sets mode and time next. */
   hasAttributes: boolean
   /** How long the node waits for a peer with the next bytes. @default the setting `get.timeout` */
@@ -109,7 +107,7 @@ export async function download(
   let handle = await createFile(path, hasAttributes)
   try {
     let seen = 0
-    if (client.chunks && (init.earlier?.length || init.similar)) {
+    if (client.chunks && init.earlier?.length) {
       const { mode } = await handle.stat()
       // Windows can't replace a file while it is open.
       await handle.close()
@@ -164,10 +162,7 @@ async function verify(client: Downloader, { cid, sizeBytes, path }: DownloadInit
 }
 
 /** Replaces the empty file at `path` with the best of the local ones, if there is any. */
-async function takeOver(
-  { path, earlier = [], similar }: DownloadInit,
-  mode: number,
-): Promise<void> {
+async function takeOver({ path, earlier = [] }: DownloadInit, mode: number): Promise<void> {
   const to = localPath(path)
   const move = async (from: string | Buffer) => {
     const stats = await lstat(from)
@@ -175,21 +170,14 @@ async function takeOver(
     await rename(from, to)
     return true
   }
-  let isTaken = false
   // Another command may be faster.
-  for (const each of earlier) isTaken ||= await move(localPath(each)).catch(() => false)
-  if (!isTaken && similar) {
-    // A copy that fails deletes its target.
-    await copyFile(localPath(similar), to, constants.COPYFILE_FICLONE).catch(() =>
-      writeFileSync(to, '', { mode }),
-    )
-  }
+  for (const each of earlier) if (await move(localPath(each)).catch(() => false)) break
   // Some file systems have no permissions.
   await chmod(to, mode).catch(() => {})
 }
 
 /** The length of the beginning of a file that has the digests of these chunks. */
-async function matchingBytes(
+export async function matchingBytes(
   handle: FileHandle,
   chunks: AsyncIterable<ChunkDigest>,
   onBytes: (bytes: number) => void,

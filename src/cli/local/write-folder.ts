@@ -1,18 +1,28 @@
 /**
  * Writes a folder from the node to a path. An entry that can't be read or written is left out, and the others are saved.
- * Symlinks come last, and only those that stay inside the folder.
+ * Symlinks come last, and only those that stay inside the folder. In an existing folder, only the entries that differ
+ * are written, and nothing is deleted.
  */
 
+import type { Stats } from 'node:fs'
 import { rename, rm, rmdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { DpsError, Limit, syncFolder, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
-import { fileNameProblem, localPath, nameOfBytes, readableName } from '../../content/index.js'
+import {
+  fileNameProblem,
+  localPath,
+  MIN_CHUNK_BYTES,
+  nameOfBytes,
+  readableName,
+} from '../../content/index.js'
 import {
   type FetchedSymlink,
   type FileAttributes,
+  inTheWay,
   LocalWriter,
   localError,
+  mayKeep,
   statOf,
   temporaryBeside,
 } from '../../localfs/index.js'
@@ -20,12 +30,14 @@ import type { CommandContext } from '../api/context.js'
 import type { Downloader } from '../api/downloaders.js'
 import { isCut, type LastingNode } from '../api/lasting-node.js'
 import { EXIT_PARTLY } from '../output/errors.js'
-import { count, entries, humanBytes, shown } from '../output/format.js'
+import { count, entries, grouped, humanBytes, shown } from '../output/format.js'
 import { type DownloadInit, download, noteKept, writeBytes } from './download.js'
+import { ExtraEntries } from './extra-entries.js'
 import { displayPath } from './get-place.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
 import { DownloadParts, pathsInParts, removeParts } from './parts.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
+import { hasChunksOf, haveSameBytes, SmallFileMatcher } from './unchanged.js'
 
 /** A folder that can be read, entry by entry. */
 export interface Folder {
@@ -92,7 +104,7 @@ export interface WriteFolderInit {
   folder: Folder
   sizeBytes: number
   path: string
-  /** Merges into an existing folder and overwrites files with the same name. */
+  /** Merges into an existing folder and overwrites the files whose content differs. */
   force: boolean
   /** Limits a folder that a stranger has made. */
   maxEntries?: number
@@ -104,6 +116,13 @@ export interface WrittenFolder {
   /** The size of the files that were saved. */
   sizeBytes: number
   leftOut: LeftOutEntry[]
+  /** Set if the folder existed before. */
+  merged?: {
+    /** Number of files that had the right content already. Their size is a part of `sizeBytes`. */
+    unchangedFiles: number
+    /** The local entries that the new version doesn't have, relative to the folder. Folders end with a slash, and stand for all they contain. */
+    extra: string[]
+  }
 }
 
 interface LeftOutEntry {
@@ -116,6 +135,8 @@ interface LeftOutEntry {
 
 // Files mostly wait for round trips, so several are downloaded at once. Few, to spare the disk.
 const DOWNLOADS_AT_ONCE = 8
+/** Maximum number of extra local entries that the text output lists. */
+const EXTRA_SHOWN_MAX = 20
 /** Enough to ask for the next small files while others are written. */
 const FILES_AT_ONCE = 3 * SMALL_FILES_MAX
 
@@ -169,7 +190,7 @@ export async function writeFolder(
  */
 export function reportSaved(
   context: CommandContext,
-  { sizeBytes, leftOut }: WrittenFolder,
+  { sizeBytes, leftOut, merged }: WrittenFolder,
   summary: { path: string } & Record<string, unknown>,
 ): number {
   context.progress.clear()
@@ -178,16 +199,28 @@ export function reportSaved(
   const isComplete = leftOut.length === 0
   if (context.json) {
     const missing = isComplete ? {} : { leftOut: leftOut.map(({ path }) => path) }
-    context.value({ event: 'summary', ...summary, sizeBytes, ...missing })
+    context.value({ event: 'summary', ...summary, sizeBytes, ...missing, ...merged })
   } else {
     const without = isComplete ? '' : `, without ${entries(leftOut.length)}`
     const path = shown(displayPath(context.io.cwd, summary.path))
-    context.line(`saved ${path} (${humanBytes(sizeBytes)})${without}`)
+    const unchanged = merged?.unchangedFiles
+      ? `, ${count(merged.unchangedFiles, 'file')} unchanged`
+      : ''
+    noteExtra(context, merged?.extra ?? [])
+    context.line(`saved ${path} (${humanBytes(sizeBytes)}${unchanged})${without}`)
   }
   if (leftOut.some(({ hasFailed }) => hasFailed)) {
     context.note('to try the missing files again, repeat the command with --force')
   }
   return isComplete ? 0 : EXIT_PARTLY
+}
+
+function noteExtra(context: CommandContext, extra: readonly string[]): void {
+  if (extra.length === 0) return
+  context.note(`note: kept ${entries(extra.length)} that this version doesn't have:`)
+  for (const path of extra.slice(0, EXTRA_SHOWN_MAX)) context.noteAsIs(`  ${shown(path)}`)
+  const more = extra.length - EXTRA_SHOWN_MAX
+  if (more > 0) context.note(`  and ${grouped(more)} more; --json lists all`)
 }
 
 interface FolderWriterInit extends Pick<WriteFolderInit, 'sizeBytes' | 'maxEntries' | 'hasWaited'> {
@@ -215,6 +248,7 @@ class FolderWriter {
   readonly #small: SmallFileReader | undefined
   readonly #maxEntries: number
   readonly #merged = new WrittenNames()
+  readonly #smallMatcher = new SmallFileMatcher()
   #entries = 0
   #hasWaited: boolean
   #onFileEnded = () => {}
@@ -231,6 +265,7 @@ class FolderWriter {
     this.#local = new LocalWriter(init.root)
     this.#sizeBytes = init.sizeBytes
     this.#merge = init.merge
+    if (init.merge) this.written.merged = { unchangedFiles: 0, extra: [] }
     this.#maxEntries = init.maxEntries ?? Number.POSITIVE_INFINITY
     this.#hasWaited = init.hasWaited ?? false
   }
@@ -240,12 +275,14 @@ class FolderWriter {
    * @param isNew false for a folder that existed before, which keeps its attributes
    */
   async folder(folder: Folder, names: readonly string[], isNew: boolean): Promise<void> {
+    const extra = isNew ? undefined : await ExtraEntries.of(this.#local.pathOf(names))
     for await (const entry of folder.entries()) {
       if (++this.#entries > this.#maxEntries)
         this.#failure ??= { error: tooManyEntries(this.#maxEntries) }
       if (this.#failure !== undefined) throw this.#failure.error
       const path = [...names, entry.name]
       const problem = fileNameProblem(entry.name)
+      if (problem === undefined) extra?.noteWanted(entry.name)
       if (problem !== undefined) {
         this.#refuse(path, problem)
       } else if (entry.kind === 'symlink') {
@@ -258,7 +295,11 @@ class FolderWriter {
         await this.#startFile(entry, path)
       }
     }
-    this.#local.endFolder(names, isNew ? folder.attributes : undefined)
+    if (isNew) this.#local.endFolder(names, folder.attributes)
+    else this.#local.endExistingFolder(names)
+    for (const name of extra?.names() ?? []) {
+      this.written.merged?.extra.push(readableName([...names, name].join('/')))
+    }
   }
 
   /** Waits for the files, then makes the symlinks. */
@@ -269,6 +310,7 @@ class FolderWriter {
       await this.#makeLink(link).catch((error) => this.#fail(link.path, error))
     }
     await this.#local.finish()
+    this.written.merged?.extra.sort()
   }
 
   /** Starts no further files, and waits for those in progress. */
@@ -313,31 +355,35 @@ class FolderWriter {
     await entry.check?.()
     const path = this.#local.pathOf(names)
     const { cid, sizeBytes, attributes } = entry
-    const onBytes = (bytes: number) => {
-      this.#doneBytes += bytes
-      const files = count(this.#files + 1, 'file')
-      this.#context.progress.update(this.#doneBytes, this.#sizeBytes, files)
-    }
+    const onBytes = (bytes: number) => this.#noteBytes(bytes)
+    const existing = this.#merge ? statOf(path) : undefined
+    if (existing?.isDirectory()) throw inTheWay()
+    const old = existing && mayKeep(existing, sizeBytes, attributes) ? existing : undefined
+    const isSame = old !== undefined && (await this.#hasContent(path, entry))
     const isKept = sizeBytes > SMALL_FILE_BYTES_MAX && this.#client.chunks !== undefined
-    this.hasLargeFiles ||= isKept
     // Files of a new folder need no temporary names, because the folder has one until it is complete.
     const part = this.#merge && isKept ? await this.#parts.begin(path, cid) : undefined
+    if (isSame && (await this.#keep(entry, names, old))) {
+      onBytes(sizeBytes)
+      return this.#endFile(entry, part?.earlier ?? [])
+    }
+    this.hasLargeFiles ||= isKept
     const place = part?.path ?? (this.#merge ? temporaryBeside(path) : path)
     const earlier = isKept
       ? [...(part?.earlier ?? []), ...(await pathsInParts(this.#earlier, names))]
       : []
     try {
       const hasAttributes = attributes !== undefined
-      const local = isKept && {
-        earlier,
-        similar: part && looksSaved(path, entry) ? path : undefined,
-      }
-      const init = { cid, sizeBytes, path: place, hasAttributes, onBytes, ...local }
+      const init = { cid, sizeBytes, path: place, hasAttributes, onBytes, earlier }
       const isSmall = sizeBytes > 0 && sizeBytes <= SMALL_FILE_BYTES_MAX
       const isBatched = isSmall && !this.#hasWaited && entry.from === undefined
       const bytes = isBatched ? await this.#small?.read(cid) : undefined
       if (bytes !== undefined) writeBytes(bytes, init)
       else await this.#downloads.run(() => this.#download(entry, init))
+      // Some sources can only be compared by their bytes.
+      const isCopy = old !== undefined && isSame === undefined && (await haveSameBytes(place, path))
+      if (isCopy && (await this.#keep(entry, names, old)))
+        return await this.#endFile(entry, [place, ...earlier])
       await this.#local.commit(place, names, {
         attributes,
         beforeRename: () => this.#merged.claim(path),
@@ -348,9 +394,43 @@ class FolderWriter {
       if (isOwn && !(isKept && isCut(error))) await rm(localPath(place)).catch(() => {})
       throw error
     }
-    if (earlier.length > 0) await removeParts(earlier)
+    await this.#endFile(entry, earlier)
+  }
+
+  /** Whether the local file, which has the size of the entry, also has its content. Undefined if only a download can tell. */
+  async #hasContent(path: string, entry: FolderEntry): Promise<boolean | undefined> {
+    const isSmall = entry.sizeBytes <= MIN_CHUNK_BYTES
+    if (isSmall && (await this.#smallMatcher.matches(path, entry.cid))) return true
+    return this.#downloads.run(() => hasChunksOf(path, entry.from ?? this.#client, entry))
+  }
+
+  /**
+   * Leaves a file in place whose content is right.
+   *
+   * @param compared its stats from before the comparison
+   * @returns false if another program has changed it since then
+   */
+  async #keep(entry: FolderEntry, names: readonly string[], compared: Stats): Promise<boolean> {
+    const path = this.#local.pathOf(names)
+    const stats = statOf(path)
+    if (stats?.ino !== compared.ino || stats.ctimeMs !== compared.ctimeMs) return false
+    this.#merged.claim(path)
+    await this.#local.keep(names, stats, entry.attributes)
+    this.written.merged!.unchangedFiles++
+    return true
+  }
+
+  /** @param parts unfinished downloads of the file, which are no longer needed */
+  async #endFile({ sizeBytes }: FolderEntry, parts: readonly string[]): Promise<void> {
+    if (parts.length > 0) await removeParts(parts)
     this.#files++
     this.written.sizeBytes += sizeBytes
+  }
+
+  #noteBytes(bytes: number): void {
+    this.#doneBytes += bytes
+    const { progress } = this.#context
+    progress.update(this.#doneBytes, this.#sizeBytes, count(this.#files + 1, 'file'))
   }
 
   async #download(entry: FolderEntry, init: DownloadInit): Promise<void> {
@@ -399,13 +479,6 @@ class FolderWriter {
   #refuse(names: readonly string[], reason: string, hasFailed = false): void {
     this.written.leftOut.push({ path: readableName(names.join('/')), reason, hasFailed })
   }
-}
-
-/** Whether an earlier command may have saved the entry at this path. A copy of a sparse file could fill its holes. */
-function looksSaved(path: string, { sizeBytes, attributes }: FolderEntry): boolean {
-  const stats = statOf(path)
-  if (!stats?.isFile() || stats.size !== sizeBytes || stats.blocks * 512 < sizeBytes) return false
-  return !attributes || Math.abs(stats.mtimeMs - Number(attributes.mtimeNs) / 1e6) < 2_000
 }
 
 function isLocal(error: unknown): error is NodeJS.ErrnoException {

@@ -1,0 +1,120 @@
+/** Compares the files that are in the way of a download with their new versions. Only their content decides. */
+import { closeSync, constants, openSync, readFileSync } from 'node:fs'
+import { open } from 'node:fs/promises'
+import {
+  AUTO_CHUNKING,
+  type Chunking,
+  FileTreeBuilder,
+  fastCdcChunking,
+  fixedChunking,
+  formatCid,
+  localPath,
+  MAX_CHUNK_BYTES,
+  MIN_CHUNK_BYTES,
+  sha256,
+} from '../../content/index.js'
+import type { Downloader } from '../api/downloaders.js'
+import { isCut } from '../api/lasting-node.js'
+import { matchingBytes } from './download.js'
+import { SMALL_FILE_BYTES_MAX } from './small-files.js'
+
+/** The file may have been replaced by a symlink or a pipe since it was examined. Windows has neither flag. */
+const READ_FLAGS = constants.O_RDONLY | (constants.O_NOFOLLOW ?? 0) | (constants.O_NONBLOCK ?? 0)
+const COMPARED_BYTES = 1024 * 1024
+
+/**
+ * Recognises small files by their CIDs, without asking a node. A CID also depends on the chunking, which a folder
+ * doesn't record, so this tries the usual ones, starting with the last that matched.
+ */
+export class SmallFileMatcher {
+  readonly #chunkings: Chunking[] = [AUTO_CHUNKING, fastCdcChunking()]
+
+  constructor() {
+    for (let size = MIN_CHUNK_BYTES; size <= MAX_CHUNK_BYTES; size *= 2) {
+      this.#chunkings.push(fixedChunking(size))
+    }
+  }
+
+  /** Returns true if the file certainly has this CID. A file that can't be read, or has an unusual chunking, doesn't match. */
+  async matches(path: string, cid: string): Promise<boolean> {
+    const bytes = readSmall(path)
+    if (bytes === undefined || bytes.length > MIN_CHUNK_BYTES) return false
+    const digest = sha256(bytes)
+    for (const chunking of [...this.#chunkings]) {
+      const builder = new FileTreeBuilder(chunking, () => {})
+      if (bytes.length > 0) builder.add(digest, bytes.length)
+      if (formatCid((await builder.finish(digest)).cid) !== cid) continue
+      this.#chunkings.unshift(...this.#chunkings.splice(this.#chunkings.indexOf(chunking), 1))
+      return true
+    }
+    return false
+  }
+}
+
+function readSmall(path: string): Uint8Array | undefined {
+  try {
+    const file = openSync(localPath(path), READ_FLAGS)
+    try {
+      return readFileSync(file)
+    } finally {
+      closeSync(file)
+    }
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * Compares a file with the digests of a content's chunks, which works for every chunking. It is not used for small
+ * files, because downloading them together costs less than a request for each.
+ *
+ * @returns undefined if the source lists no chunks, or the comparison has failed
+ * @throws if the connection to the node is lost for good
+ */
+export async function hasChunksOf(
+  path: string,
+  source: Downloader,
+  { cid, sizeBytes }: { cid: string; sizeBytes: number },
+): Promise<boolean | undefined> {
+  if (source.chunks === undefined || sizeBytes <= SMALL_FILE_BYTES_MAX) return undefined
+  let isListed = false
+  const listed = async function* () {
+    for await (const chunk of source.chunks!(cid)) {
+      isListed = true
+      yield chunk
+    }
+  }
+  try {
+    const file = await open(localPath(path), READ_FLAGS)
+    const matching = await matchingBytes(file, listed(), () => {}).finally(() => file.close())
+    return isListed ? matching === sizeBytes : undefined
+  } catch (error) {
+    if (isCut(error)) throw error
+    return undefined
+  }
+}
+
+/** Returns whether two files have the same bytes, and false if one can't be read. */
+export async function haveSameBytes(a: string, b: string): Promise<boolean> {
+  const files = await Promise.allSettled([a, b].map((path) => open(localPath(path), READ_FLAGS)))
+  const opened = files.flatMap((file) => (file.status === 'fulfilled' ? file.value : []))
+  try {
+    if (opened.length < 2) return false
+    const length = Math.min(COMPARED_BYTES, (await opened[0]!.stat()).size + 1)
+    const buffers = opened.map(() => Buffer.allocUnsafe(length))
+    while (true) {
+      const [left, right] = await Promise.all(
+        opened.map(async (file, i) => {
+          const { buffer, bytesRead } = await file.read(buffers[i]!, 0, length, null)
+          return buffer.subarray(0, bytesRead)
+        }),
+      )
+      if (!left!.equals(right!)) return false
+      if (left!.length === 0) return true
+    }
+  } catch {
+    return false
+  } finally {
+    await Promise.all(opened.map((file) => file.close()))
+  }
+}
