@@ -9,25 +9,33 @@ import {
   raceSignal,
   toDpsError,
 } from '../base/index.js'
-import { digestOf } from '../content/index.js'
+import { type Digest, digestOf } from '../content/index.js'
 import { CallClient, type PeerCallOptions, type StreamOpener } from '../network/index.js'
 import type { Log, Metrics, UserDelays } from '../observability/index.js'
 import type { NewChunk } from '../store/index.js'
 import {
   decodeHasReply,
   decodeReplicateReply,
+  decodeRetrieveManyReply,
   decodeRetrieveReply,
   decodeStoreReply,
   decodeSyncReply,
   encodeHasRequest,
   encodeReplicateRequest,
+  encodeRetrieveManyRequest,
   encodeRetrieveRequest,
   encodeStoreRequest,
   HAS_DIGESTS_MAX,
   type PeerAddress,
   type Replicated,
 } from './codec.js'
-import { CHUNK_BODY_BYTES_MAX, EXCHANGE_PROTOCOL, METHOD } from './protocol.js'
+import {
+  CHUNK_BODY_BYTES_MAX,
+  EXCHANGE_PROTOCOL,
+  METHOD,
+  SMALL_BLOCK_BYTES_MAX,
+} from './protocol.js'
+import { type BatchedBlock, RetrieveBatches } from './retrieve-batches.js'
 import { type StoreOptions, StoreQueue, type Unsynced } from './store-queue.js'
 
 export interface ChunkClientComponents {
@@ -46,7 +54,8 @@ export type ExchangeOptions = Pick<
 const REPLICATE_TIMEOUT_MS = 60 * 60 * 1000
 /** A peer that was full will probably be so again. For this long, its messages may wait there at the first attempt. */
 const LATELY_FULL_MS = 10_000
-const SMALL_REPLY_BYTES = 64 * 1024
+/** The space that a block of unknown size gets in a shared reply is twice its expected size, and at least this. */
+const GUESSED_BYTES_MIN = 1024
 
 /**
  * Sends single requests to single peers. Errors come from the peer (see `ChunkServer`) or from
@@ -59,6 +68,7 @@ export class ChunkClient implements Part {
   readonly #storing = new Map<string, StoreQueue>()
   /** The peers that have said that they make room: when they last did, and how many messages may be waiting there. */
   readonly #full = new Map<string, { atMs: number; messages: number }>()
+  readonly #batches = new RetrieveBatches((...request) => this.#retrieveMany(...request))
   readonly #userDelays: ChunkClientComponents['userDelays']
 
   constructor({ streams, log, metrics, userDelays }: ChunkClientComponents) {
@@ -95,7 +105,8 @@ export class ChunkClient implements Part {
 
   /**
    * Returns the bytes that the peer has for the CID, at most `sizeMaxBytes`. They are not verified,
-   * and not copied from the network's buffers.
+   * and not copied from the network's buffers. Small blocks that are requested from a peer at the same time share
+   * a request.
    *
    * @param options.expectedBytes a guess of the size. Both sides reserve memory for the largest reply that a request
    * allows, so only two requests for up to 4 MiB run at once. A small block is therefore asked for with a small limit first
@@ -108,13 +119,49 @@ export class ChunkClient implements Part {
     sizeMaxBytes: number,
     { expectedBytes = sizeMaxBytes, ...options }: ExchangeOptions & { expectedBytes?: number } = {},
   ): Promise<Uint8ArrayList> {
-    if (expectedBytes < SMALL_REPLY_BYTES && sizeMaxBytes > SMALL_REPLY_BYTES) {
+    if (expectedBytes < SMALL_BLOCK_BYTES_MAX) {
+      const smallMaxBytes = Math.min(sizeMaxBytes, SMALL_BLOCK_BYTES_MAX)
+      const spaceBytes = Math.min(smallMaxBytes, Math.max(GUESSED_BYTES_MIN, 2 * expectedBytes))
+      const block = await this.#batches.retrieve(peer, digestOf(cid), spaceBytes, options)
+      if (block === 'missing') throw new DpsError('NOT_FOUND', 'the chunk is not here')
+      if (block !== 'alone' && block.byteLength <= sizeMaxBytes) return block
       try {
-        return await this.retrieve(peer, cid, SMALL_REPLY_BYTES, options)
+        return await this.#retrieveAlone(peer, cid, smallMaxBytes, options)
       } catch (error) {
-        if (toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
+        const mayFit =
+          sizeMaxBytes > smallMaxBytes && toDpsError(error).code === 'RESOURCE_EXHAUSTED'
+        if (!mayFit) throw error
       }
     }
+    return this.#retrieveAlone(peer, cid, sizeMaxBytes, options)
+  }
+
+  async #retrieveMany(
+    peer: string,
+    digests: Digest[],
+    replyBodyBytesMax: number,
+    options: ExchangeOptions,
+  ): Promise<BatchedBlock[]> {
+    const request = { payload: encodeRetrieveManyRequest(digests, replyBodyBytesMax) }
+    const call = { ...options, replyBodyBytesMax }
+    const { payload, body } = await this.#calls.call(peer, METHOD.retrieveMany, request, call)
+    const reply = decodeRetrieveManyReply(payload, digests.length, body.byteLength)
+    if (reply.usersWait) this.#userDelays?.noteSlowPeer()
+    const bytes = body.subarray()
+    let end = 0
+    return reply.sizesBytes.map((sizeBytes, i) => {
+      if (sizeBytes === 0) return reply.missing[i] ? 'missing' : 'alone'
+      end += sizeBytes
+      return new Uint8ArrayList(bytes.subarray(end - sizeBytes, end))
+    })
+  }
+
+  async #retrieveAlone(
+    peer: string,
+    cid: CID,
+    sizeMaxBytes: number,
+    options: ExchangeOptions,
+  ): Promise<Uint8ArrayList> {
     const limit = Math.min(sizeMaxBytes, CHUNK_BODY_BYTES_MAX)
     const payload = encodeRetrieveRequest(digestOf(cid), limit)
     const replyBodyBytesMax = limit

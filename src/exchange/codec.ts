@@ -16,6 +16,8 @@ import {
   HasRequest,
   ReplicateReply,
   ReplicateRequest,
+  RetrieveManyReply,
+  RetrieveManyRequest,
   RetrieveReply,
   RetrieveRequest,
   StoreReply,
@@ -25,6 +27,8 @@ import {
 
 /** Digests in one `has` request, which is then 32 KiB long. */
 export const HAS_DIGESTS_MAX = 1024
+/** Digests in one `retrieve-many` request. */
+export const RETRIEVE_DIGESTS_MAX = 128
 /** Chunks in one `store` request, whose header is then about 40 KiB long. */
 export const STORE_CHUNKS_MAX = 1024
 const LEASE_CHARS_MAX = 128
@@ -75,6 +79,54 @@ export function encodeRetrieveReply(usersWait: boolean): Uint8Array {
 
 export function decodeRetrieveReply(bytes: Uint8Array): { usersWait: boolean } {
   return decodeMessage('retrieve reply', () => RetrieveReply.decode(bytes))
+}
+
+export function encodeRetrieveManyRequest(
+  digests: readonly Digest[],
+  bodyMaxBytes: number,
+): Uint8Array {
+  return RetrieveManyRequest.encode({ digests: packDigests(digests), bodyMaxBytes })
+}
+
+export function decodeRetrieveManyRequest(bytes: Uint8Array): {
+  digests: Digest[]
+  bodyMaxBytes: number
+} {
+  const what = 'retrieve-many request'
+  const { digests, bodyMaxBytes } = decodeMessage(what, () => RetrieveManyRequest.decode(bytes))
+  return { digests: unpackDigests(what, digests, RETRIEVE_DIGESTS_MAX), bodyMaxBytes }
+}
+
+/** The reply to `retrieve-many`. Both lists have an item for each digest of the request. */
+export interface RetrievedMany {
+  /** 0 for a block that was not sent. */
+  sizesBytes: number[]
+  missing: boolean[]
+  usersWait: boolean
+}
+
+export function encodeRetrieveManyReply({ missing, ...rest }: RetrievedMany): Uint8Array {
+  return RetrieveManyReply.encode({ ...rest, missing: encodeBits(missing) })
+}
+
+/** @throws INVALID_ARGUMENT if the reply doesn't describe `count` blocks with `bodyBytes` bytes in all */
+export function decodeRetrieveManyReply(
+  bytes: Uint8Array,
+  count: number,
+  bodyBytes: number,
+): RetrievedMany {
+  const what = 'retrieve-many reply'
+  const limits = { sizesBytes: RETRIEVE_DIGESTS_MAX }
+  const { sizesBytes, missing, usersWait } = decodeMessage(what, () =>
+    RetrieveManyReply.decode(bytes, { limits }),
+  )
+  if (
+    sizesBytes.length !== count ||
+    sizesBytes.reduce((sum, size) => sum + size, 0) !== bodyBytes
+  ) {
+    throw new DpsError('INVALID_ARGUMENT', `${what}: its sizes don't match the request or the body`)
+  }
+  return { sizesBytes, missing: decodeBits(what, missing, count), usersWait }
 }
 
 /** One chunk of a `store` request. Its bytes are in the request's body. */

@@ -15,10 +15,12 @@ import type { ChunkStore } from '../store/index.js'
 import {
   decodeHasRequest,
   decodeReplicateRequest,
+  decodeRetrieveManyRequest,
   decodeRetrieveRequest,
   decodeStoreRequest,
   encodeHasReply,
   encodeReplicateReply,
+  encodeRetrieveManyReply,
   encodeRetrieveReply,
   encodeStoreReply,
   encodeSyncReply,
@@ -28,6 +30,7 @@ import {
 import { FairScheduler } from './fair.js'
 import type { PeerLeases } from './peer-leases.js'
 import { CHUNK_BODY_BYTES_MAX, EXCHANGE_PROTOCOL, METHOD } from './protocol.js'
+import { readSmallBlocks } from './small-blocks.js'
 
 export interface ChunkServerComponents {
   streams: StreamOpener
@@ -77,6 +80,7 @@ const SMALL_TRANSACTION_BYTES = 5 * 2 ** 20
  * allowed peers.
  *
  * - `retrieve` fails with NOT_FOUND, or with DATA_LOSS if the chunk on this disk is damaged.
+ * - `retrieve-many` sends several small blocks under the same rules. It leaves every failure but NOT_FOUND to `retrieve`.
  * - `store` answers when all chunks of the request are on disk. Until their transaction has ended, a
  *   lease protects them. It fails with DATA_LOSS if any bytes don't match their digest, and then
  *   stores nothing. It is idempotent. If the sender will call `sync`, it answers without waiting for the disk.
@@ -113,6 +117,7 @@ export class ChunkServer implements Part {
         handlers: {
           [METHOD.has]: (call) => this.#has(call),
           [METHOD.retrieve]: (call) => this.#retrieve(call),
+          [METHOD.retrieveMany]: (call) => this.#retrieveMany(call),
           [METHOD.store]: (call) => this.#store(call, 0),
           [METHOD.storeWhenRoom]: (call) => this.#store(call, ROOM_WAIT_MS),
           [METHOD.release]: (call) => this.#release(call),
@@ -205,6 +210,30 @@ export class ChunkServer implements Part {
       this.#components.onServed?.(bytes.byteLength)
       const payload = encodeRetrieveReply(this.#components.userDelays?.isSlowHere ?? false)
       return { payload, body: bytes, onReleased: grant.release }
+    } catch (error) {
+      grant.adjust(0)
+      grant.release()
+      throw error
+    }
+  }
+
+  async #retrieveMany({ peer, payload, signal }: Call): Promise<Reply> {
+    const { store, readable, userDelays } = this.#components
+    const { digests, bodyMaxBytes } = decodeRetrieveManyRequest(payload)
+    const limit = Math.min(bodyMaxBytes, CHUNK_BODY_BYTES_MAX)
+    const mayRead = await readable(peer, digests, { signal })
+    const grant = await this.#fair.acquire(peer, limit, { signal })
+    try {
+      const { body, ...sent } = await readSmallBlocks(store, digests, { mayRead, limit, signal })
+      grant.adjust(body.byteLength)
+      this.#countBytes('out', body.byteLength)
+      this.#components.onServed?.(body.byteLength)
+      const usersWait = userDelays?.isSlowHere ?? false
+      return {
+        payload: encodeRetrieveManyReply({ ...sent, usersWait }),
+        body,
+        onReleased: grant.release,
+      }
     } catch (error) {
       grant.adjust(0)
       grant.release()

@@ -28,6 +28,10 @@ const TAIL_BYTES = 8192
 const OPEN_TABLES_MAX = 64
 /** Values that follow each other share one system call, up to this size, because each call wakes a thread. */
 const JOINED_BYTES_MAX = 1024 * 1024
+/** Reads of values up to this size may share a call. It is also the largest gap between two of them that is read in vain. */
+const SMALL_VALUE_BYTES_MAX = 32 * 1024
+/** A shared call takes no further value at this size. */
+const SPAN_BYTES_MAX = 512 * 1024
 
 // With callbacks, because file handles take twice as much processor time.
 const openFile = promisify(open)
@@ -54,6 +58,8 @@ class Table {
   #index: Buffer = Buffer.alloc(0)
   /** The reads that were requested since the last tick. */
   readonly #waiting: Read[] = []
+  /** The reads of small values that begin in this tick. */
+  readonly #heads: Read[] = []
 
   private constructor(file: number, { path, sizeBytes }: TableFile) {
     this.#path = path
@@ -106,11 +112,36 @@ class Table {
 
   /**
    * Reads as much of a block as can contain a key with its value, and verifies nothing. A small value may share its block
-   * with a very large one, so this suits values that have checksums of their own.
+   * with a very large one, so this suits values that have checksums of their own. Small values that are requested
+   * together and lie close to each other share a system call, because each call wakes a thread.
    */
   readHead(key: Uint8Array, valueBytes: number): Promise<Buffer> | undefined {
     const head = this.#headOf(key, valueBytes)
-    return head && this.#read(head)
+    if (head === undefined) return undefined
+    if (valueBytes > SMALL_VALUE_BYTES_MAX || head.offset + head.size > this.#sizeBytes)
+      return this.#read(head)
+    return new Promise((resolve, reject) => {
+      if (this.#heads.push({ ...head, resolve, reject }) > 1) return
+      process.nextTick(() => {
+        for (const span of spansOf(this.#heads.splice(0))) this.#readSpan(span)
+      })
+    })
+  }
+
+  /** Reads neighbouring or overlapping ranges with one call, and gives each reader a copy of its part. */
+  #readSpan({ offset, size, reads }: Span): void {
+    const resolve = (bytes: Buffer) => {
+      for (const read of reads) {
+        const own = Buffer.allocUnsafeSlow(read.size)
+        bytes.copy(own, 0, read.offset - offset)
+        read.resolve(own)
+      }
+    }
+    // A bad sector must fail only the reads that need it.
+    const reject = () => {
+      for (const read of reads) this.#readRun([read])
+    }
+    this.#readRun(reads.length === 1 ? reads : [{ offset, size, resolve, reject }])
   }
 
   /** Like {@link readHead}, but blocks the event loop. */
@@ -185,6 +216,28 @@ class Table {
 
 function withTrailer({ offset, size }: BlockHandle): BlockHandle {
   return { offset, size: size + TRAILER_BYTES }
+}
+
+/** A range of a table that covers several reads. */
+interface Span extends BlockHandle {
+  reads: Read[]
+}
+
+/** Groups reads that overlap or are close to each other. */
+function spansOf(reads: Read[]): Span[] {
+  const spans: Span[] = []
+  for (const read of reads.sort((a, b) => a.offset - b.offset)) {
+    const span = spans.at(-1)
+    const isNear =
+      span !== undefined && read.offset <= span.offset + span.size + SMALL_VALUE_BYTES_MAX
+    if (isNear && span.size < SPAN_BYTES_MAX) {
+      span.size = Math.max(span.size, read.offset + read.size - span.offset)
+      span.reads.push(read)
+    } else {
+      spans.push({ offset: read.offset, size: read.size, reads: [read] })
+    }
+  }
+  return spans
 }
 
 /** Groups the reads between which there is less than a block. */

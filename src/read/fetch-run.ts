@@ -28,6 +28,7 @@ import {
 import { type EntryKind, inTurn, SLAB_BYTES } from '../ingest/index.js'
 import type { ChunkStore, Lease } from '../store/index.js'
 import type { ContentSession } from './network.js'
+import { SmallFileFetcher } from './small-files.js'
 import type { FetchEvent } from './types.js'
 
 /** Chunks up to this size get their own buffer, so that slabs stay free for large ones. */
@@ -138,6 +139,7 @@ export class FetchRun {
     let failure: { error: unknown } | undefined
     const maxEntries = this.maxEntries
     const options = { signal: controller.signal, ...(maxEntries && { maxEntries }) }
+    const small = this.#smallFileFetcher(controller.signal)
     try {
       for await (const { entry, isRepeated } of walkFolder(cid, this.#load, options)) {
         if (isRepeated) {
@@ -145,7 +147,7 @@ export class FetchRun {
           this.#progress()
         }
         if (entry.kind !== 'file') continue
-        const fetch = () => this.#entryFile(entry, controller.signal)
+        const fetch = () => this.#entryFile(entry, small, controller.signal)
         const task = (entry.sizeBytes <= SMALL_BYTES_MAX ? fetch() : this.#limit.run(fetch))
           .catch((error) => {
             failure ??= { error }
@@ -170,13 +172,28 @@ export class FetchRun {
     if (failure !== undefined) throw failure.error
   }
 
+  #smallFileFetcher(signal: AbortSignal): SmallFileFetcher {
+    const { store } = this.#components
+    const get = (digest: Digest) => getIfIntact(store, digest, signal)
+    const components = { store, getIfIntact: get, session: this.#session, lease: this.#lease }
+    return new SmallFileFetcher(components, signal)
+  }
+
   async #entryFile(
     entry: Extract<DirectoryEntry, { cid: CID }>,
+    small: SmallFileFetcher,
     signal: AbortSignal,
   ): Promise<void> {
     if (kindOf(entry.cid) === 'chunk') {
       await this.#smallRun([{ digest: digestOf(entry.cid), sizeBytes: entry.sizeBytes }], signal)
       return
+    }
+    const fetchedBytes = entry.sizeBytes <= SMALL_BYTES_MAX ? await small.fetch(entry) : undefined
+    if (fetchedBytes !== undefined) {
+      this.chunks++
+      this.fetchedBytes += fetchedBytes
+      this.#doneBytes += entry.sizeBytes
+      return this.#progress()
     }
     const load = this.#keeping(entry.cid)
     const root = await openEntry(entry, load, { signal })
