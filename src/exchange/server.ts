@@ -55,6 +55,8 @@ export interface ChunkServerComponents {
   ): Promise<Replicated>
   /** Called with the size of each chunk that a peer gets. */
   onServed?(bytes: number): void
+  /** Called with the number of bytes that were new on this disk, after a peer has stored or replicated something. */
+  onStored?(bytes: number): void
   userDelays?: Pick<UserDelays, 'observe' | 'isSlowHere'>
   log: Log
   metrics?: Metrics
@@ -283,6 +285,8 @@ export class ChunkServer implements Part {
       await store.barrier({ signal, maxDelayMs })
     }
     this.#countBytes('in', sizeBytes)
+    const fresh = request.chunks.filter((_, i) => put[i]!.stored)
+    this.#components.onStored?.(fresh.reduce((sum, chunk) => sum + chunk.sizeBytes, 0))
     // A user of the other node waits for this.
     if (waitMs === 0)
       this.#components.userDelays?.observe(METHOD.store, performance.now() - startedMs)
@@ -305,6 +309,7 @@ export class ChunkServer implements Part {
     const { cid, from } = decodeReplicateRequest(call.payload)
     const options = { signal, by: peer, ...requestIdsOf(call) }
     const replicated = await this.#components.fetchFrom(from, cid, options)
+    this.#components.onStored?.(replicated.newBytes)
     return { payload: encodeReplicateReply(replicated) }
   }
 }

@@ -400,6 +400,7 @@ export interface NodeControl {
   /** Starts to stop the node. Called after the caller got its answer. Never throws. */
   stop(): void
   swarmPeers(call?: CallOptions): Promise<SwarmPeer[]>
+  swarmContribution(call?: CallOptions): Promise<Contribution>
   swarmAddrs(call?: CallOptions): Promise<PeerAddrs[]>
   /** Connects to a multiaddr. Returns the id of the connected peer. */
   swarmConnect(addr: string, call?: CallOptions): Promise<string>
@@ -412,4 +413,14 @@ export interface NodeControl {
   /** Returns the data for a bug report, without secrets, ready for JSON. */
   diagnose(call?: CallOptions): Promise<unknown>
   workers(call?: CallOptions): Promise<WorkerStatus[]>
+}
+
+/** What a node has done for others since its data directory was created. */
+export interface Contribution {
+  /** Bytes that it has stored for other nodes. Deleting them later doesn't reduce the number. */
+  storedBytes: number
+  /** Bytes of chunks that it has sent to other peers. */
+  servedBytes: number
+  /** Number of ranges of files for which it has answered a member's storage challenge with a proof. */
+  provenRanges: number
 }

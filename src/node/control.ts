@@ -19,6 +19,7 @@ import type { Buckets, Namespace } from '../drive/index.js'
 import type { Reputation } from '../exchange/index.js'
 import type {
   CallOptions,
+  Contribution,
   NodeControl,
   NodeHealth,
   NodeIdentity,
@@ -77,6 +78,7 @@ export interface ControlComponents {
   alertSenders: readonly Pick<AlertSender, 'problems'>[]
   /** Undefined without a network. */
   reputation: Pick<Reputation, 'recordOf'> | undefined
+  contribution: { totals(): Contribution }
   workers: Pick<WorkerRegistry, 'list'>
   /** Makes the report of this node anew. The health of the files is calculated from the reports. */
   renewReport?(): Promise<unknown>
@@ -329,6 +331,10 @@ export class Control implements NodeControl {
         connectedMs: Math.max(0, now - connectedAtMs),
         ...this.#components.reputation?.recordOf(peerId),
       }))
+  }
+
+  async swarmContribution(): Promise<Contribution> {
+    return this.#components.contribution.totals()
   }
 
   async swarmAddrs(): Promise<PeerAddrs[]> {

@@ -76,6 +76,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     userDelays,
     nodes: () => nodesOf(metadataParts, host, peerId),
     hasQuarantined: () => storage.disks.hasQuarantined,
+    onStored: (bytes) => metadataParts.contribution.add('storedBytes', bytes),
     keptTable: tableOf(environment, 'kept-folders'),
   })
   const peerLeases = new PeerLeases({
@@ -208,9 +209,8 @@ function chunkServerOf(
           : references.arePublic(digests, { ...options, waitMs: PUBLIC_WAIT_MS })
       },
       fetchFrom: (from, cid, options) => files.keepFrom(from.peerId, cid, options),
-      onServed: (bytes) => {
-        metadataParts.contribution.servedBytes += bytes
-      },
+      onServed: (bytes) => metadataParts.contribution.add('servedBytes', bytes),
+      onStored: (bytes) => metadataParts.contribution.add('storedBytes', bytes),
       userDelays,
       log,
       metrics,

@@ -359,9 +359,7 @@ export function durabilityPlane(
       ...systemTime,
       members: metadataParts.members,
       streams: host,
-      onProven: (ranges) => {
-        metadataParts.contribution.provenRanges += ranges
-      },
+      onProven: (ranges) => metadataParts.contribution.add('provenRanges', ranges),
     },
     { peerId },
   )

@@ -60,6 +60,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       watch,
       alertSenders: [alerts],
       reputation,
+      contribution: metadataParts.contribution,
       workers: environment.workers,
       renewReport: () => metadataParts.reports.renewOwn(),
       askToStop,

@@ -8,6 +8,7 @@ import {
   systemRandom,
   systemTimers,
 } from '../base/index.js'
+import type { Contribution } from '../gateway/index.js'
 import {
   AccessDirectory,
   AuthorityStore,
@@ -44,6 +45,7 @@ import {
 import { type Host, ownMacs } from '../network/index.js'
 import { Libp2pTransport, type Transport } from '../raft/index.js'
 import { DataDir } from '../store/index.js'
+import { ContributionLedger } from './contribution.js'
 import { type Environment, tableOf } from './environment.js'
 import { MachineReporter } from './machine-report.js'
 import { type NodeSettings, nodeNameOf } from './settings.js'
@@ -145,10 +147,9 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     },
   )
   const { metadata } = cluster
-  /** What this node has done for others since its start. */
-  const contribution = { servedBytes: 0, provenRanges: 0 }
+  const contribution = new ContributionLedger({ table: tableOf(environment, 'contribution'), log })
   /** Parts that don't depend on others, so they may start at the same time as the host. */
-  const early: Part[] = [direct, cluster]
+  const early: Part[] = [contribution, direct, cluster]
   const machine = new MachineReporter(
     { storage, host, cluster, members, metrics },
     { version: settings.version },
@@ -165,7 +166,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       own: async () => ({
         machine: await machine.report(),
         ...(await ownReport(peerId, storage, members)),
-        ...contribution,
+        ...reportedOf(contribution.totals()),
       }),
     },
     { peerId },
@@ -275,6 +276,10 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     state: () => (current.replica?.runner.failure ? undefined : current.replica?.machine),
   }
   return { ...services, machine, drills, reports, clock, feed, contribution, early, parts }
+}
+
+function reportedOf({ servedBytes, provenRanges }: Contribution) {
+  return { servedBytes, provenRanges }
 }
 
 /** Returns the disk space of this node that files of the cluster may use. */

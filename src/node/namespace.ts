@@ -60,6 +60,8 @@ export interface NamespacePartsInit {
   cluster: Cluster
   /** The table that stores which folders are kept on this node. */
   keptTable: Table
+  /** Called with the number of bytes that this node has fetched to hold its share of the files. */
+  onStored?(bytes: number): void
   /** The cluster's clock. */
   clock: Clock
   feed: ChangeFeed
@@ -146,6 +148,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
       ...(userDelays && { userDelays }),
       log,
       placementSync,
+      onStored: (bytes) => init.onStored?.(bytes),
     },
     { peerId },
   )

@@ -132,19 +132,21 @@ export class Fetcher {
     )
   }
 
-  /** Stores everything below `cid` that is missing here. The lease protects all of it. */
+  /** Stores everything below `cid` that is missing here, and returns the number of bytes fetched. The lease protects all of it. */
   async complete(
     cid: CID,
     session: ContentSession,
     { lease, signal }: { lease: Lease; signal: AbortSignal },
-  ): Promise<void> {
-    await new FetchRun(
+  ): Promise<number> {
+    const run = new FetchRun(
       this.loader(session, lease),
       this.#components,
       session,
       lease,
       () => undefined,
-    ).root(cid, signal)
+    )
+    await run.root(cid, signal)
+    return run.fetchedBytes
   }
 
   /**

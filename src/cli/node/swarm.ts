@@ -1,10 +1,10 @@
-/** The commands `swarm`, `routing` and `ping`. All of them need a running node. */
+/** The commands `swarm`, `routing` and `ping`. All but `swarm contribution` need a running node. */
 import { DpsError } from '../../base/index.js'
 import type { SwarmPeer } from '../../gateway/index.js'
 import type { CliCommand } from '../api/context.js'
 import { canonicalCid } from '../api/target.js'
 import { EXIT_PARTLY } from '../output/errors.js'
-import { count, humanBytes, humanTime, shown } from '../output/format.js'
+import { count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 
 export const swarmPeers: CliCommand = async (context) => {
   const { client } = await context.running()
@@ -41,6 +41,16 @@ function qualityOf({ latencyMs, bytesPerSecond, reliability = 1 }: SwarmPeer): s
   const speed = bytesPerSecond === undefined ? '' : `, ${humanBytes(bytesPerSecond)}/s`
   const lost = Math.round(100 * (1 - reliability))
   return `${latency}${speed}${lost === 0 ? '' : `, ${lost} % failed`}`
+}
+
+export const swarmContribution: CliCommand = async (context) => {
+  const { client } = await context.node()
+  const totals = await client.node.swarmContribution({}, { signal: context.signal })
+  const { storedBytes, servedBytes, provenRanges } = totals
+  if (context.json) return context.value({ storedBytes, servedBytes, provenRanges })
+  context.line(`stored for others      ${humanBytes(storedBytes)}`)
+  context.line(`served to others       ${humanBytes(servedBytes)}`)
+  context.line(`storage proofs passed  ${grouped(provenRanges)}`)
 }
 
 export const swarmAddrs: CliCommand = async (context) => {

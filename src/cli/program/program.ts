@@ -300,6 +300,15 @@ function addNodeCommands({ program, act, leaf, group }: Build): void {
     async () => (await swarms()).swarmPeers,
   )
   act(
+    leaf(
+      swarm,
+      'contribution',
+      'show what this node has stored, served and proved for others',
+      'swarm contribution',
+    ),
+    async () => (await swarms()).swarmContribution,
+  )
+  act(
     leaf(swarm, 'addrs', 'list known peers and their addresses', 'swarm addrs'),
     async () => (await swarms()).swarmAddrs,
   )

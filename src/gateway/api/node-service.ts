@@ -33,6 +33,7 @@ export function nodeService(node: NodeControl): ServiceMethods<typeof NodeServic
         return { peers: await node.swarmPeers(options) }
       },
     },
+    swarmContribution: { verb: 'read', run: (_, { options }) => node.swarmContribution(options) },
     swarmAddrs: {
       verb: 'read',
       async run(_, { options }) {

@@ -76,9 +76,9 @@ export interface NodeOverview {
   usedBytes: number | undefined
   /** Bytes that new files may use. */
   freeBytes: number | undefined
-  /** Bytes of chunks that the node has sent to others since its start. Undefined until it has reported. */
+  /** Bytes of chunks that the node has sent to others in total. Undefined until it has reported. */
   servedBytes: number | undefined
-  /** Parts of files that the node has proved to have since its start. Undefined until it has reported. */
+  /** Parts of files that the node has proved to have in total. Undefined until it has reported. */
   provenRanges: number | undefined
   /** Size of the cluster's files that are placed on the node. */
   placedBytes: number

@@ -90,6 +90,8 @@ export interface HolderFetchComponents {
   >
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats' | 'damaged'>
   hashes: HashPool
+  /** Called with the number of bytes that were fetched to complete a file of the cluster. */
+  onStored?(bytes: number): void
   network: FilesNetwork
   userDelays?: Pick<UserDelays, 'rest'>
   log: Log
@@ -389,7 +391,8 @@ export class HolderFetch implements Part {
       ...(from !== undefined && { from }),
     })
     try {
-      await this.#fetcher.complete(cid, session, { lease, signal })
+      const fetchedBytes = await this.#fetcher.complete(cid, session, { lease, signal })
+      this.#components.onStored?.(fetchedBytes)
       this.#lacksRoom = false
       this.#log.info({ cid: formatCid(cid), peers: session.peers() }, 'completed a file')
       return true

@@ -312,9 +312,9 @@ export interface NodeReport {
   complete: boolean
   /** Milliseconds since the member made this report. */
   ageMs: number
-  /** Bytes of chunks that it has sent to others since its start. */
+  /** Bytes of chunks that it has sent to others in total. */
   servedBytes: number
-  /** The number of ranges of files that the member has proved to have since its start. */
+  /** The number of ranges of files that the member has proved to have in total. */
   provenRanges: number
   /** What dashboards show. */
   machine?: MachineReport | undefined

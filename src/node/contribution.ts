@@ -1,0 +1,88 @@
+/** The record of what this node has done for others. */
+import { PacedWorker, type Part, systemTime, type Table } from '../base/index.js'
+import type { Contribution } from '../gateway/index.js'
+import type { Log } from '../observability/index.js'
+
+const KEY = 'totals'
+/** A change is saved within this time, so a crash loses at most so much of the record. */
+export const CONTRIBUTION_SAVE_MS = 10_000
+const FIELDS = ['storedBytes', 'servedBytes', 'provenRanges'] as const
+
+export interface ContributionLedgerComponents {
+  table: Pick<Table, 'get' | 'put'>
+  log: Log
+  /** @default the system's */
+  time?: Pick<ConstructorParameters<typeof PacedWorker>[0], 'clock' | 'timers'>
+}
+
+/**
+ * Counts this node's contribution since its data directory was created. It writes only after a change, so that the disk
+ * of an idle node can sleep.
+ */
+export class ContributionLedger implements Part {
+  readonly serviceId = 'contribution'
+  readonly #table: ContributionLedgerComponents['table']
+  readonly #log: Log
+  readonly #worker: PacedWorker
+  readonly #totals: Contribution = { storedBytes: 0, servedBytes: 0, provenRanges: 0 }
+  /** Until the saved totals were added, `#totals` must not replace them. */
+  #isLoaded = false
+  #isSaved = true
+
+  constructor({ table, log, time = systemTime }: ContributionLedgerComponents) {
+    this.#table = table
+    this.#log = log.child({ component: 'contribution' })
+    const step = () => this.#save().then(() => undefined)
+    const init = { name: 'contribution', retryMinMs: CONTRIBUTION_SAVE_MS }
+    this.#worker = new PacedWorker({ ...time, log }, step, init)
+  }
+
+  /** Never rejects, because a node can work without its record. The worker tries again to read it. */
+  async start(): Promise<void> {
+    await this.#load().catch(() => {})
+    this.#worker.start()
+  }
+
+  async stop(): Promise<void> {
+    await this.#worker.stop()
+    await this.#save().catch((err) => this.#log.warn({ err }, 'could not save the contribution'))
+  }
+
+  totals(): Contribution {
+    return { ...this.#totals }
+  }
+
+  add(field: keyof Contribution, amount: number): void {
+    if (amount <= 0) return
+    this.#totals[field] += amount
+    if (this.#isSaved) this.#worker.wakeWithin(CONTRIBUTION_SAVE_MS)
+    this.#isSaved = false
+  }
+
+  async #load(): Promise<void> {
+    if (this.#isLoaded) return
+    const bytes = await this.#table.get(KEY)
+    this.#isLoaded = true
+    if (bytes === undefined) return
+    try {
+      const saved = JSON.parse(Buffer.from(bytes).toString())
+      for (const field of FIELDS) {
+        if (Number.isFinite(saved[field])) this.#totals[field] += saved[field]
+      }
+    } catch (err) {
+      this.#log.warn({ err }, 'the record of the contribution is corrupt, and restarts at zero')
+    }
+  }
+
+  async #save(): Promise<void> {
+    await this.#load()
+    if (this.#isSaved) return
+    this.#isSaved = true
+    try {
+      await this.#table.put(KEY, Buffer.from(JSON.stringify(this.#totals)))
+    } catch (error) {
+      this.#isSaved = false
+      throw error
+    }
+  }
+}
