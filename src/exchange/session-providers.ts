@@ -119,7 +119,11 @@ export class SessionProviders {
   }
 
   /** The error for a chunk that did not arrive within `stallTimeoutMs`. */
-  timeoutError({ cid, lastError: cause }: Job, stallTimeoutMs: number): DpsError {
+  timeoutError(
+    { cid, lastError: cause }: Job,
+    stallTimeoutMs: number,
+    whyNoPeers?: string,
+  ): DpsError {
     const name = formatCid(cid)
     const seconds = Math.round(stallTimeoutMs / 100) / 10
     let reached = 0
@@ -127,7 +131,8 @@ export class SessionProviders {
     const { size } = this.known
     if (size === 0) {
       return new DpsError('NOT_FOUND', `no peer that has ${name} was found in ${seconds} s`, {
-        hint: 'check that a peer with this content is running and connected to the swarm',
+        hint:
+          whyNoPeers ?? 'check that a peer with this content is running and connected to the swarm',
       })
     }
     if (reached === size && cause?.code === 'NOT_FOUND') {
@@ -137,7 +142,10 @@ export class SessionProviders {
     return new DpsError(
       'UNAVAILABLE',
       `${size} ${size === 1 ? 'provider' : 'providers'} known for ${name}, but none sent it in ${seconds} s`,
-      { ...(cause === undefined ? {} : { cause }), hint: 'check that its providers are running' },
+      {
+        ...(cause === undefined ? {} : { cause }),
+        hint: whyNoPeers ?? 'check that its providers are running',
+      },
     )
   }
 

@@ -36,6 +36,8 @@ export interface FetchSessionInit extends RequestIds {
    * a moment. Only a `stallTimeoutMs` above the default is waited for then. @default no reason
    */
   whyUnreadable?: () => Promise<Unreadable | undefined>
+  /** Says how the node has looked for peers, if it has none. It becomes the hint of a timeout. @default nothing */
+  whyNoPeers?: () => string | undefined
   /** A fetch fails if no peer sends a byte for this long. @default 30_000 */
   stallTimeoutMs?: number
   /** Deadline of one request to one peer. @default 120_000 */
@@ -112,6 +114,7 @@ export class FetchSession {
       requestTimeoutMs: 120_000,
       hedgeMsMin: 150,
       whyUnreadable: async () => undefined,
+      whyNoPeers: () => undefined,
       ...init,
     }
     this.#log = (components.log ?? silentLog).child({
@@ -476,7 +479,8 @@ export class FetchSession {
         if (now - job.startedMs < stallTimeoutMs) continue
         this.#fail(
           job,
-          this.#unreadable?.error ?? this.#providers.timeoutError(job, stallTimeoutMs),
+          this.#unreadable?.error ??
+            this.#providers.timeoutError(job, stallTimeoutMs, this.#init.whyNoPeers()),
         )
       }
     }

@@ -44,7 +44,8 @@ const REQUEST_BYTES = 1024 * 1024
 const ANNOUNCE_BATCH = 1024
 
 export interface SwarmNetworkComponents {
-  host: Pick<Host, 'peerId' | 'addrs' | 'peers' | 'isConnected' | 'onConnect'>
+  host: Pick<Host, 'peerId' | 'addrs' | 'peers' | 'isConnected' | 'onConnect'> &
+    Partial<Pick<Host, 'describeSearch'>>
   discovery: Pick<Discovery, 'provide' | 'provideLater' | 'forget' | 'findProviders'>
   client: ChunkClient
   hashes: HashPool
@@ -155,12 +156,21 @@ export class SwarmNetwork implements FilesNetwork {
       isFirst = false
       return found
     }
-    const whyUnreadable = () => this.whyUnreadable(root)
+    // The report describes this machine's network, which is no business of someone who only reads a file of the drive.
+    let isPublic = false
+    const whyUnreadable = async () => {
+      isPublic = !membersOnly && (await this.#components.isPrivate?.(root)) !== true
+      return await this.whyUnreadable(root)
+    }
+    const whyNoPeers = () =>
+      isPublic && host.peers().length === 0 && host.describeSearch
+        ? `this node has no peers. It has tried: ${host.describeSearch()}`
+        : undefined
     const session = options.skipsPeers
       ? NO_PEERS
       : new FetchSession(
           { client, hashes, reputation, log },
-          { root, findProviders, whyUnreadable, stallTimeoutMs: timeoutMs, ...ids },
+          { root, findProviders, whyUnreadable, whyNoPeers, stallTimeoutMs: timeoutMs, ...ids },
         )
     const { metadata, store, host } = this.#components
     if (metadata === undefined) return session
