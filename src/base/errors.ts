@@ -57,6 +57,8 @@ const ERROR_REASONS = {
   READ_REFUSED: 'any node',
   /** A path begins with the name of a bucket that an S3 client has made, and no folder has that name. */
   IS_BUCKET: 'any node',
+  /** A temporary peer can't serve a chunk, because the published file has been changed or removed. */
+  SOURCE_CHANGED: 'any node',
 } as const
 
 /**
@@ -73,6 +75,7 @@ const ERROR_REASONS = {
  * - CONTENT_GONE: stored bytes that a write needed were removed meanwhile. Repeat the write
  * - READ_REFUSED: the store of a vault withholds an object or a part of a listing
  * - IS_BUCKET: the path `/photos` was given, and there is only the bucket `s3://photos`
+ * - SOURCE_CHANGED: the file that a temporary peer serves has been changed or removed since it was published
  */
 export type ErrorReason = keyof typeof ERROR_REASONS
 

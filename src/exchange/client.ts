@@ -10,7 +10,7 @@ import {
   toDpsError,
 } from '../base/index.js'
 import { type Digest, digestOf } from '../content/index.js'
-import { CallClient, type PeerCallOptions, type StreamOpener } from '../network/index.js'
+import { CallClient, type PeerCallOptions, PeerViolationError, type StreamOpener } from '../network/index.js'
 import type { Log, Metrics, UserDelays } from '../observability/index.js'
 import type { NewChunk } from '../store/index.js'
 import {
@@ -28,6 +28,7 @@ import {
   HAS_DIGESTS_MAX,
   type PeerAddress,
   type Replicated,
+  type Sharing,
 } from './codec.js'
 import {
   CHUNK_BODY_BYTES_MAX,
@@ -171,34 +172,40 @@ export class ChunkClient implements Part {
       { payload },
       { ...options, replyBodyBytesMax },
     )
-    this.#noteLoad(reply.payload)
+    this.#readReply(reply.payload)
     return reply.body
   }
 
   /**
    * Like {@link ChunkClient.retrieve}, but writes the bytes to `into` as they arrive. This is
    * faster, because no network buffers are kept. Nothing is written after an abort.
-   * @returns the number of bytes
+   *
+   * @returns the number of bytes, or another fetcher to ask if `options.terms` allow a referral
    */
   async retrieveInto(
     peer: string,
     cid: CID,
     into: Uint8Array,
-    options: ExchangeOptions = {},
-  ): Promise<number> {
+    { terms, isReferred = false, ...options }: ExchangeOptions & Sharing = {},
+  ): Promise<number | PeerAddress> {
     const limit = Math.min(into.byteLength, CHUNK_BODY_BYTES_MAX)
     const reply = await this.#calls.call(
       peer,
       METHOD.retrieve,
-      { payload: encodeRetrieveRequest(digestOf(cid), limit) },
+      { payload: encodeRetrieveRequest(digestOf(cid), limit, { terms, isReferred }) },
       { ...options, replyBodyBytesMax: limit, replyInto: into },
     )
-    this.#noteLoad(reply.payload)
-    return reply.bodyBytes
+    const helper = this.#readReply(reply.payload)
+    if (helper === undefined) return reply.bodyBytes
+    if (terms?.insists === false) return helper
+    throw new PeerViolationError(peer, 'it sent a referral that the request did not allow')
   }
 
-  #noteLoad(payload: Uint8Array): void {
-    if (decodeRetrieveReply(payload).usersWait) this.#userDelays?.noteSlowPeer()
+  /** Notes the load of the sender. @returns the peer that the reply refers to, if any */
+  #readReply(payload: Uint8Array): PeerAddress | undefined {
+    const { usersWait, helper } = decodeRetrieveReply(payload)
+    if (usersWait) this.#userDelays?.noteSlowPeer()
+    return helper
   }
 
   /**

@@ -31,6 +31,8 @@ export const HAS_DIGESTS_MAX = 1024
 export const RETRIEVE_DIGESTS_MAX = 128
 /** Chunks in one `store` request, whose header is then about 40 KiB long. */
 export const STORE_CHUNKS_MAX = 1024
+/** Peers that one `retrieve` request may ask not to be referred to. */
+export const AVOIDED_PEERS_MAX = 8
 const LEASE_CHARS_MAX = 128
 const PROVIDER_ADDRS_MAX = 16
 const ADDR_CHARS_MAX = 256
@@ -61,24 +63,60 @@ export function decodeHasReply(bytes: Uint8Array, count: number): boolean[] {
   return decodeBits('has reply', present, count)
 }
 
-export function encodeRetrieveRequest(digest: Digest, sizeMaxBytes: number): Uint8Array {
-  return RetrieveRequest.encode({ digest: wireBytes(digest), sizeMaxBytes })
+/** The terms of a fetcher that will offer the chunk to others, and so may be referred to an earlier one. */
+export interface ShareTerms {
+  /** True if the provider must send the chunk itself. */
+  insists: boolean
+  /** Ids of the peers that the fetcher doesn't want to be referred to. */
+  avoid: readonly string[]
 }
 
-export function decodeRetrieveRequest(bytes: Uint8Array): { digest: Digest; sizeMaxBytes: number } {
-  const wire = decodeMessage('retrieve request', () => RetrieveRequest.decode(bytes))
+/** The part of a `retrieve` request by which fetchers help each other. Peers of 0.2.0 ignore it. */
+export interface Sharing {
+  terms?: ShareTerms | undefined
+  /** True if a provider has referred the caller to this peer, which should wait until it has the chunk. */
+  isReferred?: boolean
+}
+
+export function encodeRetrieveRequest(
+  digest: Digest,
+  sizeMaxBytes: number,
+  { terms, isReferred = false }: Sharing = {},
+): Uint8Array {
+  const shares = terms && { shares: true, insists: terms.insists, avoid: [...terms.avoid] }
+  return RetrieveRequest.encode({ digest: wireBytes(digest), sizeMaxBytes, isReferred, ...shares })
+}
+
+export function decodeRetrieveRequest(
+  bytes: Uint8Array,
+): { digest: Digest; sizeMaxBytes: number } & Sharing {
+  const { digest, sizeMaxBytes, shares, insists, avoid, isReferred } = decodeMessage(
+    'retrieve request',
+    () => RetrieveRequest.decode(bytes, { limits: { avoid: AVOIDED_PEERS_MAX } }),
+  )
   return {
-    digest: digestFrom('retrieve request', wire.digest),
-    sizeMaxBytes: wire.sizeMaxBytes,
+    digest: digestFrom('retrieve request', digest),
+    sizeMaxBytes,
+    ...(shares && { terms: { insists, avoid } }),
+    ...(isReferred && { isReferred }),
   }
 }
 
-export function encodeRetrieveReply(usersWait: boolean): Uint8Array {
-  return RetrieveReply.encode({ usersWait })
+/** @param helper makes the reply a referral to this peer */
+export function encodeRetrieveReply(usersWait: boolean, helper?: PeerAddress): Uint8Array {
+  const referral = helper && { helperPeerId: helper.peerId, helperAddrs: fitted(helper.addrs) }
+  return RetrieveReply.encode({ usersWait, ...referral })
 }
 
-export function decodeRetrieveReply(bytes: Uint8Array): { usersWait: boolean } {
-  return decodeMessage('retrieve reply', () => RetrieveReply.decode(bytes))
+export function decodeRetrieveReply(bytes: Uint8Array): {
+  usersWait: boolean
+  helper?: PeerAddress
+} {
+  const { usersWait, helperPeerId, helperAddrs } = decodeMessage('retrieve reply', () =>
+    RetrieveReply.decode(bytes, { limits: { helperAddrs: PROVIDER_ADDRS_MAX } }),
+  )
+  if (helperPeerId === '') return { usersWait }
+  return { usersWait, helper: peerFrom('retrieve reply', helperPeerId, helperAddrs) }
 }
 
 export function encodeRetrieveManyRequest(
@@ -202,9 +240,7 @@ export function encodeReplicateRequest(cid: CID, from: PeerAddress): Uint8Array 
     digest: wireBytes(digestOf(cid)),
     kind: codecOfKind(kindOf(cid)),
     fromPeerId: from.peerId,
-    fromAddrs: from.addrs
-      .filter((addr) => addr.length <= ADDR_CHARS_MAX)
-      .slice(0, PROVIDER_ADDRS_MAX),
+    fromAddrs: fitted(from.addrs),
   })
 }
 
@@ -212,16 +248,25 @@ export function decodeReplicateRequest(bytes: Uint8Array): { cid: CID; from: Pee
   const wire = decodeMessage('replicate request', () =>
     ReplicateRequest.decode(bytes, { limits: { fromAddrs: PROVIDER_ADDRS_MAX } }),
   )
-  const { fromPeerId, fromAddrs } = wire
-  if (!/^[A-Za-z0-9]+$/.test(fromPeerId) || fromPeerId.length > PEER_ID_CHARS_MAX) {
-    throw bad('replicate request: no peer id to fetch from')
-  }
-  if (fromAddrs.some((addr) => !addr.startsWith('/') || addr.length > ADDR_CHARS_MAX)) {
-    throw bad('replicate request: an address is not a multiaddr')
-  }
+  const from = peerFrom('replicate request', wire.fromPeerId, wire.fromAddrs)
   const kind = kindFrom('replicate request', wire.kind)
   const cid = cidOf(kind, digestFrom('replicate request', wire.digest))
-  return { cid, from: { peerId: fromPeerId, addrs: fromAddrs } }
+  return { cid, from }
+}
+
+/** Returns the addresses that fit into a message. */
+function fitted(addrs: readonly string[]): string[] {
+  return addrs.filter((addr) => addr.length <= ADDR_CHARS_MAX).slice(0, PROVIDER_ADDRS_MAX)
+}
+
+function peerFrom(what: string, peerId: string, addrs: string[]): PeerAddress {
+  if (!/^[A-Za-z0-9]+$/.test(peerId) || peerId.length > PEER_ID_CHARS_MAX) {
+    throw bad(`${what}: no peer id to fetch from`)
+  }
+  if (addrs.some((addr) => !addr.startsWith('/') || addr.length > ADDR_CHARS_MAX)) {
+    throw bad(`${what}: an address is not a multiaddr`)
+  }
+  return { peerId, addrs }
 }
 
 /** The result of a replicate request at the peer that copied the content. */

@@ -15,13 +15,16 @@
  */
 export { ChunkClient } from './client.js'
 
+export type { PeerAddress } from './codec.js'
+export { type Offer, Offers } from './offers.js'
 export {
   PEER_TRANSACTION_PURPOSE,
   PeerLeases,
 } from './peer-leases.js'
+export { Referrals } from './referrals.js'
 export { type PeerRecord, Reputation } from './reputation.js'
 export { ChunkServer } from './server.js'
-export { FetchSession, type Unreadable } from './session.js'
+export { FetchSession, type OutagePolicy, type Strangers, type Unreadable } from './session.js'
 
 export type { FoundProvider } from './session-providers.js'
 export type { StoreOptions, Unsynced } from './store-queue.js'

@@ -28,8 +28,10 @@ import {
   type Replicated,
 } from './codec.js'
 import { FairScheduler } from './fair.js'
+import type { Offers } from './offers.js'
 import type { PeerLeases } from './peer-leases.js'
 import { CHUNK_BODY_BYTES_MAX, EXCHANGE_PROTOCOL, METHOD } from './protocol.js'
+import type { Referrals } from './referrals.js'
 import { readSmallBlocks } from './small-blocks.js'
 
 export interface ChunkServerComponents {
@@ -53,8 +55,12 @@ export interface ChunkServerComponents {
     cid: CID,
     options: AbortOptions & RequestIds & { by: string },
   ): Promise<Replicated>
+  /** The blocks of unfinished fetches, which anybody may read. @default none */
+  offers?: Offers
+  /** Without it, this peer sends every chunk itself. */
+  referrals?: Referrals
   /** Called with the size of each chunk that a peer gets. */
-  onServed?(bytes: number): void
+  onServed?(bytes: number, peer: string): void
   /** Called with the number of bytes that were new on this disk, after a peer has stored or replicated something. */
   onStored?(bytes: number): void
   userDelays?: Pick<UserDelays, 'observe' | 'isSlowHere'>
@@ -81,8 +87,9 @@ const SMALL_TRANSACTION_BYTES = 5 * 2 ** 20
  * Serves `has` and `retrieve` for the chunks that a peer may read, and `store`, `sync` and `replicate` to
  * allowed peers.
  *
- * - `retrieve` fails with NOT_FOUND, or with DATA_LOSS if the chunk on this disk is damaged.
- * - `retrieve-many` sends several small blocks under the same rules. It leaves every failure but NOT_FOUND to `retrieve`.
+ * - `retrieve` fails with NOT_FOUND, or with DATA_LOSS if the chunk on this disk is damaged. A caller that shares the chunk
+ *   may be referred to an earlier fetcher, and a caller that was referred here waits until the chunk has arrived.
+ * - `retrieve-many` sends several small blocks, without referrals. It leaves every failure but NOT_FOUND to `retrieve`.
  * - `store` answers when all chunks of the request are on disk. Until their transaction has ended, a
  *   lease protects them. It fails with DATA_LOSS if any bytes don't match their digest, and then
  *   stores nothing. It is idempotent. If the sender will call `sync`, it answers without waiting for the disk.
@@ -174,33 +181,61 @@ export class ChunkServer implements Part {
     }
   }
 
-  async #has(call: Call): Promise<Reply> {
-    const { store, readable } = this.#components
-    const { peer, signal } = call
-    const digests = decodeHasRequest(call.payload)
-    const mayRead = await readable(peer, digests, { signal })
-    // The others are not looked up, because the duration would reveal whether they are stored here.
-    const asked = digests.filter((_, i) => mayRead[i])
-    const found = asked.length === 0 ? [] : await store.has(asked, { signal })
-    const present = mayRead.map((isReadable) => isReadable && found.shift() === true)
+  async #has({ peer, payload, signal }: Call): Promise<Reply> {
+    const present = await this.#present(peer, decodeHasRequest(payload), { signal })
     return { payload: encodeHasReply(present) }
   }
 
-  async #retrieve(call: Call): Promise<Reply> {
-    const { signal } = call
-    const { digest, sizeMaxBytes } = decodeRetrieveRequest(call.payload)
+  /** Tells for each digest whether this peer has the chunk and may send it to the other one. */
+  async #present(peer: string, digests: Digest[], options: AbortOptions): Promise<boolean[]> {
+    const { store, offers } = this.#components
+    const mayRead = await this.#mayRead(peer, digests, options)
+    const isInMemory = digests.map((digest) => offers?.isInMemory(digest) === true)
+    // The others are not looked up, because the duration would reveal whether they are stored here.
+    const asked = digests.filter((_, i) => mayRead[i])
+    const found = asked.length === 0 ? [] : await store.has(asked, options)
+    return mayRead.map((isReadable, i) => isReadable && (found.shift()! || isInMemory[i]!))
+  }
+
+  async #mayRead(peer: string, digests: Digest[], options: AbortOptions): Promise<boolean[]> {
+    const { offers, readable } = this.#components
+    const isOffered = digests.map((digest) => offers?.has(digest) === true)
+    if (!isOffered.includes(false)) return isOffered
+    return (await readable(peer, digests, options)).map((is, i) => is || isOffered[i]!)
+  }
+
+  async #retrieve({ peer, payload, signal }: Call): Promise<Reply> {
+    const { digest, sizeMaxBytes, terms, isReferred } = decodeRetrieveRequest(payload)
+    const { offers, referrals } = this.#components
+    if (isReferred && !(await this.#present(peer, [digest], { signal }))[0])
+      await offers?.whenOffered(digest, { signal })
+    const [mayRead] = await this.#mayRead(peer, [digest], { signal })
+    if (!mayRead) throw new DpsError('NOT_FOUND', 'the chunk is not here')
+    const helper = terms && referrals?.refer(digest, peer, terms)
+    if (helper !== undefined) return { payload: encodeRetrieveReply(false, helper) }
+    try {
+      return await this.#send(peer, digest, sizeMaxBytes, signal)
+    } catch (error) {
+      if (terms !== undefined) referrals?.withdraw(digest, peer)
+      throw error
+    }
+  }
+
+  async #send(
+    peer: string,
+    digest: Digest,
+    sizeMaxBytes: number,
+    signal: AbortSignal,
+  ): Promise<Reply> {
+    const { store, offers } = this.#components
     const limit = Math.min(sizeMaxBytes || CHUNK_BODY_BYTES_MAX, CHUNK_BODY_BYTES_MAX)
     const guess = sizeMaxBytes === 0 ? RETRIEVE_BYTES_GUESS : limit
-    const { store, readable } = this.#components
-    const [mayRead] = await readable(call.peer, [digest], { signal })
-    if (!mayRead) throw new DpsError('NOT_FOUND', 'the chunk is not here')
     // The chunk is read only when it may be sent, so waiting requests need no memory.
-    const grant = await this.#fair.acquire(call.peer, guess, { signal })
+    const grant = await this.#fair.acquire(peer, guess, { signal })
     try {
-      const found = await store.get(digest, { signal })
+      const bytes = offers?.read(digest) ?? (await store.get(digest, { signal }))?.bytes
       signal.throwIfAborted()
-      if (found === undefined) throw new DpsError('NOT_FOUND', 'this node does not have the chunk')
-      const { bytes } = found
+      if (bytes === undefined) throw new DpsError('NOT_FOUND', 'this node does not have the chunk')
       if (bytes.byteLength > limit) {
         throw new DpsError(
           'RESOURCE_EXHAUSTED',
@@ -209,7 +244,7 @@ export class ChunkServer implements Part {
       }
       grant.adjust(bytes.byteLength)
       this.#countBytes('out', bytes.byteLength)
-      this.#components.onServed?.(bytes.byteLength)
+      this.#components.onServed?.(bytes.byteLength, peer)
       const payload = encodeRetrieveReply(this.#components.userDelays?.isSlowHere ?? false)
       return { payload, body: bytes, onReleased: grant.release }
     } catch (error) {

@@ -2,6 +2,7 @@
 import type { CID } from 'multiformats/cid'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import type { DpsError } from '../base/index.js'
+import type { Offer } from './offers.js'
 import type { RateSample, SessionPeer } from './session-peer.js'
 
 export interface ChunkRef {
@@ -10,6 +11,8 @@ export interface ChunkRef {
   sizeBytes?: number
   /** Connected peers that have said that they have the chunk. Others are asked only if these fail. */
   holders?: readonly string[]
+  /** Gets the chunk if a peer outside of the cluster sends it. With it, other fetchers may help. */
+  offer?: Offer | undefined
 }
 
 /** One request for the chunk to one peer. */
@@ -23,6 +26,11 @@ export interface Attempt {
   hedge: boolean
   /** Whether the network writes the answer directly to the job's buffer. */
   direct: boolean
+  /**
+   * Whether the peer is a helper that a provider has named. The request then counts in no window, and
+   * `sample.deliveredBefore` counts the bytes from all peers.
+   */
+  isReferred: boolean
 }
 
 /** The answer of a peer. `pieces` is undefined if the bytes are already in the job's buffer. */
@@ -43,6 +51,7 @@ export interface JobInit {
   countedBytes: number
   /** The caller's buffer for the bytes. Without one, the job makes its own. */
   into: Uint8Array | undefined
+  offer: Offer | undefined
   startedMs: number
   settle(bytes: Uint8Array | undefined, reason: unknown): void
 }
@@ -55,11 +64,18 @@ export class Job {
   readonly holders: readonly SessionPeer[]
   readonly countedBytes: number
   readonly into: Uint8Array | undefined
+  readonly offer: Offer | undefined
   readonly startedMs: number
   readonly settle: JobInit['settle']
   readonly attempts = new Map<SessionPeer, Attempt>()
   /** Peers that answered that they can't provide the chunk. */
   readonly missingAt = new Set<SessionPeer>()
+  /** Like `missingAt`, but never cleared for another round of requests. */
+  readonly refusedBy = new Set<SessionPeer>()
+  /** How often a provider has referred to a helper for this chunk. */
+  referrals = 0
+  /** When a temporary peer first said that its file has changed. */
+  changedAtMs: number | undefined
   /** Answers that arrived while another one was being verified. */
   readonly spares: Received[] = []
   /** State of the search for providers of this single chunk. */
@@ -77,6 +93,7 @@ export class Job {
     this.holders = init.holders
     this.countedBytes = init.countedBytes
     this.into = init.into
+    this.offer = init.offer
     this.startedMs = init.startedMs
     this.settle = init.settle
   }

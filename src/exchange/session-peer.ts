@@ -46,6 +46,10 @@ export class SessionPeer {
    * True when a request to the peer is overdue. It gets one request at a time until it delivers.
    */
   suspect = false
+  /** True for another fetcher, which has only a part of the content. It is asked only if no complete provider is left. */
+  isPartial = false
+  /** True once the peer has sent a verified block, or has referred to a helper. */
+  hasServed = false
   #full = false
   #failures = 0
   #pausedUntilMs = 0

@@ -30,6 +30,8 @@ export interface SessionProvidersComponents {
 // More peers at the same time don't make a fetch faster. The others wait until one is dropped.
 const PEERS_MAX = 12
 const LOOKUPS_MAX = 4
+/** A provider can invent any number of helpers. None is added to this many peers. */
+const PEERS_WITH_HELPERS_MAX = 256
 
 export class SessionProviders {
   readonly #components: SessionProvidersComponents
@@ -61,9 +63,10 @@ export class SessionProviders {
     return this.#searching
   }
 
+  /** The number of providers that may be asked for any chunk. */
   get usable(): number {
     let count = 0
-    for (const peer of this.#peers.values()) if (!peer.dropped) count++
+    for (const peer of this.#peers.values()) if (!peer.dropped && !peer.isPartial) count++
     return count
   }
 
@@ -103,6 +106,18 @@ export class SessionProviders {
       this.#peers.set(peerId, peer)
       return peer
     })
+  }
+
+  /** Returns the peer that a provider has referred to, or undefined if it can't be used. */
+  helper({ peerId, addrs }: PeerAddress): SessionPeer | undefined {
+    if (!this.#components.reputation.trusted(peerId)) return undefined
+    const known = this.#peers.get(peerId)
+    if (known !== undefined || this.#peers.size >= PEERS_WITH_HELPERS_MAX) return known
+    const peer = new SessionPeer(peerId, addrs)
+    peer.isPartial = true
+    this.#peers.set(peerId, peer)
+    this.known.add(peerId)
+    return peer
   }
 
   drop(peer: SessionPeer): void {

@@ -1,4 +1,14 @@
-/** Fetches chunks from several providers at once, and verifies each chunk. */
+/**
+ * Fetches chunks from several providers at once, and verifies each chunk.
+ *
+ * Each missing chunk is a job. Jobs wait in the order of their calls, and go to the provider that is expected to deliver
+ * first, within a window that follows its measured speed. A provider may refer a job to a helper, which is another fetcher.
+ * One timer notices what doesn't happen: it hedges overdue requests, reviews the helpers, searches again, and ends jobs that
+ * time out.
+ *
+ * Invariants: a job is queued, has running attempts, or is being verified. At most one attempt writes to its buffer, and none
+ * after the job has settled. Only verified bytes are returned or offered.
+ */
 import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
 import type { Uint8ArrayList } from 'uint8arraylist'
@@ -7,8 +17,10 @@ import { compareDigests, digestOf, formatCid, type HashPool } from '../content/i
 import { PeerViolationError } from '../network/index.js'
 import { idFieldsOf, type Log, type RequestIds, silentLog } from '../observability/index.js'
 import type { ChunkClient } from './client.js'
+import type { PeerAddress } from './codec.js'
 import type { Offence, Reputation } from './reputation.js'
 import { copyInto } from './server.js'
+import { SessionHelpers } from './session-helpers.js'
 import { type Attempt, type ChunkRef, Job, type Received } from './session-job.js'
 import { type SessionPeer, SIZE_GUESS_BYTES, SIZE_MAX_BYTES } from './session-peer.js'
 import { type FindProviders, SessionProviders } from './session-providers.js'
@@ -17,7 +29,25 @@ export interface FetchSessionComponents {
   client: Pick<ChunkClient, 'retrieve' | 'retrieveInto' | 'receivedBytes'>
   hashes: Pick<HashPool, 'digest'>
   reputation: Reputation
+  /** Without it, nothing is offered, and no provider may refer to a helper. */
+  strangers?: Strangers
   log?: Log
+}
+
+/** The peers outside of the cluster, which are the only ones with which a fetch is shared. */
+export interface Strangers {
+  isStranger(peerId: string): boolean
+  isConnected(peerId: string): boolean
+  /** Remembers multiaddrs, so that the peer can be dialled by its id. */
+  learn(peerId: string, addrs: readonly string[]): Promise<void>
+}
+
+/** How a fetch outlasts the loss of a provider that has already served it, for example because a cable is out. */
+export interface OutagePolicy {
+  /** Replaces `stallTimeoutMs` while such a provider may still have the chunk. */
+  timeoutMs: number
+  /** Called once for each outage that has lasted a few seconds. */
+  onOutage(): void
 }
 
 /** Why the cluster expects that a content can't be read. */
@@ -40,6 +70,8 @@ export interface FetchSessionInit extends RequestIds {
   whyNoPeers?: () => string | undefined
   /** A fetch fails if no peer sends a byte for this long. @default 30_000 */
   stallTimeoutMs?: number
+  /** @default an outage is a stall like any other */
+  outage?: OutagePolicy | undefined
   /** Deadline of one request to one peer. @default 120_000 */
   requestTimeoutMs?: number
   /**
@@ -58,6 +90,11 @@ const WHY_EVERY_MS = 500
 const AWAY_WAIT_MS = 1_000
 /** The same while a request to it is running. */
 const AWAY_REQUEST_WAIT_MS = 3_000
+const OUTAGE_NOTICE_MS = 5_000
+/** If the publisher's file has changed, other peers get this long to send the chunk. */
+const CHANGED_WAIT_MS = 2_000
+/** For smaller chunks, a referral would cost about as much as it saves. */
+const SHARED_BYTES_MIN = 32 * 1024
 const HEDGE_FACTOR = 3
 // The expected duration for a peer that has not been measured yet.
 const UNKNOWN_EXPECTED_MS = 200
@@ -79,6 +116,7 @@ const SLOWER_FACTOR = 2
  * itself fails with
  * - NOT_FOUND if no provider that has the chunk was found in time;
  * - UNAVAILABLE if providers are known but sent nothing;
+ * - DATA_LOSS with the reason SOURCE_CHANGED if the file of a temporary publisher has changed;
  * - the error of `whyUnreadable`;
  * - `signal.reason` when aborted.
  *
@@ -89,6 +127,7 @@ export class FetchSession {
   readonly #init: Required<Omit<FetchSessionInit, keyof RequestIds>> & RequestIds
   readonly #log: Log
   readonly #providers: SessionProviders
+  readonly #helpers: SessionHelpers
   readonly #closing = new AbortController()
   /** Chunks that are still missing, in the order requested. */
   readonly #jobs = new Set<Job>()
@@ -106,6 +145,7 @@ export class FetchSession {
   #searchBackoffMs = SEARCH_BACKOFF_MS
   #unreadable: Unreadable | undefined
   #askedWhyMs = 0
+  #isInOutage = false
 
   constructor(components: FetchSessionComponents, init: FetchSessionInit) {
     this.#components = components
@@ -113,6 +153,7 @@ export class FetchSession {
       stallTimeoutMs: STALL_TIMEOUT_MS,
       requestTimeoutMs: 120_000,
       hedgeMsMin: 150,
+      outage: undefined,
       whyUnreadable: async () => undefined,
       whyNoPeers: () => undefined,
       ...init,
@@ -121,6 +162,7 @@ export class FetchSession {
       component: 'exchange',
       ...idFieldsOf(init),
     })
+    this.#helpers = new SessionHelpers((peerId) => components.strangers!.isConnected(peerId))
     this.#providers = new SessionProviders(
       {
         reputation: components.reputation,
@@ -158,6 +200,7 @@ export class FetchSession {
         holders: this.#providers.named(ref.holders ?? []),
         countedBytes: ref.sizeBytes ?? Math.min(this.#guessedBytes, sizeMaxBytes),
         into,
+        offer: ref.offer,
         startedMs: performance.now(),
         settle: (bytes, reason) => {
           signal?.removeEventListener('abort', onAbort)
@@ -219,7 +262,7 @@ export class FetchSession {
         continue
       }
       this.#queue.splice(at, 1)
-      this.#attempt(job, peer, false, now)
+      this.#attempt(job, peer, 'first', now)
     }
     this.#pumping = false
   }
@@ -230,10 +273,8 @@ export class FetchSession {
     let bestMs = Number.POSITIVE_INFINITY
     let free: SessionPeer | undefined
     let freeMs = Number.POSITIVE_INFINITY
-    const holders = job.holdersLeft()
-    for (const peer of holders.length > 0 ? holders : this.#providers.all()) {
-      if (peer.dropped || peer.isPaused(nowMs)) continue
-      if (job.missingAt.has(peer) || job.attempts.has(peer)) continue
+    for (const peer of this.#candidates(job, nowMs)) {
+      if (job.attempts.has(peer)) continue
       const expected = peer.expectedMs(job.countedBytes)
       if (expected < bestMs || (expected === bestMs && peer.inFlight < best!.inFlight)) {
         best = peer
@@ -248,6 +289,16 @@ export class FetchSession {
     return free !== undefined && (free === best || freeMs <= SLOWER_FACTOR * bestMs)
       ? free
       : undefined
+  }
+
+  /** Returns the peers that may be asked for a chunk now: its known holders, or else complete providers, or else other fetchers. */
+  #candidates(job: Job, nowMs: number): SessionPeer[] {
+    const holders = job.holdersLeft()
+    const ready = (holders.length > 0 ? holders : [...this.#providers.all()]).filter(
+      (peer) => !peer.dropped && !peer.isPaused(nowMs) && !job.missingAt.has(peer),
+    )
+    const complete = ready.filter(({ isPartial }) => !isPartial)
+    return complete.length > 0 ? complete : ready
   }
 
   /** If none of the root's providers has the chunk, searches for providers of the chunk itself. */
@@ -271,44 +322,105 @@ export class FetchSession {
     return false
   }
 
-  #attempt(job: Job, peer: SessionPeer, hedge: boolean, nowMs: number): void {
-    const { client } = this.#components
+  #attempt(job: Job, peer: SessionPeer, kind: 'first' | 'hedge' | 'referred', nowMs: number): void {
+    const [hedge, isReferred] = [kind === 'hedge', kind === 'referred']
     const controller = new AbortController()
     const expectedMs = peer.expectedMs(job.countedBytes) || UNKNOWN_EXPECTED_MS
-    const sample = peer.began(job.countedBytes, nowMs)
+    const sample = isReferred
+      ? { sentMs: nowMs, deliveredBefore: this.#helpers.receivedBytes }
+      : peer.began(job.countedBytes, nowMs)
     const direct = job.into !== undefined && !job.hasDirect
-    const attempt: Attempt = { peer, controller, sample, expectedMs, hedge, direct }
+    const attempt: Attempt = { peer, controller, sample, expectedMs, hedge, direct, isReferred }
     job.attempts.set(peer, attempt)
     if (hedge) this.#hedges++
     const ended = () => {
       job.attempts.delete(peer)
-      peer.ended(job.countedBytes)
+      if (!isReferred) peer.ended(job.countedBytes)
       if (hedge) this.#hedges--
     }
-    const { requestTimeoutMs: timeoutMs, requestId, traceId } = this.#init
-    const options = { signal: controller.signal, timeoutMs, requestId, traceId }
-    const expectedBytes = job.countedBytes
-    const answer: Promise<Uint8ArrayList | number> = direct
-      ? client.retrieveInto(peer.peerId, job.cid, job.into!.subarray(0, job.sizeMaxBytes), options)
-      : client.retrieve(peer.peerId, job.cid, job.sizeMaxBytes, { ...options, expectedBytes })
-    answer.then(
+    this.#request(job, attempt).then(
       (got) => {
         ended()
-        const now = performance.now()
-        const pieces = typeof got === 'number' ? undefined : got
-        const size = typeof got === 'number' ? got : got.byteLength
-        peer.delivered(size, sample, now)
-        this.#components.reputation.delivered(peer.peerId, size, peer.bytesPerSecond)
-        this.#progressMs = now
-        this.#received(job, { peer, pieces, sizeBytes: size })
+        if (typeof got === 'number')
+          this.#delivered(job, attempt, { peer, pieces: undefined, sizeBytes: got })
+        else if ('peerId' in got) this.#referred(job, peer, got)
+        else this.#delivered(job, attempt, { peer, pieces: got, sizeBytes: got.byteLength })
         this.#pump()
       },
       (error) => {
         ended()
-        if (!controller.signal.aborted) this.#attemptFailed(job, peer, error)
+        if (!controller.signal.aborted) {
+          if (isReferred) this.#helpers.noteFailure(peer.peerId, performance.now())
+          this.#attemptFailed(job, peer, error)
+        }
+        this.#requeue(job)
         this.#pump()
       },
     )
+  }
+
+  /** @returns the bytes, or their number if they are in the job's buffer, or the helper that the peer refers to */
+  async #request(job: Job, attempt: Attempt): Promise<Uint8ArrayList | number | PeerAddress> {
+    const { client, strangers } = this.#components
+    const { peer, controller, direct, hedge, isReferred, sample } = attempt
+    const { peerId } = peer
+    const { requestTimeoutMs: timeoutMs, requestId, traceId } = this.#init
+    const options = { signal: controller.signal, timeoutMs, requestId, traceId }
+    if (!direct) {
+      const expectedBytes = job.countedBytes
+      return client.retrieve(peerId, job.cid, job.sizeMaxBytes, { ...options, expectedBytes })
+    }
+    if (isReferred && !strangers!.isConnected(peerId)) await strangers!.learn(peerId, peer.addrs)
+    const mayBeReferred = !hedge && !isReferred && this.#isShared(job, peer)
+    const terms = mayBeReferred ? this.#helpers.termsFor(job, sample.sentMs) : undefined
+    const into = job.into!.subarray(0, job.sizeMaxBytes)
+    return client.retrieveInto(peerId, job.cid, into, { ...options, terms, isReferred })
+  }
+
+  /** Whether the chunk is offered if it comes from this peer. */
+  #isOffered(job: Job, { peerId }: SessionPeer): boolean {
+    return job.offer !== undefined && this.#components.strangers?.isStranger(peerId) === true
+  }
+
+  /** Whether the chunk is also large enough for other fetchers to be referred to. */
+  #isShared(job: Job, peer: SessionPeer): boolean {
+    return job.countedBytes >= SHARED_BYTES_MIN && this.#isOffered(job, peer)
+  }
+
+  #delivered(job: Job, { sample, isReferred }: Attempt, received: Received): void {
+    const { peer, sizeBytes } = received
+    const now = performance.now()
+    if (isReferred) peer.answered()
+    else {
+      peer.delivered(sizeBytes, sample, now)
+      this.#components.reputation.delivered(peer.peerId, sizeBytes, peer.bytesPerSecond)
+      // The smoothed speed begins with that of small manifests, which is far too low.
+      const bytesPerMs = Math.max(peer.bytesPerSecond / 1000, sizeBytes / (now - sample.sentMs))
+      if (this.#isShared(job, peer)) this.#helpers.noteProviderSpeed(bytesPerMs)
+    }
+    this.#helpers.receivedBytes += sizeBytes
+    this.#progressMs = now
+    this.#isInOutage = false
+    this.#received(job, received)
+  }
+
+  /** Asks the helper that a provider has named. If it can't be used, the job waits for a provider again. */
+  #referred(job: Job, provider: SessionPeer, address: PeerAddress): void {
+    provider.answered()
+    provider.hasServed = true
+    provider.suspect = false
+    job.referrals++
+    if (job.settled || job.verifying || job.attempts.size > 0) return
+    const { peerId } = address
+    const now = performance.now()
+    const isUsable =
+      this.#components.strangers!.isStranger(peerId) && !this.#helpers.isAvoided(peerId)
+    const helper = isUsable ? this.#providers.helper(address) : undefined
+    if (helper !== undefined) this.#attempt(job, helper, 'referred', now)
+    else {
+      if (isUsable) this.#helpers.noteFailure(peerId, now)
+      this.#requeue(job)
+    }
   }
 
   /** A provider sent the content's first block when it was asked whether it has the content. */
@@ -364,6 +476,8 @@ export class FetchSession {
       if (job.settled) return
       if (matches) {
         this.#used.add(peer.peerId)
+        peer.hasServed = true
+        if (this.#isOffered(job, peer)) job.offer!.add(digestOf(job.cid), job.into && bytes)
         if (job.sizeBytes === undefined) this.#guessedBytes = bytes.length
         return this.#settle(job, bytes)
       }
@@ -378,6 +492,7 @@ export class FetchSession {
   #attemptFailed(job: Job, peer: SessionPeer, thrown: unknown): void {
     const error = toDpsError(thrown)
     job.lastError = error
+    if (error.reason === 'SOURCE_CHANGED') job.changedAtMs ??= performance.now()
     if (error instanceof PeerViolationError) {
       this.#drop(peer, 'violation', error.message)
     } else {
@@ -389,6 +504,8 @@ export class FetchSession {
           // The peer answered correctly that it can't provide this chunk.
           peer.answered()
           job.missingAt.add(peer)
+          job.refusedBy.add(peer)
+          if (error.code === 'NOT_FOUND' && this.#isOffered(job, peer)) peer.isPartial = true
           break
         case 'PERMISSION_DENIED':
         case 'UNAUTHENTICATED':
@@ -400,7 +517,6 @@ export class FetchSession {
           this.#peerFailed(peer, error.message)
       }
     }
-    this.#requeue(job)
   }
 
   #peerFailed(peer: SessionPeer, why: string): void {
@@ -435,7 +551,8 @@ export class FetchSession {
       // The request was overtaken by another one, and the peer has delivered nothing since it was
       // sent.
       const silent = attempt.peer.deliveredAtMs <= attempt.sample.sentMs
-      if (bytes !== undefined && !attempt.hedge && this.#overdue(attempt, now) && silent) {
+      const isFirst = !attempt.hedge && !attempt.isReferred
+      if (bytes !== undefined && isFirst && this.#overdue(attempt, now) && silent) {
         this.#peerFailed(attempt.peer, 'it did not answer')
       }
       attempt.controller.abort(new DpsError('CANCELLED', 'no longer needed'))
@@ -469,22 +586,66 @@ export class FetchSession {
     const now = performance.now()
     this.#providers.continueSearches()
     for (const job of this.#jobs) if (!job.verifying) this.#hedge(job, now)
+    this.#reviewHelpers(now)
     const silentMs = now - this.#lastProgressMs(now)
     if (silentMs >= WHY_EVERY_MS) this.#failUnreadable(now, silentMs)
     else this.#unreadable = undefined
+    this.#failChanged(now)
     this.#searchAgain(now)
-    const { stallTimeoutMs } = this.#init
-    if (silentMs >= stallTimeoutMs) {
-      for (const job of [...this.#jobs]) {
-        if (now - job.startedMs < stallTimeoutMs) continue
-        this.#fail(
-          job,
-          this.#unreadable?.error ??
-            this.#providers.timeoutError(job, stallTimeoutMs, this.#init.whyNoPeers()),
-        )
-      }
-    }
+    this.#reportOutage(silentMs)
+    this.#failStalled(now, silentMs)
     this.#pump()
+  }
+
+  #reviewHelpers(nowMs: number): void {
+    const running = [...this.#jobs].flatMap((job) =>
+      [...job.attempts.values()].map((attempt) => ({ job, attempt })),
+    )
+    const requests = running.filter(({ attempt }) => attempt.isReferred)
+    const isProviderBusy = running.length > requests.length
+    const state = { requests, isProviderBusy, progressMs: this.#progressMs }
+    for (const { attempt } of this.#helpers.review(state, nowMs))
+      attempt.controller.abort(new DpsError('CANCELLED', 'the helper is too slow'))
+  }
+
+  /** Whether a provider that has served this fetch before may still have the chunk, and is worth waiting for. */
+  #awaitsReturn(job: Job): boolean {
+    if (this.#init.outage === undefined) return false
+    const { reputation } = this.#components
+    return [...this.#providers.all()].some(
+      (peer) =>
+        peer.hasServed &&
+        !peer.isPartial &&
+        !job.refusedBy.has(peer) &&
+        reputation.trusted(peer.peerId),
+    )
+  }
+
+  /** An outage begins when the peers fall silent, and ends only with a chunk. */
+  #reportOutage(silentMs: number): void {
+    if (this.#isInOutage || silentMs < OUTAGE_NOTICE_MS) return
+    this.#isInOutage = [...this.#jobs].some((job) => this.#awaitsReturn(job))
+    if (this.#isInOutage) this.#init.outage!.onOutage()
+  }
+
+  #failStalled(nowMs: number, silentMs: number): void {
+    const { stallTimeoutMs, outage } = this.#init
+    if (silentMs < stallTimeoutMs) return
+    for (const job of [...this.#jobs]) {
+      const timeoutMs = this.#awaitsReturn(job) ? outage!.timeoutMs : stallTimeoutMs
+      if (Math.min(silentMs, nowMs - job.startedMs) < timeoutMs) continue
+      const error = this.#providers.timeoutError(job, timeoutMs, this.#init.whyNoPeers())
+      this.#fail(job, this.#unreadable?.error ?? error)
+    }
+  }
+
+  #failChanged(nowMs: number): void {
+    for (const job of this.#queue.filter(({ changedAtMs }) => changedAtMs !== undefined)) {
+      if (nowMs - job.changedAtMs! < CHANGED_WAIT_MS || this.#hasCandidate(job)) continue
+      const what = 'the publisher has changed or removed the file since it was published'
+      const hint = 'ask them to publish it again, and use the new ticket'
+      this.#fail(job, new DpsError('DATA_LOSS', what, { reason: 'SOURCE_CHANGED', hint }))
+    }
   }
 
   /** Fails the jobs that only absent holders could serve. Other peers are searched first, because they may have a cache. */
@@ -500,6 +661,7 @@ export class FetchSession {
     for (const job of [...this.#jobs]) {
       this.#lookUpIfMissing(job)
       if (job.verifying || job.lookup !== 'done' || this.#hasCandidate(job)) continue
+      if (this.#awaitsReturn(job)) continue
       const waitMs = job.attempts.size > 0 ? AWAY_REQUEST_WAIT_MS : AWAY_WAIT_MS
       if (silentMs >= waitMs) this.#fail(job, this.#unreadable.error)
     }
@@ -519,7 +681,7 @@ export class FetchSession {
   #hedge(job: Job, nowMs: number): void {
     if (job.attempts.size === 0 || this.#hedges >= HEDGES_MAX) return
     for (const attempt of job.attempts.values()) {
-      if (!this.#overdue(attempt, nowMs)) return
+      if (attempt.isReferred || !this.#overdue(attempt, nowMs)) return
     }
     for (const { peer, sample } of job.attempts.values()) {
       if (peer.deliveredAtMs <= sample.sentMs) peer.suspect = true
@@ -530,7 +692,7 @@ export class FetchSession {
       { peer: other.peerId, cid: formatCid(job.cid) },
       'a request is slow, asking another provider too',
     )
-    this.#attempt(job, other, true, nowMs)
+    this.#attempt(job, other, 'hedge', nowMs)
   }
 
   #searchAgain(nowMs: number): void {

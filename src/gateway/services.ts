@@ -404,6 +404,7 @@ export interface NodeControl {
   swarmAddrs(call?: CallOptions): Promise<PeerAddrs[]>
   /** Connects to a multiaddr. Returns the id of the connected peer. */
   swarmConnect(addr: string, call?: CallOptions): Promise<string>
+  swarmIntroduce(peerId: string, addrs: readonly string[], call?: CallOptions): Promise<void>
   swarmDisconnect(peer: string, call?: CallOptions): Promise<string>
   /** Ends after `limit` providers; 0: no limit. */
   findProviders(cid: CID, options?: CallOptions & { limit?: number }): AsyncIterable<PeerAddrs>

@@ -345,6 +345,10 @@ export class Control implements NodeControl {
     return this.#host().connect(addr, call)
   }
 
+  swarmIntroduce(peerId: string, addrs: readonly string[], call: CallOptions = {}): Promise<void> {
+    return this.#host().introduce(peerId, addrs, call)
+  }
+
   async swarmDisconnect(peer: string, call: CallOptions = {}): Promise<string> {
     const host = this.#host()
     const peerId = await host.resolvePeer(peer)

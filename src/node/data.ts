@@ -5,7 +5,7 @@
 
 import { type AbortOptions, type Part, systemTime } from '../base/index.js'
 import { DIGEST_BYTES } from '../content/index.js'
-import { ChunkClient, ChunkServer, PeerLeases, Reputation } from '../exchange/index.js'
+import { ChunkClient, ChunkServer, Offers, PeerLeases, Referrals, Reputation } from '../exchange/index.js'
 import { CachedContents } from '../healing/index.js'
 import { Discovery, type Host, IpfsDht } from '../network/index.js'
 import { offlineNetwork, type SessionWrapper, SwarmNetwork } from '../read/index.js'
@@ -94,7 +94,8 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     ...paths.parts,
   ]
   if (host !== undefined) {
-    parts.push(chunkServerOf(environment, { ...init, host, files, peerLeases }))
+    const { offers } = swarm!
+    parts.push(chunkServerOf(environment, { ...init, host, files, peerLeases, offers }))
   }
   const ipfs = ipfsOf(environment, init)
   parts.push(...ipfs.parts)
@@ -163,6 +164,7 @@ function swarmOf(
   )
   const client = new ChunkClient({ streams: host, log, metrics, userDelays })
   const reputation = new Reputation()
+  const offers = new Offers()
   const isClusterOnly = settings.node.mode === 'cluster_only'
   const network = new SwarmNetwork(
     {
@@ -178,20 +180,21 @@ function swarmOf(
       isPrivate: async (cid) => isClusterOnly || isPrivateHere(metadataParts, cid),
       isMember: (peer) => metadataParts.members.isMember(peer),
       share: (cids) => references.share(cids),
+      offers,
       wrapSession,
       log,
     },
     { strategy },
   )
-  return { discovery, network, reputation, parts: [client, discovery] as Part[] }
+  return { discovery, network, reputation, offers, parts: [client, discovery] as Part[] }
 }
 
 /** Sends chunks to other nodes, and stores chunks for members. */
 function chunkServerOf(
   { settings, log, metrics, userDelays }: Environment,
-  init: Online & { files: FilesService; peerLeases: PeerLeases },
+  init: Online & { files: FilesService; peerLeases: PeerLeases; offers: Offers },
 ): ChunkServer {
-  const { storage, host, metadataParts, files, peerLeases: leases } = init
+  const { storage, host, metadataParts, files, offers, peerLeases: leases } = init
   const { store, references, hashes } = storage
   const { members } = metadataParts
   const allowed = new Set(settings.exchange.allow)
@@ -209,6 +212,8 @@ function chunkServerOf(
           : references.arePublic(digests, { ...options, waitMs: PUBLIC_WAIT_MS })
       },
       fetchFrom: (from, cid, options) => files.keepFrom(from.peerId, cid, options),
+      offers,
+      referrals: new Referrals((peer, asker) => host.addrsFor(peer, asker)),
       onServed: (bytes) => metadataParts.contribution.add('servedBytes', bytes),
       onStored: (bytes) => metadataParts.contribution.add('storedBytes', bytes),
       userDelays,

@@ -25,6 +25,7 @@ import {
   type SlabPool,
   walkFolder,
 } from '../content/index.js'
+import type { Offer } from '../exchange/index.js'
 import { type EntryKind, inTurn, SLAB_BYTES } from '../ingest/index.js'
 import type { ChunkStore, Lease } from '../store/index.js'
 import type { ContentSession } from './network.js'
@@ -74,6 +75,8 @@ export class FetchRun {
   maxEntries: number | undefined
   /** True if the content need not be stored here. */
   isOptional = false
+  /** The offer of the session, which serves chunks from the slabs until they are stored. */
+  offer: Offer | undefined
   fetchedBytes = 0
   chunks = 0
   readonly #components: FetchRunComponents
@@ -288,7 +291,9 @@ export class FetchRun {
     try {
       for await (const refs of runs(fileChunks(cid, this.#load, { signal }), SLAB_BYTES)) {
         const slab = await slabs.acquire({ signal })
-        const work = this.#run(refs, slab.buffer, signal)
+        const work = this.#run(refs, slab.buffer, signal).finally(() =>
+          this.offer?.release(refs.map(({ digest }) => digest)),
+        )
         work.catch((error) => controller.abort(error))
         inOrder = inTurn(inOrder, work)
           .then((bytes) => whole?.update(slab.buffer.subarray(0, bytes)))

@@ -12,9 +12,10 @@ import {
 } from '../content/index.js'
 import { requestIdsOf } from '../observability/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
-import { CacheWrites, NOT_CACHED, notingFetches, unlessFull } from './cache-writes.js'
+import { CacheWrites, NOT_CACHED, notingFetches, offering, unlessFull } from './cache-writes.js'
 import { FetchRun, type FetchRunComponents, getIfIntact } from './fetch-run.js'
 import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
+import { outageNotice } from './outage-notice.js'
 import { longerPinNotice } from './pin-notice.js'
 import type { FetchEvent, FetchOptions } from './types.js'
 
@@ -77,13 +78,18 @@ export class Fetcher {
         note()
         const init = { ttlMs: LEASE_TTL_MS, purpose: 'get', subject, isOptional }
         const lease = await references.openLease(init)
-        const opened = network.openSession(options.root ?? cid, {
+        const { root = cid, outageTimeoutMs } = options
+        const mayShare = options.caller === undefined && !options.membersOnly
+        const offer = mayShare ? await network.openOffer?.(root) : undefined
+        const onOutage = () => void push(outageNotice(outageTimeoutMs!))
+        const opened = network.openSession(root, {
+          ...(outageTimeoutMs && { outage: { timeoutMs: outageTimeoutMs, onOutage } }),
           timeoutMs: options.timeoutMs || FETCH_TIMEOUT_MS,
           ...(options.from !== undefined && { from: options.from }),
           ...(options.membersOnly !== undefined && { membersOnly: options.membersOnly }),
           ...requestIdsOf(options),
         })
-        const session = notingFetches(opened, note)
+        const session = offering(notingFetches(opened, note), offer)
         try {
           const run = new FetchRun(
             (cid, abort) => this.loadBlock(cid, session, lease, { ...abort, cache }),
@@ -93,6 +99,7 @@ export class Fetcher {
             push,
           )
           run.isOptional = isOptional
+          run.offer = offer
           run.maxEntries = options.maxEntries
           const { kind, sizeBytes } = await run.root(cid, signal)
           await store.barrier({ signal })

@@ -24,7 +24,9 @@ export {
   type SessionWrapper,
 } from './network.js'
 export { OpenExtents } from './open-extents.js'
+export { outageNotice } from './outage-notice.js'
 export { longerPinNotice } from './pin-notice.js'
+export { providersOf, strangersOf } from './providers.js'
 export { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './sliced-extent.js'
 export { SwarmNetwork } from './swarm.js'
 export * from './types.js'

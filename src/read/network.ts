@@ -5,7 +5,7 @@
 
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
-import type { StoreOptions, Unreadable, Unsynced } from '../exchange/index.js'
+import type { Offer, OutagePolicy, StoreOptions, Unreadable, Unsynced } from '../exchange/index.js'
 import type { CopyResult } from '../ingest/index.js'
 import type { RequestIds } from '../observability/index.js'
 import type { NewChunk } from '../store/index.js'
@@ -18,6 +18,8 @@ export interface BlockRef {
   offset?: number | undefined
   /** Connected peers that have it. */
   holders?: readonly string[]
+  /** Gets the block if a peer outside of the cluster sends it. */
+  offer?: Offer | undefined
 }
 
 /** The peers that may have the chunks of one root, for one fetch. */
@@ -44,6 +46,8 @@ export interface SessionOptions extends RequestIds {
   membersOnly?: boolean
   /** Uses only the other sources: vaults, and slices. @default false */
   skipsPeers?: boolean
+  /** @default an outage is a stall like any other */
+  outage?: OutagePolicy | undefined
 }
 
 /** Adds another source of blocks to a session. @param open opens the session with the peers */
@@ -55,6 +59,8 @@ export const ONLY_PEERS: SessionWrapper = (_, open) => open()
 export interface FilesNetwork {
   /** Opens a session for the blocks below `root`. The caller must close it. */
   openSession(root: CID, options: SessionOptions): ContentSession
+  /** Begins to share the blocks of a fetch, unless `root` is private. The caller must close the offer. */
+  openOffer?(root: CID): Promise<Offer | undefined>
   /** Announces now. Returns false when it took longer than `waitMs` or no peer was connected. */
   announce(roots: readonly CID[], waitMs: number, signal?: AbortSignal): Promise<boolean>
   /** Adds the CIDs to a persistent queue, which is announced in the background. */

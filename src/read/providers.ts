@@ -3,15 +3,14 @@
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, childController, DpsError, delay } from '../base/index.js'
 import { compareDigests, digestOf, kindOf, sha256 } from '../content/index.js'
-import type { ChunkClient, FoundProvider, Reputation } from '../exchange/index.js'
+import type { ChunkClient, FoundProvider, Reputation, Strangers } from '../exchange/index.js'
 import type { Discovery, Host } from '../network/index.js'
 import { type RequestIds, requestIdsOf } from '../observability/index.js'
 
-/**
- * Largest number of connected peers that are asked. A question is cheap; a DHT lookup takes
- * several round trips.
- */
-const ASKED_MAX = 8
+/** The number of connected peers that are asked at once. A question is cheap; a DHT lookup takes several round trips. */
+const ASKED_FIRST = 8
+/** Together with the DHT, more peers are asked, including those that connect meanwhile. Temporary peers may be in no DHT. */
+const ASKED_MAX = 64
 const ASK_TIMEOUT_MS = 2_000
 /** The nearest of them are asked for the manifest itself, which saves a round trip. */
 const GIVING_MAX = 3
@@ -21,7 +20,7 @@ const GIVEN_BYTES_MAX = 16 * 1024
 const LOOK_AFTER_MS = 50
 
 export interface ProvidersComponents {
-  host: Pick<Host, 'peers'>
+  host: Pick<Host, 'peers' | 'onConnect'>
   discovery: Pick<Discovery, 'findProviders'>
   client: Pick<ChunkClient, 'has' | 'retrieve'>
   /** Peers that have lied before are not asked. */
@@ -72,7 +71,7 @@ export async function* providersOf(
     for await (const provider of discovery.findProviders(cid, { signal })) add(provider)
   }
   // Nearest peers first, because the first answer is used.
-  const near = host
+  const nearestFirst = () => host
     .peers()
     .filter(({ peerId }) => reputation.trusted(peerId))
     .sort((a, b) => (a.latencyMs ?? 1e9) - (b.latencyMs ?? 1e9))
@@ -82,22 +81,30 @@ export async function* providersOf(
     running--
     wake?.()
   }
-  let looking = false
+  const asked = new Set<string>()
+  const askUpTo = (count: number) => {
+    for (const peer of nearestFirst()) {
+      if (asked.size >= count || asked.has(peer.peerId)) continue
+      const gives = asked.size < GIVING_MAX && kindOf(cid) === 'manifest'
+      asked.add(peer.peerId)
+      running++
+      // A peer that doesn't support the protocol, or fails, counts as not having the content.
+      ;(gives ? askToGive(peer) : ask(peer)).then(settle, settle)
+    }
+  }
+  let stopListening: (() => void) | undefined
   const startLooking = () => {
-    if (looking || signal.aborted) return
-    looking = true
+    if (stopListening !== undefined || signal.aborted) return
+    stopListening = host.onConnect(() => askUpTo(ASKED_MAX))
+    signal.addEventListener('abort', stopListening)
+    askUpTo(ASKED_MAX)
     running++
     look().then(settle, (error) => {
       failure = { error }
       settle()
     })
   }
-  for (const [i, peer] of near.slice(0, ASKED_MAX).entries()) {
-    running++
-    const gives = i < GIVING_MAX && kindOf(cid) === 'manifest'
-    // A peer that doesn't support the protocol, or fails, counts as not having the content.
-    ;(gives ? askToGive(peer) : ask(peer)).then(settle, settle)
-  }
+  askUpTo(ASKED_FIRST)
   delay(LOOK_AFTER_MS, { signal }).then(
     () => {
       // A consumer that has enough providers doesn't ask for more, so the DHT isn't needed.
@@ -120,5 +127,17 @@ export async function* providersOf(
   } finally {
     controller.abort(new DOMException('enough providers', 'AbortError'))
     controller.dispose()
+  }
+}
+
+/** Returns the peers of a host with which a fetch may be shared. @param isMember true for the members of its cluster */
+export function strangersOf(
+  host: Pick<Host, 'peerId' | 'isConnected' | 'learn'>,
+  isMember: (peerId: string) => boolean = () => false,
+): Strangers {
+  return {
+    isStranger: (peerId) => peerId !== host.peerId && !isMember(peerId),
+    isConnected: (peerId) => host.isConnected(peerId),
+    learn: (peerId, addrs) => host.learn(peerId, addrs),
   }
 }

@@ -7,6 +7,8 @@ import {
   type ChunkClient,
   FetchSession,
   type FoundProvider,
+  type Offer,
+  type Offers,
   type PeerRecord,
   type Reputation,
   type StoreOptions,
@@ -27,7 +29,7 @@ import {
   type SessionWrapper,
 } from './network.js'
 import { OpenExtents } from './open-extents.js'
-import { providersOf } from './providers.js'
+import { providersOf, strangersOf } from './providers.js'
 
 /** A copy may be terabytes, so a peer gets a day to fetch it. */
 const SEED_TIMEOUT_MS = 24 * 3600 * 1000
@@ -44,7 +46,7 @@ const REQUEST_BYTES = 1024 * 1024
 const ANNOUNCE_BATCH = 1024
 
 export interface SwarmNetworkComponents {
-  host: Pick<Host, 'peerId' | 'addrs' | 'peers' | 'isConnected' | 'onConnect'> &
+  host: Pick<Host, 'peerId' | 'addrs' | 'peers' | 'isConnected' | 'onConnect' | 'learn'> &
     Partial<Pick<Host, 'describeSearch'>>
   discovery: Pick<Discovery, 'provide' | 'provideLater' | 'forget' | 'findProviders'>
   client: ChunkClient
@@ -64,6 +66,8 @@ export interface SwarmNetworkComponents {
   share(cids: readonly CID[]): Promise<void>
   /** Whether a peer is a member of the cluster. */
   isMember?: (peerId: string) => boolean
+  /** The blocks of unfinished fetches that the chunk server shares. @default none are shared */
+  offers?: Offers
   wrapSession?: SessionWrapper
   log: Log
 }
@@ -115,7 +119,8 @@ export class SwarmNetwork implements FilesNetwork {
    */
   openSession(root: CID, options: SessionOptions): ContentSession {
     const { from, timeoutMs, requestId = '', membersOnly = false } = options
-    if (from !== undefined || options.skipsPeers) return this.#newSession(root, options)
+    if (from !== undefined || options.skipsPeers || options.outage)
+      return this.#newSession(root, options)
     const key = `${requestId} ${timeoutMs} ${membersOnly} ${formatCid(root)}`
     const shared = this.#shared.get(key) ?? { session: this.#newSession(root, options), users: 0 }
     this.#shared.set(key, shared)
@@ -139,14 +144,24 @@ export class SwarmNetwork implements FilesNetwork {
     }
   }
 
+  async openOffer(root: CID): Promise<Offer | undefined> {
+    return (await this.#mayShare(root)) ? this.#components.offers?.open() : undefined
+  }
+
+  async #mayShare(root: CID): Promise<boolean> {
+    const { isPrivate = async () => false } = this.#components
+    return this.#strategy !== 'none' && (await isPrivate(root)) === false
+  }
+
   #newSession(root: CID, options: SessionOptions): ContentSession {
     const { wrapSession = ONLY_PEERS } = this.#components
     return wrapSession(root, () => this.#peerSession(root, options))
   }
 
   #peerSession(root: CID, options: SessionOptions): ContentSession {
-    const { from, timeoutMs, membersOnly = false } = options
-    const { client, hashes, reputation, log } = this.#components
+    const { from, timeoutMs, membersOnly = false, outage } = options
+    const { client, hashes, reputation, log, host, isMember } = this.#components
+    const strangers = strangersOf(host, isMember)
     const ids = requestIdsOf(options)
     let isFirst = true
     const findProviders = (cid: CID, options: AbortOptions = {}) => {
@@ -169,10 +184,10 @@ export class SwarmNetwork implements FilesNetwork {
     const session = options.skipsPeers
       ? NO_PEERS
       : new FetchSession(
-          { client, hashes, reputation, log },
-          { root, findProviders, whyUnreadable, whyNoPeers, stallTimeoutMs: timeoutMs, ...ids },
+          { client, hashes, reputation, strangers, log },
+          { root, findProviders, whyUnreadable, whyNoPeers, stallTimeoutMs: timeoutMs, outage, ...ids },
         )
-    const { metadata, store, host } = this.#components
+    const { metadata, store } = this.#components
     if (metadata === undefined) return session
     const isConnected = (peerId: string) => host.isConnected(peerId)
     const known = { metadata, store, network: this, openExtents: this.#openExtents, isConnected }
@@ -213,7 +228,7 @@ export class SwarmNetwork implements FilesNetwork {
     }
     const members = {
       ...this.#components,
-      host: { peers: () => this.#members() },
+      host: { peers: () => this.#members(), onConnect: () => () => {} },
       discovery: { findProviders: noProviders },
     }
     yield* providersOf(cid, members, options)
@@ -250,9 +265,8 @@ export class SwarmNetwork implements FilesNetwork {
   }
 
   async announceCopy(cid: CID): Promise<void> {
-    const { share, isPrivate = async () => false } = this.#components
-    if (this.#strategy === 'none' || (await isPrivate(cid)) !== false) return
-    await share([cid])
+    if (!(await this.#mayShare(cid))) return
+    await this.#components.share([cid])
     this.announceLater([cid])
   }
 

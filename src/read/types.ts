@@ -58,6 +58,8 @@ export interface CallOptions extends AbortOptions, RequestIds, CallerOptions {
 export interface FetchOptions extends CallOptions {
   /** The call fails when no peer answers for this long. @default 30_000 */
   timeoutMs?: number
+  /** Replaces `timeoutMs` when a peer that has already served the fetch falls silent. A notice says so. @default `timeoutMs` */
+  outageTimeoutMs?: number
   /** Largest number of entries of a folder, including all its subfolders. @default 10 million */
   maxEntries?: number
   /**

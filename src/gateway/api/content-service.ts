@@ -262,13 +262,13 @@ async function readSmallFile(
 
 async function* fetch(
   files: ContentFiles,
-  { cid, timeoutMs, progressHz, maxEntries }: FetchRequest,
+  { cid, timeoutMs, progressHz, maxEntries, outageTimeoutMs }: FetchRequest,
   call: ApiCall,
 ): AsyncGenerator<Init<FetchEvent>> {
   const options = { ...timeoutFromWire(timeoutMs), ...call.options }
   const { target, root } = await targetOf(files, cid, options)
   const limits = maxEntries > 0 && { maxEntries }
-  const events = files.fetch(target, { ...options, ...limits, root }, options)
+  const events = files.fetch(target, { ...options, ...limits, root, outageTimeoutMs }, options)
   yield* map(throttleProgress(events, progressHz), eventToWire)
 }
 

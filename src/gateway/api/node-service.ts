@@ -46,6 +46,13 @@ export function nodeService(node: NodeControl): ServiceMethods<typeof NodeServic
         return { peerId: await node.swarmConnect(addr, options) }
       },
     },
+    swarmIntroduce: {
+      verb: 'manage',
+      async run({ peerId, addrs }, { options }) {
+        await node.swarmIntroduce(peerId, addrs, options)
+        return {}
+      },
+    },
     swarmDisconnect: {
       verb: 'manage',
       async run({ peer }, { options }) {
