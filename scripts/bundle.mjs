@@ -34,6 +34,8 @@ const PARTS = {
     sources: [
       ENTRIES.library,
       ...indexesOf('gateway', 'mount', 'node', 'recovery', 'sharing', 'store', 'vault'),
+      'src/cli/content/serve.ts',
+      'src/cli/content/temporary-get.ts',
       'src/cli/local/write-saved.ts',
       'src/cli/vault/restore.ts',
     ],

@@ -7,10 +7,10 @@ import { usageError } from './output/errors.js'
 export class SettingOption extends Option {
   readonly key: string
 
-  constructor(flags: string, key: string, doc?: string) {
+  constructor(flags: string, key: string, doc?: string, { showsDefault = true } = {}) {
     const setting = settingOf(key)
     const fallback = setting.shape.toToml(setting.fallback).replace(/^\[?"(.*?)"\]?$/, '$1')
-    const worthSaying = !['', '[]', 'true', 'false'].includes(fallback)
+    const worthSaying = showsDefault && !['', '[]', 'true', 'false'].includes(fallback)
     const note = worthSaying ? ` (default: ${fallback})` : ''
     super(flags, `${doc ?? setting.doc.replace(/\.$/, '')}${note}`)
     this.key = key

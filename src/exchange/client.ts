@@ -10,7 +10,12 @@ import {
   toDpsError,
 } from '../base/index.js'
 import { type Digest, digestOf } from '../content/index.js'
-import { CallClient, type PeerCallOptions, PeerViolationError, type StreamOpener } from '../network/index.js'
+import {
+  CallClient,
+  type PeerCallOptions,
+  PeerViolationError,
+  type StreamOpener,
+} from '../network/index.js'
 import type { Log, Metrics, UserDelays } from '../observability/index.js'
 import type { NewChunk } from '../store/index.js'
 import {

@@ -32,11 +32,11 @@ import type { Offers } from './offers.js'
 import type { PeerLeases } from './peer-leases.js'
 import { CHUNK_BODY_BYTES_MAX, EXCHANGE_PROTOCOL, METHOD } from './protocol.js'
 import type { Referrals } from './referrals.js'
-import { readSmallBlocks } from './small-blocks.js'
+import { type BlockReader, readSmallBlocks } from './small-blocks.js'
 
 export interface ChunkServerComponents {
   streams: StreamOpener
-  store: Pick<ChunkStore, 'has' | 'get' | 'put' | 'barrier'>
+  store: Pick<ChunkStore, 'has' | 'put' | 'barrier'> & BlockReader
   leases: Pick<PeerLeases, 'leaseOf' | 'release'>
   hashes: Pick<HashPool, 'digest'>
   /** Whether this peer may store chunks here and ask for replication. */
@@ -255,16 +255,16 @@ export class ChunkServer implements Part {
   }
 
   async #retrieveMany({ peer, payload, signal }: Call): Promise<Reply> {
-    const { store, readable, userDelays } = this.#components
+    const { store, userDelays } = this.#components
     const { digests, bodyMaxBytes } = decodeRetrieveManyRequest(payload)
     const limit = Math.min(bodyMaxBytes, CHUNK_BODY_BYTES_MAX)
-    const mayRead = await readable(peer, digests, { signal })
+    const mayRead = await this.#mayRead(peer, digests, { signal })
     const grant = await this.#fair.acquire(peer, limit, { signal })
     try {
       const { body, ...sent } = await readSmallBlocks(store, digests, { mayRead, limit, signal })
       grant.adjust(body.byteLength)
       this.#countBytes('out', body.byteLength)
-      this.#components.onServed?.(body.byteLength)
+      this.#components.onServed?.(body.byteLength, peer)
       const usersWait = userDelays?.isSlowHere ?? false
       return {
         payload: encodeRetrieveManyReply({ ...sent, usersWait }),

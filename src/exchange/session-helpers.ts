@@ -55,7 +55,8 @@ export class SessionHelpers {
 
   /** Returns the terms for the next request of this chunk from a provider. */
   termsFor(job: Job, nowMs: number): ShareTerms {
-    for (const [peerId, untilMs] of this.#avoided) if (untilMs <= nowMs) this.#avoided.delete(peerId)
+    for (const [peerId, untilMs] of this.#avoided)
+      if (untilMs <= nowMs) this.#avoided.delete(peerId)
     const insists = job.referrals >= REFERRALS_MAX || this.#avoided.size > AVOIDED_PEERS_MAX
     return { insists, avoid: insists ? [] : [...this.#avoided.keys()] }
   }

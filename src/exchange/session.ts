@@ -124,7 +124,7 @@ const SLOWER_FACTOR = 2
  */
 export class FetchSession {
   readonly #components: FetchSessionComponents
-  readonly #init: Required<Omit<FetchSessionInit, keyof RequestIds>> & RequestIds
+  readonly #init: Required<Omit<FetchSessionInit, keyof RequestIds | 'outage'>> & FetchSessionInit
   readonly #log: Log
   readonly #providers: SessionProviders
   readonly #helpers: SessionHelpers
@@ -153,7 +153,6 @@ export class FetchSession {
       stallTimeoutMs: STALL_TIMEOUT_MS,
       requestTimeoutMs: 120_000,
       hedgeMsMin: 150,
-      outage: undefined,
       whyUnreadable: async () => undefined,
       whyNoPeers: () => undefined,
       ...init,

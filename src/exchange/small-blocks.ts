@@ -1,11 +1,15 @@
 /** Reads the blocks for the reply to a `retrieve-many` request. */
-import { batches } from '../base/index.js'
+import { type AbortOptions, batches } from '../base/index.js'
 import type { Digest } from '../content/index.js'
-import type { ChunkStore } from '../store/index.js'
 import { SMALL_BLOCK_BYTES_MAX } from './protocol.js'
 
 /** Number of blocks that are read at the same time. It bounds the work that a request for large blocks can cause. */
 const READS_AT_ONCE = 32
+
+/** The part of a chunk store from which blocks are served. */
+export interface BlockReader {
+  get(digest: Digest, options: AbortOptions): Promise<{ bytes: Uint8Array } | undefined>
+}
 
 interface SmallBlocksOptions {
   /** For each digest, whether the peer may read it. The others are reported as missing, and are not looked up. */
@@ -20,7 +24,7 @@ interface SmallBlocksOptions {
  * that is too large, doesn't fit or can't be read has the size 0, and is not reported as missing.
  */
 export async function readSmallBlocks(
-  store: Pick<ChunkStore, 'get'>,
+  store: BlockReader,
   digests: readonly Digest[],
   { mayRead, limit, signal }: SmallBlocksOptions,
 ): Promise<{ body: Uint8Array; sizesBytes: number[]; missing: boolean[] }> {

@@ -18,6 +18,7 @@ import {
   FileTreeBuilder,
   type HashPool,
   MAX_CHUNK_BYTES,
+  type ManifestBlock,
   type SlabPool,
   type StreamHash,
 } from '../content/index.js'
@@ -32,6 +33,8 @@ export interface IngestComponents {
   store: Pick<ChunkStore, 'put'>
   hashes: HashPool
   slabs: SlabPool
+  /** Gets the manifests that are not stored because of `onlyHash`. */
+  onManifest?: ((block: ManifestBlock) => void) | undefined
 }
 
 export interface IngestInit {
@@ -102,6 +105,7 @@ export class Ingest {
     const { hashes, store } = this.#components
     const trees = await Promise.all(files.map((bytes) => smallTree(bytes, hashes, chunking)))
     const all = trees.flatMap(({ blocks }) => blocks)
+    if (onlyHash) this.#passManifests(all)
     const stored = onlyHash ? [] : await store.put(all, { ...options, ...(lease && { lease }) })
     let next = 0
     return trees.map(({ cid, sizeBytes, chunks, blocks, digest }) => {
@@ -256,12 +260,19 @@ export class Ingest {
     return digests.map((digest, i) => ({ digest, kind: 'chunk', bytes: views[i]! }))
   }
 
+  #passManifests(blocks: readonly NewChunk[]): void {
+    for (const block of blocks) if (block.kind === 'manifest') this.#components.onManifest?.(block)
+  }
+
   async #put(
     chunks: readonly NewChunk[],
     result: { newBytes: number },
     { sink, sha256: _, ...options }: IngestOptions,
   ): Promise<void> {
-    if (this.#init.onlyHash) return sink?.add(chunks)
+    if (this.#init.onlyHash) {
+      this.#passManifests(chunks)
+      return sink?.add(chunks)
+    }
     const { lease } = this.#init
     const storing = this.#components.store.put(chunks, { ...options, ...(lease && { lease }) })
     const stored = await inTurn(sink?.add(chunks) ?? Promise.resolve(), storing)

@@ -36,6 +36,7 @@ import {
   matchPeer,
   measurePeers,
   type PeerFacts,
+  referralAddrs,
 } from './host/peers.js'
 import { loadTransports } from './host/quic.js'
 import { type DialAddress, dial, pingOn } from './host/reach.js'
@@ -175,7 +176,8 @@ export class Host implements Part, StreamOpener {
         { err },
         `the DHT database was damaged; it was moved to ${movedTo} and a new one was created`,
       )
-    this.#store = await openHostStore(dhtPath, onDamage, this.#init.providerRecords)
+    if (dhtPath !== undefined)
+      this.#store = await openHostStore(dhtPath, onDamage, this.#init.providerRecords)
     try {
       const addrs = { listen: listenAddrsOf(this.#init), announce }
       this.#node = await createLibp2pNode({
@@ -193,7 +195,7 @@ export class Host implements Part, StreamOpener {
         gater: this.#admission.gater,
         lanAddrsOf: (peerId) => this.#neighbours?.addrsOf(peerId) ?? [],
       })
-      this.#store.setPeers(this.peerId, (peerId) => this.#addresses.isReachable(peerId))
+      this.#store?.setPeers(this.peerId, (peerId) => this.#addresses.isReachable(peerId))
       this.#monitor.start(this.#node)
       this.#listenToNode(this.#node)
       await this.#streams.serve(this.#node)
@@ -356,6 +358,29 @@ export class Host implements Part, StreamOpener {
     return this.#addresses.learn(peerId, addrs, options)
   }
 
+  /**
+   * Connects to a peer whose addresses come from another source. Unlike with {@link connect}, it is not redialled.
+   *
+   * @throws the errors of {@link connect}
+   */
+  async introduce(
+    peerId: string,
+    addrs: readonly string[],
+    options: AbortOptions = {},
+  ): Promise<void> {
+    if (peerId === this.peerId) return
+    if (!this.#mayDial(peerId))
+      throw new DpsError('FAILED_PRECONDITION', 'this node talks only to members of its cluster')
+    await this.learn(peerId, addrs.slice(0, PEER_ADDRS_MAX), options)
+    await this.connect(peerId, options)
+  }
+
+  /** Returns a few multiaddrs at which one connected peer may reach another, without its id. Empty if none is known. */
+  addrsFor(peerId: string, asker: string): string[] {
+    const { local = [], remote = [] } = this.#facts.get(peerId)?.referral ?? {}
+    return this.#facts.get(asker)?.referral?.isLocal === false ? remote : local
+  }
+
   /** Returns the known multiaddrs of the peer, without its id. */
   addrsOf(peerId: string, options: AbortOptions = {}): Promise<string[]> {
     return this.#addresses.of(peerId, options)
@@ -515,6 +540,7 @@ export class Host implements Part, StreamOpener {
     const facts = this.#facts.get(peer)
     if (facts !== undefined && agent !== undefined) facts.agent = agent
     if (facts !== undefined) facts.listenAddrs = listenAddrs
+    if (facts !== undefined) facts.referral = referralAddrs(listenAddrs, connection.remoteAddr)
     await this.#renewAddresses(peer)
     if (!protocols.includes(this.kadProtocol)) return
     const proven = isDialled(connection) ? [withoutPeer(connection.remoteAddr)] : []

@@ -5,7 +5,14 @@
 
 import { type AbortOptions, type Part, systemTime } from '../base/index.js'
 import { DIGEST_BYTES } from '../content/index.js'
-import { ChunkClient, ChunkServer, Offers, PeerLeases, Referrals, Reputation } from '../exchange/index.js'
+import {
+  ChunkClient,
+  ChunkServer,
+  Offers,
+  PeerLeases,
+  Referrals,
+  Reputation,
+} from '../exchange/index.js'
 import { CachedContents } from '../healing/index.js'
 import { Discovery, type Host, IpfsDht } from '../network/index.js'
 import { offlineNetwork, type SessionWrapper, SwarmNetwork } from '../read/index.js'

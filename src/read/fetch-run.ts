@@ -1,20 +1,11 @@
 /** Stores one file or folder with everything in it, and verifies it. */
 import type { CID } from 'multiformats/cid'
-import {
-  batches,
-  childController,
-  copyBytes,
-  DpsError,
-  everyMs,
-  Limit,
-  runs,
-} from '../base/index.js'
+import { batches, childController, copyBytes, DpsError, everyMs, Limit } from '../base/index.js'
 import {
   cidOf,
   type Digest,
   type DirectoryEntry,
   digestOf,
-  type FileChunk,
   fileChunks,
   formatCid,
   type HashPool,
@@ -26,9 +17,10 @@ import {
   walkFolder,
 } from '../content/index.js'
 import type { Offer } from '../exchange/index.js'
-import { type EntryKind, inTurn, SLAB_BYTES } from '../ingest/index.js'
+import type { EntryKind } from '../ingest/index.js'
 import type { ChunkStore, Lease } from '../store/index.js'
 import type { ContentSession } from './network.js'
+import { allSettledOrThrow, type ChunkRun, fetchInRuns, wrongFileHash } from './runs.js'
 import { SmallFileFetcher } from './small-files.js'
 import type { FetchEvent } from './types.js'
 
@@ -227,11 +219,8 @@ export class FetchRun {
       ? await this.#smallFile(cid, init, missing === root.sizeBytes)
       : await this.#longFile(cid, root.chunks, signal)
     const expected = root.sha256 ?? (await this.#components.hashOf?.(cid))
-    if (digest !== undefined && expected !== undefined && !equal(digest, expected)) {
-      throw new DpsError('DATA_LOSS', `${formatCid(cid)}: the file does not match its sha256`, {
-        hint: 'its manifest is wrong: ask its publisher to publish it again',
-      })
-    }
+    if (digest !== undefined && expected !== undefined && !equal(digest, expected))
+      throw wrongFileHash(cid)
   }
 
   async #missingBytes(cid: CID, { signal, load }: FileInit): Promise<number> {
@@ -280,52 +269,31 @@ export class FetchRun {
     return all
   }
 
-  /** Fetches a large file in runs of consecutive chunks, each of which fills one slab. */
-  async #longFile(cid: CID, chunks: number, parent: AbortSignal): Promise<Digest | undefined> {
+  /** @returns the hash of the whole file, unless it has only one chunk */
+  async #longFile(cid: CID, chunks: number, signal: AbortSignal): Promise<Digest | undefined> {
     const { hashes, slabs } = this.#components
-    const controller = childController(parent)
-    const { signal } = controller
     const whole = chunks > 1 ? hashes.stream() : undefined
-    // Not a `SerialQueue`: an error must stop everything after it.
-    let inOrder: Promise<void> = Promise.resolve()
     try {
-      for await (const refs of runs(fileChunks(cid, this.#load, { signal }), SLAB_BYTES)) {
-        const slab = await slabs.acquire({ signal })
-        const work = this.#run(refs, slab.buffer, signal).finally(() =>
-          this.offer?.release(refs.map(({ digest }) => digest)),
-        )
-        work.catch((error) => controller.abort(error))
-        inOrder = inTurn(inOrder, work)
-          .then((bytes) => whole?.update(slab.buffer.subarray(0, bytes)))
-          .finally(() => slab.release())
-        inOrder.catch((error) => controller.abort(error))
-      }
-      await inOrder
+      await fetchInRuns(fileChunks(cid, this.#load, { signal }), slabs, {
+        signal,
+        fill: (run, signal) => this.#run(run, signal),
+        consume: (bytes) => whole?.update(bytes),
+        release: (run) => this.offer?.release(run.map(({ digest }) => digest)),
+      })
       return await whole?.digest()
-    } catch (error) {
-      controller.abort(error)
-      await inOrder.catch(() => {})
-      throw error
     } finally {
       whole?.close()
-      controller.dispose()
     }
   }
 
-  async #run(refs: readonly FileChunk[], buffer: Uint8Array, signal: AbortSignal): Promise<number> {
+  async #run(run: ChunkRun, signal: AbortSignal): Promise<void> {
     const { store } = this.#components
-    let at = 0
-    const places = refs.map(({ digest, sizeBytes, offset }) => {
-      const into = buffer.subarray(at, at + sizeBytes)
-      at += sizeBytes
-      return { digest, into, offset }
-    })
     const here = await store.has(
-      refs.map(({ digest }) => digest),
+      run.map(({ digest }) => digest),
       { lease: this.#lease, signal },
     )
-    const fetched = await settled(
-      places.map(async ({ digest, into, offset }, i) => {
+    const fetched = await allSettledOrThrow(
+      run.map(async ({ digest, into, offset }, i) => {
         const local = here[i] ? await getIfIntact(store, digest, signal) : undefined
         if (local !== undefined) copyBytes(into, local)
         else {
@@ -342,7 +310,6 @@ export class FetchRun {
       await store.put(fresh, { signal, lease: this.#lease })
       for (const { bytes } of fresh) this.fetchedBytes += bytes.length
     }
-    return at
   }
 }
 
@@ -358,15 +325,6 @@ export async function getIfIntact(
     if (error instanceof DpsError && error.code === 'DATA_LOSS') return undefined
     throw error
   }
-}
-
-/** Like `Promise.all`, but rejects only after all have ended: then their buffers are free. */
-async function settled<T>(work: Promise<T>[]): Promise<T[]> {
-  const results = await Promise.allSettled(work)
-  return results.map((result) => {
-    if (result.status === 'rejected') throw result.reason
-    return result.value
-  })
 }
 
 function equal(a: Uint8Array, b: Uint8Array): boolean {

@@ -71,10 +71,11 @@ export async function* providersOf(
     for await (const provider of discovery.findProviders(cid, { signal })) add(provider)
   }
   // Nearest peers first, because the first answer is used.
-  const nearestFirst = () => host
-    .peers()
-    .filter(({ peerId }) => reputation.trusted(peerId))
-    .sort((a, b) => (a.latencyMs ?? 1e9) - (b.latencyMs ?? 1e9))
+  const nearestFirst = () =>
+    host
+      .peers()
+      .filter(({ peerId }) => reputation.trusted(peerId))
+      .sort((a, b) => (a.latencyMs ?? 1e9) - (b.latencyMs ?? 1e9))
   let failure: { error: unknown } | undefined
   let running = 0
   const settle = () => {

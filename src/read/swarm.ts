@@ -185,7 +185,15 @@ export class SwarmNetwork implements FilesNetwork {
       ? NO_PEERS
       : new FetchSession(
           { client, hashes, reputation, strangers, log },
-          { root, findProviders, whyUnreadable, whyNoPeers, stallTimeoutMs: timeoutMs, outage, ...ids },
+          {
+            root,
+            findProviders,
+            whyUnreadable,
+            whyNoPeers,
+            stallTimeoutMs: timeoutMs,
+            outage,
+            ...ids,
+          },
         )
     const { metadata, store } = this.#components
     if (metadata === undefined) return session

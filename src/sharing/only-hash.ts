@@ -1,7 +1,7 @@
 /** Computes the CIDs that publishing would produce, without a store or a node. */
 
 import { DpsError, RunningOperations } from '../base/index.js'
-import { HashPool, SlabPool } from '../content/index.js'
+import { HashPool, type ManifestBlock, SlabPool } from '../content/index.js'
 import {
   type PublishEvent,
   type PublishOptions,
@@ -18,15 +18,21 @@ export class OnlyHash {
   readonly #hashes = new HashPool()
   readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
   readonly #running = new RunningOperations()
-  readonly #publisher = new Publisher({
-    hashes: this.#hashes,
-    slabs: this.#slabs,
-    running: this.#running,
-    network: offlineNetwork(''),
-    store: { put: unused, has: unused, get: unused, barrier: unused },
-    references: { pin: unused, share: unused, openLease: unused, suspendedLeases: unused },
-    known: { find: unused, add: () => {}, flush: async () => {} },
-  })
+  readonly #publisher: Publisher
+
+  /** @param onManifest gets every manifest. It must copy the bytes to keep them */
+  constructor(onManifest?: (block: ManifestBlock) => void) {
+    this.#publisher = new Publisher({
+      onManifest,
+      hashes: this.#hashes,
+      slabs: this.#slabs,
+      running: this.#running,
+      network: offlineNetwork(''),
+      store: { put: unused, has: unused, get: unused, barrier: unused },
+      references: { pin: unused, share: unused, openLease: unused, suspendedLeases: unused },
+      known: { find: unused, add: () => {}, flush: async () => {} },
+    })
+  }
 
   paths(
     sources: readonly PublishSource[],

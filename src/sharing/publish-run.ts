@@ -60,6 +60,8 @@ export interface PublishRunComponents {
   slabs: SlabPool
   /** Without a running node, it announces nothing; the next start does. */
   network: FilesNetwork
+  /** Gets the manifests that are not stored because of `onlyHash`. */
+  onManifest?: ((block: ManifestBlock) => void) | undefined
 }
 
 export interface PublishRunInit {
@@ -185,7 +187,7 @@ export class PublishRun {
   directoryBuilder(): { add(entry: DirectoryEntry): Promise<void>; finish(): Promise<Item> } {
     let newBytes = 0
     const builder = new DirectoryTreeBuilder(async (block: ManifestBlock) => {
-      if (this.#init.options.onlyHash) return
+      if (this.#init.options.onlyHash) return this.#components.onManifest?.(block)
       const chunks = [{ ...block, kind: 'manifest' as const }]
       const [put] = await this.#components.store.put(chunks, this.#storing())
       if (put?.stored) newBytes += block.bytes.length

@@ -8,8 +8,8 @@ import {
   Discovery,
   type DiscoveryComponents,
   type DiscoveryInit,
-  type Provider,
 } from '../../src/network/discovery/discovery.js'
+import type { Provider } from '../../src/network/discovery/search.js'
 import { loadIdentity } from '../../src/network/host/identity.js'
 import type { HostInit, HostMembers } from '../../src/network/host/init.js'
 import { Host } from '../../src/network/host.js'

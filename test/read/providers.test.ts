@@ -32,6 +32,7 @@ function components(init: {
     lookups: 0,
     reported: [],
     host: {
+      onConnect: () => () => {},
       peers: () =>
         Object.keys(init.has).map((peerId) => ({ peerId, addr: `/a/${peerId}` })) as ReturnType<
           ProvidersComponents['host']['peers']

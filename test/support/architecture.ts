@@ -32,6 +32,7 @@ export const LAYERS: Readonly<Record<string, number>> = {
   vault: 9,
   recovery: 10,
   drive: 10,
+  temporary: 10,
   gateway: 11,
   device: 12,
   mount: 12,

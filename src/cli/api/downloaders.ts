@@ -12,9 +12,20 @@ export interface ChunkDigest {
   sizeBytes: number
 }
 
-/** A node, or programs of IPFS. */
+export interface WriteToOptions {
+  /** The first byte that is needed. */
+  offset: number
+  /** The path that the file has now, and the one that it will get. */
+  paths: readonly string[]
+  /** Writes to the file. The bytes are valid until it resolves, and the next call waits for that. */
+  write(bytes: Uint8Array, offset: number): Promise<void>
+}
+
+/** A node, a temporary peer, or programs of IPFS. */
 export interface Downloader {
   download(cid: string, options?: ResumedRange): Promise<Pick<Download, 'body'>>
+  /** Replaces `download` for a source that reuses its buffers, and serves other peers from the file that is being written. */
+  writeTo?(cid: string, options: WriteToOptions): Promise<void>
   /** The chunks of a file in their order. Without them, the bytes of an earlier command can't be verified, and aren't used. */
   chunks?(cid: string): AsyncIterable<ChunkDigest>
   readSmallFiles?(cids: string[]): Promise<Uint8Array[]>

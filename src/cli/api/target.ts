@@ -1,4 +1,4 @@
-/** Parses the arguments `CID` and `CID|PATH`. A CID may have any notation, and names may follow it. */
+/** Parses the arguments `CID` and `CID|PATH`. A CID may have any notation or be in a ticket, and names may follow it. */
 import { shellWord } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
 import { usageError } from '../output/errors.js'
@@ -11,19 +11,36 @@ export interface Target {
   names: string[]
   /** Both together, as the API accepts them: `<cid>/a/b`. */
   ref: string
+  /** Only for a ticket: the peer that has published the CID. */
+  publisher?: Publisher
+  /** Only for a ticket: the name of the file or folder. It can be any text, including a path. */
+  ticketName?: string
 }
+
+export interface Publisher {
+  peerId: string
+  /** Multiaddrs. */
+  addrs: string[]
+}
+
+/** The beginning of every ticket. No CID begins like this. */
+export const TICKET_PREFIX = 'dps1'
 
 /** A shorter text can't be a CID. It is probably the name of a file. */
 const CID_CHARACTERS_MIN = 40
 
 /** @throws INVALID_ARGUMENT if `given` is no CID; callers check for paths of the namespace first */
 export async function parseTarget(given: string): Promise<Target> {
-  const text = given.replace(/^ipfs:\/\//, '/ipfs/')
+  const text = given.trimStart().replace(/^ipfs:\/\//, '/ipfs/')
   const [root = '', ...names] = text.replace(/^\/ipfs\//, '').split('/')
   // "cid/" and "cid//a" are how shells complete and people type.
   const path = names.filter((name) => name !== '')
   if (path.some((name) => name === '.' || name === '..')) {
     throw usageError(`${shown(given)}: "." and ".." are not allowed after a CID`)
+  }
+  if (root.startsWith(TICKET_PREFIX)) {
+    const { cid, name, publisher } = (await import('./ticket.js')).parseTicket(root)
+    return { cid, names: path, ref: [cid, ...path].join('/'), publisher, ticketName: name }
   }
   if (root.length < CID_CHARACTERS_MIN && !given.startsWith('ipfs://')) {
     throw usageError(
@@ -43,6 +60,7 @@ export async function canonicalCid(text: string): Promise<string> {
       `a file's CID shows with: dps-node stat ${shellWord(text)}`,
     )
   }
+  if (text.startsWith(TICKET_PREFIX)) return (await import('./ticket.js')).parseTicket(text).cid
   const { canonical } = await import('./cid.js')
   return canonical(text)
 }

@@ -2,6 +2,7 @@
 
 import { isClusterPath } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
+import { introducePublisher, needsTemporaryPeer } from '../api/fetching.js'
 import { LastingNode } from '../api/lasting-node.js'
 import { readStateOf } from '../api/paths.js'
 import { type Opener, resuming } from '../api/resuming.js'
@@ -16,10 +17,12 @@ export const cat: CliCommand = async (context, [given], options) => {
     return (await import('./ipfs.js')).catFromIpfs(context, ofIpfs, options)
   }
   const target = await targetOf(String(given))
-  const { client } = await context.node()
   const offset = (options.offset as number | undefined) ?? 0
   const length = options.length as number | undefined
   const range = { ...downloadOptions(context), offset, ...(length === undefined ? {} : { length }) }
+  if (typeof target !== 'string' && (await needsTemporaryPeer(context, target)))
+    return (await import('./temporary-get.js')).catAsTemporaryPeer(context, target, range)
+  const { client } = await context.node()
   // The first request fails at once if the node doesn't answer.
   const node = new LastingNode(context, client)
   if (typeof target === 'string') {
@@ -31,6 +34,7 @@ export const cat: CliCommand = async (context, [given], options) => {
     return toStdout(context, resuming(node, range, rest, first))
   }
   if (length === 0) return
+  await introducePublisher(context, target)
   context.progress.waiting(lookingFor(target.cid))
   const open: Opener = (client, range) =>
     client.download(target.cid, { ...range, path: target.names })

@@ -3,8 +3,9 @@ import { DpsError } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
 import type { FetchEvent, LeasedSpace, PinListResponse, VerifyEvent } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
+import { introducePublisher } from '../api/fetching.js'
 import { nodeNames } from '../api/node-names.js'
-import { canonicalCid, parseTarget } from '../api/target.js'
+import { canonicalCid, parseTarget, TICKET_PREFIX } from '../api/target.js'
 import { unfinished } from '../api/unfinished.js'
 import { listPath, statPath } from '../namespace/show.js'
 import { statJson, statScreen } from '../namespace/stat.js'
@@ -22,6 +23,7 @@ export const ls: CliCommand = async (context, [given = '/'], options) => {
   }
   const target = await parseTarget(String(given))
   const { client } = await context.node()
+  await introducePublisher(context, target)
   const request = { cid: target.ref, timeoutMs: context.settings.get.timeoutMs }
   context.progress.waiting(lookingFor(target.cid))
   const entries = client.content.list(request, { signal: context.signal })
@@ -108,6 +110,7 @@ export const stat: CliCommand = async (context, [given], options) => {
   }
   const target = await parseTarget(String(given))
   const { client } = await context.node()
+  await introducePublisher(context, target)
   context.progress.waiting(lookingFor(target.cid))
   const answer = await client.content.stat(
     { cid: target.ref, timeoutMs: context.settings.get.timeoutMs },
@@ -121,6 +124,8 @@ export const pinAdd: CliCommand = async (context, [given], options) => {
   const targets = given as string[]
   for (const path of targets.filter(isClusterPath)) await keepFolder(context, path, options)
   const cids = await Promise.all(targets.filter((each) => !isClusterPath(each)).map(canonicalCid))
+  for (const ticket of targets.filter((each) => each.startsWith(TICKET_PREFIX)))
+    await introducePublisher(context, await parseTarget(ticket))
   const pin = {
     name: (options.name as string | undefined) ?? '',
     ttlMs: (options.ttl as number | undefined) ?? 0,

@@ -5,6 +5,7 @@ import type { ApiClient } from '../../client/index.js'
 import type { FileAttributes } from '../../localfs/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { byCid, byPath } from '../api/downloaders.js'
+import { introducePublisher, needsTemporaryPeer, outageTimeoutMs } from '../api/fetching.js'
 import { isCut, LastingNode } from '../api/lasting-node.js'
 import {
   checkKept,
@@ -17,6 +18,7 @@ import {
 import type { Target } from '../api/target.js'
 import { writeFile } from '../local/download.js'
 import {
+  nameOfTarget,
   placeFor,
   refuseOverwrite,
   requireFileName,
@@ -40,6 +42,8 @@ export const get: CliCommand = async (context, [given], options) => {
     return (await import('./ipfs.js')).getFromIpfs(context, ofIpfs, options)
   }
   const target = await targetOf(String(given))
+  if (typeof target !== 'string' && (await needsTemporaryPeer(context, target)))
+    return (await import('./temporary-get.js')).getAsTemporaryPeer(context, target, options)
   const { client } = await context.node()
   const { signal, settings } = context
   const source = await sourceOf(context, client, target, options)
@@ -72,6 +76,7 @@ export const get: CliCommand = async (context, [given], options) => {
     cid: source.ref,
     timeoutMs: settings.get.timeoutMs,
     maxEntries: settings.get.maxEntries,
+    outageTimeoutMs: outageTimeoutMs(context),
     // They also show that an outage has ended.
     progressHz: context.json ? JSON_PROGRESS_HZ : context.progressHz || 1,
   }
@@ -158,10 +163,10 @@ async function sourceOf(
   options: Options,
 ): Promise<(Source & { kind?: undefined }) | PathFolder> {
   if (typeof target !== 'string') {
-    const { ref, names, cid } = target
     // Later calls wait for a node that doesn't answer. This one fails at once.
     await ownFolders(context, client)
-    return { ref, name: names.at(-1) ?? cid }
+    await introducePublisher(context, target)
+    return { ref: target.ref, name: nameOfTarget(target) }
   }
   const { signal } = context
   const state = await readStateOf(context, client, options)

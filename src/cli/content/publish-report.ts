@@ -2,6 +2,7 @@
 
 import type { Added, Copy, Excluded, PublishEvent } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
+import type { Publisher } from '../api/target.js'
 import { unfinished } from '../api/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, grouped, shown, transferred } from '../output/format.js'
@@ -43,6 +44,35 @@ export class PublishReport {
     const before = this.#summaries
     for await (const event of events) this.process(event)
     if (this.#summaries === before) throw unfinished()
+  }
+
+  /**
+   * Prints a ticket for each root. With `-q` and `-Q`, stdout has only CIDs.
+   *
+   * @param name replaces the name of each file or folder
+   * @param isNeeded whether to print the tickets to stderr if stdout can't have them
+   */
+  async printTickets(
+    publisher: Publisher,
+    name: string | undefined,
+    isNeeded = false,
+  ): Promise<void> {
+    const context = this.#context
+    const isQuiet = this.#init.style !== 'full' && !context.json
+    if (isQuiet && !isNeeded) return
+    const { formatTicket } = await import('../api/ticket.js')
+    for (const root of this.roots) {
+      const named = { cid: root.cid, name: name ?? root.name }
+      const ticket = formatTicket({ ...named, publisher })
+      if (context.json) context.value({ event: 'ticket', ...named, ticket })
+      else if (isQuiet) context.noteAsIs(`ticket ${ticket}`)
+      else if (!context.out.isTTY) context.line(`ticket ${ticket}`)
+      else {
+        const what = named.name === '' ? 'it' : shown(named.name)
+        context.line(`\nAnyone on your network can fetch ${what} with this ticket:\n`)
+        context.line(`  ${context.bold(`dps-node get ${ticket}`)}\n`)
+      }
+    }
   }
 
   finish(): number {

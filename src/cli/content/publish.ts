@@ -1,12 +1,18 @@
-/** The command `publish`. The node reads the files itself if it can. If not, this process sends their bytes. */
+/**
+ * The command `publish`. The node reads the files itself if it can. If not, this process sends their bytes. Without a node,
+ * this process serves them as a temporary peer.
+ */
 
 import { toDpsError } from '../../base/index.js'
+import { hasDataDir } from '../../client/index.js'
 import {
   type CliCommand,
   type CommandContext,
   type Connection,
   noNodeError,
+  type Options,
 } from '../api/context.js'
+import { hasNetworkFlags } from '../api/fetching.js'
 import { isUnreadableForNode, type PathSource, sourceOf } from '../local/sources.js'
 import type { WireOptions } from '../namespace/upload.js'
 import { usageError } from '../output/errors.js'
@@ -41,6 +47,14 @@ export const publish: CliCommand = async (context, [given], options) => {
     await hashOnly(context, { paths, sources, recursive, hidden, report })
     return report.finish()
   }
+  const name = options.name as string | undefined
+  const hasNoNode = !context.isRemote && !hasDataDir(context.settings.dataDir)
+  if (options.serve === true || hasNoNode || hasNetworkFlags(context)) {
+    refuseWhatNeedsNode(context, paths, options)
+    const { chunker, chunkSizeBytes } = settings
+    const hashing = { chunker, chunkSizeBytes, recursive, hidden, total: context.progress.enabled }
+    return (await import('./serve.js')).serve(context, { sources, options: hashing, report, name })
+  }
   const connection = await context.node()
   const policy = options.policy as string | undefined
   if (policy !== undefined) {
@@ -59,7 +73,7 @@ export const publish: CliCommand = async (context, [given], options) => {
     noPin: !settings.pin,
     replicate: settings.replicate,
     ttlMs: settings.ttlMs,
-    name: (options.name as string | undefined) ?? '',
+    name: name ?? '',
   }
   context.progress.start('publishing')
   const forceRead = options.forceRead === true
@@ -100,7 +114,43 @@ export const publish: CliCommand = async (context, [given], options) => {
     const isQuiet = options.quiet === true || options.quieter === true
     await offerToIpfs(context, connection, { roots: report.roots, isQuiet })
   }
+  if (context.json || (options.quiet !== true && options.quieter !== true))
+    await printTickets(context, connection, report, name)
   return report.finish()
+}
+
+/** @throws a usage error for the arguments that a temporary peer can't follow, because it stores nothing */
+function refuseWhatNeedsNode({ sources }: CommandContext, paths: string[], options: Options): void {
+  const given = {
+    'stdin ("-")': paths.includes('-'),
+    '--policy': options.policy !== undefined,
+    '--ipfs': options.ipfs === true,
+    '--ttl': sources.get('publish.ttl') === 'flag',
+    '--replicate': sources.get('publish.replicate') === 'flag',
+  }
+  const [what] = Object.entries(given).find(([, isGiven]) => isGiven) ?? []
+  if (what === undefined) return
+  throw usageError(
+    `${what} needs a node, because a temporary peer only serves files from where they are`,
+    'start one with: dps-node',
+  )
+}
+
+/** Prints the tickets, or says why nobody can fetch from this node. */
+async function printTickets(
+  context: CommandContext,
+  { client, offline }: Connection,
+  report: PublishReport,
+  name: string | undefined,
+): Promise<void> {
+  if (offline)
+    return context.sumUp(
+      'note: others can fetch it only while your node runs; start it with: dps-node',
+    )
+  if (!context.isRemote && context.settings.node.mode === 'cluster_only') return
+  // The content is published, even if the caller may not ask for the node's addresses.
+  const id = await client.node.id({}, { signal: context.signal }).catch(() => undefined)
+  if (id !== undefined && id.addrs.length > 0) await report.printTickets(id, name)
 }
 
 /** Makes IPFS forms of what was published, and prints their CIDs. */

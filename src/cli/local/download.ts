@@ -36,8 +36,8 @@ export async function writeFile(
   const { path: temporary, earlier } = await new DownloadParts().begin(path, cid)
   const init = { cid, sizeBytes, hasAttributes, earlier, onBytes: showBytes(context, sizeBytes) }
   try {
-    await saveFile(path, { force, attributes, temporary }, (path) =>
-      download(context, client, { ...init, path }),
+    await saveFile(path, { force, attributes, temporary }, (unfinished) =>
+      download(context, client, { ...init, path: unfinished, finalPath: path }),
     )
   } catch (error) {
     const mayPass = isCut(error) || toDpsError(error).code === 'UNAVAILABLE'
@@ -68,6 +68,8 @@ export interface DownloadInit {
   sizeBytes: number
   /** Must not exist. */
   path: string
+  /** The path that the file will have when the command has ended. */
+  finalPath: string
   /** Files that may begin with the right bytes. The first one that exists is moved to `path`. */
   earlier?: readonly string[]
   /** True if the caller sets mode and time next. */
@@ -118,7 +120,15 @@ export async function download(
       await handle.truncate(seen)
     }
     const watch = new WriteWatch(handle.fd)
-    if (seen < sizeBytes) {
+    if (seen < sizeBytes && client.writeTo) {
+      const write = async (bytes: Uint8Array, offset: number) => {
+        seen += bytes.length
+        if (seen > sizeBytes) throw wrongSize(cid, seen, sizeBytes)
+        await watch.own(() => writeSparse(handle, [bytes], offset))
+        onBytes(bytes.length)
+      }
+      await client.writeTo(cid, { offset: seen, paths: [path, init.finalPath], write })
+    } else if (seen < sizeBytes) {
       const options = { offset: seen, timeoutMs: timeoutMs ?? settings.get.timeoutMs, signal }
       const writer = new BatchWriter(handle, seen, watch)
       try {

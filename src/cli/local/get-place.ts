@@ -3,14 +3,31 @@ import { lstat, readdir, stat } from 'node:fs/promises'
 import paths, { dirname, join } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import { fileNameProblem } from '../../content/index.js'
+import type { Target } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
+
+const NAME_BYTES_MAX = 255
 
 /** If `wanted` is an existing folder, a file is written into it, as `cp` does. */
 export async function placeFor(wanted: string, kind: string, name: string): Promise<string> {
   if (kind === 'directory' || !(await isFolder(wanted))) return wanted
   requireFileName(name)
   return join(wanted, name)
+}
+
+/**
+ * Returns the name under which a CID is saved by default.
+ *
+ * A stranger has chosen the name in a ticket. It is used only if it is a plain, visible file name, because a new `.profile`
+ * or `.git` could run commands. Otherwise the CID takes its place.
+ */
+export function nameOfTarget({ cid, names, ticketName = '' }: Target): string {
+  const isPlain =
+    /^[^.\-\s][^/\\\p{Cc}\p{Bidi_Control}]*$/u.test(ticketName) &&
+    Buffer.byteLength(ticketName) <= NAME_BYTES_MAX &&
+    fileNameProblem(ticketName) === undefined
+  return names.at(-1) ?? (isPlain ? ticketName : cid)
 }
 
 /** @throws INVALID_ARGUMENT if this system can't save anything under the name */

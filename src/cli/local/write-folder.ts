@@ -6,7 +6,7 @@
 
 import type { Stats } from 'node:fs'
 import { rename, rm, rmdir } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import { DpsError, Limit, syncFolder, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import {
@@ -162,7 +162,7 @@ export async function writeFolder(
   const parts = new DownloadParts()
   const { path: temporary, earlier } = await parts.begin(path, folder.source)
   const root = merge ? path : temporary
-  const writer = new FolderWriter(context, client, { ...init, root, merge, parts, earlier })
+  const writer = new FolderWriter(context, client, { ...init, path, root, merge, parts, earlier })
   try {
     await writer.folder(folder, [], !merge && (await writer.makeFolder([], folder.attributes)))
     await writer.finish()
@@ -223,7 +223,8 @@ function noteExtra(context: CommandContext, extra: readonly string[]): void {
   if (more > 0) context.note(`  and ${grouped(more)} more; --json lists all`)
 }
 
-interface FolderWriterInit extends Pick<WriteFolderInit, 'sizeBytes' | 'maxEntries' | 'hasWaited'> {
+interface FolderWriterInit
+  extends Pick<WriteFolderInit, 'path' | 'sizeBytes' | 'maxEntries' | 'hasWaited'> {
   root: string
   merge: boolean
   parts: DownloadParts
@@ -235,6 +236,8 @@ class FolderWriter {
   readonly written: WrittenFolder = { sizeBytes: 0, leftOut: [] }
   /** Whether it has begun a file whose bytes a later command could use. Small ones cost less to fetch than to verify. */
   hasLargeFiles = false
+  /** The path that the folder will have in the end. */
+  readonly #finalPath: string
   readonly #parts: DownloadParts
   readonly #earlier: readonly string[]
   readonly #context: CommandContext
@@ -260,6 +263,7 @@ class FolderWriter {
     this.#context = context
     this.#client = client
     this.#small = client.readSmallFiles && new SmallFileReader(client.readSmallFiles)
+    this.#finalPath = init.path
     this.#parts = init.parts
     this.#earlier = init.earlier
     this.#local = new LocalWriter(init.root)
@@ -374,7 +378,8 @@ class FolderWriter {
       : []
     try {
       const hasAttributes = attributes !== undefined
-      const init = { cid, sizeBytes, path: place, hasAttributes, onBytes, earlier }
+      const finalPath = join(this.#finalPath, ...names)
+      const init = { cid, sizeBytes, path: place, finalPath, hasAttributes, onBytes, earlier }
       const isSmall = sizeBytes > 0 && sizeBytes <= SMALL_FILE_BYTES_MAX
       const isBatched = isSmall && !this.#hasWaited && entry.from === undefined
       const bytes = isBatched ? await this.#small?.read(cid) : undefined

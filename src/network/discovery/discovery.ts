@@ -1,7 +1,6 @@
 /**
  * Provider records in the DHT: announces what this node has, and finds the peers that have a CID.
  */
-import type { PeerInfo } from '@libp2p/interface'
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
@@ -20,18 +19,11 @@ import {
   yieldEvery,
 } from '../../base/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
-import { boundedSignal } from '../host/signal.js'
-import { PROVIDERS_PER_ANSWER } from '../host/store.js'
 import type { Host } from '../host.js'
 import { Announcer } from './announcer.js'
 import { type ProvideKey, provideKey, textOf } from './keys.js'
 import { ProvideQueue, type ScheduleInit } from './queue.js'
-
-export interface Provider {
-  peerId: string
-  /** Multiaddrs without the peer id. The host remembers them, so dialling the peer id is enough. */
-  addrs: string[]
-}
+import { type FindOptions, findInDht, hasDhtPeers, type Provider, TABLE_POLL_MS } from './search.js'
 
 export interface DiscoveryStatus {
   /** Number of keys that this node announces and re-announces. */
@@ -75,26 +67,15 @@ export interface DiscoveryInit extends ScheduleInit {
 
 export type ProvideStrategy = 'roots' | 'all' | 'none'
 
-export interface FindOptions extends AbortOptions {
-  /** The search ends without an error after this time. @default 10000 */
-  timeoutMs?: number
-}
-
 /**
  * Keys in one announcement. If the node stops or crashes during one, at most this many are
  * repeated.
  */
 const BATCH_KEYS = 2048
 const GATHER_MS = 10 * 60_000
-const FIND_TIMEOUT_MS = 10_000
 /** Pause after a failed announcement. A new connection ends it early. */
 const RETRY_MIN_MS = 1000
 const RETRY_MAX_MS = 5 * 60_000
-/**
- * Interval at which the DHT's routing table is checked for peers. A connected peer needs some round trips
- * to get there.
- */
-const TABLE_POLL_MS = 50
 const TABLE_POLL_MAX_MS = 5000
 /** Pause before the worker runs, because a publish calls `provideLater` several times in a row. */
 const COALESCE_MS = 20
@@ -233,55 +214,14 @@ export class Discovery implements Part {
     return is
   }
 
-  /**
-   * Finds peers that claim to have the CID. Each peer is returned once, and this node never. Peers
-   * from this node's own records come first (connected ones before others), then those from the DHT
-   * as they arrive. The search ends when the DHT has no more, or at the timeout. If no peer is
-   * connected yet, the search waits for the first one.
-   */
-  async *findProviders(cid: CID, options: FindOptions = {}): AsyncGenerator<Provider> {
-    options.signal?.throwIfAborted()
-    const timeoutMs = options.timeoutMs ?? FIND_TIMEOUT_MS
-    const { signal, done } = boundedSignal(timeoutMs, options.signal, this.#stopping.signal)
-    const seen = new Set([this.#host.peerId])
-    try {
-      const early = !this.#hasPeers()
-      yield* this.#query(cid, seen, signal)
-      if (!early || seen.size > 1) return
-      while (!this.#hasPeers()) await delay(TABLE_POLL_MS, { signal })
-      yield* this.#query(cid, seen, signal)
-    } catch (error) {
-      options.signal?.throwIfAborted()
-      if (!signal.aborted) throw error
-    } finally {
-      done()
-    }
-  }
-
-  async *#query(cid: CID, seen: Set<string>, signal: AbortSignal): AsyncGenerator<Provider> {
-    const { dht } = this.#host.libp2p.services
-    for await (const event of dht.findProviders(cid, { signal })) {
-      if (event.name !== 'PROVIDER') continue
-      const providers = event.providers.slice(0, PROVIDERS_PER_ANSWER)
-      const fresh = providers.filter(({ id }) => !seen.has(id.toString()))
-      const connected = (peer: PeerInfo) => Number(this.#host.isConnected(peer.id.toString()))
-      for (const peer of fresh.sort((a, b) => connected(b) - connected(a))) {
-        const peerId = peer.id.toString()
-        const addrs = [...new Set(peer.multiaddrs.map((addr) => addr.toString()))]
-        // A peer without addresses can't be dialled. Another record may still name it with
-        // addresses.
-        const isConnected = this.#host.isConnected(peerId)
-        if (seen.has(peerId) || (addrs.length === 0 && !isConnected)) continue
-        seen.add(peerId)
-        if (!isConnected) await this.#host.learn(peerId, addrs, { signal })
-        yield { peerId, addrs }
-      }
-    }
+  /** See {@link findInDht}. */
+  findProviders(cid: CID, options: FindOptions = {}): AsyncGenerator<Provider> {
+    return findInDht(this.#host, cid, options, this.#stopping.signal)
   }
 
   async #announceDue(signal: AbortSignal): Promise<number> {
     await this.#prepare(signal)
-    const queued = this.#hasPeers() ? await this.#queue.due(BATCH_KEYS) : []
+    const queued = hasDhtPeers(this.#host) ? await this.#queue.due(BATCH_KEYS) : []
     const due = await this.#dropMissing(queued)
     if (due.length === 0) return queued.length > 0 ? 0 : this.#idleMs()
     const { done, failed, peers } = await this.#announcer.announce(due, { signal })
@@ -320,7 +260,7 @@ export class Discovery implements Part {
 
   #idleMs(): number {
     const { waiting, nextAtMs } = this.#queue
-    if (!this.#hasPeers()) {
+    if (!hasDhtPeers(this.#host)) {
       if (waiting === 0 || this.#host.peers().length === 0) return this.#gatherMs
       return Math.min(TABLE_POLL_MS * 2 ** this.#emptyPolls++, TABLE_POLL_MAX_MS)
     }
@@ -338,11 +278,6 @@ export class Discovery implements Part {
     this.#hasNews = true
     this.#emptyPolls = 0
     this.#worker.wake()
-  }
-
-  #hasPeers(): boolean {
-    const { routingTable } = this.#host.libp2p.services.dht as unknown as WithRoutingTable
-    return routingTable.size > 0
   }
 
   async #storeOwnRecords(texts: readonly string[]): Promise<void> {
@@ -365,11 +300,6 @@ export class Discovery implements Part {
       collect: (gauge) => gauge.set(this.#queue.waiting),
     })
   }
-}
-
-/** Every DHT made by kadDHT() has a routing table, but its public type doesn't declare it. */
-interface WithRoutingTable {
-  routingTable: { readonly size: number }
 }
 
 function textsOf(cids: Iterable<CID>): string[] {

@@ -13,14 +13,18 @@ const REQUEST_BYTES_MAX = 16 * 1024
 /** An answer contains 20 closer peers and 20 providers, each with up to 16 addresses. */
 const ANSWER_BYTES_MAX = 128 * 1024
 
-/** @param admits whether a peer may take part in the DHT */
+/**
+ * @param admits whether a peer may take part in the DHT
+ * @param isClient true if this host answers no queries and stores no records
+ */
 export function swarmDht(
   protocol: string,
   admits: (peerId: string) => boolean,
+  isClient: boolean,
 ): (components: Components) => KadDHT {
   const create = kadDHT({
     protocol,
-    clientMode: false,
+    clientMode: isClient,
     // In a private swarm, addresses are often private too, and the first node has no peers to wait
     // for.
     allowQueryWithZeroPeers: true,

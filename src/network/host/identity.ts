@@ -48,6 +48,12 @@ export async function loadIdentity(path: string, options: AbortOptions = {}): Pr
   return created
 }
 
+/** Creates an identity that is stored nowhere. */
+export async function newIdentity(): Promise<Identity> {
+  const privateKey = await generateKeyPair('Ed25519')
+  return { privateKey, peerId: peerIdFromPrivateKey(privateKey).toString(), wasOpenToOthers: false }
+}
+
 async function readKey(path: string): Promise<Identity | undefined> {
   const file = new MirroredFile(path, decodeKey)
   const {

@@ -10,10 +10,13 @@ import type { RedialInit } from './redial.js'
 export interface HostComponents {
   /** The result of `loadIdentity`. */
   identity: Identity
-  /** Directory of the database for peers and provider records. Created if it doesn't exist. */
-  dhtPath: string
-  /** A sublevel of `meta`, keys utf8, values `view`. */
-  knownPeers: Table
+  /**
+   * Directory of the database for peers and provider records. Created if it doesn't exist. Without it, the host keeps its
+   * peers in memory and is only a client of the DHT, so other nodes don't remember it.
+   */
+  dhtPath?: string
+  /** A sublevel of `meta`, keys utf8, values `view`. @default known peers are not saved */
+  knownPeers?: Table
   /** @default none */
   members?: HostMembers
   log: Log

@@ -42,7 +42,7 @@ export interface KnownPeersInit {
 }
 
 export class KnownPeers {
-  readonly #table: Table
+  readonly #table: Table | undefined
   readonly #clock: Clock
   readonly #init: KnownPeersInit
   readonly #peers = new Map<string, KnownPeer>()
@@ -50,7 +50,7 @@ export class KnownPeers {
   readonly #writtenSeenAtMs = new Map<string, number>()
 
   constructor(
-    table: Table,
+    table: Table | undefined,
     clock: Clock,
     init: KnownPeersInit = { isMember: () => false, isConnected: () => false },
   ) {
@@ -63,7 +63,7 @@ export class KnownPeers {
   async load(): Promise<void> {
     const drop: TableOp[] = []
     const oldest = confirmedNow(this.#clock) - FORGET_AFTER_MS
-    for await (const [key, value] of this.#table.iterator({})) {
+    for await (const [key, value] of this.#table?.iterator({}) ?? []) {
       const peer = decode(key, value)
       if (peer === undefined || (!peer.explicit && peer.seenAtMs < oldest)) {
         drop.push({ type: 'del', key })
@@ -72,7 +72,7 @@ export class KnownPeers {
         this.#writtenSeenAtMs.set(key, peer.seenAtMs)
       }
     }
-    if (drop.length > 0) await this.#table.batch(drop)
+    if (drop.length > 0) await this.#table?.batch(drop)
   }
 
   all(): KnownPeer[] {
@@ -119,7 +119,7 @@ export class KnownPeers {
     if (isKept && (before === undefined || !isSamePeer(before, peer) || this.#isSeenStale(peer))) {
       operations.push(this.#write(peer))
     }
-    if (operations.length > 0) await this.#table.batch(operations)
+    if (operations.length > 0) await this.#table?.batch(operations)
   }
 
   /** Records that the peer is connected, or was connected until now. */
@@ -127,7 +127,7 @@ export class KnownPeers {
     const peer = this.#peers.get(peerId)
     if (peer === undefined) return
     peer.seenAtMs = this.#clock.now()
-    if (this.#isSeenStale(peer)) await this.#table.batch([this.#write(peer)])
+    if (this.#isSeenStale(peer)) await this.#table?.batch([this.#write(peer)])
   }
 
   /** Clears `explicit`. The peer is then kept like any other one that was met. */
@@ -135,7 +135,7 @@ export class KnownPeers {
     const peer = this.#peers.get(peerId)
     if (peer === undefined || !peer.explicit) return
     peer.explicit = false
-    await this.#table.batch([this.#write(peer)])
+    await this.#table?.batch([this.#write(peer)])
   }
 
   /**

@@ -70,7 +70,8 @@ export type DpsLibp2p = Libp2p<DpsServices>
 
 export interface Libp2pSettings extends Transports {
   privateKey: PrivateKey
-  store: HostStore
+  /** Without it, the host is only a client of the DHT. */
+  store: HostStore | undefined
   logger: ComponentLogger
   /** Public addresses that the node has found itself, without its peer id. */
   foundAddrs(): readonly string[]
@@ -99,7 +100,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
   const node: DpsLibp2p = await createLibp2p<DpsServices>({
     start: false,
     privateKey: settings.privateKey,
-    datastore: settings.store,
+    ...(settings.store && { datastore: settings.store }),
     logger: settings.logger,
     nodeInfo: { userAgent: settings.agent },
     addresses: { listen: [...settings.listen], announce: [...settings.announce], announceFilter },
@@ -145,7 +146,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
         listenAddrs: () =>
           transportManager.getAddrs().map((addr) => addr.encapsulate(`/p2p/${peerId}`)),
       }),
-      dht: swarmDht(settings.kadProtocol, settings.dhtAdmits),
+      dht: swarmDht(settings.kadProtocol, settings.dhtAdmits, settings.store === undefined),
     },
   })
   limitPeerStore(node.peerStore)

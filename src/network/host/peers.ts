@@ -4,6 +4,7 @@ import { byteStream } from '@libp2p/utils'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { type AbortOptions, type Clock, DpsError } from '../../base/index.js'
 import type { Metrics } from '../../observability/index.js'
+import { isLoopback } from '../../parsing/index.js'
 import { isPeerId, withoutPeer, withPeer } from './address.js'
 import { nameOfAgent } from './agent.js'
 
@@ -29,10 +30,35 @@ export interface PeerFacts {
   latencyMs?: number
   /** Addresses on which the peer says that it listens. */
   listenAddrs?: Multiaddr[]
+  /** See {@link referralAddrs}. */
+  referral?: ReferralAddrs
+}
+
+/** The addresses under which a connected peer is passed on to others, without its id. */
+export interface ReferralAddrs {
+  /** Whether the peer is connected through loopback. */
+  isLocal: boolean
+  /** For askers on this machine, and for all others. */
+  local: string[]
+  remote: string[]
 }
 
 const PREFIX_CHARS_MIN = 6
 const PING_BYTES = 32
+const REFERRAL_ADDRS_MAX = 4
+
+/** Chooses a few of a peer's addresses, beginning with those at the IP address from which it is connected. */
+export function referralAddrs(
+  listenAddrs: readonly Multiaddr[],
+  connectedFrom: Multiaddr,
+): ReferralAddrs {
+  const ipOf = (addr: Multiaddr) => addr.getComponents()[0]?.value ?? ''
+  const ip = ipOf(connectedFrom)
+  const ranked = listenAddrs.toSorted((a, b) => Number(ipOf(b) === ip) - Number(ipOf(a) === ip))
+  const best = (addrs: Multiaddr[]) => addrs.slice(0, REFERRAL_ADDRS_MAX).map(withoutPeer)
+  const remote = best(ranked.filter((addr) => !isLoopback(ipOf(addr))))
+  return { isLocal: isLoopback(ip), local: isLoopback(ip) ? best(ranked) : remote, remote }
+}
 
 export function describePeer(
   peerId: string,

@@ -1,0 +1,169 @@
+/** `get` and `cat` as a temporary peer, for a machine on which no node runs. */
+import { resolve } from 'node:path'
+import { copyOf, DpsError, RunningOperations, streamEvents, toDpsError } from '../../base/index.js'
+import { formatCid, parseCid } from '../../content/index.js'
+import { outageNotice } from '../../read/index.js'
+import type { TemporaryPeer, TemporaryReader } from '../../temporary/index.js'
+import type { CommandContext, Options } from '../api/context.js'
+import type { Downloader } from '../api/downloaders.js'
+import { outageTimeoutMs } from '../api/fetching.js'
+import type { Target } from '../api/target.js'
+import { writeFile } from '../local/download.js'
+import {
+  nameOfTarget,
+  placeFor,
+  refuseOverwrite,
+  requireFileName,
+  requireParentFolder,
+} from '../local/get-place.js'
+import { SMALL_FILE_BYTES_MAX } from '../local/small-files.js'
+import { toStdout } from '../local/stdout.js'
+import { type Folder, reportSaved, writeFolder } from '../local/write-folder.js'
+import { usageError } from '../output/errors.js'
+import { createTemporaryPeer } from './temporary-peer.js'
+
+/** After the save, other fetchers are served for at most this long. The publisher refers them to somebody else then. */
+const LINGER_MS = 10_000
+/** If nothing was found for this long, the user learns that the search continues. */
+const SEARCH_NOTICE_MS = 5_000
+
+/** Saves a file or folder. @returns the exit code */
+export async function getAsTemporaryPeer(
+  context: CommandContext,
+  target: Target,
+  options: Options,
+): Promise<number> {
+  const force = options.force === true
+  const output = options.output as string | undefined
+  if (output === '-') return await catAsTemporaryPeer(context, target, {})
+  const name = nameOfTarget(target)
+  if (output === undefined) requireFileName(name)
+  const wanted = resolve(context.io.cwd, output ?? name)
+  await refuseOverwrite(wanted, force)
+  await requireParentFolder(wanted)
+  const { peer, reader, found } = await find(context, target)
+  const { kind, sizeBytes } = found
+  const cid = formatCid(found.cid)
+  const path = await placeFor(wanted, kind, name)
+  await refuseOverwrite(path, force, kind)
+  context.progress.start('fetching')
+  const from = downloaderOf(reader)
+  const init = { sizeBytes, path, force }
+  const { maxEntries } = context.settings.get
+  const written =
+    kind === 'directory'
+      ? await writeFolder(context, from, { ...init, folder: folderOf(reader, cid), maxEntries })
+      : await writeFile(context, from, { ...init, cid }).then(() => ({ sizeBytes, leftOut: [] }))
+  const summary = { cid, path, resumedBytes: from.resumedBytes, peers: reader.peers(), kind }
+  const code = reportSaved(context, written, summary)
+  if (peer.isNeeded) {
+    context.progress.waiting('sending the last chunks to other fetchers; Ctrl-C ends this safely')
+    await peer.whenUnneeded({
+      signal: AbortSignal.any([context.signal, AbortSignal.timeout(LINGER_MS)]),
+    })
+  }
+  return code
+}
+
+/** Writes a file, or a range of it, to stdout. */
+export async function catAsTemporaryPeer(
+  context: CommandContext,
+  target: Target,
+  range: { offset?: number; length?: number },
+): Promise<number> {
+  const { reader, found } = await find(context, target)
+  if (found.kind === 'directory')
+    throw usageError(`${formatCid(found.cid)} is a folder`, 'save it with: dps-node get TICKET')
+  const options = { ...range, signal: context.signal }
+  await toStdout(context, downloaderOf(reader).download(formatCid(found.cid), options))
+  return 0
+}
+
+/** Starts the peer, and loads the manifest of the target. */
+async function find(context: CommandContext, { cid, names, publisher }: Target) {
+  const { signal, settings } = context
+  context.progress.waiting('looking for peers that have it')
+  const peer = await createTemporaryPeer(context, { role: 'fetcher' })
+  await peer.start()
+  const timeoutMs = outageTimeoutMs(context)
+  const onOutage = () => context.noteAsIs(`note: ${outageNotice(timeoutMs).message}`)
+  const reader = peer.open(parseCid(cid), {
+    publisher,
+    timeoutMs: settings.get.timeoutMs,
+    outage: timeoutMs > 0 ? { timeoutMs, onOutage } : undefined,
+    signal,
+  })
+  const notice = setTimeout(() => {
+    const what = publisher ? "the publisher doesn't answer" : 'no peer with this CID was found yet'
+    if (reader.peers().length === 0) context.noteAsIs(`note: ${what}; still searching`)
+  }, SEARCH_NOTICE_MS)
+  try {
+    return { peer, reader, found: await reader.resolve(parseCid(cid), names) }
+  } catch (error) {
+    throw reader.peers().length === 0 ? searchError(peer, publisher, error) : error
+  } finally {
+    clearTimeout(notice)
+  }
+}
+
+/** Explains why nobody has sent the first block. */
+function searchError({ host }: TemporaryPeer, publisher: Target['publisher'], cause: unknown) {
+  const { code, message } = toDpsError(cause)
+  if (code !== 'NOT_FOUND' && code !== 'UNAVAILABLE') return cause
+  if (publisher === undefined) {
+    const hint = 'use the ticket that publish printed, or name a peer with: --bootstrap MULTIADDR'
+    return new DpsError(code, `${message}. Tried: ${host.describeSearch()}`, { cause, hint })
+  }
+  const what = host.isConnected(publisher.peerId)
+    ? 'the publisher no longer offers it'
+    : `the publisher doesn't answer at ${publisher.addrs.join(', ') || 'any address'}`
+  return new DpsError(
+    code,
+    `${what}, and no other peer has it. Also tried: ${host.describeSearch()}`,
+    {
+      cause,
+      hint: 'check that publish is still running, that both machines are on the same network, and that no firewall blocks it',
+    },
+  )
+}
+
+function downloaderOf(reader: TemporaryReader) {
+  const running = new RunningOperations()
+  const downloader = {
+    /** The bytes that earlier commands had saved. */
+    resumedBytes: 0,
+    async download(cid, { signal, ...range }: Parameters<Downloader['download']>[1] = {}) {
+      const body = streamEvents<Uint8Array>(
+        (push, signal) => {
+          const consume = async (bytes: Uint8Array) => push(copyOf(bytes))
+          return reader.read(parseCid(cid), { ...range, signal, consume })
+        },
+        signal,
+        running,
+      )
+      return { body }
+    },
+    writeTo(cid, { offset, paths, write }) {
+      downloader.resumedBytes += offset
+      return reader.read(parseCid(cid), { offset, file: { paths }, consume: write })
+    },
+    chunks: (cid) => reader.chunks(parseCid(cid)),
+    readSmallFiles: (cids) =>
+      Promise.all(cids.map((cid) => reader.readSmall(parseCid(cid), SMALL_FILE_BYTES_MAX))),
+  } satisfies Downloader & { resumedBytes: number }
+  return downloader
+}
+
+function folderOf(reader: TemporaryReader, cid: string): Folder {
+  return {
+    source: cid,
+    async *entries() {
+      for await (const entry of reader.entries(parseCid(cid))) {
+        yield entry.kind === 'symlink'
+          ? { ...entry, cid: '' }
+          : { ...entry, cid: formatCid(entry.cid), target: '' }
+      }
+    },
+    folder: (entry) => folderOf(reader, entry.cid),
+  }
+}

@@ -1,0 +1,86 @@
+/** Looks up the providers of a CID in the DHT. */
+import type { PeerInfo } from '@libp2p/interface'
+import type { CID } from 'multiformats/cid'
+import { type AbortOptions, delay } from '../../base/index.js'
+import { boundedSignal } from '../host/signal.js'
+import { PROVIDERS_PER_ANSWER } from '../host/store.js'
+import type { Host } from '../host.js'
+
+export interface Provider {
+  peerId: string
+  /** Multiaddrs without the peer id. The host remembers them, so dialling the peer id is enough. */
+  addrs: string[]
+}
+
+export interface FindOptions extends AbortOptions {
+  /** The search ends without an error after this time. @default 10000 */
+  timeoutMs?: number
+}
+
+const FIND_TIMEOUT_MS = 10_000
+/** Interval at which the DHT's routing table is checked for peers. A connected peer needs some round trips to get there. */
+export const TABLE_POLL_MS = 50
+
+/**
+ * Finds peers that claim to have the CID. Each peer is returned once, and this host never. Peers from its own records come
+ * first (connected ones before others), then those from the DHT as they arrive. The search ends when the DHT has no more, or
+ * at the timeout. If no peer is connected yet, the search waits for the first one.
+ *
+ * @param stopping ends the search without an error
+ */
+export async function* findInDht(
+  host: Host,
+  cid: CID,
+  options: FindOptions,
+  stopping?: AbortSignal,
+): AsyncGenerator<Provider> {
+  options.signal?.throwIfAborted()
+  const timeoutMs = options.timeoutMs ?? FIND_TIMEOUT_MS
+  const { signal, done } = boundedSignal(timeoutMs, options.signal, stopping)
+  const seen = new Set([host.peerId])
+  try {
+    const early = !hasDhtPeers(host)
+    yield* query(host, cid, seen, signal)
+    if (!early || seen.size > 1) return
+    while (!hasDhtPeers(host)) await delay(TABLE_POLL_MS, { signal })
+    yield* query(host, cid, seen, signal)
+  } catch (error) {
+    options.signal?.throwIfAborted()
+    if (!signal.aborted) throw error
+  } finally {
+    done()
+  }
+}
+
+async function* query(
+  host: Host,
+  cid: CID,
+  seen: Set<string>,
+  signal: AbortSignal,
+): AsyncGenerator<Provider> {
+  const { dht } = host.libp2p.services
+  for await (const event of dht.findProviders(cid, { signal })) {
+    if (event.name !== 'PROVIDER') continue
+    const providers = event.providers.slice(0, PROVIDERS_PER_ANSWER)
+    const fresh = providers.filter(({ id }) => !seen.has(id.toString()))
+    const connected = (peer: PeerInfo) => Number(host.isConnected(peer.id.toString()))
+    for (const peer of fresh.sort((a, b) => connected(b) - connected(a))) {
+      const peerId = peer.id.toString()
+      const addrs = [...new Set(peer.multiaddrs.map((addr) => addr.toString()))]
+      // A peer without addresses can't be dialled. Another record may still name it with
+      // addresses.
+      const isConnected = host.isConnected(peerId)
+      if (seen.has(peerId) || (addrs.length === 0 && !isConnected)) continue
+      seen.add(peerId)
+      if (!isConnected) await host.learn(peerId, addrs, { signal })
+      yield { peerId, addrs }
+    }
+  }
+}
+
+/** Whether the routing table of the host's DHT has a peer. */
+export function hasDhtPeers(host: Host): boolean {
+  // Every DHT made by kadDHT() has a routing table, but its public type doesn't declare it.
+  const dht = host.libp2p.services.dht as unknown as { routingTable: { readonly size: number } }
+  return dht.routingTable.size > 0
+}

@@ -1,0 +1,76 @@
+/** Fetches a large file in runs of consecutive chunks, each of which fills one slab. */
+import type { CID } from 'multiformats/cid'
+import { childController, DpsError, runs } from '../base/index.js'
+import { type FileChunk, formatCid, type SlabPool } from '../content/index.js'
+import { inTurn, SLAB_BYTES } from '../ingest/index.js'
+
+/** Consecutive chunks of a file, each with its place in a slab. */
+export type ChunkRun = readonly (FileChunk & { into: Uint8Array })[]
+
+export interface RunSteps {
+  signal: AbortSignal
+  /** Writes the bytes of each chunk to its place. Several runs are filled at once. Must not settle before its last write. */
+  fill(run: ChunkRun, signal: AbortSignal): Promise<unknown>
+  /** Gets the bytes of each filled run, one after the other and in order. */
+  consume(bytes: Uint8Array, run: ChunkRun): Promise<void> | undefined
+  /** Called before the slab of a run is reused, even after an error. */
+  release(run: ChunkRun): void
+}
+
+/**
+ * Fills as many runs at once as there are free slabs, and consumes them in order.
+ *
+ * @throws the first error of a step or of `chunks`, after all steps have ended
+ */
+export async function fetchInRuns(
+  chunks: AsyncIterable<FileChunk>,
+  slabs: SlabPool,
+  { signal: parent, fill, consume, release }: RunSteps,
+): Promise<void> {
+  const controller = childController(parent)
+  const { signal } = controller
+  // Not a `SerialQueue`: an error must stop everything after it.
+  let inOrder: Promise<void> = Promise.resolve()
+  try {
+    for await (const refs of runs(chunks, SLAB_BYTES)) {
+      const slab = await slabs.acquire({ signal })
+      let end = 0
+      const run = refs.map((ref) => {
+        end += ref.sizeBytes
+        return { ...ref, into: slab.buffer.subarray(end - ref.sizeBytes, end) }
+      })
+      const filled = fill(run, signal)
+      filled.catch((error) => controller.abort(error))
+      inOrder = inTurn(inOrder, filled)
+        .then(() => consume(slab.buffer.subarray(0, end), run))
+        .finally(() => {
+          release(run)
+          slab.release()
+        })
+      inOrder.catch((error) => controller.abort(error))
+    }
+    await inOrder
+  } catch (error) {
+    controller.abort(error)
+    await inOrder.catch(() => {})
+    throw error
+  } finally {
+    controller.dispose()
+  }
+}
+
+/** Like `Promise.all`, but rejects only after all have ended, so that their buffers are free by then. */
+export async function allSettledOrThrow<T>(work: readonly (Promise<T> | T)[]): Promise<T[]> {
+  const results = await Promise.allSettled(work)
+  return results.map((result) => {
+    if (result.status === 'rejected') throw result.reason
+    return result.value
+  })
+}
+
+/** Returns the error for a file whose chunks are intact, but don't add up to the SHA-256 in its manifest. */
+export function wrongFileHash(cid: CID): DpsError {
+  return new DpsError('DATA_LOSS', `${formatCid(cid)}: the file does not match its sha256`, {
+    hint: 'its manifest is wrong: ask its publisher to publish it again',
+  })
+}

@@ -1,0 +1,15 @@
+/**
+ * Temporary peers, which publish or fetch for the duration of one command and need no data directory.
+ *
+ * Goals: the same CIDs and the same exchange as a node, without a chunk store. Chunks are served straight from the user's
+ * files, and each one is verified as it is read, so that nothing else can ever be served.
+ * Non-goals: keeping anything, clusters, and accepting chunks from other peers.
+ *
+ * @example
+ * const peer = await TemporaryPeer.start({ log, host: { listen, mdns: true, version } })
+ * const reader = peer.open(cid, { publisher, timeoutMs: 30_000 })
+ * await reader.read(cid, { consume: (bytes, offset) => write(bytes, offset) })
+ * await peer.stop()
+ */
+export { TemporaryPeer, type TemporaryPeerInit } from './peer.js'
+export type { TemporaryReader } from './reader.js'

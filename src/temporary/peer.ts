@@ -1,0 +1,202 @@
+/** A peer with a new identity that keeps everything in memory, and is gone when its command ends. */
+import { join } from 'node:path'
+import type { CID } from 'multiformats/cid'
+import { type AbortOptions, copyOf, DpsError, delay } from '../base/index.js'
+import {
+  digestOf,
+  fileChunks,
+  formatCid,
+  HashPool,
+  type LoadManifest,
+  openRoot,
+  SlabPool,
+  walkFolder,
+} from '../content/index.js'
+import {
+  ChunkClient,
+  ChunkServer,
+  FetchSession,
+  type FoundProvider,
+  Offers,
+  type OutagePolicy,
+  type PeerAddress,
+  Referrals,
+  Reputation,
+} from '../exchange/index.js'
+import { SLAB_BYTES } from '../ingest/index.js'
+import { DhtClient, Host, type HostInit, newIdentity } from '../network/index.js'
+import type { Log } from '../observability/index.js'
+import { providersOf, strangersOf } from '../read/index.js'
+import { OnlyHash } from '../sharing/index.js'
+import { FileBlocks } from './file-blocks.js'
+import { TemporaryReader } from './reader.js'
+
+/** The slabs of 4 MiB in which a fetcher reads ahead. */
+const SLABS = 8
+/** A fetcher's memory for manifests, small files and the places of chunks. A publisher must remember all of them. */
+const FETCHER_BLOCKS_BYTES = 32 * 2 ** 20
+/** A fetcher that nobody has asked for a chunk for this long is no longer needed. */
+const QUIET_MS = 1_000
+const QUIET_POLL_MS = 100
+
+export interface TemporaryPeerInit {
+  role: 'publisher' | 'fetcher'
+  host: HostInit
+  /** Upload limit in bytes per second. 0 means no limit. */
+  rateBytesPerSecondMax: number
+  log: Log
+  /** Called with the size of each block that a peer gets. */
+  onServed?(bytes: number, peerId: string): void
+}
+
+export interface TemporaryFetchOptions extends Required<AbortOptions> {
+  /** The peer that a ticket names. It is asked before any search. */
+  publisher?: PeerAddress | undefined
+  /** The fetch fails when no peer answers for this long. */
+  timeoutMs: number
+  outage?: OutagePolicy | undefined
+}
+
+/** Publishes files from where they are, or fetches a content, through the same exchange as a node. Stop it at the end. */
+export class TemporaryPeer {
+  readonly host: Host
+  readonly #log: Log
+  readonly #blocks: FileBlocks
+  readonly #offers = new Offers()
+  readonly #hashes = new HashPool()
+  readonly #slabs = new SlabPool({ slabBytes: SLAB_BYTES, slabs: SLABS })
+  readonly #client: ChunkClient
+  readonly #server: ChunkServer
+  readonly #dht: DhtClient
+  readonly #sessions: FetchSession[] = []
+  #servedAtMs = Number.NEGATIVE_INFINITY
+
+  /** Creates a peer that doesn't listen yet. */
+  static async create(init: TemporaryPeerInit): Promise<TemporaryPeer> {
+    const host = new Host({ identity: await newIdentity(), log: init.log }, init.host)
+    return new TemporaryPeer(host, init)
+  }
+
+  private constructor(host: Host, init: TemporaryPeerInit) {
+    const { log, role, rateBytesPerSecondMax, onServed } = init
+    const blocks = new FileBlocks(
+      role === 'fetcher' ? FETCHER_BLOCKS_BYTES : Number.MAX_SAFE_INTEGER,
+    )
+    this.host = host
+    this.#log = log
+    this.#blocks = blocks
+    this.#dht = new DhtClient(host, log)
+    this.#client = new ChunkClient({ streams: host, log })
+    this.#server = new ChunkServer(
+      {
+        streams: host,
+        store: { has: (all) => blocks.has(all), get: (one) => blocks.get(one), ...NO_WRITES },
+        leases: { leaseOf: refuse, release: refuse },
+        hashes: this.#hashes,
+        allowed: () => false,
+        // Each block was either published on purpose, or has come from a stranger.
+        readable: (_, digests) => blocks.has(digests),
+        fetchFrom: refuse,
+        offers: this.#offers,
+        referrals: new Referrals((peer, asker) => host.addrsFor(peer, asker)),
+        onServed: (bytes, peerId) => {
+          this.#servedAtMs = performance.now()
+          onServed?.(bytes, peerId)
+        },
+        log,
+      },
+      { rateBytesPerSecondMax },
+    )
+  }
+
+  /** Begins to listen and to look for peers. @throws the errors of `Host.start` */
+  async start(): Promise<void> {
+    await this.#server.start()
+    await this.host.start()
+  }
+
+  async stop(): Promise<void> {
+    for (const session of this.#sessions) session.close()
+    await Promise.all([this.#dht.stop(), this.#client.stop(), this.#server.stop()])
+    this.#slabs.close()
+    await Promise.all([this.host.stop(), this.#hashes.close()])
+  }
+
+  /** Returns a hasher whose results can be passed to {@link serve}. The caller must close it. */
+  hasher(): OnlyHash {
+    return new OnlyHash(({ digest, bytes }) => this.#blocks.keep(digest, copyOf(bytes)))
+  }
+
+  /**
+   * Serves a file or folder that a {@link hasher} has read, and announces it in the DHT of the nodes that this peer meets.
+   *
+   * @param onUnreadable called once for each file that turns out to have changed, or with the error if it can't be read
+   */
+  async serve(
+    root: CID,
+    path: string,
+    onUnreadable: (path: string, error: unknown) => void,
+  ): Promise<void> {
+    const load: LoadManifest = async (cid) => {
+      const bytes = this.#blocks.kept(digestOf(cid))
+      if (bytes === undefined) throw new DpsError('INTERNAL', `${formatCid(cid)} was not hashed`)
+      return bytes
+    }
+    const serveFile = async (cid: CID, path: string) => {
+      let isReported = false
+      const report = (error: unknown) => {
+        if (!isReported) onUnreadable(path, error)
+        isReported = true
+      }
+      const file = { paths: [path], onUnreadable: report }
+      for await (const chunk of fileChunks(cid, load)) this.#blocks.locate(file, chunk)
+    }
+    if ((await openRoot(root, load)).kind === 'file') await serveFile(root, path)
+    else {
+      for await (const { entry, folder } of walkFolder(root, load, { isTrusted: true }))
+        if (entry.kind === 'file') await serveFile(entry.cid, join(path, folder, entry.name))
+    }
+    this.#dht.announce(root)
+  }
+
+  /** Begins to fetch the blocks below a root. What arrives is offered to other fetchers until the peer stops. */
+  open(
+    root: CID,
+    { publisher, timeoutMs, outage, signal }: TemporaryFetchOptions,
+  ): TemporaryReader {
+    const { host } = this
+    const [client, hashes, reputation] = [this.#client, this.#hashes, new Reputation()]
+    const search = { host, discovery: this.#dht, client, reputation }
+    async function* findProviders(cid: CID, options: AbortOptions): AsyncGenerator<FoundProvider> {
+      if (publisher !== undefined && cid.equals(root)) {
+        await host.learn(publisher.peerId, publisher.addrs, options)
+        yield publisher
+      }
+      yield* providersOf(cid, search, options)
+    }
+    const session = new FetchSession(
+      { client, hashes, reputation, strangers: strangersOf(host), log: this.#log },
+      { root, findProviders, stallTimeoutMs: timeoutMs, outage },
+    )
+    this.#sessions.push(session)
+    const [offer, blocks, slabs] = [this.#offers.open(), this.#blocks, this.#slabs]
+    return new TemporaryReader({ session, offer, blocks, hashes, slabs, signal })
+  }
+
+  /** Whether other fetchers are getting chunks from this peer. */
+  get isNeeded(): boolean {
+    return performance.now() - this.#servedAtMs < QUIET_MS
+  }
+
+  /** Resolves when no other fetcher needs this peer any more, or when the signal aborts. */
+  async whenUnneeded({ signal }: Required<AbortOptions>): Promise<void> {
+    while ((this.isNeeded || this.#server.inFlight > 0) && !signal?.aborted)
+      await delay(QUIET_POLL_MS)
+  }
+}
+
+function refuse(): never {
+  throw new DpsError('PERMISSION_DENIED', 'a temporary peer stores nothing')
+}
+
+const NO_WRITES = { put: refuse, barrier: refuse }
