@@ -111,7 +111,8 @@ export const get: CliCommand = async (context, [given], options) => {
     return { ...nothing, cid: source.ref, kind: 'directory' }
   })
   const { cid, kind, sizeBytes, resumedBytes, peers } = fetched
-  const path = await placeFor(wanted, kind, name)
+  const isNamedByTicket = output === undefined && typeof target !== 'string' && target.publisher
+  const path = await placeFor(wanted, kind, isNamedByTicket ? undefined : name)
   await refuseOverwrite(path, force, kind)
   context.progress.start('writing')
   const summary = { cid, path, resumedBytes, peers, kind }

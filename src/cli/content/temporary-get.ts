@@ -44,7 +44,7 @@ export async function getAsTemporaryPeer(
   const { peer, reader, found } = await find(context, target)
   const { kind, sizeBytes } = found
   const cid = formatCid(found.cid)
-  const path = await placeFor(wanted, kind, name)
+  const path = await placeFor(wanted, kind, output === undefined ? undefined : name)
   await refuseOverwrite(path, force, kind)
   context.progress.start('fetching')
   const from = downloaderOf(reader)

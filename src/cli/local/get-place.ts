@@ -9,9 +9,13 @@ import { shown } from '../output/format.js'
 
 const NAME_BYTES_MAX = 255
 
-/** If `wanted` is an existing folder, a file is written into it, as `cp` does. */
-export async function placeFor(wanted: string, kind: string, name: string): Promise<string> {
-  if (kind === 'directory' || !(await isFolder(wanted))) return wanted
+/**
+ * If `wanted` is an existing folder, a file is written into it, as `cp` does.
+ *
+ * @param name undefined if a ticket has chosen `wanted`. It may then be a symlink that leads out of the current folder
+ */
+export async function placeFor(wanted: string, kind: string, name: string | undefined): Promise<string> {
+  if (name === undefined || kind === 'directory' || !(await isFolder(wanted))) return wanted
   requireFileName(name)
   return join(wanted, name)
 }
