@@ -100,6 +100,7 @@ test('node: only stored content is announced', async () => {
     {
       host: undefined,
       reputation: undefined,
+      contribution: { totals: () => ({ storedBytes: 0, servedBytes: 0, provenRanges: 0 }) },
       discovery: discovery as Discovery,
       disks: {
         list: async () => [],
