@@ -138,7 +138,10 @@ class ConnectionWatch {
     }
     const mayHaveBacklog =
       !this.#peerSendsHeartbeats && this.#sentBytes - this.#confirmedBytes > BACKLOG_BYTES
-    if (silent === HEARTBEAT_CHECKS || idle >= HEARTBEAT_CHECKS) this.#sendHeartbeat()
+    // Only the response to a heartbeat can show that the backlog is gone.
+    const mustConfirm = mayHaveBacklog && this.#unansweredHeartbeats === 0
+    if (silent === HEARTBEAT_CHECKS || idle >= HEARTBEAT_CHECKS || mustConfirm)
+      this.#sendHeartbeat()
     if (silent < (mayHaveBacklog ? BACKLOG_DEAD_CHECKS : DEAD_CHECKS)) return undefined
     return `the peer has sent nothing for ${(silent * LIVENESS_CHECK_MS) / 1000} s`
   }
