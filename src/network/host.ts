@@ -311,6 +311,11 @@ export class Host implements Part, StreamOpener {
     })
   }
 
+  /** Returns the warnings for the node's health. Having no peers is not one, because most nodes are alone. */
+  problems(): { message: string; hint: string }[] {
+    return this.#neighbours?.problems() ?? []
+  }
+
   /** Peers remembered across restarts, connected or not. */
   known(): KnownPeer[] {
     return this.#known.all()

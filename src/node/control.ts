@@ -267,6 +267,8 @@ export class Control implements NodeControl {
     for (const sender of this.#components.alertSenders)
       for (const { message, hint } of sender.problems()) add('alerts', message, hint)
     for (const { message, hint } of this.#components.purged.problems()) add('store', message, hint)
+    for (const { message, hint } of this.#components.host?.problems() ?? [])
+      add('host', message, hint)
     const ofSpace = doesStoreWork && (await this.#unlessDisksFail(call, () => space.problems()))
     for (const { message, hint } of ofSpace || []) add('store', message, hint)
     return {

@@ -96,6 +96,12 @@ export class LanDiscovery {
     return [...new Set(texts)].join(', ') || 'no interface'
   }
 
+  /** Whether there are links to other machines, and mDNS fails on all of them. */
+  get isBroken(): boolean {
+    const lan = this.#links.filter(({ own }) => own.isLan)
+    return lan.length > 0 && lan.every(({ error }) => error !== undefined)
+  }
+
   #inTurn(work: () => Promise<void>): Promise<void> {
     this.#queue = this.#queue.then(work).catch(() => {})
     return this.#queue

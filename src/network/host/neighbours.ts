@@ -75,6 +75,15 @@ export class Neighbours {
     return `mDNS on ${this.#discovery.describe()}: ${count} answered${error ? ` (${error})` : ''}`
   }
 
+  /** Returns a warning if mDNS works on no interface. */
+  problems(): { message: string; hint: string }[] {
+    if (!this.#discovery.isBroken) return []
+    const message = `this node cannot search the local network for peers: ${this.#discovery.describe()}`
+    const hint =
+      'allow UDP port 5353 and restart the node, or turn the search off: dps-node config set network.mdns false'
+    return [{ message, hint }]
+  }
+
   #found(peerId: string, addrs: readonly string[]): void {
     const neighbour = this.#heard.get(peerId) ?? { addrs: [] }
     const hasNews = addrs.some((addr) => !neighbour.addrs.includes(addr))
