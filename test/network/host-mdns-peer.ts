@@ -1,29 +1,16 @@
 /**
- * Runs in a network namespace: a host with mDNS that prints which peers it has met, until stdin
- * ends.
+ * Runs in a network namespace: the mDNS library of version 0.2.0, configured as it was there. Announces the multiaddrs
+ * in its arguments, and prints each response that it hears as a line of JSON.
  */
-import { join } from 'node:path'
-import { Level } from 'level'
-import { loadIdentity } from '../../src/network/host/identity.js'
-import { Host } from '../../src/network/host.js'
-import { silentLog } from '../../src/observability/index.js'
+import { defaultLogger } from '@libp2p/logger'
+import { mdns } from '@libp2p/mdns'
+import { multiaddr } from '@multiformats/multiaddr'
 
-const [dir = '', listen = ''] = process.argv.slice(2)
-const meta = new Level<string, Uint8Array>(join(dir, 'meta'), { valueEncoding: 'view' })
-await meta.open()
-const host = new Host(
-  {
-    identity: await loadIdentity(join(dir, 'identity.key')),
-    dhtPath: join(dir, 'dht'),
-    knownPeers: meta.sublevel<string, Uint8Array>('known', { valueEncoding: 'view' }),
-    log: silentLog,
-  },
-  { listen: [listen], version: '0.0.0', mdns: true, mdnsIntervalMs: 500 },
-)
-host.onConnect((peerId) => process.stdout.write(`met ${peerId}\n`))
-await host.start()
-process.stdout.write(`self ${host.peerId}\n`)
-process.stdin.resume().once('end', async () => {
-  await host.stop()
-  await meta.close()
+const addrs = process.argv.slice(2).map((addr) => multiaddr(addr))
+const components = { logger: defaultLogger(), addressManager: { getAddresses: () => addrs } }
+const create = mdns({ serviceTag: '_dps._udp.local', interval: 500 })
+const discovery = create(components as unknown as Parameters<typeof create>[0])
+discovery.addEventListener('peer', ({ detail: { id, multiaddrs } }) => {
+  process.stdout.write(`${JSON.stringify({ peerId: `${id}`, addrs: multiaddrs.map(String) })}\n`)
 })
+await (discovery as unknown as { start(): Promise<void> }).start()

@@ -1,90 +1,76 @@
 // @module-tag full
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdirSync } from 'node:fs'
+import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { build } from 'esbuild'
 import { expect, test } from 'vitest'
+import { encodeLanQuery, encodeLanResponse } from '../../src/network/host/lan-packets.js'
+import { bundleScript } from '../support/child-script.js'
+import { canMakeLan, Lan, type LanMachine } from '../support/lan.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
-// mDNS reaches every machine on the network, so the test runs only in network namespaces of its
-// own.
-const isRoot = process.getuid?.() === 0
-const hasNamespaces =
-  isRoot && process.platform === 'linux' && spawnSync('ip', ['netns', 'list']).status === 0
-if (!hasNamespaces) console.warn('SKIPPED: mDNS needs root and `ip netns` for its own network')
+// mDNS reaches every machine on the network, so these tests run only in network namespaces of their own.
+const hasLan = canMakeLan()
+const NO_MDNS = { env: { DPS_NETWORK_MDNS: 'false' } }
 
-const name = `dps${process.pid}`
-
-function ip(...args: string[]): void {
-  const { status, stderr } = spawnSync('ip', args, { encoding: 'utf8' })
-  if (status !== 0) throw new Error(`ip ${args.join(' ')}: ${stderr}`)
-}
-
-/** Creates two network namespaces with a virtual cable between them: 10.77.0.1 and 10.77.0.2. */
-function twoMachines(): void {
-  for (const side of ['a', 'b']) {
-    ip('netns', 'add', `${name}${side}`)
-    cleanUp(() => void spawnSync('ip', ['netns', 'del', `${name}${side}`]))
-  }
-  ip('link', 'add', 'va', 'netns', `${name}a`, 'type', 'veth', 'peer', 'va', 'netns', `${name}b`)
-  for (const [n, side] of ['a', 'b'].entries()) {
-    const inside = ['-n', `${name}${side}`]
-    ip(...inside, 'addr', 'add', `10.77.0.${n + 1}/24`, 'dev', 'va')
-    ip(...inside, 'link', 'set', 'va', 'up')
-    ip(...inside, 'link', 'set', 'lo', 'up')
-    ip(...inside, 'route', 'add', '224.0.0.0/4', 'dev', 'va')
-  }
-}
-
-async function bundlePeer(): Promise<string> {
-  // The bundle must be inside the project, so that Node.js finds the packages.
-  const outfile = join(import.meta.dirname, '../../dist/test/host-mdns-peer.mjs')
-  mkdirSync(join(outfile, '..'), { recursive: true })
-  await build({
-    entryPoints: [join(import.meta.dirname, 'host-mdns-peer.ts')],
-    outfile,
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-    target: 'node20.19',
-    packages: 'external',
-    logLevel: 'error',
-  })
-  return outfile
-}
-
-function startIn(side: string, script: string, listen: string): { lines: string[] } {
-  const args = ['netns', 'exec', `${name}${side}`, process.execPath, script, tempDir(), listen]
-  const child: ChildProcess = spawn('ip', args, { stdio: ['pipe', 'pipe', 'inherit'] })
-  cleanUp(async () => {
-    const ended = child.exitCode === null ? once(child, 'exit') : undefined
-    child.stdin?.end()
-    const timer = setTimeout(() => child.kill('SIGKILL'), 5000)
-    await ended
-    clearTimeout(timer)
-  })
+/** Runs Node.js on a machine until the test ends. Returns the lines that it has printed so far. */
+function startOn(machine: LanMachine, args: readonly string[]): string[] {
+  const [command, ...rest] = [...machine.prefix, process.execPath, ...args]
+  const child = spawn(command!, rest, { stdio: ['ignore', 'pipe', 'inherit'] })
+  cleanUp(() => void child.kill('SIGKILL'))
   const lines: string[] = []
-  createInterface({ input: child.stdout! }).on('line', (line) => lines.push(line))
-  return { lines }
+  createInterface({ input: child.stdout }).on('line', (line) => lines.push(line))
+  return lines
 }
 
-test.skipIf(!hasNamespaces)(
-  'mdns: two hosts on one network find and connect to each other',
-  async () => {
-    twoMachines()
-    const script = await bundlePeer()
-    const peers = [
-      startIn('a', script, '/ip4/10.77.0.1/tcp/4101'),
-      startIn('b', script, '/ip4/10.77.0.2/tcp/4101'),
-    ]
-    await eventually('both have met', () =>
-      peers.every(({ lines }) => lines.some((line) => line.startsWith('met '))),
-    )
-    const told = (index: number, word: string) =>
-      peers[index]?.lines.find((line) => line.startsWith(word))?.slice(word.length)
-    expect(told(0, 'met ')).toBe(told(1, 'self '))
-    expect(told(1, 'met ')).toBe(told(0, 'self '))
-  },
-)
+/** Sends these packets to the mDNS port of a host, in order, again and again. */
+function keepSending(from: LanMachine, host: string, packets: readonly Buffer[]): string[] {
+  const script = `
+    const socket = dgram.createSocket('udp4').on('message', () => console.log('response'))
+    setInterval(() => {
+      for (const hex of process.argv.slice(1)) socket.send(Buffer.from(hex, 'hex'), 5353, '${host}')
+      console.log('sent')
+    }, 200)`
+  return startOn(from, ['-e', script, ...packets.map((packet) => packet.toString('hex'))])
+}
+
+test.skipIf(!hasLan)('mdns: a node and the library of 0.2.0 understand each other', async () => {
+  const lan = new Lan()
+  const [current, old] = [lan.machine(), lan.machine()]
+  current.addDeadEnd('docker0', '172.17.0.1/16')
+  const script = join(tempDir(), 'peer.mjs')
+  await bundleScript(join(import.meta.dirname, 'host-mdns-peer.ts'), script)
+  const [node, announced] = await Promise.all([current.spawnNode(), old.spawnNode(NO_MDNS)])
+  const lines = startOn(old, [script, ...announced.addrs])
+  await node.connectedTo(announced)
+  const line = await eventually('a response', () => lines.find((one) => one.includes(node.peerId)))
+  // A response has only the addresses of the interface on which it is sent.
+  expect(JSON.parse(line).addrs).toEqual([`/ip4/${current.address}/tcp/4101`])
+})
+
+test.skipIf(!hasLan)('mdns: packets and addresses from beyond the link are ignored', async () => {
+  const lan = new Lan()
+  const [home, near] = [lan.machine(), lan.machine()]
+  const far = lan.machine({ addresses: ['44.1.1.20/24'] })
+  home.exec('ip route add 44.1.1.0/24 dev eth0')
+  far.exec('ip route add 192.168.1.0/24 dev eth0')
+  const [node, fromFar, distant, control] = await Promise.all([
+    home.spawnNode(),
+    near.spawnNode({ ...NO_MDNS, listen: `/ip4/${near.address}/tcp/1` }),
+    far.spawnNode(NO_MDNS),
+    near.spawnNode({ ...NO_MDNS, listen: `/ip4/${near.address}/tcp/2` }),
+  ])
+  const heard = keepSending(far, home.address, [
+    encodeLanQuery(),
+    encodeLanResponse(fromFar.peerId, [`/ip4/${near.address}/tcp/1`]),
+  ])
+  await eventually('packets from afar', () => heard.length > 0)
+  keepSending(near, home.address, [
+    encodeLanResponse(distant.peerId, [`/ip4/${far.address}/tcp/4101`]),
+    encodeLanResponse(control.peerId, [`/ip4/${near.address}/tcp/2`]),
+  ])
+  await node.connectedTo(control)
+  const { stdout } = await node.ok(['swarm', 'peers'])
+  expect(stdout).not.toContain(fromFar.peerId)
+  expect(stdout).not.toContain(distant.peerId)
+  expect(heard).not.toContain('response')
+})

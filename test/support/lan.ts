@@ -154,9 +154,11 @@ export class LanMachine {
    *
    * @param rate in the units of `tc`, for example `40mbit`
    * @param queueMs how long a packet may wait in the queue before it is dropped
+   * @param burst the bytes that pass at once. At a very low rate, use about two packets (`3kb`), or else the link is
+   * silent for seconds between bursts
    */
-  limit(rate: string, queueMs = 50): void {
-    this.exec(`tc qdisc replace dev eth0 root tbf rate ${rate} burst 64kb latency ${queueMs}ms`)
+  limit(rate: string, queueMs = 50, burst = '64kb'): void {
+    this.exec(`tc qdisc replace dev eth0 root tbf rate ${rate} burst ${burst} latency ${queueMs}ms`)
   }
 
   /** Pulls the cable. `eth0` loses its carrier, but keeps its addresses. */
