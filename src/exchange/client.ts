@@ -16,7 +16,7 @@ import {
   PeerViolationError,
   type StreamOpener,
 } from '../network/index.js'
-import type { Log, Metrics, UserDelays } from '../observability/index.js'
+import type { Log, Metrics, RequestIds, UserDelays } from '../observability/index.js'
 import type { NewChunk } from '../store/index.js'
 import {
   decodeHasReply,
@@ -267,7 +267,7 @@ export class ChunkClient implements Part {
    *
    * @throws DATA_LOSS if the peer has restarted since it took the unsynced chunks
    */
-  async sync(peer: string, { runIds }: Unsynced, options: AbortOptions = {}): Promise<void> {
+  async sync(peer: string, { runIds }: Unsynced, options: ExchangeOptions = {}): Promise<void> {
     const request = { payload: new Uint8Array(0) }
     const reply = await this.#calls.call(peer, METHOD.sync, request, repeatable(options))
     const runId = decodeSyncReply(reply.payload)
@@ -281,6 +281,7 @@ export class ChunkClient implements Part {
     chunks: readonly NewChunk[],
     unsynced: Unsynced | undefined,
     mayWait: () => boolean,
+    ids: RequestIds,
   ): Promise<boolean[]> {
     const heads = chunks.map(({ digest, kind, bytes }) => {
       return { digest, kind, sizeBytes: bytes.byteLength }
@@ -296,7 +297,7 @@ export class ChunkClient implements Part {
       if (full !== undefined) full.messages++
       try {
         const body = new Uint8ArrayList(...pieces)
-        const reply = await this.#calls.call(peer, method, { payload, body }, repeatable({}))
+        const reply = await this.#calls.call(peer, method, { payload, body }, repeatable(ids))
         const { stored, runId } = decodeStoreReply(reply.payload, chunks.length)
         if (runId !== '') unsynced?.runIds.add(runId)
         return stored

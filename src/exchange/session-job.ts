@@ -1,7 +1,9 @@
 /** One chunk that a fetch session has to fetch. */
+
 import type { CID } from 'multiformats/cid'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import type { DpsError } from '../base/index.js'
+import type { RequestIds } from '../observability/index.js'
 import type { Offer } from './offers.js'
 import type { RateSample, SessionPeer } from './session-peer.js'
 
@@ -53,6 +55,8 @@ export interface JobInit {
   into: Uint8Array | undefined
   offer: Offer | undefined
   startedMs: number
+  /** Of the request that needs the chunk. */
+  ids: RequestIds
   settle(bytes: Uint8Array | undefined, reason: unknown): void
 }
 
@@ -66,6 +70,7 @@ export class Job {
   readonly into: Uint8Array | undefined
   readonly offer: Offer | undefined
   readonly startedMs: number
+  readonly ids: RequestIds
   readonly settle: JobInit['settle']
   readonly attempts = new Map<SessionPeer, Attempt>()
   /** Peers that answered that they can't provide the chunk. */
@@ -95,6 +100,7 @@ export class Job {
     this.into = init.into
     this.offer = init.offer
     this.startedMs = init.startedMs
+    this.ids = init.ids
     this.settle = init.settle
   }
 

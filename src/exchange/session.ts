@@ -180,7 +180,11 @@ export class FetchSession {
    *
    * @throws INVALID_ARGUMENT if `into` is too small, CANCELLED after {@link close}, and the errors named above
    */
-  fetch(ref: ChunkRef, into?: Uint8Array, options: AbortOptions = {}): Promise<Uint8Array> {
+  fetch(
+    ref: ChunkRef,
+    into?: Uint8Array,
+    options: AbortOptions & RequestIds = {},
+  ): Promise<Uint8Array> {
     const { signal } = options
     if (signal?.aborted) return Promise.reject(signal.reason)
     if (this.#closing.signal.aborted) return Promise.reject(closed())
@@ -201,6 +205,7 @@ export class FetchSession {
         into,
         offer: ref.offer,
         startedMs: performance.now(),
+        ids: options.traceId === undefined ? this.#init : options,
         settle: (bytes, reason) => {
           signal?.removeEventListener('abort', onAbort)
           if (bytes !== undefined) resolve(bytes)
@@ -363,7 +368,8 @@ export class FetchSession {
     const { client, strangers } = this.#components
     const { peer, controller, direct, hedge, isReferred, sample } = attempt
     const { peerId } = peer
-    const { requestTimeoutMs: timeoutMs, requestId, traceId } = this.#init
+    const { requestTimeoutMs: timeoutMs } = this.#init
+    const { requestId, traceId } = job.ids
     const options = { signal: controller.signal, timeoutMs, requestId, traceId }
     if (!direct) {
       const expectedBytes = job.countedBytes

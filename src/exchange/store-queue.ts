@@ -2,7 +2,9 @@
  * Sends chunks to the disk of one peer. Chunks that wait at the same time share messages, so that
  * many small ones cost few round trips.
  */
+
 import { type AbortOptions, Batcher, firstUpTo } from '../base/index.js'
+import { type RequestIds, sharedRequestIds } from '../observability/index.js'
 import type { NewChunk } from '../store/index.js'
 import { STORE_CHUNKS_MAX } from './codec.js'
 
@@ -30,6 +32,8 @@ export interface StoreOptions extends AbortOptions {
   unsynced?: Unsynced | undefined
   /** See `ChunkPutOptions.isBackground`. It must be the same for all chunks of a lease. */
   isBackground?: boolean | undefined
+  /** Of the request that writes the chunks, for the peer's log. */
+  ids?: RequestIds | undefined
 }
 
 interface Waiting {
@@ -39,6 +43,7 @@ interface Waiting {
   sizeBytes: number
   signal: AbortSignal | undefined
   isBackground: boolean | undefined
+  ids: RequestIds | undefined
 }
 
 /** Sends one message. Tells for each chunk whether it was new. */
@@ -48,6 +53,7 @@ export type SendChunks = (
   unsynced: Unsynced | undefined,
   /** False once nobody wants to wait for room on the peer's disk. */
   mayWait: () => boolean,
+  ids: RequestIds,
 ) => Promise<boolean[]>
 
 export class StoreQueue {
@@ -73,10 +79,10 @@ export class StoreQueue {
 
   /** Resolves when the chunk is on the peer's disk: true if it was new there. It isn't sent after `signal` has aborted. */
   add(lease: string, chunk: NewChunk, options: StoreOptions): Promise<boolean> {
-    const { signal, unsynced, isBackground } = options
+    const { signal, unsynced, isBackground, ids } = options
     const sizeBytes = chunk.bytes.byteLength
     this.#chunks++
-    return this.#batcher.add({ lease, unsynced, chunk, signal, isBackground, sizeBytes })
+    return this.#batcher.add({ lease, unsynced, chunk, signal, isBackground, ids, sizeBytes })
   }
 
   /** The first chunk, and the next ones that can share its message. */
@@ -103,6 +109,7 @@ export class StoreQueue {
         batch.map(({ chunk }) => chunk),
         unsynced,
         () => batch.some((each) => !each.isBackground && !each.signal?.aborted),
+        sharedRequestIds(batch.flatMap(({ ids }) => ids ?? [])),
       )
       return batch.map((_, at) => stored[at] === true)
     } finally {

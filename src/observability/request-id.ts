@@ -20,7 +20,12 @@ export interface RequestIds {
   requestId?: string
   /** The trace that the request belongs to (W3C Trace Context): 32 hex digits. */
   traceId?: string
+  /** The traces of the other requests for which the same work is done, such as small files that share a write. */
+  otherTraceIds?: readonly string[]
 }
+
+/** Maximum number of `otherTraceIds`, which is the number of small files that may share a write. */
+export const OTHER_TRACES_MAX = 256
 
 /** Random bytes for many ids at once, because each call to the kernel is expensive. */
 const randomBytes = Buffer.alloc(4096)
@@ -71,11 +76,23 @@ function parseTraceparent(traceparent: unknown) {
 }
 
 /** Picks the ids from the options of a call, to pass them on. */
-export function requestIdsOf({ requestId, traceId }: RequestIds): RequestIds {
+export function requestIdsOf({ requestId, traceId, otherTraceIds }: RequestIds): RequestIds {
   const ids: RequestIds = {}
   if (requestId !== undefined) ids.requestId = requestId
   if (traceId !== undefined) ids.traceId = traceId
+  if (otherTraceIds !== undefined) ids.otherTraceIds = otherTraceIds
   return ids
+}
+
+/** Returns the ids for work that several requests share: those of the first one, and the traces of all. */
+export function sharedRequestIds(requests: readonly RequestIds[]): RequestIds {
+  const ids = requestIdsOf(requests[0] ?? {})
+  const others = new Set<string>()
+  for (const { traceId, otherTraceIds = [] } of new Set(requests)) {
+    for (const each of [traceId, ...otherTraceIds])
+      if (each && each !== ids.traceId) others.add(each)
+  }
+  return others.size === 0 ? ids : { ...ids, otherTraceIds: [...others].slice(0, OTHER_TRACES_MAX) }
 }
 
 /** Returns the ids as the log fields `request_id` and `trace_id`, without those that are empty. */

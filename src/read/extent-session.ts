@@ -2,6 +2,7 @@
  * A session that knows where the cluster keeps the blocks of a file. It asks the holders of the right segment, and
  * calculates the lost chunks of erasure coded extents. Any other content is passed on to the ordinary session.
  */
+
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError, raceSignal, toDpsError } from '../base/index.js'
 import {
@@ -27,6 +28,7 @@ import {
   segmentsOf,
   type View,
 } from '../metadata/index.js'
+import { type RequestIds, requestIdsOf } from '../observability/index.js'
 import { getIfIntact } from './fetch-run.js'
 import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
 import type { OpenExtent, OpenExtents } from './open-extents.js'
@@ -80,7 +82,11 @@ export class ExtentSession implements ContentSession {
     this.#session = session
   }
 
-  async fetch(ref: BlockRef, into?: Uint8Array, options: AbortOptions = {}): Promise<Uint8Array> {
+  async fetch(
+    ref: BlockRef,
+    into?: Uint8Array,
+    options: AbortOptions & RequestIds = {},
+  ): Promise<Uint8Array> {
     try {
       return await this.#fetch(ref, into, options)
     } catch (cause) {
@@ -99,7 +105,7 @@ export class ExtentSession implements ContentSession {
   async #fetch(
     ref: BlockRef,
     into: Uint8Array | undefined,
-    options: AbortOptions,
+    options: AbortOptions & RequestIds,
   ): Promise<Uint8Array> {
     // The replica may be unavailable for a moment.
     const view = await this.#components.metadata.read({ stale: true }).catch(() => undefined)
@@ -132,7 +138,10 @@ export class ExtentSession implements ContentSession {
     return this.#session.fetch(ref, into, options)
   }
 
-  async segmentWith(ref: BlockRef, options: AbortOptions): Promise<FileId | undefined> {
+  async segmentWith(
+    ref: BlockRef,
+    options: AbortOptions & RequestIds,
+  ): Promise<FileId | undefined> {
     const view = await this.#components.metadata.read({ stale: true })
     const layout = this.#layoutIn(view)
     const at = layout && (await this.#expected(layout, ref, view, options))
@@ -210,10 +219,13 @@ export class ExtentSession implements ContentSession {
     { coding, contents }: ExtentRecord,
     { cid }: BlockRef,
     into: Uint8Array | undefined,
-    options: AbortOptions,
+    options: AbortOptions & RequestIds,
   ): Promise<Uint8Array | 'absent' | 'unreadable'> {
     const key = Buffer.from(coding!.slices[0]!).toString('latin1')
-    const open = this.#open.get(key) ?? { ...this.#openExtent(coding!, contents > 1), users: 0 }
+    const open = this.#open.get(key) ?? {
+      ...this.#openExtent(coding!, contents > 1, requestIdsOf(options)),
+      users: 0,
+    }
     this.#open.delete(key)
     this.#open.set(key, open)
     open.users++
@@ -240,11 +252,11 @@ export class ExtentSession implements ContentSession {
     }
   }
 
-  #openExtent(coding: ExtentCoding, hasOtherFiles: boolean): OpenExtent {
+  #openExtent(coding: ExtentCoding, hasOtherFiles: boolean, ids: RequestIds): OpenExtent {
     const { signal } = this.#closing
     signal.throwIfAborted()
-    if (hasOtherFiles) return this.#components.openExtents.open(coding)
-    const opened = SlicedExtent.open(this.#components, coding, this.#recent, { signal })
+    if (hasOtherFiles) return this.#components.openExtents.open(coding, ids)
+    const opened = SlicedExtent.open(this.#components, coding, this.#recent, { ...ids, signal })
     const close = () => void opened.then((extent) => extent?.close()).catch(() => {})
     return { opened, close }
   }

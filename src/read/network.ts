@@ -28,9 +28,10 @@ export interface ContentSession {
    * Fetches a chunk or manifest and verifies it.
    *
    * @param into receives the bytes. It must have exactly the right length
+   * @param options its ids replace those of the session, which several requests may share
    * @throws NOT_FOUND if no peer has it, UNAVAILABLE if those that have it can't be reached
    */
-  fetch(ref: BlockRef, into?: Uint8Array, options?: AbortOptions): Promise<Uint8Array>
+  fetch(ref: BlockRef, into?: Uint8Array, options?: AbortOptions & RequestIds): Promise<Uint8Array>
   /** The file_id of the segment that should have a block. Undefined if that is not known. May fetch the file's index. */
   segmentWith?(ref: BlockRef, options: AbortOptions): Promise<Uint8Array | undefined>
   /** Ids of the peers that sent data. */
@@ -79,7 +80,7 @@ export interface FilesNetwork {
    */
   membersWith(
     cids: readonly CID[],
-    options?: AbortOptions & { orSilent?: boolean },
+    options?: AbortOptions & RequestIds & { orSilent?: boolean },
   ): Promise<string[][]>
   /**
    * Stores chunks on the disk of another member, which keeps them until the transaction `lease` has
@@ -92,7 +93,7 @@ export interface FilesNetwork {
     options?: StoreOptions,
   ): Promise<unknown>
   /** Resolves when the chunks of another member are on its disk. See `ChunkClient.sync`. */
-  sync(peerId: string, unsynced: Unsynced, options?: AbortOptions): Promise<void>
+  sync(peerId: string, unsynced: Unsynced, options?: AbortOptions & RequestIds): Promise<void>
   /** See `ChunkClient.isMakingRoom`. */
   isMakingRoom?(peerId: string): boolean
   /** See `ChunkClient.release`. */

@@ -2,8 +2,10 @@
  * Keeps erasure coded extents of small files open for a moment. Opening one loads the map of up to 1,024 files, and
  * asks the members for all their chunks. The next file of a folder is usually in the same extent.
  */
+
 import { LRUCache } from 'lru-cache'
 import type { ExtentCoding } from '../metadata/index.js'
+import type { RequestIds } from '../observability/index.js'
 import { SlicedExtent, type SlicedExtentComponents, sharedChunks } from './sliced-extent.js'
 
 /** Each one may keep 16 MiB of chunks in memory. */
@@ -42,16 +44,19 @@ export class OpenExtents {
   }
 
   /** Opens an extent, or shares one that is open already. Close the result exactly once. */
-  open(coding: Pick<ExtentCoding, 'slices'>): OpenExtent {
+  open(coding: Pick<ExtentCoding, 'slices'>, ids: RequestIds = {}): OpenExtent {
     const key = Buffer.from(coding.slices[0]!).toString('latin1')
-    const shared = this.#kept.get(key) ?? this.#keep(key, coding)
+    const shared = this.#kept.get(key) ?? this.#keep(key, coding, ids)
     shared.users++
     return { opened: shared.opened, close: () => release(shared) }
   }
 
-  #keep(key: string, coding: Pick<ExtentCoding, 'slices'>): SharedExtent {
+  #keep(key: string, coding: Pick<ExtentCoding, 'slices'>, ids: RequestIds): SharedExtent {
     const closing = new AbortController()
-    const opened = SlicedExtent.open(this.#components, coding, sharedChunks(), closing)
+    const opened = SlicedExtent.open(this.#components, coding, sharedChunks(), {
+      ...ids,
+      signal: closing.signal,
+    })
     const shared = { opened, users: 1, closing }
     const forget = () => this.#kept.peek(key) === shared && this.#kept.delete(key)
     opened.then((extent) => extent ?? forget(), forget)

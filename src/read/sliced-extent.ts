@@ -25,6 +25,7 @@ import {
   stripeAt,
 } from '../content/index.js'
 import type { ExtentCoding } from '../metadata/index.js'
+import { type RequestIds, requestIdsOf } from '../observability/index.js'
 import type { ChunkStore } from '../store/index.js'
 import { getIfIntact } from './fetch-run.js'
 import type { ContentSession, FilesNetwork } from './network.js'
@@ -102,7 +103,7 @@ export class SlicedExtent {
     components: SlicedExtentComponents,
     { slices }: Pick<ExtentCoding, 'slices'>,
     recent: SharedChunks,
-    options: AbortOptions,
+    options: AbortOptions & RequestIds,
   ): Promise<SlicedExtent | undefined> {
     const { store, network } = components
     const cids = slices.map((fileId) => cidOfBytes(fileId))
@@ -128,18 +129,19 @@ export class SlicedExtent {
     components: SlicedExtentComponents,
     cid: CID,
     { recent, ...source }: { from?: string; recent: SharedChunks },
-    options: AbortOptions,
+    options: AbortOptions & RequestIds,
   ): Promise<SlicedExtent | undefined> {
     const { store, network } = components
     const session = network.openSession(cid, {
       timeoutMs: STALL_MS,
       membersOnly: true,
       ...source,
+      ...requestIdsOf(options),
     })
     try {
       const head = await readSliceHead(cid, (block) => loadFrom(store, session, block, options))
       const extent = new SlicedExtent(components, session, head, recent)
-      await extent.#findChunks()
+      await extent.#findChunks(options)
       return extent
     } catch {
       session.close()
@@ -162,9 +164,9 @@ export class SlicedExtent {
   }
 
   /** @throws NOT_FOUND if the block is not in this extent, DATA_LOSS if too few shards of its stripe are left */
-  async get(digest: Digest, options: AbortOptions): Promise<Uint8Array> {
+  async get(digest: Digest, options: AbortOptions & RequestIds): Promise<Uint8Array> {
     const load = (chunk: Pick<StripedChunk, 'digest'>) => {
-      return raceSignal(this.#load(chunk.digest), options.signal)
+      return raceSignal(this.#load(chunk.digest, options), options.signal)
     }
     for (let attempt = 1; ; attempt++) {
       try {
@@ -180,16 +182,20 @@ export class SlicedExtent {
       } catch (error) {
         if (toDpsError(error).code !== 'DATA_LOSS' || attempt === ATTEMPTS_MAX) throw error
         // Asks the holders again, because a busy one may have answered too late.
-        await raceSignal(this.#findChunks(), options.signal)
+        await raceSignal(this.#findChunks(options), options.signal)
       }
     }
   }
 
   /** Like {@link get}. If possible, the bytes go from the network directly to `into`, and aren't kept. */
-  async read(digest: Digest, into: Uint8Array, options: AbortOptions): Promise<Uint8Array> {
+  async read(
+    digest: Digest,
+    into: Uint8Array,
+    options: AbortOptions & RequestIds,
+  ): Promise<Uint8Array> {
     const key = digestKey(digest)
     if (!this.#inDamagedStripes.has(key) && !this.#recent.has(key)) {
-      const fetched = await this.#fetchFromHolders(digest, into, options.signal)
+      const fetched = await this.#fetchFromHolders(digest, into, options)
       if (fetched !== undefined) return fetched
     }
     const bytes = await this.get(digest, options)
@@ -207,12 +213,12 @@ export class SlicedExtent {
   }
 
   /** Returns undefined if no holder sends the chunk. */
-  #load(digest: Digest): Promise<Uint8Array | undefined> {
+  #load(digest: Digest, ids: RequestIds): Promise<Uint8Array | undefined> {
     const key = digestKey(digest)
     if (this.#missing.has(key)) return Promise.resolve(undefined)
     const before = this.#recent.peek(key)
     if (before !== undefined) return before
-    const loading = this.#fetch(digest).then(
+    const loading = this.#fetch(digest, ids).then(
       (bytes) => {
         if (bytes === undefined) this.#recent.delete(key)
         return bytes
@@ -227,45 +233,46 @@ export class SlicedExtent {
     return loading
   }
 
-  async #fetch(digest: Digest): Promise<Uint8Array | undefined> {
+  async #fetch(digest: Digest, ids: RequestIds): Promise<Uint8Array | undefined> {
     const { signal } = this.#closing
     const here = await getIfIntact(this.#components.store, digest, signal)
-    return here ?? this.#fetchFromHolders(digest, undefined, signal)
+    return here ?? this.#fetchFromHolders(digest, undefined, { ...requestIdsOf(ids), signal })
   }
 
   /** Returns undefined if no holder sends the chunk. */
   async #fetchFromHolders(
     digest: Digest,
     into: Uint8Array | undefined,
-    signal: AbortSignal | undefined,
+    options: AbortOptions & RequestIds,
   ): Promise<Uint8Array | undefined> {
+    const { signal } = options
     const holders = this.#holders.get(digestKey(digest))
     if (holders === undefined) return undefined
     try {
-      return await this.#session.fetch({ cid: cidOf('chunk', digest), holders }, into, { signal })
+      return await this.#session.fetch({ cid: cidOf('chunk', digest), holders }, into, options)
     } catch {
       signal?.throwIfAborted()
       this.#closing.signal.throwIfAborted()
-      await raceSignal(this.#findChunks(), signal)
+      await raceSignal(this.#findChunks(options), signal)
       return undefined
     }
   }
 
   /** Asks the members which chunks they have. */
-  #findChunks(): Promise<void> {
-    this.#finding ??= this.#askMembers().finally(() => {
+  #findChunks(ids: RequestIds): Promise<void> {
+    this.#finding ??= this.#askMembers(ids).finally(() => {
       this.#finding = undefined
     })
     return this.#finding
   }
 
-  async #askMembers(): Promise<void> {
+  async #askMembers(ids: RequestIds): Promise<void> {
     const { signal } = this.#closing
     const chunks = [...this.#chunks]
     const cids = chunks.map(([, digest]) => cidOf('chunk', digest))
     const { network, store } = this.#components
     const [members, here] = await Promise.all([
-      network.membersWith(cids, { signal }),
+      network.membersWith(cids, { ...requestIdsOf(ids), signal }),
       store.has(cids.map(digestOf), { signal }),
     ])
     const holders = new Map<string, string[]>()
@@ -290,7 +297,7 @@ async function loadFrom(
   store: Pick<ChunkStore, 'get'>,
   session: ContentSession,
   cid: CID,
-  options: AbortOptions,
+  options: AbortOptions & RequestIds,
 ): Promise<Uint8Array> {
   const here = await getIfIntact(store, digestOf(cid), options.signal)
   return here ?? (await session.fetch({ cid }, undefined, options))

@@ -127,8 +127,9 @@ export class SwarmNetwork implements FilesNetwork {
     shared.users++
     clearTimeout(shared.linger)
     let open = true
+    const ids = requestIdsOf(options)
     return {
-      fetch: (ref, into, options) => shared.session.fetch(ref, into, options),
+      fetch: (ref, into, options) => shared.session.fetch(ref, into, { ...ids, ...options }),
       peers: () => shared.session.peers(),
       close: () => {
         if (!open) return
@@ -312,7 +313,7 @@ export class SwarmNetwork implements FilesNetwork {
 
   async membersWith(
     cids: readonly CID[],
-    { orSilent = false, ...options }: AbortOptions & { orSilent?: boolean } = {},
+    { orSilent = false, ...options }: AbortOptions & RequestIds & { orSilent?: boolean } = {},
   ): Promise<string[][]> {
     const { client } = this.#components
     const found = cids.map((): string[] => [])
@@ -336,7 +337,7 @@ export class SwarmNetwork implements FilesNetwork {
     await this.#components.client.store(peerId, lease, chunks, options)
   }
 
-  sync(peerId: string, unsynced: Unsynced, options: AbortOptions = {}): Promise<void> {
+  sync(peerId: string, unsynced: Unsynced, options: AbortOptions & RequestIds = {}): Promise<void> {
     return this.#components.client.sync(peerId, unsynced, options)
   }
 

@@ -27,6 +27,7 @@ import {
   type View,
   type WrittenContent,
 } from '../metadata/index.js'
+import type { RequestIds } from '../observability/index.js'
 import type { ChunkStore, Lease } from '../store/index.js'
 import type { EndedExtent } from './extent-writer.js'
 import type { HolderChoice } from './holder-choice.js'
@@ -61,6 +62,8 @@ export interface CommitsInit {
   wanted: WantedCopies
   caller: Caller | undefined
   change?: SharedChange | undefined
+  /** For the log of the leader. */
+  ids?: RequestIds
   signal: AbortSignal
 }
 
@@ -237,7 +240,7 @@ export class Commits {
     }
     const sentAtMs = Date.now()
     try {
-      const options = { signal, clusterId, caller, isReadBack: true }
+      const options = { ...this.#init.ids, signal, clusterId, caller, isReadBack: true }
       const execute = (more = {}) => metadata.execute({ type: 'put', ...put, ...more }, options)
       const { items, index = 0 } = await (change?.run(
         (shared) => execute({ ...shared, reportsIds: true }),

@@ -21,7 +21,7 @@ import {
 import type { Unsynced } from '../exchange/index.js'
 import { ConcurrencyLimit } from '../ingest/index.js'
 import { copiesOn, type PlacedHolder } from '../metadata/index.js'
-import type { Log } from '../observability/index.js'
+import type { Log, RequestIds } from '../observability/index.js'
 import type { FilesNetwork } from '../read/index.js'
 import type { ChunkStore, NewChunk, RoomQueue } from '../store/index.js'
 import { blockLoader, loadedRuns, type UnloadedBlock, withOwnBytes } from './blocks.js'
@@ -74,6 +74,8 @@ export interface CopiesInit {
   wanted: WantedCopies
   /** See `WriteInit.isBatch`. */
   isBatch?: boolean | undefined
+  /** For the logs of the holders. */
+  ids?: RequestIds
   signal: AbortSignal
 }
 
@@ -170,7 +172,7 @@ export class Copies {
     const network = peerId === self ? this.#ownDisk() : this.components.network
     const link = new HolderLink(
       { holderChoice, network, log },
-      { isBackground: this.init.wanted.isRewrite },
+      { isBackground: this.init.wanted.isRewrite, ids: this.init.ids },
       peerId,
     )
     if (isUsed) this.#links.set(peerId, link)

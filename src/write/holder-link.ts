@@ -25,6 +25,7 @@ export class HolderLink {
   silentMs = 0
   readonly #components: HolderLinkComponents
   readonly #isBackground: boolean | undefined
+  readonly #ids: StoreOptions['ids']
   readonly #leaving = childController()
   #isBehind = false
   /** The number of calls that the holder has not answered. */
@@ -33,11 +34,12 @@ export class HolderLink {
 
   constructor(
     components: HolderLinkComponents,
-    { isBackground }: Pick<StoreOptions, 'isBackground'>,
+    { isBackground, ids }: Pick<StoreOptions, 'isBackground' | 'ids'>,
     peerId: string,
   ) {
     this.#components = components
     this.#isBackground = isBackground
+    this.#ids = ids
     this.peerId = peerId
   }
 
@@ -61,7 +63,7 @@ export class HolderLink {
   ): Promise<boolean> {
     const isBackground = this.#isBackground
     const storing = this.#call((network, signal) =>
-      network.store(this.peerId, lease, chunks, { signal, unsynced, isBackground }),
+      network.store(this.peerId, lease, chunks, { signal, unsynced, isBackground, ids: this.#ids }),
     )
     this.waitingBytes += bytes
     this.#storing.set(storing, unsynced)
@@ -74,7 +76,9 @@ export class HolderLink {
   /** Returns whether these chunks are on the holder's disk, also those that are still on their way. Never rejects. */
   async sync(unsynced: Unsynced): Promise<boolean> {
     for (const [storing, of] of [...this.#storing]) if (of === unsynced) await storing
-    return this.#call((network, signal) => network.sync(this.peerId, unsynced, { signal }))
+    return this.#call((network, signal) =>
+      network.sync(this.peerId, unsynced, { ...this.#ids, signal }),
+    )
   }
 
   async #call(

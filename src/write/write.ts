@@ -47,7 +47,12 @@ import {
   storedAs,
   type View,
 } from '../metadata/index.js'
-import type { Log } from '../observability/index.js'
+import {
+  type Log,
+  type RequestIds,
+  requestIdsOf,
+  sharedRequestIds,
+} from '../observability/index.js'
 import { type FilesNetwork, missingOf } from '../read/index.js'
 import type { Lease } from '../store/index.js'
 import { blockLoader } from './blocks.js'
@@ -101,7 +106,8 @@ export interface WritesComponents {
   log: Log
 }
 
-export interface WriteInit {
+/** The ids of the request appear in the logs of the holders and the leader. */
+export interface WriteInit extends RequestIds {
   wanted: WantedCopies
   /** Each commit checks the rights that this caller has then. Undefined for the node itself and its owner. */
   caller: Caller | undefined
@@ -246,7 +252,11 @@ export class Writes {
   }
 
   async #commitTogether(batch: readonly SmallFile[]): Promise<Promise<EntryChange>[]> {
-    const init = { isBatch: true, ...batch[0]!.init }
+    const init = {
+      isBatch: true,
+      ...batch[0]!.init,
+      ...sharedRequestIds(batch.map(({ init }) => init)),
+    }
     const trees = batch.map(({ tree }) => tree)
     const bytes = trees.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
     this.#smallFiles += batch.length
@@ -272,6 +282,7 @@ export class Write {
   readonly caller: Caller | undefined
   readonly #components: WriteComponents
   readonly #signal: AbortSignal
+  readonly #ids: RequestIds
   readonly #transaction: TransactionUse
   readonly #leases: ExtentLeases
   readonly #copies: Copies
@@ -283,10 +294,12 @@ export class Write {
 
   constructor(
     components: WriteComponents,
-    { wanted, caller, change, loadFirst, isBatch, signal }: WriteInit,
+    { wanted, caller, change, loadFirst, isBatch, signal, ...init }: WriteInit,
     transaction: TransactionUse,
   ) {
     const { name, lease, isShared } = transaction
+    const ids = requestIdsOf(init)
+    this.#ids = ids
     this.wanted = wanted
     this.caller = caller
     this.#components = components
@@ -296,7 +309,7 @@ export class Write {
     const roomBytes = isBatch ? undefined : components.holderChoice.roomBytes()
     const leases = new ExtentLeases(components, { name: leaseNameOf(name), lease, roomBytes })
     this.#leases = leases
-    this.#copies = new Copies(components, { leases, wanted, isBatch, signal })
+    this.#copies = new Copies(components, { leases, wanted, isBatch, ids, signal })
     this.#commits = new Commits(components, {
       transaction: name,
       isShared,
@@ -306,6 +319,7 @@ export class Write {
       wanted,
       caller,
       change,
+      ids,
       signal,
     })
   }
@@ -505,6 +519,7 @@ export class Write {
     const { clusterId } = this.#transaction.name
     try {
       return (await metadata.execute(command, {
+        ...this.#ids,
         signal,
         clusterId,
         caller: this.caller,

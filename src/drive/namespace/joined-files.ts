@@ -1,4 +1,5 @@
 /** Makes one file of several that the cluster has. It shares their extents, so no bytes are copied. */
+
 import { DpsError, nowNs, toDpsError, type WallClock } from '../../base/index.js'
 import {
   cidOfBytes,
@@ -17,6 +18,7 @@ import {
   type StateReader,
   unsetAttributes,
 } from '../../metadata/index.js'
+import { requestIdsOf } from '../../observability/index.js'
 import { composeStoreOf, keepManifests } from '../../read/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import {
@@ -94,12 +96,12 @@ async function join(
     ...item
   }: JoinedItem,
   files: readonly WholeFile[],
-  { caller, signal }: Omit<WriteInit, 'wanted'>,
+  { caller, signal, ...call }: Omit<WriteInit, 'wanted'>,
 ): Promise<JoinedFile> {
   const { metadata, writes, hasher, clock } = components
   const view = await metadata.read({ signal })
   const wanted = copiesOfPut(view, policyOfNew(view, item.place, policy))
-  const write = await writes.begin({ wanted, caller, signal })
+  const write = await writes.begin({ wanted, caller, signal, ...requestIdsOf(call) })
   try {
     const { lease } = write
     const isWhole = files.length === 1 && range === undefined

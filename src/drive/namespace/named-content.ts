@@ -13,6 +13,7 @@ import {
   type StateReader,
   unsetAttributes,
 } from '../../metadata/index.js'
+import { requestIdsOf } from '../../observability/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import {
   copiesOfPut,
@@ -68,7 +69,7 @@ export async function nameContent(
   components: NameContentComponents,
   cid: CID,
   path: string,
-  { policy = DEFAULT_POLICY, ttlMs, version, caller, signal }: NameContentOptions,
+  { policy = DEFAULT_POLICY, ttlMs, version, caller, signal, ...call }: NameContentOptions,
 ): Promise<NamedContent> {
   const { metadata, files, hasher, writes } = components
   const view = await metadata.read({ signal })
@@ -138,7 +139,7 @@ export async function nameContent(
   await repeatIfGone(async () => {
     const left = gone?.files
     gone = undefined
-    write = await writes.begin({ wanted, caller, signal })
+    write = await writes.begin({ wanted, caller, signal, ...requestIdsOf(call) })
     load = write.loader(cid)
     try {
       if (!(await write.isKept(cid))) await files.complete(cid, { lease: write.lease, signal })

@@ -53,6 +53,7 @@ import {
   unsetAttributes,
   type View,
 } from '../../metadata/index.js'
+import { requestIdsOf } from '../../observability/index.js'
 import type { CallOptions, ContentOpenOptions } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { ChunkStore } from '../../store/index.js'
@@ -180,10 +181,10 @@ export class Namespace {
   join(
     item: JoinedItem,
     files: readonly WholeFile[],
-    { signal, caller }: CallOptions = {},
+    { signal, caller, ...call }: CallOptions = {},
   ): Promise<JoinedFile> {
     return this.#running.run(signal, (signal) =>
-      joinFiles(this.#components, item, files, { caller, signal }),
+      joinFiles(this.#components, item, files, { caller, signal, ...requestIdsOf(call) }),
     )
   }
 

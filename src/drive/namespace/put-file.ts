@@ -18,6 +18,7 @@ import {
   type StateReader,
   unsetAttributes,
 } from '../../metadata/index.js'
+import { requestIdsOf } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { type Committed, copiesOfPut, type WantedCopies, type Writes } from '../../write/index.js'
@@ -61,7 +62,7 @@ export async function putFile(
   source: AsyncIterable<Uint8Array>,
   path: string,
   options: PutFileOptions,
-  { signal, caller }: CallOptions,
+  { signal, caller, ...call }: CallOptions,
 ): Promise<PutFileResult> {
   const { metadata, writes, garbageBudget, running, clock } = components
   const { version, link, hasRead = false } = options
@@ -91,7 +92,7 @@ export async function putFile(
   })
   try {
     return await running.run(signal, async (signal) => {
-      const write = await writes.begin({ wanted, caller, signal })
+      const write = await writes.begin({ wanted, caller, signal, ...requestIdsOf(call) })
       const reader = new StreamReader(counted)
       try {
         const sink = write.beginFile(options)

@@ -6,6 +6,7 @@
 import { DpsError, nowNs, raceSignal, toDpsError } from '../../base/index.js'
 import { smallTree } from '../../ingest/index.js'
 import { basisOf, placeOf, policyOfNew, unsetAttributes, type View } from '../../metadata/index.js'
+import { requestIdsOf } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
 import { copiesOfPut } from '../../write/index.js'
 import { fileItem, type PutFileComponents, putFile } from './put-file.js'
@@ -57,7 +58,7 @@ export async function putObject(
     return { item, wanted }
   }
   const commit = async ({ item, wanted }: ReturnType<typeof decide>, basis?: Uint8Array) => {
-    const init = { wanted, caller, signal: running.signal }
+    const init = { wanted, caller, signal: running.signal, ...requestIdsOf(call) }
     const committing = writes.commitSmall(tree, { basis, ...item }, init)
     return (await raceSignal(running.track(committing), signal)).version
   }

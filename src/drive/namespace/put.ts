@@ -23,6 +23,7 @@ import {
   policyOfNew,
   unsetAttributes,
 } from '../../metadata/index.js'
+import { requestIdsOf } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
 import { copiesOfPut, repeatIfGone } from '../../write/index.js'
 import { destinationOf, folderDestinationOf } from './paths.js'
@@ -46,7 +47,7 @@ export function putPath(
   source: PublishSource,
   path: string,
   options: PutOptions & RepeatedPut & { recursive?: boolean },
-  { signal, caller }: CallOptions,
+  { signal, caller, ...call }: CallOptions,
 ): AsyncGenerator<PutEvent> {
   let firstIndex: number | undefined
   const attempt = async (push: EventQueue<PutEvent>['push'], parent: AbortSignal) => {
@@ -63,7 +64,16 @@ export function putPath(
     const stop = (reason: unknown) => controller.abort(reason)
     let run: PutRun | undefined
     try {
-      const init = { options, chunking, push, caller, wanted, signal: controller.signal, stop }
+      const init = {
+        options,
+        chunking,
+        push,
+        caller,
+        wanted,
+        signal: controller.signal,
+        stop,
+        ...requestIdsOf(call),
+      }
       run = new PutRun(components, { ...init, view, since }, await components.writes.begin(init))
       if (options.total) run.progress.expect([file])
       await (file.stats.isDirectory() ? run.folder(file, at) : run.onlyFile(file, at))
@@ -145,7 +155,7 @@ export function putParts(
     }
     if (expected.version !== undefined) checkVersion(view, place, expected.version)
     const file = { path, place, policy, sizeBytes, draft, chunking, isOrdinary: true, onRead }
-    const init = { ...file, party, view, caller: call.caller, signal }
+    const init = { ...file, party, view, caller: call.caller, signal, ...requestIdsOf(call) }
     return await uploads.receive(parts, init, async (write, { file, ...stored }) => {
       const own = unsetAttributes('file', nowNs(clock))
       const item = fileItem({ ...file, ...stored }, place, own, { ...options, ...expected })

@@ -1,4 +1,5 @@
 /** The node's side of two-way sync: changes and reads that name the ids and versions which their client has seen. */
+
 import { createHash } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
 import { LRUCache } from 'lru-cache'
@@ -39,6 +40,7 @@ import {
   type ScopeOptions,
   type View,
 } from '../../metadata/index.js'
+import { type RequestIds, requestIdsOf } from '../../observability/index.js'
 import { type CallOptions, getIfIntact } from '../../read/index.js'
 import type { FilesService } from '../../sharing/index.js'
 import type { ChunkStore } from '../../store/index.js'
@@ -88,7 +90,7 @@ export interface SyncComponents {
 }
 
 /** What the changes of one call share. */
-interface SyncCall {
+interface SyncCall extends RequestIds {
   view: View
   clusterId: string
   change: SharedChange
@@ -247,7 +249,7 @@ export class Sync {
   }
 
   async #inPass(
-    { pass, seen, caller, signal: given }: SyncPass & CallOptions,
+    { pass, seen, caller, signal: given, ...call }: SyncPass & CallOptions,
     begin: (call: SyncCall) => { outcomes: Promise<SyncOutcome>[]; ended?: Promise<unknown> },
   ): Promise<AppliedChanges> {
     if (pass.length > PASS_CHARS_MAX) {
@@ -262,7 +264,7 @@ export class Sync {
     const key = JSON.stringify([clusterId, callerKey(caller), pass])
     const change = this.#passes.get(key) ?? new SharedChange()
     if (pass !== '') this.#passes.set(key, change)
-    const begun = begin({ view, clusterId, change, caller, signal })
+    const begun = begin({ view, clusterId, change, caller, signal, ...requestIdsOf(call) })
     const all = Promise.all(begun.outcomes.map((outcome) => outcome.catch(toDpsError)))
     const ended = Promise.all([all, begun.ended]).then(() => {})
     this.#components.running.track(ended)
@@ -374,9 +376,9 @@ export class Sync {
     })
   }
 
-  #begin(policy: string, { view, change, caller, signal }: SyncCall): Promise<Write> {
+  #begin(policy: string, { view, change, caller, signal, ...call }: SyncCall): Promise<Write> {
     const wanted = copiesOfPut(view, policy)
-    return this.#components.writes.begin({ wanted, change, caller, signal })
+    return this.#components.writes.begin({ wanted, change, caller, signal, ...requestIdsOf(call) })
   }
 
   async #bytesOf(

@@ -1,4 +1,5 @@
 /** Stores a file that consists of new bytes, ranges of the version that it replaces, and chunks of its draft. */
+
 import type { CID } from 'multiformats/cid'
 import { DpsError, type Party, raceSignal, toDpsError } from '../../base/index.js'
 import {
@@ -30,6 +31,7 @@ import {
   type StateReader,
   type View,
 } from '../../metadata/index.js'
+import { requestIdsOf } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { ChunkStore, NewChunk } from '../../store/index.js'
 import {
@@ -151,7 +153,7 @@ export class Uploads {
     )
     garbageBudget.takeWrite(room)
     const wanted = copiesOfPut(view, init.policy)
-    const write = await writes.begin({ wanted, change, caller, signal })
+    const write = await writes.begin({ wanted, change, caller, signal, ...requestIdsOf(init) })
     const count = puts.counter()
     let [sizeBytes, newBytes] = [0, 0]
     const onBytes = (bytes: number, isNew: boolean) => {

@@ -220,6 +220,7 @@ export class CallClient implements Part {
           timeoutMs: call.remainingMs(),
           requestId,
           traceId: options.traceId ?? '',
+          otherTraceIds: options.otherTraceIds,
           payload: request.payload ?? EMPTY,
         },
         request.body,

@@ -1,6 +1,6 @@
 /** Encodes and decodes the frame headers of calls, see `protos/dps/call/v1/call.proto`. */
 import { DpsError, isErrorCode, peerReasonOf } from '../../base/index.js'
-import { isRequestId } from '../../observability/index.js'
+import { isRequestId, OTHER_TRACES_MAX } from '../../observability/index.js'
 import { FrameHeader } from '../../wire/call/call.js'
 
 const CALL_KIND = {
@@ -30,6 +30,8 @@ export interface RequestHeader {
   /** Empty when the caller gave none, or one that is not safe to log. */
   requestId: string
   traceId: string
+  /** See `RequestIds`. */
+  otherTraceIds?: readonly string[] | undefined
   payload: Uint8Array
 }
 
@@ -40,6 +42,7 @@ const BLANK: FrameHeader = {
   timeoutMs: 0,
   requestId: '',
   traceId: '',
+  otherTraceIds: [],
   payload: new Uint8Array(0),
 }
 
@@ -49,6 +52,7 @@ export function encodeCallHeader(header: CallHeader): Uint8Array {
       return FrameHeader.encode({
         ...header,
         kind: CALL_KIND.request,
+        otherTraceIds: (header.otherTraceIds ?? BLANK.otherTraceIds) as string[],
         payload: header.payload as Uint8Array<ArrayBuffer>,
       })
     case 'reply': {
@@ -115,6 +119,9 @@ function request(wire: FrameHeader): RequestHeader {
     timeoutMs: Math.min(wire.timeoutMs, TIMEOUT_MS_MAX),
     requestId: isRequestId(wire.requestId) ? wire.requestId : '',
     traceId: isRequestId(wire.traceId) ? wire.traceId : '',
+    ...(wire.otherTraceIds.length > 0 && {
+      otherTraceIds: wire.otherTraceIds.slice(0, OTHER_TRACES_MAX).filter(isRequestId),
+    }),
     payload: wire.payload,
   }
 }

@@ -136,10 +136,11 @@ export class RunningCall {
     // Checked first, because this runs for every chunk.
     if (log.isLevelEnabled('debug')) {
       const duration_ms = Math.round(performance.now() - this.#beganMs)
-      log.debug(
-        { component: 'calls', ...this.#logFields(), code, duration_ms },
-        'a call was answered',
-      )
+      const fields = { component: 'calls', ...this.#logFields(), code, duration_ms }
+      log.debug(fields, 'a call was answered')
+      for (const trace_id of this.#header.otherTraceIds ?? []) {
+        log.debug({ ...fields, trace_id }, 'a shared call was answered')
+      }
     }
     this.#init.onDone(code)
   }

@@ -88,6 +88,8 @@ export interface PeerCallOptions extends AbortOptions {
   /** Identifies the request in the logs of both sides. @default a new id */
   requestId?: string
   traceId?: string
+  /** See `RequestIds`. */
+  otherTraceIds?: readonly string[]
   /**
    * Receives the reply's body as it arrives. Must be at least `replyBodyBytesMax` long. Written to
    * only until the call settles.
