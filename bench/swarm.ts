@@ -53,8 +53,10 @@ function reportMeasure(bench: keyof typeof TARGETS, rounds: Rounds): void {
   const { unit, must, aim, against } = { against: undefined, ...TARGETS[bench] }
   const values = rounds.get(OWN)!
   const baselines = against === undefined ? undefined : rounds.get(against)
-  if (against !== undefined && baselines === undefined)
-    return note(`${bench}: ${median(values)} ${unit}, without a baseline`)
+  if (against !== undefined && baselines === undefined) {
+    note(`${bench}: ${median(values)} ${unit}, without a baseline`)
+    return
+  }
   const judged = values.map((value, round) => value / (baselines?.[round] ?? 1))
   const compared = baselines && { baseline: median(baselines), against, ratio: median(judged) }
   for (const [kind, limit] of Object.entries({ must, aim })) {
@@ -95,11 +97,16 @@ async function classroom(fetchers: number, sizeBytes: number) {
   const file = randomFile(sizeBytes)
   const lan = new Lan()
   const teacher = lan.machine()
-  const pupils = Array.from({ length: fetchers }, () => ({ on: lan.machine(), out: tempPath('out') }))
+  const pupils = Array.from({ length: fetchers }, () => ({
+    on: lan.machine(),
+    out: tempPath('out'),
+  }))
   teacher.limit('40mbit')
   const { ticket, stop } = await publishTemporarily(file, teacher.prefix)
   const took = await seconds(() =>
-    Promise.all(pupils.map(({ on, out }) => execute(...temporary(on.prefix, 'get', ticket, '-o', out)))),
+    Promise.all(
+      pupils.map(({ on, out }) => execute(...temporary(on.prefix, 'get', ticket, '-o', out))),
+    ),
   )
   const sent = teacher.sentBytes() / sizeBytes
   const received = Math.max(...pupils.map(({ on }) => on.receivedBytes())) / sizeBytes

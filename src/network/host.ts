@@ -85,6 +85,7 @@ export class Host implements Part, StreamOpener {
   readonly #members: HostMembers
   /** How often each peer has been admitted as a device. */
   readonly #devices = new Map<string, number>()
+  #onlyNeighbour: string | undefined
   #node: DpsLibp2p | undefined
   #store: HostStore | undefined
   #reachability: Reachability | undefined
@@ -314,6 +315,12 @@ export class Host implements Part, StreamOpener {
   /** Returns the warnings for the node's health. Having no peers is not one, because most nodes are alone. */
   problems(): { message: string; hint: string }[] {
     return this.#neighbours?.problems() ?? []
+  }
+
+  /** Of the peers that mDNS finds, connects only to this one from now on, or to all of them again if it is undefined. */
+  limitNeighboursTo(peerId: string | undefined): void {
+    this.#onlyNeighbour = peerId
+    this.#neighbours?.dialWanted()
   }
 
   /** Peers remembered across restarts, connected or not. */
@@ -565,7 +572,10 @@ export class Host implements Part, StreamOpener {
     const parts = {
       peerId: this.peerId,
       boundAddrs: () => this.libp2p.services.connector.listenAddrs(),
-      wants: (peerId: string) => !this.isConnected(peerId) && this.#mayDial(peerId),
+      wants: (peerId: string) =>
+        !this.isConnected(peerId) &&
+        this.#mayDial(peerId) &&
+        (this.#onlyNeighbour ?? peerId) === peerId,
       dial: (peerId: string) => this.#dial(parsePeerId(peerId), peerId, { signal }),
       background: this.#background,
     }

@@ -6,8 +6,9 @@
  * Non-goals: keeping anything, clusters, and accepting chunks from other peers.
  *
  * @example
- * const peer = await TemporaryPeer.start({ log, host: { listen, mdns: true, version } })
- * const reader = peer.open(cid, { publisher, timeoutMs: 30_000 })
+ * const peer = await TemporaryPeer.create({ role: 'fetcher', host, rateBytesPerSecondMax: 0, log })
+ * await peer.start(publisher)
+ * const reader = peer.open(cid, { publisher, timeoutMs: 30_000, signal })
  * await reader.read(cid, { consume: (bytes, offset) => write(bytes, offset) })
  * await peer.stop()
  */

@@ -38,6 +38,8 @@ const FETCHER_BLOCKS_BYTES = 32 * 2 ** 20
 /** A fetcher that nobody has asked for a chunk for this long is no longer needed. */
 const QUIET_MS = 1_000
 const QUIET_POLL_MS = 100
+/** A publisher gets this long to answer, before a fetcher also connects to the other peers of the local network. */
+const PUBLISHER_FIRST_MS = 5_000
 
 export interface TemporaryPeerInit {
   role: 'publisher' | 'fetcher'
@@ -69,6 +71,7 @@ export class TemporaryPeer {
   readonly #server: ChunkServer
   readonly #dht: DhtClient
   readonly #sessions: FetchSession[] = []
+  #stopWidening = () => {}
   #servedAtMs = Number.NEGATIVE_INFINITY
 
   /** Creates a peer that doesn't listen yet. */
@@ -109,13 +112,28 @@ export class TemporaryPeer {
     )
   }
 
-  /** Begins to listen and to look for peers. @throws the errors of `Host.start` */
-  async start(): Promise<void> {
+  /**
+   * Begins to listen and to look for peers.
+   *
+   * @param publisher the peer that a ticket names. While it answers, this peer connects only to it and to the helpers that it
+   * names, because each fetcher of a classroom would otherwise connect to all the others
+   * @throws the errors of `Host.start`
+   */
+  async start(publisher?: PeerAddress): Promise<void> {
+    const { host } = this
+    host.limitNeighboursTo(publisher?.peerId)
     await this.#server.start()
-    await this.host.start()
+    await host.start()
+    if (publisher === undefined) return
+    const { peerId, addrs } = publisher
+    const widenIfLost = () => host.isConnected(peerId) || host.limitNeighboursTo(undefined)
+    this.#stopWidening = host.onDisconnect(widenIfLost)
+    const signal = AbortSignal.timeout(PUBLISHER_FIRST_MS)
+    host.introduce(peerId, addrs, { signal }).catch(widenIfLost)
   }
 
   async stop(): Promise<void> {
+    this.#stopWidening()
     for (const session of this.#sessions) session.close()
     await Promise.all([this.#dht.stop(), this.#client.stop(), this.#server.stop()])
     this.#slabs.close()

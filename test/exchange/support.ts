@@ -15,7 +15,7 @@ import {
   type ChunkServerComponents,
   type ChunkServerInit,
 } from '../../src/exchange/server.js'
-import { FetchSession, type FetchSessionInit } from '../../src/exchange/session.js'
+import { FetchSession, type FetchSessionInit, type Strangers } from '../../src/exchange/session.js'
 import { silentLog } from '../../src/observability/index.js'
 import type { Lease, NewChunk, StoredChunk } from '../../src/store/index.js'
 import { type BareNode, bareNodes, patterned } from '../network/calls-support.js'
@@ -142,9 +142,10 @@ export function session(
   peerIds: readonly string[],
   init: Partial<FetchSessionInit> = {},
   reputation = new Reputation(),
+  strangers?: Strangers,
 ): FetchSession {
   const opened = new FetchSession(
-    { client, hashes: hashes(), reputation },
+    { client, hashes: hashes(), reputation, ...(strangers && { strangers }) },
     {
       root: init.root ?? cidOf('manifest', new Uint8Array(32)),
       findProviders: async function* (cid) {

@@ -84,7 +84,7 @@ async function find(context: CommandContext, { cid, names, publisher }: Target) 
   const { signal, settings } = context
   context.progress.waiting('looking for peers that have it')
   const peer = await createTemporaryPeer(context, { role: 'fetcher' })
-  await peer.start()
+  await peer.start(publisher)
   const timeoutMs = outageTimeoutMs(context)
   const onOutage = () => context.noteAsIs(`note: ${outageNotice(timeoutMs).message}`)
   const reader = peer.open(parseCid(cid), {

@@ -1,6 +1,5 @@
 /** The commands for content. Most of them take a CID or a path of the cluster. */
 
-import type { Command } from 'commander'
 import { durationArgument, momentArgument, SettingOption, sizeArgument } from '../options.js'
 import type { Build } from './build.js'
 
@@ -13,66 +12,61 @@ const FROM =
 
 const AT = 'for a path: as it was in a block, at a time (2026-12-22 09:00), or some time ago (2d)'
 
-/** Adds the options of a temporary peer. Each of them makes the command use one. */
-function withNetworkOptions(command: Command): Command {
-  return command
-    .addOption(
-      new SettingOption(
-        '--bootstrap <multiaddr>',
-        'network.bootstrap',
-        'be a temporary peer, and connect to this one; may be repeated',
-      ),
-    )
-    .addOption(
-      new SettingOption(
-        '--listen <multiaddr>',
-        'network.listen',
-        'be a temporary peer on this address, for example to pass a firewall',
-        { showsDefault: false },
-      ),
-    )
-    .addOption(
-      new SettingOption(
-        '--no-mdns',
-        'network.mdns',
-        "be a temporary peer that doesn't search the local network",
-      ),
-    )
-}
+// Each of these three options makes the command use a temporary peer.
+const bootstrap = () =>
+  new SettingOption(
+    '--bootstrap <multiaddr>',
+    'network.bootstrap',
+    'be a temporary peer, and connect to this one; may be repeated',
+  )
+const listen = () =>
+  new SettingOption(
+    '--listen <multiaddr>',
+    'network.listen',
+    'be a temporary peer on this address, for example to pass a firewall',
+    { showsDefault: false },
+  )
+const noMdns = () =>
+  new SettingOption(
+    '--no-mdns',
+    'network.mdns',
+    "be a temporary peer that doesn't search the local network",
+  )
 
 export function addContentCommands({ program, act, leaf, group }: Build): void {
   act(
-    withNetworkOptions(
-      leaf(
-        program,
-        'publish <path...>',
-        'offer files and folders to others, and print a ticket; "-" is stdin',
-        'publish -r photos --name holiday',
+    leaf(
+      program,
+      'publish <path...>',
+      'offer files and folders to others, and print a ticket; "-" is stdin',
+      'publish -r photos --name holiday',
+    )
+      .option('-r, --recursive', 'publish folders and everything in them')
+      .option('--hidden', 'with -r, also publish entries whose names begin with a dot')
+      .option('-q, --quiet', 'print only CIDs')
+      .option('-Q, --quieter', 'print only the CID of the last file or folder')
+      .option('--only-hash', 'compute CIDs without storing anything')
+      .option('--force-read', 'read all files, even those that have not changed')
+      .addOption(
+        new SettingOption(
+          '--chunk-size <size>',
+          'publish.chunk_size',
+          'chunk size, 64KiB to 4MiB, or auto',
+        ),
       )
-        .option('--serve', 'be a temporary peer: store nothing, and serve until Ctrl-C')
-        .option('-r, --recursive', 'publish folders and everything in them')
-        .option('--hidden', 'with -r, also publish entries whose names begin with a dot')
-        .option('-q, --quiet', 'print only CIDs')
-        .option('-Q, --quieter', 'print only the CID of the last file or folder')
-        .option('--only-hash', 'compute CIDs without storing anything')
-        .option('--force-read', 'read all files, even those that have not changed')
-        .addOption(
-          new SettingOption(
-            '--chunk-size <size>',
-            'publish.chunk_size',
-            'chunk size, 64KiB to 4MiB, or auto',
-          ),
-        )
-        .addOption(new SettingOption('--chunker <kind>', 'publish.chunker', 'fixed or fastcdc'))
-        .addOption(
-          new SettingOption('--replicate <n>', 'publish.replicate', 'also copy to this many peers'),
-        )
-        .addOption(new SettingOption('--ttl <duration>', 'publish.ttl', 'unpin after this time'))
-        .addOption(new SettingOption('--no-pin', 'publish.pin', "don't pin; gc may delete it"))
-        .option('--policy <name>', CARE)
-        .option('--name <name>', 'name in the ticket and of the pin (default: the file name)')
-        .option('--ipfs', 'also offer it to programs that speak IPFS, and print its CID there'),
-    ),
+      .addOption(new SettingOption('--chunker <kind>', 'publish.chunker', 'fixed or fastcdc'))
+      .addOption(
+        new SettingOption('--replicate <n>', 'publish.replicate', 'also copy to this many peers'),
+      )
+      .addOption(new SettingOption('--ttl <duration>', 'publish.ttl', 'unpin after this time'))
+      .addOption(new SettingOption('--no-pin', 'publish.pin', "don't pin; gc may delete it"))
+      .option('--policy <name>', CARE)
+      .option('--name <name>', 'name in the ticket and of the pin (default: the file name)')
+      .option('--ipfs', 'also offer it to programs that speak IPFS, and print its CID there')
+      .option('--serve', 'be a temporary peer: store nothing, and serve until Ctrl-C')
+      .addOption(bootstrap())
+      .addOption(listen())
+      .addOption(noMdns()),
     async () => (await import('../content/publish.js')).publish,
   )
   const maxEntries = () =>
@@ -84,41 +78,40 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
       'fail after this time without an answer',
     )
   act(
-    withNetworkOptions(
-      leaf(
-        program,
-        'get <ticket|cid|path>',
-        'save a file or folder here; continues an interrupted get',
-        'get zDMZof1m… -o photos',
-      )
-        .option(
-          '-o, --output <out>',
-          'where to write (default: the name or the CID; "-" is stdout)',
-        )
-        .option('--force', 'overwrite existing files')
-        .option('--from <address>', FROM)
-        .addOption(maxEntries())
-        .option('--at <block|time>', AT, momentArgument)
-        .option('--stale', STALE)
-        .addOption(timeout()),
-    ),
+    leaf(
+      program,
+      'get <ticket|cid|path>',
+      'save a file or folder here; continues an interrupted get',
+      'get zDMZof1m… -o photos',
+    )
+      .option('-o, --output <out>', 'where to write (default: the name or the CID; "-" is stdout)')
+      .option('--force', 'overwrite existing files')
+      .option('--from <address>', FROM)
+      .addOption(maxEntries())
+      .option('--at <block|time>', AT, momentArgument)
+      .option('--stale', STALE)
+      .addOption(timeout())
+      .addOption(bootstrap())
+      .addOption(listen())
+      .addOption(noMdns()),
     async () => (await import('../content/get.js')).get,
   )
   act(
-    withNetworkOptions(
-      leaf(
-        program,
-        'cat <ticket|cid|path>',
-        "write a file's bytes to stdout",
-        'cat zDMZof1m… --offset 1MiB --length 64KiB',
-      )
-        .option('--offset <n>', 'start at this byte (default: 0)', sizeArgument('--offset'))
-        .option('--length <n>', 'stop after this many bytes', sizeArgument('--length'))
-        .option('--from <address>', FROM)
-        .option('--at <block|time>', AT, momentArgument)
-        .option('--stale', STALE)
-        .addOption(timeout()),
-    ),
+    leaf(
+      program,
+      'cat <ticket|cid|path>',
+      "write a file's bytes to stdout",
+      'cat zDMZof1m… --offset 1MiB --length 64KiB',
+    )
+      .option('--offset <n>', 'start at this byte (default: 0)', sizeArgument('--offset'))
+      .option('--length <n>', 'stop after this many bytes', sizeArgument('--length'))
+      .option('--from <address>', FROM)
+      .option('--at <block|time>', AT, momentArgument)
+      .option('--stale', STALE)
+      .addOption(timeout())
+      .addOption(bootstrap())
+      .addOption(listen())
+      .addOption(noMdns()),
     async () => (await import('../content/cat.js')).cat,
   )
   const contents = async () => await import('../content/content.js')

@@ -1,0 +1,65 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { parseTarget } from '../../src/cli/api/target.js'
+import { formatTicket, parseTicket, usefulAddrs } from '../../src/cli/api/ticket.js'
+import { nameOfTarget } from '../../src/cli/local/get-place.js'
+
+const cid = 'zaXvQRbz4Ws7cfcRu8eZnvGgqZWFLyk19WcuKMY1d9qjWVR5g'
+const peerId = '12D3KooWLnyrRUws4ncecfWYeb4Z8DaKvik4WKqdiANVJZbopRkk'
+const publisher = { peerId, addrs: ['/ip4/192.168.1.10/tcp/4101'] }
+const ticket = { cid, name: 'photo.jpg', publisher }
+
+test('ticket: it is one short word, and later versions must still read it', () => {
+  const text = formatTicket(ticket)
+  expect(text).toMatch(/^dps1[A-Za-z0-9]{1,150}$/)
+  expect(text).toMatchInlineSnapshot()
+  expect(parseTicket(text)).toEqual(ticket)
+  expect(parseTicket(`${text.slice(0, 72)}\n  ${text.slice(72)} `)).toEqual(ticket)
+})
+
+test('ticket: a truncated or mistyped one is refused', () => {
+  const text = formatTicket(ticket)
+  for (let at = 4; at < text.length; at++) {
+    const mistyped = text.slice(0, at) + (text[at] === 'x' ? 'y' : 'x') + text.slice(at + 1)
+    for (const wrong of [text.slice(0, at), mistyped])
+      expect(() => parseTicket(wrong)).toThrow('the ticket is incomplete or mistyped')
+  }
+  fc.assert(
+    fc.property(
+      fc.string(),
+      (rest) => void expect(() => parseTicket(`dps1${rest}`)).toThrow('mistyped'),
+    ),
+  )
+})
+
+test('ticket: it has the addresses that another machine can reach, the best first', () => {
+  const tcp = (ip: string) => `/ip${ip.includes(':') ? 6 : 4}/${ip}/tcp/4101`
+  const bridges = [17, 18, 19, 20, 21].map((at) => `172.${at}.0.1`)
+  const ips = ['127.0.0.1', '::1', 'fe80::1', ...bridges, 'fd00::5', '192.168.1.5']
+  expect(usefulAddrs(ips.map((ip) => `${tcp(ip)}/p2p/${peerId}`))).toEqual(
+    ['192.168.1.5', 'fd00::5', '172.17.0.1', '172.18.0.1'].map(tcp),
+  )
+  expect(usefulAddrs([tcp('127.0.0.1')])).toEqual([tcp('127.0.0.1')])
+})
+
+test.for([
+  '',
+  '..',
+  '../up.txt',
+  '/etc/passwd',
+  'a/b',
+  'a\\b',
+  '.profile',
+  '-rf',
+  'a\nb',
+  'photo\u202egpj.exe',
+  'x'.repeat(256),
+])('ticket: the name %j is replaced by the CID', async (name) => {
+  expect(nameOfTarget(await parseTarget(formatTicket({ ...ticket, name })))).toBe(cid)
+})
+
+test('ticket: a plain name is used, and names may follow it', async () => {
+  const text = formatTicket({ ...ticket, name: 'Süß (1).jpg' })
+  expect(nameOfTarget(await parseTarget(text))).toBe('Süß (1).jpg')
+  expect(await parseTarget(`${text}/a/b`)).toMatchObject({ ref: `${cid}/a/b`, publisher })
+})

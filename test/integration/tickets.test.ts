@@ -1,0 +1,117 @@
+// @module-tag slow
+/** One command on each side: tickets, and peers that have no data directory. */
+import { randomBytes } from 'node:crypto'
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { parseTicket } from '../../src/cli/api/ticket.js'
+import { jsonLines, spawnNode } from '../support/processes.js'
+import { eventually, tempDir } from '../support/temp.js'
+import { publishTemporarily, runTemporary } from '../support/temporary-peers.js'
+
+function fileOf(sizeBytes: number, folder = tempDir(), name = 'photo.jpg') {
+  const [path, bytes] = [join(folder, name), randomBytes(sizeBytes)]
+  writeFileSync(path, bytes)
+  return { path, bytes }
+}
+
+const isIn = (path: string, { bytes }: { bytes: Buffer }) => readFileSync(path).equals(bytes)
+
+test('tickets: a file goes from one temporary peer to another, and neither keeps anything', async () => {
+  const [file, cwd, dataDir] = [fileOf(9_000_000), tempDir(), join(tempDir(), 'dps')]
+  const env = { DPS_DATA_DIR: dataDir }
+  const publisher = await publishTemporarily([file.path], { env })
+  const { ticket } = publisher
+  expect(publisher.stderr).toContain('It keeps nothing')
+  const get = (...flags: string[]) => runTemporary(['get', ticket, ...flags], { cwd, env })
+  expect(await get()).toMatchObject({ code: 0, stdout: 'saved photo.jpg (8.6 MiB)\n', stderr: '' })
+  expect(isIn(join(cwd, 'photo.jpg'), file)).toBe(true)
+  await eventually('it is shown', () => /127\.0\.0\.1\)? is fetching/.test(publisher.stderr))
+  expect((await get()).stderr).toContain('photo.jpg exists')
+
+  // Even with --force, the name leads nowhere else.
+  const elsewhere = tempDir()
+  rmSync(join(cwd, 'photo.jpg'))
+  symlinkSync(elsewhere, join(cwd, 'photo.jpg'))
+  expect((await get('--force')).code).toBe(0)
+  expect(readdirSync(elsewhere)).toEqual([])
+
+  const { bytes } = await runTemporary(['cat', ticket, '--offset', '300000', '--length', '5000000'])
+  expect(bytes.equals(file.bytes.subarray(300_000, 5_300_000))).toBe(true)
+  expect(await publisher.interrupt()).toBe(0)
+  expect([readdirSync(cwd), existsSync(dataDir)]).toEqual([['photo.jpg'], false])
+  const late = await get('-o', 'late', '--timeout', '1s')
+  expect(late.stderr).toMatch(/the publisher doesn't answer at \/ip4\/127\.0\.0\.1.*mDNS/)
+})
+
+test('tickets: a folder is served without what it leaves out, and a changed file is reported on both sides', async () => {
+  const [folder, cwd] = [join(tempDir(), 'album'), tempDir()]
+  mkdirSync(join(folder, 'sub'), { recursive: true })
+  const sizes = { empty: 0, small: 100, 'sub/large': 1_000_000, changed: 600_000, '.env': 10 }
+  const files = new Map(
+    Object.entries(sizes).map(([name, size]) => [name, fileOf(size, folder, name)]),
+  )
+  writeFileSync(join(folder, 'twin'), files.get('changed')!.bytes)
+  const publisher = await publishTemporarily(['-r', '-Q', folder])
+  expect(publisher.stdout).toBe(`${parseTicket(publisher.ticket).cid}\n`)
+  const secret = await runTemporary(['publish', '--only-hash', '-Q', files.get('.env')!.path])
+  const bootstrap = parseTicket(publisher.ticket).publisher.addrs[0]!
+  const guess = ['cat', secret.stdout.trim(), '--bootstrap', bootstrap, '--timeout', '2s']
+  expect((await runTemporary(guess)).stderr).toContain('no peer that has')
+
+  // Its twin still has the chunks.
+  fileOf(600_000, folder, 'changed')
+  expect((await runTemporary(['get', publisher.ticket], { cwd })).code).toBe(0)
+  for (const [name, file] of files)
+    if (name !== '.env') expect(isIn(join(cwd, 'album', name), file)).toBe(true)
+  expect(publisher.stderr).toMatch(/changed has been changed or removed since it was published/)
+
+  rmSync(join(folder, 'sub'), { recursive: true })
+  const again = await runTemporary(['get', publisher.ticket, '-o', 'again'], { cwd })
+  expect(again.code).toBe(3)
+  expect(again.stderr).toContain(
+    'sub/large left out: the publisher has changed or removed the file',
+  )
+  expect(isIn(join(cwd, 'again/small'), files.get('small')!)).toBe(true)
+})
+
+test('tickets: nodes and temporary peers give the same CID, and fetch from each other', async () => {
+  const [file, other, cwd] = [fileOf(700_000), fileOf(700_000), tempDir()]
+  const node = await spawnNode()
+  const events = jsonLines((await node.ok(['publish', '--json', file.path])).stdout)
+  const { ticket, cid } = events.find(({ event }) => event === 'ticket') as Record<string, string>
+  expect((await runTemporary(['get', ticket!], { cwd })).code).toBe(0)
+  expect(isIn(join(cwd, 'photo.jpg'), file)).toBe(true)
+
+  // The node has never met this publisher, and stores what it fetches.
+  const publisher = await publishTemporarily([other.path, file.path, '--name', 'other.jpg'])
+  expect(publisher.stdout).toContain(`added ${cid} photo.jpg`)
+  await node.ok(['get', publisher.ticket], { cwd })
+  await publisher.interrupt()
+  expect(isIn(join(cwd, 'other.jpg'), other)).toBe(true)
+  expect(
+    (await node.ok(['cat', parseTicket(publisher.ticket).cid])).bytes.equals(other.bytes),
+  ).toBe(true)
+  expect((await node.ok(['swarm', 'addrs'])).stdout).toBe('')
+})
+
+test('tickets: a bare CID is found through a bootstrap node that has nothing itself', async () => {
+  const file = fileOf(300_000)
+  const bootstrap = ['--bootstrap', (await spawnNode()).addrs[0]!]
+  const { ticket } = await publishTemporarily([file.path, ...bootstrap])
+  const { bytes } = await runTemporary(['cat', parseTicket(ticket).cid, ...bootstrap])
+  expect(bytes.equals(file.bytes)).toBe(true)
+})
+
+test('tickets: what needs a store is refused by a temporary publisher', async () => {
+  const { stderr, code } = await runTemporary(['publish', '-'], { input: 'text' })
+  expect([code, stderr]).toEqual([2, expect.stringContaining('stdin ("-") needs a node')])
+})
