@@ -29,8 +29,11 @@ const DEAD_CHECKS = 5
 const BACKLOG_DEAD_CHECKS = 75
 /** Fewer unconfirmed bytes than this don't delay a ping for long, even on a slow link. */
 const BACKLOG_BYTES = 32 * 1024
-/** Tells heartbeats from yamux's own pings, which count up from 0. Every version echoes any id. */
-const HEARTBEAT_ID = 0x7fff_ffff
+/**
+ * Tells heartbeats from yamux's own pings, which count up from 0, and from those of `SendWindow`, which have the next
+ * id. Every version echoes any id.
+ */
+const HEARTBEAT_ID = 0x7fff_fffe
 /** The flag of a yamux ping that asks for a response. */
 const SYN = 1
 
