@@ -78,7 +78,7 @@ export class Dialer {
    * Opens a new connection at the first address that answers.
    *
    * @param addrs multiaddrs without the peer id, the most promising one first
-   * @throws the error of the first address
+   * @throws like {@link AddressRace.winner}
    */
   async dial(
     peerId: string,
@@ -89,11 +89,7 @@ export class Dialer {
     const targets = addrs.map((addr) => parseMultiaddr(withPeer(addr, peerId)))
     const race = new AddressRace(connector, { signal, attemptMs: ATTEMPT_MS })
     race.add(targets)
-    try {
-      return this.#checked(peerId, await race.winner)
-    } catch (error) {
-      throw error instanceof AggregateError ? error.errors[0] : error
-    }
+    return this.#checked(peerId, await race.winner)
   }
 
   /** Connects to a member through another one, which acts as a relay. */

@@ -6,6 +6,7 @@
 import type { Connection, Transport, Upgrader } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { DpsError } from '../../base/index.js'
+import { mostInformative } from './errors.js'
 import { withMembers } from './proxy.js'
 import { isQuic } from './quic.js'
 
@@ -36,7 +37,7 @@ interface Attempt {
 export class AddressRace {
   /**
    * The first connection that is established. All other attempts are then cancelled. Rejects with the signal's reason,
-   * or with an AggregateError of the last error of each address, in the order in which the addresses were added.
+   * or with the transport's error for the first address that didn't merely time out.
    */
   readonly winner: Promise<Connection>
   readonly #parts: RaceComponents
@@ -110,7 +111,7 @@ export class AddressRace {
       void this.#attempt(key, addr)
     }
     if (this.#running.size > 0 || this.#lookups > 0) return
-    if (this.#errors.size > 0) this.#fail(new AggregateError(this.#errors.values()))
+    if (this.#errors.size > 0) this.#fail(mostInformative([...this.#errors.values()]))
     else this.#fail(this.#lookupError ?? new DpsError('UNAVAILABLE', 'it has no address'))
   }
 

@@ -48,11 +48,14 @@ export function peerError(thrown: unknown, doing: string, options: AbortOptions 
 function leafOf(thrown: unknown): unknown {
   let leaf = thrown
   while (leaf instanceof AggregateError && leaf.errors.length > 0) {
-    // A refused connection is more informative than the timeout of another address.
-    const errors: unknown[] = leaf.errors
-    leaf = errors.find((error) => !isTimeout(error)) ?? errors[0]
+    leaf = mostInformative(leaf.errors)
   }
   return leaf
+}
+
+/** Chooses among the errors of several addresses. A refused connection says more than the timeout of another one. */
+export function mostInformative(errors: readonly unknown[]): unknown {
+  return errors.find((error) => !isTimeout(error)) ?? errors[0]
 }
 
 function isTimeout(thrown: unknown): boolean {
