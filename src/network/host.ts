@@ -73,8 +73,8 @@ export class Host implements Part, StreamOpener {
   readonly #admission: ConnectionAdmission
   readonly #streams: PeerStreams
   readonly #monitor: NetworkMonitor
-  /** Undefined if mDNS is off. */
-  readonly #neighbours: Neighbours | undefined
+  /** Undefined while mDNS is off. */
+  #neighbours: Neighbours | undefined
   readonly #handlers = new Map<string, { listener: StreamListener; options: HandleOptions }>()
   readonly #onConnect = new Set<PeerListener>()
   readonly #onDisconnect = new Set<PeerListener>()
@@ -85,7 +85,6 @@ export class Host implements Part, StreamOpener {
   readonly #members: HostMembers
   /** How often each peer has been admitted as a device. */
   readonly #devices = new Map<string, number>()
-  #onlyNeighbour: string | undefined
   #node: DpsLibp2p | undefined
   #store: HostStore | undefined
   #reachability: Reachability | undefined
@@ -317,10 +316,12 @@ export class Host implements Part, StreamOpener {
     return this.#neighbours?.problems() ?? []
   }
 
-  /** Of the peers that mDNS finds, connects only to this one from now on, or to all of them again if it is undefined. */
-  limitNeighboursTo(peerId: string | undefined): void {
-    this.#onlyNeighbour = peerId
-    this.#neighbours?.dialWanted()
+  /** Turns mDNS on, if the host has started without it. */
+  startMdns(): void {
+    if (this.#neighbours !== undefined || this.#stopping.signal.aborted) return
+    const interfaces = this.#monitor.refresh()
+    this.#neighbours = this.#createNeighbours()
+    void this.#neighbours.use(interfaces)
   }
 
   /** Peers remembered across restarts, connected or not. */
@@ -572,10 +573,7 @@ export class Host implements Part, StreamOpener {
     const parts = {
       peerId: this.peerId,
       boundAddrs: () => this.libp2p.services.connector.listenAddrs(),
-      wants: (peerId: string) =>
-        !this.isConnected(peerId) &&
-        this.#mayDial(peerId) &&
-        (this.#onlyNeighbour ?? peerId) === peerId,
+      wants: (peerId: string) => !this.isConnected(peerId) && this.#mayDial(peerId),
       dial: (peerId: string) => this.#dial(parsePeerId(peerId), peerId, { signal }),
       background: this.#background,
     }

@@ -38,8 +38,8 @@ const FETCHER_BLOCKS_BYTES = 32 * 2 ** 20
 /** A fetcher that nobody has asked for a chunk for this long is no longer needed. */
 const QUIET_MS = 1_000
 const QUIET_POLL_MS = 100
-/** A publisher gets this long to answer, before a fetcher also connects to the other peers of the local network. */
-const PUBLISHER_FIRST_MS = 5_000
+/** The publisher of a ticket gets this long to answer, before the fetcher searches the local network. */
+const PUBLISHER_FIRST_MS = 10_000
 
 export interface TemporaryPeerInit {
   role: 'publisher' | 'fetcher'
@@ -63,6 +63,7 @@ export interface TemporaryFetchOptions extends Required<AbortOptions> {
 export class TemporaryPeer {
   readonly host: Host
   readonly #log: Log
+  readonly #mayUseMdns: boolean
   readonly #blocks: FileBlocks
   readonly #offers = new Offers()
   readonly #hashes = new HashPool()
@@ -71,12 +72,12 @@ export class TemporaryPeer {
   readonly #server: ChunkServer
   readonly #dht: DhtClient
   readonly #sessions: FetchSession[] = []
-  #stopWidening = () => {}
   #servedAtMs = Number.NEGATIVE_INFINITY
 
   /** Creates a peer that doesn't listen yet. */
   static async create(init: TemporaryPeerInit): Promise<TemporaryPeer> {
-    const host = new Host({ identity: await newIdentity(), log: init.log }, init.host)
+    const components = { identity: await newIdentity(), log: init.log }
+    const host = new Host(components, { ...init.host, mdns: false })
     return new TemporaryPeer(host, init)
   }
 
@@ -87,6 +88,7 @@ export class TemporaryPeer {
     )
     this.host = host
     this.#log = log
+    this.#mayUseMdns = init.host.mdns ?? false
     this.#blocks = blocks
     this.#dht = new DhtClient(host, log)
     this.#client = new ChunkClient({ streams: host, log })
@@ -115,25 +117,24 @@ export class TemporaryPeer {
   /**
    * Begins to listen and to look for peers.
    *
-   * @param publisher the peer that a ticket names. While it answers, this peer connects only to it and to the helpers that it
-   * names, because each fetcher of a classroom would otherwise connect to all the others
+   * @param publisher the peer that a ticket names. As long as it answers, mDNS stays off, because each fetcher of a classroom
+   * would otherwise connect to all the others
    * @throws the errors of `Host.start`
    */
   async start(publisher?: PeerAddress): Promise<void> {
     const { host } = this
-    host.limitNeighboursTo(publisher?.peerId)
     await this.#server.start()
     await host.start()
-    if (publisher === undefined) return
-    const { peerId, addrs } = publisher
-    const widenIfLost = () => host.isConnected(peerId) || host.limitNeighboursTo(undefined)
-    this.#stopWidening = host.onDisconnect(widenIfLost)
+    const searchUnlessConnected = () => {
+      if (this.#mayUseMdns && !(publisher && host.isConnected(publisher.peerId))) host.startMdns()
+    }
+    if (publisher === undefined) return searchUnlessConnected()
+    host.onDisconnect(searchUnlessConnected)
     const signal = AbortSignal.timeout(PUBLISHER_FIRST_MS)
-    host.introduce(peerId, addrs, { signal }).catch(widenIfLost)
+    host.introduce(publisher.peerId, publisher.addrs, { signal }).catch(searchUnlessConnected)
   }
 
   async stop(): Promise<void> {
-    this.#stopWidening()
     for (const session of this.#sessions) session.close()
     await Promise.all([this.#dht.stop(), this.#client.stop(), this.#server.stop()])
     this.#slabs.close()

@@ -62,11 +62,6 @@ export class Neighbours {
     return this.#discovery.stop()
   }
 
-  /** Connects to the peers that have answered earlier, and are wanted by now. */
-  dialWanted(): void {
-    for (const [peerId, neighbour] of [...this.#heard]) this.#dialIfWanted(peerId, neighbour, false)
-  }
-
   /** Returns the multiaddrs, without the peer id, that the peer has recently announced. */
   addrsOf(peerId: string): readonly string[] {
     return this.#heard.get(peerId)?.addrs ?? []
@@ -94,10 +89,6 @@ export class Neighbours {
     const hasNews = addrs.some((addr) => !neighbour.addrs.includes(addr))
     neighbour.addrs = [...new Set([...addrs, ...neighbour.addrs])].slice(0, PEER_ADDRS_MAX)
     this.#heard.set(peerId, neighbour)
-    this.#dialIfWanted(peerId, neighbour, hasNews)
-  }
-
-  #dialIfWanted(peerId: string, neighbour: Neighbour, hasNews: boolean): void {
     if (!this.#parts.wants(peerId)) return
     // A second dial joins the running one, and gives it the new addresses.
     if (this.#dialling.has(peerId) ? !hasNews : this.#dialling.size >= DIALS_MAX) return
