@@ -104,7 +104,8 @@ test('documentation: the first steps in the README work', async () => {
     other: { dataDir: join(tempDir(), 'other'), home: tempDir() },
     laptop: { dataDir: join(tempDir(), 'laptop'), home: homeWithLetter() },
   }
-  expect(await runPage('README.md', { nodes })).toEqual([])
+  const adapt = replacing({ 'get dps1…': 'get dps1… --listen /ip4/127.0.0.1/tcp/0' })
+  expect(await runPage('README.md', { nodes, adapt })).toEqual([])
   expect(readFileSync(join(nodes.second.home, 'photo.jpg'), 'utf8')).toBe('a photo')
   expect(readFileSync(join(nodes.other.home, 'plan.txt'), 'utf8')).toBe('a plan')
   const letter = await eventually(

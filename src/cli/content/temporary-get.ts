@@ -95,7 +95,8 @@ async function find(context: CommandContext, { cid, names, publisher }: Target) 
   })
   const notice = setTimeout(() => {
     const what = publisher ? "the publisher doesn't answer" : 'no peer with this CID was found yet'
-    const isFound = reader.peers().length > 0 || (publisher && peer.host.isConnected(publisher.peerId))
+    const isFound =
+      reader.peers().length > 0 || (publisher && peer.host.isConnected(publisher.peerId))
     if (!isFound) context.noteAsIs(`note: ${what}; still searching`)
   }, SEARCH_NOTICE_MS)
   try {

@@ -35,6 +35,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   'node remove': ['Pins and published files without a policy stay on the node.'],
   publish: [
     'A CID is announced to other peers, so it is not a secret: anybody who can reach this node can fetch what you publish.',
+    'Without a data directory, or with --serve, it is a temporary peer: it keeps nothing, and serves the files from where they are until Ctrl-C.',
     'With -r, hidden entries and those that a .dpsignore lists are left out. That file has the syntax of .gitignore, and applies even with --hidden. A path that you name is always published.',
   ],
   policy: [
