@@ -66,6 +66,7 @@ export type ContentFiles = Pick<
   | 'publishStream'
   | 'publishDirectory'
   | 'fetch'
+  | 'readSmall'
   | 'resolve'
   | 'list'
   | 'stat'

@@ -1,7 +1,13 @@
 /** Fetches content from the store or from peers, verifies it, and stores what is new. */
 
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, copyOf, type RunningOperations, streamEvents } from '../base/index.js'
+import {
+  type AbortOptions,
+  copyOf,
+  everyMs,
+  type RunningOperations,
+  streamEvents,
+} from '../base/index.js'
 import {
   decodeManifest,
   digestKey,
@@ -23,6 +29,8 @@ import type { FetchEvent, FetchOptions } from './types.js'
 const ARRIVING_BYTES_MAX = 4 * 1024 * 1024
 /** The chunks of an interrupted get stay for this long, so that the get can continue. */
 const LEASE_TTL_MS = 3600 * 1000
+/** A running fetch renews the record of its cached content this often, and not for each of its blocks. */
+const NOTE_EVERY_MS = 1000
 /** By default, a fetch fails when no peer answers for this long. */
 export const FETCH_TIMEOUT_MS = 30_000
 
@@ -89,7 +97,7 @@ export class Fetcher {
           ...(options.membersOnly !== undefined && { membersOnly: options.membersOnly }),
           ...requestIdsOf(options),
         })
-        const session = offering(notingFetches(opened, note), offer)
+        const session = offering(notingFetches(opened, everyMs(NOTE_EVERY_MS, note)), offer)
         try {
           const run = new FetchRun(
             (cid, abort) => this.loadBlock(cid, session, lease, { ...abort, cache }),

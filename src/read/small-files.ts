@@ -1,4 +1,5 @@
-/** Fetches the small files of a folder. Those that are in progress at the same time share lookups and writes. */
+/** Fast paths for the usual small file, which is one manifest with one chunk. A folder may have a million of them. */
+import type { CID } from 'multiformats/cid'
 import { Batcher } from '../base/index.js'
 import {
   cidOf,
@@ -7,6 +8,7 @@ import {
   type DirectoryEntry,
   decodeManifest,
   digestOf,
+  kindOf,
   rootInfo,
 } from '../content/index.js'
 import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
@@ -21,8 +23,8 @@ export interface SmallFileFetcherComponents {
 }
 
 /**
- * A fast path for the usual small file, which is one manifest with one chunk. It decodes the manifest once, and stores
- * both blocks in a single write that it shares with other files.
+ * Fetches the small files of a folder. It stores both blocks of a file in a single write, and files that are in progress
+ * at the same time share lookups and writes.
  */
 export class SmallFileFetcher {
   readonly #components: SmallFileFetcherComponents
@@ -65,18 +67,49 @@ export class SmallFileFetcher {
     lease.protect([root])
     const stored = await getIfIntact(root)
     const bytes = stored ?? (await session.fetch({ cid }, undefined, options))
-    const manifest = decodeManifest(bytes)
+    const only = onlyChunkOf(cid, bytes)
     const blocks: NewChunk[] = stored ? [] : [{ digest: root, kind: 'manifest', bytes }]
-    const info = rootInfo(manifest, cid)
-    const digest = manifest.type === 'file-leaf' && manifest.chunks === 1 && manifest.digests[0]
-    const sha256 = info.kind === 'file' && info.sizeBytes === sizeBytes && info.sha256
-    const isUsual = digest && sha256 && compareDigests(digest, sha256) === 0
-    const isMissing = isUsual && !(await this.#lookups.add({ digest }))
+    const isUsual = only?.sizeBytes === sizeBytes
+    const isMissing = isUsual && !(await this.#lookups.add(only))
     if (isMissing) {
+      const { digest } = only
       const ref = { cid: cidOf('chunk', digest), sizeBytes }
       blocks.push({ digest, kind: 'chunk', bytes: await session.fetch(ref, undefined, options) })
     }
     if (blocks.length > 0) await this.#writes.add(blocks)
-    return isUsual ? (isMissing ? sizeBytes : 0) : undefined
+    if (!isUsual) return undefined
+    return isMissing ? sizeBytes : 0
   }
+}
+
+/**
+ * Returns the bytes of a file that is stored here as one chunk of at most `bytesMax`. Undefined for anything else, which
+ * must be read with a `ContentHandle`.
+ *
+ * @throws INVALID_ARGUMENT if the manifest is malformed
+ */
+export async function readStoredFile(
+  getIfIntact: SmallFileFetcherComponents['getIfIntact'],
+  cid: CID,
+  bytesMax: number,
+): Promise<Uint8Array | undefined> {
+  const manifest = kindOf(cid) === 'manifest' ? await getIfIntact(digestOf(cid)) : undefined
+  const only = manifest && onlyChunkOf(cid, manifest)
+  if (only === undefined || only.sizeBytes > bytesMax) return undefined
+  const bytes = await getIfIntact(only.digest)
+  return bytes?.length === only.sizeBytes ? bytes : undefined
+}
+
+/** Returns the chunk of a file that has exactly one, if its digest agrees with the hash of the whole file. */
+function onlyChunkOf(
+  cid: CID,
+  bytes: Uint8Array,
+): { digest: Digest; sizeBytes: number } | undefined {
+  const manifest = decodeManifest(bytes)
+  // Refuses a manifest that is only a part of a tree.
+  rootInfo(manifest, cid)
+  if (manifest.type !== 'file-leaf' || manifest.chunks !== 1 || !manifest.root) return undefined
+  const digest = manifest.digests[0]!
+  const isRight = compareDigests(digest, manifest.root.sha256) === 0
+  return isRight ? { digest, sizeBytes: manifest.sizeBytes } : undefined
 }

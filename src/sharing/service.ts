@@ -49,6 +49,7 @@ import {
   type NewDirectoryEntry,
   notingFetches,
   type PinInfo,
+  readStoredFile,
   type StatResult,
 } from '../read/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
@@ -192,6 +193,29 @@ export class FilesService {
     if (options.isLazy && fileBytes !== undefined)
       return Promise.resolve(ContentHandle.lazy(cid, components, fileBytes))
     return ContentHandle.open(cid, components, options)
+  }
+
+  /** Returns all bytes of a file. @throws INVALID_ARGUMENT for a folder or a larger file, and the errors of {@link open} */
+  async readSmall(cid: CID, bytesMax: number, options: FetchOptions = {}): Promise<Uint8Array> {
+    const { store, noteRead } = this.#components
+    const get = (digest: Digest) => getIfIntact(store, digest, options.signal)
+    const stored = await readStoredFile(get, cid, bytesMax)
+    if (stored !== undefined) {
+      noteRead?.(cid)
+      return stored
+    }
+    const handle = await this.open(cid, options)
+    try {
+      if (handle.kind !== 'file' || handle.sizeBytes > bytesMax) {
+        const what = `${formatCid(cid)} is not a file of at most ${bytesMax / 1024} KiB`
+        throw new DpsError('INVALID_ARGUMENT', what)
+      }
+      const pieces: Uint8Array[] = []
+      for await (const piece of handle.stream(options)) pieces.push(piece)
+      return Buffer.concat(pieces)
+    } finally {
+      handle.close()
+    }
   }
 
   /**

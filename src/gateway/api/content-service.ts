@@ -3,7 +3,7 @@
 import { setMaxListeners } from 'node:events'
 import type { CID } from 'multiformats/cid'
 import { DpsError, toDpsError } from '../../base/index.js'
-import { formatCid, parseCid } from '../../content/index.js'
+import { parseCid } from '../../content/index.js'
 import {
   type ContentService,
   DIRECTORY_BYTES_MAX,
@@ -121,7 +121,9 @@ export function contentService({
         }
         const options = { ...timeoutFromWire(timeoutMs), ...call.options }
         setMaxListeners(0, options.signal)
-        const read = async (cid: CID) => ({ data: await readSmallFile(files, cid, options) })
+        const read = async (cid: CID) => ({
+          data: await files.readSmall(cid, SMALL_FILE_BYTES_MAX, options),
+        })
         return { files: await Promise.all(cids.map((cid) => parseCid(cid)).map(read)) }
       },
     },
@@ -239,24 +241,6 @@ export function contentService({
         return map(throttleProgress(events, progressHz), eventToWire)
       },
     },
-  }
-}
-
-async function readSmallFile(
-  files: ContentFiles,
-  cid: CID,
-  options: CallOptions,
-): Promise<Uint8Array> {
-  const handle = await files.open(cid, options)
-  try {
-    if (handle.kind !== 'file' || handle.sizeBytes > SMALL_FILE_BYTES_MAX) {
-      throw new DpsError('INVALID_ARGUMENT', `${formatCid(cid)} is not a file of at most 32 KiB`)
-    }
-    const pieces: Uint8Array[] = []
-    for await (const piece of handle.stream(options)) pieces.push(piece)
-    return Buffer.concat(pieces)
-  } finally {
-    handle.close()
   }
 }
 

@@ -34,6 +34,8 @@ export interface PublicContentsInit {
 const COUNTED = 'counted'
 /** Delay before the next attempt after a disk error, or when a manifest could not be read. */
 const RETRY_MS = 30_000
+/** Delay before a fetched copy is counted. Until then, the user who fetched it is usually still reading it. */
+const UNHURRIED_MS = 10_000
 
 export class PublicContents {
   readonly #meta: MetaDb
@@ -49,6 +51,8 @@ export class PublicContents {
   #changes = 1
   #settled = 0
   #isStarted = false
+  /** True if a change may be waiting for the worker's timer. */
+  #isDeferred = false
   /** True when the last count lacks manifests that could not be read. */
   #isIncomplete = false
   readonly #worker: PacedWorker
@@ -97,8 +101,18 @@ export class PublicContents {
     this.#counts.requestCount(batch, root)
   }
 
-  changed(): void {
+  /** @param isUrgent false lets the counting wait for some seconds, unless a lookup needs it sooner */
+  changed({ isUrgent = true } = {}): void {
     this.#changes++
+    if (isUrgent) this.#wake()
+    else {
+      this.#isDeferred = true
+      this.#worker.wakeWithin(UNHURRIED_MS)
+    }
+  }
+
+  #wake(): void {
+    this.#isDeferred = false
     this.#worker.wake()
   }
 
@@ -120,6 +134,7 @@ export class PublicContents {
       const found = await this.#lookUp(digests)
       const leftMs = deadline - performance.now()
       if (round === undefined || leftMs <= 0 || found.every(Boolean)) return found
+      if (this.#isDeferred) this.#wake()
       await raceSignal(round, AbortSignal.timeout(Math.ceil(leftMs))).catch(() => {})
       signal?.throwIfAborted()
       this.#stopping.signal.throwIfAborted()

@@ -260,7 +260,9 @@ export class References implements Part {
   async share(cids: readonly CID[], { signal }: AbortOptions = {}): Promise<void> {
     signal?.throwIfAborted()
     if (cids.length === 0) return
-    await this.#change(() => this.#write(cids, (batch, cid) => this.#roots.putShared(batch, cid)))
+    await this.#change(() =>
+      this.#write(cids, (batch, cid) => this.#roots.putShared(batch, cid), { isUrgent: false }),
+    )
     await Promise.all([...this.#onShare].flatMap((listener) => cids.map(listener)))
   }
 
@@ -366,7 +368,7 @@ export class References implements Part {
   async #write(
     cids: readonly CID[],
     into: (batch: MetaBatch, cid: CID) => void,
-    { changesPublic = true, files = 0 } = {},
+    { changesPublic = true, files = 0, isUrgent = true } = {},
   ): Promise<void> {
     // Read each time, because a write that has failed may have reached the disk all the same.
     const before = files === 0 ? 0 : await this.#roots.files()
@@ -380,7 +382,7 @@ export class References implements Part {
     }
     this.incomplete.noteSequence(batch, this.#store.nextSequence)
     await batch.write({ sync: true })
-    if (changesPublic) this.#public.changed()
+    if (changesPublic) this.#public.changed({ isUrgent })
   }
 
   /** Lists contents that former clusters placed here: all, or only those of the cluster `of`. */
