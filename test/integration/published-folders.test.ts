@@ -1,5 +1,6 @@
-/** Folders that one node publishes and a stranger fetches. */
-import { mkdir, readdir, writeFile } from 'node:fs/promises'
+/** Folders that real nodes publish and fetch. */
+import { randomBytes } from 'node:crypto'
+import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { spawnNode } from '../support/processes.js'
@@ -28,4 +29,22 @@ test('publish -r: the secrets of a project folder do not reach a stranger', {
   // Without a running node, the command opens the data directory itself.
   await a.stop()
   expect(await publish()).toBe(cid)
+})
+
+test('get --force: a folder of the drive keeps the local files that have not changed', async () => {
+  const cwd = await tempDir()
+  await mkdir(join(cwd, 'docs'))
+  const files = { small: 'small', large: randomBytes(600_000), changed: 'old' }
+  for (const [name, bytes] of Object.entries(files)) await writeFile(join(cwd, 'docs', name), bytes)
+  const node = await spawnNode()
+  const update = async () => {
+    await node.ok(['put', '-r', 'docs', '/'], { cwd })
+    await node.ok(['get', '/docs', '-o', 'copy', '--force'], { cwd })
+    const stats = await Promise.all(['small', 'large'].map((name) => stat(join(cwd, 'copy', name))))
+    return stats.map(({ ino, ctimeMs }) => ({ ino, ctimeMs }))
+  }
+  const before = await update()
+  await writeFile(join(cwd, 'docs/changed'), 'new')
+  expect(await update()).toEqual(before)
+  expect(await readFile(join(cwd, 'copy/changed'), 'utf8')).toBe('new')
 })

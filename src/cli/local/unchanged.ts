@@ -16,7 +16,6 @@ import {
 import type { Downloader } from '../api/downloaders.js'
 import { isCut } from '../api/lasting-node.js'
 import { matchingBytes } from './download.js'
-import { SMALL_FILE_BYTES_MAX } from './small-files.js'
 
 /** The file may have been replaced by a symlink or a pipe since it was examined. Windows has neither flag. */
 const READ_FLAGS = constants.O_RDONLY | (constants.O_NOFOLLOW ?? 0) | (constants.O_NONBLOCK ?? 0)
@@ -51,7 +50,12 @@ export class SmallFileMatcher {
   }
 }
 
-function readSmall(path: string): Uint8Array | undefined {
+/** Whether a small file has these bytes. */
+export function hasBytes(path: string, bytes: Uint8Array): boolean {
+  return readSmall(path)?.equals(bytes) === true
+}
+
+function readSmall(path: string): Buffer | undefined {
   try {
     const file = openSync(localPath(path), READ_FLAGS)
     try {
@@ -65,8 +69,7 @@ function readSmall(path: string): Uint8Array | undefined {
 }
 
 /**
- * Compares a file with the digests of a content's chunks, which works for every chunking. It is not used for small
- * files, because downloading them together costs less than a request for each.
+ * Compares a file with the digests of a content's chunks, which works for every chunking.
  *
  * @returns undefined if the source lists no chunks, or the comparison has failed
  * @throws if the connection to the node is lost for good
@@ -76,7 +79,7 @@ export async function hasChunksOf(
   source: Downloader,
   { cid, sizeBytes }: { cid: string; sizeBytes: number },
 ): Promise<boolean | undefined> {
-  if (source.chunks === undefined || sizeBytes <= SMALL_FILE_BYTES_MAX) return undefined
+  if (source.chunks === undefined) return undefined
   let isListed = false
   const listed = async function* () {
     for await (const chunk of source.chunks!(cid)) {

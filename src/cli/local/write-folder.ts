@@ -37,7 +37,7 @@ import { displayPath } from './get-place.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
 import { DownloadParts, pathsInParts, removeParts } from './parts.js'
 import { SMALL_FILE_BYTES_MAX, SMALL_FILES_MAX, SmallFileReader } from './small-files.js'
-import { hasChunksOf, haveSameBytes, SmallFileMatcher } from './unchanged.js'
+import { hasBytes, hasChunksOf, haveSameBytes, SmallFileMatcher } from './unchanged.js'
 
 /** A folder that can be read, entry by entry. */
 export interface Folder {
@@ -383,10 +383,18 @@ class FolderWriter {
       const isSmall = sizeBytes > 0 && sizeBytes <= SMALL_FILE_BYTES_MAX
       const isBatched = isSmall && !this.#hasWaited && entry.from === undefined
       const bytes = isBatched ? await this.#small?.read(cid) : undefined
+      if (bytes && old && hasBytes(path, bytes) && (await this.#keep(entry, names, old))) {
+        onBytes(sizeBytes)
+        return await this.#endFile(entry, [])
+      }
       if (bytes !== undefined) writeBytes(bytes, init)
       else await this.#downloads.run(() => this.#download(entry, init))
       // Some sources can only be compared by their bytes.
-      const isCopy = old !== undefined && isSame === undefined && (await haveSameBytes(place, path))
+      const isCopy =
+        old !== undefined &&
+        isSame === undefined &&
+        bytes === undefined &&
+        (await haveSameBytes(place, path))
       if (isCopy && (await this.#keep(entry, names, old)))
         return await this.#endFile(entry, [place, ...earlier])
       await this.#local.commit(place, names, {
@@ -406,6 +414,8 @@ class FolderWriter {
   async #hasContent(path: string, entry: FolderEntry): Promise<boolean | undefined> {
     const isSmall = entry.sizeBytes <= MIN_CHUNK_BYTES
     if (isSmall && (await this.#smallMatcher.matches(path, entry.cid))) return true
+    // Downloading small files together costs less than listing the chunks of each.
+    if (entry.sizeBytes <= SMALL_FILE_BYTES_MAX) return undefined
     return this.#downloads.run(() => hasChunksOf(path, entry.from ?? this.#client, entry))
   }
 
