@@ -113,7 +113,8 @@ class Table {
   /**
    * Reads as much of a block as can contain a key with its value, and verifies nothing. A small value may share its block
    * with a very large one, so this suits values that have checksums of their own. Small values that are requested
-   * together and lie close to each other share a system call, because each call wakes a thread.
+   * together and lie close to each other share a system call, because each call wakes a thread. They then also share
+   * a buffer, so copy what you keep.
    */
   readHead(key: Uint8Array, valueBytes: number): Promise<Buffer> | undefined {
     const head = this.#headOf(key, valueBytes)
@@ -128,13 +129,11 @@ class Table {
     })
   }
 
-  /** Reads neighbouring or overlapping ranges with one call, and gives each reader a copy of its part. */
+  /** Reads neighbouring or overlapping ranges with one call, and gives each reader a view of its part. */
   #readSpan({ offset, size, reads }: Span): void {
     const resolve = (bytes: Buffer) => {
       for (const read of reads) {
-        const own = Buffer.allocUnsafeSlow(read.size)
-        bytes.copy(own, 0, read.offset - offset)
-        read.resolve(own)
+        read.resolve(bytes.subarray(read.offset - offset, read.offset - offset + read.size))
       }
     }
     // A bad sector must fail only the reads that need it.

@@ -36,3 +36,26 @@ test('open tables: values that follow each other share a system call, up to 1 Mi
   expect(await callsFor([0, 1, 2, 3, 4])).toBe(2)
   expect(await callsFor([0, 2, 2, 3])).toBe(3)
 })
+
+test('open tables: small values that lie close to each other share a system call', async () => {
+  const folder = tempDir()
+  const db = levelDb(folder, { writeBufferSize: 8 * MIB, maxFileSize: 8 * MIB, cacheSize: MIB })
+  const values = Array.from({ length: 200 }, (_, at) => randomBytes(at % 2 === 0 ? 150 : 4096))
+  for (const [at, value] of values.entries()) await db.put(Buffer.of(at), value)
+  await db.compactRange(Buffer.of(255), Buffer.of(255))
+  await db.close()
+  const path = join(folder, readdirSync(folder).find((name) => name.endsWith('.ldb'))!)
+  const file = { path, sizeBytes: statSync(path).size }
+  const tables = new OpenTables()
+  cleanUp(() => tables.close())
+  await tables.use(file, () => {})
+
+  const keys = [5, 0, 1, 1, 2, 8, 198, 199]
+  let calls = 0
+  const hook = createHook({ init: (_id, type) => type === 'FSREQCALLBACK' && calls++ }).enable()
+  const read = (key: number) =>
+    tables.use(file, (table) => table.readHead(Buffer.of(key), values[key]!.length))
+  const heads = await Promise.all(keys.map(read)).finally(() => hook.disable())
+  expect(heads.map((head, at) => head!.includes(values[keys[at]!]!))).not.toContain(false)
+  expect(calls).toBe(2)
+})

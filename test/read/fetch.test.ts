@@ -2,7 +2,8 @@ import { randomBytes } from 'node:crypto'
 import { mkdir, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { encodeManifest } from '../../src/content/codec.js'
 import {
   AUTO_CHUNKING,
   cidOf,
@@ -10,6 +11,7 @@ import {
   DirectoryTreeBuilder,
   digestHex,
   digestOf,
+  effectiveChunking,
   FileTreeBuilder,
   fileChunks,
   type ManifestBlock,
@@ -269,3 +271,59 @@ test('complete: the lease protects a manifest that a reader has left in the cach
   expect(blocks.map(({ kind }) => kind)).toContain('manifest')
   expect(blocks.filter((block) => here.references.leaseOf(block) !== lease)).toEqual([])
 })
+
+test('fetch: a folder of small files needs few writes, and its next version only the changed blocks', async () => {
+  const there = await world()
+  const folder = await tempFolder()
+  for (let i = 0; i < 200; i++) await writeFile(path.join(folder, `f${i}`), randomBytes(100))
+  const here = await world({ other: there.store })
+  const update = async () => {
+    const source = [{ path: folder, dev: '', ino: '' }]
+    const options = { recursive: true, forceRead: true }
+    const { root } = summaryOf(await collect(there.files.publishPaths(source, options)))
+    return last(await collect(here.files.fetch(parseCid(root))))
+  }
+  const put = vi.spyOn(here.store, 'put')
+  expect(await update()).toMatchObject({ chunks: 200, resumedBytes: 0 })
+  expect(put.mock.calls.length).toBeLessThan(20)
+  await writeFile(path.join(folder, 'f7'), randomBytes(100))
+  here.asked.length = 0
+  expect(await update()).toMatchObject({ chunks: 200, resumedBytes: 199 * 100 })
+  expect(here.asked).toHaveLength(3)
+})
+
+test.each(['hash', 'size'])(
+  'fetch: a small file of a folder that claims a wrong %s is reported',
+  async (lie) => {
+    const there = await world()
+    const store = (block: ManifestBlock) => void there.store.put([{ ...block, kind: 'manifest' }])
+    const bytes = randomBytes(100)
+    await there.store.put([{ digest: sha256(bytes), kind: 'chunk', bytes }])
+    // The builder refuses a wrong hash, so the manifest is encoded directly.
+    const root = {
+      sha256: sha256(lie === 'hash' ? randomBytes(1) : bytes),
+      chunking: effectiveChunking(AUTO_CHUNKING, 100),
+    }
+    const file = encodeManifest({
+      type: 'file-leaf',
+      level: 0,
+      digests: [sha256(bytes)],
+      sizesBytes: [100],
+      sizeBytes: 100,
+      chunks: 1,
+      root,
+    })
+    store({ digest: sha256(file), bytes: file })
+    const folder = new DirectoryTreeBuilder(store)
+    await folder.add({
+      name: 'a',
+      kind: 'file',
+      cid: cidOf('manifest', sha256(file)),
+      sizeBytes: lie === 'size' ? 99 : 100,
+    })
+    const here = await world({ other: there.store })
+    await expect(collect(here.files.fetch((await folder.finish()).cid))).rejects.toThrow(
+      /sha|claims/,
+    )
+  },
+)

@@ -55,7 +55,11 @@ export class TableReader {
       const value = await this.#open.use(file, async (table) => {
         const head = await table.readHead(key, sizeBytes)?.catch(() => undefined)
         const record = head && findRecord(head, key)
-        const found = record ? { value: record } : await table.read(key)
+        // A view would keep the neighbouring records in memory.
+        const isShared = head !== undefined && head.buffer.byteLength > head.length
+        const found = record
+          ? { value: isShared ? Buffer.from(record) : record }
+          : await table.read(key)
         if (found === undefined || 'value' in found) return found?.value
         corrupt = file
         return findRecord(found.corruptBlock, key)
