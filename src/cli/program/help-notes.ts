@@ -33,6 +33,9 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   status: ['It exits with 3 if files cannot be read.'],
   'repair ls': ['It exits with 3 if a file cannot be read.'],
   'node remove': ['Pins and published files without a policy stay on the node.'],
+  get: [
+    "With --force, a folder is merged into an existing one: files with the right content stay untouched, and local entries that it doesn't have are listed and kept. A file never replaces a folder, nor a folder a file.",
+  ],
   publish: [
     'A CID is announced to other peers, so it is not a secret: anybody who can reach this node can fetch what you publish.',
     'Without a data directory, or with --serve, it is a temporary peer: it keeps nothing, and serves the files from where they are until Ctrl-C.',
