@@ -1,9 +1,9 @@
 /** Decides which entries of a local folder are published: not the hidden ones, and not those that a `.dpsignore` lists. */
 import { readFile, stat } from 'node:fs/promises'
 import { basename, dirname, join, relative, resolve, sep } from 'node:path'
-import { DpsError, toDpsError } from '../base/index.js'
+import { DpsError, IGNORE_FILE, toDpsError } from '../base/index.js'
 import { localPath, readableName } from '../content/index.js'
-import { IGNORE_FILE, IgnorePatterns, tooComplexLines } from '../parsing/index.js'
+import { IgnorePatterns, tooComplexLines } from '../parsing/index.js'
 import type { ExcludedEntries } from './types.js'
 
 /** Maximum size of a `.dpsignore`. Sync has the same limit. */

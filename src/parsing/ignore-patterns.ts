@@ -1,8 +1,6 @@
 /** The patterns of `.dpsignore`, which have the syntax of gitignore(5). Sync and publish both read them with this. */
 import ignore, { type Ignore } from 'ignore'
 
-export const IGNORE_FILE = '.dpsignore'
-
 /** The library caches every path that it was asked about, so its matcher is replaced after this many. */
 const REMEMBERED_MAX = 10_000
 

@@ -34,7 +34,7 @@ describe.skipIf(!has('bash'))('bash', () => {
 
   test.each<[line: string, expected: string[]]>([
     ['dps-node pub', ['publish']],
-    ['dps-node swarm ', ['peers', 'addrs', 'connect', 'disconnect']],
+    ['dps-node swarm ', ['peers', 'contribution', 'addrs', 'connect', 'disconnect']],
     ['dps-node --json swarm dis', ['disconnect']],
     ['dps-node --data-dir swarm pin l', ['ls']],
     ['dps-node config get gc.', ['gc.interval']],

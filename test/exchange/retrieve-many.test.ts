@@ -131,7 +131,7 @@ test('retrieve-many: a request is cancelled only when all its callers have abort
   const results = callers.map(({ signal }) =>
     batches.retrieve('peer', new Uint8Array(32), 1, { signal }),
   )
-  await until(() => sent.length === 1)
+  await until(() => sent.length === 1, 'the request')
   for (const [at, caller] of callers.entries()) {
     expect(sent[0]!.aborted).toBe(false)
     caller.abort(new Error('enough'))

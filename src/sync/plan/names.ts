@@ -2,7 +2,7 @@
 
 import { parseConflictName } from '../../base/index.js'
 
-export { IGNORE_FILE } from '../../parsing/index.js'
+export { IGNORE_FILE } from '../../base/index.js'
 
 const NAME_BYTES_MAX = 255
 const INTERIM = '.dps-moving-'
