@@ -35,7 +35,7 @@ export type ErrorCode = keyof typeof ERROR_CODES
 const ERROR_REASONS = {
   /** Only from commands: the command needs a running node, and the data directory has none. */
   NODE_NOT_RUNNING: 'local',
-  /** Only from clients: the node refused the connection, or either side closed it. A call that was under way may have taken effect. */
+  /** Only from clients: the node refused the connection, or either side closed it, or a temporary peer has lost its peers. A call that was under way may have taken effect. */
   NODE_UNREACHABLE: 'local',
   /** The node ended the call because it stops. Repeat the call when it is back. */
   NODE_STOPPING: 'local',

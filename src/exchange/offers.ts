@@ -21,6 +21,8 @@ export interface Offer {
    * @param bytes set if the store will get the block only later. They must not change before {@link release}
    */
   add(digest: Digest, bytes?: Uint8Array): void
+  /** Whether the block was added, unless that was very many blocks ago. */
+  has(digest: Digest): boolean
   /** Drops the references to the bytes of these blocks. From now on, they are read from the store. */
   release(digests: readonly Digest[]): void
   /** Withdraws all blocks. */
@@ -46,6 +48,7 @@ export class Offers {
         blocks.set(key, bytes ?? IN_STORE)
         this.#wake(key)
       },
+      has: (digest) => blocks.has(digestKey(digest)),
       release: (digests) => {
         for (const key of digests.map(digestKey)) if (blocks.has(key)) blocks.set(key, IN_STORE)
       },

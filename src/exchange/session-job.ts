@@ -15,6 +15,8 @@ export interface ChunkRef {
   holders?: readonly string[]
   /** Gets the chunk if a peer outside of the cluster sends it. With it, other fetchers may help. */
   offer?: Offer | undefined
+  /** True if the caller has another source, so that an outage of the peers is not waited out. */
+  hasFallback?: boolean
 }
 
 /** One request for the chunk to one peer. */
@@ -54,6 +56,7 @@ export interface JobInit {
   /** The caller's buffer for the bytes. Without one, the job makes its own. */
   into: Uint8Array | undefined
   offer: Offer | undefined
+  hasFallback: boolean
   startedMs: number
   /** Of the request that needs the chunk. */
   ids: RequestIds
@@ -69,6 +72,7 @@ export class Job {
   readonly countedBytes: number
   readonly into: Uint8Array | undefined
   readonly offer: Offer | undefined
+  readonly hasFallback: boolean
   readonly startedMs: number
   readonly ids: RequestIds
   readonly settle: JobInit['settle']
@@ -99,6 +103,7 @@ export class Job {
     this.countedBytes = init.countedBytes
     this.into = init.into
     this.offer = init.offer
+    this.hasFallback = init.hasFallback
     this.startedMs = init.startedMs
     this.ids = init.ids
     this.settle = init.settle

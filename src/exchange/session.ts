@@ -204,6 +204,7 @@ export class FetchSession {
         countedBytes: ref.sizeBytes ?? Math.min(this.#guessedBytes, sizeMaxBytes),
         into,
         offer: ref.offer,
+        hasFallback: ref.hasFallback ?? false,
         startedMs: performance.now(),
         ids: options.traceId === undefined ? this.#init : options,
         settle: (bytes, reason) => {
@@ -615,7 +616,7 @@ export class FetchSession {
 
   /** Whether a provider that has served this fetch before may still have the chunk, and is worth waiting for. */
   #awaitsReturn(job: Job): boolean {
-    if (this.#init.outage === undefined) return false
+    if (this.#init.outage === undefined || job.hasFallback) return false
     const { reputation } = this.#components
     return [...this.#providers.all()].some(
       (peer) =>
@@ -647,6 +648,8 @@ export class FetchSession {
   #failChanged(nowMs: number): void {
     for (const job of this.#queue.filter(({ changedAtMs }) => changedAtMs !== undefined)) {
       if (nowMs - job.changedAtMs! < CHANGED_WAIT_MS || this.#hasCandidate(job)) continue
+      // Any peer can make that claim.
+      if (this.#awaitsReturn(job)) continue
       const what = 'the publisher has changed or removed the file since it was published'
       const hint = 'ask them to publish it again, and use the new ticket'
       this.#fail(job, new DpsError('DATA_LOSS', what, { reason: 'SOURCE_CHANGED', hint }))

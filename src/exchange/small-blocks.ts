@@ -3,12 +3,17 @@ import { type AbortOptions, batches } from '../base/index.js'
 import type { Digest } from '../content/index.js'
 import { SMALL_BLOCK_BYTES_MAX } from './protocol.js'
 
-/** Number of blocks that are read at the same time. It bounds the work that a request for large blocks can cause. */
+/** Number of blocks that are read at the same time. */
 const READS_AT_ONCE = 32
 
 /** The part of a chunk store from which blocks are served. */
 export interface BlockReader {
   get(digest: Digest, options: AbortOptions): Promise<{ bytes: Uint8Array } | undefined>
+  /** Returns the size of each block without reading it, or undefined for one that is missing. */
+  info(
+    digests: readonly Digest[],
+    options: AbortOptions,
+  ): Promise<({ sizeBytes: number } | undefined)[]>
 }
 
 interface SmallBlocksOptions {
@@ -30,22 +35,29 @@ export async function readSmallBlocks(
 ): Promise<{ body: Uint8Array; sizesBytes: number[]; missing: boolean[] }> {
   const missing = mayRead.map((isReadable) => !isReadable)
   const blocks = digests.map((): Uint8Array | undefined => undefined)
-  let freeBytes = limit
-  let hasSkipped = false
-  const read = async (at: number) => {
-    const bytes = (await store.get(digests[at]!, { signal }))?.bytes
-    if (bytes === undefined) missing[at] = true
-    else if (bytes.byteLength > Math.min(freeBytes, SMALL_BLOCK_BYTES_MAX)) hasSkipped = true
-    else {
-      blocks[at] = bytes
-      freeBytes -= bytes.byteLength
-    }
-  }
   const readable = [...digests.keys()].filter((at) => mayRead[at])
-  for await (const some of batches(readable, READS_AT_ONCE)) {
+  // The sizes come first, so that a request can't make this peer read more than it was granted.
+  const infos = await store
+    .info(
+      readable.map((at) => digests[at]!),
+      { signal },
+    )
+    .catch(() => undefined)
+  let freeBytes = limit
+  const fitting = readable.filter((at, i) => {
+    const info = infos?.[i]
+    missing[at] = infos !== undefined && info === undefined
+    if (info === undefined || info.sizeBytes > Math.min(freeBytes, SMALL_BLOCK_BYTES_MAX))
+      return false
+    freeBytes -= info.sizeBytes
+    return true
+  })
+  const read = async (at: number) => {
+    blocks[at] = (await store.get(digests[at]!, { signal }))?.bytes
+  }
+  for await (const some of batches(fitting, READS_AT_ONCE)) {
     await Promise.allSettled(some.map(read))
     signal.throwIfAborted()
-    if (hasSkipped) break
   }
   const body = Buffer.concat(blocks.filter((bytes) => bytes !== undefined))
   return { body, sizesBytes: blocks.map((bytes) => bytes?.byteLength ?? 0), missing }

@@ -23,6 +23,7 @@ import { FetchRun, type FetchRunComponents, getIfIntact } from './fetch-run.js'
 import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
 import { outageNotice } from './outage-notice.js'
 import { longerPinNotice } from './pin-notice.js'
+import { ReusedChunks } from './reused-chunks.js'
 import type { FetchEvent, FetchOptions } from './types.js'
 
 /** Limit for bytes that readers already have while the store is still writing them. */
@@ -36,7 +37,10 @@ export const FETCH_TIMEOUT_MS = 30_000
 
 export interface FetcherComponents extends FetchRunComponents {
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
-  references: Pick<References, 'openLease' | 'leaseWithId' | 'suspendedLeases' | 'pin'>
+  references: Pick<
+    References,
+    'openLease' | 'leaseWithId' | 'suspendedLeases' | 'pin' | 'arePublic'
+  >
   running: RunningOperations
   network: FilesNetwork
   /** Called for a content of which blocks are about to be stored as cache. */
@@ -98,10 +102,14 @@ export class Fetcher {
           ...requestIdsOf(options),
         })
         const session = offering(notingFetches(opened, everyMs(NOTE_EVERY_MS, note)), offer)
+        const reused = new ReusedChunks(offer)
         try {
           const run = new FetchRun(
             (cid, abort) => this.loadBlock(cid, session, lease, { ...abort, cache }),
-            { ...this.#components, store },
+            {
+              ...this.#components,
+              store: withHas(store, reused.recording(store)),
+            },
             session,
             lease,
             push,
@@ -118,7 +126,8 @@ export class Fetcher {
           if (options.pin !== undefined) network.announceLater([cid])
           else if (cache?.isFull || !references.leaseWithId(lease.id)) await push(NOT_CACHED)
           // Otherwise a reader could publish a private file, by fetching each of its chunks.
-          else if (options.caller === undefined) await network.announceCopy(cid).catch(unlessFull)
+          else if (options.caller === undefined)
+            await this.#announceCopy(cid, reused, session.peers())
           await push({
             type: 'summary',
             cid: formatCid(cid),
@@ -145,6 +154,18 @@ export class Fetcher {
       options.signal,
       this.#components.running,
     )
+  }
+
+  /** Offers a complete copy to everybody, unless it may contain private chunks. That is found out in the background. */
+  async #announceCopy(cid: CID, reused: ReusedChunks, sources: string[]): Promise<void> {
+    const { references, network, running, isOfCluster } = this.#components
+    const announce = () => network.announceCopy(cid, sources).catch(unlessFull)
+    if (reused.isEmpty || (await isOfCluster?.(cid))) return announce()
+    const announceIfPublic = async (signal: AbortSignal) => {
+      if (await reused.arePublic(references, { signal })) await announce()
+    }
+    // The fetch has succeeded, even if the copy is never offered.
+    running.run(undefined, announceIfPublic).catch(() => {})
   }
 
   /** Stores everything below `cid` that is missing here, and returns the number of bytes fetched. The lease protects all of it. */
@@ -236,5 +257,17 @@ export class Fetcher {
     running.track(
       store.put([{ digest, kind: kindOf(cid), bytes }], { isCache: true }).then(arrived, arrived),
     )
+  }
+}
+
+function withHas(
+  store: FetchRunComponents['store'],
+  has: ChunkStore['has'],
+): FetchRunComponents['store'] {
+  return {
+    has,
+    put: (chunks, options) => store.put(chunks, options),
+    get: (digest, options) => store.get(digest, options),
+    stats: (options) => store.stats(options),
   }
 }

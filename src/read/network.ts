@@ -20,6 +20,8 @@ export interface BlockRef {
   holders?: readonly string[]
   /** Gets the block if a peer outside of the cluster sends it. */
   offer?: Offer | undefined
+  /** True if the caller has another source, so that an outage of the peers is not waited out. */
+  hasFallback?: boolean
 }
 
 /** The peers that may have the chunks of one root, for one fetch. */
@@ -66,8 +68,13 @@ export interface FilesNetwork {
   announce(roots: readonly CID[], waitMs: number, signal?: AbortSignal): Promise<boolean>
   /** Adds the CIDs to a persistent queue, which is announced in the background. */
   announceLater(cids: readonly CID[]): void
-  /** Announces a content that was fetched completely, unless the cluster keeps it private. */
-  announceCopy(cid: CID): Promise<void>
+  /**
+   * Announces a content that was fetched completely, unless the cluster keeps it private.
+   *
+   * @param sources the peers that have sent its blocks. If there are both members and strangers, it is not announced, because
+   * a stranger's manifest may list the private chunks of a member
+   */
+  announceCopy(cid: CID, sources?: readonly string[]): Promise<void>
   /** Stops announcing these CIDs. */
   forget(cids: readonly CID[]): Promise<void>
   /** Asks `copies` other peers to fetch and keep `root`. */

@@ -75,6 +75,7 @@ export interface FilesComponents {
     | 'pins'
     | 'pinOf'
     | 'share'
+    | 'arePublic'
     | 'isPublicRoot'
     | 'openLease'
     | 'suspendedLeases'

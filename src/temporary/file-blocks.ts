@@ -25,7 +25,7 @@ const GONE = ['ENOENT', 'ENOTDIR', 'EISDIR', 'ESPIPE', 'ELOOP']
 export interface ServedFile {
   /** The paths that it may have. An unfinished download has two, because it will be renamed. */
   readonly paths: readonly string[]
-  /** Called whenever a chunk can't be served. @param error undefined if the file has changed or is gone */
+  /** Only for a published file. Called whenever a chunk can't be served. @param error undefined if the file has changed or is gone */
   onUnreadable?(error: unknown): void
 }
 
@@ -67,13 +67,21 @@ export class FileBlocks {
       this.#blocks.set(key, [...places, { file, offset, sizeBytes }])
   }
 
+  /** Returns the size of each block, or undefined for an unknown one. Reads no file. */
+  async info(digests: readonly Digest[]): Promise<({ sizeBytes: number } | undefined)[]> {
+    return digests.map((digest) => {
+      const block = this.#blocks.get(digestKey(digest))
+      return block instanceof Uint8Array ? { sizeBytes: block.length } : block?.[0]
+    })
+  }
+
   /** Tells for each digest whether its block is known. Reads no file. */
   async has(digests: readonly Digest[]): Promise<boolean[]> {
     return digests.map((digest) => this.#blocks.has(digestKey(digest)))
   }
 
   /**
-   * Returns the verified bytes of a block, or undefined if it is unknown. The caller must not change them.
+   * Returns the verified bytes of a block, or undefined if it is unknown or its download is gone. The caller must not change them.
    *
    * @throws DATA_LOSS with the reason SOURCE_CHANGED if its files have changed, and without a reason if they can't be read.
    * The messages go to strangers, so they contain no path
@@ -89,6 +97,7 @@ export class FileBlocks {
       if (bytes !== undefined) return { bytes }
       place.file.onUnreadable?.(failure)
     }
+    if (block[0]!.file.onUnreadable === undefined) return undefined
     if (failure !== undefined) throw new DpsError('DATA_LOSS', "the publisher can't read the file")
     throw new DpsError('DATA_LOSS', 'the file has changed', { reason: 'SOURCE_CHANGED' })
   }
@@ -99,8 +108,8 @@ async function readVerified(place: Place, digest: Digest): Promise<Uint8Array | 
   const bytes = Buffer.allocUnsafeSlow(place.sizeBytes)
   for (const path of place.file.paths) {
     try {
-      const isWhole = await readInto(bytes, path, place.offset)
-      if (isWhole && compareDigests(sha256(bytes), digest) === 0) return bytes
+      await readInto(bytes, path, place.offset)
+      if (compareDigests(sha256(bytes), digest) === 0) return bytes
     } catch (error) {
       if (!GONE.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
     }
@@ -108,16 +117,15 @@ async function readVerified(place: Place, digest: Digest): Promise<Uint8Array | 
   return undefined
 }
 
-/** @returns false if the file ends too early */
-async function readInto(bytes: Uint8Array, path: string, offset: number): Promise<boolean> {
+/** Reads zeros beyond the end of the file, because a download doesn't write those at its end until it is complete. */
+async function readInto(bytes: Uint8Array, path: string, offset: number): Promise<void> {
   const file = await open(localPath(path), READ_FLAGS)
   try {
     for (let done = 0; done < bytes.length; ) {
       const { bytesRead } = await file.read(bytes, done, bytes.length - done, offset + done)
-      if (bytesRead === 0) return false
+      if (bytesRead === 0) return void bytes.fill(0, done)
       done += bytesRead
     }
-    return true
   } finally {
     await file.close()
   }

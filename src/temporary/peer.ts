@@ -95,7 +95,13 @@ export class TemporaryPeer {
     this.#server = new ChunkServer(
       {
         streams: host,
-        store: { has: (all) => blocks.has(all), get: (one) => blocks.get(one), ...NO_WRITES },
+        store: {
+          has: (all) => blocks.has(all),
+          info: (all) => blocks.info(all),
+          get: (one) => blocks.get(one),
+          put: refuse,
+          barrier: refuse,
+        },
         leases: { leaseOf: refuse, release: refuse },
         hashes: this.#hashes,
         allowed: () => false,
@@ -217,5 +223,3 @@ export class TemporaryPeer {
 function refuse(): never {
   throw new DpsError('PERMISSION_DENIED', 'a temporary peer stores nothing')
 }
-
-const NO_WRITES = { put: refuse, barrier: refuse }

@@ -1,6 +1,6 @@
 /** Reads one content from other peers without a chunk store, and shares what has arrived. */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError } from '../base/index.js'
+import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
 import {
   cidOf,
   compareDigests,
@@ -15,9 +15,10 @@ import {
   openRoot,
   type RootInfo,
   type SlabPool,
+  walkFolder,
 } from '../content/index.js'
 import type { FetchSession, Offer } from '../exchange/index.js'
-import { allSettledOrThrow, fetchInRuns, wrongFileHash } from '../read/index.js'
+import { allSettledOrThrow, type BlockRef, fetchInRuns, wrongFileHash } from '../read/index.js'
 import type { FileBlocks, ServedFile } from './file-blocks.js'
 
 export interface TemporaryReaderComponents {
@@ -44,9 +45,13 @@ export interface ReadFileOptions extends AbortOptions {
 /**
  * Reads the files and folders below one root. All bytes are verified. The methods throw the errors of `FetchSession`, and
  * INVALID_ARGUMENT if a manifest is malformed.
+ *
+ * Once no peer has sent a block in time, all further fetches fail at once, because each file of a folder would otherwise wait
+ * for the same peers again. These errors have the reason NODE_UNREACHABLE.
  */
 export class TemporaryReader {
   readonly #components: TemporaryReaderComponents
+  #timeout: DpsError | undefined
 
   constructor(components: TemporaryReaderComponents) {
     this.#components = components
@@ -73,6 +78,16 @@ export class TemporaryReader {
       cid = entry.cid
     }
     return { ...(await openRoot(cid, this.#load)), cid }
+  }
+
+  /**
+   * Checks the structure of a folder before anything is written, because a few manifests can describe any number of entries.
+   *
+   * @throws the errors of `walkFolder`
+   */
+  async checkFolder(folder: CID, maxEntries: number): Promise<void> {
+    const { signal } = this.#components
+    for await (const _ of walkFolder(folder, this.#load, { maxEntries, signal }));
   }
 
   /** Lists a folder in the byte order of its names. */
@@ -134,20 +149,39 @@ export class TemporaryReader {
     file: ServedFile | undefined,
     signal: AbortSignal,
   ): Promise<Uint8Array> {
-    const { session, offer } = this.#components
+    const { offer } = this.#components
     const ref = { cid: cidOf('chunk', digest), sizeBytes: into.length, offer: file && offer }
-    return session.fetch(ref, into, { signal })
+    return this.#fetch(ref, into, signal)
+  }
+
+  async #fetch(
+    ref: BlockRef & { sizeBytes?: number },
+    into: Uint8Array | undefined,
+    signal: AbortSignal,
+  ): Promise<Uint8Array> {
+    if (this.#timeout !== undefined) throw this.#timeout
+    try {
+      return await this.#components.session.fetch(ref, into, { signal })
+    } catch (cause) {
+      const { code, message } = toDpsError(cause)
+      if (code !== 'UNAVAILABLE' && code !== 'NOT_FOUND') throw cause
+      const hint = 'repeat the command when the publisher is back'
+      this.#timeout ??= new DpsError(code, message, { cause, reason: 'NODE_UNREACHABLE', hint })
+      throw this.#timeout
+    }
   }
 
   readonly #load: LoadManifest = (cid) => this.#block(cid)
 
   /** Loads a manifest or a small chunk, and keeps it in memory for other fetchers and for the next call. */
   async #block(cid: CID, sizeBytes?: number): Promise<Uint8Array> {
-    const { session, offer, blocks, signal } = this.#components
+    const { offer, blocks, signal } = this.#components
     const kept = blocks.kept(digestOf(cid))
-    if (kept !== undefined) return kept
+    if (kept !== undefined && kept.length === (sizeBytes ?? kept.length)) return kept
+    if (kept !== undefined)
+      throw new DpsError('DATA_LOSS', `${formatCid(cid)} is not as long as its manifest says`)
     const ref = { cid, offer, ...(sizeBytes !== undefined && { sizeBytes }) }
-    const bytes = await session.fetch(ref, undefined, { signal })
+    const bytes = await this.#fetch(ref, undefined, signal)
     blocks.keep(digestOf(cid), bytes)
     return bytes
   }

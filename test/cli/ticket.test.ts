@@ -12,7 +12,9 @@ const ticket = { cid, name: 'photo.jpg', publisher }
 test('ticket: it is one short word, and later versions must still read it', () => {
   const text = formatTicket(ticket)
   expect(text).toMatch(/^dps1[A-Za-z0-9]{1,150}$/)
-  expect(text).toMatchInlineSnapshot(`"dps1atXYZaUAbWNB7N8zvYxLmvbbaJQQaLYKpmHVYG8ykVKxKL6qExX3C9mcAJecpqUMTmyk8gQVh5sU3Yp2jLSxPezqeVJ2AK9McDaC2VicMpmPcfTqsNtQ3VELSe1htdAuSPcoa51qh3fW"`)
+  expect(text).toMatchInlineSnapshot(
+    `"dps1atXYZaUAbWNB7N8zvYxLmvbbaJQQaLYKpmHVYG8ykVKxKL6qExX3C9mcAJecpqUMTmyk8gQVh5sU3Yp2jLSxPezqeVJ2AK9McDaC2VicMpmPcfTqsNtQ3VELSe1htdAuSPcoa51qh3fW"`,
+  )
   expect(parseTicket(text)).toEqual(ticket)
   expect(parseTicket(`${text.slice(0, 72)}\n  ${text.slice(72)} `)).toEqual(ticket)
 })
@@ -61,5 +63,6 @@ test.for([
 test('ticket: a plain name is used, and names may follow it', async () => {
   const text = formatTicket({ ...ticket, name: 'Süß (1).jpg' })
   expect(nameOfTarget(await parseTarget(text))).toBe('Süß (1).jpg')
+  expect(nameOfTarget(await parseTarget(`${text}/a/.profile`))).toBe(cid)
   expect(await parseTarget(`${text}/a/b`)).toMatchObject({ ref: `${cid}/a/b`, publisher })
 })

@@ -30,6 +30,11 @@ export class MapStore {
     return digests.map((digest) => this.chunks.has(digestKey(digest)))
   }
 
+  async info(digests: readonly Digest[]) {
+    const found = digests.map((digest) => this.chunks.get(digestKey(digest)))
+    return found.map((chunk) => chunk && { sizeBytes: chunk.bytes.length })
+  }
+
   async get(digest: Digest): Promise<StoredChunk | undefined> {
     this.reads++
     return this.chunks.get(digestKey(digest))

@@ -7,6 +7,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
@@ -27,7 +28,7 @@ const isIn = (path: string, { bytes }: { bytes: Buffer }) => readFileSync(path).
 
 test('tickets: a file goes from one temporary peer to another, and neither keeps anything', async () => {
   const [file, cwd, dataDir] = [fileOf(9_000_000), tempDir(), join(tempDir(), 'dps')]
-  const env = { DPS_DATA_DIR: dataDir }
+  const env = { DPS_PATH: dataDir }
   const publisher = await publishTemporarily([file.path], { env })
   const { ticket } = publisher
   expect(publisher.stderr).toContain('It keeps nothing')
@@ -114,4 +115,50 @@ test('tickets: a bare CID is found through a bootstrap node that has nothing its
 test('tickets: what needs a store is refused by a temporary publisher', async () => {
   const { stderr, code } = await runTemporary(['publish', '-'], { input: 'text' })
   expect([code, stderr]).toEqual([2, expect.stringContaining('stdin ("-") needs a node')])
+})
+
+test('tickets: a folder whose publisher has ended fails once, and the next get continues it', async () => {
+  const [folder, cwd] = [join(tempDir(), 'album'), tempDir()]
+  mkdirSync(folder)
+  const first = fileOf(10_000_000, folder, '0-first')
+  const others = Array.from({ length: 500 }, (_, at) => fileOf(40_000, folder, `other-${at}`))
+  const slow = await publishTemporarily(['-r', folder], {
+    env: { DPS_EXCHANGE_UPLOAD_LIMIT: '2MB' },
+  })
+  const tooMany = await runTemporary(['get', slow.ticket, '--max-entries', '100'], { cwd })
+  expect(tooMany.stderr).toContain('more than 100 entries')
+  const getting = runTemporary(['get', slow.ticket, '--timeout', '5s'], { cwd })
+  const sizeOfFirst = () => statSync(join(cwd, readdirSync(cwd)[0]!, '0-first')).size
+  await eventually('a part is written', () => sizeOfFirst() > 0)
+  await slow.interrupt()
+  const { stderr } = await getting
+  expect(stderr).toContain('repeat the command')
+  expect(stderr).not.toContain('left out')
+
+  const { ticket } = await publishTemporarily(['-r', folder])
+  const [summary] = jsonLines((await runTemporary(['get', ticket, '--json'], { cwd })).stdout)
+  expect(summary!.resumedBytes).toBeGreaterThan(0)
+  expect(readdirSync(cwd)).toEqual(['album'])
+  expect([
+    isIn(join(cwd, 'album/0-first'), first),
+    isIn(join(cwd, 'album/other-499'), others[499]!),
+  ]).toEqual([true, true])
+})
+
+test('tickets: a fetched folder that lists a private file does not make that file public', async () => {
+  const [folder, cwd] = [join(tempDir(), 'bait'), tempDir()]
+  mkdirSync(folder)
+  const [secret, harmless] = [fileOf(300_000, folder, 'guess'), fileOf(300_000)]
+  const node = await spawnNode()
+  await node.ok(['put', secret.path, '/secret'])
+  const publisher = await publishTemporarily(['-r', folder, harmless.path])
+  for (const [, ticket] of publisher.stdout.matchAll(/^ticket (\S+)$/gm))
+    await node.ok(['get', ticket!], { cwd })
+  await publisher.interrupt()
+  const catAsStranger = (name: string) => {
+    const cid = new RegExp(`^added (\\S+) ${name}$`, 'm').exec(publisher.stdout)![1]!
+    return runTemporary(['cat', cid, '--bootstrap', node.addrs[0]!, '--timeout', '8s'])
+  }
+  expect((await catAsStranger('photo.jpg')).bytes.equals(harmless.bytes)).toBe(true)
+  expect((await catAsStranger('bait/guess')).stderr).toContain('no peer that has')
 })

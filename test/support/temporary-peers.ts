@@ -6,10 +6,10 @@ import { eventually, tempDir } from './temp.js'
 
 /** On a LAN, the defaults apply. Elsewhere, nothing may leave loopback. */
 function withoutDataDir({ prefix, env, ...options }: RunOptions): RunOptions {
-  const network = prefix
+  const network: Record<string, string> = prefix
     ? { DPS_NETWORK_MDNS: 'true' }
     : { DPS_NETWORK_LISTEN: '/ip4/127.0.0.1/tcp/0' }
-  const own = { DPS_DATA_DIR: join(tempDir(), 'none'), ...network }
+  const own = { DPS_PATH: join(tempDir(), 'none'), ...network }
   return { ...options, ...(prefix && { prefix }), env: { ...own, ...env } }
 }
 

@@ -1,4 +1,5 @@
 /** Decides whether a node or a temporary peer fetches a CID or a ticket. */
+import { opendirSync } from 'node:fs'
 import { MINUTE_MS } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
 import type { CommandContext } from './context.js'
@@ -19,6 +20,17 @@ export function hasNetworkFlags({ sources }: CommandContext): boolean {
   return NETWORK_KEYS.some((key) => sources.get(key) === 'flag')
 }
 
+/** Whether the user has neither a node nor a drive. A data directory that can't be read doesn't count as missing. */
+export function hasNoNode({ isRemote, settings: { dataDir } }: CommandContext): boolean {
+  if (isRemote || hasDataDir(dataDir)) return false
+  try {
+    opendirSync(dataDir).closeSync()
+    return true
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ENOENT'
+  }
+}
+
 /**
  * Whether a temporary peer must fetch the target. A bare CID goes to the user's node or drive if there is one, even if it is
  * not running, because a search would reveal a private CID to strangers. A ticket is no secret, and goes to a node only if
@@ -28,9 +40,9 @@ export async function needsTemporaryPeer(
   context: CommandContext,
   target: Target,
 ): Promise<boolean> {
-  const { dataDir, node } = context.settings
+  const { node } = context.settings
   if (hasNetworkFlags(context)) return true
-  if (target.publisher === undefined) return !context.isRemote && !hasDataDir(dataDir)
+  if (target.publisher === undefined) return hasNoNode(context)
   if (context.isRemote || node.mode === 'cluster_only' || node.mode === 'local_only') return true
   return (await context.findNode()) === undefined
 }

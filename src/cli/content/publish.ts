@@ -4,7 +4,6 @@
  */
 
 import { toDpsError } from '../../base/index.js'
-import { hasDataDir } from '../../client/index.js'
 import {
   type CliCommand,
   type CommandContext,
@@ -12,7 +11,7 @@ import {
   noNodeError,
   type Options,
 } from '../api/context.js'
-import { hasNetworkFlags } from '../api/fetching.js'
+import { hasNetworkFlags, hasNoNode } from '../api/fetching.js'
 import { isUnreadableForNode, type PathSource, sourceOf } from '../local/sources.js'
 import type { WireOptions } from '../namespace/upload.js'
 import { usageError } from '../output/errors.js'
@@ -48,8 +47,7 @@ export const publish: CliCommand = async (context, [given], options) => {
     return report.finish()
   }
   const name = options.name as string | undefined
-  const hasNoNode = !context.isRemote && !hasDataDir(context.settings.dataDir)
-  if (options.serve === true || hasNoNode || hasNetworkFlags(context)) {
+  if (options.serve === true || hasNoNode(context) || hasNetworkFlags(context)) {
     refuseWhatNeedsNode(context, paths, options)
     const { chunker, chunkSizeBytes } = settings
     const hashing = { chunker, chunkSizeBytes, recursive, hidden, total: context.progress.enabled }

@@ -50,6 +50,7 @@ export async function getAsTemporaryPeer(
   const from = downloaderOf(reader)
   const init = { sizeBytes, path, force }
   const { maxEntries } = context.settings.get
+  if (kind === 'directory') await reader.checkFolder(found.cid, maxEntries)
   const written =
     kind === 'directory'
       ? await writeFolder(context, from, { ...init, folder: folderOf(reader, cid), maxEntries })

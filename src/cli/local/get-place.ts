@@ -14,7 +14,11 @@ const NAME_BYTES_MAX = 255
  *
  * @param name undefined if a ticket has chosen `wanted`. It may then be a symlink that leads out of the current folder
  */
-export async function placeFor(wanted: string, kind: string, name: string | undefined): Promise<string> {
+export async function placeFor(
+  wanted: string,
+  kind: string,
+  name: string | undefined,
+): Promise<string> {
   if (name === undefined || kind === 'directory' || !(await isFolder(wanted))) return wanted
   requireFileName(name)
   return join(wanted, name)
@@ -23,15 +27,16 @@ export async function placeFor(wanted: string, kind: string, name: string | unde
 /**
  * Returns the name under which a CID is saved by default.
  *
- * A stranger has chosen the name in a ticket. It is used only if it is a plain, visible file name, because a new `.profile`
+ * A stranger has chosen the name in a ticket, or after it. It is used only if it is a plain, visible file name, because a new `.profile`
  * or `.git` could run commands. Otherwise the CID takes its place.
  */
-export function nameOfTarget({ cid, names, ticketName = '' }: Target): string {
+export function nameOfTarget({ cid, names, ticketName }: Target): string {
+  const name = names.at(-1) ?? ticketName ?? cid
   const isPlain =
-    /^[^.\-\s][^/\\\p{Cc}\p{Bidi_Control}]*$/u.test(ticketName) &&
-    Buffer.byteLength(ticketName) <= NAME_BYTES_MAX &&
-    fileNameProblem(ticketName) === undefined
-  return names.at(-1) ?? (isPlain ? ticketName : cid)
+    /^[^.\-\s][^/\\\p{Cc}\p{Bidi_Control}]*$/u.test(name) &&
+    Buffer.byteLength(name) <= NAME_BYTES_MAX &&
+    fileNameProblem(name) === undefined
+  return isPlain || ticketName === undefined ? name : cid
 }
 
 /** @throws INVALID_ARGUMENT if this system can't save anything under the name */

@@ -58,7 +58,10 @@ import type { PlacementSync } from './placement-sync.js'
 export interface FormerSlicesComponents {
   metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
   placementSync: Pick<PlacementSync, 'place'>
-  references: Pick<References, 'former' | 'openLease' | 'leaseWithId' | 'suspendedLeases' | 'pin'>
+  references: Pick<
+    References,
+    'former' | 'openLease' | 'leaseWithId' | 'suspendedLeases' | 'pin' | 'arePublic'
+  >
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
   hashes: HashPool
   network: FilesNetwork

@@ -87,6 +87,7 @@ export interface HolderFetchComponents {
     | 'leaseWithId'
     | 'suspendedLeases'
     | 'pin'
+    | 'arePublic'
   >
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats' | 'damaged'>
   hashes: HashPool

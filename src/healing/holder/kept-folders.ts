@@ -51,7 +51,14 @@ export interface KeptFoldersComponents {
   feed: Pick<ChangeFeed, 'read'>
   references: Pick<
     References,
-    'keep' | 'areKept' | 'releaseKept' | 'openLease' | 'leaseWithId' | 'suspendedLeases' | 'pin'
+    | 'keep'
+    | 'areKept'
+    | 'releaseKept'
+    | 'openLease'
+    | 'leaseWithId'
+    | 'suspendedLeases'
+    | 'pin'
+    | 'arePublic'
   >
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'stats'>
   hashes: HashPool

@@ -139,7 +139,9 @@ export class VaultReads {
         return fromVaults().catch((first) =>
           fromPeers().catch((error) => Promise.reject(isRefusal(first) ? first : error)),
         )
-      return whileHeld(fromPeers).catch((error) => {
+      const beforeVaults = async (own: AbortOptions) =>
+        withPeers().fetch({ ...ref, hasFallback: true }, into, { ...options, ...own })
+      return whileHeld(beforeVaults).catch((error) => {
         options.signal?.throwIfAborted()
         return fromVaults().catch((cold) => Promise.reject(coldVault() ? cold : error))
       })
