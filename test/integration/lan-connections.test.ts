@@ -169,6 +169,9 @@ describe.skipIf(!hasLan)('changed addresses', () => {
 describe.skipIf(!hasLan)('unreachable addresses', () => {
   /** Starts a node that announces addresses which drop all packets, before the one that works. */
   function spawnWithDeadEnds(machine: LanMachine, bootstrap: string[] = []): Promise<TestNode> {
+    // With this interface, the dead addresses look as near as the one that works, and sorting doesn't help.
+    machine.addDeadEnd('vpn', '10.0.0.1/8')
+    machine.exec('ip link set vpn arp off')
     const dead = [1, 2, 3, 4, 5, 6].map((number) => `10.${number}.0.1`)
     const announce = [...dead, machine.address].map((ip) => `/ip4/${ip}/tcp/4101`).join()
     return machine.spawnNode({ bootstrap, env: { ...NO_MDNS.env, DPS_NETWORK_ANNOUNCE: announce } })
