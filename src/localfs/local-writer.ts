@@ -36,8 +36,6 @@ const PERMISSIONS = 0o777
 /** A file system writes files together if they wait together. Each one keeps a descriptor open. */
 const SYNCS_AT_ONCE = 64
 
-const fsyncAsync = promisify(fsync)
-
 /** Paths are lists of names below `root`. Call {@link finish} or {@link abandon} at the end. */
 export class LocalWriter {
   readonly #root: string
@@ -258,7 +256,7 @@ export function inTheWay(): DpsError {
 
 /** Some file systems can't sync. They answer EINVAL or ENOTSUP. */
 async function syncFile(file: number): Promise<void> {
-  await fsyncAsync(file).catch((error) => {
+  await promisify(fsync)(file).catch((error) => {
     if (error.code !== 'EINVAL' && !isUnsupported(error)) throw error
   })
 }

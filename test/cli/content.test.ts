@@ -239,7 +239,9 @@ describe('get', () => {
       if (failures-- > 0) throw new DpsError('UNAVAILABLE', 'not now')
       return files.open!(cid, options)
     }
-    const { cli } = await fakeNode({ files: { ...files, open } })
+    const readSmall: ContentFiles['readSmall'] = async (cid, _, options) =>
+      collectBytes((await open(cid, options)).stream())
+    const { cli } = await fakeNode({ files: { ...files, open, readSmall } })
     for (const isFailing of [false, true]) {
       failures = isFailing ? 1 : 0
       const cwd = await tempDir()

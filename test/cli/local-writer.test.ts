@@ -21,6 +21,18 @@ function onSync(sync: () => Error | undefined): void {
 const failure = (code: string) => Object.assign(new Error(code), { code, syscall: 'fsync' })
 const writeNew = async (path: string) => writeFileSync(path, 'new')
 
+test('a kept file is not synced', async () => {
+  const folder = tempDir()
+  writeFileSync(join(folder, 'a'), 'same')
+  onSync(() => failure('EIO'))
+  const writer = new LocalWriter(folder)
+  const stats = fs.lstatSync(join(folder, 'a'), { bigint: true })
+  const attributes = { mode: Number(stats.mode), mtimeNs: stats.mtimeNs }
+  await writer.keep(['a'], fs.lstatSync(join(folder, 'a')), attributes)
+  writer.endExistingFolder([])
+  await expect(writer.finish()).resolves.toBeUndefined()
+})
+
 test('every file is synced before the writer finishes', async () => {
   let synced = 0
   onSync(() => void synced++)

@@ -371,7 +371,7 @@ describe('reading paths', () => {
     await ok(['get', '/tree'], { cwd: out })
     expect([await modes('tree'), await modes('tree', 'sub')]).toEqual([0o700, 0o700])
     await mkdir(join(out, 'merged'))
-    await writeFile(join(out, 'merged', 'x'), 'x')
+    await writeFile(join(out, 'merged', 'a.txt'), 'x')
     await ok(['get', '/tree', '-o', 'merged', '--force'], { cwd: out })
     expect(await modes('merged', 'sub')).toBe(0o700)
     expect(before.length).toBeGreaterThan(5)

@@ -139,7 +139,7 @@ describe('usage errors', () => {
     ['get x -o', "option '-o, --output <out>' argument missing", 'see: dps-node get --help'],
     [
       'swarm',
-      'swarm needs a command: peers, addrs, connect, disconnect',
+      'swarm needs a command: peers, contribution, addrs, connect, disconnect',
       'see: dps-node swarm --help',
     ],
     ['swarm pers', "unknown command 'swarm pers'", 'did you mean: dps-node swarm peers'],
