@@ -82,7 +82,7 @@ test('three peers: A publishes files of every size and a folder of 1,200', async
     cids[name] = cid
   }
 
-  const tree = await publish(a, ['-r', join(source, 'folder')])
+  const tree = await publish(a, ['-r', '--hidden', join(source, 'folder')])
   expect(tree.summary).toMatchObject({ files: FILES, sizeBytes: folder.bytes, root: tree.cid })
   expect(tree.added.at(-1)).toMatchObject({ name: 'folder', cid: tree.cid })
   // Each file and each folder has its line; each line names what it is.
