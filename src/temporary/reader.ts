@@ -31,7 +31,7 @@ export interface TemporaryReaderComponents {
   signal: AbortSignal
 }
 
-export interface ReadFileOptions extends AbortOptions {
+export interface FileReadOptions extends AbortOptions {
   /** @default 0 */
   offset?: number
   /** @default to the end */
@@ -119,7 +119,7 @@ export class TemporaryReader {
    *
    * @throws DATA_LOSS at the end of a whole file that doesn't match the SHA-256 in its manifest, and the errors of `consume`
    */
-  async read(cid: CID, options: ReadFileOptions): Promise<void> {
+  async read(cid: CID, options: FileReadOptions): Promise<void> {
     const { hashes, slabs, blocks, offer } = this.#components
     const { offset = 0, length = Number.POSITIVE_INFINITY, file, consume } = options
     const root = await openRoot(cid, this.#load)

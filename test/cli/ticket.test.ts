@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { parseTarget } from '../../src/cli/api/target.js'
-import { formatTicket, parseTicket, usefulAddrs } from '../../src/cli/api/ticket.js'
+import { formatTicket, parseTicket, usefulAddrs } from '../../src/cli/api/ticket-codec.js'
 import { nameOfTarget } from '../../src/cli/local/get-place.js'
 
 const cid = 'zaXvQRbz4Ws7cfcRu8eZnvGgqZWFLyk19WcuKMY1d9qjWVR5g'

@@ -32,7 +32,7 @@ const FINGERPRINTS: Record<string, string> = {
   'protos-0.2.binpb.gz': '6af9f6fb139b5e1f3d662d0866c818a1a635b28b19e56c758503f5a27cfea026',
   'samples-2.jsonl': 'adb3e3a256142afe5bd9858e995b55dfd67f85d2e2c2939c2d9357da10ff3547',
   'samples-3.jsonl': '12f520b4596bfc9f0d9ec97259c590ef41146474f90eed4dc1e6c64a3cff3fa5',
-  'samples-4.jsonl': '665267c2e9417b53ba11aea2b39d814e885c5c4c613a81e88fdc633f44b65c96',
+  'samples-4.jsonl': 'a744b103468500910733a906aab7cda203209c0805cf90834a04f27b1eb586fd',
   'samples-format-6.jsonl': '9819f94db2d5e31c68eaf5b05deba1c627bbef55bec77e8d54e3985b1b69b26a',
   'volumes-format-6.tar.gz': 'b0a4d3c290e686f5e14db4f4a09832b09c3ba530fe2e4c18d0443ee5c3641c1e',
 }

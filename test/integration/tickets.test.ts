@@ -13,7 +13,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { parseTicket } from '../../src/cli/api/ticket.js'
+import { parseTicket } from '../../src/cli/api/ticket-codec.js'
 import { jsonLines, spawnNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 import { publishTemporarily, runTemporary } from '../support/temporary-peers.js'

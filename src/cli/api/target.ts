@@ -3,6 +3,7 @@ import { shellWord } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
+import { TICKET_PREFIX, type TicketPublisher } from './ticket.js'
 
 export interface Target {
   /** Canonical. */
@@ -12,19 +13,10 @@ export interface Target {
   /** Both together, as the API accepts them: `<cid>/a/b`. */
   ref: string
   /** Only for a ticket: the peer that has published the CID. */
-  publisher?: Publisher
+  publisher?: TicketPublisher
   /** Only for a ticket: the name of the file or folder. It can be any text, including a path. */
   ticketName?: string
 }
-
-export interface Publisher {
-  peerId: string
-  /** Multiaddrs. */
-  addrs: string[]
-}
-
-/** The beginning of every ticket. No CID begins like this. */
-export const TICKET_PREFIX = 'dps1'
 
 /** A shorter text can't be a CID. It is probably the name of a file. */
 const CID_CHARACTERS_MIN = 40
@@ -39,7 +31,7 @@ export async function parseTarget(given: string): Promise<Target> {
     throw usageError(`${shown(given)}: "." and ".." are not allowed after a CID`)
   }
   if (root.startsWith(TICKET_PREFIX)) {
-    const { cid, name, publisher } = (await import('./ticket.js')).parseTicket(root)
+    const { cid, name, publisher } = (await import('./ticket-codec.js')).parseTicket(root)
     return { cid, names: path, ref: [cid, ...path].join('/'), publisher, ticketName: name }
   }
   if (root.length < CID_CHARACTERS_MIN && !given.startsWith('ipfs://')) {
@@ -60,7 +52,8 @@ export async function canonicalCid(text: string): Promise<string> {
       `a file's CID shows with: dps-node stat ${shellWord(text)}`,
     )
   }
-  if (text.startsWith(TICKET_PREFIX)) return (await import('./ticket.js')).parseTicket(text).cid
+  if (text.startsWith(TICKET_PREFIX))
+    return (await import('./ticket-codec.js')).parseTicket(text).cid
   const { canonical } = await import('./cid.js')
   return canonical(text)
 }

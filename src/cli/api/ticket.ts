@@ -1,107 +1,18 @@
-/**
- * Tickets: one string with everything that `get` needs. See `protos/dps/ticket/v1/ticket.proto`.
- *
- * In a file of its own, because only commands that print or are given a ticket load it.
- */
-import { isIP } from 'node:net'
-import { multiaddr } from '@multiformats/multiaddr'
-import { base58btc } from 'multiformats/bases/base58'
-import { CID } from 'multiformats/cid'
-import * as Multihash from 'multiformats/hashes/digest'
-import { wireBytes } from '../../base/index.js'
-import { formatCid, parseCid, sha256 } from '../../content/index.js'
-import { isLoopback } from '../../parsing/index.js'
-import { TicketMessage } from '../../wire/ticket/ticket.js'
-import { usageError } from '../output/errors.js'
-import { type Publisher, TICKET_PREFIX } from './target.js'
+/** A ticket is one string with everything that `get` needs. `ticket-codec.ts` reads and writes it. */
 
-const CHECKSUM_BYTES = 4
-const ADDRS_MAX = 8
-/** More addresses would make the ticket longer than they are worth. */
-const PRINTED_ADDRS_MAX = 4
-/** Decoding base58 takes quadratic time. */
-const CHARACTERS_MAX = 4096
-/** The addresses that a ticket may make this machine dial. */
-const DIRECT_ADDR = /^\/(ip[46]|dns[46]?)\/[^/]+\/(tcp\/\d+|udp\/\d+\/quic-v1)$/
+/** The beginning of every ticket. No CID begins like this. */
+export const TICKET_PREFIX = 'dps1'
+
+export interface TicketPublisher {
+  peerId: string
+  /** Multiaddrs. */
+  addrs: string[]
+}
 
 export interface Ticket {
   /** Canonical. */
   cid: string
   /** The name of the file or folder, which may be empty. In a parsed ticket it can be any text, including a path. */
   name: string
-  publisher: Publisher
-}
-
-/** Returns the text of a ticket, with only the most useful of the publisher's addresses. They may end with its peer id. */
-export function formatTicket({ cid, name, publisher }: Ticket): string {
-  const message = TicketMessage.encode({
-    cid: wireBytes(parseCid(cid).bytes),
-    name,
-    peerId: wireBytes(base58btc.baseDecode(publisher.peerId)),
-    addrs: usefulAddrs(publisher.addrs).map((addr) => wireBytes(multiaddr(addr).bytes)),
-  })
-  return TICKET_PREFIX + base58btc.baseEncode(Buffer.concat([message, checksumOf(message)]))
-}
-
-/** Parses an untrusted ticket. Addresses of unknown kinds are left out. @throws INVALID_ARGUMENT */
-export function parseTicket(text: string): Ticket {
-  // Mail programs and terminals break long lines.
-  const encoded = text.slice(TICKET_PREFIX.length).replace(/\s/g, '')
-  const ticket = encoded.length > CHARACTERS_MAX ? undefined : attempt(() => decode(encoded))
-  if (ticket !== undefined) return ticket
-  throw usageError('the ticket is incomplete or mistyped', 'copy all of it again')
-}
-
-function decode(encoded: string): Ticket | undefined {
-  const bytes = base58btc.baseDecode(encoded)
-  const message = bytes.subarray(0, -CHECKSUM_BYTES)
-  if (Buffer.compare(checksumOf(message), bytes.subarray(message.length)) !== 0) return undefined
-  const { cid, name, peerId, addrs } = TicketMessage.decode(message, {
-    limits: { addrs: ADDRS_MAX },
-  })
-  const texts = addrs.map((addr) => attempt(() => multiaddr(addr).toString()) ?? '')
-  return {
-    cid: formatCid(parseCid(CID.decode(cid).toString())),
-    name,
-    publisher: {
-      peerId: base58btc.baseEncode(Multihash.decode(peerId).bytes),
-      addrs: texts.filter((addr) => DIRECT_ADDR.test(addr)),
-    },
-  }
-}
-
-/**
- * Returns the addresses that another machine can most likely reach, without the peer id. Loopback addresses are used only if
- * there are no others.
- */
-export function usefulAddrs(addrs: readonly string[]): string[] {
-  const direct = addrs
-    .map((addr) => addr.replace(/\/p2p\/\w+$/, ''))
-    .filter((addr) => DIRECT_ADDR.test(addr) && !/^fe[89ab]\w:/i.test(hostOf(addr)))
-  const remote = direct.filter((addr) => !isLoopback(hostOf(addr)))
-  const ranked = [...new Set(remote.length > 0 ? remote : direct)].sort((a, b) => rank(a) - rank(b))
-  return ranked.slice(0, PRINTED_ADDRS_MAX)
-}
-
-/** Docker numbers its bridges from 172.17 on, and a machine may have dozens. Not every peer can dial QUIC. */
-function rank(addr: string): number {
-  if (!addr.includes('/tcp/')) return 3
-  if (/^172\.(1[7-9]|2\d|3[01])\.\d+\.1$/.test(hostOf(addr))) return 2
-  return isIP(hostOf(addr)) === 6 ? 1 : 0
-}
-
-function hostOf(addr: string): string {
-  return addr.split('/')[2]!
-}
-
-function checksumOf(message: Uint8Array): Uint8Array {
-  return sha256(message).subarray(0, CHECKSUM_BYTES)
-}
-
-function attempt<T>(parse: () => T): T | undefined {
-  try {
-    return parse()
-  } catch {
-    return undefined
-  }
+  publisher: TicketPublisher
 }

@@ -2,7 +2,7 @@
 
 import type { Added, Copy, Excluded, PublishEvent } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
-import type { Publisher } from '../api/target.js'
+import type { TicketPublisher } from '../api/ticket.js'
 import { unfinished } from '../api/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, entries, grouped, shown, transferred } from '../output/format.js'
@@ -53,14 +53,14 @@ export class PublishReport {
    * @param isNeeded whether to print the tickets to stderr if stdout can't have them
    */
   async printTickets(
-    publisher: Publisher,
+    publisher: TicketPublisher,
     name: string | undefined,
     isNeeded = false,
   ): Promise<void> {
     const context = this.#context
     const isQuiet = this.#init.style !== 'full' && !context.json
     if (isQuiet && !isNeeded) return
-    const { formatTicket } = await import('../api/ticket.js')
+    const { formatTicket } = await import('../api/ticket-codec.js')
     for (const root of this.roots) {
       const named = { cid: root.cid, name: name ?? root.name }
       const ticket = formatTicket({ ...named, publisher })
@@ -70,7 +70,9 @@ export class PublishReport {
       else {
         const what = named.name === '' ? 'it' : shown(named.name)
         context.line(`\nAnyone on your network can fetch ${what} with this ticket:\n`)
-        context.line(`  ${context.bold(`dps-node get ${ticket}`)}\n`)
+        // A path of this machine means nothing on another one.
+        const program = /[/\\]/.test(context.io.program) ? 'dps-node' : context.io.program
+        context.line(`  ${context.bold(`${program} get ${ticket}`)}\n`)
       }
     }
   }

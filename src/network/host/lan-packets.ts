@@ -8,7 +8,7 @@ import { isPeerId, peerIdOf, withoutPeer, withPeer } from './address.js'
 import { PEER_ADDRS_MAX } from './peer-store.js'
 
 /** The mDNS service name, which only nodes of this program use. */
-export const MDNS_SERVICE = '_dps._udp.local'
+const MDNS_SERVICE = '_dps._udp.local'
 const SERVICE_LABEL = Buffer.from('_dps')
 const ADDR_PREFIX = 'dnsaddr='
 /** With this many addresses, a response still fits into the 1280 bytes that every IPv6 link carries. */
