@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Folders that real nodes publish and fetch. */
 import { randomBytes } from 'node:crypto'
 import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises'
@@ -6,9 +7,7 @@ import { expect, test } from 'vitest'
 import { spawnNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 
-test('publish -r: the secrets of a project folder do not reach a stranger', {
-  tags: 'slow',
-}, async () => {
+test('publish -r: the secrets of a project folder do not reach a stranger', async () => {
   const cwd = await tempDir()
   await mkdir(join(cwd, 'site/.git'), { recursive: true })
   const files = {
