@@ -1,4 +1,5 @@
 /** Decides which entries of a local folder are published: not the hidden ones, and not those that a `.dpsignore` lists. */
+import { isUtf8 } from 'node:buffer'
 import { readFile, stat } from 'node:fs/promises'
 import { basename, dirname, join, relative, resolve, sep } from 'node:path'
 import { DpsError, IGNORE_FILE, toDpsError } from '../base/index.js'
@@ -54,7 +55,10 @@ export class PublishFilter {
     const lists = this.#listsFor(folder)
     const reported = join(basename(this.#root), relative(this.#root, folder))
     const isIgnored = (name: string, isFolder: boolean) =>
-      lists.some(({ patterns, prefix }) => patterns.match(prefix + name, isFolder) !== undefined)
+      lists.some(
+        ({ patterns, prefix }) =>
+          patterns.match((prefix + name).normalize(), isFolder) !== undefined,
+      )
     const { hidden, excluded } = this.#init
     return (name, isFolder) => {
       const isHidden = !hidden && name.startsWith('.')
@@ -101,9 +105,10 @@ async function readPatterns(path: string): Promise<IgnorePatterns> {
     throw refusal('must be a regular file of at most 1 MiB')
   }
   const bytes = await readFile(localPath(path)).catch(unreadable)
-  // Windows PowerShell writes UTF-16 by default, and no such pattern would match.
-  if (bytes.includes(0)) throw refusal('is not UTF-8 text')
-  const text = new TextDecoder().decode(bytes)
+  // Windows PowerShell writes UTF-16 or a legacy code page, and no such pattern would match.
+  if (bytes.includes(0) || !isUtf8(bytes)) throw refusal('is not UTF-8 text')
+  // macOS stores accents in names as separate characters, and editors don't.
+  const text = new TextDecoder().decode(bytes).normalize()
   const [line] = tooComplexLines(text)
   if (line !== undefined) throw refusal(`has too many wildcards in line ${line}`)
   return new IgnorePatterns(text)

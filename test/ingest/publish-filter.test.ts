@@ -90,6 +90,7 @@ test.each<[string, (path: string) => Promise<unknown>]>([
   ['a folder', (path) => mkdir(path)],
   ['too large', (path) => writeFile(path, '#'.repeat(1024 * 1024 + 1))],
   ['UTF-16', (path) => writeFile(path, '\uFEFFsecret', 'utf16le')],
+  ['Latin-1', (path) => writeFile(path, 'Vertr\u00e4ge', 'latin1')],
   ['too complex', (path) => writeFile(path, '*s*e*c*r*et')],
 ])('publish filter: nothing is published if a .dpsignore is %s', async (_, create) => {
   const root = await site({ 'sub/secret': '' })
