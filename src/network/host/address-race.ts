@@ -117,8 +117,11 @@ export class AddressRace {
 
   /** The time at which this address may start, given the attempts that are running. */
   #dueMs(next: string): number {
+    // Otherwise each address that accepts sockets and stays silent would add a second.
+    const handshakes = [...this.#running.values()].filter(({ isInHandshake }) => isInHandshake)
     const ends = [...this.#running].map(([key, { startedMs, isInHandshake }]) => {
-      const isPreferred = isInHandshake || (isQuic(next) && !isQuic(key))
+      const isPreferred =
+        (isInHandshake && handshakes.length === 1) || (isQuic(next) && !isQuic(key))
       return startedMs + (isPreferred ? HEAD_START_MS : NEXT_ADDR_MS)
     })
     return Math.max(0, ...ends)

@@ -12,9 +12,15 @@ import {
 } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { isLoopback } from '../../parsing/index.js'
-import { peerIdOf, withPeer } from './address.js'
+import { peerIdOf } from './address.js'
 import { AddressRace, type RaceComponents } from './address-race.js'
-import { ipOf, isInSubnet, isLinkLocal, readInterfaces } from './interfaces.js'
+import {
+  type InterfaceAddress,
+  ipOf,
+  isInSubnet,
+  isLinkLocal,
+  readInterfaces,
+} from './interfaces.js'
 import { isQuic } from './quic.js'
 
 /** The private members of libp2p's `DialQueue` that are used or replaced here. */
@@ -79,14 +85,20 @@ export function raceAddresses(
     const lookups = new AbortController()
     const lookUp = async (mayAskDht: boolean) => {
       const stored = peerId && (await node.peerStore.get(peerId).catch(() => undefined))
-      const addrs = new Set([
-        ...lanAddrsOf(peer).map((addr) => withPeer(addr, peer)),
-        ...multiaddrs,
-        ...(stored?.addresses ?? []).map(({ multiaddr }) => multiaddr.toString()),
-      ])
-      if (addrs.size === 0 && !mayAskDht) return []
-      const usable = await queue.calculateMultiaddrs(peerId, addrs, { signal: lookups.signal })
-      return bestFirst(usable.map(({ multiaddr }) => multiaddr))
+      const known = (stored?.addresses ?? []).map(({ multiaddr }) => multiaddr.toString())
+      // Strangers can add stored addresses, and a single name that doesn't resolve would fail the lookup of all.
+      const direct = known.filter((addr) => !addr.startsWith('/dnsaddr/'))
+      const sources = [[...multiaddrs], lanAddrsOf(peer), direct].filter(({ length }) => length > 0)
+      if (sources.length === 0 && mayAskDht) sources.push([])
+      const lists = await Promise.allSettled(
+        sources.map(async (addrs) => {
+          const usable = await queue.calculateMultiaddrs(peerId, new Set(addrs), lookups)
+          return bestFirst(usable.map(({ multiaddr }) => multiaddr))
+        }),
+      )
+      const found = lists.flatMap((list) => (list.status === 'fulfilled' ? [list.value] : []))
+      if (found.length === 0 && lists[0]?.status === 'rejected') throw lists[0].reason
+      return interleaved(found)
     }
     // Hundreds of calls may join at once, and one lookup serves them all.
     let pending: Promise<Multiaddr[]> | undefined
@@ -118,13 +130,24 @@ async function remember(node: Libp2p, { remotePeer, remoteAddr }: Connection): P
   await node.peerStore.merge(remotePeer, { multiaddrs: [remoteAddr] }).catch(() => {})
 }
 
+/** Takes one address from each list in turn, so that forged ones from mDNS or the DHT can't keep the caller's waiting. */
+function interleaved(lists: readonly Multiaddr[][]): Multiaddr[] {
+  const turns = lists.flatMap((list) => list.map((addr, turn) => ({ addr, turn })))
+  return turns.sort((a, b) => a.turn - b.turn).map(({ addr }) => addr)
+}
+
 /**
  * Sorts addresses by how likely they are to work well: TCP before QUIC; then those in a subnet of this machine, other
  * networks, link-local ones, and last those of this machine itself; then IPv4 before IPv6.
  */
 function bestFirst(addrs: Multiaddr[]): Multiaddr[] {
   if (addrs.length < 2) return addrs
-  const own = readInterfaces()
+  let own: InterfaceAddress[] = []
+  try {
+    own = readInterfaces()
+  } catch {
+    // Some sandboxes forbid it. The order is then only less accurate.
+  }
   const distanceOf = (ip: string) => {
     if (isLoopback(ip) || own.some(({ address }) => address === ip)) return 3
     if (isLinkLocal(ip)) return 2

@@ -218,8 +218,13 @@ export class LanDiscovery {
     const respond = () => {
       link.responseTimer = undefined
       link.respondedMs = performance.now()
-      const addrs = self.addrsOn(link.own)
-      if (addrs.length > 0) this.#send(link, encodeLanResponse(self.peerId, addrs))
+      try {
+        const addrs = self.addrsOn(link.own)
+        if (addrs.length > 0) this.#send(link, encodeLanResponse(self.peerId, addrs))
+      } catch (error) {
+        // The interfaces can't be listed while the process is out of file descriptors.
+        link.error = codeOf(error)
+      }
     }
     const waitMs = link.respondedMs + RESPONSE_GAP_MS - performance.now()
     if (waitMs > 0) link.responseTimer = setTimeout(respond, waitMs)
