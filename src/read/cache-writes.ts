@@ -1,6 +1,5 @@
 /** Stores what a read has fetched, as far as there is room. A read must not fail because its cache can't grow. */
 import { DiskFullError } from '../base/index.js'
-import type { Offer } from '../exchange/index.js'
 import type { Notice } from '../ingest/index.js'
 import type { ChunkStore } from '../store/index.js'
 import type { ContentSession } from './network.js'
@@ -28,18 +27,6 @@ export function notingFetches(session: ContentSession, note: () => void): Conten
     },
     peers: () => session.peers(),
     close: () => session.close(),
-  }
-}
-
-/** Returns a session that shares what it fetches through `offer`. */
-export function offering(session: ContentSession, offer: Offer | undefined): ContentSession {
-  return {
-    fetch: (ref, into, options) => session.fetch({ ...ref, offer }, into, options),
-    peers: () => session.peers(),
-    close: () => {
-      offer?.close()
-      session.close()
-    },
   }
 }
 

@@ -18,7 +18,7 @@ import {
 } from '../content/index.js'
 import { requestIdsOf } from '../observability/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
-import { CacheWrites, NOT_CACHED, notingFetches, offering, unlessFull } from './cache-writes.js'
+import { CacheWrites, NOT_CACHED, notingFetches, unlessFull } from './cache-writes.js'
 import { FetchRun, type FetchRunComponents, getIfIntact } from './fetch-run.js'
 import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
 import { outageNotice } from './outage-notice.js'
@@ -101,8 +101,8 @@ export class Fetcher {
           ...(options.membersOnly !== undefined && { membersOnly: options.membersOnly }),
           ...requestIdsOf(options),
         })
-        const session = offering(notingFetches(opened, everyMs(NOTE_EVERY_MS, note)), offer)
         const reused = new ReusedChunks(offer)
+        const session = reused.offering(notingFetches(opened, everyMs(NOTE_EVERY_MS, note)))
         try {
           const run = new FetchRun(
             (cid, abort) => this.loadBlock(cid, session, lease, { ...abort, cache }),
@@ -126,8 +126,7 @@ export class Fetcher {
           if (options.pin !== undefined) network.announceLater([cid])
           else if (cache?.isFull || !references.leaseWithId(lease.id)) await push(NOT_CACHED)
           // Otherwise a reader could publish a private file, by fetching each of its chunks.
-          else if (options.caller === undefined)
-            await this.#announceCopy(cid, reused, session.peers())
+          else if (options.caller === undefined) await this.#announceCopy(cid, reused)
           await push({
             type: 'summary',
             cid: formatCid(cid),
@@ -157,9 +156,9 @@ export class Fetcher {
   }
 
   /** Offers a complete copy to everybody, unless it may contain private chunks. That is found out in the background. */
-  async #announceCopy(cid: CID, reused: ReusedChunks, sources: string[]): Promise<void> {
+  async #announceCopy(cid: CID, reused: ReusedChunks): Promise<void> {
     const { references, network, running, isOfCluster } = this.#components
-    const announce = () => network.announceCopy(cid, sources).catch(unlessFull)
+    const announce = () => network.announceCopy(cid).catch(unlessFull)
     if (reused.isEmpty || (await isOfCluster?.(cid))) return announce()
     const announceIfPublic = async (signal: AbortSignal) => {
       if (await reused.arePublic(references, { signal })) await announce()

@@ -68,13 +68,8 @@ export interface FilesNetwork {
   announce(roots: readonly CID[], waitMs: number, signal?: AbortSignal): Promise<boolean>
   /** Adds the CIDs to a persistent queue, which is announced in the background. */
   announceLater(cids: readonly CID[]): void
-  /**
-   * Announces a content that was fetched completely, unless the cluster keeps it private.
-   *
-   * @param sources the peers that have sent its blocks. If there are both members and strangers, it is not announced, because
-   * a stranger's manifest may list the private chunks of a member
-   */
-  announceCopy(cid: CID, sources?: readonly string[]): Promise<void>
+  /** Announces a content that was fetched completely, unless the cluster keeps it private. */
+  announceCopy(cid: CID): Promise<void>
   /** Stops announcing these CIDs. */
   forget(cids: readonly CID[]): Promise<void>
   /** Asks `copies` other peers to fetch and keep `root`. */

@@ -2,12 +2,13 @@
  * Keeps a fetched copy from publishing private chunks.
  *
  * A node offers a complete copy to everybody, with all of its chunks. A stranger's manifest can also list private chunks
- * that this node already has, and the fetch then completes without anybody sending them.
+ * that this node or another member has, and the fetch then completes without any stranger sending them.
  */
 import { type AbortOptions, batches } from '../base/index.js'
-import { type Digest, digestKey, digestOfKey } from '../content/index.js'
+import { type Digest, digestKey, digestOf, digestOfKey } from '../content/index.js'
 import type { Offer } from '../exchange/index.js'
 import type { ChunkStore, References } from '../store/index.js'
+import type { ContentSession } from './network.js'
 
 /** A fetch that reuses more chunks than this is not offered, which bounds the memory to about 20 MB. */
 const CHUNKS_MAX = 200_000
@@ -15,7 +16,7 @@ const LOOKUP_CHUNKS = 512
 /** How long to wait until an earlier copy with the same chunks counts as public. */
 const PUBLIC_WAIT_MS = 30_000
 
-/** The chunks that one fetch has found on this disk, and that no stranger has sent to it. */
+/** The chunks that one fetch has found on this disk or at members, and that no stranger has sent to it. */
 export class ReusedChunks {
   readonly #keys = new Set<string>()
   readonly #offer: Offer | undefined
@@ -26,6 +27,23 @@ export class ReusedChunks {
 
   get isEmpty(): boolean {
     return this.#keys.size === 0
+  }
+
+  /** Returns a session that offers what strangers send, and records all other blocks. Closing it closes the offer. */
+  offering(session: ContentSession): ContentSession {
+    const offer = this.#offer
+    return {
+      fetch: async (ref, into, options) => {
+        const bytes = await session.fetch({ ...ref, offer }, into, options)
+        this.#add(digestOf(ref.cid))
+        return bytes
+      },
+      peers: () => session.peers(),
+      close: () => {
+        offer?.close()
+        session.close()
+      },
+    }
   }
 
   /** Returns `store.has`, which also records what it finds. */

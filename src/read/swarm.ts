@@ -273,9 +273,8 @@ export class SwarmNetwork implements FilesNetwork {
       .catch((error) => log.warn({ err: error }, 'could not add to the announcing queue'))
   }
 
-  async announceCopy(cid: CID, sources: readonly string[] = []): Promise<void> {
-    const kinds = new Set(sources.map((peerId) => this.#components.isMember?.(peerId)))
-    if (kinds.size > 1 || !(await this.#mayShare(cid))) return
+  async announceCopy(cid: CID): Promise<void> {
+    if (!(await this.#mayShare(cid))) return
     await this.#components.share([cid])
     this.announceLater([cid])
   }
