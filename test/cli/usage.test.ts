@@ -130,7 +130,7 @@ describe('usage errors', () => {
     ['--frob', "unknown option '--frob'", 'see: dps-node --help'],
     ['publish --only-hsh x', "unknown option '--only-hsh'", 'did you mean --only-hash?'],
     ['publish', "missing required argument 'path'", 'see: dps-node publish --help'],
-    ['get', "missing required argument 'cid|path'", 'see: dps-node get --help'],
+    ['get', "missing required argument 'ticket|cid|path'", 'see: dps-node get --help'],
     [
       'get a b',
       "too many arguments for 'get'. Expected 1 argument but got 2",
@@ -278,7 +278,7 @@ describe('no node, no data directory', () => {
     })
   })
 
-  const needsRepository = ['ls', 'id', 'status', 'diag', `cat ${CID}`, `get ${CID}`, 'gc', 'verify']
+  const needsRepository = ['ls', 'id', 'status', 'diag', 'cat /a', 'get /a', 'gc', 'verify']
   needsRepository.push('pin ls', `stat ${CID}`, 'config set node.zone a', 'config check')
   test.each(needsRepository)('no data directory: %s gives exit code 10', async (argv) => {
     const dataDir = join(await tempDir(), 'my data')

@@ -140,7 +140,7 @@ test('retrieve-many: a request is cancelled only when all its callers have abort
   expect(sent[0]!.aborted).toBe(true)
 })
 
-test('retrieve-many: a request for large blocks causes a bounded number of reads', async () => {
+test('retrieve-many: a request for large blocks causes no reads', async () => {
   const store = new MapStore()
   const digests = Array(128).fill(digestOf(store.add(patterned(65 * KIB))))
   const options = {
@@ -149,7 +149,7 @@ test('retrieve-many: a request for large blocks causes a bounded number of reads
     signal: new AbortController().signal,
   }
   const { body } = await readSmallBlocks(store, digests, options)
-  expect([body.length, store.reads]).toEqual([0, 32])
+  expect([body.length, store.reads]).toEqual([0, 0])
 })
 
 test("retrieve-many: a reply is refused if its sizes don't match the request or the body", () => {

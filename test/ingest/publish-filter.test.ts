@@ -55,6 +55,11 @@ test('publish filter: a .dpsignore applies below its folder, and a subfolder can
   expect(excluded!.paths).toContain('site/sub/deep/x')
 })
 
+test('publish filter: a pattern matches a name in either Unicode form', async () => {
+  const root = await site({ '.dpsignore': 'Vertr\u00e4ge\n', 'Vertra\u0308ge': '', other: '' })
+  expect((await publish([root])).names).toEqual(['site/other'])
+})
+
 test('publish filter: `hidden` includes hidden entries, but not those that are listed', async () => {
   const root = await site({ '.dpsignore': '.env\n.dpsignore', '.env': '', '.well-known/a': '' })
   expect((await publish([root])).names).toEqual([])

@@ -33,6 +33,7 @@ function network(isPrivate: boolean | undefined, connected = ['member', 'strange
     host: {
       peerId: 'me',
       addrs: () => [],
+      onConnect: () => () => {},
       peers: () => connected.map((peerId) => ({ peerId, addr: `/a/${peerId}` })),
     },
     discovery: {
