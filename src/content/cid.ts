@@ -4,7 +4,7 @@
  *
  * Spec: https://github.com/multiformats/cid
  */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { bases } from 'multiformats/basics'
 import { CID } from 'multiformats/cid'
 import * as MultihashDigest from 'multiformats/hashes/digest'
@@ -213,7 +213,7 @@ export function compareDigests(a: Digest, b: Digest): number {
 
 /** Hashes in this thread, which takes 0.6 ms per MiB. For many chunks use the `HashPool`. */
 export function sha256(bytes: Uint8Array): Digest {
-  return new Uint8Array(createHash('sha256').update(bytes).digest())
+  return new Uint8Array(hash('sha256', bytes, 'buffer'))
 }
 
 /**

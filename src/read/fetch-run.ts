@@ -69,6 +69,7 @@ export class FetchRun {
   isOptional = false
   /** The offer of the session, which serves chunks from the slabs until they are stored. */
   offer: Offer | undefined
+  reportsFolder = false
   fetchedBytes = 0
   chunks = 0
   readonly #components: FetchRunComponents
@@ -129,15 +130,23 @@ export class FetchRun {
 
   async #directory(cid: CID, signal: AbortSignal): Promise<void> {
     const controller = childController(signal)
-    const running = new Set<Promise<void>>()
+    /** For each file in progress, in the order of the walk: the size of all files before it. */
+    const running = new Map<Promise<void>, number>()
+    let walkedBytes = 0
     let onGroupEnded = () => {}
     let failure: { error: unknown } | undefined
     const maxEntries = this.maxEntries
     const options = { signal: controller.signal, ...(maxEntries && { maxEntries }) }
     const small = this.#smallFileFetcher(controller.signal)
+    const report = everyMs(PROGRESS_EVERY_MS, () => {
+      const [storedBytes = walkedBytes] = running.values()
+      const sizeBytes = this.#totalBytes
+      this.#push({ type: 'folder', cid: formatCid(cid), sizeBytes, storedBytes })
+    })
     try {
       for await (const { entry, isRepeated } of walkFolder(cid, this.#load, options)) {
         if (isRepeated) {
+          walkedBytes += entry.sizeBytes
           this.#doneBytes += entry.sizeBytes
           this.#progress()
         }
@@ -150,9 +159,11 @@ export class FetchRun {
           })
           .finally(() => {
             running.delete(task)
+            if (this.reportsFolder && failure === undefined) report()
             if (running.size <= GROUP_FILES) onGroupEnded()
           })
-        running.add(task)
+        running.set(task, walkedBytes)
+        walkedBytes += entry.sizeBytes
         if (running.size >= 2 * GROUP_FILES) {
           await new Promise<void>((resolve) => {
             onGroupEnded = resolve
@@ -162,7 +173,7 @@ export class FetchRun {
     } catch (error) {
       failure ??= { error }
     }
-    await Promise.all(running)
+    await Promise.all(running.keys())
     controller.dispose()
     if (failure !== undefined) throw failure.error
   }

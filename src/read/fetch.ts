@@ -117,6 +117,7 @@ export class Fetcher {
           run.isOptional = isOptional
           run.offer = offer
           run.maxEntries = options.maxEntries
+          run.reportsFolder = options.reportsFolder === true
           const { kind, sizeBytes } = await run.root(cid, signal)
           await store.barrier({ signal })
           // The lease must still protect the chunks now: a collection may start at any time.

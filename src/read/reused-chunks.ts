@@ -4,7 +4,7 @@
  * A node offers a complete copy to everybody, with all of its chunks. A stranger's manifest can also list private chunks
  * that this node or another member has, and the fetch then completes without any stranger sending them.
  */
-import { type AbortOptions, batches } from '../base/index.js'
+import { type AbortOptions, batches, delay } from '../base/index.js'
 import { type Digest, digestKey, digestOf, digestOfKey } from '../content/index.js'
 import type { Offer } from '../exchange/index.js'
 import type { ChunkStore, References } from '../store/index.js'
@@ -15,6 +15,9 @@ const CHUNKS_MAX = 200_000
 const LOOKUP_CHUNKS = 512
 /** How long to wait until an earlier copy with the same chunks counts as public. */
 const PUBLIC_WAIT_MS = 30_000
+/** The lookups wait this long for each chunk, up to the maximum. Until then, the user is usually still reading the copy. */
+const DEFERRED_MS_PER_CHUNK = 1
+const DEFERRED_MS_MAX = 10_000
 
 /** The chunks that one fetch has found on this disk or at members, and that no stranger has sent to it. */
 export class ReusedChunks {
@@ -61,6 +64,7 @@ export class ReusedChunks {
     options: AbortOptions,
   ): Promise<boolean> {
     if (this.#keys.size > CHUNKS_MAX) return false
+    await delay(Math.min(DEFERRED_MS_MAX, this.#keys.size * DEFERRED_MS_PER_CHUNK), options)
     for await (const keys of batches(this.#keys, LOOKUP_CHUNKS)) {
       const lookup = { ...options, waitMs: PUBLIC_WAIT_MS }
       if ((await references.arePublic(keys.map(digestOfKey), lookup)).includes(false)) return false

@@ -9,8 +9,18 @@ import type { RequestIds } from '../observability/index.js'
 
 export type FetchEvent =
   | { type: 'progress'; doneBytes: number; totalBytes: number }
+  | FolderProgress
   | FetchSummary
   | Notice
+
+/** Tells which files of a folder can be read already. */
+export interface FolderProgress {
+  type: 'folder'
+  cid: string
+  sizeBytes: number
+  /** The total size of the first files that are completely stored, in the order of a depth-first listing. */
+  storedBytes: number
+}
 
 export interface FetchSummary {
   type: 'summary'
@@ -62,6 +72,8 @@ export interface FetchOptions extends CallOptions {
   outageTimeoutMs?: number
   /** Largest number of entries of a folder, including all its subfolders. @default 10 million */
   maxEntries?: number
+  /** Sends {@link FolderProgress} events, if the content is a folder. */
+  reportsFolder?: boolean
   /**
    * The root that the content belongs to. Its providers are asked for the content. @default the
    * content itself

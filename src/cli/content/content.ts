@@ -166,6 +166,7 @@ export async function followFetch(
   events: AsyncIterable<FetchEvent>,
   label: string,
   onProgress?: (doneBytes: number, totalBytes: number) => void,
+  onFolder?: (progress: { cid: string; sizeBytes: number; storedBytes: number }) => void,
 ): Promise<FetchResult> {
   context.progress.start(label)
   context.progress.waiting(`${label}: looking for peers that have it`)
@@ -175,6 +176,8 @@ export async function followFetch(
       const { doneBytes, totalBytes } = event.value
       context.progress.update(doneBytes, totalBytes)
       onProgress?.(doneBytes, totalBytes)
+    } else if (event.case === 'folder') {
+      onFolder?.(event.value)
     } else if (event.case === 'notice') {
       context.noteAsIs(`note: ${event.value.message}`)
     } else if (event.case === 'summary') {

@@ -1,6 +1,7 @@
 /** The command `get`. */
 
 import { resolve } from 'node:path'
+import { childController } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { FileAttributes } from '../../localfs/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
@@ -16,6 +17,7 @@ import {
   readStateOf,
 } from '../api/paths.js'
 import type { Target } from '../api/target.js'
+import { FolderArrival } from '../local/arriving-folder.js'
 import { writeFile } from '../local/download.js'
 import {
   nameOfTarget,
@@ -25,7 +27,13 @@ import {
   requireParentFolder,
 } from '../local/get-place.js'
 import { toStdout } from '../local/stdout.js'
-import { contentFolder, isMissing, reportSaved, writeFolder } from '../local/write-folder.js'
+import {
+  contentFolder,
+  isMissing,
+  reportSaved,
+  type WrittenFolder,
+  writeFolder,
+} from '../local/write-folder.js'
 import { getFolder, type PathFolder } from '../namespace/get.js'
 import { usageError } from '../output/errors.js'
 import { downloadOptions, ipfsTarget, targetOf } from './cat.js'
@@ -77,6 +85,7 @@ export const get: CliCommand = async (context, [given], options) => {
     timeoutMs: settings.get.timeoutMs,
     maxEntries: settings.get.maxEntries,
     outageTimeoutMs: outageTimeoutMs(context),
+    reportsFolder: output !== '-',
     // They also show that an outage has ended.
     progressHz: context.json ? JSON_PROGRESS_HZ : context.progressHz || 1,
   }
@@ -86,44 +95,64 @@ export const get: CliCommand = async (context, [given], options) => {
     mostBytes = Math.max(mostBytes, doneBytes)
     if (context.json) context.value({ event: 'progress', doneBytes, totalBytes })
   }
-  const fetch = () =>
+  const fetch = (signal: AbortSignal, onFolder?: Parameters<typeof followFetch>[4]) =>
     node.call(({ content }) =>
-      followFetch(context, content.fetch(request, { signal }), 'fetching', onProgress),
+      followFetch(context, content.fetch(request, { signal }), 'fetching', onProgress, onFolder),
     )
   const from = byCid(context, node)
   if (output === '-') {
-    const { cid, kind } = await fetch()
+    const { cid, kind } = await fetch(signal)
     if (kind === 'directory') throw usageError(`${cid} is a folder`, 'give a folder: -o OUT')
     await toStdout(context, from.download(cid, downloadOptions(context)))
     return 0
   }
   const { attributes } = source
-  let isIncomplete = false
-  const fetched = await fetch().catch(async (error) => {
+  const arrival = new FolderArrival()
+  const fetching = childController(signal)
+  let onFolderBegun: (folder: { cid: string; sizeBytes: number; kind: string }) => void
+  const folderBegun = new Promise<Parameters<typeof onFolderBegun>[0]>((resolve) => {
+    onFolderBegun = resolve
+  })
+  const fetched = fetch(fetching.signal, ({ cid, sizeBytes, storedBytes }) => {
+    onFolderBegun({ cid, sizeBytes, kind: 'directory' })
+    arrival.advance(storedBytes)
+  }).catch(async (error) => {
     // Only the files of the namespace have attributes.
-    isIncomplete =
+    arrival.isIncomplete =
       attributes === undefined &&
       isMissing(error) &&
       !isCut(error) &&
       (await node.call((client) => isFolder(context, client, source.ref)))
-    if (!isIncomplete) throw error
+    if (!arrival.isIncomplete) throw error
     const nothing = { sizeBytes: 0, resumedBytes: 0, peers: [] }
     return { ...nothing, cid: source.ref, kind: 'directory' }
   })
-  const { cid, kind, sizeBytes, resumedBytes, peers } = fetched
-  const isNamedByTicket = output === undefined && typeof target !== 'string' && target.publisher
-  const path = await placeFor(wanted, kind, isNamedByTicket ? undefined : name)
-  await refuseOverwrite(path, force, kind)
-  context.progress.start('writing')
-  const summary = { cid, path, resumedBytes, peers, kind }
-  if (kind === 'directory') {
-    const folder = contentFolder(context, node, cid)
-    const { maxEntries } = request
-    const init = { folder, sizeBytes, path, force, maxEntries, hasWaited: isIncomplete }
-    return reportSaved(context, await writeFolder(context, from, init), summary)
+  const ended = fetched.then(
+    () => {
+      context.progress.start('writing')
+      arrival.end()
+    },
+    (error) => arrival.end({ error }),
+  )
+  try {
+    const { cid, kind, sizeBytes } = await Promise.race([folderBegun, fetched])
+    const isNamedByTicket = output === undefined && typeof target !== 'string' && target.publisher
+    const path = await placeFor(wanted, kind, isNamedByTicket ? undefined : name)
+    await refuseOverwrite(path, force, kind)
+    let written: WrittenFolder = { sizeBytes, leftOut: [] }
+    if (kind === 'directory') {
+      const folder = arrival.of(contentFolder(context, node, cid))
+      const { maxEntries } = request
+      const init = { folder, sizeBytes, path, force, maxEntries, arrival }
+      written = await writeFolder(context, from, init)
+    } else await writeFile(context, from, { cid, sizeBytes, path, force, attributes })
+    const { resumedBytes, peers } = await fetched
+    return reportSaved(context, written, { cid, path, resumedBytes, peers, kind })
+  } finally {
+    fetching.abort()
+    fetching.dispose()
+    await ended
   }
-  await writeFile(context, from, { cid, sizeBytes, path, force, attributes })
-  return reportSaved(context, { sizeBytes, leftOut: [] }, summary)
 }
 
 /** Asks only for what the node has fetched already. */

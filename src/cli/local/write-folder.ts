@@ -108,8 +108,8 @@ export interface WriteFolderInit {
   force: boolean
   /** Limits a folder that a stranger has made. */
   maxEntries?: number
-  /** True if the caller has already waited in vain for a part of the folder. */
-  hasWaited?: boolean
+  /** The fetch of the folder, which may still be running. Until it ends, it shows the progress. */
+  arrival?: { readonly isRunning: boolean; readonly isIncomplete: boolean }
 }
 
 export interface WrittenFolder {
@@ -224,7 +224,7 @@ function noteExtra(context: CommandContext, extra: readonly string[]): void {
 }
 
 interface FolderWriterInit
-  extends Pick<WriteFolderInit, 'path' | 'sizeBytes' | 'maxEntries' | 'hasWaited'> {
+  extends Pick<WriteFolderInit, 'path' | 'sizeBytes' | 'maxEntries' | 'arrival'> {
   root: string
   merge: boolean
   parts: DownloadParts
@@ -253,7 +253,8 @@ class FolderWriter {
   readonly #merged = new WrittenNames()
   readonly #smallMatcher = new SmallFileMatcher()
   #entries = 0
-  #hasWaited: boolean
+  readonly #arrival: WriteFolderInit['arrival']
+  #hasMissed = false
   #onFileEnded = () => {}
   #failure: { error: unknown } | undefined
   #doneBytes = 0
@@ -271,7 +272,12 @@ class FolderWriter {
     this.#merge = init.merge
     if (init.merge) this.written.merged = { unchangedFiles: 0, extra: [] }
     this.#maxEntries = init.maxEntries ?? Number.POSITIVE_INFINITY
-    this.#hasWaited = init.hasWaited ?? false
+    this.#arrival = init.arrival
+  }
+
+  /** Whether this command has already waited in vain for a part of the folder. */
+  get #hasWaited(): boolean {
+    return this.#hasMissed || this.#arrival?.isIncomplete === true
   }
 
   /**
@@ -444,6 +450,7 @@ class FolderWriter {
 
   #noteBytes(bytes: number): void {
     this.#doneBytes += bytes
+    if (this.#arrival?.isRunning) return
     const { progress } = this.#context
     progress.update(this.#doneBytes, this.#sizeBytes, count(this.#files + 1, 'file'))
   }
@@ -453,7 +460,7 @@ class FolderWriter {
     const timeoutMs = this.#hasWaited ? await this.#shorterTimeoutMs(entry) : undefined
     await download(this.#context, entry.from ?? this.#client, { ...init, timeoutMs }).catch(
       (error) => {
-        this.#hasWaited ||= isMissing(error)
+        this.#hasMissed ||= isMissing(error)
         throw error
       },
     )

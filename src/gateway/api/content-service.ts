@@ -246,13 +246,17 @@ export function contentService({
 
 async function* fetch(
   files: ContentFiles,
-  { cid, timeoutMs, progressHz, maxEntries, outageTimeoutMs }: FetchRequest,
+  { cid, timeoutMs, progressHz, maxEntries, outageTimeoutMs, reportsFolder }: FetchRequest,
   call: ApiCall,
 ): AsyncGenerator<Init<FetchEvent>> {
   const options = { ...timeoutFromWire(timeoutMs), ...call.options }
   const { target, root } = await targetOf(files, cid, options)
   const limits = maxEntries > 0 && { maxEntries }
-  const events = files.fetch(target, { ...options, ...limits, root, outageTimeoutMs }, options)
+  const events = files.fetch(
+    target,
+    { ...options, ...limits, root, outageTimeoutMs, reportsFolder },
+    options,
+  )
   yield* map(throttleProgress(events, progressHz), eventToWire)
 }
 

@@ -2,6 +2,7 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 
 export const createHash = () => sha256.create()
+export const hash = (_algorithm: string, bytes: Uint8Array) => sha256(bytes)
 
 export function isUtf8(bytes: Uint8Array): boolean {
   try {
