@@ -3,6 +3,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import fc from 'fast-check'
 import { expect, test, vi } from 'vitest'
+import { delay } from '../../src/base/index.js'
 import { encodeManifest } from '../../src/content/codec.js'
 import {
   AUTO_CHUNKING,
@@ -327,3 +328,26 @@ test.each(['hash', 'size'])(
     )
   },
 )
+
+test('fetch: the progress of a folder counts no file behind one that is still missing', async () => {
+  const there = await world()
+  const folder = await tempFolder()
+  const slow = randomBytes(200)
+  const files = { a: randomBytes(100), b: slow, c: randomBytes(400) }
+  for (const [name, bytes] of Object.entries(files)) await writeFile(path.join(folder, name), bytes)
+  const source = [{ path: folder, dev: '', ino: '' }]
+  const { root } = summaryOf(await collect(there.files.publishPaths(source, { recursive: true })))
+  const get = there.store.get.bind(there.store)
+  const delaysMs = new Map(
+    [slow, files.c].map((bytes, at) => [digestHex(sha256(bytes)), 600 / (at + 1)]),
+  )
+  vi.spyOn(there.store, 'get').mockImplementation(async (digest, options) => {
+    await delay(delaysMs.get(digestHex(digest)) ?? 0)
+    return get(digest, options)
+  })
+  const here = await world({ other: there.store })
+  const events = await collect(here.files.fetch(parseCid(root), { reportsFolder: true }))
+  const stored = events.flatMap((event) => (event.type === 'folder' ? event.storedBytes : []))
+  expect(stored[0]).toBe(100)
+  expect(stored.filter((bytes) => bytes !== 100 && bytes !== 700)).toEqual([])
+})
