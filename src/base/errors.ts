@@ -59,6 +59,8 @@ const ERROR_REASONS = {
   IS_BUCKET: 'any node',
   /** A temporary peer can't serve a chunk, because the published file has been changed or removed. */
   SOURCE_CHANGED: 'any node',
+  /** The chunks of a file are intact, but its manifest states another hash for the whole file. */
+  WRONG_FILE_HASH: 'any node',
 } as const
 
 /**
@@ -76,6 +78,7 @@ const ERROR_REASONS = {
  * - READ_REFUSED: the store of a vault withholds an object or a part of a listing
  * - IS_BUCKET: the path `/photos` was given, and there is only the bucket `s3://photos`
  * - SOURCE_CHANGED: the file that a temporary peer serves has been changed or removed since it was published
+ * - WRONG_FILE_HASH: the manifest of a file contradicts its chunks, so no peer can provide the file
  */
 export type ErrorReason = keyof typeof ERROR_REASONS
 

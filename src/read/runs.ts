@@ -71,6 +71,7 @@ export async function allSettledOrThrow<T>(work: readonly (Promise<T> | T)[]): P
 /** Returns the error for a file whose chunks are intact, but don't add up to the SHA-256 in its manifest. */
 export function wrongFileHash(cid: CID): DpsError {
   return new DpsError('DATA_LOSS', `${formatCid(cid)}: the file does not match its sha256`, {
+    reason: 'WRONG_FILE_HASH',
     hint: 'its manifest is wrong: ask its publisher to publish it again',
   })
 }

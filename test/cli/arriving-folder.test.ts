@@ -67,6 +67,14 @@ test('arriving folder: a fetch that fails after the last file still fails the li
   await expect(done).rejects.toThrow('refused')
 })
 
+test('arriving folder: a listing is also repeated if its failure is noticed after the fetch', async () => {
+  const arrival = new FolderArrival()
+  const { names, done } = walk(arrival.of(folderOf('root', 1)))
+  arrival.end()
+  await done
+  expect(names).toEqual(['a', 'b', 'c', 'z', 'end'])
+})
+
 test('arriving folder: a listing that fails during an outage continues after the fetch', async () => {
   const arrival = new FolderArrival()
   arrival.advance(10)

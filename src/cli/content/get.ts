@@ -1,7 +1,7 @@
 /** The command `get`. */
 
 import { resolve } from 'node:path'
-import { childController } from '../../base/index.js'
+import { childController, DpsError, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { FileAttributes } from '../../localfs/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
@@ -122,6 +122,7 @@ export const get: CliCommand = async (context, [given], options) => {
       attributes === undefined &&
       isMissing(error) &&
       !isCut(error) &&
+      toDpsError(error).reason !== 'WRONG_FILE_HASH' &&
       (await node.call((client) => isFolder(context, client, source.ref)))
     if (!arrival.isIncomplete) throw error
     const nothing = { sizeBytes: 0, resumedBytes: 0, peers: [] }
@@ -149,7 +150,7 @@ export const get: CliCommand = async (context, [given], options) => {
     const { resumedBytes, peers } = await fetched
     return reportSaved(context, written, { cid, path, resumedBytes, peers, kind })
   } finally {
-    fetching.abort()
+    fetching.abort(new DpsError('ABORTED', 'the writing has ended'))
     fetching.dispose()
     await ended
   }

@@ -10,6 +10,10 @@ export class FolderArrival {
   #storedBytes = 0
   #failure: { error: unknown } | undefined
   #onChange = () => {}
+  #onEnd = () => {}
+  readonly #ended = new Promise<void>((resolve) => {
+    this.#onEnd = resolve
+  })
 
   /** @param storedBytes the size of the first files, which the node has completely */
   advance(storedBytes: number): void {
@@ -22,6 +26,17 @@ export class FolderArrival {
     this.isRunning = false
     this.#failure = failure
     this.#onChange()
+    this.#onEnd()
+  }
+
+  get hasFailed(): boolean {
+    return this.#failure !== undefined
+  }
+
+  /** Resolves when the fetch has ended. @throws its failure */
+  async completed(): Promise<void> {
+    await this.#ended
+    if (this.#failure !== undefined) throw this.#failure.error
   }
 
   /**
@@ -41,7 +56,7 @@ export class FolderArrival {
           if (entry.kind !== 'symlink') next += entry.sizeBytes
           yield entry
         }
-        if (isRoot) await arrival.#passed(Number.POSITIVE_INFINITY)
+        if (isRoot) await arrival.completed()
       },
       folder: (entry) => this.of(folder.folder(entry), offsets.get(entry), false),
     }
@@ -49,6 +64,7 @@ export class FolderArrival {
 
   /** The listing of a wide folder runs ahead of the fetch, and doesn't wait for an outage as that does. So it is repeated. */
   async *#listing(folder: Folder): AsyncGenerator<FolderEntry> {
+    const wasRunning = this.isRunning
     let listed = 0
     try {
       for await (const entry of folder.entries()) {
@@ -56,8 +72,8 @@ export class FolderArrival {
         yield entry
       }
     } catch (error) {
-      if (!this.isRunning) throw error
-      await this.#passed(Number.POSITIVE_INFINITY)
+      if (!wasRunning) throw error
+      await this.completed()
       for await (const entry of folder.entries()) if (listed-- <= 0) yield entry
     }
   }

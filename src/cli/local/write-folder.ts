@@ -109,7 +109,16 @@ export interface WriteFolderInit {
   /** Limits a folder that a stranger has made. */
   maxEntries?: number
   /** The fetch of the folder, which may still be running. Until it ends, it shows the progress. */
-  arrival?: { readonly isRunning: boolean; readonly isIncomplete: boolean }
+  arrival?: RunningFetch
+}
+
+interface RunningFetch {
+  readonly isRunning: boolean
+  /** True if it has ended because a part of the folder is unavailable. */
+  readonly isIncomplete: boolean
+  readonly hasFailed: boolean
+  /** Resolves when it has ended. @throws its failure */
+  completed(): Promise<void>
 }
 
 export interface WrittenFolder {
@@ -174,8 +183,9 @@ export async function writeFolder(
     }
   } catch (error) {
     await writer.abandon()
-    if (isCut(error) && client.chunks && writer.hasLargeFiles) noteKept(context)
-    else await removeParts(isCut(error) ? [temporary] : [temporary, ...earlier])
+    const mayResume = isCut(error) || (init.arrival?.hasFailed && earlier.length > 0)
+    if (mayResume && client.chunks && writer.hasLargeFiles) noteKept(context)
+    else await removeParts(mayResume ? [temporary] : [temporary, ...earlier])
     throw localError(path, error)
   }
   await removeParts(earlier)
@@ -253,7 +263,7 @@ class FolderWriter {
   readonly #merged = new WrittenNames()
   readonly #smallMatcher = new SmallFileMatcher()
   #entries = 0
-  readonly #arrival: WriteFolderInit['arrival']
+  readonly #arrival: RunningFetch | undefined
   #hasMissed = false
   #onFileEnded = () => {}
   #failure: { error: unknown } | undefined
@@ -336,6 +346,7 @@ class FolderWriter {
     attributes: FileAttributes | undefined,
   ): Promise<boolean> {
     if (this.#merge) this.#merged.claim(this.#local.pathOf(names))
+    if (this.#merge && !statOf(this.#local.pathOf(names))) await this.#arrival?.completed()
     const isNew = await this.#local.makeFolder(names, { isPrivate: attributes !== undefined })
     // In a new folder, only a twin of this name can be there.
     if (!isNew && !this.#merge) throw new DpsError('ALREADY_EXISTS', NAME_TAKEN)
@@ -370,6 +381,8 @@ class FolderWriter {
     if (existing?.isDirectory()) throw inTheWay()
     const old = existing && mayKeep(existing, sizeBytes, attributes) ? existing : undefined
     const isSame = old !== undefined && (await this.#hasContent(path, entry))
+    // An existing folder must not become a mix of two versions because the fetch fails later.
+    if (this.#merge && !isSame) await this.#arrival?.completed()
     const isKept = sizeBytes > SMALL_FILE_BYTES_MAX && this.#client.chunks !== undefined
     // Files of a new folder need no temporary names, because the folder has one until it is complete.
     const part = this.#merge && isKept ? await this.#parts.begin(path, cid) : undefined
@@ -484,7 +497,7 @@ class FolderWriter {
     this.#context.signal.throwIfAborted()
     if (this.#failure !== undefined) throw this.#failure.error
     const { code, message } = toDpsError(error)
-    if (isCut(error)) throw error
+    if (isCut(error) || this.#arrival?.hasFailed) throw error
     // The folder itself is invalid or too large, not one of its files.
     if (!isLocal(error) && (code === 'INVALID_ARGUMENT' || code === 'RESOURCE_EXHAUSTED'))
       throw error
