@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { parseTarget } from '../../src/cli/api/target.js'
 import { formatTicket, parseTicket, usefulAddrs } from '../../src/cli/api/ticket-codec.js'
-import { nameOfTarget } from '../../src/cli/local/get-place.js'
+import { nameOfTarget, refuseOverwrite } from '../../src/cli/local/get-place.js'
 
 const cid = 'zaXvQRbz4Ws7cfcRu8eZnvGgqZWFLyk19WcuKMY1d9qjWVR5g'
 const peerId = '12D3KooWLnyrRUws4ncecfWYeb4Z8DaKvik4WKqdiANVJZbopRkk'
@@ -58,6 +58,18 @@ test.for([
   'x'.repeat(256),
 ])('ticket: the name %j is replaced by the CID', async (name) => {
   expect(nameOfTarget(await parseTarget(formatTicket({ ...ticket, name })))).toBe(cid)
+})
+
+test.for(['"%s"', '“%s”.', 'ticket %s', 'dps-node get %s\r\n', '<%s>', '`%s`'])(
+  'ticket: it may be pasted as %j',
+  async (form) => {
+    const pasted = form.replace('%s', formatTicket(ticket))
+    expect(await parseTarget(pasted)).toMatchObject({ ref: cid, publisher })
+  },
+)
+
+test.skipIf(process.platform === 'win32')('get: --force never replaces a device', async () => {
+  await expect(refuseOverwrite('/dev/null', true)).rejects.toThrow('is a device or a pipe')
 })
 
 test('ticket: a plain name is used, and names may follow it', async () => {

@@ -327,6 +327,7 @@ describe('commands', () => {
     writeFileSync(join(folder, 'a'), 'aaa')
     writeFileSync(join(folder, 'sub', 'b'), 'bbbb')
     const words = (await node.ok(['publish', '-r', folder])).stdout.trimEnd().split('\n')
+    expect(words.pop()).toMatch(/^ticket dps1\w+$/)
     const items = words.map((line) => /^added (\S+) (.*)$/.exec(line)?.slice(1))
     const names = items.map((item) => item?.[1])
     // In whatever order they get durable, but a folder after what is in it, and the root last.

@@ -21,9 +21,15 @@ export interface Target {
 /** A shorter text can't be a CID. It is probably the name of a file. */
 const CID_CHARACTERS_MIN = 40
 
+/** A ticket as it is copied from a message: with its label or command, quotation marks, or the punctuation after it. */
+const PASTED_TICKET = new RegExp(
+  `^(?:[^/]*[\\s\\p{P}<\`])?(${TICKET_PREFIX}[\\sA-Za-z0-9]+)[^/A-Za-z0-9]*$`,
+  'u',
+)
+
 /** @throws INVALID_ARGUMENT if `given` is no CID; callers check for paths of the namespace first */
 export async function parseTarget(given: string): Promise<Target> {
-  const text = given.trimStart().replace(/^ipfs:\/\//, '/ipfs/')
+  const text = (PASTED_TICKET.exec(given)?.[1] ?? given.trimStart()).replace(/^ipfs:\/\//, '/ipfs/')
   const [root = '', ...names] = text.replace(/^\/ipfs\//, '').split('/')
   // "cid/" and "cid//a" are how shells complete and people type.
   const path = names.filter((name) => name !== '')

@@ -63,6 +63,10 @@ async function isFolder(path: string): Promise<boolean> {
 export async function refuseOverwrite(path: string, force: boolean, kind?: string): Promise<void> {
   const stats = await lstat(path).catch(() => undefined)
   if (stats === undefined) return
+  // Saving would replace a device or a pipe with a regular file. `/dev/stdout` is a symlink to one.
+  const target = await stat(path).catch(() => stats)
+  if (!target.isFile() && !target.isDirectory() && !target.isSymbolicLink())
+    throw usageError(`${path} is a device or a pipe`, 'write to standard output instead: -o -')
   // A symbolic link to a folder is not one.
   const isRealFolder = stats.isDirectory()
   if (isRealFolder && kind === undefined) return

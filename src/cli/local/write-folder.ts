@@ -183,7 +183,8 @@ export async function writeFolder(
     }
   } catch (error) {
     await writer.abandon()
-    const mayResume = isCut(error) || (init.arrival?.hasFailed && earlier.length > 0)
+    const mayResume =
+      isCut(error) || isDiskFull(error) || (init.arrival?.hasFailed && earlier.length > 0)
     if (mayResume && client.chunks && writer.hasLargeFiles) noteKept(context)
     else await removeParts(mayResume ? [temporary] : [temporary, ...earlier])
     throw localError(path, error)
@@ -497,7 +498,7 @@ class FolderWriter {
     this.#context.signal.throwIfAborted()
     if (this.#failure !== undefined) throw this.#failure.error
     const { code, message } = toDpsError(error)
-    if (isCut(error) || this.#arrival?.hasFailed) throw error
+    if (isCut(error) || isDiskFull(error) || this.#arrival?.hasFailed) throw error
     // The folder itself is invalid or too large, not one of its files.
     if (!isLocal(error) && (code === 'INVALID_ARGUMENT' || code === 'RESOURCE_EXHAUSTED'))
       throw error
@@ -518,6 +519,10 @@ class FolderWriter {
 
 function isLocal(error: unknown): error is NodeJS.ErrnoException {
   return error instanceof Error && 'syscall' in error
+}
+
+function isDiskFull(error: unknown): boolean {
+  return isLocal(error) && (error.code === 'ENOSPC' || error.code === 'EDQUOT')
 }
 
 function isNameTaken(error: unknown): boolean {
