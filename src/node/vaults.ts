@@ -119,6 +119,18 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
     meter,
     isConnected,
     log,
+    audit: ({ task, subject, code }) => {
+      const method = `Vault/${task === 'prune' ? 'PruneVault' : 'UpdateVault'}`
+      environment.audit.change({
+        who: 'vault',
+        from: '',
+        method,
+        paths: [],
+        subject,
+        code,
+        requestId: '',
+      })
+    },
     reportedLost,
     pressure,
     hasUnreadable: () => {

@@ -6,7 +6,8 @@
  * A vault that is away or lies never costs a local copy, and delays a write only if it is the overflow of a full disk.
  * Non-goals: hiding anything from members; several clusters that write to one vault.
  *
- * Each folder imports only from those before it: `stores/`, `format/`, `repository/`, `tasks/`, `member/`.
+ * Only `plan/` decides what is deleted, and only `tasks/executor.ts` deletes: see docs/internals/vaults.md.
+ * Each folder imports only from those before it: `plan/`, `stores/`, `format/`, `repository/`, `tasks/`, `member/`.
  */
 
 export { NOT_IN_A_VAULT } from './format/coverage.js'

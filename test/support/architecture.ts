@@ -48,6 +48,7 @@ export const LAYERS: Readonly<Record<string, number>> = {
 const PURE = [
   /^raft\/core\//,
   /^sync\/plan\//,
+  /^vault\/plan\//,
   /^metadata\/machine\/(apply|draft|keys|command|session-rules)\.ts$/,
   /^metadata\/namespace\/(records|walk|fields)\.ts$/,
   /^metadata\/(commands\/|\w+\/(s3-)?commands\b)/,

@@ -13,6 +13,7 @@ import { DpsError, MINUTE_MS, systemClock } from '../../src/base/index.js'
 import { UnlockedVault } from '../../src/vault/index.js'
 import { FolderStore } from '../../src/vault/stores/folder-store.js'
 import { openStore } from '../../src/vault/stores/open-store.js'
+import { withDeletion } from '../../src/vault/stores/store.js'
 import { KIB, MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -347,11 +348,11 @@ test('a job whose read has waited checks its right before the next write, and on
   store.patience.begin({ onWait() {}, checkMayWrite })
   const object = { name: 'a', sizeBytes: 10, storedAtMs: 0 }
   await store.read(object, 0, 10, {})
-  await expect(store.remove(object, {})).rejects.toThrow('the turn is over')
+  await expect(withDeletion(store).remove(object, {})).rejects.toThrow('the turn is over')
   expect(deletions).toBe(0)
   isWriter = true
-  await store.remove(object, {})
-  await store.remove(object, {})
+  await withDeletion(store).remove(object, {})
+  await withDeletion(store).remove(object, {})
   expect(checkMayWrite).toHaveBeenCalledTimes(2)
 })
 

@@ -24,8 +24,8 @@ import type { ContentSession } from '../../src/read/index.js'
 import { VaultReads } from '../../src/vault/member/reads.js'
 import { dueAtMs } from '../../src/vault/member/schedule.js'
 import { vaultAlerts } from '../../src/vault/member/status.js'
+import { expiredSnapshots } from '../../src/vault/plan/prune.js'
 import { type CoolingStep, OverflowSteps } from '../../src/vault/tasks/overflow.js'
-import { expiredSnapshots } from '../../src/vault/tasks/prune-plan.js'
 import { dateUnlisted, findTieringWork } from '../../src/vault/tasks/tiering.js'
 import {
   ATTRIBUTES,

@@ -84,6 +84,7 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
   )
   act(
     add('prune [name]', 'free what no kept snapshot needs; also runs by itself each day', 'prune')
+      .option('--dry-run', 'list what would be deleted, and why; changes nothing')
       .option('--all', 'also rewrite packs that are mostly needed')
       .option('--force', 'give up what is damaged; lists it, and asks')
       .option(

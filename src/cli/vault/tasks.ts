@@ -22,7 +22,7 @@ export function waitNotices(context: CommandContext): (notice: string) => void {
 export async function runTask(
   context: CommandContext,
   name: string,
-  task: VaultTask,
+  task: VaultTask | 'plan',
   { all, force, abandoned }: Options = {},
   confirmation = '',
 ): Promise<Report> {
@@ -59,15 +59,17 @@ export async function runTask(
 async function runConfirmed(
   context: CommandContext,
   name: string,
-  task: VaultTask,
+  task: VaultTask | 'plan',
   options: Options,
 ): Promise<Report> {
   const first = await runTask(context, name, task, options)
-  if (first.confirmation === '') return first
+  if (first.plan !== undefined) printPlan(context, name, first.plan)
+  else if (first.confirmation === '') return first
   for (const loss of first.losses) {
     if (context.json) context.value({ event: 'loss', name, what: loss })
-    else context.line(shown(`${name}: ${loss}`))
+    else context.line(shown(`${name}: ${first.plan ? 'would give up: ' : ''}${loss}`))
   }
+  if (first.plan !== undefined) return first
   await confirmLoss(context, {
     warning: `the vault ${name} will lose for good what is listed, and the bytes that only this needs`,
     force: options.yes === true,
@@ -78,6 +80,22 @@ async function runConfirmed(
   throw new DpsError('ABORTED', 'the vault has changed since that list, so nothing was deleted', {
     hint: 'try again',
   })
+}
+
+function printPlan(
+  context: CommandContext,
+  name: string,
+  { steps, stepCount }: NonNullable<Report['plan']>,
+): void {
+  for (const { action, name: object, reason, freedBytes } of steps) {
+    if (context.json) context.value({ event: 'step', name, action, object, reason, freedBytes })
+    else {
+      // The first digits of the hash are enough to find an object.
+      const short = object.slice(0, -52)
+      context.line(shown(`${action} ${short} (frees ${humanBytes(freedBytes)}): ${reason}`))
+    }
+  }
+  if (stepCount > steps.length) context.note(`and ${grouped(stepCount - steps.length)} more`)
 }
 
 /** The task itself has succeeded, so this doesn't change the exit code. */
@@ -93,7 +111,7 @@ function isClean({ findings, problemCount }: Report): boolean {
 
 /** Without a name, one vault that fails doesn't keep the others from their turn. */
 function taskCommand(
-  task: VaultTask,
+  task: VaultTask | 'plan',
   outcomeOf: (report: Report) => { text: string; fields: object; isPartial?: boolean },
 ): CliCommand {
   return async (context, [given], options) => {
@@ -151,7 +169,22 @@ export const vaultCheck = taskCommand('check', (report) => {
   }
 })
 
-export const vaultPrune = taskCommand(
+export const vaultPrune: CliCommand = (context, args, options) =>
+  (options.dryRun ? planPrune : runPrune)(context, args, options)
+
+const planPrune = taskCommand('plan', ({ plan, heldFiles }) => {
+  const { stepCount, freedBytes, copiedBytes } = plan!
+  const copies = copiedBytes > 0 ? `, and copy about ${humanBytes(copiedBytes)}` : ''
+  return {
+    text:
+      stepCount === 0
+        ? 'a prune would delete nothing'
+        : `a prune would free about ${humanBytes(freedBytes)}${copies}; nothing was changed`,
+    fields: { dryRun: true, steps: stepCount, freedBytes, copiedBytes, heldFiles },
+  }
+})
+
+const runPrune = taskCommand(
   'prune',
   ({ droppedSnapshots, freedBytes, uploadedBytes, lockedUntilMs, heldFiles }) => {
     const held =

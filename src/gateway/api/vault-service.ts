@@ -76,7 +76,9 @@ export function vaultService(
     runVaultTask: {
       verb: 'manage',
       async *run({ name, task, all, force, abandoned, confirmation }, { options }) {
-        const request = { name, task: task as VaultTask, all, force, abandoned, confirmation }
+        const which =
+          task === 'plan' ? { task: 'prune' as const, dryRun: true } : { task: task as VaultTask }
+        const request = { name, ...which, all, force, abandoned, confirmation }
         const running = vaults.run(request, options)
         for (;;) {
           const report = await Promise.race([running, delay(PROGRESS_EVERY_MS, options)])

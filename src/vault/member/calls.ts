@@ -76,7 +76,7 @@ export class WriterClient implements Part {
   ): Promise<VaultReport> {
     const { body } = await this.#calls.call(
       writer,
-      'run',
+      request.dryRun ? 'plan' : 'run',
       { payload: jsonOf(request) },
       { signal, timeoutMs: DAY_MS },
     )
@@ -115,6 +115,10 @@ export function writerServer(
     if (!isMember(peer))
       throw new DpsError('PERMISSION_DENIED', `peer ${peer} is not a member of this cluster`)
   }
+  const run = async ({ payload, signal }: Call) => ({
+    payload: NOTHING,
+    body: jsonOf(await methods.run(parsed(payload), { signal })),
+  })
   const handlers = {
     read: async ({ payload, signal }: Call) => {
       const name = textOf(payload.subarray(DIGEST_BYTES))
@@ -123,10 +127,8 @@ export function writerServer(
         body: await methods.read(name, payload.subarray(0, DIGEST_BYTES), { signal }),
       }
     },
-    run: async ({ payload, signal }: Call) => ({
-      payload: NOTHING,
-      body: jsonOf(await methods.run(parsed(payload), { signal })),
-    }),
+    run,
+    plan: run,
     snapshots: async ({ payload, signal }: Call) => ({
       payload: NOTHING,
       body: jsonOf(await methods.snapshots(textOf(payload), { signal })),

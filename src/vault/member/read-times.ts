@@ -22,7 +22,8 @@ import {
 } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
 import { keyOf } from '../tasks/overflow.js'
-import { CONTENTS_AT_ONCE, NOTED_SHARE } from '../tasks/tiering.js'
+import { NOTED_SHARE } from '../tasks/tiering.js'
+import { CONTENTS_AT_ONCE } from '../tasks/turn.js'
 
 export interface ReadTimesComponents {
   metadata: Pick<Metadata, 'execute' | 'read'>

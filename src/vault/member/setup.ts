@@ -64,8 +64,9 @@ import type {
   VaultAddress,
   VaultLogin,
 } from '../stores/store.js'
+import { isOfChain } from '../tasks/branches.js'
 import { isCatalogStale } from '../tasks/catalog.js'
-import { isOfChain } from '../tasks/check.js'
+import { discardSetupObject } from '../tasks/executor.js'
 import { lockEnd } from '../tasks/locks.js'
 import { purgesOf } from '../tasks/prune.js'
 import { newKey } from '../tasks/turn.js'
@@ -207,7 +208,8 @@ export class VaultSetup {
         if (lockMs > 0) await lockKey(store, stored.name, lockedUntilMs, toTheEnd)
         await objects.pointTo('keys', stored.name, toTheEnd)
       } catch (error) {
-        await objects.remove(stored.name, {}).catch(() => {})
+        for (const version of objects.versionsOf(stored.name))
+          await discardSetupObject(store, version).catch(() => {})
         throw error
       }
       const state = {
@@ -644,7 +646,7 @@ async function tryStore(
     if (bytes === undefined) throw notKept(location, 'a trial object')
     if (isLocked) await lockKey(store, stored.name, store.now() + MINUTE_MS, options)
   } finally {
-    await store.remove(stored, {}).catch(() => {})
+    await discardSetupObject(store, stored).catch(() => {})
   }
 }
 

@@ -5,6 +5,7 @@ import {
   childController,
   DAY_MS,
   DpsError,
+  type ErrorCode,
   HOUR_MS,
   MINUTE_MS,
   PacedWorker,
@@ -20,7 +21,6 @@ import {
   vaultInTurn,
   vaultNamed,
 } from '../../metadata/index.js'
-import type { Log } from '../../observability/index.js'
 import { isRefusal } from '../stores/store.js'
 import { backup } from '../tasks/backup.js'
 import { check } from '../tasks/check.js'
@@ -44,7 +44,8 @@ import { type Contender, Turns } from './turns.js'
 
 export interface VaultWriterComponents extends TurnComponents {
   repositories: Pick<Repositories, 'of'>
-  log: Log
+  /** Adds a record to this node's audit log. */
+  audit(record: { task: VaultTask; subject: string; code: 'OK' | ErrorCode }): void
 }
 
 interface Job extends TaskOptions, Contender {
@@ -296,6 +297,7 @@ export class VaultWriter {
     const { task, ending } = job
     const vault = await this.#claim(job)
     if (task === 'backup' || vault.settings.isReadOnly) this.#isDoubted = false
+    let outcome: 'OK' | ErrorCode = 'OK'
     try {
       const repository = await repositories.of(vault)
       const turn = new VaultTurn(this.#components, vault, repository, ending.signal, {
@@ -312,11 +314,14 @@ export class VaultWriter {
       this.#bePatient(job, turn, { isResumed: false })
       await TASKS[task](turn, job)
       await turn.checkNothingRefused()
-      // A prune that only asks has mended nothing.
-      if (turn.report.confirmation === undefined) await this.#succeeded(task, turn, vault)
+      // A prune that only asks or plans has repaired nothing.
+      if (turn.report.confirmation === undefined && !job.dryRun)
+        await this.#succeeded(task, turn, vault)
       return turn.report
     } catch (error) {
+      outcome = toDpsError(error).code
       ending.signal.throwIfAborted()
+      if (job.dryRun) throw error
       log.warn({ vault: vault.name, task, err: error }, 'a task of the vault has failed')
       const { code, message, hint = '' } = toDpsError(error)
       const forRoomMs = code === 'UNAVAILABLE' ? AWAY_RETRY_MS_MAX : MINUTE_MS
@@ -332,6 +337,13 @@ export class VaultWriter {
       await this.#record(job.turn?.vault ?? vault, failure, options).catch(() => {})
       throw error
     } finally {
+      const steps = [...(job.turn?.carriedOut ?? [])].map(([what, count]) => `${what}: ${count}`)
+      if (steps.length > 0)
+        this.#components.audit({
+          task,
+          subject: `${vault.name}: ${steps.join(', ')}`,
+          code: outcome,
+        })
       ending.abort(new DpsError('CANCELLED', 'the task has ended'))
       const hasTurn = this.#turns.holder === job
       if (hasTurn) job.turn?.repository.store.patience.end()

@@ -314,31 +314,30 @@ export class VaultObjects {
     }
   }
 
-  /** In a bucket with versions, each change of a pointer leaves one behind. */
-  async removeFormerPointers(options: AbortOptions): Promise<void> {
+  /** Lists the earlier versions of each pointer, oldest first. In a bucket with versioning, each change leaves one behind. */
+  async formerPointers(options: AbortOptions): Promise<StoredVersion[][]> {
     const listed = await this.store.list(POINTERS, options)
-    for (const folder of POINTED_FOLDERS) {
-      for (const version of listed.filter(({ name }) => name === POINTERS + folder).slice(0, -1))
-        if ((await this.store.remove(version, options)) !== undefined) break
-    }
+    return POINTED_FOLDERS.map((folder) =>
+      listed.filter(({ name }) => name === POINTERS + folder).slice(0, -1),
+    )
   }
 
-  /** Deletes all versions. @returns the end of a lock that prevents this */
-  async remove(name: string, options: AbortOptions): Promise<number | undefined> {
-    for (const version of this.versionsOf(name)) {
-      const lockedUntilMs = await this.store.remove(version, options)
-      if (lockedUntilMs !== undefined) return lockedUntilMs
-    }
-    // A repeated upload has several versions, and a listing may lack some. One that stays would pass for a foreign catalog.
+  /**
+   * Forgets an object whose known versions have been deleted.
+   *
+   * @returns false if the store has another version, which {@link versionsOf} then includes
+   */
+  async confirmDeleted(name: string, options: AbortOptions): Promise<boolean> {
+    // A repeated upload has several versions, and a listing may omit some. One that stays would pass for a foreign catalog.
     const left = isObjectName('catalogs', name) && (await this.store.find(name, options))
     const removed = this.versionsOf(name)
     if (left && removed.every(({ versionId = left.versionId }) => versionId !== left.versionId)) {
       await this.#set([[name, [...removed, left]]])
-      return this.remove(name, options)
+      return false
     }
     await this.#set([[name, []]])
     this.hidden.delete(name)
-    return undefined
+    return true
   }
 }
 

@@ -45,6 +45,8 @@ export interface BlobReadOptions extends AbortOptions {
   keeps?: boolean
 }
 
+type ReleaseListener = (fileId: Uint8Array) => Promise<void> | undefined
+
 interface RefreshOptions extends AbortOptions {
   isFull?: boolean
   isBrief?: boolean
@@ -72,8 +74,7 @@ export class Repository extends VaultObjects {
   losses = 0
   /** Whether the last {@link refresh} has listed all packs. Otherwise they are as the index remembers them. */
   isAllListed = false
-  /** Set while a prune runs. Other tasks add the contents that they make cold, because its survey may lack them. */
-  newlyCold: ScratchTable<Uint8Array> | undefined
+  readonly #releaseListeners = new Set<ReleaseListener>()
   /** False until the first {@link refresh}. Until then, a failed read may only mean that the index is out of date. */
   #isRefreshed = false
   #kept: KeptFrames | undefined
@@ -280,6 +281,17 @@ export class Repository extends VaultObjects {
     this.losses++
     await this.index.setNote('reviewed', undefined)
     await this.index.setNote('verified', undefined)
+  }
+
+  /** Calls a listener for each file that any task is about to make cold. @returns a function that ends the subscription */
+  onRelease(listener: ReleaseListener): () => void {
+    this.#releaseListeners.add(listener)
+    return () => this.#releaseListeners.delete(listener)
+  }
+
+  /** Notifies the listeners of {@link onRelease}. */
+  async announceRelease(fileId: Uint8Array): Promise<void> {
+    for (const listener of this.#releaseListeners) await listener(fileId)
   }
 
   /** False for a pack that is damaged, or that a late request may still delete. */

@@ -17,11 +17,11 @@ import {
 import { Patience } from './patience.js'
 import { type Moved, watchSilence } from './silence.js'
 import {
+  type DeletingStore,
   isRefusal,
   type NewObject,
   type ObjectPutOptions,
   type ObjectRef,
-  type ObjectStore,
   refusal,
   type StoreCreateOptions,
   type StoredVersion,
@@ -42,7 +42,7 @@ const AWAY = /^E(NOENT|IO|NODEV|NXIO|NOTCONN|STALE|TIMEDOUT|HOST\w+|NET\w+|CONN\
 /** `answering` aborts if the folder hangs meanwhile. */
 type Work<T> = (moved: Moved, answering: AbortSignal) => Promise<T>
 
-export class FolderStore implements ObjectStore {
+export class FolderStore implements DeletingStore {
   readonly patience = new Patience()
   readonly #root: string
   #cleared: Promise<void> | undefined

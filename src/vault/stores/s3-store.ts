@@ -30,11 +30,11 @@ import { Patience } from './patience.js'
 import { type Moved, SILENCE_MS, watchSilence } from './silence.js'
 import {
   type CountTraffic,
+  type DeletingStore,
   isRefusal,
   type NewObject,
   type ObjectPutOptions,
   type ObjectRef,
-  type ObjectStore,
   refusal,
   type StoreCreateOptions,
   type StoredVersion,
@@ -71,7 +71,7 @@ interface SendOptions extends AbortOptions {
   isChange?: boolean
 }
 
-export class S3Store implements ObjectStore {
+export class S3Store implements DeletingStore {
   readonly patience = new Patience()
   hidesVersions = false
   readonly #init: S3StoreInit

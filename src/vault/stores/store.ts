@@ -85,13 +85,22 @@ export interface ObjectStore {
   read(object: ObjectRef, start: number, end: number, options: AbortOptions): Promise<Buffer>
   /** Resolves when the object is durable. */
   put(object: NewObject, options: ObjectPutOptions): Promise<StoredVersion>
-  /** @returns undefined if the version is gone now, or else the end of the lock that keeps it */
-  remove(object: StoredVersion, options: AbortOptions): Promise<number | undefined>
   /** Locks a version in COMPLIANCE mode at least until then. @throws FAILED_PRECONDITION without Object Lock */
   lock(object: StoredVersion, untilMs: number, options: AbortOptions): Promise<void>
   /** The time by the clock of the store. A wrong clock of this machine must not lock anything for years. */
   now(): number
   close(): void
+}
+
+/** A store with its method for deletion. Every store is one, but only the executor sees it as such. */
+export interface DeletingStore extends ObjectStore {
+  /** Deletes one version. @returns undefined if the version is gone now, or else the end of the lock that keeps it */
+  remove(object: StoredVersion, options: AbortOptions): Promise<number | undefined>
+}
+
+/** Returns the same store with its method for deletion. Only `tasks/executor.ts` may call this. */
+export function withDeletion(store: ObjectStore): DeletingStore {
+  return store as DeletingStore
 }
 
 /** The error for a store that answers, but withholds something: UNAVAILABLE, with the reason READ_REFUSED. */

@@ -34,9 +34,9 @@ import { BLOCKS_PER_BLOB, type SnapshotFields, type VaultSnapshot } from '../for
 import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import { treePages } from '../repository/repository.js'
-import { hasUnreviewedBranch, reviewBranches } from './branches.js'
+import { hasUnreviewedBranch, isOfChain, reviewBranches } from './branches.js'
 import { writeCatalog } from './catalog.js'
-import { checkRestorable, damageOf, findingsOf, isOfChain } from './check.js'
+import { checkRestorable, damageOf, findingsOf } from './check.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { copyFiles } from './copy-files.js'
 import { renewLocks } from './locks.js'
@@ -84,7 +84,7 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
     const isUnreviewed = !isVerified || hasUnreviewedBranch(turn, { retries: isAsked === true })
     // A person may have put the files of a lost branch back.
     if (isUnreviewed || (isAsked && turn.vault.state.branchWarning))
-      await reviewBranches(turn, local, found.snapshots)
+      await reviewBranches(turn, (own) => Survey.of(turn, own, local), found.snapshots)
   } finally {
     done()
   }

@@ -5,15 +5,22 @@
 import { createHash, hash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { plural, posixWord } from '../../base/index.js'
-import { formatBlock } from '../../chain/index.js'
-import { contentOf, type FileId, type VaultState } from '../../metadata/index.js'
+import { blockHash, formatBlock } from '../../chain/index.js'
+import {
+  blockAt,
+  contentOf,
+  type FileId,
+  type Getter,
+  type VaultState,
+} from '../../metadata/index.js'
 import type { Catalog } from '../format/catalog.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
+import type { OrphanedFiles } from '../plan/facts.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { foreignCatalogs } from './catalog.js'
-import { isOfChain, NAMED_MAX, some } from './check.js'
 import { readHoldList } from './holds.js'
-import { type LocalPages, Survey } from './survey.js'
+import { NAMED_MAX, some } from './report.js'
+import type { Survey } from './survey.js'
 import type { VaultTurn } from './turn.js'
 
 /** Paths in a list of losses. */
@@ -25,23 +32,12 @@ const BEGUN = 'begun'
 
 export const HIDDEN_TEXT = 'perhaps files whose names are in damaged lists'
 
-/** Files that neither the drive nor a kept snapshot has. */
-export interface BranchFiles {
-  count: number
-  /** The first {@link PATHS_MAX}, sorted. */
-  paths: string[]
+interface BranchFiles extends OrphanedFiles {
   /** By the id of a snapshot: the deepest path that contains those of its files which no later one has. */
-  tops: Map<string, string>
-  /** The number of cold files and segments that only a catalog holds. Their paths are in no snapshot. */
-  nameless: number
-  /** Of all of them, also those that are not listed. */
-  digest: string
-  /** True if lost pages may hide further files. */
-  hidesFiles: boolean
+  readonly tops: ReadonlyMap<string, string>
 }
 
 interface Sources {
-  kept: readonly VaultSnapshot[]
   /** All files of these snapshots count. */
   ends: readonly VaultSnapshot[]
   /** The files of these count only if a catalog holds them. */
@@ -51,23 +47,33 @@ interface Sources {
   catalogs: readonly Catalog[]
 }
 
-/** Surveys the kept snapshots, unless there is nothing to look for. All lists of snapshots have the oldest first. */
+/** Whether a snapshot belongs to this cluster's history, and not to a branch that it has left through a rollback or a rebuild. */
+export function isOfChain(view: Getter, { block }: VaultSnapshot): boolean {
+  return blockAt(view, block.height)?.hash === blockHash(formatBlock(block))
+}
+
+/**
+ * Finds the files of some snapshots and catalogs that neither the drive nor a kept snapshot has. All lists of snapshots
+ * have the oldest first.
+ *
+ * @param surveyKept returns a survey of the kept snapshots, to which this adds marks. It is not called if there is nothing to look for
+ */
 export async function findBranchFiles(
   turn: VaultTurn,
-  { kept, ends, others = [], ignored = [], catalogs }: Sources,
-  local: LocalPages,
+  { ends, others = [], ignored = [], catalogs }: Sources,
+  surveyKept: () => Promise<Survey>,
 ): Promise<BranchFiles> {
-  const found: BranchFiles = {
+  const found = {
     count: 0,
-    paths: [],
-    tops: new Map(),
+    paths: [] as string[],
+    tops: new Map<string, string>(),
     nameless: 0,
     digest: '',
     hidesFiles: false,
   }
   const held = await heldContents(turn, catalogs)
   if (ends.length + held.size === 0) return found
-  const survey = await Survey.of(turn, kept, local)
+  const survey = await surveyKept()
   const digest = createHash('sha256')
   const seen = turn.repository.index.scratch.table<true>()
   const searched = [...(held.size > 0 ? others : []), ...ends].reverse()
@@ -105,11 +111,12 @@ export function hasUnreviewedBranch(turn: VaultTurn, { retries = true } = {}): b
 /**
  * Begins, renews or ends the warning about files that only a lost branch has.
  *
+ * @param surveyOwn returns a survey of these snapshots, which are those of this cluster's history. It may get more marks
  * @param known the snapshots, if the task has read them
  */
 export async function reviewBranches(
   turn: VaultTurn,
-  local: LocalPages,
+  surveyOwn: (snapshots: readonly VaultSnapshot[]) => Promise<Survey>,
   known?: readonly VaultSnapshot[],
 ): Promise<void> {
   const { repository, options } = turn
@@ -126,7 +133,7 @@ export async function reviewBranches(
   const ends = lost.filter((each) => last.includes(each))
   const ignored = lost.filter((each) => !last.includes(each))
   const catalogs = foreignCatalogs(turn).valid
-  const files = await findBranchFiles(turn, { kept, ends, ignored, catalogs }, local)
+  const files = await findBranchFiles(turn, { ends, ignored, catalogs }, () => surveyOwn(kept))
   const branchWarning = warningOf(turn.vault.name, files)
   if (!isDeepStrictEqual(branchWarning, turn.vault.state.branchWarning))
     await turn.note({ branchWarning })

@@ -90,7 +90,7 @@ export async function writeCatalog(turn: VaultTurn, changes: CatalogChanges = {}
   ]
   await turn.note(
     { ...changes.state, ...undone, catalog, pendingCatalogs, foreignCatalogs: holding },
-    { retired: replaced },
+    replaced,
   )
 }
 

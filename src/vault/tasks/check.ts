@@ -2,14 +2,7 @@
 
 import { randomInt } from 'node:crypto'
 import { plural } from '../../base/index.js'
-import { blockHash, formatBlock } from '../../chain/index.js'
-import {
-  blockAt,
-  CoveredFiles,
-  type FileId,
-  type Getter,
-  type VaultState,
-} from '../../metadata/index.js'
+import { CoveredFiles, type FileId, type VaultState } from '../../metadata/index.js'
 import { keyObject } from '../format/keys.js'
 import type { VaultSnapshot } from '../format/snapshot.js'
 import { notKept } from '../repository/objects.js'
@@ -17,7 +10,7 @@ import { unlessDamaged } from '../repository/pack-reader.js'
 import { treePages } from '../repository/repository.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { readBack } from './copy-files.js'
-import { addProblem, type TaskOptions } from './report.js'
+import { addProblem, some, type TaskOptions } from './report.js'
 import { reinstateIfNeeded } from './retired.js'
 import { Survey } from './survey.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
@@ -30,8 +23,6 @@ const SAMPLE_FILE_BYTES = 64 * 2 ** 20
 const FIRST_FILE_BYTES = 2 ** 20
 const PATHLESS_TEXT =
   '. It has no path: a removed file or an earlier version counts until it expires; see: dps-node trash ls'
-/** Paths in an alert. */
-export const NAMED_MAX = 3
 
 export async function check(turn: VaultTurn, { all = false }: TaskOptions): Promise<void> {
   const { repository, report, options, member } = turn
@@ -144,11 +135,6 @@ async function sampleOf<T>(items: AsyncIterable<T> | Iterable<T>, count: number)
   return sample
 }
 
-/** False for a snapshot of a past that this cluster has left, because it was set back or rebuilt from an earlier one. */
-export function isOfChain(view: Getter, { block }: VaultSnapshot): boolean {
-  return blockAt(view, block.height)?.hash === blockHash(formatBlock(block))
-}
-
 /** @param unreadable the names of snapshots */
 export function findingsOf(
   turn: VaultTurn,
@@ -181,10 +167,4 @@ export function damageOf(
 ): VaultState['damage'] {
   const { hasLosses } = survey
   return findings.length === 0 ? undefined : { message: findings.join('; '), isTreated, hasLosses }
-}
-
-/** @param count of all, if `names` has only the first ones */
-export function some(names: readonly string[], count = names.length): string {
-  const more = count > NAMED_MAX ? ` and ${count - NAMED_MAX} more` : ''
-  return names.slice(0, NAMED_MAX).join(', ') + more
 }

@@ -23,8 +23,7 @@ import {
 } from '../../metadata/index.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { readBack } from './copy-files.js'
-import { CONTENTS_AT_ONCE } from './tiering.js'
-import type { VaultTurn } from './turn.js'
+import { CONTENTS_AT_ONCE, type VaultTurn } from './turn.js'
 
 /**
  * Examines the cold files among the suspects, and those that have a fault already. A fault ends only after a read-back.

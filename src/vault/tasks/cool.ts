@@ -6,20 +6,20 @@ import { confirmedNow, DpsError, delay, SerialQueue, toDpsError } from '../../ba
 import {
   coldTotalsOf,
   contentOf,
-  type FileId,
   localBytesOf,
   type SizedContent,
   segmentsOf,
   type VaultRecord,
 } from '../../metadata/index.js'
+import { planRelease, type ReleaseStep } from '../plan/release.js'
 import type { ScratchTable } from '../repository/scratch.js'
-import { writeCatalog } from './catalog.js'
 import { copyFiles, isListed, placeOfFile, readAllBack } from './copy-files.js'
+import { hasHolders, type ReleasePlan, release } from './executor.js'
 import { COOLED_FILES_MAX, type CoolingStep, OverflowSteps } from './overflow.js'
-import { mergeTreePacks } from './prune.js'
+import { mergeTreePacks } from './repack.js'
 import type { TaskOptions } from './report.js'
 import { deleteRetired } from './retired.js'
-import { date, dateUnlisted, lostTest, release, UndoneContents, waitingGroups } from './tiering.js'
+import { date, dateUnlisted, lostTest, UndoneContents, waitingGroups } from './tiering.js'
 import type { VaultTurn } from './turn.js'
 
 /** After this many bytes, contents become cold although more are due, so that a full cluster gets room soon. */
@@ -114,11 +114,11 @@ class CoolingStages {
     const followsSegments = !step.relief && files.some(({ fileId }) => segmentsOf(view, fileId))
     const verifying = this.#readBacks.run(async () => {
       await Promise.all([arrived, followsSegments && former])
-      return this.#verify(files, unread)
+      return this.#verify(files, unread, step.relief !== undefined)
     })
-    const ending = Promise.all([verifying, former]).then(async ([verified]) => {
-      if (verified.length > 0) await writeCatalog(turn, { held: verified })
-      await release(turn, verified, { isForRoom: step.relief !== undefined })
+    const ending = Promise.all([verifying, former]).then(async ([plan]) => {
+      const verified = plan.steps.map(({ fileId }) => fileId)
+      if (verified.length > 0) await release(turn, plan)
       this.#steps.end(step, verified)
       if (verified.length > 0) await turn.noteFailures((all) => all.filter(outlastsStep))
       await this.#deleteCatalogs()
@@ -151,24 +151,28 @@ class CoolingStages {
     )
   }
 
-  /** @returns the contents whose bytes the store has sent back */
+  /** Reads the files back from the store, and plans the release of those that have arrived intact. */
   async #verify(
     files: readonly SizedContent[],
     unread: ReadonlyMap<SizedContent, string>,
-  ): Promise<FileId[]> {
+    isForRoom: boolean,
+  ): Promise<ReleasePlan & { steps: ReleaseStep[] }> {
     const turn = this.#turn
+    const { losses } = turn.repository
     turn.repository.reader.forget()
     const unreturned = await readAllBack(turn, files)
     const view = await turn.view()
-    const verified: FileId[] = []
+    const steps: ReleaseStep[] = []
     for (const file of files) {
       const { fileId } = file
-      if (!unreturned.has(file) && (await isListed(turn, fileId, { isReliably: true })))
-        verified.push(fileId)
+      const isBack = !unreturned.has(file) && (await isListed(turn, fileId, { isReliably: true }))
+      const facts = { fileId, hasHolders: hasHolders(view, fileId), isForRoom }
+      const step = planRelease({ ...facts, vaultCopy: isBack ? 'read-back' : 'incomplete' })
+      if (step !== undefined) steps.push(step)
       else if (isWarm(contentOf(view, fileId)))
         this.#failed.add(fileId, unread.get(file) ?? 'the vault has not returned its bytes')
     }
-    return verified
+    return { steps, losses }
   }
 }
 

@@ -2,6 +2,7 @@
 import { cidOfBytes, digestOf } from '../../content/index.js'
 import { contentOf, type FileId, listVaults, purgeOf } from '../../metadata/index.js'
 import { type Catalog, decodeHoldList } from '../format/catalog.js'
+import type { HoldFacts } from '../plan/facts.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { coldContents } from './catalog.js'
 import type { Survey } from './survey.js'
@@ -18,7 +19,7 @@ export async function keepColdFiles(
   survey: Survey,
   foreign: readonly Catalog[],
   dropped: readonly string[],
-): Promise<{ files: number; hasPurged: boolean; isKnown: boolean }> {
+): Promise<HoldFacts> {
   const { repository } = turn
   const view = await turn.view()
   const fileIds: FileId[] = []

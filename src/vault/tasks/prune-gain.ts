@@ -5,7 +5,7 @@
 import { DAY_MS, isWrongDate } from '../../base/index.js'
 import { retentionOf } from '../../metadata/index.js'
 import { snapshotIdOf } from '../format/snapshot.js'
-import { expiredSnapshots } from './prune-plan.js'
+import { expiredSnapshots } from '../plan/prune.js'
 import type { VaultTurn } from './turn.js'
 
 /** The share of the vault that expired snapshots must have had for themselves. */

@@ -15,6 +15,8 @@ export interface VaultTaskRequest {
   abandoned?: boolean
   /** From an earlier report. Without it, a prune that would give something up only lists that. */
   confirmation?: string
+  /** `prune` only reports its plan. Version 0.2.0 would ignore this, so such a request is a call of its own. */
+  dryRun?: boolean
 }
 
 export interface TaskOptions extends VaultTaskRequest {
@@ -51,11 +53,28 @@ export interface VaultReport {
   confirmation?: string
   /** Cold files that a prune has kept only for former clusters. */
   heldFiles?: number
+  /** Set after a dry run of a prune. */
+  plan?: ReportedPlan
   /** What is wrong with the vault or the snapshot as a whole. */
   findings: string[]
   /** The number of files that have a problem, and the first {@link LISTED_MAX} of them. */
   problemCount: number
   problems: { path: string; reason: string }[]
+}
+
+/** The fields are described in `protos/dps/api/v1/vaults.proto`. */
+export interface ReportedPlan {
+  steps: PlannedStep[]
+  stepCount: number
+  freedBytes: number
+  copiedBytes: number
+}
+
+export interface PlannedStep {
+  action: 'delete' | 'repack'
+  name: string
+  reason: string
+  freedBytes: number
 }
 
 /** Keeps a report below the limit of a message. */
@@ -78,4 +97,13 @@ export function emptyReport(): VaultReport {
 
 export function addProblem(report: VaultReport, path: string, reason: string): void {
   if (report.problemCount++ < LISTED_MAX) report.problems.push({ path, reason })
+}
+
+/** Number of names that an alert lists. */
+export const NAMED_MAX = 3
+
+/** Lists the first few names. @param count the number of all, if `names` has only the first ones */
+export function some(names: readonly string[], count = names.length): string {
+  const more = count > NAMED_MAX ? ` and ${count - NAMED_MAX} more` : ''
+  return names.slice(0, NAMED_MAX).join(', ') + more
 }

@@ -34,9 +34,16 @@ import { blobsInVault } from './copy-files.js'
 import type { VaultTurn } from './turn.js'
 
 /** Bits of a mark. The same bytes may be a user's chunk and a page, so being needed doesn't mean being followed. */
-const NEEDED = 1
-const FOLLOWED_AS_PAGE = 2
-const FOLLOWED_AS_FILE = 4
+const FOLLOWED_AS_PAGE = 1
+const FOLLOWED_AS_FILE = 2
+/**
+ * The other bits say which kind of root needs a blob: this cluster's snapshots and cold files, the snapshots of another
+ * branch, or a hold. All three keep the blob. A weaker claim is not recorded below a page or a file that has a stronger one.
+ */
+const CLAIMS = { own: 4, branch: 8, held: 16 }
+const ANY_CLAIM = CLAIMS.own | CLAIMS.branch | CLAIMS.held
+
+type Claim = keyof typeof CLAIMS
 
 export interface PackUse {
   /** One mark for each row of the pack's table. 0 if nothing needs this copy of the blob. */
@@ -71,8 +78,10 @@ export class Survey {
   readonly #view: View
   readonly #local: LocalPages | undefined
   readonly #pace = yieldEvery(TURN_LOOKUPS)
-  /** The files of the last snapshot, if all were followed. */
-  #base: CoveredFiles | undefined
+  /** For each claim, the files of the last snapshot, if all of them were followed. */
+  readonly #bases: Partial<Record<Claim, CoveredFiles | undefined>> = {}
+  /** For an overlay: the survey that it extends, and the bits of the claims that count. */
+  #parent: { survey: Survey; claims: number } | undefined
 
   private constructor(turn: VaultTurn, view: View, local: LocalPages | undefined) {
     this.#turn = turn
@@ -95,15 +104,28 @@ export class Survey {
     return survey
   }
 
-  /** @param snapshots the oldest first, and later than those that it has */
-  async addSnapshots(snapshots: readonly VaultSnapshot[]): Promise<void> {
-    for (const snapshot of snapshots) this.#base = await this.#snapshot(snapshot, this.#base)
+  /**
+   * Returns a survey that begins with the blobs that have one of these claims. What it marks and finds doesn't change
+   * this one, so it can examine roots that are about to be dropped.
+   */
+  async overlay(claims: readonly ['own', ...Claim[]]): Promise<Survey> {
+    const overlay = new Survey(this.#turn, await this.#turn.view(), this.#local)
+    overlay.#parent = { survey: this, claims: claims.reduce((bits, it) => bits | CLAIMS[it], 0) }
+    overlay.#bases.own = this.#bases.own
+    return overlay
+  }
+
+  /** Follows additional snapshots. It is fastest if each one is similar to the one before. */
+  async addSnapshots(snapshots: readonly VaultSnapshot[], claim: Claim = 'own'): Promise<void> {
+    const bases = this.#bases
+    for (const snapshot of snapshots)
+      bases[claim] = await this.#snapshot(snapshot, bases[claim] ?? bases.own, claim)
   }
 
   /** For contents that have become cold since the survey began. */
   async addColdFiles(fileIds: AsyncIterable<FileId>): Promise<void> {
     for await (const fileId of fileIds)
-      if ((await this.#file(fileId)) === 'unknown') this.isExhaustive = false
+      if ((await this.#file(fileId, 'own')) === 'unknown') this.isExhaustive = false
   }
 
   get hasLosses(): boolean {
@@ -114,9 +136,9 @@ export class Survey {
   async keep(catalogs: readonly Catalog[], fileIds: readonly FileId[]): Promise<void> {
     const { repository } = this.#turn
     for (const name of catalogs.flatMap(({ holds }) => holds))
-      await this.#mark('tree', Buffer.from(name, 'hex'))
+      await this.#mark('tree', Buffer.from(name, 'hex'), CLAIMS.held)
     for (const fileId of fileIds) {
-      if ((await this.#file(fileId)) !== 'unknown') continue
+      if ((await this.#file(fileId, 'held')) !== 'unknown') continue
       this.lacksBlobs = true
       // Without damage, a manifest that is missing was never here, or its own cluster has pruned it.
       if (repository.damaged.size > 0) this.isExhaustive = false
@@ -148,15 +170,15 @@ export class Survey {
     snapshots: readonly VaultSnapshot[],
   ): AsyncGenerator<{ snapshot: VaultSnapshot; fileId: FileId; path: string }> {
     const { repository, options } = this.#turn
-    let base = this.#base
+    let base = this.#bases.own
     for (const snapshot of snapshots) {
-      const pages = await this.#pages(snapshot)
+      const pages = await this.#pages(snapshot, 'own')
       try {
         const files = new CoveredFiles(pages, snapshot.block, snapshot.paths)
         for await (const { fileId, path } of files.since(base, options)) {
           const digest = digestOf(cidOfBytes(fileId))
           await this.#turn.pass()
-          if (contentOf(this.#view, fileId) || this.#has(digest, NEEDED)) continue
+          if (contentOf(this.#view, fileId) || this.#has(digest, ANY_CLAIM)) continue
           if (repository.copiesOf(digest).length === 0 || isUploadPath(path())) continue
           if (!files.isPurgedSince(this.#view, fileId)) yield { snapshot, fileId, path: path() }
         }
@@ -175,7 +197,7 @@ export class Survey {
       for await (const { kind, digest } of blobsInVault(this.#turn, fileId)) {
         await this.#pace()
         const isStored = kind === 'chunk' && repository.copiesOf(digest).length > 0
-        if (isStored && !this.#has(digest, NEEDED)) return false
+        if (isStored && !this.#has(digest, ANY_CLAIM)) return false
       }
     } catch (error) {
       unlessDamaged(error)
@@ -187,18 +209,20 @@ export class Survey {
   async #snapshot(
     snapshot: VaultSnapshot,
     base: CoveredFiles | undefined,
+    claim: Claim,
   ): Promise<CoveredFiles | undefined> {
     for (const name of snapshot.chain) {
-      if (!(await this.#mark('tree', Buffer.from(name, 'hex')))) this.brokenSnapshots.add(snapshot)
+      if (!(await this.#mark('tree', Buffer.from(name, 'hex'), CLAIMS[claim])))
+        this.brokenSnapshots.add(snapshot)
     }
-    const pages = await this.#pages(snapshot)
+    const pages = await this.#pages(snapshot, claim)
     const missing = new Set(snapshot.missing)
     try {
       const files = new CoveredFiles(pages, snapshot.block, snapshot.paths)
       for await (const { fileId, path } of files.since(base, this.#turn.options)) {
         const isLeftOut = missing.size > 0 && missing.has(formatCid(cidOfBytes(fileId)))
         if (files.isPurgedSince(this.#view, fileId) || isLeftOut) continue
-        const found = await this.#file(fileId)
+        const found = await this.#file(fileId, claim)
         if (found !== 'whole' && !isUploadPath(path())) this.#noteLost(fileId, path(), found)
       }
       return missing.size === 0 ? files : undefined
@@ -210,7 +234,7 @@ export class Survey {
     }
   }
 
-  async #pages(snapshot: VaultSnapshot): Promise<PageSource> {
+  async #pages(snapshot: VaultSnapshot, claim: Claim): Promise<PageSource> {
     const { repository, options } = this.#turn
     const fetched = new Set<PageName>()
     const load = async (name: PageName) => {
@@ -220,11 +244,12 @@ export class Survey {
         own ?? (await repository.read(digest, { ...options, keeps: true }).catch(unlessDamaged))
       if (own === undefined) fetched.add(name)
       if (bytes === undefined) this.isExhaustive = false
-      if (!(await this.#mark('tree', digest, FOLLOWED_AS_PAGE))) this.brokenSnapshots.add(snapshot)
+      if (!(await this.#mark('tree', digest, CLAIMS[claim] | FOLLOWED_AS_PAGE)))
+        this.brokenSnapshots.add(snapshot)
       return bytes
     }
     const isKnown = ({ name }: { name: PageName }) =>
-      this.#has(Buffer.from(name, 'hex'), FOLLOWED_AS_PAGE)
+      this.#has(Buffer.from(name, 'hex'), asStrongAs(claim), FOLLOWED_AS_PAGE)
     for await (const pages of treePages(snapshot.block.root, load, isKnown)) {
       await repository.index.keepPages(pages.filter(({ name }) => fetched.delete(name)))
       await this.#turn.pass()
@@ -237,7 +262,7 @@ export class Survey {
     const lost = new Map<CID, 'incomplete' | 'unknown'>()
     for await (const fileId of coldContents(this.#turn)) {
       await this.#pace()
-      const found = await this.#file(fileId)
+      const found = await this.#file(fileId, 'own')
       if (found !== 'whole') lost.set(cidOfBytes(fileId), found)
     }
     if (lost.size === 0) return
@@ -249,10 +274,10 @@ export class Survey {
   }
 
   /** @returns `unknown` if a manifest can't be read */
-  async #file(fileId: FileId): Promise<'whole' | 'incomplete' | 'unknown'> {
+  async #file(fileId: FileId, claim: Claim): Promise<'whole' | 'incomplete' | 'unknown'> {
     const { member, repository, options } = this.#turn
     const cid = cidOfBytes(fileId)
-    if (this.#has(digestOf(cid), FOLLOWED_AS_FILE)) return 'whole'
+    if (this.#has(digestOf(cid), asStrongAs(claim), FOLLOWED_AS_FILE)) return 'whole'
     const load = async (block: CID) => {
       // The walk needs no bytes of a file of one chunk, which may be cold.
       if (this.#local && kindOf(block) === 'chunk') return new Uint8Array(0)
@@ -265,14 +290,15 @@ export class Survey {
         ...options,
         skip: eachOnce(),
       })) {
-        if (!(await this.#mark(kind === 'chunk' ? 'data' : 'tree', digest))) isWhole = false
+        if (!(await this.#mark(kind === 'chunk' ? 'data' : 'tree', digest, CLAIMS[claim])))
+          isWhole = false
         await this.#turn.pass()
       }
     } catch (error) {
       return unlessDamaged(error) ?? 'unknown'
     }
     if (isWhole && kindOf(cid) === 'manifest')
-      await this.#mark('tree', digestOf(cid), FOLLOWED_AS_FILE)
+      await this.#mark('tree', digestOf(cid), CLAIMS[claim] | FOLLOWED_AS_FILE)
     return isWhole ? 'whole' : 'incomplete'
   }
 
@@ -282,7 +308,7 @@ export class Survey {
   }
 
   /** Chooses the copies of a blob that stay. @returns false if it has no sound one */
-  async #mark(kind: PackKind, digest: Digest, bits = 0): Promise<boolean> {
+  async #mark(kind: PackKind, digest: Digest, bits: number): Promise<boolean> {
     const { repository, options } = this.#turn
     options.signal.throwIfAborted()
     await this.#pace()
@@ -295,7 +321,8 @@ export class Survey {
       // A copy must prove itself before another one is given up for it.
       const needsProof =
         (copies.length > PACK_COPIES[kind] || !repository.isReliable(copy.pack.name)) &&
-        this.#markOf(copy) === 0
+        this.#markOf(copy) === 0 &&
+        (this.#parent === undefined || this.#parent.survey.#markOf(copy) === 0)
       if (!needsProof || (await repository.readCopy(copy, digest, { ...options, keeps: true })))
         chosen.push(copy)
     }
@@ -310,15 +337,25 @@ export class Survey {
         use.neededBlobs++
         use.neededBytes += storedShare(copy)
       }
-      use.marks[copy.row]! |= NEEDED | bits
+      use.marks[copy.row]! |= bits
     }
     if (kind === 'tree' && chosen.filter((copy) => !isSuspect(copy)).length < PACK_COPIES.tree)
       this.weakBlobs.add(digestKey(digest))
     return chosen.length > 0
   }
 
-  #has(digest: Digest, bit: number): boolean {
-    return this.#turn.repository.copiesOf(digest).some((copy) => this.#markOf(copy) & bit)
+  /** Whether a copy of the blob has one of these claims, and all bits of `followed`. */
+  #has(digest: Digest, claims: number, followed = 0): boolean {
+    const matches = (mark: number, among: number) =>
+      (mark & among) !== 0 && (mark & followed) === followed
+    const parent = this.#parent
+    return this.#turn.repository
+      .copiesOf(digest)
+      .some(
+        (copy) =>
+          matches(this.#markOf(copy), claims) ||
+          (parent !== undefined && matches(parent.survey.#markOf(copy), parent.claims)),
+      )
   }
 
   #markOf({ pack, row }: BlobCopy): number {
@@ -334,4 +371,9 @@ export class Survey {
     this.uses.set(name, use)
     return use
   }
+}
+
+/** Returns the bits of a claim and of all stronger ones. */
+function asStrongAs(claim: Claim): number {
+  return ANY_CLAIM & (2 * CLAIMS[claim] - 1)
 }

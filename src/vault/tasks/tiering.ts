@@ -23,7 +23,6 @@ import {
   contentOf,
   copiesCount,
   EXTENT_BYTES,
-  extentWith,
   type FileId,
   hasTimeOfUse,
   isNamed,
@@ -44,18 +43,17 @@ import {
   type View,
 } from '../../metadata/index.js'
 import { copiesOfContent, rewriteContent } from '../../write/index.js'
+import { planRelease, type ReleaseStep } from '../plan/release.js'
 import { TURN_LOOKUPS } from '../repository/checked-db.js'
 import type { ScratchTable } from '../repository/scratch.js'
 import { isRefusal } from '../stores/store.js'
-import { writeCatalog } from './catalog.js'
 import { isListed, placeOfFile } from './copy-files.js'
+import { hasHolders, release } from './executor.js'
 import { keyOf, OverflowSteps } from './overflow.js'
 import { recallLoader } from './recall-loader.js'
 import { addProblem, LISTED_MAX, type TaskOptions } from './report.js'
-import type { TurnComponents, VaultTurn } from './turn.js'
+import { CONTENTS_AT_ONCE, type TurnComponents, type VaultTurn } from './turn.js'
 
-/** Contents in one command. */
-export const CONTENTS_AT_ONCE = 256
 /** The most records that one task reads to complete the index of tiers. */
 const DATED_AT_ONCE = 100_000
 /** Stands for the overflow in `VaultState.datedPolicies`. */
@@ -237,20 +235,6 @@ export async function dateUnlisted(turn: VaultTurn): Promise<void> {
   await turn.note({ ...state, datedPolicies: policies, datedUntil })
 }
 
-/** Makes contents cold. @param options.isForRoom also those that were used a moment ago */
-export async function release(
-  { member, repository, vault, options }: VaultTurn,
-  all: readonly FileId[],
-  { isForRoom = false } = {},
-): Promise<void> {
-  const command = { type: 'coolContents' as const, id: vault.id, turn: vault.turn, isForRoom }
-  for (const fileId of all) await repository.newlyCold?.push(fileId)
-  for (let at = 0; at < all.length; ) {
-    const fileIds = all.slice(at, at + CONTENTS_AT_ONCE)
-    at += (await member.metadata.execute({ ...command, fileIds }, options)).looked
-  }
-}
-
 /** Gives contents holders again. After a rebuild that is all of them, except those with a cold policy. */
 export async function recall(turn: VaultTurn, request: TaskOptions): Promise<void> {
   const { isAsked } = request
@@ -259,28 +243,28 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
   const view = await turn.view()
   const failed = new UndoneContents(turn)
   const { scratch } = repository.index
-  const cold = scratch.table<FileId>()
+  const { losses } = repository
+  const cold = scratch.table<ReleaseStep>()
   const byPolicies = new Map<string, ScratchTable<TieredContent>>()
   /** The cold segments that can't come back by themselves, and whether this vault has all of each one. */
   const withFiles = new Map<string, { fileId: FileId; isWhole: boolean }>()
   const isLost = await lostTest(member, view)
-  // So after a rebuild. Then no node gives up any bytes, and nothing needs to be read back.
-  const becomesCold = (fileId: FileId) => {
+  /** After a rebuild, a file with a cold policy is not downloaded, but becomes cold if the vault lists all of it. */
+  const releaseOf = (fileId: FileId) => {
     const content = contentOf(view, fileId)
-    return (
-      content !== undefined &&
-      content.vault === undefined &&
-      coldRuleOf(view, content, vault.name)?.vault === vault.name &&
-      storedAs(view, fileId).every((part) => !extentWith(view, part)?.holders.length)
-    )
+    if (content === undefined || content.vault !== undefined) return undefined
+    if (coldRuleOf(view, content, vault.name)?.vault !== vault.name) return undefined
+    const facts = { fileId, hasHolders: hasHolders(view, fileId), isForRoom: false }
+    return planRelease({ ...facts, vaultCopy: 'listed' })
   }
   /** The vault may have segments of a file that no snapshot has. @returns whether that mends the file */
   const coolSegments = async (fileId: FileId) => {
     const parts = storedAs(view, fileId).filter((part) => !coldVaultOf(view, part) && isLost(part))
     let left = parts.length
-    for (const part of segmentsOf(view, fileId) ? parts.filter(becomesCold) : []) {
-      if ((await lackOf(turn, part)) !== undefined) continue
-      await cold.push(part)
+    for (const part of segmentsOf(view, fileId) ? parts : []) {
+      const step = releaseOf(part)
+      if (step === undefined || (await lackOf(turn, part)) !== undefined) continue
+      await cold.push(step)
       left--
     }
     return left === 0
@@ -296,7 +280,8 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
     await turn.pass()
     const problem = await lackOf(turn, fileId)
     const isColdSegment = content.vault !== undefined && isSegment(content)
-    if (problem === undefined && becomesCold(fileId)) await cold.push(fileId)
+    const step = problem === undefined ? releaseOf(fileId) : undefined
+    if (step !== undefined) await cold.push(step)
     else if (isColdSegment && (problem !== undefined || sizeBytes > EXTENT_BYTES))
       withFiles.set(keyOf(fileId), { fileId, isWhole: problem === undefined })
     else if (content.vault === undefined && (await coolSegments(fileId))) continue
@@ -307,12 +292,10 @@ export async function recall(turn: VaultTurn, request: TaskOptions): Promise<voi
       await byPolicies.get(key)!.push(file, await placeOfFile(turn, fileId))
     }
   }
-  // Their snapshot may expire.
-  if (cold.size > 0 && !vault.settings.isReadOnly) {
-    await turn.checkNothingNewer()
-    await writeCatalog(turn, { held: cold.values() })
+  if (cold.size > 0) {
+    if (!vault.settings.isReadOnly) await turn.checkNothingNewer()
+    await release(turn, { steps: cold, losses })
   }
-  for await (const fileIds of batches(cold.values(), CONTENTS_AT_ONCE)) await release(turn, fileIds)
   // Lost files sort first, because the room may not suffice for the cold ones.
   for (const key of [...byPolicies.keys()].sort()) {
     async function* weighted() {

@@ -5,6 +5,7 @@
  */
 
 import {
+  assert,
   BandwidthLimit,
   type Clock,
   DpsError,
@@ -27,9 +28,11 @@ import {
   type View,
   vaultInTurn,
 } from '../../metadata/index.js'
+import type { Log } from '../../observability/index.js'
 import type { NodePressure } from '../../placement/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import type { Writes } from '../../write/index.js'
+import { isObjectName } from '../format/envelope.js'
 import { keyObject, wrapKey } from '../format/keys.js'
 import { snapshotIdOf } from '../format/snapshot.js'
 import { Packer } from '../repository/packer.js'
@@ -58,6 +61,7 @@ export interface TurnComponents {
   /** The cluster's time. */
   clock: Clock
   peerId: string
+  log: Log
 }
 
 /** How the writer lets a task share the vault with its other tasks. */
@@ -71,6 +75,8 @@ export interface TurnSharing {
   isShared(): boolean
 }
 
+/** Maximum number of files in one command. */
+export const CONTENTS_AT_ONCE = 256
 const PASS_EVERY_MS = 500
 /** Limits the record of the vault. Further damaged packs are found again by the next check. */
 const DAMAGED_PACKS_MAX = 200
@@ -89,6 +95,8 @@ export class VaultTurn {
   grownBytes = 0
   /** The objects that this task has retired. It has just read what replaces them. */
   readonly retired = new Set<string>()
+  /** The number of steps that the executor has taken, by a text such as "retired packs (unused)". */
+  readonly carriedOut = new Map<string, number>()
   #vault: VaultRecord
   readonly #sharing: TurnSharing
   /** The tables that were made in its earlier turns. */
@@ -307,10 +315,28 @@ export class VaultTurn {
     )
   }
 
-  /** Records changes in the replicated state. After a failure, the task must end. */
-  note(
+  /**
+   * Records changes in the replicated state. After a failure, the task must end.
+   *
+   * @param replacedCatalogs earlier catalogs of this cluster, which the same command retires
+   */
+  note(changes: Partial<VaultState>, replacedCatalogs: string[] = []): Promise<void> {
+    for (const name of replacedCatalogs) {
+      const isReplaced = changes.catalog !== undefined && changes.catalog !== name
+      assert(isObjectName('catalogs', name) && isReplaced, `V3: ${name} is not a replaced catalog`)
+    }
+    return this.#notes.run(() => this.#note(changes, replacedCatalogs, false))
+  }
+
+  /**
+   * Like {@link note}, and changes the queue of retired objects in the same command. Only the executor may call it.
+   *
+   * @param queue.retired becomes the newest batch
+   * @param queue.isDeleted removes the oldest batch
+   */
+  changeQueue(
     changes: Partial<VaultState>,
-    { retired = [] as string[], isDeleted = false } = {},
+    { retired = [] as string[], isDeleted = false },
   ): Promise<void> {
     return this.#notes.run(() => this.#note(changes, retired, isDeleted))
   }

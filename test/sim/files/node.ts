@@ -308,7 +308,7 @@ export class SimNode {
         meta,
         clock,
         metrics: { gauge: () => ({ set: () => {}, remove: () => {} }) },
-        audit: { announce: async () => {} },
+        audit: { announce: async () => {}, change: () => {} },
         dir: { wasUnclean: this.#wasUnclean },
         settings: {
           offline: false,

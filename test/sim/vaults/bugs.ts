@@ -31,7 +31,7 @@ export const VAULTS_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a prune drops the last snapshot of another cluster',
-    patches: patch('vault/tasks/prune-plan.ts', 'await historyEnds(turn, snapshots)', '[]'),
+    patches: patch('vault/tasks/prune-survey.ts', 'await historyEnds(turn, snapshots)', '[]'),
   },
   {
     name: 'a prune keeps only the cold files that a snapshot has',

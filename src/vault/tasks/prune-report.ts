@@ -1,0 +1,156 @@
+/** Turns the plan of a prune into the words that the user sees. */
+import { hash } from 'node:crypto'
+import { DpsError, plural } from '../../base/index.js'
+import { retiredObjects } from '../../metadata/index.js'
+import { snapshotIdOf } from '../format/snapshot.js'
+import type { OrphanedFiles, PruneFacts, SnapshotFact, UnreadableObject } from '../plan/facts.js'
+import type { DeleteStep, DropStep, Loss, Obstacle, PrunePlan, RepackStep } from '../plan/prune.js'
+import { bytesOfVersions } from '../stores/store.js'
+import { HIDDEN_TEXT, namelessText } from './branches.js'
+import { LISTED_MAX, type PlannedStep, type ReportedPlan } from './report.js'
+import { rollbackOf, type VaultTurn } from './turn.js'
+
+const DROP_REASONS: Record<DropStep['reason'], string> = {
+  expired: 'it has expired',
+  obsolete: 'it no longer protects anything',
+  abandoned: 'it belongs to a former cluster or a diverged history (--abandoned)',
+  unreplaced: 'you give it up, although no later snapshot replaces it',
+  corrupt: 'it is missing or damaged, and you give it up',
+  'foreign-key': 'only a former cluster can read it (--abandoned)',
+}
+const DELETE_REASONS: Record<DeleteStep['reason'], string> = {
+  unused: 'no remaining snapshot or cold file needs it',
+  corrupt: 'it is damaged, and you give it up (--force)',
+}
+const REPACK_REASONS: Record<RepackStep['reason'], string> = {
+  wasteful: 'less than half of it is needed',
+  'partly-unused': 'a part of it is not needed',
+  unreliable: 'it is damaged, or its deletion had already begun',
+  small: 'the vault has too many small packs',
+}
+
+/** Returns one line for each thing that a plan gives up. */
+export function lossLines({ losses }: Pick<PrunePlan, 'losses'>): string[] {
+  return losses.flatMap(linesOf)
+}
+
+/** Returns a hash that binds the user's confirmation to the losses that the user has seen. */
+export function confirmationOf(plan: Pick<PrunePlan, 'losses'>): string {
+  const orphans = plan.losses.find((loss) => loss.kind === 'orphans')
+  return hash('sha256', JSON.stringify([lossLines(plan).sort(), orphans?.files.digest]), 'hex')
+}
+
+function linesOf(loss: Loss): string | string[] {
+  switch (loss.kind) {
+    case 'rollback':
+      return loss.description
+    case 'object':
+      return unreadableText(loss.object)
+    case 'unreplaced-snapshot':
+      return `${described(loss.snapshot)}, which may have files that later ones lack`
+    case 'broken-snapshot':
+      return `the files whose names are missing in ${described(loss.snapshot)}`
+    case 'abandoned-snapshots':
+      return `${plural(loss.count, 'earlier snapshot')} of a past that the drive has left`
+    case 'holds':
+      return `the protection of ${plural(loss.count, 'cold file')} of a former cluster or a lost past`
+    case 'unclaimed-packs':
+      return `intact bytes that only the missing lists name, also if those come back: ${plural(loss.count, 'whole pack')}, and parts of others`
+    case 'hold-list':
+      return "a list of a former cluster's cold files is missing or damaged"
+    case 'file-lists':
+      return 'some of its lists of files are missing or damaged'
+    case 'file':
+      return `${loss.name}: what can't be restored of it now, in all snapshots`
+    case 'pack':
+      return `${loss.name} is damaged`
+    case 'orphans':
+      return orphanLines(loss.files)
+  }
+}
+
+function unreadableText({ name, kind, condition }: UnreadableObject): string {
+  if (condition === 'foreign-key') return `${name} has a key that only a former cluster knows`
+  if (kind === 'snapshot') return `${name} is damaged`
+  return `${name}, which may hold cold files of a former cluster or of another copy of the vault, is missing or damaged`
+}
+
+function orphanLines({ count, paths, nameless, hidesFiles }: OrphanedFiles): string[] {
+  return [
+    nameless > 0 && namelessText(nameless),
+    ...paths.map((path) => `${path}: neither the drive nor a kept snapshot has this content`),
+    count > paths.length && `and ${plural(count - paths.length, 'more file')}`,
+    hidesFiles && HIDDEN_TEXT,
+  ].filter((line) => typeof line === 'string')
+}
+
+export function described({ id, timeMs }: SnapshotFact): string {
+  return `the snapshot ${id} of ${new Date(timeMs).toISOString()}`
+}
+
+/** Describes a plan for `vault prune --dry-run`, including the objects that earlier tasks have retired. */
+export async function reportedPlan(
+  turn: VaultTurn,
+  plan: PrunePlan,
+  { snapshots, usage }: PruneFacts,
+): Promise<ReportedPlan> {
+  const queued = retiredObjects(await turn.view(), turn.vault.id).flat()
+  const reported: ReportedPlan = { steps: [], stepCount: 0, freedBytes: 0, copiedBytes: 0 }
+  const add = (action: PlannedStep['action'], name: string, reason: string, neededBytes = 0) => {
+    const storedBytes = bytesOfVersions(turn.repository.versionsOf(name))
+    const freedBytes = Math.max(0, storedBytes - Math.round(neededBytes))
+    reported.freedBytes += freedBytes
+    reported.copiedBytes += Math.round(neededBytes)
+    if (reported.stepCount++ < LISTED_MAX) reported.steps.push({ action, name, reason, freedBytes })
+  }
+  for (const { kind, name, reason } of plan.drops) {
+    const snapshot = snapshots.find((each) => each.name === name)
+    const which = snapshot ? described(snapshot) : `the ${kind} ${snapshotIdOf(name)}`
+    add('delete', name, `${which}: ${DROP_REASONS[reason]}`)
+  }
+  for (const { name, reason } of plan.deletions) add('delete', name, DELETE_REASONS[reason])
+  const repacks = new Map(plan.repacks.map(({ name, reason }) => [name, reason]))
+  for (const { name, neededBytes } of usage.packs)
+    if (repacks.has(name)) add('repack', name, REPACK_REASONS[repacks.get(name)!], neededBytes)
+  for (const name of queued)
+    add('delete', name, 'it was retired earlier; it stays if it is locked or needed again')
+  return reported
+}
+
+/** Returns the error for an obstacle, with the command that shows what overcoming it would cost. */
+export function obstacleError(turn: VaultTurn, { loss, option }: Obstacle): DpsError {
+  const what = lossLines({ losses: [loss] }).join()
+  if (option === 'force') return uncertain(turn, what)
+  if (option === 'abandoned') return neededByOthers(turn, what)
+  const name = loss.kind === 'object' ? loss.object.name : what
+  return new DpsError(
+    'FAILED_PRECONDITION',
+    `${name} in the vault '${turn.vault.name}' is intact, but this program could not read it`,
+    {
+      hint: 'try again. If this lasts, install the newest version. To give it up, with the files that only it lists, move it out of the vault',
+    },
+  )
+}
+
+export function uncertain(turn: VaultTurn, why: string): DpsError {
+  const { vault } = turn
+  return new DpsError(
+    'DATA_LOSS',
+    `it is not known what the vault '${vault.name}' still needs: ${why}`,
+    {
+      hint: `${rollbackOf(turn) ? 'connect the right disk; ' : ''}if a backup doesn't mend this, see what you would have to give up: dps-node vault prune ${vault.name} --force`,
+    },
+  )
+}
+
+export function damagedMeanwhile({ vault: { name } }: VaultTurn): DpsError {
+  return new DpsError('DATA_LOSS', `damage was found during the prune of the vault '${name}'`, {
+    hint: `the prune is repeated by itself. A backup repairs what it can: dps-node vault run ${name}`,
+  })
+}
+
+export function neededByOthers({ vault }: VaultTurn, what: string): DpsError {
+  return new DpsError('FAILED_PRECONDITION', what, {
+    hint: `if no other cluster uses this vault any more, see what you would give up: dps-node vault prune ${vault.name} --abandoned`,
+  })
+}

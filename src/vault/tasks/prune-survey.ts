@@ -1,0 +1,269 @@
+/** Reads the facts for the plan of a prune, and brings them up to date after the prune has yielded to other tasks. */
+import { assert, confirmedNow } from '../../base/index.js'
+import { type FileId, lastHeight, retentionOf } from '../../metadata/index.js'
+import { keyIdInTrailer, PART_BYTES } from '../format/envelope.js'
+import { compareSnapshots, type VaultSnapshot } from '../format/snapshot.js'
+import type {
+  HoldFacts,
+  Inventory,
+  OrphanedFiles,
+  PackFact,
+  PackTableFact,
+  PruneFacts,
+  UnreadableObject,
+} from '../plan/facts.js'
+import { type DropStep, earlyObstacle, type PruneRules, planDrops } from '../plan/prune.js'
+import type { IndexedPack } from '../repository/blob-index.js'
+import type { ScratchTable } from '../repository/scratch.js'
+import { findBranchFiles, historyEnds, isOfChain } from './branches.js'
+import { foreignCatalogs } from './catalog.js'
+import { keepColdFiles } from './holds.js'
+import { damagedMeanwhile, obstacleError } from './prune-report.js'
+import { type LocalPages, Survey } from './survey.js'
+import { rollbackOf, type VaultTurn } from './turn.js'
+
+/** The store's clock has only whole seconds. */
+const STORE_CLOCK_SLACK_MS = 2_000
+
+interface PruneSurveyInit {
+  rules: PruneRules
+  /** The packs that the prune may delete. It doesn't judge later ones. */
+  packs: readonly string[]
+  isPurging: boolean
+  local: LocalPages
+}
+
+/** The one survey of a prune. Call {@link read} once, and {@link close} in any case. */
+export class PruneSurvey {
+  readonly #turn: VaultTurn
+  readonly #init: PruneSurveyInit
+  /** The snapshots that have been followed, or that the plan drops. */
+  readonly #known: Set<string>
+  readonly #roots = new Set<string>()
+  readonly #damage: string | undefined
+  readonly #unsubscribe: () => void
+  /** The files that other tasks have made cold since the last {@link catchUp}. */
+  #released: ScratchTable<FileId>
+  /** The number of the task's pauses that the marks account for. */
+  #pauses: number
+  #found!: {
+    inventory: Inventory
+    snapshots: readonly VaultSnapshot[]
+    marks: Survey
+    holds: HoldFacts
+    orphans: OrphanedFiles
+    /** Packs that the store received after this time belong to a backup that has not finished. */
+    settledMs: number
+  }
+
+  constructor(turn: VaultTurn, init: PruneSurveyInit) {
+    const { repository } = turn
+    this.#turn = turn
+    this.#init = init
+    this.#known = new Set(repository.names('snapshots'))
+    this.#damage = turn.vault.state.damage?.message
+    this.#pauses = turn.pauses
+    this.#released = repository.index.scratch.table()
+    this.#unsubscribe = repository.onRelease((fileId) => this.#released.push(fileId))
+  }
+
+  close(): void {
+    this.#unsubscribe()
+  }
+
+  /** The blobs that the remaining roots need. */
+  get marks(): Survey {
+    return this.#found.marks
+  }
+
+  /** The snapshots that could be read at the beginning, oldest first. */
+  get snapshots(): readonly VaultSnapshot[] {
+    return this.#found.snapshots
+  }
+
+  /** False if other tasks have run since the marks were last brought up to date. */
+  get isCurrent(): boolean {
+    return this.#pauses === this.#turn.pauses
+  }
+
+  /** Whether the marks include all that a snapshot or a foreign catalog needs. */
+  hasFollowed(name: string): boolean {
+    return this.#roots.has(name)
+  }
+
+  /**
+   * Reads the snapshots and catalogs, and follows those that the planner would keep.
+   *
+   * @throws the error of an obstacle that makes the survey pointless, and the errors of the store
+   */
+  async read(): Promise<void> {
+    const turn = this.#turn
+    const { rules, local, isPurging } = this.#init
+    const settledMs = await settledUntilMs(turn)
+    const { inventory, snapshots, catalogs } = await readInventory(turn, isPurging)
+    const obstacle = earlyObstacle(inventory, rules)
+    if (obstacle !== undefined) throw obstacleError(turn, obstacle)
+
+    const own = new Set(inventory.snapshots.flatMap(({ name, isOwn }) => (isOwn ? name : [])))
+    let reasons = new Map<string, DropStep['reason']>()
+    const unfollowed = (hasLosses: boolean, isOwn: boolean) => {
+      reasons = new Map(planDrops(inventory, rules, hasLosses).map((it) => [it.name, it.reason]))
+      const added = snapshots.filter(
+        ({ name }) => !reasons.has(name) && !this.#roots.has(name) && own.has(name) === isOwn,
+      )
+      for (const { name } of added) this.#roots.add(name)
+      return added
+    }
+    const marks = await Survey.of(turn, unfollowed(false, true), local)
+    await marks.addSnapshots(unfollowed(false, false), 'branch')
+    // Losses make the planner keep more snapshots, and the survey continues with those.
+    await marks.addSnapshots(unfollowed(marks.hasLosses, true))
+    await marks.addSnapshots(unfollowed(marks.hasLosses, false), 'branch')
+    const holds = await keepColdFiles(turn, marks, catalogs, [...reasons.keys()])
+    for (const { name } of catalogs) if (!reasons.has(name)) this.#roots.add(name)
+
+    const dropped = snapshots.filter(({ name }) => reasons.has(name))
+    const sources = {
+      ends: dropped.filter(({ name }) => reasons.get(name) !== 'expired'),
+      others: dropped.filter(({ name }) => reasons.get(name) === 'expired'),
+      catalogs: catalogs.filter(({ name }) => reasons.has(name)),
+    }
+    const orphans = await findBranchFiles(turn, sources, () => marks.overlay(['own', 'branch']))
+    this.#found = { inventory, snapshots, marks, holds, orphans, settledMs }
+  }
+
+  /** Returns the facts as they are now. Their list of packs can be read only until the task yields. */
+  facts(): PruneFacts {
+    const { inventory, marks, holds, orphans } = this.#found
+    const { pauses } = this.#turn
+    const usage = {
+      roots: new Set(this.#roots),
+      isExhaustive: marks.isExhaustive,
+      lostPaths: [...new Set([...marks.lostFiles.values()].map(({ path }) => path))].sort(),
+      brokenSnapshots: [...marks.brokenSnapshots].map(({ name }) => name),
+      holds,
+      packs: { [Symbol.iterator]: () => this.#packs(pauses) },
+    }
+    return { ...inventory, usage, orphans }
+  }
+
+  *#packs(pauses: number): Generator<PackFact> {
+    const { repository } = this.#turn
+    const { marks, settledMs } = this.#found
+    assert(pauses === this.#turn.pauses, 'the facts of a prune are read after it has yielded')
+    for (const name of this.#init.packs) {
+      const pack = repository.index.pack(name)
+      const { neededBlobs = 0, neededBytes = 0 } = marks.uses.get(name) ?? {}
+      yield {
+        name,
+        table: pack && tableFactOf(pack),
+        neededBlobs,
+        neededBytes,
+        isReliable: repository.isReliable(name),
+        // A pack whose table can't be read may have any blob.
+        isDoubtful: marks.doubtfulPacks.has(name) || (marks.lacksBlobs && pack === undefined),
+        isHeld: marks.heldPacks.has(name),
+        isOfUnfinishedBackup:
+          Number.isFinite(settledMs) && storedAtMs(this.#turn, name) > settledMs,
+      }
+    }
+  }
+
+  /**
+   * Marks what other tasks have begun to need while the prune has paused: new snapshots, cold files and hold lists.
+   * Afterwards {@link isCurrent} is true.
+   *
+   * @throws DATA_LOSS if damage has turned up meanwhile
+   */
+  async catchUp(): Promise<void> {
+    const turn = this.#turn
+    const { repository, options } = turn
+    const { marks } = this.#found
+    // Marking yields too.
+    while (!this.isCurrent) {
+      this.#pauses = turn.pauses
+      const doubtful = marks.doubtfulPacks.size
+      const added: VaultSnapshot[] = []
+      for (const name of repository.names('snapshots').filter((each) => !this.#known.has(each))) {
+        added.push(await repository.snapshot(name, options))
+        this.#known.add(name)
+        this.#roots.add(name)
+      }
+      await marks.addSnapshots(added.sort(compareSnapshots))
+      const released = this.#released
+      this.#released = repository.index.scratch.table()
+      await marks.addColdFiles(released.values())
+      await released.drop()
+      await marks.keep([...repository.catalogs.values()], [])
+      const { message = this.#damage } = turn.vault.state.damage ?? {}
+      if (!marks.isExhaustive || marks.doubtfulPacks.size > doubtful || message !== this.#damage)
+        throw damagedMeanwhile(turn)
+    }
+  }
+}
+
+export function tableFactOf({ kind, number, blobs, parts }: IndexedPack): PackTableFact {
+  const sizeBytes = parts * PART_BYTES
+  return { kind, number, blobs, sizeBytes, payloadBytes: sizeBytes - PART_BYTES }
+}
+
+async function readInventory(turn: VaultTurn, isPurging: boolean) {
+  const { member, repository, options } = turn
+  const { snapshots, unreadable } = await repository.snapshots(options)
+  const foreign = foreignCatalogs(turn)
+  const objects: UnreadableObject[] = []
+  for (const name of unreadable)
+    objects.push({ name, kind: 'snapshot', condition: await conditionOf(turn, name) })
+  for (const name of foreign.unreadable)
+    objects.push({ name, kind: 'catalog', condition: await conditionOf(turn, name) })
+  const ends = new Set(await historyEnds(turn, snapshots))
+  const view = await turn.view()
+  const { newest, complete, damage } = turn.vault.state
+  const hasKnownLosses = damage?.hasLosses === true && complete !== undefined
+  const inventory: Inventory = {
+    // Neither clock alone may make a snapshot expire.
+    nowMs: Math.min(confirmedNow(member.clock), repository.store.now() + STORE_CLOCK_SLACK_MS),
+    retention: retentionOf(view),
+    snapshots: snapshots.map((snapshot) => ({
+      name: snapshot.name,
+      id: snapshot.id,
+      timeMs: snapshot.block.timeMs,
+      isComplete: snapshot.missing.length === 0,
+      isOwn: isOfChain(view, snapshot),
+      isBranchEnd: ends.has(snapshot),
+      isCurrent: snapshot.name === newest?.name || snapshot.name === complete?.name,
+    })),
+    catalogs: [
+      ...foreign.obsolete.map((name) => ({ name, isObsolete: true })),
+      ...foreign.valid.map(({ name }) => ({ name, isObsolete: false })),
+    ],
+    unreadable: objects,
+    rollback: rollbackOf(turn),
+    damage: damage?.isTreated === false ? 'unrepaired' : hasKnownLosses ? 'known-losses' : 'none',
+    isPurging,
+  }
+  return { inventory, snapshots, catalogs: foreign.valid }
+}
+
+/** Finds out why a snapshot or a catalog could not be decoded. */
+async function conditionOf(
+  { repository, vault, options }: VaultTurn,
+  name: string,
+): Promise<UnreadableObject['condition']> {
+  const intact = await repository.readWhole(name, options)
+  if (intact === undefined) return 'corrupt'
+  const keyId = keyIdInTrailer(intact)
+  const isForeign = keyId !== undefined && vault.state.keys.every(({ id }) => id !== keyId)
+  return isForeign ? 'foreign-key' : 'unknown-format'
+}
+
+/** Returns the store's time of the newest snapshot, or infinity if no backup is outstanding. */
+async function settledUntilMs(turn: VaultTurn): Promise<number> {
+  const { name = '', height } = turn.vault.state.newest ?? {}
+  const isCurrent = height === lastHeight(await turn.view())
+  return isCurrent ? Number.POSITIVE_INFINITY : storedAtMs(turn, name)
+}
+
+function storedAtMs({ repository }: VaultTurn, name: string): number {
+  return repository.versionsOf(name)[0]?.storedAtMs ?? 0
+}
