@@ -95,6 +95,28 @@ test.each([
   expect(files.length).toBeGreaterThan(others.length)
 })
 
+test.each([
+  { what: 'gets a store that can delete', pattern: /(?<!function )\bwithDeletion\b/ },
+  { what: 'changes the queue of retired objects', pattern: /\.changeQueue\(/ },
+  { what: 'releases the copies of cold files', pattern: /(?<!^ {2})type: 'coolContents'/m },
+])("architecture: only the vault's executor $what", ({ pattern }) => {
+  const files = [...sources()].filter(([, text]) => pattern.test(text)).map(([file]) => file)
+  expect(files).toEqual(['vault/tasks/executor.ts'])
+})
+
+test("architecture: nothing bypasses the vault's executor with a store's own type or a raw command", () => {
+  const others = (pattern: RegExp) =>
+    [...sources()]
+      .filter(
+        ([file, text]) => !/^(vault\/stores|metadata|wire)\//.test(file) && pattern.test(text),
+      )
+      .map(([file]) => file)
+      .sort()
+  expect(others(/\b(DeletingStore|FolderStore|S3Store)\b/)).toEqual([])
+  // The writer records a failure with it, and passes an empty list of retired objects.
+  expect(others(/'noteVault'/)).toEqual(['vault/member/writer.ts', 'vault/tasks/turn.ts'])
+})
+
 test('architecture: the web app does not tell errors apart by their wording either', () => {
   const files = [...sources('web/src')]
   expect(files.map(([file]) => file)).toContain('system/pages.ts')

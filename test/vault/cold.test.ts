@@ -1,7 +1,8 @@
 // @module-tag full
 /** The cold tier. */
 import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Survey } from '../../src/vault/tasks/survey.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer, startPeers } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
@@ -213,7 +214,10 @@ test('after a set-back, a warning names the files that only the vault has, until
   await home.run('vault run')
   await home.ok('vault check --all')
   const warning = '103 files (/files/new/100, /files/new/101, /files/new/102 and 100 more);'
+  const surveys = vi.spyOn(Survey, 'of')
+  onTestFinished(() => surveys.mockRestore())
   expect((await home.run('vault prune --all')).stderr).toContain(warning)
+  expect(surveys).toHaveBeenCalledOnce()
   expect(await home.ok('status')).toContain('the drive lacks')
   const { stdout } = await home.run('vault status')
   expect(stdout).toContain(warning)
@@ -226,7 +230,9 @@ test('after a set-back, a warning names the files that only the vault has, until
   expect(Object.keys(rescued)).toHaveLength(103)
   expect(rescued).toMatchObject({ 'files/new/video': sha256(VIDEO), 'files/new/201': 'new/201' })
 
+  surveys.mockClear()
   const asked = (await home.run('vault prune --abandoned')).stdout
+  expect(surveys).toHaveBeenCalledOnce()
   expect(asked).toMatch(/\/files\/new\/199: neither.*\nv: and 3 more files\n$/)
   expect(asked).not.toMatch(/\/files\/note|no snapshot names/)
   const confirmation = async () => {
