@@ -147,9 +147,8 @@ export class CoveredFiles {
     return buckets
   }
 
-  /** Whether this state may have past versions of a bucket that it doesn't cover, and a later versioning keeps. */
+  /** Whether this state may have past versions of a bucket that it doesn't cover, but `later` keeps. They even outlast their bucket. */
   #omits(bucket: DirectoryId, later: Versioning): boolean {
-    if (readDirectory(this.#view, bucket) === undefined) return false
     return !this.#covers(bucket) || versioningOf(this.#view, bucket)?.join() !== later.join()
   }
 

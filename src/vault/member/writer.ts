@@ -367,7 +367,7 @@ export class VaultWriter {
         if (notice !== '') this.#components.log.warn({ vault: this.#name, task: job.task }, notice)
       },
       onLongWait: (error) => {
-        if (turn.vault.settings.isOverflow) this.#noteOutage(job, turn, error)
+        if (turn.vault.settings.isOverflow && !job.dryRun) this.#noteOutage(job, turn, error)
       },
       // During the outage, another member or cluster may have become the writer.
       checkMayWrite: async () => {

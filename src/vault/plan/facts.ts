@@ -1,6 +1,6 @@
 /**
  * The facts from which the planners decide what a vault deletes. A task reads them from the store and the replicated
- * state, and no other task changes them afterwards. See docs/internals/vaults.md.
+ * state. They describe one moment: after a pause, the task reads them again. See docs/internals/vaults.md.
  *
  * "Refused" is not among their values. A task that the store has refused an object or a complete listing fails before it
  * has any facts (invariant V6), so everything that is called missing or corrupt here is known to be so.
@@ -99,9 +99,9 @@ export interface PackFact {
   readonly neededBytes: number
   /** False if it is corrupt, or if a delayed request may still delete it. */
   readonly isReliable: boolean
-  /** True if it may contain a needed blob of which no copy could be read. */
+  /** True if it may contain a needed blob of which no copy could be read, because its table lists one or is unreadable. */
   readonly isDoubtful: boolean
-  /** True if it contains a cold file that a foreign catalog holds. */
+  /** True if it contains a cold file that a remaining foreign catalog holds, and it is reliable. */
   readonly isHeld: boolean
   /** True if it is newer than the newest snapshot while a backup is outstanding, which may then reuse it. */
   readonly isOfUnfinishedBackup: boolean

@@ -127,7 +127,10 @@ export function planPrune(facts: PruneFacts, rules: PruneRules): PrunePlan | Obs
 }
 
 /** Returns the obstacle that is certain before any survey, if there is one. */
-export function earlyObstacle(inventory: Inventory, rules: PruneRules): Obstacle | undefined {
+export function earlyObstacle(
+  inventory: Pick<Inventory, 'rollback' | 'unreadable'>,
+  rules: PruneRules,
+): Obstacle | undefined {
   return obstacleAmong(doubtsAbout(inventory), rules)
 }
 
@@ -136,7 +139,10 @@ function obstacleAmong(doubts: readonly Obstacle[], rules: PruneRules): Obstacle
 }
 
 /** Lists everything that hides which packs are needed (V6). */
-function doubtsAbout({ rollback, unreadable }: Inventory, usage?: Usage): Obstacle[] {
+function doubtsAbout(
+  { rollback, unreadable }: Pick<Inventory, 'rollback' | 'unreadable'>,
+  usage?: Usage,
+): Obstacle[] {
   const doubts: Obstacle[] = []
   if (rollback !== undefined)
     doubts.push({ loss: { kind: 'rollback', description: rollback }, option: 'force' })

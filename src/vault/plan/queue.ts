@@ -33,7 +33,7 @@ export interface QueuedObject {
 /** Objects that are deleted together. */
 export interface QueueStep {
   readonly names: readonly string[]
-  /** If true, they are packs, and another copy of each of their blobs must be read first. */
+  /** If true, they are packs, and another copy of each of their blobs must be read first. A failed read is a loss, which stops the deletion. */
   readonly needsProof: boolean
 }
 

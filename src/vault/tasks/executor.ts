@@ -1,6 +1,7 @@
 /**
  * Carries out the steps of plans. This is the only code that retires an object, deletes one from a vault's store, or
- * releases the cluster's copies of a file. `test/project/architecture.test.ts` enforces that.
+ * releases the cluster's copies of a file. `test/project/architecture.test.ts` enforces that. The one exception is that
+ * the command which records a new catalog also retires the cluster's earlier ones.
  *
  * It decides nothing. Each function does the same four things:
  *
@@ -12,7 +13,7 @@
  *    members are fenced by the token in each command, and other clusters by the catalog.
  */
 import { type AbortOptions, assert, batches, readAhead } from '../../base/index.js'
-import { cidOfBytes, formatCid } from '../../content/index.js'
+import { cidOfBytes, digestHex, formatCid, sha256 } from '../../content/index.js'
 import {
   contentOf,
   extentWith,
@@ -22,6 +23,7 @@ import {
   type VaultState,
   type View,
 } from '../../metadata/index.js'
+import { encodeHoldLists } from '../format/catalog.js'
 import { isObjectName } from '../format/envelope.js'
 import type { DeleteStep, PrunePlan, RepackStep } from '../plan/prune.js'
 import type { ReleaseStep } from '../plan/release.js'
@@ -274,7 +276,12 @@ export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void>
     for await (const { fileId } of plan.steps.values()) yield fileId
   }
   // The snapshot that has these files may expire, and some have none yet.
-  if (!isReadOnly) await writeCatalog(turn, { held: fileIds() })
+  if (!isReadOnly) {
+    await writeCatalog(turn, { held: fileIds() })
+    const holds = new Set(ownCatalog(turn)?.holds)
+    for await (const list of encodeHoldLists(fileIds()))
+      assert(holds.has(digestHex(sha256(list))), 'V4: the catalog does not hold a released file')
+  }
   for await (const planned of batches(plan.steps.values(), CONTENTS_AT_ONCE)) {
     const view = await turn.view()
     const steps: ReleaseStep[] = []
@@ -289,8 +296,7 @@ export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void>
     }
     const { id, name, turn: token } = turn.vault
     for (const { fileId, reason } of steps) {
-      const isHeld = !isReadOnly && ownCatalog(turn) !== undefined
-      assert(reason === 'no-holders' || isHeld, 'V4: copies are released without a catalog')
+      assert(reason === 'no-holders' || !isReadOnly, 'V4: copies are released without a catalog')
       await repository.announceRelease(fileId)
     }
     const isForRoom = steps.every(({ reason }) => reason === 'disks-full')

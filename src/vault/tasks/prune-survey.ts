@@ -37,8 +37,8 @@ interface PruneSurveyInit {
 export class PruneSurvey {
   readonly #turn: VaultTurn
   readonly #init: PruneSurveyInit
-  /** The snapshots that have been followed, or that the plan drops. */
-  readonly #known: Set<string>
+  /** The snapshots that the plan drops, until they are retired. */
+  readonly #dropped = new Set<string>()
   readonly #roots = new Set<string>()
   readonly #damage: string | undefined
   readonly #unsubscribe: () => void
@@ -60,7 +60,6 @@ export class PruneSurvey {
     const { repository } = turn
     this.#turn = turn
     this.#init = init
-    this.#known = new Set(repository.names('snapshots'))
     this.#damage = turn.vault.state.damage?.message
     this.#pauses = turn.pauses
     this.#released = repository.index.scratch.table()
@@ -91,6 +90,11 @@ export class PruneSurvey {
     return this.#roots.has(name)
   }
 
+  /** Call it when the dropped snapshots are retired. If the store lists one again after its deletion, it counts as a new root. */
+  forgetDropped(): void {
+    this.#dropped.clear()
+  }
+
   /**
    * Reads the snapshots and catalogs, and follows those that the planner would keep.
    *
@@ -99,10 +103,10 @@ export class PruneSurvey {
   async read(): Promise<void> {
     const turn = this.#turn
     const { rules, local, isPurging } = this.#init
-    const settledMs = await settledUntilMs(turn)
-    const { inventory, snapshots, catalogs } = await readInventory(turn, isPurging)
-    const obstacle = earlyObstacle(inventory, rules)
-    if (obstacle !== undefined) throw obstacleError(turn, obstacle)
+    // It costs a lookup for each pack, and the planner ignores it in these cases.
+    const settledMs =
+      rules.isAsked || isPurging ? Number.POSITIVE_INFINITY : await settledUntilMs(turn)
+    const { inventory, snapshots, catalogs } = await readInventory(turn, rules, isPurging)
 
     const own = new Set(inventory.snapshots.flatMap(({ name, isOwn }) => (isOwn ? name : [])))
     let reasons = new Map<string, DropStep['reason']>()
@@ -122,6 +126,7 @@ export class PruneSurvey {
     const holds = await keepColdFiles(turn, marks, catalogs, [...reasons.keys()])
     for (const { name } of catalogs) if (!reasons.has(name)) this.#roots.add(name)
 
+    for (const name of reasons.keys()) this.#dropped.add(name)
     const dropped = snapshots.filter(({ name }) => reasons.has(name))
     const sources = {
       ends: dropped.filter(({ name }) => reasons.get(name) !== 'expired'),
@@ -184,9 +189,9 @@ export class PruneSurvey {
       this.#pauses = turn.pauses
       const doubtful = marks.doubtfulPacks.size
       const added: VaultSnapshot[] = []
-      for (const name of repository.names('snapshots').filter((each) => !this.#known.has(each))) {
+      for (const name of repository.names('snapshots')) {
+        if (this.#roots.has(name) || this.#dropped.has(name)) continue
         added.push(await repository.snapshot(name, options))
-        this.#known.add(name)
         this.#roots.add(name)
       }
       await marks.addSnapshots(added.sort(compareSnapshots))
@@ -207,15 +212,22 @@ export function tableFactOf({ kind, number, blobs, parts }: IndexedPack): PackTa
   return { kind, number, blobs, sizeBytes, payloadBytes: sizeBytes - PART_BYTES }
 }
 
-async function readInventory(turn: VaultTurn, isPurging: boolean) {
+/** @throws the error of an obstacle as soon as it is certain */
+async function readInventory(turn: VaultTurn, rules: PruneRules, isPurging: boolean) {
   const { member, repository, options } = turn
   const { snapshots, unreadable } = await repository.snapshots(options)
   const foreign = foreignCatalogs(turn)
-  const objects: UnreadableObject[] = []
-  for (const name of unreadable)
-    objects.push({ name, kind: 'snapshot', condition: await conditionOf(turn, name) })
-  for (const name of foreign.unreadable)
-    objects.push({ name, kind: 'catalog', condition: await conditionOf(turn, name) })
+  const doubts = { rollback: rollbackOf(turn), unreadable: [] as UnreadableObject[] }
+  const stopAtObstacle = () => {
+    const obstacle = earlyObstacle(doubts, rules)
+    if (obstacle !== undefined) throw obstacleError(turn, obstacle)
+  }
+  stopAtObstacle()
+  for (const name of [...unreadable, ...foreign.unreadable]) {
+    const kind = unreadable.includes(name) ? 'snapshot' : 'catalog'
+    doubts.unreadable.push({ name, kind, condition: await conditionOf(turn, name) })
+    stopAtObstacle()
+  }
   const ends = new Set(await historyEnds(turn, snapshots))
   const view = await turn.view()
   const { newest, complete, damage } = turn.vault.state
@@ -237,8 +249,7 @@ async function readInventory(turn: VaultTurn, isPurging: boolean) {
       ...foreign.obsolete.map((name) => ({ name, isObsolete: true })),
       ...foreign.valid.map(({ name }) => ({ name, isObsolete: false })),
     ],
-    unreadable: objects,
-    rollback: rollbackOf(turn),
+    ...doubts,
     damage: damage?.isTreated === false ? 'unrepaired' : hasKnownLosses ? 'known-losses' : 'none',
     isPurging,
   }

@@ -33,7 +33,7 @@ const URGENT_AFTER: readonly string[] = ['backup', 'cool', 'prune']
 
 /**
  * Prunes a vault. A scheduled prune surveys it only if there is enough to gain, and otherwise deletes what is already
- * retired. A dry run only reports the plan, and changes neither the store nor the vault's record.
+ * retired. A dry run only reports the plan, and writes nothing to the store.
  *
  * @throws DATA_LOSS or FAILED_PRECONDITION if it is uncertain what the vault needs, and the errors of the store
  */
@@ -48,7 +48,7 @@ export async function prune(turn: VaultTurn, request: TaskOptions): Promise<void
   await turn.look()
   await turn.checkNothingRefused()
   await turn.checkNothingNewer()
-  const hasReinstated = !request.dryRun && (await reinstateIfNeeded(turn))
+  const hasReinstated = await reinstateIfNeeded(turn, request)
   if (isUrgent || hasReinstated || hasUnreviewedBranch(turn) || (await hasEnoughToGain(turn))) {
     const { store: states, done } = await turn.member.history.openStates(turn.options)
     return surveyAndPrune(turn, request, (name) => states.intact(name)).finally(done)
@@ -114,6 +114,7 @@ async function carryOut(
   const plannedAt = survey.isCurrent ? turn.pauses : undefined
   await survey.catchUp()
   await dropRoots(turn, plan, request.confirmation)
+  survey.forgetDropped()
   await emptyQueue(turn)
   await reviewBranches(turn, () => survey.marks.overlay(['own']), survey.snapshots)
   await survey.catchUp()

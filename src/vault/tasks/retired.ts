@@ -1,5 +1,5 @@
 /** Works through the queue of retired objects: it reads the facts, asks `planQueue` for the next action, and takes it. */
-import { yieldEvery } from '../../base/index.js'
+import { DpsError, yieldEvery } from '../../base/index.js'
 import { retiredObjects } from '../../metadata/index.js'
 import { isObjectName } from '../format/envelope.js'
 import { positionsIn } from '../format/pack.js'
@@ -41,8 +41,12 @@ function kindOf(name: string): QueuedObject['kind'] {
  * The task must have listed all packs.
  *
  * @returns whether it has reinstated them
+ * @throws FAILED_PRECONDITION if a dry run would have to
  */
-export async function reinstateIfNeeded(turn: VaultTurn): Promise<boolean> {
+export async function reinstateIfNeeded(
+  turn: VaultTurn,
+  { dryRun = false } = {},
+): Promise<boolean> {
   const { repository } = turn
   const last = await lastRetired(turn)
   if (last === undefined) return false
@@ -57,6 +61,14 @@ export async function reinstateIfNeeded(turn: VaultTurn): Promise<boolean> {
     plan = await nextAction(turn, review, true)
   }
   if (plan.action !== 'reinstate') return false
+  if (dryRun) {
+    const { name } = turn.vault
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `the vault '${name}' has lost objects, so a prune would first take back those that are waiting for their deletion`,
+      { hint: `take them back, and then repeat the dry run: dps-node vault check ${name}` },
+    )
+  }
   const { damage = { message: REINSTATED_TEXT, hasLosses: false } } = turn.vault.state
   // A loss that was reported before is not reported again.
   if (review === 'own-loss' && !damage.hasLosses) {
