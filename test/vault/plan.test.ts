@@ -5,10 +5,10 @@ import type {
   Inventory,
   OrphanedFiles,
   PackFact,
+  PackUsage,
   PruneFacts,
   SnapshotFact,
   UnreadableObject,
-  Usage,
 } from '../../src/vault/plan/facts.js'
 import { type PruneRules, planMerge, planPrune } from '../../src/vault/plan/prune.js'
 import { planQueue, type QueuedObject, type QueueFacts } from '../../src/vault/plan/queue.js'
@@ -51,7 +51,7 @@ const unreadable = (kind: UnreadableObject['kind'], condition: UnreadableObject[
   unreadable: [{ name: 'object', kind, condition }],
 })
 
-type Given = Partial<Inventory & Usage & PruneRules & Pick<PruneFacts, 'orphans'>>
+type Given = Partial<Inventory & PackUsage & PruneRules & Pick<PruneFacts, 'orphans'>>
 
 /** Plans for a vault whose snapshots are kept for ten days, and returns one line for each step and loss. */
 function planned({ snapshots = [NEWEST], catalogs = [], ...given }: Given): string[] {

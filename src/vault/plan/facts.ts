@@ -62,7 +62,7 @@ export interface UnreadableObject {
 }
 
 /** The result of following snapshots, cold files and holds down to their chunks. */
-export interface Usage {
+export interface PackUsage {
   /** The names of the snapshots and foreign catalogs that were followed. This cluster's cold files always are. */
   readonly roots: ReadonlySet<string>
   /** False if a page or a manifest could not be read. Then a pack may be needed although it has no needed blob. */
@@ -132,7 +132,7 @@ export interface OrphanedFiles {
 }
 
 export interface PruneFacts extends Inventory {
-  readonly usage: Usage
+  readonly usage: PackUsage
   /** The files that would be lost with the snapshots and catalogs that the user gives up. */
   readonly orphans: OrphanedFiles
 }

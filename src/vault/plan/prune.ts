@@ -15,10 +15,10 @@ import type {
   OrphanedFiles,
   PackFact,
   PackTableFact,
+  PackUsage,
   PruneFacts,
   SnapshotFact,
   UnreadableObject,
-  Usage,
 } from './facts.js'
 
 /** Each backup leaves small packs. They are merged when there are more than this, because a restore reads the table of each. */
@@ -141,7 +141,7 @@ function obstacleAmong(doubts: readonly Obstacle[], rules: PruneRules): Obstacle
 /** Lists everything that hides which packs are needed (V6). */
 function doubtsAbout(
   { rollback, unreadable }: Pick<Inventory, 'rollback' | 'unreadable'>,
-  usage?: Usage,
+  usage?: PackUsage,
 ): Obstacle[] {
   const doubts: Obstacle[] = []
   if (rollback !== undefined)
@@ -238,7 +238,7 @@ function* lossesOf(
     yield { kind: 'orphans', files: orphans }
 }
 
-function* damageIn(usage: Usage, snapshots: readonly SnapshotFact[]): Generator<Loss> {
+function* damageIn(usage: PackUsage, snapshots: readonly SnapshotFact[]): Generator<Loss> {
   for (const snapshot of snapshots)
     if (usage.brokenSnapshots.includes(snapshot.name)) yield { kind: 'broken-snapshot', snapshot }
   for (const name of usage.lostPaths) yield { kind: 'file', name }

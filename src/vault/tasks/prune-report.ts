@@ -7,7 +7,7 @@ import type { OrphanedFiles, PruneFacts, SnapshotFact, UnreadableObject } from '
 import type { DeleteStep, DropStep, Loss, Obstacle, PrunePlan, RepackStep } from '../plan/prune.js'
 import { bytesOfVersions } from '../stores/store.js'
 import { HIDDEN_TEXT, namelessText } from './branches.js'
-import { LISTED_MAX, type PlannedStep, type ReportedPlan } from './report.js'
+import { LISTED_MAX, type ReportedPlan, type ReportedStep } from './report.js'
 import { rollbackOf, type VaultTurn } from './turn.js'
 
 const DROP_REASONS: Record<DropStep['reason'], string> = {
@@ -96,7 +96,7 @@ export async function reportedPlan(
 ): Promise<ReportedPlan> {
   const queued = retiredObjects(await turn.view(), turn.vault.id).flat()
   const reported: ReportedPlan = { steps: [], stepCount: 0, freedBytes: 0, copiedBytes: 0 }
-  const add = (action: PlannedStep['action'], name: string, reason: string, neededBytes = 0) => {
+  const add = (action: ReportedStep['action'], name: string, reason: string, neededBytes = 0) => {
     const storedBytes = bytesOfVersions(turn.repository.versionsOf(name))
     const freedBytes = Math.max(0, storedBytes - Math.round(neededBytes))
     reported.freedBytes += freedBytes

@@ -64,13 +64,13 @@ export interface VaultReport {
 
 /** The fields are described in `protos/dps/api/v1/vaults.proto`. */
 export interface ReportedPlan {
-  steps: PlannedStep[]
+  steps: ReportedStep[]
   stepCount: number
   freedBytes: number
   copiedBytes: number
 }
 
-export interface PlannedStep {
+export interface ReportedStep {
   action: 'delete' | 'repack'
   name: string
   reason: string
