@@ -1,17 +1,21 @@
 // @module-tag full
 /** The tasks of a vault take turns. */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { DpsError, delay } from '../../src/base/index.js'
+import { DpsError, delay, raceSignal } from '../../src/base/index.js'
 import { type Contender, Turns } from '../../src/vault/member/turns.js'
 import { BlobIndex } from '../../src/vault/repository/blob-index.js'
+import { PackReader } from '../../src/vault/repository/pack-reader.js'
 import { Packer } from '../../src/vault/repository/packer.js'
 import { Repository } from '../../src/vault/repository/repository.js'
+import { FolderStore } from '../../src/vault/stores/folder-store.js'
 import type { VaultTask } from '../../src/vault/tasks/report.js'
 import { VaultTurn } from '../../src/vault/tasks/turn.js'
 import { MIB, randomBytes, sha256 } from '../support/data.js'
 import { startPeer, startPeers } from '../support/nodes.js'
 import { eventually } from '../support/temp.js'
 import { bucketAt, Home } from './home.js'
+import { Traffic } from './traffic.js'
 
 describe('the order of turns', () => {
   function queue() {
@@ -121,6 +125,102 @@ test('a backup lets a cooling pass, and goes on where it was', async () => {
   expect([hasPaused(), complete]).toEqual([true, true])
   expect(uploadedBytes).toBeLessThan(5 * MIB)
   expect((await home.restore()).tree['more/b']).toBe(sha256(BACK))
+})
+
+/** Returns a function that counts the chunks which were requested one by one, as opposed to in sorted runs. */
+function countChunkReads(): () => number {
+  const blobs = vi.spyOn(PackReader.prototype, 'blob')
+  onTestFinished(() => blobs.mockRestore())
+  return () => blobs.mock.calls.filter(([, { sizeBytes }]) => sizeBytes >= MIB / 32).length
+}
+
+test('a rebuilt cluster makes a snapshot while the download of a large file is stuck, and then resumes it', async () => {
+  const home = await Home.with({ large: BACK })
+  await home.peer.node.stop()
+  const { read } = FolderStore.prototype
+  const stuck: (() => void)[] = []
+  let isCongested = true
+  const reads = vi.spyOn(FolderStore.prototype, 'read')
+  const timeOut = () => {
+    isCongested = false
+    for (const fail of stuck) fail()
+  }
+  onTestFinished(() => {
+    timeOut()
+    reads.mockRestore()
+  })
+  reads.mockImplementation(async function (this: FolderStore, ...call) {
+    const [, start, end, { signal }] = call
+    if (!isCongested || end - start < MIB / 4) return read.apply(this, call)
+    await raceSignal(new Promise<void>((resolve) => stuck.push(resolve)), signal)
+    throw new DpsError('UNAVAILABLE', 'the request has timed out')
+  })
+  const next = new Home(await startPeer('next'), home)
+  const rebuilding = next.run(`vault rebuild ${home.place.location}`)
+  await eventually('the download has begun', async () => stuck.length > 0)
+  const { length } = stuck
+  await next.ok('vault take-over v')
+  await eventually('the recall has restarted', async () => stuck.length > length)
+  await next.put({ note: 'text' }, '/new')
+  expect(await next.json('vault run')).toMatchObject({ complete: true })
+  expect((await next.restore('/new')).tree).toEqual({ 'new/note': 'text' })
+
+  const chunkReads = countChunkReads()
+  timeOut()
+  expect(await rebuilding).toMatchObject({ code: 0 })
+  expect(chunkReads(), 'the download was repeated in runs').toBe(0)
+})
+
+test('the first backup downloads only the beginning of a large file as its sample', async () => {
+  const traffic = new Traffic()
+  await Home.with({ large: randomBytes(12 * MIB, 3) })
+  expect(traffic.readBytes).toBeGreaterThan(MIB)
+  expect(traffic.readBytes).toBeLessThan(4 * MIB)
+})
+
+describe('a task yields inside a large file', () => {
+  const LARGE = randomBytes(12 * MIB, 3)
+
+  /** Pauses the task for a recall once it has begun to read chunks. Returns a check that it read more afterwards. */
+  function interruptReads(home: Home, task: VaultTask): () => void {
+    const chunkReads = countChunkReads()
+    let readsAtPause = 0
+    const hasPaused = interrupt(
+      task,
+      () => chunkReads() > 0,
+      async () => {
+        readsAtPause = chunkReads()
+        for await (const _ of home.peer.client.vaults.runVaultTask({ name: 'v', task: 'recall' }));
+      },
+    )
+    return () => {
+      expect(hasPaused()).toBe(true)
+      expect(readsAtPause).toBeLessThan(chunkReads())
+    }
+  }
+
+  test('when a check restores it as a sample', async () => {
+    const home = await Home.with({ large: LARGE })
+    const expectPause = interruptReads(home, 'check')
+    expect(await home.ok('vault check')).toContain('no damage found')
+    expectPause()
+  })
+
+  test('when a backup reads back a cold file that was lost', async () => {
+    const home = await Home.with({ large: LARGE })
+    await home.cool(1)
+    await home.ok('gc')
+    const pack = home.objects()[0]!
+    const bytes = readFileSync(pack)
+    rmSync(pack)
+    for (const command of ['vault check', 'vault run']) await home.run(command)
+    expect((await home.run('repair ls')).stdout).toContain('/files/large')
+    const expectPause = interruptReads(home, 'backup')
+    writeFileSync(pack, bytes)
+    await home.run('vault run')
+    expectPause()
+    expect(await home.ok('repair ls')).not.toContain('/files/large')
+  })
 })
 
 describe.each([

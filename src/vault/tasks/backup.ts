@@ -189,7 +189,11 @@ async function copyState(
     base?.height === block.height && hasSettings(base, settings) && base.missing === missing.length
   if (isUnchanged) return writeCatalog(turn)
   const rules = keepingRulesOf(view)
-  if (state.newest === undefined) await checkRestorable(turn, { block, paths: [...paths] })
+  // After a take-over, the vault's first backup has sampled the files already. Another sample would wait behind the
+  // downloads of a rebuild, and delay the snapshot.
+  const readsFiles = sequence === 0
+  if (state.newest === undefined)
+    await checkRestorable(turn, { block, paths: [...paths] }, { readsFiles })
   // A writer that was replaced must not add a snapshot: its packs may have been pruned.
   const level = readFeatureLevel(await turn.view())
   await turn.checkOwner()
@@ -235,12 +239,13 @@ async function noteDisk(turn: VaultTurn): Promise<void> {
 
 /** Reads the last snapshot, and those of its pages that this member no longer has. Undefined if that fails. */
 async function readBase(
-  { repository, options }: VaultTurn,
+  turn: VaultTurn,
   view: View,
   states: States,
   { name }: SnapshotMark,
   newest: SignedBlock,
 ): Promise<VaultSnapshot | undefined> {
+  const { repository, options } = turn
   const load = async (page: string) =>
     states.intact(page) ?? repository.read(Buffer.from(page, 'hex'), { ...options, keeps: true })
   try {
@@ -248,8 +253,10 @@ async function readBase(
     const { block } = snapshot
     if (!isOfChain(view, snapshot) || block.height > newest.height) return undefined
     if (!hasState(states, block))
-      for await (const pages of treePages(block.root, load, pagesOfTree(states, newest.root)))
+      for await (const pages of treePages(block.root, load, pagesOfTree(states, newest.root))) {
         await repository.index.keepPages(pages)
+        await turn.pass()
+      }
     return snapshot
   } catch (error) {
     return unlessUnreadable(error)
@@ -267,7 +274,7 @@ interface Change {
 }
 
 async function changeSince(
-  { options }: VaultTurn,
+  turn: VaultTurn,
   pages: PageSource,
   { block, paths, missing }: VaultSnapshot,
   files: CoveredFiles,
@@ -279,7 +286,8 @@ async function changeSince(
     removesMissing: false,
     removedBytes: 0,
   }
-  for await (const { fileId, sizeBytes } of change.base.since(files, options)) {
+  for await (const { fileId, sizeBytes } of change.base.since(files, turn.options)) {
+    await turn.pass()
     change.removedBytes += sizeBytes
     change.removesMissing ||= cids.size > 0 && cids.has(formatCid(cidOfBytes(fileId)))
   }

@@ -48,12 +48,15 @@ export async function check(turn: VaultTurn, { all = false }: TaskOptions): Prom
   }
   for (const { path } of survey.lostFiles.values())
     addProblem(report, path, `the vault can't restore it${path.includes('/') ? '' : PATHLESS_TEXT}`)
+  const surveyed = turn.vault.state.damage?.message
   await reviewColdFiles(turn, survey.lostFiles.values())
+  // The review may have paused for a backup, whose findings are newer than those of the survey.
+  const newer = turn.vault.state.damage?.message === surveyed ? undefined : turn.vault.state.damage
   await turn.note({
     checkedAtMs: member.clock.now(),
     // The next cooling reads all contents, and dates those with a cold rule that have no date.
     datedPolicies: [],
-    damage: damageOf(report.findings, survey, false),
+    damage: damageOf(report.findings, survey, false) ?? newer,
   })
 }
 
@@ -81,28 +84,31 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
 async function restoreSample(
   turn: VaultTurn,
   { block, paths }: Pick<VaultSnapshot, 'block' | 'paths'>,
-  fileBytesMax: number,
+  bytesMax: number,
 ): Promise<number> {
   let restored = 0
-  const files = new CoveredFiles(turn.repository.index.pages, block, paths).since(
-    undefined,
-    turn.options,
-  )
-  for (const { fileId } of await sampleOf<{ fileId: FileId }>(files, SAMPLE_FILES)) {
-    if (await readBack(turn, fileId, fileBytesMax)) restored++
-    await turn.pass()
+  const files = new CoveredFiles(turn.repository.index.pages, block, paths)
+  async function* fileIds(): AsyncGenerator<FileId> {
+    for await (const { fileId } of files.since(undefined, turn.options)) {
+      yield fileId
+      await turn.pass()
+    }
   }
+  for (const fileId of await sampleOf(fileIds(), SAMPLE_FILES))
+    if (await readBack(turn, fileId, { bytesMax })) restored++
   return restored
 }
 
 /**
  * Reads a state that was just uploaded as a restore does, from a new listing: all names, and some tables and files.
  *
+ * @param options.readsFiles false to download only the names and the tables
  * @throws UNAVAILABLE if the store doesn't send it back, and its other errors
  */
 export async function checkRestorable(
   turn: VaultTurn,
   { block, paths }: Pick<VaultSnapshot, 'block' | 'paths'>,
+  { readsFiles }: { readsFiles: boolean },
 ): Promise<void> {
   const { repository, options } = turn
   const { losses } = repository
@@ -115,8 +121,11 @@ export async function checkRestorable(
         .catch(async (error) => unlessDamaged(error) ?? repository.noteDamaged(name))
     const load = (name: string) =>
       repository.read(Buffer.from(name, 'hex'), { ...options, keeps: true })
-    for await (const pages of treePages(block.root, load)) await repository.index.keepPages(pages)
-    await restoreSample(turn, { block, paths }, FIRST_FILE_BYTES)
+    for await (const pages of treePages(block.root, load)) {
+      await repository.index.keepPages(pages)
+      await turn.pass()
+    }
+    if (readsFiles) await restoreSample(turn, { block, paths }, FIRST_FILE_BYTES)
     if (repository.losses === losses) return
   } catch (error) {
     unlessDamaged(error)

@@ -27,6 +27,7 @@ import { CONTENTS_AT_ONCE, type VaultTurn } from './turn.js'
 
 /**
  * Examines the cold files among the suspects, and those that have a fault already. A fault ends only after a read-back.
+ * It yields to other tasks, also inside a file.
  *
  * @throws the errors of the vault's store. A vault that is away or refuses changes no record
  */
@@ -34,7 +35,7 @@ export async function reviewColdFiles(
   turn: VaultTurn,
   suspects: Iterable<{ fileId: FileId }> = [],
 ): Promise<void> {
-  const { member, vault, options } = turn
+  const { member, options } = turn
   const view = await turn.view()
   const cids = await coldSuspects(turn, view, suspects)
   if (cids.length === 0) return
@@ -44,21 +45,28 @@ export async function reviewColdFiles(
     paths ??= pathsOf(view, cids, { ...options, limit: 1 })
     return (await paths).has(formatCid(cid))
   }
+  const changes = new Map<ColdFault | undefined, FileId[]>()
+  const commit = async () => {
+    const { id, turn: token } = turn.vault
+    for (const [fault, fileIds] of changes)
+      await member.metadata.execute(
+        { type: 'noteColdFault', id, turn: token, fileIds, fault },
+        options,
+      )
+    changes.clear()
+  }
+  // Another task may repair a file or find a loss during a pause. An older result must not overwrite that.
+  const pass = () => turn.pass({ beforePause: commit })
   for await (const some of batches(cids, CONTENTS_AT_ONCE)) {
-    const changes = new Map<ColdFault | undefined, FileId[]>()
     for (const cid of some) {
-      let fault = await faultOf(turn, view, cid)
+      await pass()
+      let fault = await faultOf(turn, view, cid, pass)
       const { fault: before, policies = [] } = contentOf(view, cid.bytes) ?? {}
       const looksCurrent = !isOnlyPast(policies.map(({ policy }) => policy))
       if (fault === 'lost' && looksCurrent && !(await hasPath(cid))) fault = 'removed'
       if (fault !== before) changes.set(fault, [...(changes.get(fault) ?? []), cid.bytes])
     }
-    for (const [fault, fileIds] of changes) {
-      await member.metadata.execute(
-        { type: 'noteColdFault', id: vault.id, turn: vault.turn, fileIds, fault },
-        options,
-      )
-    }
+    await commit()
   }
 }
 
@@ -78,10 +86,20 @@ async function coldSuspects(
 }
 
 /** Asks the other vaults for only one blob. The next backup copies the rest from them, or stops at one that they lack. */
-async function faultOf(turn: VaultTurn, view: View, root: CID): Promise<ColdFault | undefined> {
-  const { member, options } = turn
-  const missing = await firstMissing(turn, root)
-  if (missing === undefined && (await readBack(turn, root.bytes))) return undefined
+async function faultOf(
+  turn: VaultTurn,
+  view: View,
+  root: CID,
+  pass: () => Promise<void>,
+): Promise<ColdFault | undefined> {
+  const { member, repository, options, pauses } = turn
+  const { losses } = repository
+  const missing = await firstMissing(turn, root, pass)
+  if (missing === undefined && (await readBack(turn, root.bytes, { pass }))) {
+    // A loss that was found during a pause may concern a part that had already been read.
+    const isStale = turn.pauses > pauses && repository.losses > losses
+    return isStale ? faultOf(turn, view, root, pass) : undefined
+  }
   if (listVaults(view).length === 1) return 'lost'
   try {
     if (missing !== undefined) await member.writes.loader(root, options.signal)(missing)
@@ -96,6 +114,7 @@ async function faultOf(turn: VaultTurn, view: View, root: CID): Promise<ColdFaul
 async function firstMissing(
   { repository, options }: VaultTurn,
   root: CID,
+  pass: () => Promise<void>,
 ): Promise<CID | undefined> {
   let missing: CID | undefined
   const read = (cid: CID) =>
@@ -107,6 +126,7 @@ async function firstMissing(
     for await (const { kind, digest } of treeBlocks(root, read, { ...options, skip: eachOnce() })) {
       if (repository.copiesOf(digest).every(({ pack }) => repository.damaged.has(pack.name)))
         await read(cidOf(kind, digest))
+      await pass()
     }
   } catch (error) {
     unlessDamaged(error)

@@ -72,6 +72,14 @@ export async function copyFiles<T extends File>(
     if (kindOf(cid) === 'chunk' && packer.has('data', digestOf(cid))) return { file, cid, load }
     return { file, cid, load, root: await load(cid).catch((error) => fail(file, error)) }
   }
+  /** Catches only the errors of the file. An upload that fails during a pause must end the task. */
+  async function* blocksOf(file: T, cid: CID, load: LoadManifest) {
+    try {
+      yield* treeBlocks(cid, load, { ...turn.options, skip: eachOnce() })
+    } catch (error) {
+      fail(file, error)
+    }
+  }
   async function* wanted(): AsyncGenerator<WantedBlob<T>> {
     for await (const { file, cid, load, root } of readAhead(files, open, FILES_AHEAD)) {
       await turn.pass()
@@ -79,26 +87,22 @@ export async function copyFiles<T extends File>(
       const loadOnce: LoadManifest = async (block, where) =>
         block.equals(cid) ? root : load(block, where)
       let isNew = false
-      try {
-        for await (const block of treeBlocks(cid, loadOnce, {
-          ...turn.options,
-          skip: eachOnce(),
-        })) {
-          const { digest, sizeBytes, offset } = block
-          const kind = block.kind === 'chunk' ? 'data' : 'tree'
-          if (failed.has(file)) break
-          if (packer.has(kind, digest)) continue
-          isNew = true
-          yield {
-            file,
-            kind,
-            digest,
-            sizeBytes,
-            load: () => loadOnce(cidOf(block.kind, digest), { offset }),
-          }
+      for await (const block of blocksOf(file, cid, loadOnce)) {
+        const { digest, sizeBytes, offset } = block
+        const kind = block.kind === 'chunk' ? 'data' : 'tree'
+        if (failed.has(file)) break
+        if (packer.has(kind, digest)) {
+          await turn.pass()
+          continue
         }
-      } catch (error) {
-        fail(file, error)
+        isNew = true
+        yield {
+          file,
+          kind,
+          digest,
+          sizeBytes,
+          load: () => loadOnce(cidOf(block.kind, digest), { offset }),
+        }
       }
       if (isNew && !isOnlySegment(contentOf(view, file.fileId))) turn.report.files++
     }
@@ -148,30 +152,33 @@ function clusterLoader(turn: VaultTurn, view: View, root: CID): LoadManifest {
 }
 
 /**
- * Reads a file from the vault, and compares each blob with its hash.
+ * Reads a file from the vault, and compares each blob with its hash. It yields to other tasks between two blobs.
  *
- * @param bytesMax stops after about so many bytes
+ * @param options.bytesMax downloads only the blobs that begin within this many bytes
+ * @param options.pass replaces {@link VaultTurn.pass}
  * @returns false if a blob is missing or damaged
  * @throws the errors of the vault's store
  */
 export async function readBack(
   turn: VaultTurn,
   fileId: FileId,
-  bytesMax = Number.POSITIVE_INFINITY,
+  { bytesMax = Number.POSITIVE_INFINITY, pass = () => turn.pass() } = {},
 ): Promise<boolean> {
   const { repository, options } = turn
   const read = ({ digest }: { digest: Digest }) => repository.read(digest, options)
-  let readBytes = 0
+  // The limit applies before the read-ahead, whose surplus requests would keep a slow connection busy.
+  async function* wanted() {
+    let wantedBytes = 0
+    for await (const blob of blobsInVault(turn, fileId)) {
+      yield blob
+      wantedBytes += blob.sizeBytes
+      if (wantedBytes >= bytesMax) return
+    }
+  }
   try {
-    for await (const { length } of readAhead(
-      blobsInVault(turn, fileId),
-      read,
-      AHEAD_BYTES,
-      weightOf,
-    )) {
+    for await (const { length } of readAhead(wanted(), read, AHEAD_BYTES, weightOf)) {
       turn.doneBytes += length
-      readBytes += length
-      if (readBytes >= bytesMax) break
+      await pass()
     }
     return true
   } catch (error) {
@@ -238,7 +245,7 @@ async function coldOffsets(
 }
 
 /**
- * Whether the packs list all blobs of a file. Reads only its manifests.
+ * Whether the packs list all blobs of a file. Reads only its manifests, and may yield to other tasks.
  *
  * @param options.isReliably counts only packs that new snapshots may refer to
  */
@@ -252,6 +259,7 @@ export async function isListed(
   try {
     for await (const { digest } of blobsInVault(turn, fileId)) {
       if (!repository.copiesOf(digest).some(counts)) return false
+      await turn.pass()
     }
     return true
   } catch (error) {

@@ -24,9 +24,10 @@ const SPAN_BYTES = 16 * 2 ** 20
  * @param files many small ones, or one of any size
  */
 export function recallLoader(
-  { member, repository, options }: VaultTurn,
+  turn: VaultTurn,
   files: readonly SizedContent[],
 ): NonNullable<WriteInit['loadFirst']> {
+  const { member, repository, options } = turn
   const spans = new Map<number, Promise<Map<string, Uint8Array>>>()
   const isSeen = eachOnce()
   const manifest = (cid: CID) => repository.read(digestOf(cid), { ...options, keeps: true })
@@ -48,9 +49,27 @@ export function recallLoader(
         wanted.push({ digest, place: repository.placeOf(digest) })
     }
     wanted.sort((a, b) => (a.place < b.place ? -1 : 1))
-    // A copy, because a view on a tiny chunk would keep its whole frame in memory.
-    for await (const [{ digest }, bytes] of repository.readSorted(wanted, options))
-      if (bytes !== undefined) loaded.set(digestKey(digest), new Uint8Array(bytes))
+    await read(wanted, loaded)
+  }
+
+  const read = async (
+    wanted: readonly { digest: Digest }[],
+    loaded: Map<string, Uint8Array>,
+  ): Promise<void> => {
+    const { pauses, vault } = turn
+    try {
+      // A copy, because a view on a tiny chunk would keep its whole frame in memory.
+      for await (const [{ digest }, bytes] of repository.readSorted(wanted, options))
+        if (bytes !== undefined) loaded.set(digestKey(digest), new Uint8Array(bytes))
+    } catch (error) {
+      // The store retries a request only during the turn in which it began, but downloads continue across pauses.
+      const isSameTurn = turn.pauses === pauses && turn.vault.turn === vault.turn
+      if (isSameTurn || options.signal.aborted) throw error
+      await read(
+        wanted.filter(({ digest }) => !loaded.has(digestKey(digest))),
+        loaded,
+      )
+    }
   }
 
   const span = (number: number) => {

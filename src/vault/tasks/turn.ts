@@ -156,11 +156,13 @@ export class VaultTurn {
    * Afterwards {@link vault} has another token, and maybe another state.
    *
    * @param options.needsObjects false if a prune may delete objects meanwhile
+   * @param options.beforePause runs only if the task does pause, while it still has the turn
    * @throws ABORTED if the settings or the writer have changed, and the errors of the packer
    */
-  async pass({ needsObjects = true } = {}): Promise<void> {
+  async pass({ needsObjects = true, beforePause = async () => {} } = {}): Promise<void> {
     const { repository } = this
     if (!this.#sharing.mayPause || !this.#sharing.isUp('pause', needsObjects)) return
+    await beforePause()
     // Otherwise the next task would upload these blobs again.
     await this.#packer?.flush()
     this.#tables.push(...repository.index.scratch.takeNewTables())
