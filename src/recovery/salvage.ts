@@ -26,7 +26,7 @@ import { DataDir, diskIdOf, openSavedDisk, otherDisks } from '../store/index.js'
 import { Scratch } from '../vault/index.js'
 import type { SavedBlocks } from './saved-blocks.js'
 import { SavedChunks } from './saved-chunks.js'
-import { SavedFiles } from './saved-files.js'
+import { namesIn, SavedFiles } from './saved-files.js'
 
 export interface SalvageInit {
   /** Data directories, or single disks of nodes. */
@@ -74,7 +74,7 @@ export class Salvage {
     this.#openExtents = new OpenExtents({ store: this.#chunks, network: NO_PEERS })
     this.#given = new Set(opened.metadata.map(({ peerId }) => peerId))
     this.#closers = opened.closers
-    this.files = new SavedFiles(view, {
+    this.files = new SavedFiles(namesIn(view), {
       scratch,
       open: (cid) => this.#open(cid),
       explain: (fileId) => {

@@ -16,21 +16,42 @@ import { hasChunk, ReadPlan, unlessLost } from './read-plan.js'
 import type { SavedBlocks } from './saved-blocks.js'
 
 /** A file, folder or symlink, as the metadata lists it. */
-export type SavedEntry = EntryInfo
+export interface SavedEntry
+  extends Pick<EntryInfo, 'name' | 'kind' | 'sizeBytes' | 'fileId' | 'target' | 'directoryId'> {
+  attributes: Pick<EntryInfo['attributes'], 'mode' | 'mtimeNs'>
+}
+
+/** The folder tree of saved files. The methods of {@link SavedFiles} describe its contract. */
+export interface SavedNames {
+  sizeBytes(): number
+  stat(path: string): SavedEntry
+  entries(directoryId: DirectoryId, options: AbortOptions): AsyncIterable<SavedEntry>
+}
+
+/** Returns the folder tree of a cluster's state. */
+export function namesIn(view: View): SavedNames {
+  return {
+    sizeBytes: () => namespaceTotals(view).sizeBytes,
+    stat: (path) => statEntry(view, placeOf(path)),
+    async *entries(directoryId, options) {
+      for await (const page of listEntries(view, directoryId, options)) yield* page
+    },
+  }
+}
 
 /** A read-only namespace with the contents of its files, from salvaged disks or a vault snapshot. */
 export class SavedFiles {
-  readonly #view: View
+  readonly #names: SavedNames
   readonly #blocks: SavedBlocks
 
-  constructor(view: View, blocks: SavedBlocks) {
-    this.#view = view
+  constructor(names: SavedNames, blocks: SavedBlocks) {
+    this.#names = names
     this.#blocks = blocks
   }
 
   /** The size of all different contents. */
   get sizeBytes(): number {
-    return namespaceTotals(this.#view).sizeBytes
+    return this.#names.sizeBytes()
   }
 
   /**
@@ -38,11 +59,11 @@ export class SavedFiles {
    * @throws NOT_FOUND if it doesn't exist
    */
   stat(path: string): SavedEntry {
-    return statEntry(this.#view, placeOf(path))
+    return this.#names.stat(path)
   }
 
   async *entries(directoryId: DirectoryId, options: AbortOptions = {}): AsyncGenerator<SavedEntry> {
-    for await (const page of listEntries(this.#view, directoryId, options)) yield* page
+    yield* this.#names.entries(directoryId, options)
   }
 
   /** Begins a plan for reading the contents of files. */

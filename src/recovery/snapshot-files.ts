@@ -3,7 +3,8 @@ import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
 import { cidOfBytes, digestOf, formatCid } from '../content/index.js'
 import { PastView } from '../metadata/index.js'
 import type { RunThreads, UnlockedVault, VaultSnapshot } from '../vault/index.js'
-import { SavedFiles } from './saved-files.js'
+import type { SavedBlocks } from './saved-blocks.js'
+import { namesIn, SavedFiles } from './saved-files.js'
 
 /**
  * The files of a snapshot in a vault.
@@ -16,7 +17,20 @@ export async function snapshotFiles(
   { threads, ...options }: AbortOptions & { threads?: RunThreads },
 ): Promise<SavedFiles> {
   const view = new PastView(await vault.pagesOf(snapshot, options), snapshot.block)
-  const missing = new Set(snapshot.missing)
+  const blocks = vaultBlocks(vault, new Set(snapshot.missing), { ...options, threads })
+  return new SavedFiles(namesIn(view), blocks)
+}
+
+/**
+ * Returns the blobs of a vault as the source of saved files.
+ *
+ * @param missing the CIDs of the files that were never backed up
+ */
+export function vaultBlocks(
+  vault: UnlockedVault,
+  missing: ReadonlySet<string>,
+  { threads, ...options }: AbortOptions & { threads?: RunThreads | undefined },
+): SavedBlocks {
   /** The words of the store, by the CID of the file. One archived pack must not stop a restore. */
   const refusals = new Map<string, string>()
   const load = (root: CID, cid: CID) =>
@@ -27,7 +41,7 @@ export async function snapshotFiles(
       throw new DpsError('NOT_FOUND', message, { cause })
     })
   const { repository } = vault
-  return new SavedFiles(view, {
+  return {
     scratch: repository.index.scratch,
     order: {
       placeOf: (digest) => repository.placeOf(digest),
@@ -45,5 +59,5 @@ export async function snapshotFiles(
         reason: isListed ? 'a pack is missing or damaged' : 'it was purged, or packs are missing',
       }
     },
-  })
+  }
 }

@@ -285,7 +285,12 @@ test('after a set-back, cold files that no snapshot has stay, with a warning', a
   await home.ok('vault check --all')
   await home.ok('vault prune --all')
   expect(home.storedBytes()).toBeGreaterThan(VIDEO.length)
-  expect((await home.run('vault status')).stdout).toMatch(/1 cold file .* no snapshot names/)
+  const { stdout } = await home.run('vault status')
+  expect(stdout).toMatch(/1 cold file .* no snapshot names/)
+  const cwd = tempDir()
+  const [, restore, to] = /(vault restore .* --to ([\w-]+))/.exec(stdout)!
+  expect((await home.run(restore!, { cwd })).code).toBe(0)
+  expect(Object.values(localTree(`${cwd}/${to}`))).toEqual([sha256(VIDEO)])
   await home.ok('vault prune --abandoned --yes')
   await home.ok('vault status')
   expect(home.storedBytes()).toBeLessThan(VIDEO.length)

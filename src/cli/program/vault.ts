@@ -1,5 +1,5 @@
 /** The commands of `vault`. */
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { durationArgument, pastTime, sizeArgument } from '../options.js'
 import type { Build } from './build.js'
 
@@ -128,7 +128,14 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
         'write the files of a snapshot to a folder (default: all). Needs the words, and no node',
         'restore s3://bucket/home /photos --to restored',
       ),
-    ).requiredOption('--to <folder>', 'where the files go; existing ones are never replaced'),
+    )
+      .requiredOption('--to <folder>', 'where the files go; existing ones are never replaced')
+      .addOption(
+        new Option(
+          '--unnamed',
+          'instead of a snapshot, save the cold files that no snapshot lists, named by their CIDs',
+        ).conflicts(['at', 'snapshot']),
+      ),
     async () => (await restore()).vaultRestore,
   )
   act(

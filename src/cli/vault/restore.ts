@@ -4,7 +4,7 @@ import { DpsError } from '../../base/index.js'
 import { packageDir } from '../../config/index.js'
 import type { RebuildFromVaultResponse } from '../../contract/index.js'
 import { plainPath } from '../../metadata/index.js'
-import type { SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'
+import type { RunThreads, SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { unfinished } from '../api/unfinished.js'
@@ -78,8 +78,16 @@ export const vaultSnapshots: CliCommand = (context, [place], options) =>
 export const vaultRestore: CliCommand = async (context, [place, given = []], options) => {
   const out = resolve(context.io.cwd, String(options.to))
   const wanted = (given as string[]).map((path) => plainPath(clusterPath(path)))
+  if (options.unnamed && wanted.length > 0) {
+    throw new DpsError(
+      'INVALID_ARGUMENT',
+      '--unnamed takes no paths, because these files have none',
+    )
+  }
   await requireParentFolder(out)
   await collectGarbageAtOnce()
+  if (options.unnamed)
+    return withVault(context, place, options, (vault) => restoreUnnamed(context, vault, out))
   return withVault(context, place, options, async (vault) => {
     const snapshot = vault.choose(choiceOf(options))
     // Nothing here can tell whether the store hides a newer one. A person can.
@@ -98,10 +106,7 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     const absent = covered.filter((path) => snapshot.missing.includes(path))
     for (const path of absent) context.noteAsIs(`warning: ${path} did not exist then`)
     const { snapshotFiles } = await import('../../recovery/index.js')
-    const { RunThreads } = await import('../../vault/index.js')
-    const threads = new RunThreads(join(packageDir(), 'dist'), (reason) =>
-      context.noteAsIs(`warning: ${reason}; going on without threads`),
-    )
+    const threads = await newThreads(context)
     const files = await snapshotFiles(vault, snapshot, { signal: context.signal, threads })
     const { SavedFilesWriter } = await import('../local/write-saved.js')
     const writer = new SavedFilesWriter(context, files, out)
@@ -109,6 +114,46 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     await writer.write(present, { allowsAnyLink: true }).finally(() => threads.close())
     return Math.max(writer.report(), absent.length > 0 ? EXIT_PARTLY : 0)
   })
+}
+
+/** Saves the cold files that no snapshot lists, each under its CID. Returns the exit code. */
+async function restoreUnnamed(
+  context: CommandContext,
+  vault: UnlockedVault,
+  out: string,
+): Promise<number> {
+  const { findUnnamedFiles, PART_SUFFIX } = await import('../../recovery/index.js')
+  const { SavedFilesWriter } = await import('../local/write-saved.js')
+  const threads = await newThreads(context)
+  const { files, ...found } = await findUnnamedFiles(vault, { signal: context.signal, threads })
+  if (context.json) context.value({ event: 'unnamed', ...found })
+  else context.line('restoring the cold files that no snapshot lists, named by their CIDs')
+  const writer = new SavedFilesWriter(context, files, out)
+  await writer.write(['/']).finally(() => threads.close())
+  if (found.parts > 0) {
+    context.noteAsIs(
+      `${count(found.parts, 'file')} ending in ${PART_SUFFIX} may be incomplete: such a file is either a piece of a large file or of an unfinished upload, or a whole file that was edited in place or uploaded in parts. The vault doesn't record which, nor the order of the pieces`,
+    )
+  }
+  if (found.unreadable > 0)
+    context.noteAsIs(
+      `warning: ${count(found.unreadable, 'cold file')} can't be restored: purged, or in packs that are damaged or can't be read now`,
+    )
+  if (found.hasUnreadableLists)
+    context.noteAsIs(
+      "warning: a list of cold files can't be read, so the vault may have more of them",
+    )
+  return Math.max(
+    writer.report(),
+    found.unreadable > 0 || found.hasUnreadableLists ? EXIT_PARTLY : 0,
+  )
+}
+
+async function newThreads(context: CommandContext): Promise<RunThreads> {
+  const { RunThreads } = await import('../../vault/index.js')
+  return new RunThreads(join(packageDir(), 'dist'), (reason) =>
+    context.noteAsIs(`warning: ${reason}; going on without threads`),
+  )
 }
 
 /** The parts of the wanted paths that the snapshot has, none of them below another. @throws NOT_FOUND */

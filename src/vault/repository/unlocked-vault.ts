@@ -9,6 +9,8 @@ import {
 } from '../../base/index.js'
 import { HistoryKey, type PageSource } from '../../chain/index.js'
 import type { Digest } from '../../content/index.js'
+import type { FileId } from '../../metadata/index.js'
+import { decodeHoldList } from '../format/catalog.js'
 import { hashInName } from '../format/envelope.js'
 import { keyObject, recipientOf, unwrapKey } from '../format/keys.js'
 import { snapshotIdOf, type VaultSnapshot } from '../format/snapshot.js'
@@ -201,13 +203,42 @@ export class UnlockedVault {
   }
 
   /** Reads the tables of all packs, and the names of a snapshot. Reading a page that is lost throws DATA_LOSS later. */
-  async pagesOf({ block }: VaultSnapshot, options: AbortOptions): Promise<PageSource> {
+  pagesOf(snapshot: VaultSnapshot, options: AbortOptions): Promise<PageSource> {
+    return this.pagesOfAll([snapshot], options)
+  }
+
+  /** Like {@link pagesOf}, for several snapshots. Pages that they share are read once. */
+  async pagesOfAll(
+    snapshots: readonly VaultSnapshot[],
+    options: AbortOptions,
+  ): Promise<PageSource> {
     const { repository } = this
+    const { index } = repository
     await repository.refresh(options)
     const load = (name: string) =>
       this.read(Buffer.from(name, 'hex'), { ...options, keeps: true }).catch(unlessDamaged)
-    for await (const pages of treePages(block.root, load)) await repository.index.keepPages(pages)
-    return repository.index.pages
+    for (const [at, { block }] of snapshots.entries()) {
+      const isKnown = ({ name }: { name: string }) => at > 0 && index.pages.get(name) !== undefined
+      for await (const pages of treePages(block.root, load, isKnown)) await index.keepPages(pages)
+    }
+    return index.pages
+  }
+
+  /**
+   * Yields the lists of cold contents in the current catalogs of all clusters, and undefined for each catalog or list that
+   * can't be read. Call {@link pagesOf} or {@link pagesOfAll} first, which find the packs.
+   */
+  async *holdLists(options: AbortOptions): AsyncGenerator<FileId[] | undefined> {
+    const { repository } = this
+    await repository.readCatalogs(options)
+    const replaced = new Set([...repository.catalogs.values()].flatMap(({ replaces }) => replaces))
+    const current = repository.names('catalogs').filter((name) => !replaced.has(name))
+    const catalogs = current.map((name) => repository.catalogs.get(name))
+    if (catalogs.includes(undefined) || repository.blindSpots.has('catalogs')) yield undefined
+    for (const digest of new Set(catalogs.flatMap((catalog) => catalog?.holds ?? []))) {
+      const bytes = this.read(Buffer.from(digest, 'hex'), { ...options, keeps: true })
+      yield await bytes.then(decodeHoldList).catch(unlessUnreadable)
+    }
   }
 
   /**

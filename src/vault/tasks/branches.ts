@@ -152,14 +152,18 @@ function warningOf(
   const examples = paths.map((path) => path.slice(0, HINTED_CHARS_MAX))
   const what = [
     count > 0 && `${plural(count, 'file')} (${some(examples, count)})`,
-    nameless > 0 && `${namelessText(nameless)}, which no restore brings back`,
+    nameless > 0 && namelessText(nameless),
     hidesFiles && HIDDEN_TEXT,
   ]
   const restores = [...tops].slice(0, NAMED_MAX).map(([id, top], at) => {
     const path = top.startsWith('/') && top.length <= HINTED_CHARS_MAX ? ` ${posixWord(top)}` : ''
     return `${at === 0 ? 'save the files' : 'and'} with: dps-node vault restore LOCATION${path} --snapshot ${id} --to rescued-${id}`
   })
-  const giveUp = `${count > 0 ? 'after that, or ' : ''}to give them up, run: dps-node vault prune ${vault} --abandoned`
+  if (nameless > 0)
+    restores.push(
+      'save the unnamed files with: dps-node vault restore LOCATION --unnamed --to rescued-unnamed',
+    )
+  const giveUp = `${restores.length > 0 ? 'after that, or ' : ''}to give them up, run: dps-node vault prune ${vault} --abandoned`
   return {
     message: `keeps files that the drive lacks, from before the drive or the vault was set back or rebuilt: ${what.filter(Boolean).join(', and ')}`,
     hint: [...restores, giveUp].join('; '),
