@@ -31,6 +31,7 @@ import type {
 import {
   type AlertSender,
   type ClusterWatch,
+  type Collector,
   isDeviceAlert,
   type PurgedContents,
   type SpaceMeter,
@@ -74,6 +75,7 @@ export interface ControlComponents {
   }
   space: Pick<SpaceParts, 'problems'> & { meter: Pick<SpaceMeter, 'current' | 'ageMs'> }
   purged: Pick<PurgedContents, 'problems'>
+  collector: Pick<Collector, 'problems'>
   watch: Pick<ClusterWatch, 'cluster'>
   alertSenders: readonly Pick<AlertSender, 'problems'>[]
   /** Undefined without a network. */
@@ -266,7 +268,8 @@ export class Control implements NodeControl {
       if (!problem) add('cluster', message, hint)
     for (const sender of this.#components.alertSenders)
       for (const { message, hint } of sender.problems()) add('alerts', message, hint)
-    for (const { message, hint } of this.#components.purged.problems()) add('store', message, hint)
+    for (const part of [this.#components.purged, this.#components.collector])
+      for (const { message, hint } of part.problems()) add('store', message, hint)
     for (const { message, hint } of this.#components.host?.problems() ?? [])
       add('host', message, hint)
     const ofSpace = doesStoreWork && (await this.#unlessDisksFail(call, () => space.problems()))

@@ -57,6 +57,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       paths,
       space: durability.space,
       purged: durability.purged,
+      collector,
       watch,
       alertSenders: [alerts],
       reputation,

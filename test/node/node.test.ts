@@ -111,6 +111,7 @@ test('node: only stored content is announced', async () => {
       store,
       meta: { problem: () => undefined, damage: () => undefined },
       purged: { problems: () => [] },
+      collector: { problems: () => [] },
       references: {
         countKeptRoots: async () => 0,
         pinOf: async () => undefined,

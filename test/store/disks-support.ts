@@ -6,10 +6,15 @@ import { cleanUp } from '../support/temp.js'
 export const OWNER = { peerId: 'p1', clusterId: 'c1', capacityBytes: 2 ** 40 }
 
 /** @param runBytes so small that each chunk may go to another disk */
-export async function openDisks(root: string, runBytes = 10_000, times = {}): Promise<Disks> {
+export async function openDisks(
+  root: string,
+  runBytes = 10_000,
+  times = {},
+  log = silentLog,
+): Promise<Disks> {
   const limits = { capacityBytes: 0, reserveBytes: 0, repair: false, runBytes }
   const init = { paths: DataDir.pathsOf(root), ...limits, ...times }
-  const disks = new Disks({ log: silentLog }, init)
+  const disks = new Disks({ log }, init)
   await disks.start()
   cleanUp(() => disks.stop())
   return disks

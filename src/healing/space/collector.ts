@@ -3,6 +3,8 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
+  AssertionError,
+  assert,
   childController,
   DISK_REST_MS,
   DiskFullError,
@@ -16,7 +18,7 @@ import {
   type Timers,
   withDeadline,
 } from '../../base/index.js'
-import { cidOf } from '../../content/index.js'
+import { cidOf, digestKey, formatCid } from '../../content/index.js'
 import { type Log, silentLog } from '../../observability/index.js'
 import type { ChunkInfo, ChunkStore, ChunkTotals, References, Sweep } from '../../store/index.js'
 import {
@@ -24,6 +26,7 @@ import {
   type GarbageComponents,
   GarbageSearch,
   type GarbageSearchInit,
+  reasonToFree,
   type UnreferencedSpace,
   unlessDiskFull,
 } from './garbage.js'
@@ -71,6 +74,8 @@ export interface CollectorComponents extends GarbageComponents {
       | 'releaseDispensable'
       | 'endShares'
       | 'checkIntact'
+      | 'overlookedRoots'
+      | 'requestRecount'
     >
   log?: Log
   /**
@@ -140,6 +145,8 @@ const ENOUGH_SHARE = 1 / 16
 /** The operations that only have more to do if their chunks are freed early. */
 const RESUMABLE = ['get', 'publish']
 const PROGRESS_EVERY_CHUNKS = 4096
+/** The number of CIDs in the log line for a batch of deleted chunks. */
+const LOGGED_CIDS = 3
 
 type Freed = ChunkTotals & { reclaimedBytes: number }
 
@@ -158,6 +165,8 @@ export class Collector implements Part {
   readonly #collecting = new SerialQueue()
   readonly #clock: MonotonicClock
   #wasRefused = false
+  /** Set by a failed assertion. The references can't be trusted then, so nothing is deleted until the next start. */
+  #halted: DpsError | undefined
   #seen = { changes: 0, endsMs: Number.POSITIVE_INFINITY }
   /** The last background run. */
   #last = { endedMs: 0, tookMs: 0, changes: 0, wasFull: false }
@@ -215,6 +224,11 @@ export class Collector implements Part {
     const freed = await this.#collecting.run(() => this.#trim(signal, { isPressed: true }))
     this.#log.debug({ ...freed }, 'made room for a write')
     return Math.max(freed.bytes, freed.reclaimedBytes)
+  }
+
+  /** Returns the reason why garbage collection has halted, if it has. */
+  problems(): DpsError[] {
+    return this.#halted === undefined ? [] : [this.#halted]
   }
 
   /** Runs `work` while no collection runs. */
@@ -282,7 +296,7 @@ export class Collector implements Part {
    * count the checked chunks.
    *
    * @throws DATA_LOSS when a pinned manifest cannot be read: its children are unknown, so nothing
-   * is freed.
+   * is freed. INTERNAL if an assertion has failed since the start.
    */
   async *collect(options: CollectOptions = {}): AsyncGenerator<CollectEvent> {
     const controller = childController(options.signal)
@@ -386,6 +400,7 @@ export class Collector implements Part {
       erases?: boolean
     },
   ): Promise<Freed> {
+    if (this.#halted !== undefined) throw this.#halted
     const { store, references, onFreed, isPurging } = this.#components
     const { signal, cacheBytes = 0, enoughBytes, erases = false } = options
     const freed = { chunks: 0, bytes: 0, reclaimedBytes: 0 }
@@ -395,15 +410,15 @@ export class Collector implements Part {
     }
     const reclaim = async () => (await store.reclaim({ signal, enoughBytes })).reclaimedBytes
     let intact: Promise<void> | undefined
-    const free = async (nominated: readonly ChunkInfo[]) => {
+    const free = async (nominated: readonly ChunkInfo[], reason: string) => {
       if (nominated.length === 0) return
       const digests = nominated.map(({ digest }) => digest)
       intact ??= references.checkIntact()
       await intact
       const isReferenced = await references.areReferenced(digests)
       const candidates = nominated.filter((_, i) => !isReferenced[i])
-      const { chunks, bytes } = await store.collect(digestsOf(candidates), {
-        isGarbage: (chunk) => sweep.mayFree(chunk),
+      const { chunks, bytes } = await this.#delete(candidates, sweep, {
+        reason,
         erases: erases || (await isPurging?.({ signal })) === true,
         onSkippedDisk,
         signal,
@@ -417,15 +432,15 @@ export class Collector implements Part {
     try {
       for (let isDone = false; !isDone; ) {
         const before = freed.chunks
-        const isAll = await search.free(cacheBytes, free)
-        await free(await this.#quarantined(search, signal))
+        const isAll = await search.free(cacheBytes, (chunks) => free(chunks, reasonToFree(chunks)))
+        await free(await this.#quarantined(search, signal), 'corrupt, and nothing needs them')
         await references.unreferenced.noteFreed().catch(unlessDiskFull)
         isDone = isAll || freed.chunks === before
       }
     } catch (error) {
       // The space of what was freed so far lets the next run go on.
       if (error instanceof DiskFullError) await reclaim().catch(() => {})
-      throw error
+      throw error instanceof AssertionError ? await this.#halt(error) : error
     }
     // Only now: a reclaim copies garbage that is not freed yet to the end of the log, where this sweep can't free it.
     if (freed.chunks > 0 || options.mustReclaim) freed.reclaimedBytes = await reclaim()
@@ -441,6 +456,70 @@ export class Collector implements Part {
     }
     if (erases && references.keepsEverything) throw mustKeepAll()
     return freed
+  }
+
+  /**
+   * Deletes those of the unreferenced chunks that the sweep allows, and logs them in one line. It first asserts the
+   * conditions of docs/internals/deletion.md against their sources, instead of the counts and the sweep's summary.
+   *
+   * @throws AssertionError
+   */
+  async #delete(
+    candidates: readonly ChunkInfo[],
+    sweep: Sweep,
+    {
+      reason,
+      ...options
+    }: { reason: string; erases: boolean; onSkippedDisk(): void; signal: AbortSignal },
+  ): Promise<ChunkTotals> {
+    const { store, references } = this.#components
+    const cidText = ({ kind, digest }: ChunkInfo) => formatCid(cidOf(kind, digest))
+    // The whole batch is checked first, because it may also contain the chunks below such a root.
+    const roots = await references.overlookedRoots(candidates.map(({ digest }) => digest))
+    const keys = new Set(roots.map(digestKey))
+    const root = candidates.find(
+      (chunk) => keys.has(digestKey(chunk.digest)) && sweep.mayFree(chunk),
+    )
+    assert(
+      root === undefined,
+      `no deleted chunk is pinned or placed here, but ${root && cidText(root)} is`,
+    )
+    const examples: string[] = []
+    let failure: unknown
+    // The store can't handle an exception in the middle of a batch, so it is thrown afterwards.
+    const isGarbage = (chunk: ChunkInfo) => {
+      if (failure !== undefined || !sweep.mayFree(chunk)) return false
+      try {
+        assert(
+          !references.keepsEverything,
+          'chunks are deleted only when the node knows what it must keep',
+        )
+        assert(references.leaseOf(chunk) === undefined, 'no lease covers a deleted chunk')
+      } catch (error) {
+        failure = error
+        return false
+      }
+      // The log must not keep a trace of purged bytes.
+      if (examples.length < LOGGED_CIDS && !options.erases) examples.push(cidText(chunk))
+      return true
+    }
+    const freed = await store.collect(digestsOf(candidates), { ...options, isGarbage })
+    if (freed.chunks > 0) this.#log.info({ ...freed, reason, examples }, 'deleted chunks')
+    if (failure !== undefined) throw failure
+    return freed
+  }
+
+  /** Stops all deletions until the next start, which rebuilds the reference counts. Returns the error to report. */
+  async #halt(cause: AssertionError): Promise<DpsError> {
+    const message = `garbage collection has stopped to protect your files, so this node frees no space (${cause.message})`
+    const hint =
+      'restart the node, which then checks again what it must keep. This is a bug, so please report it'
+    this.#halted = new DpsError('INTERNAL', message, { cause, hint })
+    this.#log.error({ err: cause }, 'garbage collection has stopped')
+    await this.#components.references.requestRecount().catch((err) => {
+      this.#log.warn({ err }, 'could not request a recount of the references')
+    })
+    return this.#halted
   }
 
   /** The damaged chunks that nothing needs. They are not in the index, so they are in no group. */

@@ -305,6 +305,13 @@ export class GarbageSearch {
   }
 }
 
+/** Returns why a batch that {@link GarbageSearch.free} has nominated may be deleted, for the log. */
+export function reasonToFree(chunks: readonly UnreferencedChunk[]): string {
+  return chunks.every(({ group }) => group === CACHE)
+    ? 'evicted from the cache'
+    : 'no pin, placement or lease needs them'
+}
+
 /** For writes that a collection can do without: on a full disk, it is needed most. */
 export function unlessDiskFull(error: unknown): void {
   if (!(error instanceof DiskFullError)) throw error

@@ -8,6 +8,7 @@ import { stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import {
   type AbortOptions,
+  assert,
   DiskFullError,
   DpsError,
   humanBytes,
@@ -19,9 +20,10 @@ import {
   toDpsError,
   withDeadline,
 } from '../../base/index.js'
+import { cidOf, formatCid } from '../../content/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import type { SharedSequence } from '../chunks/chunk-log.js'
-import type { Damage } from '../chunks/chunk-store.js'
+import type { ChunkInfo, Damage } from '../chunks/chunk-store.js'
 import { LevelChunkStore } from '../chunks/level-chunk-store.js'
 import { isReadOnly, ReadOnlyError } from '../chunks/read-only.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
@@ -324,7 +326,7 @@ export class Disks implements Part {
    *
    * @param name the path of the disk, or the beginning of its id
    * @throws NOT_FOUND, RESOURCE_EXHAUSTED if the other disks have too little space, FAILED_PRECONDITION if a chunk
-   * or its copy can't be read, or a disk is being retired already
+   * or its copy can't be read, or a disk is being retired already, INTERNAL if an assertion fails before the disk is erased
    */
   async *retire(
     name: string,
@@ -340,6 +342,8 @@ export class Disks implements Part {
         if (!listed.isLost) await this.#onLost()
         await this.#remove(disk)
       })
+      const reason = 'it is missing or has failed, so its chunks count as lost'
+      this.#components.log.warn({ disk: path, reason }, 'removed a disk without erasing it')
       yield { path, movedBytes: 0, isEmpty: true }
       return
     }
@@ -353,6 +357,7 @@ export class Disks implements Part {
       await opened.store.barrier(options).catch(() => options.signal?.throwIfAborted())
       for (let passes = 0; passes < RETIRE_PASSES_MAX && disk.opened === opened; passes++) {
         const before = { movedBytes, faults: this.#faults() }
+        const open = this.#openDisks()
         opened.hasLatePut = false
         for await (const bytes of this.#copyFrom(opened, path, options)) {
           movedBytes += bytes
@@ -360,7 +365,11 @@ export class Disks implements Part {
         }
         // The last pass copies nothing: it has read each chunk from another disk.
         if (movedBytes > before.movedBytes) continue
-        if (await this.#changing.run(() => this.#erase(disk, opened, before.faults))) {
+        // This scan may be long, so it precedes the check for faults, and doesn't block the checks of the disks.
+        const uncopied = await this.chunks
+          .findOnlyOn(opened, options)
+          .catch((error) => this.#failPass(error, path, options, open))
+        if (await this.#changing.run(() => this.#erase(disk, opened, before.faults, uncopied))) {
           yield { path, movedBytes, isEmpty: true }
           return
         }
@@ -388,17 +397,31 @@ export class Disks implements Part {
     })
   }
 
-  /** One pass. If it fails and a disk has gone meanwhile, that is the cause, whatever its store has said. */
+  /** One pass. */
   async *#copyFrom(source: Opened, path: string, options: AbortOptions): AsyncGenerator<number> {
-    const before = this.#disks.map((disk) => ({ disk, opened: disk.opened }))
+    const open = this.#openDisks()
     try {
       yield* this.chunks.copyFrom(source, options)
     } catch (error) {
-      if (options.signal?.aborted) throw error
-      await this.#changing.run(() => this.#lookAtAll(path))
-      const gone = before.find(({ disk, opened }) => opened && opened !== disk.opened)
-      throw gone === undefined ? error : goneMeanwhile(path, this.#list.pathOf(gone.disk.listed))
+      await this.#failPass(error, path, options, open)
     }
+  }
+
+  #openDisks(): Map<Disk, Opened> {
+    return new Map(this.#disks.flatMap((disk) => (disk.opened ? [[disk, disk.opened]] : [])))
+  }
+
+  /** Throws the error of a pass. If a disk that was open has gone meanwhile, that is the cause, whatever its store has said. */
+  async #failPass(
+    error: unknown,
+    path: string,
+    { signal }: AbortOptions,
+    open: ReadonlyMap<Disk, Opened>,
+  ): Promise<never> {
+    if (signal?.aborted) throw error
+    await this.#changing.run(() => this.#lookAtAll(path))
+    const [gone] = [...open].find(([disk, opened]) => opened !== disk.opened) ?? []
+    throw gone === undefined ? error : goneMeanwhile(path, this.#list.pathOf(gone.listed))
   }
 
   /** Gets a new element when a disk or a volume fails, so that chunks which were read before may be gone. */
@@ -410,8 +433,18 @@ export class Disks implements Part {
     return [String(this.#closings), ...ofDisks]
   }
 
-  /** Does nothing, and returns false, if a fault or a late put has come since the last pass began, maybe hours ago. */
-  async #erase(disk: Disk, opened: Opened, faults: readonly string[]): Promise<boolean> {
+  /**
+   * Erases and removes a disk whose chunks were copied. Does nothing, and returns false, if a fault or a late put has come
+   * since the last pass began, maybe hours ago.
+   *
+   * @param uncopied a chunk that no other disk listed after that pass
+   */
+  async #erase(
+    disk: Disk,
+    opened: Opened,
+    faults: readonly string[],
+    uncopied: ChunkInfo | undefined,
+  ): Promise<boolean> {
     const { store } = opened
     const path = this.#list.pathOf(disk.listed)
     // The index may lack its chunks.
@@ -422,10 +455,34 @@ export class Disks implements Part {
     }
     await this.#lookAtAll(path)
     if (opened.hasLatePut || this.#faults().some((fault) => !faults.includes(fault))) return false
+    this.#assertErasable(disk, opened, uncopied)
     await this.#remove(disk)
     await store.stop()
+    const reason = 'every chunk was read from another disk'
+    this.#components.log.info({ disk: path, reason }, 'erasing a retired disk')
     await eraseDisk(path)
     return true
+  }
+
+  /** Asserts the conditions that docs/internals/deletion.md states for `disk retire`. @throws INTERNAL */
+  #assertErasable(disk: Disk, opened: Opened, uncopied: ChunkInfo | undefined): void {
+    const path = this.#list.pathOf(disk.listed)
+    try {
+      assert(disk.opened === opened, 'the disk is the one whose chunks were copied')
+      assert(!opened.takesNew, 'the disk takes no new chunks')
+      assert(
+        this.#disks.some((each) => each.opened?.takesNew),
+        'another disk stays in use',
+      )
+      const cid = uncopied && formatCid(cidOf(uncopied.kind, uncopied.digest))
+      assert(cid === undefined, `every chunk is on another disk, but ${cid} is not`)
+    } catch (cause) {
+      this.#components.log.error({ disk: path, err: cause }, 'did not erase a retired disk')
+      throw new DpsError('INTERNAL', `${path} was not erased (${toDpsError(cause).message})`, {
+        cause,
+        hint: 'it still has its files. This is a bug, so please report it, and check the disks: dps-node verify',
+      })
+    }
   }
 
   /** Closes the disks that have gone. @param path of the disk that is being retired */

@@ -480,6 +480,31 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /**
+   * Returns a chunk of the disk that no other working disk lists, if there is one. It reads only the indexes, and serves
+   * as an independent check of {@link copyFrom}.
+   */
+  async findOnlyOn(disk: JoinedDisk, { signal }: AbortOptions): Promise<ChunkInfo | undefined> {
+    for await (const infos of batches(withQuarantined(disk.store), LOOKUP_BATCH)) {
+      signal?.throwIfAborted()
+      const places = await this.#placesOf(
+        infos.map(({ digest }) => digest),
+        this.#targetsOf(disk),
+      )
+      const absent = infos.filter((_, i) => places[i] === undefined)
+      if (absent.length === 0) continue
+      // Garbage collection may have freed them on all disks since the listing began.
+      const isListed = await disk.store.has(absent.map(({ digest }) => digest))
+      const quarantined = new Set<string>()
+      for await (const { digest } of disk.store.damaged()) quarantined.add(digestKey(digest))
+      const found = absent.find(
+        ({ digest }, i) => isListed[i] || quarantined.has(digestKey(digest)),
+      )
+      if (found !== undefined) return found
+    }
+    return undefined
+  }
+
+  /**
    * Copies the chunks of a disk that no other disk can read. Disks that fail or are retired too don't count. Yields the
    * bytes of each batch.
    *

@@ -353,6 +353,25 @@ export class ReferenceCounts {
   }
 
   /**
+   * Returns those of the digests that are roots, but have neither a count nor a pending request for one. A root and its
+   * request are written in one batch, so outside of a recount there are none unless the counts are wrong.
+   */
+  async overlookedRoots(digests: readonly Digest[]): Promise<Digest[]> {
+    const areRoots = await this.#init.areRoots(digests)
+    const roots = digests.filter((_, i) => areRoots[i])
+    if (roots.length === 0) return []
+    // Only these rare suspects are checked again under the lock, because it blocks pins and placements.
+    return this.#init.exclusive(async () => {
+      const [areStillRoots, entries, work] = await Promise.all([
+        this.#init.areRoots(roots),
+        this.#entries.getMany(roots),
+        this.#work.getMany(roots),
+      ])
+      return roots.filter((_, i) => areStillRoots[i] && !entries[i] && !work[i])
+    })
+  }
+
+  /**
    * Deletes every count and requests a count of each root. If it fails, {@link needsRecount} is true, and the counts must
    * not be used.
    *

@@ -556,10 +556,15 @@ export class References implements Part {
     return this.#counts.uncounted()
   }
 
+  /** Makes the next start rebuild the reference counts from the roots. */
+  requestRecount(): Promise<void> {
+    return this.#meta.batch().put(RECOUNT, '1', { sublevel: this.#flags }).write({ sync: true })
+  }
+
   /** Counts everything again from the roots. If interrupted, the next settle or start repeats it. */
   async #recount(): Promise<void> {
     const flag = { sublevel: this.#flags }
-    await this.#meta.batch().put(RECOUNT, '1', flag).write({ sync: true })
+    await this.requestRecount()
     await this.#counts.recount(this.#roots.allKeptRoots(), async () => {
       // Nobody knows which chunks have lost their last reference.
       await this.unreferenced.readAgain()
@@ -570,6 +575,14 @@ export class References implements Part {
   /** Whether something refers to each digest, as far as {@link settle} has counted. */
   areReferenced(digests: readonly Digest[]): Promise<boolean[]> {
     return this.#counts.areReferenced(digests)
+  }
+
+  /**
+   * Cross-checks the reference counts against the pins, placements and kept files. Returns the digests that these keep
+   * although the counts have missed them. The result is meaningful only while {@link Sweep.mayFree} allows a deletion.
+   */
+  overlookedRoots(digests: readonly Digest[]): Promise<Digest[]> {
+    return this.#counts.overlookedRoots(digests)
   }
 
   /**
