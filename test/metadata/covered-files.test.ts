@@ -11,10 +11,19 @@ test('covered files: a base that has the versions of a removed bucket does not c
   state.run({ type: 'mkdir', place: bucket, attributes: ATTRIBUTES, parents: false })
   const value = Buffer.from('0')
   state.run({ type: 'setUserAttribute', place: bucket, name: S3_VERSIONS_ATTRIBUTE, value })
-  for (const text of ['first', 'second']) putText(state, 's3://photos/a', text)
+  for (const text of ['first', 'second']) {
+    putText(state, '/a', text)
+    state.run({
+      type: 'rename',
+      from: place('/a'),
+      to: placeOf('s3://photos/a'),
+      into: false,
+      by: 'me',
+    })
+  }
   const pages = new Map<PageName, Uint8Array>()
   const filesOf = (rows: NamespaceState, keys: string[], more: string[] = []) => {
-    const cut = cutRule(new Uint8Array(32), 300)
+    const cut = cutRule(new Uint8Array(8), 300)
     const builder = new TreeBuilder(cut, ({ name, bytes }) => pages.set(name, bytes))
     for (const key of [...keys, ...more].filter(isSealed).sort())
       builder.add((more.includes(key) ? state : rows).rows.get(key)!)

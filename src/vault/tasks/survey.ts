@@ -152,6 +152,7 @@ export class Survey {
       try {
         for await (const { digest } of blobsInVault(this.#turn, fileId)) {
           await this.#pace()
+          await this.#turn.pass()
           for (const { pack } of repository.copiesOf(digest))
             if (repository.isReliable(pack.name)) this.heldPacks.add(pack.name)
         }
@@ -196,6 +197,7 @@ export class Survey {
     try {
       for await (const { kind, digest } of blobsInVault(this.#turn, fileId)) {
         await this.#pace()
+        await this.#turn.pass()
         const isStored = kind === 'chunk' && repository.copiesOf(digest).length > 0
         if (isStored && !this.#has(digest, ANY_CLAIM)) return false
       }
