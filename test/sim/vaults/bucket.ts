@@ -1,6 +1,7 @@
 /** A bucket at a bad provider. It refuses, delays and lies, but it keeps each object that it has stored until somebody deletes it. */
 import { Readable } from 'node:stream'
 import type { Rng } from '../random.js'
+import type { SimCluster } from './cluster.js'
 import type { Journal } from './journal.js'
 
 /** The store says that it fails, or says nothing. */
@@ -38,6 +39,13 @@ export interface S3Request {
   input: S3Input
 }
 
+/** The process that sends a request. */
+export interface Sender {
+  name: string
+  /** Undefined for a machine that restores without a cluster. */
+  cluster?: SimCluster
+}
+
 interface Version {
   VersionId: string
   LastModified: Date
@@ -55,8 +63,8 @@ const LATE_MS_MAX = 20_000
 export class Bucket {
   /** The current faults, each with the share of the requests that it strikes. */
   readonly faults = new Map<StoreFault, number>()
-  /** Called after each change. `bytes` is undefined if no version of the object is left. */
-  onChange: (name: string, bytes: Buffer | undefined) => void = () => {}
+  /** Called after each upload and deletion. `bytes` is undefined if no version of the object is left. */
+  onChange: (name: string, bytes: Buffer | undefined, sender: Sender) => void = () => {}
   /** The newest version is first. */
   readonly #objects = new Map<string, Version[]>()
   readonly #journal: Journal
@@ -77,8 +85,8 @@ export class Bucket {
   }
 
   /** Resolves and rejects as `S3Client.send` does. */
-  async send(sender: string, { action, input }: S3Request): Promise<object> {
-    const what = `${sender} ${action} ${input.Key ?? input.Prefix}`
+  async send(sender: Sender, { action, input }: S3Request): Promise<object> {
+    const what = `${sender.name} ${action} ${input.Key ?? input.Prefix}`
     const body: Uint8Array[] = []
     if (action === 'put') for await (const piece of input.Body) body.push(piece)
     await this.#trip(what)
@@ -87,6 +95,8 @@ export class Bucket {
     if (this.#strikes('silence', what)) await new Promise(() => {})
     if (this.#strikes('throttled', what)) throw refusal(503, 'SlowDown')
     const answer = this.#answer({ action, input }, body, what)
+    if (action === 'put' || action === 'delete')
+      this.onChange(input.Key, this.#stored(input.Key)[0]?.bytes, sender)
     await this.#trip(what)
     if (this.#strikes('lost answer', what)) throw new Error('socket hang up')
     return answer
@@ -196,7 +206,6 @@ export class Bucket {
   #set(name: string, versions: Version[]): void {
     if (versions.length === 0) this.#objects.delete(name)
     else this.#objects.set(name, versions)
-    this.onChange(name, this.#stored(name)[0]?.bytes)
   }
 }
 

@@ -12,6 +12,7 @@ import {
   copiesCount,
   isNamed,
   isSameFile,
+  retiredObjects,
   type SizedContent,
 } from '../../../src/metadata/index.js'
 import { snapshotFiles } from '../../../src/recovery/snapshot-files.js'
@@ -43,12 +44,18 @@ interface Snapshot {
   isComplete: boolean
   /** True once a cluster has called it complete, or has deleted an earlier one in its favour. */
   isPromised: boolean
-  /** True once the user has given up what only its cluster needs. */
-  isAbandoned: boolean
+  /** The clusters that have retired it in a confirmed `prune --abandoned`. Only they may delete it before it expires. */
+  abandonedBy: Set<SimCluster>
 }
 
 interface ColdFile extends SizedContent {
   cluster: SimCluster
+}
+
+/** A `prune --abandoned` that is running. */
+interface Abandonment {
+  cluster: SimCluster
+  isConfirmed: boolean
 }
 
 export class Checker {
@@ -59,17 +66,20 @@ export class Checker {
   readonly #inventory = new Inventory()
   readonly #everStored = new Set<string>()
   readonly #snapshots = new Map<string, Snapshot>()
+  readonly #abandonments = new Set<Abandonment>()
   #coldFiles: ColdFile[] = []
 
   /** @param retentionMs the time for which all snapshots are kept */
   constructor(components: CheckerComponents, retentionMs: number) {
     this.#components = components
     this.#retentionMs = retentionMs
-    components.bucket.onChange = (name, bytes) => {
+    components.bucket.onChange = (name, bytes, { cluster }) => {
       if (bytes === undefined)
         for (const item of this.#inventory.items.keys()) this.#everStored.add(item)
       this.#inventory.change(name, bytes)
-      if (bytes === undefined) this.#check()
+      const snapshot = this.#snapshots.get(name)
+      const isAbandoned = cluster !== undefined && snapshot?.abandonedBy.has(cluster)
+      if (bytes === undefined) this.#check(isAbandoned ? snapshot : undefined)
       else if (name.startsWith('snapshots/')) this.#noteStored(name)
     }
   }
@@ -95,6 +105,9 @@ export class Checker {
         this.#coldFiles.push({ cluster, fileId, sizeBytes })
         this.#check()
       }
+      for (const abandonment of this.#abandonments)
+        if (abandonment.cluster === cluster)
+          this.#abandon(abandonment, command.type === 'noteVault' ? command.retired : [])
       if (command.type !== 'noteVault') return
       const { complete, damage } = command.state ?? {}
       if (command.retired.length > 0) journal.note('retired', `${cluster.name} ${command.retired}`)
@@ -126,8 +139,9 @@ export class Checker {
       return
     }
     snapshot.isPromised = true
-    // A cluster that was rebuilt from an abandoned snapshot has made that past its own again.
-    for (const each of this.#snapshots.values()) each.isAbandoned &&= !isInPastOf(cluster, each)
+    // This cluster has taken the vault over, so the consent that another one got no longer covers its history.
+    for (const each of this.#snapshots.values())
+      if (isInPastOf(cluster, each)) each.abandonedBy.clear()
     // From now on, a cluster also answers for the cold files that it has got from a snapshot or an image.
     for (const file of snapshot.state.files.map((each) => ({ ...each, cluster })))
       if (isCold(file) && !this.isPromised(file)) this.#coldFiles.push(file)
@@ -140,18 +154,41 @@ export class Checker {
     )
   }
 
-  /** The restored cluster decides from now on about the contents that it knows. */
+  /** The restored cluster takes over the contents that it knows, and the deletions that wait in its queue. */
   setBack(former: SimCluster, restored: SimCluster): void {
     for (const file of this.#coldFiles)
       if (file.cluster === former && contentOf(restored.state, file.fileId)) file.cluster = restored
     this.#coldFiles = this.#coldFiles.filter(isCold)
+    for (const name of retiredObjects(restored.state, restored.vault!.id).flat()) {
+      const { abandonedBy } = this.#snapshots.get(name) ?? {}
+      if (abandonedBy?.has(former)) abandonedBy.add(restored)
+    }
   }
 
-  /** The user gives up what only the clusters need that are gone. */
-  abandon(survivor: SimCluster): void {
-    this.#coldFiles = this.#coldFiles.map((file) => ({ ...file, cluster: survivor })).filter(isCold)
-    for (const snapshot of this.#snapshots.values())
-      snapshot.isAbandoned ||= !isInPastOf(survivor, snapshot)
+  /** Notes that a cluster starts `prune --abandoned`. @returns a function to call when that prune has ended */
+  beginAbandoning(cluster: SimCluster, isConfirmed: boolean): () => void {
+    const abandonment = { cluster, isConfirmed }
+    this.#abandonments.add(abandonment)
+    this.#abandon(abandonment, [])
+    return () => this.#abandonments.delete(abandonment)
+  }
+
+  /**
+   * The cluster takes over the cold files of destroyed clusters that it knows, which needs no confirmation. All other
+   * cold files of those clusters, and snapshots of other branches, are given up only when a confirmed prune retires objects.
+   */
+  #abandon({ cluster, isConfirmed }: Abandonment, retired: readonly string[]): void {
+    const givesUp = isConfirmed && retired.length > 0
+    for (const file of this.#coldFiles)
+      if (file.cluster.isGone && (givesUp || contentOf(cluster.state, file.fileId)))
+        file.cluster = cluster
+    this.#coldFiles = this.#coldFiles.filter(isCold)
+    if (!givesUp) return
+    for (const snapshot of retired.flatMap((name) => this.#snapshots.get(name) ?? [])) {
+      if (isInPastOf(cluster, snapshot)) continue
+      this.#components.journal.note('abandoned snapshot', snapshot.name)
+      snapshot.abandonedBy.add(cluster)
+    }
   }
 
   /**
@@ -159,18 +196,18 @@ export class Checker {
    *
    * @returns the one that takes its place. Undefined while it must stay
    */
-  #successorOf(snapshot: Snapshot): Snapshot | undefined {
+  #successorOf(snapshot: Snapshot, isAbandoned = false): Snapshot | undefined {
     const { states } = this.#components
     const others = [...this.#snapshots.values()].filter((each) => each !== snapshot)
     const isOld = ({ state }: Snapshot) => state.block.timeMs + this.#retentionMs <= Date.now()
     const hasExpired =
       isOld(snapshot) && others.some((each) => each.sequence >= snapshot.sequence && isOld(each))
-    if (!hasExpired && !snapshot.isAbandoned) return undefined
+    if (!hasExpired && !isAbandoned) return undefined
     const able = others.filter(
       (each) =>
         each.isComplete &&
         !this.#lackOf(each) &&
-        (snapshot.isAbandoned || states.continues(each.state, snapshot.state)),
+        (isAbandoned || states.continues(each.state, snapshot.state)),
     )
     return able.findLast(({ isPromised }) => isPromised) ?? able.at(-1)
   }
@@ -201,16 +238,17 @@ export class Checker {
       items,
       isComplete,
       isPromised: false,
-      isAbandoned: false,
+      abandonedBy: new Set(),
     })
   }
 
-  #check(): void {
+  /** @param abandoned a snapshot that was just deleted with the user's consent */
+  #check(abandoned?: Snapshot): void {
     const { journal } = this.#components
     for (const snapshot of this.#snapshots.values()) {
       const lost = snapshot.isPromised && this.#lackOf(snapshot)
       if (!lost) continue
-      const successor = this.#successorOf(snapshot)
+      const successor = this.#successorOf(snapshot, snapshot === abandoned)
       if (successor) successor.isPromised = true
       else journal.fail('snapshot', `the complete ${snapshot.name} lacks ${lost}`)
       journal.note('expired snapshot', snapshot.name)

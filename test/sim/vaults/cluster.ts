@@ -244,6 +244,7 @@ export class SimCluster {
     const { indexes } = this.#disks.get(peerId)!
     const { login, path } = addProcess({
       name: peerId,
+      cluster: this,
       life,
       indexes,
       bucket: this.#components.bucket,

@@ -2,10 +2,9 @@
 import type { VaultLogin } from '../../../src/vault/index.js'
 import type { Life } from '../files/life.js'
 import type { MetaRows } from '../files/meta.js'
-import type { Bucket } from './bucket.js'
+import type { Bucket, Sender } from './bucket.js'
 
-export interface VaultProcess {
-  name: string
+export interface VaultProcess extends Sender {
   life: Life
   bucket: Bucket
   /** The local indexes on the disk of its machine. */

@@ -61,12 +61,11 @@ class VaultsRun {
     const checker = new Checker(shared, this.#retentionMs)
     this.#checker = checker
     this.#components = { ...shared, onCommit: checker.onCommit.bind(checker) }
-    const mayAbandon = (survivor: SimCluster) => {
-      const isAlone = this.#clusters.every((each) => each.isGone !== (each === survivor))
-      if (isAlone) checker.abandon(survivor)
-      return isAlone
-    }
-    this.#user = new User({ ...shared, mayAbandon })
+    this.#user = new User({
+      ...shared,
+      isAlone: (survivor) => this.#clusters.every((each) => each.isGone !== (each === survivor)),
+      beginAbandoning: checker.beginAbandoning.bind(checker),
+    })
   }
 
   get #living(): SimCluster[] {

@@ -1,5 +1,5 @@
 /** A user who trusts the program: runs each command that a hint or an alert names, and confirms each question. */
-import { DpsError, delay } from '../../../src/base/index.js'
+import { DpsError, delay, toDpsError } from '../../../src/base/index.js'
 import { coldVaultOf, ROOT_DIRECTORY } from '../../../src/metadata/index.js'
 import { newWords, recipientOf, vaultAlerts } from '../../../src/vault/index.js'
 import type { VaultTaskRequest } from '../../../src/vault/tasks/report.js'
@@ -13,8 +13,10 @@ import type { Journal } from './journal.js'
 export interface UserComponents {
   journal: Journal
   contents: Contents
-  /** Called before the user gives up what other clusters need. False if one of them is not gone for good. */
-  mayAbandon(survivor: SimCluster): boolean
+  /** Whether all other clusters are gone for good. Only then does the user give up what they need. */
+  isAlone(survivor: SimCluster): boolean
+  /** Called when `prune --abandoned` starts. Returns a function to call when it has ended. */
+  beginAbandoning(cluster: SimCluster, isConfirmed: boolean): () => void
 }
 
 const VAULT = 'offsite'
@@ -161,10 +163,10 @@ export class User {
 
   /** Runs `dps-node vault COMMAND`, and then what its output hints at. */
   async run(cluster: SimCluster, command: string, hintsLeft = HINTS_MAX): Promise<void> {
-    if (command.includes('--abandoned') && !this.#components.mayAbandon(cluster)) return
+    if (command.includes('--abandoned') && !this.#components.isAlone(cluster)) return
     let output = ''
     const error = await this.#on(cluster, `vault ${command}`, '', async (process) => {
-      output = JSON.stringify(await this.#execute(process, command)) ?? ''
+      output = JSON.stringify(await this.#execute(cluster, process, command)) ?? ''
       this.#components.journal.note('done', `${cluster.name} ${command} ${output}`)
     })
     // Some hints name only a flag for the same command.
@@ -179,8 +181,8 @@ export class User {
     }
   }
 
-  async #execute({ durability }: NodeProcess, command: string): Promise<unknown> {
-    const { vaults, setup } = durability.offSite
+  async #execute(cluster: SimCluster, process: NodeProcess, command: string): Promise<unknown> {
+    const { setup } = process.durability.offSite
     const [verb, ...names] = command.split(' --')
     const flags = Object.fromEntries(names.map((name) => [name, true]))
     // These change nothing. The checks restore each snapshot anyway.
@@ -191,10 +193,29 @@ export class User {
     if (task !== 'backup' && task !== 'prune' && task !== 'check')
       throw new TypeError(`the simulated user can't follow the hint: vault ${command}`)
     const request: VaultTaskRequest = { name: VAULT, task, ...flags }
-    const report = await vaults.run(request)
+    const report = await this.#runTask(cluster, process, request)
     if (!report.confirmation) return report
     this.#components.journal.note('confirmed', JSON.stringify(report.losses))
-    return vaults.run({ ...request, confirmation: report.confirmation })
+    return this.#runTask(cluster, process, { ...request, confirmation: report.confirmation })
+  }
+
+  async #runTask(
+    cluster: SimCluster,
+    { durability, life }: NodeProcess,
+    request: VaultTaskRequest,
+  ) {
+    const { vaults } = durability.offSite
+    if (!request.abandoned) return vaults.run(request)
+    const end = this.#components.beginAbandoning(cluster, request.confirmation !== undefined)
+    try {
+      const report = await life.race(vaults.run(request))
+      end()
+      return report
+    } catch (error) {
+      // If the caller has only lost its connection to the writer, the prune may still be running there.
+      if (cluster.nodes.size === 1 || toDpsError(error).code !== 'UNAVAILABLE') end()
+      throw error
+    }
   }
 
   /** Runs a command on any node. @returns its error */

@@ -13,11 +13,11 @@ export class S3Client {
   }
 
   async send(request: S3Request, { abortSignal }: { abortSignal: AbortSignal }): Promise<object> {
-    const { life, bucket, name } = this.#process
+    const { life, bucket } = this.#process
     await life.check()
     abortSignal.throwIfAborted()
     // A request that was sent arrives, also if its process has ended or given it up.
-    return bucket.send(name, request).finally(() => life.check())
+    return bucket.send(this.#process, request).finally(() => life.check())
   }
 
   destroy(): void {}
