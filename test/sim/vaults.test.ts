@@ -39,6 +39,8 @@ test('sim: a vault loses no complete snapshot and no cold file, and equal seeds 
     'set back',
     'vault take-over --force',
     'confirmed',
+    'abandoned snapshot',
+    'cold file in second',
   ])
     expect(counts[what] ?? 0, what).toBeGreaterThan(0)
   expect((await runSeeds({ worker, from: SEEDS - 1, count: 2 })).hashes).toEqual(hashes.slice(-2))

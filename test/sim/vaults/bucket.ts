@@ -1,5 +1,6 @@
 /** A bucket at a bad provider. It refuses, delays and lies, but it keeps each object that it has stored until somebody deletes it. */
 import { Readable } from 'node:stream'
+import type { VaultAddress } from '../../../src/vault/stores/store.js'
 import type { Rng } from '../random.js'
 import type { SimCluster } from './cluster.js'
 import type { Journal } from './journal.js'
@@ -21,10 +22,9 @@ export const REFUSALS = [
 export const LIES = ['dropped put', 'truncated listing', 'listing with gaps'] as const
 export type StoreFault = (typeof REFUSALS | typeof LIES)[number]
 
-export const ADDRESS = { location: 's3://vault', endpoint: '', region: '', ca: '' }
-
 /** The fields of the SDK's commands. Each action has only some. */
 export interface S3Input {
+  Bucket: string
   Key: string
   VersionId?: string
   Range?: string
@@ -61,6 +61,9 @@ const SLOW_TRIP_MS = 2_000
 const LATE_MS_MAX = 20_000
 
 export class Bucket {
+  /** The name of both the bucket and the vault in it. */
+  readonly name: string
+  readonly address: VaultAddress
   /** The current faults, each with the share of the requests that it strikes. */
   readonly faults = new Map<StoreFault, number>()
   /** Called after each upload and deletion. `bytes` is undefined if no version of the object is left. */
@@ -72,11 +75,13 @@ export class Bucket {
   readonly #versioning: 'on' | 'off' | 'unknown'
   #versions = 0
 
-  constructor(journal: Journal) {
+  constructor(journal: Journal, name: string) {
+    this.name = name
+    this.address = { location: `s3://${name}`, endpoint: '', region: '', ca: '' }
     this.#journal = journal
-    this.#random = journal.world.stream('bucket')
+    this.#random = journal.world.stream(`bucket ${name}`)
     this.#versioning = this.#random.pick(['on', 'off', 'unknown'] as const)
-    journal.note(`versioning ${this.#versioning}`)
+    journal.note(`versioning ${this.#versioning}`, name)
   }
 
   /** The name of each stored version. */
@@ -86,7 +91,7 @@ export class Bucket {
 
   /** Resolves and rejects as `S3Client.send` does. */
   async send(sender: Sender, { action, input }: S3Request): Promise<object> {
-    const what = `${sender.name} ${action} ${input.Key ?? input.Prefix}`
+    const what = `${sender.name} ${action} ${this.name}/${input.Key ?? input.Prefix}`
     const body: Uint8Array[] = []
     if (action === 'put') for await (const piece of input.Body) body.push(piece)
     await this.#trip(what)

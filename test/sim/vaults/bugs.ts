@@ -45,4 +45,12 @@ export const VAULTS_BUGS: readonly Mutation[] = [
       "if (content.vault === vault && !content.policies[0].policy.startsWith('segment:')) yield",
     ),
   },
+  {
+    name: 'a file that has moved to the second vault is recorded as cold in the first one',
+    patches: patch(
+      'metadata/vaults/commands.ts',
+      'cool(draft, fileId, name)',
+      'cool(draft, fileId, listVaults(draft.view)[0]!.name)',
+    ),
+  },
 ]

@@ -1,6 +1,6 @@
 /**
  * Notes what the clusters promise: a snapshot that one calls complete, and a cold file or segment whose copies one releases.
- * After each promise and each deletion, the bucket must have every blob of them.
+ * After each promise and each deletion, the bucket must have every blob of them. Each vault has its own checker.
  */
 import { blockHash, parseNote } from '../../../src/chain/index.js'
 import {
@@ -12,14 +12,14 @@ import {
   copiesCount,
   isNamed,
   isSameFile,
-  retiredObjects,
   type SizedContent,
+  type VaultRecord,
 } from '../../../src/metadata/index.js'
 import { snapshotFiles } from '../../../src/recovery/snapshot-files.js'
 import { UnlockedVault } from '../../../src/vault/index.js'
 import { savedBytes } from '../../support/saved-bytes.js'
 import { Life } from '../files/life.js'
-import { ADDRESS, type Bucket } from './bucket.js'
+import type { Bucket } from './bucket.js'
 import type { SimCluster } from './cluster.js'
 import { type Contents, filesIn } from './contents.js'
 import { Inventory } from './inventory.js'
@@ -88,29 +88,32 @@ export class Checker {
   onCommit(cluster: SimCluster, command: Command): () => void {
     const { journal } = this.#components
     const { state } = cluster
-    const completeBefore = command.type === 'noteVault' && cluster.vault?.state.complete?.name
+    const vault = this.#vaultOf(cluster)
+    const note = command.type === 'noteVault' && command.id === vault?.id ? command : undefined
+    const completeBefore = vault?.state.complete?.name
     const cooled = command.type === 'coolContents' ? command.fileIds : []
     const held = cooled.filter(
-      (fileId) => !isCold({ cluster, fileId }) && copiesCount(state, fileId) > 0,
+      (fileId) => !this.#isCold({ cluster, fileId }) && copiesCount(state, fileId) > 0,
     )
     if (command.type === 'put') this.#noteShared(cluster, command)
     const partlyCold = held.filter((fileId) => coldParts(state, fileId).length > 0)
     return () => {
-      this.#coldFiles = this.#coldFiles.filter(isCold)
-      if (partlyCold.some((fileId) => isCold({ cluster, fileId }))) journal.note('collapsed file')
-      for (const fileId of held.filter((fileId) => isCold({ cluster, fileId }))) {
+      this.#coldFiles = this.#coldFiles.filter(this.#isCold)
+      if (partlyCold.some((fileId) => this.#isCold({ cluster, fileId })))
+        journal.note('collapsed file')
+      for (const fileId of held.filter((fileId) => this.#isCold({ cluster, fileId }))) {
         const { sizeBytes } = contentOf(state, fileId)!
-        journal.note('cold file', `${cluster.name} releases ${sizeBytes} bytes`)
+        journal.note('cold file', `${cluster.name} releases ${sizeBytes} bytes to ${vault!.name}`)
+        journal.note(`cold file in ${vault!.name}`)
         if (command.type === 'coolContents' && command.isForRoom) journal.note('overflowed')
         this.#coldFiles.push({ cluster, fileId, sizeBytes })
         this.#check()
       }
       for (const abandonment of this.#abandonments)
-        if (abandonment.cluster === cluster)
-          this.#abandon(abandonment, command.type === 'noteVault' ? command.retired : [])
-      if (command.type !== 'noteVault') return
-      const { complete, damage } = command.state ?? {}
-      if (command.retired.length > 0) journal.note('retired', `${cluster.name} ${command.retired}`)
+        if (abandonment.cluster === cluster) this.#abandon(abandonment, note?.retired ?? [])
+      if (note === undefined) return
+      const { complete, damage } = note.state ?? {}
+      if (note.retired.length > 0) journal.note('retired', `${cluster.name} ${note.retired}`)
       if (damage && this.forbidsDamage)
         journal.fail('refused', `an intact vault counts as damaged: ${damage.message}`)
       if (complete && complete.name !== completeBefore) this.#completed(cluster, complete.name)
@@ -119,11 +122,13 @@ export class Checker {
 
   /** Counts the new files that refer to cold contents: earlier versions, or segments of their own write. */
   #noteShared({ state }: SimCluster, { items }: CommandOf<'put'>): void {
+    const { journal, bucket } = this.#components
     for (const { content } of items) {
       const written = content.kind === 'file' ? content.written : undefined
       if (typeof written !== 'object' || !('segments' in written)) continue
       for (const part of written.segments.flatMap(({ fileId }) => coldParts(state, fileId)))
-        this.#components.journal.note(isNamed(part) ? 'shared cold file' : 'shared cold segment')
+        if (part.vault === bucket.name)
+          journal.note(isNamed(part) ? 'shared cold file' : 'shared cold segment')
     }
   }
 
@@ -144,7 +149,7 @@ export class Checker {
       if (isInPastOf(cluster, each)) each.abandonedBy.clear()
     // From now on, a cluster also answers for the cold files that it has got from a snapshot or an image.
     for (const file of snapshot.state.files.map((each) => ({ ...each, cluster })))
-      if (isCold(file) && !this.isPromised(file)) this.#coldFiles.push(file)
+      if (this.#isCold(file) && !this.isPromised(file)) this.#coldFiles.push(file)
     this.#check()
   }
 
@@ -158,8 +163,8 @@ export class Checker {
   setBack(former: SimCluster, restored: SimCluster): void {
     for (const file of this.#coldFiles)
       if (file.cluster === former && contentOf(restored.state, file.fileId)) file.cluster = restored
-    this.#coldFiles = this.#coldFiles.filter(isCold)
-    for (const name of retiredObjects(restored.state, restored.vault!.id).flat()) {
+    this.#coldFiles = this.#coldFiles.filter(this.#isCold)
+    for (const name of restored.retired(this.#components.bucket.name)) {
       const { abandonedBy } = this.#snapshots.get(name) ?? {}
       if (abandonedBy?.has(former)) abandonedBy.add(restored)
     }
@@ -182,7 +187,7 @@ export class Checker {
     for (const file of this.#coldFiles)
       if (file.cluster.isGone && (givesUp || contentOf(cluster.state, file.fileId)))
         file.cluster = cluster
-    this.#coldFiles = this.#coldFiles.filter(isCold)
+    this.#coldFiles = this.#coldFiles.filter(this.#isCold)
     if (!givesUp) return
     for (const snapshot of retired.flatMap((name) => this.#snapshots.get(name) ?? [])) {
       if (isInPastOf(cluster, snapshot)) continue
@@ -268,10 +273,15 @@ export class Checker {
   async checkRestores(words: string): Promise<void> {
     const { journal, bucket, contents } = this.#components
     const life = new Life(journal.world, journal.world.stream('restore'))
-    const { login, path } = addProcess({ name: 'restore', life, bucket, indexes: new Map() })
+    const { login, path } = addProcess({
+      name: 'restore',
+      life,
+      buckets: [bucket],
+      indexes: new Map(),
+    })
     const retained = [...this.#snapshots.values()].filter((each) => this.#isRetained(each))
     const vault = await UnlockedVault.open(
-      { address: ADDRESS, login, words, indexPath: `${path}/index` },
+      { address: bucket.address, login, words, indexPath: `${path}/index` },
       {},
     )
     const restore = async ({ name, state }: Snapshot) => {
@@ -297,7 +307,7 @@ export class Checker {
   /** The bucket must have one snapshot, one catalog, and no blob that neither these nor cold segments need. */
   garbage(cluster: SimCluster): string | undefined {
     const { items, catalogs } = this.#inventory
-    const { complete, catalog } = cluster.vault!.state
+    const { complete, catalog } = this.#vaultOf(cluster)!.state
     const needed = [
       ...this.#snapshots.get(complete!.name)!.items,
       catalog,
@@ -312,10 +322,13 @@ export class Checker {
     )
     return oldPointer ?? [...items].find((item) => !needed.includes(item))
   }
-}
 
-function isCold({ cluster, fileId }: Omit<ColdFile, 'sizeBytes'>): boolean {
-  return contentOf(cluster.state, fileId)?.vault !== undefined
+  #vaultOf(cluster: SimCluster): VaultRecord | undefined {
+    return cluster.vault(this.#components.bucket.name)
+  }
+
+  readonly #isCold = ({ cluster, fileId }: Omit<ColdFile, 'sizeBytes'>): boolean =>
+    contentOf(cluster.state, fileId)?.vault === this.#components.bucket.name
 }
 
 function isInPastOf(cluster: SimCluster, { state: { block } }: Snapshot): boolean {

@@ -9,6 +9,7 @@ import {
   listVaults,
   type RebuildOutcome,
   readNode,
+  retiredObjects,
   type VaultRecord,
 } from '../../../src/metadata/index.js'
 import { bytesOfKey, textOfKey } from '../../../src/metadata/machine/keys.js'
@@ -33,7 +34,7 @@ import { randomBytes } from './stubs/crypto.js'
 
 export interface ClusterComponents {
   journal: Journal
-  bucket: Bucket
+  buckets: readonly Bucket[]
   states: States
   /** Called with each command before it is applied. Returns a function that is called after it. */
   onCommit(cluster: SimCluster, command: Command): () => void
@@ -61,7 +62,7 @@ export class SimCluster {
   readonly name: string
   readonly consensus: Consensus
   readonly nodes = new Map<string, SimNode>()
-  /** Nodes that reach the bucket, but no other node. */
+  /** Nodes that reach the buckets, but no other node. */
   readonly cutOff = new Set<string>()
   isGone = false
   readonly #components: ClusterComponents
@@ -104,8 +105,18 @@ export class SimCluster {
     return this.consensus.state
   }
 
-  get vault(): VaultRecord | undefined {
-    return listVaults(this.state)[0]
+  /** A rebuilt cluster knows only the vault from which it was rebuilt. */
+  get vaults(): readonly VaultRecord[] {
+    return listVaults(this.state)
+  }
+
+  vault(name: string): VaultRecord | undefined {
+    return this.vaults.find((each) => each.name === name)
+  }
+
+  /** The objects that wait for their deletion from a vault. */
+  retired(vault: string): string[] {
+    return retiredObjects(this.state, this.vault(vault)?.id ?? '').flat()
   }
 
   get processes(): NodeProcess[] {
@@ -247,7 +258,7 @@ export class SimCluster {
       cluster: this,
       life,
       indexes,
-      bucket: this.#components.bucket,
+      buckets: this.#components.buckets,
     })
     const metadataParts = {
       metadata,

@@ -6,7 +6,7 @@ import type { Bucket, Sender } from './bucket.js'
 
 export interface VaultProcess extends Sender {
   life: Life
-  bucket: Bucket
+  buckets: readonly Bucket[]
   /** The local indexes on the disk of its machine. */
   indexes: Map<string, MetaRows>
 }

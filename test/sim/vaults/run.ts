@@ -1,5 +1,5 @@
 /**
- * One run: a user works with a cluster and its vault, while the store and the nodes fail, and other clusters take the
+ * One run: a user works with a cluster and its vaults, while the store and the nodes fail, and other clusters take the
  * vault over. Then the faults stop. Everything promised must be readable, and the vault must become healthy and small.
  */
 import { delay } from '../../../src/base/index.js'
@@ -11,14 +11,14 @@ import { enter } from '../files/time.js'
 import type { Rng } from '../random.js'
 import type { RunOptions, RunResult } from '../simulation.js'
 import { World } from '../world.js'
-import { Bucket, LIES, REFUSALS, type StoreFault } from './bucket.js'
-import { Checker } from './checker.js'
+import { LIES, REFUSALS, type StoreFault } from './bucket.js'
 import { type ClusterComponents, type ClusterImage, SimCluster } from './cluster.js'
 import { Contents, filesIn, type NamedFile } from './contents.js'
 import { Journal } from './journal.js'
 import { forgetProcesses } from './processes.js'
 import { States } from './states.js'
 import { User } from './user.js'
+import { SimVault, VAULT_NAMES } from './vault.js'
 
 const FAULTS_MS = 50_000
 /** The mean time between two actions. */
@@ -28,6 +28,8 @@ const RUN_MS_MAX = 20 * 60_000
 /** After this time, a read lists the vault again, and no late request is on its way. */
 const RELISTED_MS = 31_000
 const CLUSTER_NAMES = 'ABC'
+/** The share of the runs that have two vaults. They take about twice as long. */
+const TWO_VAULTS_SHARE = 0.2
 /** After the faults, the user needs at most this many rounds of commands for a healthy vault. */
 const ROUNDS_MAX = 6
 const COMMANDS = [
@@ -40,11 +42,13 @@ const COMMANDS = [
   'check',
 ]
 
+type Action = (cluster: SimCluster, vault: SimVault) => Promise<unknown>
+
 class VaultsRun {
   readonly #journal: Journal
   readonly #random: Rng
   readonly #components: ClusterComponents
-  readonly #checker: Checker
+  readonly #vaults: readonly SimVault[]
   readonly #user: User
   readonly #retentionMs: number
   readonly #clusters: SimCluster[] = []
@@ -57,42 +61,61 @@ class VaultsRun {
     this.#random = journal.world.stream('vaults')
     this.#retentionMs = this.#random.pick([0, 5_000, 20_000])
     const contents = new Contents(journal.world.stream('contents'))
-    const shared = { journal, contents, bucket: new Bucket(journal), states: new States() }
-    const checker = new Checker(shared, this.#retentionMs)
-    this.#checker = checker
-    this.#components = { ...shared, onCommit: checker.onCommit.bind(checker) }
+    const shared = { journal, contents, states: new States() }
+    const names = VAULT_NAMES.slice(0, this.#random.chance(TWO_VAULTS_SHARE) ? 2 : 1)
+    if (names.length > 1) journal.note('two vaults')
+    const vaults = names.map(
+      (name) => new SimVault(shared, { name, retentionMs: this.#retentionMs }),
+    )
+    this.#vaults = vaults
+    this.#components = {
+      ...shared,
+      buckets: vaults.map(({ bucket }) => bucket),
+      onCommit(cluster, command) {
+        const callbacks = vaults.map(({ checker }) => checker.onCommit(cluster, command))
+        return () => {
+          for (const applied of callbacks) applied()
+        }
+      },
+    }
     this.#user = new User({
       ...shared,
+      vaults,
       isAlone: (survivor) => this.#clusters.every((each) => each.isGone !== (each === survivor)),
-      beginAbandoning: checker.beginAbandoning.bind(checker),
     })
   }
 
   get #living(): SimCluster[] {
-    return this.#clusters.filter(({ isGone, vault }) => !isGone && vault !== undefined)
+    return this.#clusters.filter(({ isGone, vaults }) => !isGone && vaults.length > 0)
+  }
+
+  #vaultsOf(cluster: SimCluster): SimVault[] {
+    return this.#vaults.filter(({ name }) => cluster.vault(name) !== undefined)
   }
 
   async run(): Promise<void> {
     const random = this.#random
     const first = await this.#start(random.pick([1, 1, 1, 3]))
-    await this.#user.addVault(first, this.#retentionMs)
+    await this.#user.addVaults(first, this.#retentionMs)
     for (let left = 3; left > 0; left--) await this.#user.put(first)
     const actions = this.#actions(first)
     const running: Promise<unknown>[] = []
     for (const endMs = Date.now() + FAULTS_MS; Date.now() < endMs; ) {
       const cluster = random.pick(this.#living)
-      if (cluster)
-        running.push(random.weighted(actions)(cluster).catch(this.#journal.world.onError))
+      if (cluster) {
+        const vault = random.pick(this.#vaultsOf(cluster))
+        running.push(random.weighted(actions)(cluster, vault).catch(this.#journal.world.onError))
+      }
       await delay(random.exponential(CALM_MS))
     }
     this.#journal.note('faults end')
-    this.#components.bucket.faults.clear()
+    for (const { bucket } of this.#vaults) bucket.faults.clear()
     await Promise.all(running)
     await this.#settle()
   }
 
   /** With their weights. Each run has only some kinds of faults, because it gets further then. */
-  #actions(first: SimCluster): [number, (cluster: SimCluster) => Promise<unknown>][] {
+  #actions(first: SimCluster): [number, Action][] {
     const [random, user] = [this.#random, this.#user]
     const all = [...REFUSALS, ...LIES, ...LIES]
     // One kind strikes more often, and changes from seed to seed.
@@ -106,26 +129,29 @@ class VaultsRun {
       [6, (cluster) => user.remove(cluster)],
       [5, (cluster) => user.applyPolicy(cluster)],
       [5, (cluster) => user.get(cluster)],
-      [15, (cluster) => user.run(cluster, random.pick(COMMANDS))],
-      [15, (cluster) => user.followAlerts(cluster)],
-      [10, () => this.#failStore(random.pick(faults))],
-      [first.nodes.size > 1 ? 5 : sometimes(5), (cluster) => this.#failWriter(cluster)],
-      [sometimes(4), (cluster) => this.#rebuild(cluster)],
-      [sometimes(6), (cluster) => this.#raceTakeOver(cluster)],
+      [15, (cluster, vault) => user.run(cluster, vault, random.pick(COMMANDS))],
+      [15, (cluster, vault) => user.followAlerts(cluster, vault)],
+      [10, (_, vault) => this.#failStore(vault, random.pick(faults))],
+      [
+        first.nodes.size > 1 ? 5 : sometimes(5),
+        (cluster, vault) => this.#failWriter(cluster, vault),
+      ],
+      [sometimes(4), (cluster, vault) => this.#rebuild(cluster, vault)],
+      [sometimes(6), (cluster, vault) => this.#raceTakeOver(cluster, vault)],
       [sometimes(2), (cluster) => this.#setBack(cluster)],
     ]
   }
 
   async #start(from: number | ClusterImage): Promise<SimCluster> {
-    if (this.#started > 0) this.#checker.forbidsDamage = false
+    if (this.#started > 0) for (const { checker } of this.#vaults) checker.forbidsDamage = false
     const cluster = await SimCluster.start(this.#components, CLUSTER_NAMES[this.#started++]!, from)
     this.#clusters.push(cluster)
     return cluster
   }
 
-  async #failStore(fault: StoreFault): Promise<void> {
-    const { faults } = this.#components.bucket
-    if (LIES.some((lie) => lie === fault)) this.#checker.forbidsDamage = false
+  async #failStore({ bucket, checker }: SimVault, fault: StoreFault): Promise<void> {
+    const { faults } = bucket
+    if (LIES.some((lie) => lie === fault)) checker.forbidsDamage = false
     const chance = this.#random.pick(fault === 'silence' ? [0.02, 0.1] : [0.05, 0.2, 0.5, 1])
     const forMs = this.#random.between(500, 15_000)
     // Deletions are rare, so that a short fault would hardly ever meet one.
@@ -136,11 +162,11 @@ class VaultsRun {
   }
 
   /** Strikes during a task. */
-  async #failWriter(cluster: SimCluster): Promise<void> {
+  async #failWriter(cluster: SimCluster, vault: SimVault): Promise<void> {
     const random = this.#random
-    const task = this.#user.run(cluster, random.pick(COMMANDS))
+    const task = this.#user.run(cluster, vault, random.pick(COMMANDS))
     await delay(random.exponential(300))
-    const node = cluster.nodes.get(cluster.vault!.writer)!
+    const node = cluster.nodes.get(cluster.vault(vault.name)!.writer)!
     const fault = random.pick(['killed writer', 'lost index', 'cut-off writer'])
     if (node.process === undefined) return task
     this.#journal.note(fault, node.peerId)
@@ -148,29 +174,31 @@ class VaultsRun {
     else await node.kill({ power: false })
     if (fault === 'lost index') cluster.loseIndex(node)
     await delay(random.between(100, 8_000))
-    if (cluster.vault!.writer !== node.peerId) this.#journal.note('other writer')
+    if (cluster.vault(vault.name)!.writer !== node.peerId) this.#journal.note('other writer')
     await Promise.race([cluster.heal(), delay(1_000)])
     await task
   }
 
   /** The new cluster raises an alert, which makes the user take the vault over. The former one mostly goes on. */
-  async #rebuild(former: SimCluster): Promise<void> {
-    if (this.#started === CLUSTER_NAMES.length || !former.vault!.state.complete) return
+  async #rebuild(former: SimCluster, vault: SimVault): Promise<void> {
+    if (this.#started === CLUSTER_NAMES.length || !former.vault(vault.name)!.state.complete) return
     const cluster = await this.#start(1)
-    if (await this.#user.rebuild(cluster)) return cluster.destroy()
+    if (await this.#user.rebuild(cluster, vault)) return cluster.destroy()
     this.#noteInherited(cluster)
     if (this.#random.chance(0.2)) former.destroy()
   }
 
   /** Another cluster takes over in the middle of a task. */
-  async #raceTakeOver(cluster: SimCluster): Promise<void> {
+  async #raceTakeOver(cluster: SimCluster, vault: SimVault): Promise<void> {
     const random = this.#random
-    const rival = random.pick(this.#living.filter((each) => each !== cluster))
+    const rival = random.pick(
+      this.#living.filter((each) => each !== cluster && each.vault(vault.name)),
+    )
     if (rival === undefined) return
     this.#journal.note('race', `${rival.name} against ${cluster.name}`)
     await Promise.all([
-      this.#user.run(cluster, random.pick(['run', 'prune --all'])),
-      delay(random.below(1_000)).then(() => this.#user.run(rival, 'take-over --force')),
+      this.#user.run(cluster, vault, random.pick(['run', 'prune --all'])),
+      delay(random.below(1_000)).then(() => this.#user.run(rival, vault, 'take-over --force')),
     ])
   }
 
@@ -182,7 +210,7 @@ class VaultsRun {
     cluster.destroy()
     const restored = await this.#start(image)
     this.#journal.note('set back', `${cluster.name} is ${restored.name} now`)
-    this.#checker.setBack(cluster, restored)
+    for (const { checker } of this.#vaults) checker.setBack(cluster, restored)
     this.#noteInherited(restored)
   }
 
@@ -197,10 +225,11 @@ class VaultsRun {
     for (const cluster of this.#living) {
       // Until its take-over, a cluster may lack the keys of the files that it has not stored itself.
       const isOwn = (file: NamedFile) =>
-        !this.#isInherited(cluster, file) || this.#checker.isPromised({ ...file, cluster })
+        !this.#isInherited(cluster, file) ||
+        this.#vaults.some(({ checker }) => checker.isPromised({ ...file, cluster }))
       await this.#read(cluster, filesIn(cluster.state).filter(isOwn))
     }
-    await this.#checker.checkRestores(this.#user.words)
+    await this.#checkRestores()
     const [survivor, ...others] = this.#random.shuffle(this.#living) as [
       SimCluster,
       ...SimCluster[],
@@ -210,7 +239,11 @@ class VaultsRun {
     for (let round = 1; problem && round < ROUNDS_MAX; round++) problem = await this.#tidy(survivor)
     if (problem) return this.#journal.fail('recovery', problem)
     await this.#read(survivor, filesIn(survivor.state))
-    await this.#checker.checkRestores(this.#user.words)
+    await this.#checkRestores()
+  }
+
+  async #checkRestores(): Promise<void> {
+    for (const { checker, words } of this.#vaults) await checker.checkRestores(words)
   }
 
   /** Reads the files through nodes that have emptied their caches. */
@@ -228,29 +261,44 @@ class VaultsRun {
     return this.#inherited.get(cluster)?.includes(sizeBytes) === true
   }
 
-  /** @returns what is still wrong with the vault */
+  /** @returns what is still wrong with the vaults */
   async #tidy(cluster: SimCluster): Promise<string | undefined> {
     const user = this.#user
+    const vaults = this.#vaultsOf(cluster)
     const startMs = Date.now()
     this.#journal.note('round')
     // A snapshot or an image may name a file that its cluster has removed and pruned since.
     for (const file of filesIn(cluster.state))
-      if (this.#isInherited(cluster, file) && !this.#checker.isInBucket(file))
+      if (
+        this.#isInherited(cluster, file) &&
+        !vaults.some(({ checker }) => checker.isInBucket(file))
+      )
         await user.remove(cluster, file.path)
-    await user.followAlerts(cluster)
-    await user.run(cluster, 'run')
+    for (const vault of vaults) await user.followAlerts(cluster, vault)
+    await Promise.all(vaults.map((vault) => user.run(cluster, vault, 'run')))
     await delay(this.#retentionMs + 5_000)
-    await user.run(cluster, this.#started > 1 ? 'prune --all --abandoned' : 'prune --all')
-    const [alert] = vaultAlerts(cluster.state, cluster.vault!, Date.now())
-    if (alert) return alert.message
-    if ((cluster.vault!.state.complete?.timeMs ?? 0) < startMs) return 'no backup is complete'
+    await Promise.all(vaults.map((vault) => this.#pruneAll(cluster, vault)))
     const { state } = cluster
+    for (const vault of cluster.vaults) {
+      const [alert] = vaultAlerts(state, vault, Date.now())
+      if (alert) return alert.message
+      if ((vault.state.complete?.timeMs ?? 0) < startMs)
+        return `no backup to ${vault.name} is complete`
+    }
     const unwanted = filesIn(state).find(({ fileId }) =>
-      coldParts(state, fileId).some((part) => coldRuleOf(state, part) === undefined),
+      coldParts(state, fileId).some((part) => coldRuleOf(state, part)?.vault !== part.vault),
     )
     if (unwanted) return `${unwanted.path} is not brought back`
-    const garbage = this.#checker.garbage(cluster)
-    return garbage && `garbage stays: ${garbage}`
+    for (const { name, checker } of vaults) {
+      const garbage = checker.garbage(cluster)
+      if (garbage) return `garbage stays in ${name}: ${garbage}`
+    }
+    return undefined
+  }
+
+  async #pruneAll(cluster: SimCluster, vault: SimVault): Promise<void> {
+    const command = this.#started > 1 ? 'prune --all --abandoned' : 'prune --all'
+    await this.#user.run(cluster, vault, command)
   }
 }
 

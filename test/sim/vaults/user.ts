@@ -1,63 +1,72 @@
 /** A user who trusts the program: runs each command that a hint or an alert names, and confirms each question. */
 import { DpsError, delay, toDpsError } from '../../../src/base/index.js'
 import { coldVaultOf, ROOT_DIRECTORY } from '../../../src/metadata/index.js'
-import { newWords, recipientOf, vaultAlerts } from '../../../src/vault/index.js'
+import { recipientOf, vaultAlerts } from '../../../src/vault/index.js'
 import type { VaultTaskRequest } from '../../../src/vault/tasks/report.js'
 import type { NodeProcess } from '../files/node.js'
 import type { Rng } from '../random.js'
-import { ADDRESS } from './bucket.js'
 import type { SimCluster } from './cluster.js'
 import { CHUNK_BYTES, type Contents, filesIn, NAMES, type NamedFile } from './contents.js'
 import type { Journal } from './journal.js'
+import { type SimVault, VAULT_NAMES } from './vault.js'
 
 export interface UserComponents {
   journal: Journal
   contents: Contents
+  vaults: readonly SimVault[]
   /** Whether all other clusters are gone for good. Only then does the user give up what they need. */
   isAlone(survivor: SimCluster): boolean
-  /** Called when `prune --abandoned` starts. Returns a function to call when it has ended. */
-  beginAbandoning(cluster: SimCluster, isConfirmed: boolean): () => void
 }
 
-const VAULT = 'offsite'
-const POLICIES = ['default', 'cold', 'cold']
-const OVERFLOW_POLICIES = ['default', 'default', 'default', 'cold', 'local']
+/** Where a `vault` command runs, and the vault that it names. */
+interface Target {
+  cluster: SimCluster
+  process: NodeProcess
+  vault: SimVault
+}
+
 const COLD_AFTER_MS = 2_000
 /** The pause between two pieces of a large put. */
 const PIECE_MS = 3_000
 /** The user stops after this many commands, each of which the one before has hinted at. */
 const HINTS_MAX = 3
-const HINTED = /dps-node vault ([a-z-]+)(?: offsite)?((?: --[a-z-]+)*)/g
+const HINTED = new RegExp(
+  `dps-node vault ([a-z-]+)(?: (${VAULT_NAMES.join('|')}))?((?: --[a-z-]+)*)`,
+  'g',
+)
 
 export class User {
-  readonly words = newWords()
   readonly #components: UserComponents
   readonly #random: Rng
   #isChanging = false
-  #policies = POLICIES
+  /** Those that are listed several times are chosen more often. */
+  #policies: string[] = []
 
   constructor(components: UserComponents) {
     this.#components = components
     this.#random = components.journal.world.stream('user')
   }
 
-  async addVault({ processes, consensus }: SimCluster, allMs: number): Promise<void> {
+  /** Adds the vaults, each with a cold policy of its name. The first one is the overflow in half of the runs. */
+  async addVaults({ processes, consensus }: SimCluster, allMs: number): Promise<void> {
     const { offSite } = processes[0]!.durability
     const others = { hourlyMs: 0, dailyMs: 0, weeklyMs: 0, monthlyMs: 0, lockMs: 0 }
     consensus.commit({ type: 'setRetention', allMs, ...others })
     consensus.commit({ type: 'setUndoWindow', windowMs: 0 })
-    const cold = { vault: VAULT, afterMs: COLD_AFTER_MS }
-    consensus.commit({
-      type: 'setPolicy',
-      name: 'cold',
-      policy: { needed: 1, shards: 1, announce: false, cold },
-    })
-    const isOverflow = this.#random.chance(0.5)
-    await offSite.setup.add(VAULT, await recipientOf(this.words), { ...ADDRESS, isOverflow })
-    if (!isOverflow) return
-    const policy = { needed: 1, shards: 1, announce: false, keepLocal: true }
-    consensus.commit({ type: 'setPolicy', name: 'local', policy })
-    this.#policies = OVERFLOW_POLICIES
+    const { vaults } = this.#components
+    const hasOverflow = this.#random.chance(0.5)
+    const policy = { needed: 1, shards: 1, announce: false }
+    for (const [at, { name, words, bucket }] of vaults.entries()) {
+      const cold = { vault: name, afterMs: COLD_AFTER_MS }
+      consensus.commit({ type: 'setPolicy', name, policy: { ...policy, cold } })
+      const isOverflow = hasOverflow && at === 0
+      await offSite.setup.add(name, await recipientOf(words), { ...bucket.address, isOverflow })
+    }
+    const cold = vaults.map(({ name }) => name)
+    this.#policies = ['default', ...cold, ...cold]
+    if (!hasOverflow) return
+    consensus.commit({ type: 'setPolicy', name: 'local', policy: { ...policy, keepLocal: true } })
+    this.#policies = ['default', 'default', 'default', ...cold, 'local']
   }
 
   /** @param options.isLarge sends several extents so slowly that the first ones can become cold meanwhile */
@@ -147,68 +156,78 @@ export class User {
   }
 
   /** Mostly from the newest snapshot. */
-  rebuild(cluster: SimCluster): Promise<DpsError | undefined> {
+  rebuild(cluster: SimCluster, { name, words, bucket }: SimVault): Promise<DpsError | undefined> {
     const choice = this.#random.chance(0.3) ? { atMs: Date.now() - 10_000 } : {}
-    return this.#on(cluster, 'vault rebuild', '', ({ durability }) =>
-      durability.offSite.setup.rebuild(this.words, ADDRESS, choice),
+    return this.#on(cluster, 'vault rebuild', name, ({ durability }) =>
+      durability.offSite.setup.rebuild(words, bucket.address, choice),
     )
   }
 
-  async followAlerts(cluster: SimCluster): Promise<void> {
-    for (const { message, hint } of vaultAlerts(cluster.state, cluster.vault!, Date.now())) {
+  async followAlerts(cluster: SimCluster, vault: SimVault): Promise<void> {
+    const alerts = vaultAlerts(cluster.state, cluster.vault(vault.name)!, Date.now())
+    for (const { message, hint } of alerts) {
       this.#components.journal.note('alert', `${cluster.name} ${message} (${hint})`)
-      await this.#follow(cluster, `${message} ${hint}`, HINTS_MAX)
+      await this.#follow(cluster, vault, `${message} ${hint}`, HINTS_MAX)
     }
   }
 
   /** Runs `dps-node vault COMMAND`, and then what its output hints at. */
-  async run(cluster: SimCluster, command: string, hintsLeft = HINTS_MAX): Promise<void> {
+  async run(
+    cluster: SimCluster,
+    vault: SimVault,
+    command: string,
+    hintsLeft = HINTS_MAX,
+  ): Promise<void> {
     if (command.includes('--abandoned') && !this.#components.isAlone(cluster)) return
     let output = ''
-    const error = await this.#on(cluster, `vault ${command}`, '', async (process) => {
-      output = JSON.stringify(await this.#execute(cluster, process, command)) ?? ''
+    const error = await this.#on(cluster, `vault ${command}`, vault.name, async (process) => {
+      output = JSON.stringify(await this.#execute({ cluster, process, vault }, command)) ?? ''
       this.#components.journal.note('done', `${cluster.name} ${command} ${output}`)
     })
     // Some hints name only a flag for the same command.
     const hint = error?.hint?.replace(/: (--[a-z-]+)$/, `: dps-node vault ${command} $1`)
-    if (hintsLeft > 0) await this.#follow(cluster, hint ?? output, hintsLeft - 1)
+    if (hintsLeft > 0) await this.#follow(cluster, vault, hint ?? output, hintsLeft - 1)
   }
 
-  async #follow(cluster: SimCluster, text: string, hintsLeft: number): Promise<void> {
-    for (const [, verb, flags] of text.matchAll(HINTED)) {
+  /** @param vault is used for the hints that name no vault */
+  async #follow(
+    cluster: SimCluster,
+    vault: SimVault,
+    text: string,
+    hintsLeft: number,
+  ): Promise<void> {
+    for (const [, verb, name, flags] of text.matchAll(HINTED)) {
       this.#components.journal.note('followed hint')
-      await this.run(cluster, `${verb}${flags}`, hintsLeft)
+      const named = this.#components.vaults.find((each) => each.name === name)
+      await this.run(cluster, named ?? vault, `${verb}${flags}`, hintsLeft)
     }
   }
 
-  async #execute(cluster: SimCluster, process: NodeProcess, command: string): Promise<unknown> {
-    const { setup } = process.durability.offSite
+  async #execute(target: Target, command: string): Promise<unknown> {
+    const { setup } = target.process.durability.offSite
+    const { name, words, bucket } = target.vault
     const [verb, ...names] = command.split(' --')
     const flags = Object.fromEntries(names.map((name) => [name, true]))
     // These change nothing. The checks restore each snapshot anyway.
     if (verb === 'status' || verb === 'restore') return undefined
-    if (verb === 'set') return setup.set(VAULT, ADDRESS)
-    if (verb === 'take-over') return setup.takeOver(VAULT, this.words, {}, flags)
+    if (verb === 'set') return setup.set(name, bucket.address)
+    if (verb === 'take-over') return setup.takeOver(name, words, {}, flags)
     const task = verb === 'run' ? 'backup' : verb
     if (task !== 'backup' && task !== 'prune' && task !== 'check')
       throw new TypeError(`the simulated user can't follow the hint: vault ${command}`)
-    const request: VaultTaskRequest = { name: VAULT, task, ...flags }
-    const report = await this.#runTask(cluster, process, request)
+    const request: VaultTaskRequest = { name, task, ...flags }
+    const report = await this.#runTask(target, request)
     if (!report.confirmation) return report
     this.#components.journal.note('confirmed', JSON.stringify(report.losses))
-    return this.#runTask(cluster, process, { ...request, confirmation: report.confirmation })
+    return this.#runTask(target, { ...request, confirmation: report.confirmation })
   }
 
-  async #runTask(
-    cluster: SimCluster,
-    { durability, life }: NodeProcess,
-    request: VaultTaskRequest,
-  ) {
-    const { vaults } = durability.offSite
+  async #runTask({ cluster, process, vault }: Target, request: VaultTaskRequest) {
+    const { vaults } = process.durability.offSite
     if (!request.abandoned) return vaults.run(request)
-    const end = this.#components.beginAbandoning(cluster, request.confirmation !== undefined)
+    const end = vault.checker.beginAbandoning(cluster, request.confirmation !== undefined)
     try {
-      const report = await life.race(vaults.run(request))
+      const report = await process.life.race(vaults.run(request))
       end()
       return report
     } catch (error) {

@@ -1,4 +1,4 @@
-/** The client of the AWS SDK, connected to the simulated bucket. The access key names the process that sends. */
+/** The client of the AWS SDK, connected to the simulated buckets. The access key names the process that sends. */
 import type { S3Input, S3Request } from '../bucket.js'
 import { processNamed, type VaultProcess } from '../processes.js'
 
@@ -13,7 +13,8 @@ export class S3Client {
   }
 
   async send(request: S3Request, { abortSignal }: { abortSignal: AbortSignal }): Promise<object> {
-    const { life, bucket } = this.#process
+    const { life, buckets } = this.#process
+    const bucket = buckets.find(({ name }) => name === request.input.Bucket)!
     await life.check()
     abortSignal.throwIfAborted()
     // A request that was sent arrives, also if its process has ended or given it up.
