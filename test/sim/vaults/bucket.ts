@@ -46,6 +46,23 @@ export interface Sender {
   cluster?: SimCluster
 }
 
+/** The fields of responses that the checks read. */
+export interface S3Response {
+  ContentRange?: string
+}
+
+/** Lets the checks follow the requests to a bucket. */
+export interface BucketObserver {
+  /** Called when a request is sent. It may arrive much later, or never. */
+  onRequest?(sender: Sender, request: S3Request): void
+  /** Called after each upload and deletion. `bytes` is undefined if no version of the object is left. */
+  onChange?(sender: Sender, name: string, bytes: Buffer | undefined): void
+  /** Called when a successful response reaches the sender. */
+  onResponse?(sender: Sender, request: S3Request, response: S3Response): void
+  /** Called when an upload is refused for lack of space. */
+  onFull?(sender: Sender): void
+}
+
 interface Version {
   VersionId: string
   LastModified: Date
@@ -66,8 +83,7 @@ export class Bucket {
   readonly address: VaultAddress
   /** The current faults, each with the share of the requests that it strikes. */
   readonly faults = new Map<StoreFault, number>()
-  /** Called after each upload and deletion. `bytes` is undefined if no version of the object is left. */
-  onChange: (name: string, bytes: Buffer | undefined, sender: Sender) => void = () => {}
+  readonly observers: BucketObserver[] = []
   /** The newest version is first. */
   readonly #objects = new Map<string, Version[]>()
   readonly #journal: Journal
@@ -89,8 +105,14 @@ export class Bucket {
     return [...this.#objects.keys()].flatMap((name) => this.#stored(name).map(() => name))
   }
 
+  has(name: string): boolean {
+    return this.#stored(name).length > 0
+  }
+
   /** Resolves and rejects as `S3Client.send` does. */
-  async send(sender: Sender, { action, input }: S3Request): Promise<object> {
+  async send(sender: Sender, request: S3Request): Promise<object> {
+    const { action, input } = request
+    for (const each of this.observers) each.onRequest?.(sender, request)
     const what = `${sender.name} ${action} ${this.name}/${input.Key ?? input.Prefix}`
     const body: Uint8Array[] = []
     if (action === 'put') for await (const piece of input.Body) body.push(piece)
@@ -99,11 +121,17 @@ export class Bucket {
       await this.#journal.world.sleep(this.#random.below(LATE_MS_MAX) * 1_000)
     if (this.#strikes('silence', what)) await new Promise(() => {})
     if (this.#strikes('throttled', what)) throw refusal(503, 'SlowDown')
-    const answer = this.#answer({ action, input }, body, what)
+    if (action === 'put' && this.#strikes('full', what)) {
+      for (const each of this.observers) each.onFull?.(sender)
+      throw refusal(507, 'XMinioStorageFull')
+    }
+    const answer = this.#answer(request, body, what)
     if (action === 'put' || action === 'delete')
-      this.onChange(input.Key, this.#stored(input.Key)[0]?.bytes, sender)
+      for (const each of this.observers)
+        each.onChange?.(sender, input.Key, this.#stored(input.Key)[0]?.bytes)
     await this.#trip(what)
     if (this.#strikes('lost answer', what)) throw new Error('socket hang up')
+    for (const each of this.observers) each.onResponse?.(sender, request, answer)
     return answer
   }
 
@@ -150,7 +178,6 @@ export class Bucket {
   }
 
   #put({ Key }: S3Input, bytes: Buffer, what: string): object {
-    if (this.#strikes('full', what)) throw refusal(507, 'XMinioStorageFull')
     const version = this.#newVersion(bytes)
     if (!this.#strikes('dropped put', what)) {
       this.#journal.note('stored', what)

@@ -46,6 +46,10 @@ export const VAULTS_BUGS: readonly Mutation[] = [
     ),
   },
   {
+    name: 'local copies are released without reading the file back',
+    patches: patch('vault/tasks/cool.ts', 'await readAllBack(turn, files)', 'new Set()'),
+  },
+  {
     name: 'a file that has moved to the second vault is recorded as cold in the first one',
     patches: patch(
       'metadata/vaults/commands.ts',

@@ -14,15 +14,16 @@ import {
   isSameFile,
   type SizedContent,
   type VaultRecord,
+  type VaultState,
 } from '../../../src/metadata/index.js'
 import { snapshotFiles } from '../../../src/recovery/snapshot-files.js'
 import { UnlockedVault } from '../../../src/vault/index.js'
 import { savedBytes } from '../../support/saved-bytes.js'
 import { Life } from '../files/life.js'
-import type { Bucket } from './bucket.js'
+import type { Bucket, Sender } from './bucket.js'
 import type { SimCluster } from './cluster.js'
 import { type Contents, filesIn } from './contents.js'
-import { Inventory } from './inventory.js'
+import type { Inventory } from './inventory.js'
 import type { Journal } from './journal.js'
 import { addProcess } from './processes.js'
 import type { SealedState, States } from './states.js'
@@ -30,6 +31,7 @@ import type { SealedState, States } from './states.js'
 export interface CheckerComponents {
   journal: Journal
   bucket: Bucket
+  inventory: Inventory
   states: States
   contents: Contents
 }
@@ -63,7 +65,7 @@ export class Checker {
   forbidsDamage = true
   readonly #components: CheckerComponents
   readonly #retentionMs: number
-  readonly #inventory = new Inventory()
+  readonly #inventory: Inventory
   readonly #everStored = new Set<string>()
   readonly #snapshots = new Map<string, Snapshot>()
   readonly #abandonments = new Set<Abandonment>()
@@ -73,15 +75,16 @@ export class Checker {
   constructor(components: CheckerComponents, retentionMs: number) {
     this.#components = components
     this.#retentionMs = retentionMs
-    components.bucket.onChange = (name, bytes, { cluster }) => {
-      if (bytes === undefined)
-        for (const item of this.#inventory.items.keys()) this.#everStored.add(item)
-      this.#inventory.change(name, bytes)
-      const snapshot = this.#snapshots.get(name)
-      const isAbandoned = cluster !== undefined && snapshot?.abandonedBy.has(cluster)
-      if (bytes === undefined) this.#check(isAbandoned ? snapshot : undefined)
-      else if (name.startsWith('snapshots/')) this.#noteStored(name)
-    }
+    this.#inventory = components.inventory
+  }
+
+  onChange({ cluster }: Sender, name: string, bytes: Buffer | undefined): void {
+    if (bytes === undefined) for (const item of this.#inventory.items) this.#everStored.add(item)
+    this.#inventory.change(name, bytes)
+    const snapshot = this.#snapshots.get(name)
+    const isAbandoned = cluster !== undefined && snapshot?.abandonedBy.has(cluster)
+    if (bytes === undefined) this.#check(isAbandoned ? snapshot : undefined)
+    else if (name.startsWith('snapshots/')) this.#noteStored(name)
   }
 
   /** Call it before a command is applied, and its result afterwards. */
@@ -114,10 +117,38 @@ export class Checker {
       if (note === undefined) return
       const { complete, damage } = note.state ?? {}
       if (note.retired.length > 0) journal.note('retired', `${cluster.name} ${note.retired}`)
+      for (const name of note.retired) this.#checkExpiry(cluster, name, [vault!.state, note.state])
       if (damage && this.forbidsDamage)
         journal.fail('refused', `an intact vault counts as damaged: ${damage.message}`)
       if (complete && complete.name !== completeBefore) this.#completed(cluster, complete.name)
     }
+  }
+
+  /**
+   * Checks that a cluster may retire an object, if it is a snapshot. Unlike {@link #check}, this also covers snapshots
+   * that were never promised.
+   *
+   * @param vaultStates the state of the vault before and after the command
+   */
+  #checkExpiry(cluster: SimCluster, name: string, vaultStates: (VaultState | undefined)[]): void {
+    const { journal, states } = this.#components
+    const snapshot = this.#snapshots.get(name)
+    if (vaultStates.some((state) => state?.newest?.name === name || state?.complete?.name === name))
+      journal.fail('expiry', `${cluster.name} retires its newest (complete) snapshot ${name}`)
+    // Another cluster may have deleted it since the prune has listed it.
+    if (snapshot === undefined || !this.#inventory.items.has(name)) return
+    if (snapshot.abandonedBy.has(cluster)) return
+    const isContinued = this.#othersThan(snapshot).some(
+      (each) =>
+        (each.isComplete || !snapshot.isComplete) && states.continues(each.state, snapshot.state),
+    )
+    if (!this.#hasExpired(snapshot))
+      journal.fail('expiry', `${cluster.name} retires ${name} before it has expired`)
+    else if (!isContinued)
+      journal.fail(
+        'expiry',
+        `${cluster.name} retires ${name}, but no snapshot continues its history`,
+      )
   }
 
   /** Counts the new files that refer to cold contents: earlier versions, or segments of their own write. */
@@ -197,24 +228,31 @@ export class Checker {
   }
 
   /**
-   * A snapshot ages from the next one. It stays until a complete one continues its history, or the user gives it up.
+   * A snapshot stays until it has expired and a complete one continues its history, or the user gives it up.
    *
    * @returns the one that takes its place. Undefined while it must stay
    */
   #successorOf(snapshot: Snapshot, isAbandoned = false): Snapshot | undefined {
     const { states } = this.#components
-    const others = [...this.#snapshots.values()].filter((each) => each !== snapshot)
-    const isOld = ({ state }: Snapshot) => state.block.timeMs + this.#retentionMs <= Date.now()
-    const hasExpired =
-      isOld(snapshot) && others.some((each) => each.sequence >= snapshot.sequence && isOld(each))
-    if (!hasExpired && !isAbandoned) return undefined
-    const able = others.filter(
+    if (!isAbandoned && !this.#hasExpired(snapshot)) return undefined
+    const able = this.#othersThan(snapshot).filter(
       (each) =>
         each.isComplete &&
         !this.#lackOf(each) &&
         (isAbandoned || states.continues(each.state, snapshot.state)),
     )
     return able.findLast(({ isPromised }) => isPromised) ?? able.at(-1)
+  }
+
+  /** A snapshot ages from the time of the next one. */
+  #hasExpired(snapshot: Snapshot): boolean {
+    const isOld = ({ state }: Snapshot) => state.block.timeMs + this.#retentionMs <= Date.now()
+    const isNext = ({ sequence }: Snapshot) => sequence >= snapshot.sequence
+    return isOld(snapshot) && this.#othersThan(snapshot).some((each) => isNext(each) && isOld(each))
+  }
+
+  #othersThan(snapshot: Snapshot): Snapshot[] {
+    return [...this.#snapshots.values()].filter((each) => each !== snapshot)
   }
 
   #isRetained(snapshot: Snapshot): boolean {
@@ -256,6 +294,8 @@ export class Checker {
       const successor = this.#successorOf(snapshot, snapshot === abandoned)
       if (successor) successor.isPromised = true
       else journal.fail('snapshot', `the complete ${snapshot.name} lacks ${lost}`)
+      if (successor && lost !== snapshot.name)
+        journal.fail('order', `${lost} is deleted before ${snapshot.name}, which needs it`)
       journal.note('expired snapshot', snapshot.name)
       snapshot.isPromised = false
     }

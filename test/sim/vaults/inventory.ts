@@ -6,6 +6,7 @@ import { hkdfSync } from './stubs/crypto.js'
 
 const TAG_BYTES = 16
 const TRAILER_BYTES = 40
+const SEALED_PART_BYTES = PART_BYTES + TAG_BYTES
 
 export interface StoredSnapshot {
   sequence: number
@@ -14,10 +15,24 @@ export interface StoredSnapshot {
   missing: string[]
 }
 
+export interface StoredCatalog {
+  /** The hashes of its lists of cold files. */
+  holds: string[]
+  deleting: string[]
+}
+
+/** A range of bytes of an object. The end is exclusive. */
+export interface ByteRange {
+  start: number
+  end: number
+}
+
 export class Inventory {
   /** All that were ever stored, by their names. */
   readonly snapshots = new Map<string, StoredSnapshot>()
-  readonly catalogs = new Map<string, { holds: string[] }>()
+  readonly catalogs = new Map<string, StoredCatalog>()
+  /** The bytes of all blobs that were ever stored, by their hashes. */
+  readonly #blobs = new Map<string, Buffer>()
   /** By the name of the object. */
   readonly #keys = new Map<string, HistoryKey>()
   /** The encrypted objects. `items` is undefined while the key has never been in the bucket. */
@@ -52,8 +67,44 @@ export class Inventory {
     return this.#items
   }
 
+  /** The catalogs that the bucket has now. */
+  storedCatalogs(): StoredCatalog[] {
+    const { items } = this
+    return [...this.catalogs].flatMap(([name, catalog]) => (items.has(name) ? catalog : []))
+  }
+
+  /** The CIDs that a catalog holds. Those in lists that the bucket is missing don't count. */
+  heldBy(catalog: string): string[] {
+    if (!this.items.has(catalog)) return []
+    const lists = this.catalogs.get(catalog)!.holds.filter((list) => this.items.has(list))
+    return lists.flatMap((list) => JSON.parse(this.#blobs.get(list)!.toString()))
+  }
+
+  /** The hashes of those blobs of a pack that can be decrypted from these ranges of it. */
+  blobsWithin(pack: string, ranges: readonly ByteRange[]): string[] {
+    const hasPart = (part: number) =>
+      ranges.some(
+        ({ start, end }) =>
+          start <= part * SEALED_PART_BYTES && (part + 1) * SEALED_PART_BYTES <= end,
+      )
+    const { items } = this
+    let offset = 0
+    return (this.#objects.get(pack)?.items ?? []).filter((blob) => {
+      const first = Math.floor(offset / PART_BYTES)
+      offset += this.#blobs.get(blob)!.length
+      for (let part = first; part * PART_BYTES < offset; part++) if (!hasPart(part)) return false
+      return items.has(blob)
+    })
+  }
+
   #read(name: string, blobs: Buffer[]): string[] {
-    if (name.startsWith('packs/')) return blobs.map((blob) => hash('sha256', blob, 'hex'))
+    if (name.startsWith('packs/')) {
+      return blobs.map((blob) => {
+        const digest = hash('sha256', blob, 'hex')
+        this.#blobs.set(digest, blob)
+        return digest
+      })
+    }
     const records = name.startsWith('snapshots/') ? this.snapshots : this.catalogs
     records.set(name, JSON.parse(blobs[0]!.toString()))
     return [name]
@@ -63,12 +114,12 @@ export class Inventory {
 function decrypted(name: string, bytes: Buffer, { secret }: HistoryKey): Buffer {
   const info = `dps-node/vault/${name.split('/')[0]}`
   const key = hkdfSync('sha256', secret, bytes.subarray(-32), info, 32)
-  const length = (bytes.length - TRAILER_BYTES) / (PART_BYTES + TAG_BYTES)
+  const length = (bytes.length - TRAILER_BYTES) / SEALED_PART_BYTES
   const parts = Array.from({ length }, (_, number) => {
     const nonce = Buffer.alloc(12)
     nonce.writeUInt32BE(length, 4)
     nonce.writeUInt32BE(number, 8)
-    const start = number * (PART_BYTES + TAG_BYTES)
+    const start = number * SEALED_PART_BYTES
     return createDecipheriv('aes-256-gcm', key, nonce).update(
       bytes.subarray(start, start + PART_BYTES),
     )

@@ -72,7 +72,7 @@ class VaultsRun {
       ...shared,
       buckets: vaults.map(({ bucket }) => bucket),
       onCommit(cluster, command) {
-        const callbacks = vaults.map(({ checker }) => checker.onCommit(cluster, command))
+        const callbacks = vaults.flatMap((vault) => vault.onCommit(cluster, command))
         return () => {
           for (const applied of callbacks) applied()
         }
@@ -210,7 +210,7 @@ class VaultsRun {
     cluster.destroy()
     const restored = await this.#start(image)
     this.#journal.note('set back', `${cluster.name} is ${restored.name} now`)
-    for (const { checker } of this.#vaults) checker.setBack(cluster, restored)
+    for (const vault of this.#vaults) vault.setBack(cluster, restored)
     this.#noteInherited(restored)
   }
 

@@ -1,23 +1,46 @@
+import type { Command } from '../../../src/metadata/index.js'
 import { newWords } from '../../../src/vault/index.js'
 import { Bucket } from './bucket.js'
 import { Checker, type CheckerComponents } from './checker.js'
+import type { SimCluster } from './cluster.js'
+import { DeletionChecker } from './deletions.js'
+import { Inventory } from './inventory.js'
+import { ReleaseChecker } from './releases.js'
 
 /** The first vault exists in every run, and the second one in a share of them. */
 export const VAULT_NAMES = ['offsite', 'second'] as const
 
-/** One vault of a run: its bucket, its recovery words, and the checker that observes it. All clusters share it. */
+/** One vault of a run: its bucket, its recovery words, and the checkers that observe it. All clusters share it. */
 export class SimVault {
   readonly name: string
   readonly words = newWords()
   readonly bucket: Bucket
   readonly checker: Checker
+  readonly #deletions: DeletionChecker
+  readonly #releases: ReleaseChecker
 
   constructor(
-    components: Omit<CheckerComponents, 'bucket'>,
+    shared: Omit<CheckerComponents, 'bucket' | 'inventory'>,
     { name, retentionMs }: { name: string; retentionMs: number },
   ) {
     this.name = name
-    this.bucket = new Bucket(components.journal, name)
-    this.checker = new Checker({ ...components, bucket: this.bucket }, retentionMs)
+    this.bucket = new Bucket(shared.journal, name)
+    const components = { ...shared, bucket: this.bucket, inventory: new Inventory() }
+    this.checker = new Checker(components, retentionMs)
+    this.#deletions = new DeletionChecker(components)
+    this.#releases = new ReleaseChecker(components)
+    this.bucket.observers.push(this.checker, this.#deletions, this.#releases)
+  }
+
+  /** Call it before a command is applied, and the returned functions afterwards. */
+  onCommit(cluster: SimCluster, command: Command): (() => void)[] {
+    const checkers = [this.checker, this.#deletions, this.#releases]
+    return checkers.map((each) => each.onCommit(cluster, command))
+  }
+
+  /** Notes that a cluster was rolled back to an image of its disks. */
+  setBack(former: SimCluster, restored: SimCluster): void {
+    this.checker.setBack(former, restored)
+    this.#deletions.setBack(restored)
   }
 }
