@@ -41,6 +41,9 @@ test('sim: a vault loses no complete snapshot and no cold file, and equal seeds 
     'confirmed',
     'abandoned snapshot',
     'cold file in second',
+    'renewed locks',
+    'locked delete',
+    'expired lock',
   ])
     expect(counts[what] ?? 0, what).toBeGreaterThan(0)
   expect((await runSeeds({ worker, from: SEEDS - 1, count: 2 })).hashes).toEqual(hashes.slice(-2))

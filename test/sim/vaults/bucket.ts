@@ -32,10 +32,12 @@ export interface S3Input {
   Prefix: string
   KeyMarker?: string
   ContinuationToken?: string
+  ObjectLockRetainUntilDate?: Date
+  Retention: { RetainUntilDate: Date }
 }
 
 export interface S3Request {
-  action: 'get' | 'put' | 'delete' | 'list' | 'list versions' | 'other'
+  action: 'get' | 'put' | 'delete' | 'list' | 'list versions' | 'get lock' | 'put lock' | 'other'
   input: S3Input
 }
 
@@ -49,6 +51,7 @@ export interface Sender {
 /** The fields of responses that the checks read. */
 export interface S3Response {
   ContentRange?: string
+  Versions?: { Key: string }[]
 }
 
 /** Lets the checks follow the requests to a bucket. */
@@ -61,6 +64,8 @@ export interface BucketObserver {
   onResponse?(sender: Sender, request: S3Request, response: S3Response): void
   /** Called when an upload is refused for lack of space. */
   onFull?(sender: Sender): void
+  /** Called when a listing leaves out an object that the bucket has. */
+  onLeftOut?(sender: Sender, name: string): void
 }
 
 interface Version {
@@ -70,8 +75,15 @@ interface Version {
   bytes: Buffer | undefined
   /** In [0, 1). The version is archived while this is below the share of that fault. */
   rank: number
+  /** The end of its retention in COMPLIANCE mode. 0 if it has never had one. */
+  lockedUntilMs: number
 }
 
+/** How AWS and MinIO refuse to delete a locked version, or to shorten its lock. */
+const LOCK_REFUSALS = [
+  [403, 'AccessDenied'],
+  [400, 'InvalidRequest'],
+] as const
 const PAGE_KEYS = 16
 const TRIP_MS = 10
 const SLOW_TRIP_MS = 2_000
@@ -89,14 +101,17 @@ export class Bucket {
   readonly #journal: Journal
   readonly #random: Rng
   readonly #versioning: 'on' | 'off' | 'unknown'
+  /** Undefined if the bucket has no Object Lock. */
+  readonly #lockRefusal: (typeof LOCK_REFUSALS)[number] | undefined
   #versions = 0
 
-  constructor(journal: Journal, name: string) {
+  constructor(journal: Journal, name: string, { hasObjectLock }: { hasObjectLock: boolean }) {
     this.name = name
     this.address = { location: `s3://${name}`, endpoint: '', region: '', ca: '' }
     this.#journal = journal
     this.#random = journal.world.stream(`bucket ${name}`)
-    this.#versioning = this.#random.pick(['on', 'off', 'unknown'] as const)
+    this.#versioning = hasObjectLock ? 'on' : this.#random.pick(['on', 'off', 'unknown'] as const)
+    this.#lockRefusal = hasObjectLock ? this.#random.pick(LOCK_REFUSALS) : undefined
     journal.note(`versioning ${this.#versioning}`, name)
   }
 
@@ -107,6 +122,11 @@ export class Bucket {
 
   has(name: string): boolean {
     return this.#stored(name).length > 0
+  }
+
+  /** The time until which nobody can delete the last version of an object. */
+  lockedUntilMs(name: string): number {
+    return Math.max(0, ...this.#stored(name).map((version) => version.lockedUntilMs))
   }
 
   /** Resolves and rejects as `S3Client.send` does. */
@@ -125,7 +145,7 @@ export class Bucket {
       for (const each of this.observers) each.onFull?.(sender)
       throw refusal(507, 'XMinioStorageFull')
     }
-    const answer = this.#answer(request, body, what)
+    const answer = this.#answer(sender, request, body, what)
     if (action === 'put' || action === 'delete')
       for (const each of this.observers)
         each.onChange?.(sender, input.Key, this.#stored(input.Key)[0]?.bytes)
@@ -147,24 +167,31 @@ export class Bucket {
     return true
   }
 
-  #answer({ action, input }: S3Request, body: Uint8Array[], what: string): object {
+  #answer(sender: Sender, { action, input }: S3Request, body: Uint8Array[], what: string): object {
     if (action === 'get') return this.#get(input, what)
     if (action === 'put') return this.#put(input, Buffer.concat(body), what)
     if (action === 'delete') return this.#delete(input, what)
     if (action === 'list' || (action === 'list versions' && this.#versioning !== 'unknown'))
-      return this.#list({ action, input }, what)
+      return this.#list(sender, { action, input }, what)
+    if (action === 'get lock' && this.#lockRefusal) return this.#getLock(input)
+    if (action === 'put lock' && this.#lockRefusal) return this.#putLock(input)
     throw refusal(501, 'NotImplemented')
   }
 
-  #get({ Key, VersionId, Range = 'bytes=0-' }: S3Input, what: string): object {
-    if (this.#strikes('download cap', what)) throw refusal(403, 'AccessDenied')
+  #find({ Key, VersionId }: S3Input): Version & { bytes: Buffer } {
     const version = this.#objects
       .get(Key)
       ?.find((each) => !VersionId || each.VersionId === VersionId)
     if (version?.bytes === undefined) throw refusal(404, VersionId ? 'NoSuchVersion' : 'NoSuchKey')
+    return version as Version & { bytes: Buffer }
+  }
+
+  #get(input: S3Input, what: string): object {
+    if (this.#strikes('download cap', what)) throw refusal(403, 'AccessDenied')
+    const version = this.#find(input)
     if (this.#strikes('archived', what, version.rank)) throw refusal(403, 'InvalidObjectState')
     const { bytes, LastModified } = version
-    const [, first, last] = /^bytes=(\d+)-(\d*)$/.exec(Range)!
+    const [, first, last] = /^bytes=(\d+)-(\d*)$/.exec(input.Range ?? 'bytes=0-')!
     const start = Number(first)
     if (start >= bytes.length) throw refusal(416, 'InvalidRange')
     const part = bytes.subarray(start, last ? Number(last) + 1 : undefined)
@@ -177,8 +204,13 @@ export class Bucket {
     }
   }
 
-  #put({ Key }: S3Input, bytes: Buffer, what: string): object {
+  /**
+   * Unlike real providers, it accepts a lock that has already ended. Real locks last for days, so no request is delayed
+   * beyond their end.
+   */
+  #put({ Key, ObjectLockRetainUntilDate }: S3Input, bytes: Buffer, what: string): object {
     const version = this.#newVersion(bytes)
+    version.lockedUntilMs = ObjectLockRetainUntilDate?.getTime() ?? 0
     if (!this.#strikes('dropped put', what)) {
       this.#journal.note('stored', what)
       this.#set(Key, [version, ...this.#without(Key, version.VersionId)])
@@ -188,19 +220,47 @@ export class Bucket {
 
   #delete({ Key, VersionId }: S3Input, what: string): object {
     if (this.#strikes('refused delete', what)) throw refusal(403, 'AccessDenied')
+    const version = this.#stored(Key).find((each) => each.VersionId === VersionId)
+    if (version !== undefined && version.lockedUntilMs > Date.now())
+      throw this.#refuseLocked('locked delete', what)
     this.#journal.note('deleted', what)
+    if (version?.lockedUntilMs) this.#journal.note('expired lock')
     const markers = this.#versioning === 'on' && !VersionId ? [this.#newVersion(undefined)] : []
     this.#set(Key, [...markers, ...this.#without(Key, VersionId ?? 'null')])
     return {}
   }
 
-  #list({ action, input }: S3Request, what: string): object {
+  #getLock(input: S3Input): object {
+    const { lockedUntilMs } = this.#find(input)
+    if (lockedUntilMs === 0) throw refusal(404, 'NoSuchObjectLockConfiguration')
+    return { Retention: { Mode: 'COMPLIANCE', RetainUntilDate: new Date(lockedUntilMs) } }
+  }
+
+  #putLock(input: S3Input): object {
+    const version = this.#find(input)
+    const untilMs = input.Retention.RetainUntilDate.getTime()
+    if (untilMs < version.lockedUntilMs) throw this.#refuseLocked('shorter lock', input.Key)
+    version.lockedUntilMs = untilMs
+    return {}
+  }
+
+  #refuseLocked(reason: string, what: string): Error {
+    const [status, name] = this.#lockRefusal!
+    this.#journal.note(reason, what)
+    return refusal(status, name)
+  }
+
+  #list(sender: Sender, { action, input }: S3Request, what: string): object {
     const after = input.KeyMarker ?? input.ContinuationToken ?? ''
-    let keys = [...this.#objects.keys()]
+    const all = [...this.#objects.keys()]
       .filter((key) => key.startsWith(input.Prefix) && key > after)
       .sort()
-    if (this.#strikes('truncated listing', what)) keys.length = this.#random.below(keys.length)
+    let keys = all
+    if (this.#strikes('truncated listing', what))
+      keys = all.slice(0, this.#random.below(all.length))
     if (this.#strikes('listing with gaps', what)) keys = keys.filter(() => this.#random.chance(0.6))
+    for (const key of keys === all ? [] : all.filter((each) => !keys.includes(each)))
+      for (const each of this.observers) each.onLeftOut?.(sender, key)
     const page = keys.slice(0, PAGE_KEYS)
     const IsTruncated = page.length < keys.length
     const Versions = page.flatMap((Key) =>
@@ -220,7 +280,7 @@ export class Bucket {
   #newVersion(bytes: Buffer | undefined): Version {
     const VersionId = this.#versioning === 'on' ? `v${this.#versions++}` : 'null'
     const LastModified = new Date(Date.now() - (Date.now() % 1_000))
-    return { VersionId, LastModified, bytes, rank: this.#random.next() }
+    return { VersionId, LastModified, bytes, rank: this.#random.next(), lockedUntilMs: 0 }
   }
 
   #idOf({ VersionId }: Version): object {

@@ -50,6 +50,18 @@ export const VAULTS_BUGS: readonly Mutation[] = [
     patches: patch('vault/tasks/cool.ts', 'await readAllBack(turn, files)', 'new Set()'),
   },
   {
+    name: 'a new object gets a shorter lock than the vault promises',
+    patches: patch('vault/tasks/turn.ts', 'Math.max(state.lockedUntilMs, ', 'Math.max(0, '),
+  },
+  {
+    name: 'the locks of the keys are not renewed',
+    patches: patch(
+      'vault/tasks/locks.ts',
+      'VAULT_FOLDERS.flatMap(',
+      "VAULT_FOLDERS.filter((each) => each !== 'keys').flatMap(",
+    ),
+  },
+  {
     name: 'a file that has moved to the second vault is recorded as cold in the first one',
     patches: patch(
       'metadata/vaults/commands.ts',

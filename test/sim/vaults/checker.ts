@@ -184,6 +184,15 @@ export class Checker {
     this.#check()
   }
 
+  /** The snapshots that the bucket must be able to restore now. */
+  promisedSnapshots(): Pick<Snapshot, 'name' | 'items'>[] {
+    return [...this.#snapshots.values()].filter(({ isPromised }) => isPromised)
+  }
+
+  coldFilesOf(cluster: SimCluster): SizedContent[] {
+    return this.#coldFiles.filter((file) => file.cluster === cluster)
+  }
+
   isPromised({ cluster, fileId }: ColdFile): boolean {
     return this.#coldFiles.some(
       (each) => each.cluster === cluster && isSameFile(each.fileId, fileId),

@@ -55,16 +55,22 @@ export class Inventory {
 
   /** The names of the snapshots and catalogs, and the hashes of the blobs, that the keys in the bucket can decrypt. */
   get items(): ReadonlySet<string> {
-    if (this.#items !== undefined) return this.#items
-    this.#items = new Set()
-    const keys = new Map([...this.#keys.values()].map((key) => [key.id, key]))
+    this.#items ??= this.itemsIn(() => true)
+    return this.#items
+  }
+
+  /** Like {@link items}, if the bucket had only some of its objects, including the keys. */
+  itemsIn(isIncluded: (name: string) => boolean): Set<string> {
+    const items = new Set<string>()
+    const keys = new Map<string, HistoryKey>()
+    for (const [name, key] of this.#keys) if (isIncluded(name)) keys.set(key.id, key)
     for (const [name, object] of this.#objects) {
       const key = keys.get(object.keyId)
-      if (key === undefined) continue
+      if (key === undefined || !isIncluded(name)) continue
       object.items ??= this.#read(name, blobsOf(decrypted(name, object.bytes, key)))
-      for (const item of object.items) this.#items.add(item)
+      for (const item of object.items) items.add(item)
     }
-    return this.#items
+    return items
   }
 
   /** The catalogs that the bucket has now. */

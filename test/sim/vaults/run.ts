@@ -30,6 +30,11 @@ const RELISTED_MS = 31_000
 const CLUSTER_NAMES = 'ABC'
 /** The share of the runs that have two vaults. They take about twice as long. */
 const TWO_VAULTS_SHARE = 0.2
+/** The share of the vaults that have Object Lock. The locks are so short that they are renewed and expire within a run. */
+const LOCKED_SHARE = 0.25
+const LOCKS_MS = [6_000, 14_000]
+/** Enough for several locks and scheduled prunes in a row: deleting packs may replace the catalog, which is locked too. */
+const QUEUE_WAIT_MS_MAX = 150_000
 /** After the faults, the user needs at most this many rounds of commands for a healthy vault. */
 const ROUNDS_MAX = 6
 const COMMANDS = [
@@ -64,9 +69,11 @@ class VaultsRun {
     const shared = { journal, contents, states: new States() }
     const names = VAULT_NAMES.slice(0, this.#random.chance(TWO_VAULTS_SHARE) ? 2 : 1)
     if (names.length > 1) journal.note('two vaults')
-    const vaults = names.map(
-      (name) => new SimVault(shared, { name, retentionMs: this.#retentionMs }),
-    )
+    const vaults = names.map((name) => {
+      const lockMs = this.#random.chance(LOCKED_SHARE) ? this.#random.pick(LOCKS_MS) : 0
+      if (lockMs > 0) journal.note('locked vault', `${name} for ${lockMs} ms`)
+      return new SimVault(shared, { name, retentionMs: this.#retentionMs, lockMs })
+    })
     this.#vaults = vaults
     this.#components = {
       ...shared,
@@ -282,6 +289,8 @@ class VaultsRun {
     for (const vault of cluster.vaults) {
       const [alert] = vaultAlerts(state, vault, Date.now())
       if (alert) return alert.message
+      if (vault.settings.lockMs > 0 && vault.state.lockedUntilMs < Date.now())
+        return `the locks of ${vault.name} are not renewed`
       if ((vault.state.complete?.timeMs ?? 0) < startMs)
         return `no backup to ${vault.name} is complete`
     }
@@ -296,9 +305,12 @@ class VaultsRun {
     return undefined
   }
 
+  /** Prunes, and waits until the scheduled prunes have deleted the retired objects that were locked. */
   async #pruneAll(cluster: SimCluster, vault: SimVault): Promise<void> {
     const command = this.#started > 1 ? 'prune --all --abandoned' : 'prune --all'
     await this.#user.run(cluster, vault, command)
+    const endMs = Date.now() + (vault.lockMs > 0 ? QUEUE_WAIT_MS_MAX : 0)
+    while (cluster.retired(vault.name).length > 0 && Date.now() < endMs) await delay(1_000)
   }
 }
 

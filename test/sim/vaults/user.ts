@@ -56,11 +56,15 @@ export class User {
     const { vaults } = this.#components
     const hasOverflow = this.#random.chance(0.5)
     const policy = { needed: 1, shards: 1, announce: false }
-    for (const [at, { name, words, bucket }] of vaults.entries()) {
+    for (const [at, { name, words, bucket, lockMs }] of vaults.entries()) {
       const cold = { vault: name, afterMs: COLD_AFTER_MS }
       consensus.commit({ type: 'setPolicy', name, policy: { ...policy, cold } })
       const isOverflow = hasOverflow && at === 0
-      await offSite.setup.add(name, await recipientOf(words), { ...bucket.address, isOverflow })
+      await offSite.setup.add(name, await recipientOf(words), {
+        ...bucket.address,
+        isOverflow,
+        lockMs,
+      })
     }
     const cold = vaults.map(({ name }) => name)
     this.#policies = ['default', ...cold, ...cold]

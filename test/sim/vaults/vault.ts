@@ -5,6 +5,7 @@ import { Checker, type CheckerComponents } from './checker.js'
 import type { SimCluster } from './cluster.js'
 import { DeletionChecker } from './deletions.js'
 import { Inventory } from './inventory.js'
+import { LockChecker } from './locks.js'
 import { ReleaseChecker } from './releases.js'
 
 /** The first vault exists in every run, and the second one in a share of them. */
@@ -14,28 +15,32 @@ export const VAULT_NAMES = ['offsite', 'second'] as const
 export class SimVault {
   readonly name: string
   readonly words = newWords()
+  /** The time for which Object Lock protects the vault. 0 if the bucket has none. */
+  readonly lockMs: number
   readonly bucket: Bucket
   readonly checker: Checker
   readonly #deletions: DeletionChecker
-  readonly #releases: ReleaseChecker
+  /** In the order in which they are called. */
+  readonly #checkers: (Checker | DeletionChecker | ReleaseChecker | LockChecker)[]
 
   constructor(
     shared: Omit<CheckerComponents, 'bucket' | 'inventory'>,
-    { name, retentionMs }: { name: string; retentionMs: number },
+    { name, retentionMs, lockMs }: { name: string; retentionMs: number; lockMs: number },
   ) {
     this.name = name
-    this.bucket = new Bucket(shared.journal, name)
+    this.lockMs = lockMs
+    this.bucket = new Bucket(shared.journal, name, { hasObjectLock: lockMs > 0 })
     const components = { ...shared, bucket: this.bucket, inventory: new Inventory() }
     this.checker = new Checker(components, retentionMs)
     this.#deletions = new DeletionChecker(components)
-    this.#releases = new ReleaseChecker(components)
-    this.bucket.observers.push(this.checker, this.#deletions, this.#releases)
+    this.#checkers = [this.checker, this.#deletions, new ReleaseChecker(components)]
+    if (lockMs > 0) this.#checkers.push(new LockChecker(components, this.checker))
+    this.bucket.observers.push(...this.#checkers)
   }
 
   /** Call it before a command is applied, and the returned functions afterwards. */
   onCommit(cluster: SimCluster, command: Command): (() => void)[] {
-    const checkers = [this.checker, this.#deletions, this.#releases]
-    return checkers.map((each) => each.onCommit(cluster, command))
+    return this.#checkers.map((each) => each.onCommit(cluster, command))
   }
 
   /** Notes that a cluster was rolled back to an image of its disks. */
