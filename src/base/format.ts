@@ -13,7 +13,7 @@ export const FORMAT = 6
  * Counts the releases that have added something to the format, which earlier ones must neither ignore nor drop. It is the
  * number of `RELEASES` in `metadata/machine/feature-level.ts`. Stored data without a level has level 1.
  */
-export const FEATURE_LEVEL = 1
+export const FEATURE_LEVEL = 2
 
 /** The last commit that reads each format from before release 0.2.0. Format 0 is that of the builds from before the number. */
 const LAST_COMMITS: Readonly<Record<number, string>> = {

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest'
 import { COMMANDS } from '../../src/metadata/commands/table.js'
 import { decodeEntry, decodeOutcome } from '../../src/metadata/machine/codec.js'
-import { FIRST_LEVEL, PREFIX, programLevel } from '../../src/metadata/machine/index.js'
+import { PREFIX } from '../../src/metadata/machine/index.js'
 import { COVERAGE } from '../../src/vault/format/coverage.js'
 import { ADVICE, fixtureNames, IS_RECORDING, readLines, recordLines } from './fixtures.js'
 import { LoggedMachine, type LogLine } from './logged-machine.js'
@@ -25,8 +25,6 @@ function lacking(): string[] {
   const keys = lines.flatMap(({ rows }) => Object.keys(rows))
   // test/vault/coverage.test.ts checks that COVERAGE names every kind.
   const kinds = Object.keys(COVERAGE).filter((kind) => {
-    // No program writes this record before there is a second level.
-    if (kind === 'm/level' && programLevel() === FIRST_LEVEL) return false
     const prefix: string | undefined = PREFIX[kind as keyof typeof PREFIX]
     return !keys.some((key) => (prefix === undefined ? key === kind : key.startsWith(prefix)))
   })

@@ -12,6 +12,9 @@ import { entryOf, machineOn } from './machine-support.js'
 
 const COMMAND = { type: 'setClusterMode', mode: 'hybrid' } as const
 
+/** The level of the release that these tests add. */
+const NEXT = RELEASES.length + 1
+
 /** The handler of {@link COMMAND}, which gets a version that no released program has. */
 const handler = COMMANDS.find(({ type }) => type === COMMAND.type) as {
   tag: number
@@ -81,7 +84,10 @@ test('feature level: an old node is told to update before it joins', async () =>
   const nodes = new LocalNodes()
   nodes.older.add('b')
   const [a, b] = await Promise.all([nodes.start('a'), nodes.start('b')])
-  await eventually('the level is raised', () => readFeatureLevel(a.current.replica!.machine) === 2)
+  await eventually(
+    'the level is raised',
+    () => readFeatureLevel(a.current.replica!.machine) === NEXT,
+  )
   await expect(nodes.join(b, a)).rejects.toMatchObject({
     hint: 'update dps-node on the joining node',
   })
@@ -92,21 +98,21 @@ test('feature level: a program that is too old for the cluster stops', async () 
   await machine.open(0)
   const raise = (index: number, level: number) =>
     machine.apply([entryOf(index, { type: 'raiseLevel', level })])
-  await raise(1, 2)
-  expect([readFeatureLevel(machine), machine.mark.level]).toEqual([2, 2])
-  await expect(raise(2, 3)).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
+  await raise(1, NEXT)
+  expect([readFeatureLevel(machine), machine.mark.level]).toEqual([NEXT, NEXT])
+  await expect(raise(2, NEXT + 1)).rejects.toMatchObject({ code: 'UNIMPLEMENTED' })
   await machine.close()
 })
 
 test('feature level: commands are sent in the newest version that all members know', () => {
   const versionAt = (level: number) => encodeCommand(COMMAND, level).version
-  expect(() => versionAt(1)).toThrow('older dps-node')
-  expect(versionAt(2)).toBe(2)
+  expect(() => versionAt(NEXT - 1)).toThrow('older dps-node')
+  expect(versionAt(NEXT)).toBe(2)
   handler.leastVersion = () => 1
   expect(versionAt(1)).toBe(1)
   expect(requiredLevel({ tag: 50, version: 1 })).toBe(1)
-  expect(requiredLevel({ tag: handler.tag, version: 2 })).toBe(2)
-  expect(requiredLevel({ tag: 9999, version: 1 })).toBe(2)
+  expect(requiredLevel({ tag: handler.tag, version: 2 })).toBe(NEXT)
+  expect(requiredLevel({ tag: 9999, version: 1 })).toBe(NEXT)
 })
 
 test('feature level: an older program refuses the state once a new command was applied', async () => {

@@ -335,7 +335,7 @@ describe('machine: what stops it', () => {
     await machine.close()
   })
 
-  test.each([0, 2])('machine: a state of the unknown level %i', async (level) => {
+  test.each([0, 1_000])('machine: a state of the unknown level %i', async (level) => {
     const store = new MemoryStateStore()
     const state = await store.open(0)
     const mark = encodeMark({ ...bootMark(BOOT), level, index: 5, term: 1 })

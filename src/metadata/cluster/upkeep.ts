@@ -128,11 +128,14 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     )
   }
 
-  /** Allows new commands as soon as the programs of all members know them. */
+  /**
+   * Allows new commands as soon as the programs of all members know them. A command that runs without a node leaves the
+   * level alone, because listing a drive with a newer program must not lock out the one that normally serves it.
+   */
   async #raiseLevel(signal: AbortSignal): Promise<void> {
     const { membership, metadata, client } = this.#components
     const current = featureLevelOf(membership)
-    if (current >= programLevel()) return
+    if (current >= programLevel() || this.#init.lazy) return
     const { clusterId } = membership.current
     const levels = await Promise.all(
       membership.members.others().map(async (peerId) => {

@@ -40,6 +40,7 @@ export const RELEASES: Release[] = [
     ],
     versions: {},
   },
+  { name: '0.3.0', commands: [], versions: {} },
 ]
 
 /** The level of a new cluster. Every program has it. */

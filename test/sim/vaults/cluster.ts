@@ -1,5 +1,5 @@
 /** A cluster of simulated nodes, with the real parts for vaults. */
-import { type AbortOptions, DpsError, systemClock } from '../../../src/base/index.js'
+import { type AbortOptions, DpsError, FEATURE_LEVEL, systemClock } from '../../../src/base/index.js'
 import { HISTORY_KEY_BYTES, HistoryKey } from '../../../src/chain/index.js'
 import { buildFromHistory } from '../../../src/metadata/cluster/rebuild.js'
 import { lastSealed, type SavedHistory } from '../../../src/metadata/history/index.js'
@@ -177,6 +177,8 @@ export class SimCluster {
           incarnation: 1,
           ...node,
         })
+        // A rebuilt cluster stays at the first level here, so a vault can have objects of both.
+        consensus.commit({ type: 'raiseLevel', level: FEATURE_LEVEL })
         consensus.commit({
           type: 'createInvitation',
           id: 'all',
