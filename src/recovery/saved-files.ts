@@ -43,8 +43,11 @@ export function namesIn(view: View): SavedNames {
 export class SavedFiles {
   readonly #names: SavedNames
   readonly #blocks: SavedBlocks
+  /** The folders and buckets whose files are listed, although their contents were left out on purpose. */
+  readonly excludedPaths: readonly string[]
 
-  constructor(names: SavedNames, blocks: SavedBlocks) {
+  constructor(names: SavedNames, blocks: SavedBlocks, excludedPaths: readonly string[] = []) {
+    this.excludedPaths = excludedPaths
     this.#names = names
     this.#blocks = blocks
   }

@@ -18,7 +18,7 @@ export async function snapshotFiles(
 ): Promise<SavedFiles> {
   const view = new PastView(await vault.pagesOf(snapshot, options), snapshot.block)
   const blocks = vaultBlocks(vault, new Set(snapshot.missing), { ...options, threads })
-  return new SavedFiles(namesIn(view), blocks)
+  return new SavedFiles(namesIn(view), blocks, snapshot.excludedPaths)
 }
 
 /**

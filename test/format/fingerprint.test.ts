@@ -26,6 +26,7 @@ const FINGERPRINTS: Record<string, string> = {
   'data-dir-format-5.tar.gz': '49bcba3aceccddf1817decc07d656ce4dd63366e4db3edfdc7185bf3f0fcb891',
   'data-dir-format-6.tar.gz': '0b695be24de62ab590be0b11bbd98586a040b0a86c463ee4ade3326639f91dfe',
   'log-1.jsonl': '55e72c2064ca6b5ae4321af9ec2629e65df25b695561e01ad546bca3084b8c11',
+  'log-2.jsonl': 'b619ffc7aff3168eda60febfe65b32f7c26993b1652c4935e4850f15e8366c0c',
   'protos-0.2.0-2.binpb.gz': 'ae5482eab8940e6a1ed2aa0b84a2b6c67858eef2e50324aa2cebcda794f7accc',
   'protos-0.2.0-3.binpb.gz': '723a43a7fd57f73ab743c4837774dab1b6dfa0b500843570fd010782c06c066a',
   'protos-0.2.0.binpb.gz': '703b7e620e356be16be16ded968787a97ed02d30bd70e9a7b12e3f3dc7a29ef9',
@@ -33,6 +34,7 @@ const FINGERPRINTS: Record<string, string> = {
   'samples-2.jsonl': 'adb3e3a256142afe5bd9858e995b55dfd67f85d2e2c2939c2d9357da10ff3547',
   'samples-3.jsonl': '12f520b4596bfc9f0d9ec97259c590ef41146474f90eed4dc1e6c64a3cff3fa5',
   'samples-4.jsonl': 'a744b103468500910733a906aab7cda203209c0805cf90834a04f27b1eb586fd',
+  'samples-5.jsonl': 'bdd6238923e0dae6cfeee78a82e6c6d12590182c4bf73addd872979caa3b7ae2',
   'samples-format-6.jsonl': '9819f94db2d5e31c68eaf5b05deba1c627bbef55bec77e8d54e3985b1b69b26a',
   'volumes-format-6.tar.gz': 'b0a4d3c290e686f5e14db4f4a09832b09c3ba530fe2e4c18d0443ee5c3641c1e',
 }

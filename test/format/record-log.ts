@@ -369,6 +369,22 @@ async function vaults(log: Recorder): Promise<void> {
   await run({ type: 'coolContents', id, turn, fileIds })
   await run({ type: 'noteColdFault', id, turn, fileIds, fault: 'lost' })
   await log.propose({ type: 'removeVault', name: 'v' })
+
+  const scope = { paths: ['/'], excludedPaths: ['/anna'] }
+  const excluding = { type: 'putVault', settings: { ...settings, ...scope }, writer: A } as const
+  // It is refused, because this vault has a cold file.
+  await log.propose({ ...excluding, id, name: 'v', formerId: id })
+  await run({ ...excluding, id: 'w', name: 'w', formerId: '' })
+  const newest = { name: 'snapshots/00', sequence: 1, height: 1, timeMs: 1, missing: 0, ...scope }
+  const found = { ...state, newest, nestedVaults: ['s3://photos/home'] }
+  await run({
+    type: 'noteVault',
+    id: 'w',
+    turn: log.index,
+    state: found,
+    retired: [],
+    isDeleted: false,
+  })
 }
 
 async function history({ run, machine }: Recorder): Promise<void> {

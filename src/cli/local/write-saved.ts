@@ -181,7 +181,7 @@ export class SavedFilesWriter {
         item.orphan = { otherNames: [...names, flatName(entry.name)] }
       }
       if (entry.kind !== 'directory') await this.#guarded(item, () => this.#entry(item, isNew))
-      else if (!isUploadPath(own)) folders.push(item)
+      else if (!isUploadPath(own) && !this.#source.excludedPaths.includes(own)) folders.push(item)
       if (this.#plan.isFull) await this.#writePlanned()
     }
     for (const item of folders) await this.#guarded(item, () => this.#entry(item))

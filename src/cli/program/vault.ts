@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander'
 import { durationArgument, pastTime, sizeArgument } from '../options.js'
 import type { Build } from './build.js'
 
-const repeated = (value: string, before: string[] = []) => [...before, value]
+const repeated = (value: string, before?: string[] | false) => [...(before || []), value]
 
 function withStore(command: Command): Command {
   return command
@@ -12,8 +12,18 @@ function withStore(command: Command): Command {
     .option('--endpoint-ca <file>', 'its certificate authority, if that is not a public one')
 }
 
+function withExclusions(command: Command): Command {
+  return command
+    .option(
+      '--except <folder>',
+      'leave this folder or bucket out of the backup; can be repeated, and replaces the earlier list',
+      repeated,
+    )
+    .option('--no-except', 'exclude no folder')
+}
+
 function withSettings(command: Command): Command {
-  return withStore(command)
+  return withExclusions(withStore(command))
     .option('--path <folder>', 'copy only the files below this folder; can be repeated', repeated)
     .option(
       '--limit <size>',
@@ -149,11 +159,13 @@ export function addVaultCommands({ act, leaf, group }: Build): void {
     async () => (await restore()).vaultRebuild,
   )
   act(
-    withStore(
-      add(
-        'take-over <name> [location]',
-        'go on copying to an existing vault, after "vault rebuild" or "vault rm". Needs the words',
-        'take-over offsite',
+    withExclusions(
+      withStore(
+        add(
+          'take-over <name> [location]',
+          'go on copying to an existing vault, after "vault rebuild" or "vault rm". Needs the words',
+          'take-over offsite',
+        ),
       ),
     ).option(
       '--force',

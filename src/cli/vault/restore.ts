@@ -1,9 +1,9 @@
 /** The commands for a machine that has only the words and the login: `vault snapshots`, `restore` and `rebuild`. */
 import { join, resolve } from 'node:path'
-import { DpsError } from '../../base/index.js'
+import { DpsError, shellWord } from '../../base/index.js'
 import { packageDir } from '../../config/index.js'
 import type { RebuildFromVaultResponse } from '../../contract/index.js'
-import { plainPath } from '../../metadata/index.js'
+import { isWithin, plainPath } from '../../metadata/index.js'
 import type { RunThreads, SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
@@ -14,7 +14,7 @@ import { withKeptFolder, withScratchFolder } from '../local/scratch-folder.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, localTime, shown } from '../output/format.js'
 import { accessOf, wordsOf } from './access.js'
-import { chosenVaults } from './status.js'
+import { chosenVaults, exceptText } from './status.js'
 import { runTask, waitNotices } from './tasks.js'
 
 /** @param options.to if it is set, an attempt that fails leaves the index of the packs to the next one */
@@ -54,19 +54,28 @@ function choiceOf({ at, snapshot }: Options): SnapshotChoice {
   return { atMs: at as number | undefined, snapshotId: snapshot as string | undefined }
 }
 
-function snapshotJson({ id, block, storedAtMs, paths, missing }: VaultSnapshot) {
+function snapshotJson(snapshot: VaultSnapshot) {
+  const { id, block, storedAtMs, paths, excludedPaths = [], missing } = snapshot
   const [time, storedAt] = [block.timeMs, storedAtMs].map((ms) => new Date(ms).toISOString())
-  return { id, time, storedAt, height: block.height, paths, complete: missing.length === 0 }
+  return {
+    id,
+    time,
+    storedAt,
+    height: block.height,
+    paths,
+    excludedPaths,
+    complete: missing.length === 0,
+  }
 }
 
 export const vaultSnapshots: CliCommand = (context, [place], options) =>
   withVault(context, place, options, async ({ snapshots }) => {
-    const rowOf = ({ id, block, storedAtMs, paths, missing }: VaultSnapshot) => [
+    const rowOf = ({ id, block, storedAtMs, paths, excludedPaths, missing }: VaultSnapshot) => [
       id,
       localTime(block.timeMs),
       `stored ${localTime(storedAtMs)}`,
       missing.length === 0 ? 'complete' : 'incomplete',
-      shown(paths.join(', ')),
+      shown(paths.join(', ')) + exceptText({ excludedPaths }),
     ]
     if (context.json) for (const snapshot of snapshots) context.value(snapshotJson(snapshot))
     else context.table(snapshots.map(rowOf), 4)
@@ -94,6 +103,8 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     if (context.json) context.value({ event: 'snapshot', ...snapshotJson(snapshot) })
     else
       context.line(`restoring the snapshot ${snapshot.id} of ${localTime(snapshot.block.timeMs)}`)
+    if (snapshot.excludedPaths !== undefined)
+      context.noteAsIs(`it excludes ${shown(snapshot.excludedPaths.join(', '))}`)
     const whole = vault.snapshots.findLast(
       ({ missing, sequence }) => missing.length === 0 && sequence <= snapshot.sequence,
     )
@@ -112,6 +123,11 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     const writer = new SavedFilesWriter(context, files, out)
     const present = covered.filter((path) => !absent.includes(path))
     await writer.write(present, { allowsAnyLink: true }).finally(() => threads.close())
+    const { size: damagedPacks } = vault.repository.damaged
+    if (damagedPacks > 0)
+      context.noteAsIs(
+        `warning: found damage in ${count(damagedPacks, 'pack')} of the vault, and saved what was intact`,
+      )
     return Math.max(writer.report(), absent.length > 0 ? EXIT_PARTLY : 0)
   })
 }
@@ -157,17 +173,29 @@ async function newThreads(context: CommandContext): Promise<RunThreads> {
 }
 
 /** The parts of the wanted paths that the snapshot has, none of them below another. @throws NOT_FOUND */
-function coveredPaths(wanted: readonly string[], { paths }: VaultSnapshot): string[] {
-  const isBelow = (path: string, top: string) => top === '/' || `${path}/`.startsWith(`${top}/`)
+function coveredPaths(
+  wanted: readonly string[],
+  { paths, excludedPaths }: VaultSnapshot,
+): string[] {
   const all = wanted.flatMap((path) => {
-    const parts = paths.some((top) => isBelow(path, top))
+    const excluded = excludedPaths?.find((folder) => isWithin(path, folder))
+    if (excluded !== undefined) {
+      throw new DpsError(
+        'NOT_FOUND',
+        `the snapshot doesn't have ${path}, because it excludes ${excluded}`,
+        {
+          hint: 'an earlier one may have it; list them with: dps-node vault snapshots LOCATION',
+        },
+      )
+    }
+    const parts = paths.some((top) => isWithin(path, top))
       ? [path]
-      : paths.filter((top) => isBelow(top, path))
+      : paths.filter((top) => isWithin(top, path))
     if (parts.length > 0) return parts
     throw new DpsError('NOT_FOUND', `the snapshot doesn't have ${path}, only ${paths.join(', ')}`)
   })
   return [...new Set(all)].filter(
-    (path) => !all.some((other) => other !== path && isBelow(path, other)),
+    (path) => !all.some((other) => other !== path && isWithin(path, other)),
   )
 }
 
@@ -204,7 +232,7 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
     else onWait(message.notice)
   }
   if (rebuilt === undefined) throw unfinished()
-  const { clusterId, vault, height, timeMs, files, folders, warnings } = rebuilt
+  const { clusterId, vault, height, timeMs, files, folders, warnings, excludedPaths } = rebuilt
   if (context.json)
     context.value({
       event: 'rebuilt',
@@ -214,6 +242,7 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
       time: new Date(timeMs).toISOString(),
       files,
       folders,
+      excludedPaths,
     })
   else
     context.line(
@@ -226,6 +255,11 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
       ? 'files can be read now. They stay in the vault, which is the overflow again: the node fetches only those that are kept local'
       : 'files can be read now. The node fetches them from the vault, also if you stop waiting',
   )
+  for (const path of excludedPaths) {
+    context.note(
+      `the snapshot excludes ${shown(path)}, so the files there are listed without their content. Put them again, or remove them: dps-node repair give-up ${shellWord(path)}`,
+    )
+  }
   await noteOmissions(context)
   context.note(`unless this is a rehearsal, go on making copies: dps-node vault take-over ${vault}`)
   if (isOverflow)
@@ -235,7 +269,7 @@ export const vaultRebuild: CliCommand = async (context, [place], flags) => {
   else
     context.line(
       problemCount === 0
-        ? 'all files are back; cold ones stay in the vault'
+        ? `all files are back${exceptText(rebuilt)}; cold ones stay in the vault`
         : `${count(problemCount, 'file')} not restored`,
     )
   return problemCount + warnings.length > 0 ? EXIT_PARTLY : 0

@@ -1,11 +1,12 @@
 /** The commands `vault add`, `set`, `rm` and `take-over`. */
-import { HOUR_MS } from '../../base/index.js'
+import { DpsError, HOUR_MS } from '../../base/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
 import { answerTo, isAsked } from '../questions.js'
 import { accessOf, givenAddress, loginOf, wordsOf } from './access.js'
+import { chosenVaults } from './status.js'
 
 /** A take-over reads the tables of all packs. */
 const SETUP_TIMEOUT_MS = 12 * HOUR_MS
@@ -19,10 +20,35 @@ function settingsOf(options: Options) {
   const { path = [], limit, lock } = options as { path?: string[]; limit?: number; lock?: number }
   return {
     paths: path.map((each) => clusterPath(each)),
+    excluded: exclusionsOf(options),
     limitBytesPerSecond: limit,
     lockMs: lock,
     isOverflow: options.overflow as boolean | undefined,
   }
+}
+
+/** Returns undefined if the exclusions stay as they are. */
+function exclusionsOf(options: Options): { paths: string[] } | undefined {
+  const { except } = options as { except?: string[] | false }
+  return except === undefined ? undefined : { paths: (except || []).map(clusterPath) }
+}
+
+/**
+ * Lists the folders that a vault now excludes.
+ *
+ * @throws FAILED_PRECONDITION if the node has ignored `--except`, as release 0.2 does with a field that it doesn't know
+ */
+async function confirmExclusions(context: CommandContext, name: string, flags: Options) {
+  if (!flags.except) return
+  const { excludedPaths } = (await chosenVaults(context, name))[0]!
+  if (excludedPaths.length === 0) {
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `the node runs an older dps-node, and has ignored --except: the vault '${name}' still backs up these folders`,
+      { hint: `update and restart it, then run: dps-node vault set ${name} --except FOLDER` },
+    )
+  }
+  context.noteAsIs(`new snapshots exclude ${shown(excludedPaths.join(', '))}`)
 }
 
 function noteOverflow(context: CommandContext): void {
@@ -66,6 +92,7 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
     )
   if (options.login?.sessionToken)
     context.note('warning: this login is temporary (AWS_SESSION_TOKEN); copies stop when it ends')
+  await confirmExclusions(context, name, flags)
   context.note(`the first copy begins now; wait for it with: dps-node vault run ${name}`)
 }
 
@@ -118,6 +145,7 @@ export const vaultSet: CliCommand = async (context, [name], flags) => {
     { name: String(name), options },
     { signal: context.signal, timeoutMs: SETUP_TIMEOUT_MS },
   )
+  await confirmExclusions(context, String(name), flags)
   if (context.json) context.value({ event: 'changed', name })
   else context.line(`changed the vault ${shown(String(name))}`)
   if (flags.location !== undefined) noteMove(context, String(name))
@@ -142,7 +170,7 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
   const options = await (place === undefined ? givenAddress : accessOf)(context, place, flags)
   const request = {
     name: String(name),
-    options,
+    options: { ...options, excluded: exclusionsOf(flags) },
     force: flags.force === true,
     words: await wordsOf(context),
   }
@@ -152,6 +180,7 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
   })
   if (context.json) context.value({ event: 'takenOver', name })
   else context.line(`this cluster now copies to the vault ${shown(String(name))}`)
+  await confirmExclusions(context, String(name), flags)
   context.note('its settings come from a snapshot; check them: dps-node vault status')
   if (place !== undefined) noteMove(context, String(name))
 }

@@ -75,11 +75,12 @@ function screen(context: CommandContext, vault: VaultDetails): void {
   row('Vault', name)
   row('Location', endpoint === '' ? location : `${location} at ${endpoint}`)
   row('Folders', paths.join(', '))
+  if (vault.excludedPaths.length > 0) row('Excluded', vault.excludedPaths.join(', '))
   row(
     'Complete copy',
     completeAtMs === 0
       ? 'none yet'
-      : `${moment(completeAtMs)}${isCurrent ? '' : ', behind the last seal'}`,
+      : `${moment(completeAtMs)}${exceptText(vault.summary!)}${isCurrent ? '' : ', behind the last seal'}`,
   )
   row('Restore tried', checkedAtMs === 0 ? 'not yet' : moment(checkedAtMs))
   row('Size', `${humanBytes(storedBytes)}, ${count(vault.snapshots, 'snapshot')}`)
@@ -121,8 +122,15 @@ export function summaryText(summary: VaultSummary): string {
   return `${name}: ${copyText(summary)}, ${tried}${coldBytes > 0 ? `; ${coldText(summary)}` : ''}`
 }
 
-function copyText({ completeAtMs }: VaultSummary): string {
-  return completeAtMs === 0 ? 'no complete copy yet' : `complete copy of ${ago(completeAtMs)}`
+function copyText(summary: VaultSummary): string {
+  const { completeAtMs } = summary
+  if (completeAtMs === 0) return 'no complete copy yet'
+  return `complete copy of ${ago(completeAtMs)}${exceptText(summary)}`
+}
+
+/** Continues a text that calls a backup complete, like " except for /anna". Empty without exclusions. */
+export function exceptText({ excludedPaths = [] }: { excludedPaths?: string[] | undefined }) {
+  return excludedPaths.length > 0 ? ` except for ${shown(excludedPaths.join(', '))}` : ''
 }
 
 export function overflowText({ name, takesOverflow }: VaultSummary): string {
@@ -166,6 +174,7 @@ export function summaryJson({
   isOverflow,
   takesOverflow,
   coldBackup,
+  excludedPaths,
   traffic,
 }: VaultSummary) {
   return {
@@ -180,6 +189,7 @@ export function summaryJson({
     lostColdFiles,
     unavailableColdFiles,
     coldBackup: coldBackup || null,
+    excludedPaths,
     overflow: isOverflow,
     takesOverflow,
     thisMonth: traffic
@@ -201,6 +211,7 @@ function detailsJson(vault: VaultDetails) {
     location,
     endpoint,
     paths,
+    excludedPaths: vault.excludedPaths,
     limitBytesPerSecond,
     lockMs,
     lockedUntil: isoOrNull(vault.lockedUntilMs),

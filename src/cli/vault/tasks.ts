@@ -1,13 +1,13 @@
 /** The commands `vault run`, `check` and `prune`. They exit with 3 if they have found a problem. */
 import { DpsError, toDpsError } from '../../base/index.js'
-import type { RunVaultTaskResponse_Report as Report } from '../../contract/index.js'
+import type { RunVaultTaskResponse_Report as Report, VaultDetails } from '../../contract/index.js'
 import type { VaultTask } from '../../vault/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { EXIT_PARTLY } from '../output/errors.js'
 import { count, grouped, humanBytes, localTime, shown } from '../output/format.js'
 import { confirmLoss } from '../questions.js'
-import { activityText, chosenVaults, isoOrNull } from './status.js'
+import { activityText, chosenVaults, exceptText, isoOrNull } from './status.js'
 
 /** Returns a function that prints why a job waits for its store, once for each wait. An empty notice ends a wait. */
 export function waitNotices(context: CommandContext): (notice: string) => void {
@@ -99,10 +99,11 @@ function printPlan(
 }
 
 /** The task itself has succeeded, so this doesn't change the exit code. */
-async function warnOfLostBranch(context: CommandContext, name: string): Promise<void> {
+async function repeatWarnings(context: CommandContext, name: string): Promise<void> {
   const [vault] = await chosenVaults(context, name)
   for (const { id, message, hint } of vault!.alerts)
-    if (id.endsWith('/lost-branch')) context.noteAsIs(`warning: ${message}; ${context.hint(hint)}`)
+    if (/\/(lost-branch|nested-vault)$/.test(id))
+      context.noteAsIs(`warning: ${message}; ${context.hint(hint)}`)
 }
 
 function isClean({ findings, problemCount }: Report): boolean {
@@ -112,17 +113,21 @@ function isClean({ findings, problemCount }: Report): boolean {
 /** Without a name, one vault that fails doesn't keep the others from their turn. */
 function taskCommand(
   task: VaultTask | 'plan',
-  outcomeOf: (report: Report) => { text: string; fields: object; isPartial?: boolean },
+  outcomeOf: (
+    report: Report,
+    vault: VaultDetails,
+  ) => { text: string; fields: object; isPartial?: boolean },
 ): CliCommand {
   return async (context, [given], options) => {
     await context.running()
-    const names = (await chosenVaults(context, given)).map(({ summary }) => summary!.name)
+    const vaults = await chosenVaults(context, given)
     const errors: unknown[] = []
     let exitCode = 0
-    for (const name of names) {
+    for (const vault of vaults) {
+      const { name } = vault.summary!
       try {
         const report = await runConfirmed(context, name, task, options)
-        const { text, fields, isPartial } = outcomeOf(report)
+        const { text, fields, isPartial } = outcomeOf(report, vault)
         if (context.json)
           context.value({
             event: 'summary',
@@ -132,7 +137,7 @@ function taskCommand(
             problems: report.problemCount,
           })
         else context.line(`${name}: ${text}`)
-        await warnOfLostBranch(context, name)
+        await repeatWarnings(context, name)
         if (isPartial || !isClean(report)) exitCode = EXIT_PARTLY
       } catch (error) {
         context.signal.throwIfAborted()
@@ -146,8 +151,8 @@ function taskCommand(
 
 export const vaultRun = taskCommand(
   'backup',
-  ({ snapshotId, isComplete, files, uploadedBytes, storedBytes }) => ({
-    text: `snapshot ${snapshotId} is ${isComplete ? 'complete' : 'incomplete'}; the vault has ${humanBytes(storedBytes)}`,
+  ({ snapshotId, isComplete, files, uploadedBytes, storedBytes }, vault) => ({
+    text: `snapshot ${snapshotId} is ${isComplete ? `complete${exceptText(vault)}` : 'incomplete'}; the vault has ${humanBytes(storedBytes)}`,
     fields: { snapshot: snapshotId, complete: isComplete, files, uploadedBytes, storedBytes },
   }),
 )

@@ -20,6 +20,8 @@ export interface Backup {
   isFolder: boolean
   /** True for a folder with cold files, unless a vault at another place copies them. */
   isOnlyMachine?: boolean
+  /** The folders and buckets that it leaves out on purpose. They are mentioned, but don't make it a weak backup. */
+  excludedPaths?: readonly string[]
 }
 
 export interface SafeguardsInput {
@@ -68,7 +70,8 @@ function backup({ backups, sealsByItself }: SafeguardsInput): Finding {
     if (doubted !== undefined) return ['weak', doubted.doubt]
     return ['missing', backups[0]?.doubt ?? 'After a fire or a theft, your files would be gone.']
   }
-  const has = `The vault ${best.name} has a complete copy`
+  const except = best.excludedPaths?.length ? ` except for ${best.excludedPaths.join(', ')}` : ''
+  const has = `The vault ${best.name} has a complete copy${except}`
   if (!sealsByItself)
     return ['weak', `${has}, but gets no new ones by itself: history.interval is never.`]
   const where = best.isFolder ? ' It is a folder, so a fire or a theft may take it too.' : ''

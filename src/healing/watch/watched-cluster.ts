@@ -41,6 +41,8 @@ export interface WatchedVault {
   takesOverflow: boolean
   /** Another vault with a complete snapshot of all folders, and so of the cold files in it. Empty if there is none. */
   coldBackup: string
+  /** The folders and buckets that its settings or its newest complete snapshot leave out on purpose. */
+  excludedPaths: string[]
   /** In this month (UTC), of all members. Absent for a folder. */
   traffic?: StoreTraffic
 }

@@ -30,9 +30,12 @@ import {
   versioningOf,
 } from '../namespace/index.js'
 import type { SealedVersion } from '../replica/index.js'
+import type { VaultScope } from '../vaults/index.js'
 import { PastView } from './past-view.js'
 
 export interface CoveredFile extends SizedContent {
+  /** Its name in its folder, or its key in its bucket. */
+  name: string
   path(): string
 }
 
@@ -42,8 +45,8 @@ type Buckets = ReadonlyMap<DirectoryId, Versioning>
 const TURN_ROWS = 128
 
 /**
- * The files of a sealed state below the chosen paths. The constructor and the methods throw DATA_LOSS if a page is
- * missing or damaged.
+ * The files of a sealed state below the chosen paths, without those in excluded folders. An exclusion applies to the
+ * folder that has its path in this state. The constructor and the methods throw DATA_LOSS if a page is missing or damaged.
  */
 export class CoveredFiles {
   /** The chosen paths that are no folders in this state. */
@@ -52,8 +55,13 @@ export class CoveredFiles {
   readonly #version: SealedVersion
   readonly #view: PastView
   readonly #tops = new Set<DirectoryId>()
+  readonly #excluded = new Set<DirectoryId>()
 
-  constructor(pages: PageSource, version: SealedVersion, paths: readonly string[]) {
+  constructor(
+    pages: PageSource,
+    version: SealedVersion,
+    { paths, excludedPaths = [] }: VaultScope,
+  ) {
     this.#pages = pages
     this.#version = version
     this.#view = new PastView(pages, version)
@@ -62,6 +70,15 @@ export class CoveredFiles {
       if (directoryId === undefined) this.missingPaths.push(path)
       else this.#tops.add(directoryId)
     }
+    for (const path of excludedPaths) {
+      const directoryId = this.#folderAt(path)
+      if (directoryId !== undefined) this.#excluded.add(directoryId)
+    }
+  }
+
+  /** The whole sealed state, including the folders that are not covered. */
+  get state(): Getter {
+    return this.#view
   }
 
   /**
@@ -73,6 +90,9 @@ export class CoveredFiles {
   async *since(base: CoveredFiles | undefined, options: AbortOptions): AsyncGenerator<CoveredFile> {
     for (const top of this.#tops)
       if (base === undefined || !base.#covers(top)) yield* this.#below(top, options)
+    // The entry of such a folder need not have changed: the exclusion was removed, or a parent was renamed.
+    for (const id of base === undefined ? [] : base.#excluded)
+      if (this.#covers(id)) yield* this.#below(id, options)
     const buckets = this.#versionedBuckets()
     // Rows that have not changed count too if their bucket has left the trash, or has begun to keep versions.
     const unread = [...buckets].filter(([id, now]) => base === undefined || base.#omits(id, now))
@@ -123,6 +143,7 @@ export class CoveredFiles {
     const todo = [top]
     const turn = yieldEvery(TURN_ROWS)
     for (let id = todo.pop(); id !== undefined; id = todo.pop()) {
+      if (this.#excluded.has(id)) continue
       const folders: DirectoryId[] = []
       for await (const entries of listEntries(this.#view, id, options)) {
         for (const { name, fileId, sizeBytes, directoryId } of entries) {
@@ -166,13 +187,14 @@ export class CoveredFiles {
   }
 
   #file(directoryId: DirectoryId, name: string, { fileId, sizeBytes }: SizedContent): CoveredFile {
-    return { fileId, sizeBytes, path: () => pathAt(this.#view, { directoryId, names: [name] })! }
+    const path = () => pathAt(this.#view, { directoryId, names: [name] })!
+    return { fileId, sizeBytes, name, path }
   }
 
   #covers(directoryId: DirectoryId): boolean {
     let at = directoryId
     while (!this.#tops.has(at)) {
-      if (at === ROOT_DIRECTORY || at === DETACHED) return false
+      if (at === ROOT_DIRECTORY || at === DETACHED || this.#excluded.has(at)) return false
       at = readDirectory(this.#view, at)?.parentId ?? DETACHED
     }
     return true

@@ -1,5 +1,5 @@
 /** Reads, compares, restores, exports and purges past states. */
-export { CoveredFiles } from './covered-files.js'
+export { type CoveredFile, CoveredFiles } from './covered-files.js'
 export { checkExported, fileIdsOf, lastSealed, type SavedHistory } from './export.js'
 export { History } from './history.js'
 export { holdsFiles, holdsPins, importNamespace, importPins } from './import.js'

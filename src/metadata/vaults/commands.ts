@@ -2,7 +2,7 @@
 
 import { DAY_MS, DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
-import type { ContentRecord, VaultRecord } from '../../wire/state/types.js'
+import type { ContentRecord, VaultRecord, VaultState } from '../../wire/state/types.js'
 import {
   COMMAND_EXTENTS_MAX,
   coldRuleOf,
@@ -16,7 +16,14 @@ import {
   VAULTS_KEY,
 } from '../contents/index.js'
 import { type Draft, defineCommand, type Getter, withValues } from '../machine/index.js'
-import { checkOverflow, emptyVaultState, RETIRED, retiredKey, vaultNamed } from './records.js'
+import {
+  checkExcludesNothing,
+  checkOverflow,
+  emptyVaultState,
+  RETIRED,
+  retiredKey,
+  vaultNamed,
+} from './records.js'
 import { withTraffic } from './traffic.js'
 
 /** All vaults share one record. */
@@ -49,15 +56,27 @@ const putVault = defineCommand({
   type: 'putVault',
   tag: 220,
   request: wire.PutVault,
-  audit: ({ name, formerId, settings: { location, endpoint, paths, isOverflow } }) => ({
-    action: formerId === '' ? 'addVault' : 'setVault',
-    subject: withValues(name, [location, endpoint, ...paths, ...(isOverflow ? ['overflow'] : [])]),
-  }),
+  version: 2,
+  leastVersion: ({ settings, state }) => (settings.excludedPaths?.length ? 2 : versionFor(state)),
+  audit: ({ name, formerId, settings }) => {
+    const { location, endpoint, paths, excludedPaths = [], isOverflow } = settings
+    const folders = [...paths, ...excludedPaths.map((path) => `except ${path}`)]
+    return {
+      action: formerId === '' ? 'addVault' : 'setVault',
+      subject: withValues(name, [
+        location,
+        endpoint,
+        ...folders,
+        ...(isOverflow ? ['overflow'] : []),
+      ]),
+    }
+  },
   apply: ({ view, index: turn }, { id, name, formerId, settings, state, writer }) => {
     const former = formerId === '' ? undefined : vaultNamed(view, name)
     if (former === undefined) checkNewVault(view, name)
     else if (former.id !== formerId) throw changedMeanwhile()
     checkOverflow(view, { name, settings })
+    if (hasColdContents(view, name)) checkExcludesNothing({ name, settings })
     if (former?.id === id) {
       // Objects at another place, and those that were written without a lock, must be locked first.
       const { location, endpoint, lockMs } = former.settings
@@ -126,6 +145,8 @@ const noteVault = defineCommand({
   type: 'noteVault',
   tag: 223,
   request: wire.NoteVault,
+  version: 2,
+  leastVersion: ({ state }) => versionFor(state),
   audit: null,
   apply: ({ view }, command) => {
     const vault = vaultInTurn(view, command)
@@ -240,6 +261,12 @@ export function vaultInTurn(
   const vault = listVaults(state).find((each) => each.id === id)
   if (vault?.turn === turn) return vault
   throw changedMeanwhile()
+}
+
+/** Returns the lowest version of `putVault` and `noteVault` that can carry a state. Release 0.2 would drop these fields. */
+function versionFor(state: VaultState | undefined): number {
+  const lists = [state?.nestedVaults, state?.newest?.excludedPaths, state?.complete?.excludedPaths]
+  return lists.some((list) => list?.length) ? 2 : 1
 }
 
 function changedMeanwhile(): DpsError {

@@ -19,6 +19,7 @@ export {
 } from './cold-health.js'
 export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
 export {
+  checkExcludesNothing,
   checkOverflow,
   checkTakesColdFiles,
   emptyVaultState,
@@ -27,4 +28,12 @@ export {
   retiredObjects,
   vaultNamed,
 } from './records.js'
+export {
+  canExclude,
+  coversAllFiles,
+  EXCLUSIONS_LEVEL,
+  isInScope,
+  isWithin,
+  type VaultScope,
+} from './scope.js'
 export { addTraffic, NO_TRAFFIC, trafficOf } from './traffic.js'

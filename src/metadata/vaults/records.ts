@@ -66,6 +66,7 @@ export function checkOverflow(state: Getter, vault: Pick<VaultRecord, 'name' | '
       hint: `a drive has only one. To end that: dps-node vault set ${name} --no-overflow`,
     })
   }
+  checkExcludesNothing(vault)
   if (vault.settings.paths.includes('/')) return
   throw new DpsError('FAILED_PRECONDITION', 'the overflow must be a vault for all folders', {
     hint: 'choose all with: --path /',
@@ -77,8 +78,26 @@ export function checkTakesColdFiles({
   name,
   settings,
 }: Pick<VaultRecord, 'name' | 'settings'>): void {
+  checkExcludesNothing({ name, settings })
   if (settings.paths.includes('/')) return
   throw new DpsError('FAILED_PRECONDITION', 'a vault for cold files must be one for all folders', {
     hint: `choose all with: dps-node vault set ${name} --path /`,
   })
+}
+
+/**
+ * Checks a vault that has cold files or is about to get some. A restore would skip those in an excluded folder.
+ *
+ * @throws FAILED_PRECONDITION if the vault excludes folders
+ */
+export function checkExcludesNothing({
+  name,
+  settings: { excludedPaths = [] },
+}: Pick<VaultRecord, 'name' | 'settings'>): void {
+  if (excludedPaths.length === 0) return
+  throw new DpsError(
+    'FAILED_PRECONDITION',
+    `the vault '${name}' can't both take cold files and exclude folders, because it would have the only copy of files that a restore skips`,
+    { hint: 'use one vault for the cold files or the overflow, and another one with --except' },
+  )
 }

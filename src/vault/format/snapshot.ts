@@ -17,6 +17,8 @@ const FIELDS = z.object({
   vault: z.string(),
   /** The folders whose contents are in the vault. */
   paths: z.array(z.string()),
+  /** The folders and buckets whose contents are left out on purpose. Absent if there are none. Needs level 2. */
+  excludedPaths: z.optional(z.array(z.string())),
   /** The digests of the blobs with the earlier blocks. */
   chain: z.array(z.string().check(z.regex(/^[0-9a-f]{64}$/))),
   /** The blocks after these, with their signatures. The last one has sealed the state. */

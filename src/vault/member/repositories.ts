@@ -32,7 +32,13 @@ export interface RepositoriesComponents {
 
 /** The fields are described in `protos/dps/api/v1/vaults.proto`. */
 export interface SnapshotList {
-  snapshots: { id: string; timeMs: number; paths: string[]; missing: number }[]
+  snapshots: {
+    id: string
+    timeMs: number
+    paths: string[]
+    missing: number
+    excludedPaths?: string[]
+  }[]
   damaged: number
 }
 
@@ -126,11 +132,12 @@ export class Repositories {
         if (snapshot !== undefined) found.push(snapshot)
       const snapshots = found
         .sort((a, b) => compareSnapshots(b, a))
-        .map(({ id, block, paths, missing }) => ({
+        .map(({ id, block, paths, missing, excludedPaths = [] }) => ({
           id,
           timeMs: block.timeMs,
           paths,
           missing: missing.length,
+          excludedPaths,
         }))
       return { snapshots, damaged: newest.length - found.length }
     } finally {

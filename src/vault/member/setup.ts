@@ -19,21 +19,27 @@ import {
   blockAt,
   type Cluster,
   type ContentRecord,
+  canExclude,
+  checkExcludesNothing,
   checkNewVault,
   checkOverflow,
   checkTakesColdFiles,
   coldBytesExceed,
   coldRuleOf,
+  EXCLUSIONS_LEVEL,
   emptyVaultState,
   hasColdContents,
   isInS3,
   isVaultSound,
+  isWithin,
+  listNodes,
   listVaults,
   type MemberKeys,
   overflowVaultOf,
   placeOf,
   plainPath,
   type RebuildOutcome,
+  readFeatureLevel,
   retiredObjects,
   type StateClient,
   statEntry,
@@ -90,7 +96,8 @@ export interface VaultSetupComponents {
 
 /** Settings that are not given stay as they are, or get their defaults. */
 export type VaultChanges = Partial<
-  VaultAddress & Pick<VaultSettings, 'paths' | 'limitBytesPerSecond' | 'lockMs' | 'isOverflow'>
+  VaultAddress &
+    Pick<VaultSettings, 'paths' | 'excludedPaths' | 'limitBytesPerSecond' | 'lockMs' | 'isOverflow'>
 > & {
   login?: VaultLogin
 }
@@ -241,12 +248,12 @@ export class VaultSetup {
     const vault = vaultNamed(view, name)
     const access = await this.#changed(vault.settings, changes, view)
     const { settings } = access
-    const hasColdFiles = hasColdContents(view, name)
-    if (hasColdFiles || (await coldPolicyOf(view, name))) checkTakesColdFiles({ name, settings })
-    const { paths: _, limitBytesPerSecond: __, isOverflow, lockMs, ...ofAccess } = changes
+    if (await takesColdFiles(view, name)) checkTakesColdFiles({ name, settings })
+    const { isOverflow, lockMs, location, endpoint, region, ca } = changes
+    const ofAccess = [location, endpoint, region, ca, changes.login]
     if (isOverflow && settings.isReadOnly) throw onlyReads(name)
     if (isOverflow === false) await this.#checkRoomToReturn(view, name, options)
-    if (lockMs || Object.values(ofAccess).some((value) => value !== undefined))
+    if (lockMs || ofAccess.some((value) => value !== undefined))
       await checkAccess(vault, access, options)
     const login =
       changes.login === undefined ? settings.login : await repositories.encryptLogin(access.login)
@@ -382,7 +389,9 @@ export class VaultSetup {
         ? vaultNamed(view, name)
         : listVaults(view).find((each) => each.name === name)
     if (former === undefined) checkNewVault(view, name)
-    const given = await this.#changed(former?.settings ?? DEFAULTS, changes, view)
+    // The folders are checked below, when those of the newest snapshot are known.
+    const { paths: _, excludedPaths: __, ...ofAccess } = changes
+    const given = await this.#changed(former?.settings ?? DEFAULTS, ofAccess)
     await this.#unlocked(given, words, options, async (vault) => {
       if (vault.formatError) throw vault.formatError
       vault.checkAllSeen()
@@ -397,6 +406,8 @@ export class VaultSetup {
         view,
       )
       checkOverflow(view, { name, settings: access.settings })
+      if (await takesColdFiles(view, name))
+        checkExcludesNothing({ name, settings: access.settings })
       if (!force) {
         const unknown = newest && !isOfChain(view, newest) ? newest : undefined
         if (former && (await this.#losesColdFiles(former, access, peerId, options)))
@@ -431,7 +442,7 @@ export class VaultSetup {
     changes: VaultChanges,
     choice: SnapshotChoice,
     { onWait, ...options }: WaitOptions = {},
-  ): Promise<RebuildOutcome & { vault: string; warnings: string[] }> {
+  ): Promise<RebuildOutcome & { vault: string; warnings: string[]; excludedPaths: string[] }> {
     const { metadata, cluster } = this.#components
     const { settings, login } = await this.#changed(DEFAULTS, changes)
     const rebuild = async (vault: UnlockedVault, indexId: string) => {
@@ -445,11 +456,20 @@ export class VaultSetup {
       const snapshot = vault.choose(choice)
       const pages = await vault.pagesOf(snapshot, options)
       const notes = await vault.repository.chainOf(snapshot, options)
-      const { name, sequence, paths, missing, block, isOverflow = false } = snapshot
+      const {
+        name,
+        sequence,
+        paths,
+        excludedPaths = [],
+        missing,
+        block,
+        isOverflow = false,
+      } = snapshot
       const newest = {
         name,
         sequence,
         paths,
+        excludedPaths,
         missing: missing.length,
         height: block.height,
         timeMs: block.timeMs,
@@ -477,7 +497,8 @@ export class VaultSetup {
       }
       await vault.close().catch(() => {})
       await this.#put({ name: snapshot.vault, formerId: '', indexId, access, state }, {})
-      return { ...outcome, vault: snapshot.vault, warnings: [...vault.warnings(), ...refused] }
+      const warnings = [...vault.warnings(), ...refused]
+      return { ...outcome, vault: snapshot.vault, warnings, excludedPaths }
     }
     return this.#unlocked({ settings, login }, words, { ...options, onWait }, rebuild)
   }
@@ -533,7 +554,7 @@ export class VaultSetup {
     }
   }
 
-  /** @param view with it, new paths must be folders */
+  /** @param view with it, the chosen and the excluded folders are checked against the cluster */
   async #changed(
     before: VaultSettings,
     { login, ...changes }: VaultChanges,
@@ -542,6 +563,11 @@ export class VaultSetup {
     const given = Object.entries(changes).filter(([, value]) => value !== undefined)
     const folders = changes.paths && view && { paths: foldersOf(view, changes.paths) }
     const settings: VaultSettings = { ...before, ...Object.fromEntries(given), ...folders }
+    if (view !== undefined) {
+      const excludedPaths = exclusionsOf(view, settings, before.excludedPaths ?? [])
+      if (excludedPaths.length > 0) await checkMayExclude(view)
+      Object.assign(settings, { excludedPaths })
+    }
     checkSettings(settings)
     if (isInS3(settings))
       return { settings, login: login ?? (await this.#components.repositories.loginOf(before)) }
@@ -558,9 +584,20 @@ async function coldPolicyOf(view: View, name: string): Promise<string | undefine
   return [...(await storedPolicies(view))].find(([, { cold }]) => cold?.vault === name)?.[0]
 }
 
+/** Whether the vault has cold files, or a policy would move some there. */
+async function takesColdFiles(view: View, name: string): Promise<boolean> {
+  return hasColdContents(view, name) || (await coldPolicyOf(view, name)) !== undefined
+}
+
 function settingsIn(snapshot: VaultSnapshot | undefined): Partial<VaultSettings> {
-  const { paths, lockMs, limitBytesPerSecond, isOverflow = false } = snapshot ?? DEFAULTS
-  return { paths, lockMs, limitBytesPerSecond, isOverflow }
+  const {
+    paths,
+    excludedPaths = [],
+    lockMs,
+    limitBytesPerSecond,
+    isOverflow = false,
+  } = snapshot ?? DEFAULTS
+  return { paths, excludedPaths, lockMs, limitBytesPerSecond, isOverflow }
 }
 
 async function withStore<T>(
@@ -592,6 +629,55 @@ function foldersOf(view: View, given: readonly string[]): string[] {
   return paths.includes('/')
     ? ['/']
     : paths.filter((path) => !paths.some((other) => path.startsWith(`${other}/`)))
+}
+
+/**
+ * Returns the exclusions of the settings: normalized, sorted, and without those that are below another one.
+ *
+ * @param former the earlier exclusions, whose folders need not exist any more
+ * @throws NOT_FOUND or INVALID_ARGUMENT if a new one is not a folder below the chosen ones, or if one contains a chosen folder
+ */
+function exclusionsOf(
+  view: View,
+  { paths, excludedPaths = [] }: VaultSettings,
+  former: readonly string[],
+): string[] {
+  const all = [...new Set(excludedPaths.map(plainPath))].sort()
+  for (const excluded of all) {
+    const chosen = paths.find((path) => isWithin(path, excluded))
+    if (chosen !== undefined) {
+      throw new DpsError(
+        'INVALID_ARGUMENT',
+        `can't both back up ${chosen} and exclude ${excluded}`,
+        {
+          hint: 'choose other folders with --path or --except',
+        },
+      )
+    }
+    if (former.includes(excluded)) continue
+    if (statEntry(view, placeOf(excluded)).kind !== 'directory')
+      throw new DpsError('INVALID_ARGUMENT', `${excluded} is not a folder or a bucket`)
+    if (!canExclude({ paths }, excluded)) {
+      const message = `${excluded} needs no exclusion, because the vault backs up only ${paths.join(', ')}`
+      throw new DpsError('INVALID_ARGUMENT', message)
+    }
+  }
+  return all.filter((path) => !all.some((other) => other !== path && isWithin(path, other)))
+}
+
+/**
+ * Checks the feature level in advance. The command would be refused too, but by then the store may have got a new key.
+ *
+ * @throws FAILED_PRECONDITION while a member may not know exclusions
+ */
+async function checkMayExclude(view: View): Promise<void> {
+  if (readFeatureLevel(view) >= EXCLUSIONS_LEVEL) return
+  if ((await listNodes(view)).filter(({ state }) => state !== 'removed').length <= 1) return
+  throw new DpsError(
+    'FAILED_PRECONDITION',
+    "some members of the cluster run an older dps-node, which can't exclude folders from a vault",
+    { hint: 'see which ones must be updated: dps-node cluster status' },
+  )
 }
 
 async function checkIsApart(folder: string, dataDir: string): Promise<void> {

@@ -4,8 +4,10 @@ import { DAY_MS, plural, shellWord } from '../../base/index.js'
 import type { Alert, Backup, WatchedVault } from '../../healing/index.js'
 import {
   blockAt,
+  canExclude,
   coldHealthOf,
   coldTotalsOf,
+  coversAllFiles,
   type Getter,
   hasColdContents,
   isFolderAway,
@@ -18,6 +20,7 @@ import {
   type VaultRecord,
 } from '../../metadata/index.js'
 import type { Metrics } from '../../observability/index.js'
+import { folderOfNestedVault } from '../tasks/nested-vaults.js'
 import type { VaultTask } from '../tasks/report.js'
 import { CHECK_EVERY_MS } from './schedule.js'
 
@@ -26,6 +29,7 @@ const BEHIND_MS = DAY_MS
 const CHECK_GRACE_MS = 5 * DAY_MS
 
 const LOST_BRANCH = 'lost-branch'
+const NESTED_VAULT = 'nested-vault'
 
 const PURPOSES: Record<VaultTask, string> = {
   backup: 'take a copy',
@@ -60,12 +64,24 @@ export function watchedVault(
     takesOverflow: takesOverflow(view, vault),
     coldBackup:
       listVaults(view).find((other) => other.name !== name && copiesAll(other))?.name ?? '',
+    excludedPaths: exclusionsOf(vault),
     ...(isInS3(settings) && { traffic }),
   }
 }
 
+/** Returns the folders that the newest complete snapshot excludes, and those that the next one will. Sorted. */
+function exclusionsOf({ settings, state }: VaultRecord): string[] {
+  const both = [settings, state.complete].flatMap((scope) => scope?.excludedPaths ?? [])
+  return [...new Set(both)].sort()
+}
+
+/** Whether an alert casts doubt on the vault as a backup of the drive's current files. */
+function isAboutBackup({ id }: Alert): boolean {
+  return ![LOST_BRANCH, NESTED_VAULT].some((what) => id.endsWith(`/${what}`))
+}
+
 function copiesAll({ state: { complete, damage } }: VaultRecord): boolean {
-  return complete?.paths.includes('/') === true && !damage?.hasLosses
+  return complete !== undefined && coversAllFiles(complete) && !damage?.hasLosses
 }
 
 /** The time of the oldest seal that no complete snapshot has. An idle cluster has an old snapshot, and nothing waits. */
@@ -162,10 +178,29 @@ export function vaultAlerts(view: Getter, vault: VaultRecord, nowMs: number): Al
     const hint = warning.hint.replaceAll('restore LOCATION', () => place.filter(Boolean).join(' '))
     add(LOST_BRANCH, warning.message, hint)
   }
+  // The alert ends as soon as the folder is excluded, without waiting for the next backup.
+  const nested = [...new Set(state.nestedVaults?.map(folderOfNestedVault))].filter((folder) =>
+    canExclude(settings, folder),
+  )
+  if (nested.length > 0) {
+    const flags = [...(settings.excludedPaths ?? []), ...nested].map(
+      (path) => `--except ${shellWord(path)}`,
+    )
+    add(
+      NESTED_VAULT,
+      `backs up what looks like another vault, in ${nested.join(', ')}. If two drives back up each other's vaults, both grow without end`,
+      hasCold || settings.isOverflow
+        ? "a vault that takes cold files can't use --except, so move the other vault off this drive"
+        : `if you don't need a backup of anything there, exclude it: dps-node vault set ${name} ${flags.join(' ')}`,
+    )
+  }
   return alerts
 }
 
-/** A sentence that says why a vault is no good backup of all files, apart from its alerts. Empty if there is no such reason. */
+/**
+ * Returns a sentence that says why a vault is not a good backup of all files, apart from its alerts and its exclusions.
+ * Empty if there is no such reason.
+ */
 export function shortcomingOf(view: Getter, { name, settings, state }: VaultRecord): string {
   const reason =
     (settings.isOverflow && 'is the overflow, and no backup of the files that move there') ||
@@ -182,7 +217,7 @@ export function backupOf(view: Getter, vault: VaultRecord, nowMs: number): Backu
   const { name, settings } = vault
   const isOverflow = settings.isOverflow === true
   const alerts = isOverflow ? [] : vaultAlerts(view, vault, nowMs)
-  const alert = alerts.find(({ id }) => !id.endsWith(`/${LOST_BRANCH}`))
+  const alert = alerts.find(isAboutBackup)
   const doubt = alert ? `${alert.message}.` : shortcomingOf(view, vault)
   const isFolder = !isInS3(settings)
   const worksElsewhere = (other: VaultRecord) =>
@@ -192,7 +227,7 @@ export function backupOf(view: Getter, vault: VaultRecord, nowMs: number): Backu
     isFolder &&
     hasColdContents(view, name) &&
     !listVaults(view).filter(worksElsewhere).some(copiesAll)
-  return { name, doubt, isOverflow, isFolder, isOnlyMachine }
+  return { name, doubt, isOverflow, isFolder, isOnlyMachine, excludedPaths: exclusionsOf(vault) }
 }
 
 function minuteOf(timeMs: number): string {

@@ -57,6 +57,7 @@ export interface VaultInfo {
   location: string
   endpoint: string
   paths: string[]
+  excludedPaths: string[]
   limitBytesPerSecond: number
   lockMs: number
   lockedUntilMs: number
@@ -122,6 +123,7 @@ export class Vaults implements Part {
         location,
         endpoint,
         paths: [...paths],
+        excludedPaths: [...(vault.settings.excludedPaths ?? [])],
         limitBytesPerSecond,
         lockMs,
         lockedUntilMs,

@@ -16,6 +16,7 @@ import {
 import {
   blockAt,
   CoveredFiles,
+  EXCLUSIONS_LEVEL,
   type FileId,
   type History,
   isInS3,
@@ -40,6 +41,7 @@ import { checkRestorable, damageOf, findingsOf } from './check.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { copyFiles } from './copy-files.js'
 import { renewLocks } from './locks.js'
+import { NestedVaults } from './nested-vaults.js'
 import { noteSnapshot } from './prune-gain.js'
 import { addProblem, type TaskOptions } from './report.js'
 import { reinstateIfNeeded } from './retired.js'
@@ -94,6 +96,7 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
 export function hasSettings(mark: SnapshotMark | undefined, settings: VaultSettings): boolean {
   return (
     mark?.paths.join('\0') === settings.paths.join('\0') &&
+    (mark.excludedPaths ?? []).join('\0') === (settings.excludedPaths ?? []).join('\0') &&
     !mark.isOverflow === !settings.isOverflow
   )
 }
@@ -161,7 +164,9 @@ async function copyState(
   const { repository } = turn
   const lossesOfBase = repository.losses
   const { name: vault, settings, state } = turn.vault
-  const { paths, lockMs, limitBytesPerSecond, isOverflow } = settings
+  const { paths, excludedPaths = [], lockMs, limitBytesPerSecond, isOverflow } = settings
+  const excludes = excludedPaths.length > 0
+  const scope = { paths: [...paths], ...(excludes && { excludedPaths: [...excludedPaths] }) }
   const view = await turn.view()
   const block = await newestState(turn, view, states)
   const pages: PageSource = { get: (name) => repository.index.pages.get(name) ?? states.get(name) }
@@ -169,12 +174,22 @@ async function copyState(
   // Without a base, everything is compared with the vault from here on.
   const losses = before ? lossesOfBase : repository.losses
   const packer = await turn.packer()
-  const files = new CoveredFiles(pages, block, paths)
+  const files = new CoveredFiles(pages, block, scope)
   const change = before && (await changeSince(turn, pages, before, files))
   // Only a walk through all files finds the paths of the missing ones, for the report.
   const isKnown = change && (before.missing.length === 0 || !(isAsked || change.removesMissing))
   const { doneBytes } = turn
-  const { missing, addedBytes } = await copyCovered(turn, view, files, isKnown ? change : undefined)
+  const nested = new NestedVaults(files.state, scope)
+  nested.carryOver(state.nestedVaults ?? [], change?.base.state)
+  const { missing, addedBytes } = await copyCovered(
+    turn,
+    view,
+    files,
+    isKnown ? change : undefined,
+    nested,
+  )
+  // Until all members are updated, the state can't record them, and nobody could act on the alert.
+  const nestedVaults = readFeatureLevel(view) >= EXCLUSIONS_LEVEL ? nested.locations : []
   const newBytes = turn.doneBytes - doneBytes
   const pagesBytes = await copyPages(
     turn,
@@ -187,17 +202,18 @@ async function copyState(
   await confirmReliedOn(turn, packer, losses)
   const isUnchanged =
     base?.height === block.height && hasSettings(base, settings) && base.missing === missing.length
-  if (isUnchanged) return writeCatalog(turn)
+  if (isUnchanged) return writeCatalog(turn, { state: { nestedVaults } })
   const rules = keepingRulesOf(view)
   // After a take-over, the vault's first backup has sampled the files already. Another sample would wait behind the
   // downloads of a rebuild, and delay the snapshot.
   const readsFiles = sequence === 0
-  if (state.newest === undefined)
-    await checkRestorable(turn, { block, paths: [...paths] }, { readsFiles })
+  if (state.newest === undefined) await checkRestorable(turn, { block, ...scope }, { readsFiles })
   // A writer that was replaced must not add a snapshot: its packs may have been pruned.
-  const level = readFeatureLevel(await turn.view())
+  const clusterLevel = readFeatureLevel(await turn.view())
+  // A cluster of one may exclude folders a moment before its level is raised.
+  const level = excludes ? Math.max(clusterLevel, EXCLUSIONS_LEVEL) : clusterLevel
   await turn.checkOwner()
-  const shared = { sequence: sequence + 1, paths: [...paths], ...(isOverflow && { isOverflow }) }
+  const shared = { sequence: sequence + 1, ...scope, ...(isOverflow && { isOverflow }) }
   const snapshot = await packer.seal('snapshots', {
     ...shared,
     vault,
@@ -226,6 +242,7 @@ async function copyState(
       newest,
       complete: missing.length === 0 ? newest : state.complete,
       snapshots: turn.repository.names('snapshots').length,
+      nestedVaults,
     },
   })
 }
@@ -276,12 +293,13 @@ interface Change {
 async function changeSince(
   turn: VaultTurn,
   pages: PageSource,
-  { block, paths, missing }: VaultSnapshot,
+  snapshot: VaultSnapshot,
   files: CoveredFiles,
 ): Promise<Change> {
+  const { block, paths, missing } = snapshot
   const cids = new Set(missing.filter((each) => !paths.includes(each)))
   const change = {
-    base: new CoveredFiles(pages, block, paths),
+    base: new CoveredFiles(pages, block, snapshot),
     missing: [...cids].map((cid) => parseCid(cid).bytes),
     removesMissing: false,
     removedBytes: 0,
@@ -303,6 +321,7 @@ async function copyCovered(
   view: View,
   files: CoveredFiles,
   change: Change | undefined,
+  nested: NestedVaults,
 ): Promise<{ missing: string[]; addedBytes: number }> {
   const { report, options } = turn
   let addedBytes = 0
@@ -310,6 +329,7 @@ async function copyCovered(
   async function* wanted() {
     for await (const file of files.since(change?.base, options)) {
       addedBytes += file.sizeBytes
+      nested.inspect(file)
       if (!isPurged(file.fileId)) yield file
     }
     for (const fileId of change?.missing ?? [])

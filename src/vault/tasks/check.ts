@@ -24,6 +24,9 @@ const FIRST_FILE_BYTES = 2 ** 20
 const PATHLESS_TEXT =
   '. It has no path: a removed file or an earlier version counts until it expires; see: dps-node trash ls'
 
+/** What identifies the files of a snapshot, even before it is written. */
+type StateInScope = Pick<VaultSnapshot, 'block' | 'paths' | 'excludedPaths'>
+
 export async function check(turn: VaultTurn, { all = false }: TaskOptions): Promise<void> {
   const { repository, report, options, member } = turn
   await turn.look({ isFull: true })
@@ -83,11 +86,11 @@ async function checkPacks(turn: VaultTurn, isAll: boolean): Promise<void> {
 /** @returns the number of files that were read without damage */
 async function restoreSample(
   turn: VaultTurn,
-  { block, paths }: Pick<VaultSnapshot, 'block' | 'paths'>,
+  snapshot: StateInScope,
   bytesMax: number,
 ): Promise<number> {
   let restored = 0
-  const files = new CoveredFiles(turn.repository.index.pages, block, paths)
+  const files = new CoveredFiles(turn.repository.index.pages, snapshot.block, snapshot)
   async function* fileIds(): AsyncGenerator<FileId> {
     for await (const { fileId } of files.since(undefined, turn.options)) {
       yield fileId
@@ -107,7 +110,7 @@ async function restoreSample(
  */
 export async function checkRestorable(
   turn: VaultTurn,
-  { block, paths }: Pick<VaultSnapshot, 'block' | 'paths'>,
+  snapshot: StateInScope,
   { readsFiles }: { readsFiles: boolean },
 ): Promise<void> {
   const { repository, options } = turn
@@ -115,17 +118,17 @@ export async function checkRestorable(
   await turn.look()
   repository.checkAllSeen()
   try {
-    for (const name of await sampleOf(await repository.packNames(), SAMPLE_FILES))
-      await repository.reader
-        .table(name, options)
-        .catch(async (error) => unlessDamaged(error) ?? repository.noteDamaged(name))
+    for (const name of await sampleOf(await repository.packNames(), SAMPLE_FILES)) {
+      const read = await repository.reader.table(name, options).catch(unlessDamaged)
+      if (read === undefined || read.isSalvaged) await repository.noteDamaged(name)
+    }
     const load = (name: string) =>
       repository.read(Buffer.from(name, 'hex'), { ...options, keeps: true })
-    for await (const pages of treePages(block.root, load)) {
+    for await (const pages of treePages(snapshot.block.root, load)) {
       await repository.index.keepPages(pages)
       await turn.pass()
     }
-    if (readsFiles) await restoreSample(turn, { block, paths }, FIRST_FILE_BYTES)
+    if (readsFiles) await restoreSample(turn, snapshot, FIRST_FILE_BYTES)
     if (repository.losses === losses) return
   } catch (error) {
     unlessDamaged(error)

@@ -4,6 +4,7 @@
  */
 import { confirmedNow, DpsError, delay, SerialQueue, toDpsError } from '../../base/index.js'
 import {
+  checkExcludesNothing,
   coldTotalsOf,
   contentOf,
   localBytesOf,
@@ -54,6 +55,8 @@ export async function cool(turn: VaultTurn, request: TaskOptions): Promise<void>
   }
   let step = await nextStep()
   if (step === undefined) return failed.report(request)
+  // A cold policy and an exclusion that are set at the same moment can both pass their checks.
+  checkExcludesNothing(vault)
   if (coldTotalsOf(await turn.view(), vault.name).lost > 0) {
     throw new DpsError('FAILED_PRECONDITION', 'it takes no more of them while it lacks some', {
       hint: 'if it is an older copy, connect the right disk. List the files: dps-node repair ls',

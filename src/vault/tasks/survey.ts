@@ -175,7 +175,7 @@ export class Survey {
     for (const snapshot of snapshots) {
       const pages = await this.#pages(snapshot, 'own')
       try {
-        const files = new CoveredFiles(pages, snapshot.block, snapshot.paths)
+        const files = new CoveredFiles(pages, snapshot.block, snapshot)
         for await (const { fileId, path } of files.since(base, options)) {
           const digest = digestOf(cidOfBytes(fileId))
           await this.#turn.pass()
@@ -220,7 +220,7 @@ export class Survey {
     const pages = await this.#pages(snapshot, claim)
     const missing = new Set(snapshot.missing)
     try {
-      const files = new CoveredFiles(pages, snapshot.block, snapshot.paths)
+      const files = new CoveredFiles(pages, snapshot.block, snapshot)
       for await (const { fileId, path } of files.since(base, this.#turn.options)) {
         const isLeftOut = missing.size > 0 && missing.has(formatCid(cidOfBytes(fileId)))
         if (files.isPurgedSince(this.#view, fileId) || isLeftOut) continue

@@ -178,6 +178,8 @@ function Snapshots({ vault }: { vault: Vault }) {
               <td className={snapshot.missing > 0 ? 'warn' : ''}>
                 {snapshot.missing > 0 ? `Lacks ${plural(snapshot.missing, 'item')}` : 'Complete'}
                 {!snapshot.paths.includes('/') && `, only ${snapshot.paths.join(', ')}`}
+                {snapshot.excludedPaths.length > 0 &&
+                  `, except for ${snapshot.excludedPaths.join(', ')}`}
               </td>
               <td className="num mono faint">{snapshot.id}</td>
             </tr>

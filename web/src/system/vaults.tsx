@@ -34,6 +34,7 @@ export function factsOf(vault: Watched['cluster']['vaults'][number]) {
     completeAtMs === 0
       ? 'No complete copy yet'
       : `Newest complete copy: ${formatTimeInSentence(completeAtMs)}`,
+    vault.excludedPaths.length > 0 && `Not backed up: ${vault.excludedPaths.join(', ')}`,
     checkedAtMs === 0
       ? 'No restore tried yet'
       : `Restore tried: ${formatTimeInSentence(checkedAtMs)}`,
