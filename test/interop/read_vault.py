@@ -2,16 +2,19 @@
 
     read_vault.py VAULT_FOLDER /path/in/cluster < words > file
 
-Needs Debian's age, python3-brotli, python3-cryptography and python3-mnemonic. It stops at the first damage that it meets.
+Needs Debian's age, python3-brotli, python3-cryptography and python3-mnemonic. It reads a pack from its head if the end is
+damaged, and stops at any other damage that it meets.
 """
 import collections, functools, hashlib, io, json, pathlib, subprocess, sys
 import brotli
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from mnemonic import Mnemonic
 
-FORMAT, PART, TAG, TRAILER = 6, 65536, 16, 40
+FORMAT, PART, TAG, TRAILER, HEADER = 6, 65536, 16, 40, 44
 
 class Reader(io.BytesIO):
     def number(self, size): return int.from_bytes(self.read(size), "big")
@@ -33,10 +36,28 @@ def age_identity(secret):
 
 class Pack:
     def __init__(self, path, kind):
-        self.path, self.parts = path, path.stat().st_size // (PART + TAG)
-        trailer = self.stored(self.parts)
-        assert len(trailer) == TRAILER and trailer[:4] == b"dpv1", f"{path} is no pack"
-        self.aes = AESGCM(HKDF(SHA256(), 32, trailer[8:], b"dps-node/vault/" + kind).derive(keys[trailer[4:8]]))
+        self.path, self.kind, self.is_damaged = path, kind, False
+        try:
+            parts = path.stat().st_size // (PART + TAG)
+            self.unlock(self.stored(parts), parts)
+            end = parts * PART - 4
+            size = Reader(self.plain(end, 4)).number(4)
+            self.table = self.plain(end - size, size)
+        except (AssertionError, InvalidTag, KeyError):
+            self.is_damaged, header = True, Reader(self.stored(0))
+            self.unlock(header.read(TRAILER), header.number(4))
+            head = Reader(self.plain(HEADER, 36))
+            self.table = self.plain(HEADER + 36, head.number(4))
+            assert hashlib.sha256(self.table).digest() == head.read(), f"{path} has no intact table"
+
+    def unlock(self, trailer, parts):
+        assert len(trailer) == TRAILER and trailer[:4] == b"dpv1", f"{self.path} is no pack"
+        self.parts, self.key = parts, HKDF(SHA256(), 32, trailer[8:], b"dps-node/vault/" + self.kind).derive(keys[trailer[4:8]])
+
+    def part(self, n):
+        nonce = (self.parts << 32 | n).to_bytes(12, "big")
+        if not self.is_damaged: return AESGCM(self.key).decrypt(nonce, self.stored(n), None)
+        return Cipher(algorithms.AES(self.key), modes.GCM(nonce)).decryptor().update(self.stored(n)[:PART])
 
     def stored(self, part):
         with self.path.open("rb") as file:
@@ -45,8 +66,7 @@ class Pack:
 
     def plain(self, start, size):
         parts = range(start // PART, (start + size - 1) // PART + 1)
-        data = b"".join(self.aes.decrypt((self.parts << 32 | n).to_bytes(12, "big"), self.stored(n), None) for n in parts)
-        return data[start % PART:][:size]
+        return b"".join(map(self.part, parts))[start % PART:][:size]
 
     @functools.lru_cache(8)
     def frame(self, start, size, is_compressed):
@@ -54,9 +74,7 @@ class Pack:
 
     def blobs(self):
         """Yields the name and the place of each blob."""
-        end = self.parts * PART - 4
-        size = Reader(self.plain(end, 4)).number(4)
-        table, start = Reader(self.plain(end - size, size)[1:]), 0
+        table, start = Reader(self.table[1:]), 0
         while table.has_more():
             is_compressed, stored, offset = table.number(1), table.number(4), 0
             for _ in range(table.number(4)):

@@ -1,7 +1,7 @@
 // @module-tag full
 /** A vault can be read without dps-node: `read_vault.py` knows only docs/internals/formats.md. */
 import { execFileSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../../src/client/client.js'
@@ -71,4 +71,12 @@ test.skipIf(!canRun)('Python restores files of each kind from the newest snapsho
     expect(sha256(read(name)), name).toBe(sha256(bytes))
   expect(read('note-1500').toString()).toBe('note 1500')
   expect(() => read('missing')).toThrow('no such file')
+
+  // Each pack loses its trailer, its last tag, and the end of its table.
+  for (const name of readdirSync(join(vault, 'packs'), { recursive: true, encoding: 'utf8' })) {
+    const path = join(vault, 'packs', name)
+    if (statSync(path).isFile()) truncateSync(path, statSync(path).size - 100)
+  }
+  expect(sha256(read('changed'))).toBe(sha256(files.changed))
+  expect(read('note-1500').toString()).toBe('note 1500')
 })

@@ -32,7 +32,7 @@ async function plantPacks({ place: { location }, words }: Home, count: number): 
   const init = { address, login: undefined, words, indexPath: tempDir() }
   const vault = await UnlockedVault.open(init, {})
   await vault.close()
-  const plain = encodePack('data', [])
+  const { plain } = encodePack('data', [])
   for (let left = count; left > 0; left--) {
     const { object } = await sealObject('packs', vault.keys[0]!.key, plain)
     mkdirSync(dirname(join(location, object.name)), { recursive: true })

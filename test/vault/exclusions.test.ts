@@ -1,5 +1,6 @@
 // @module-tag full
 /** Folders that a vault excludes, and the alert about a vault among the backed-up files. */
+import { readFileSync } from 'node:fs'
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { MetadataClient } from '../../src/metadata/index.js'
@@ -133,13 +134,18 @@ test('while a member is not updated, backups work and exclusions are refused bef
   expect(refused.stderr).toContain("older dps-node, which can't exclude folders")
   await home.add()
   await home.ok('vault status')
+  const headers = () =>
+    home.objects('packs').filter((path) => readFileSync(path).toString('latin1', 0, 4) === 'dpv1')
+  expect(headers(), 'packs of level 2').toEqual([])
 
   isMixed = false
   await eventually(
     'the level is raised',
     async () => (await home.run('vault set v --except /files/vault')).code === 0,
   )
-  await expectRestored(home, { 'files/a': 'one' })
+  await home.put({ b: 'two' })
+  await expectRestored(home, { 'files/a': 'one', 'files/b': 'two' })
+  expect(headers()).not.toEqual([])
 })
 
 test("two friends who host each other's vault get an alert, and its command ends the growth", async () => {

@@ -1,7 +1,7 @@
 // @module-tag full
 /** Vaults that lose, change or withhold objects, and what a prune may delete. */
 
-import { cpSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, truncateSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { expect, test } from 'vitest'
 import { snapshotFiles } from '../../src/recovery/index.js'
@@ -19,7 +19,7 @@ const LARGE = randomBytes(3 * MIB, 1)
 test.each([
   ['missing', (path: string) => rmSync(path)],
   ['changed', (path: string) => flipByte(path, MIB)],
-  ['changed in its table', (path: string) => flipByte(path, -100)],
+  ['truncated', (path: string) => truncateSync(path, MIB)],
 ])(
   'a pack that is %s: its file is named, the others are restored, and a backup repairs it',
   async (_, damage) => {

@@ -14,6 +14,8 @@ const MARK = Buffer.from('dpv1')
 const KEY_ID_BYTES = 4
 const SALT_BYTES = 32
 export const TRAILER_BYTES = MARK.length + KEY_ID_BYTES + SALT_BYTES
+/** The header repeats the trailer and adds the number of parts, which the size of a truncated object no longer tells. */
+export const HEADER_BYTES = TRAILER_BYTES + 4
 /** Encrypting and hashing this many parts takes about two milliseconds. */
 const TURN_PARTS = 16
 
@@ -51,15 +53,22 @@ export function paddedBytes(sizeBytes: number): number {
   return Math.ceil(sizeBytes / step) * step
 }
 
-/** @param plain pieces of any length, which add up to whole parts */
+/**
+ * Encrypts an object with a new salt.
+ *
+ * @param plain pieces of any length, which add up to whole parts
+ * @param options.hasHeader replaces the first {@link HEADER_BYTES} of the first piece, so that the object begins with its header
+ */
 export async function sealObject(
   folder: Exclude<VaultFolder, 'keys'>,
   key: HistoryKey,
   plain: readonly Uint8Array[],
+  { hasHeader = false } = {},
 ): Promise<{ object: NewObject; envelope: ObjectEnvelope }> {
   const salt = randomBytes(SALT_BYTES)
   const secret = objectSecret(key, salt, folder)
   const parts = plain.reduce((sum, { length }) => sum + length, 0) / PART_BYTES
+  const trailer = Buffer.concat([MARK, Buffer.from(key.id, 'hex'), salt])
   const pieces: Uint8Array[] = []
   const hash = createHash('sha256')
   const add = (piece: Uint8Array) => {
@@ -68,19 +77,36 @@ export async function sealObject(
   }
   const turn = yieldEvery(TURN_PARTS)
   let number = 0
-  for (const part of partsOf(plain)) {
+  for (const part of partsOf(hasHeader ? withHeader(plain, secret, trailer, parts) : plain)) {
     const cipher = createCipheriv('aes-256-gcm', secret, nonceOf(parts, number++))
     const encrypted = part.map((piece) => cipher.update(piece))
     add(Buffer.concat([...encrypted, cipher.final(), cipher.getAuthTag()]))
     await turn()
   }
-  add(Buffer.concat([MARK, Buffer.from(key.id, 'hex'), salt]))
+  add(trailer)
   const sha256 = hash.digest('hex')
   const name = objectName(folder, sha256)
   return {
     object: { name, pieces, sizeBytes: sealedBytes({ parts }), sha256 },
     envelope: { name, keyId: key.id, salt: salt.toString('hex'), parts },
   }
+}
+
+/**
+ * Replaces the first plain bytes by those that encrypt to the header. GCM is a stream cipher, so they are the header
+ * XOR the key stream. The header is then readable without a key, and yet an ordinary piece of the first part: no offset
+ * moves, and a program that doesn't know headers reads the object correctly.
+ */
+function withHeader(
+  [first, ...others]: readonly Uint8Array[],
+  secret: Buffer,
+  trailer: Buffer,
+  parts: number,
+): Uint8Array[] {
+  const header = Buffer.concat([trailer], HEADER_BYTES)
+  header.writeUInt32BE(parts, TRAILER_BYTES)
+  const plainHeader = createCipheriv('aes-256-gcm', secret, nonceOf(parts, 0)).update(header)
+  return [plainHeader, first!.subarray(HEADER_BYTES), ...others]
 }
 
 function* partsOf(plain: readonly Uint8Array[]): Generator<Uint8Array[]> {
@@ -127,6 +153,16 @@ export function envelopeOf(name: string, parts: number, trailer: Buffer): Object
   return { name, parts, keyId, salt: trailer.toString('hex', MARK.length + KEY_ID_BYTES) }
 }
 
+/** Reads the envelope from the first bytes of an object. @throws DATA_LOSS if they are not a header */
+export function envelopeInHeader(name: string, beginning: Buffer): ObjectEnvelope {
+  if (beginning.length < HEADER_BYTES) throw damagedObject(name)
+  return envelopeOf(
+    name,
+    beginning.readUInt32BE(TRAILER_BYTES),
+    beginning.subarray(0, TRAILER_BYTES),
+  )
+}
+
 /**
  * Decrypts consecutive parts.
  *
@@ -151,6 +187,31 @@ export function openParts(
       return undefined
     }
   })
+}
+
+/**
+ * Decrypts consecutive parts without checking their tags, so the caller must verify whatever it uses by a hash.
+ *
+ * @param first the number of the first part in `sealed`. The last part may be incomplete
+ */
+export function decryptUnverified(
+  { name, salt, parts }: ObjectEnvelope,
+  key: Pick<HistoryKey, 'secret'>,
+  first: number,
+  sealed: Uint8Array,
+): Buffer {
+  const secret = objectSecret(key, Buffer.from(salt, 'hex'), name.slice(0, name.indexOf('/')))
+  const plain: Buffer[] = []
+  for (let at = 0; at < sealed.length; at += SEALED_PART_BYTES) {
+    const cipher = createDecipheriv('aes-256-gcm', secret, nonceOf(parts, first + plain.length))
+    plain.push(cipher.update(sealed.subarray(at, at + PART_BYTES)))
+  }
+  return Buffer.concat(plain)
+}
+
+/** Returns the size to which an object can be truncated without losing any of its first `plainBytes`. */
+export function sealedBytesFor(plainBytes: number): number {
+  return plainBytes + TAG_BYTES * Math.max(0, Math.ceil(plainBytes / PART_BYTES) - 1)
 }
 
 export function damagedObject(name: string, cause?: unknown): DpsError {

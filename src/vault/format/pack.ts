@@ -1,11 +1,12 @@
 /**
  * The plain bytes of a pack: frames, padding, and the table of its blobs. A blob is a chunk, a manifest, a page or a
  * list of blocks, and is named by its sha2-256. A frame is one or more blobs that are compressed together.
+ * From feature level 2 on, the first frame is a head: it has no blobs, but a second copy of the table.
  */
 import { promisify } from 'node:util'
 import { brotliCompress, brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
-import { DIGEST_BYTES, type Digest } from '../../content/index.js'
-import { damagedObject, paddedBytes } from './envelope.js'
+import { DIGEST_BYTES, type Digest, sha256 } from '../../content/index.js'
+import { damagedObject, HEADER_BYTES, paddedBytes } from './envelope.js'
 
 /** `data` packs have chunks. `tree` packs have all other blobs. */
 export type PackKind = (typeof PACK_KINDS)[number]
@@ -14,7 +15,7 @@ export const PACK_KINDS = ['data', 'tree'] as const
 /** One lost tree pack could hide all files, so each is stored twice. They are small. */
 export const PACK_COPIES: Record<PackKind, number> = { data: 1, tree: 2 }
 
-export interface PackFrame {
+interface PackFrame {
   isCompressed: boolean
   storedBytes: number
   blobs: { digest: Digest; sizeBytes: number }[]
@@ -37,6 +38,9 @@ export interface NewBlob {
 const FRAME_HEAD_BYTES = 9
 export const BLOB_ROW_BYTES = DIGEST_BYTES + 4
 export const TABLE_LENGTH_BYTES = 4
+export const TABLE_CHECKSUM_BYTES = DIGEST_BYTES
+/** The feature level from which packs are written with a head. */
+export const PACK_HEAD_LEVEL = 2
 /** Limits the memory for the table or a frame of a forged pack. Only a snapshot that lacks millions of files comes near it. */
 export const DECODED_BYTES_MAX = 256 * 2 ** 20
 
@@ -77,28 +81,55 @@ export function decompressFrame(stored: Uint8Array, plainBytes: number): Buffer 
   }
 }
 
-/** @returns pieces that add up to whole parts */
-export function encodePack(kind: PackKind, frames: readonly EncodedFrame[]): Uint8Array[] {
-  const tableBytes = frames.reduce(
+/**
+ * Lays out the plain bytes of a pack.
+ *
+ * @param options.hasHead begins with a head, which reserves the space for the header of the envelope
+ * @returns pieces that add up to whole parts, and the table that they contain
+ */
+export function encodePack(
+  kind: PackKind,
+  frames: readonly EncodedFrame[],
+  { hasHead = false } = {},
+): { plain: Uint8Array[]; table: BlobTable } {
+  // Without the bytes, so that the caller can keep the table and free them.
+  const table: BlobTable = { kind, frames: frames.map(({ bytes: _, ...frame }) => frame) }
+  if (hasHead) {
+    const tableBytes = tableBytesOf(table) + FRAME_HEAD_BYTES
+    const storedBytes = HEADER_BYTES + TABLE_LENGTH_BYTES + TABLE_CHECKSUM_BYTES + tableBytes
+    table.frames.unshift({ isCompressed: false, storedBytes, blobs: [] })
+  }
+  const rows = encodeTable(table)
+  const length = Buffer.alloc(TABLE_LENGTH_BYTES)
+  length.writeUInt32BE(rows.length)
+  const checked = hasHead ? [sha256(rows), rows] : [rows]
+  const head = hasHead ? [Buffer.alloc(HEADER_BYTES), length, ...checked] : []
+  const before = [...head, ...frames.map(({ bytes }) => bytes)]
+  const after = [...checked, length]
+  const usedBytes = [...before, ...after].reduce((sum, piece) => sum + piece.length, 0)
+  return { plain: [...before, Buffer.alloc(paddedBytes(usedBytes) - usedBytes), ...after], table }
+}
+
+function tableBytesOf({ frames }: BlobTable): number {
+  return frames.reduce(
     (sum, { blobs }) => sum + FRAME_HEAD_BYTES + blobs.length * BLOB_ROW_BYTES,
     1,
   )
-  const framesBytes = frames.reduce((sum, { storedBytes }) => sum + storedBytes, 0)
-  const tail = Buffer.alloc(
-    paddedBytes(framesBytes + tableBytes + TABLE_LENGTH_BYTES) - framesBytes,
-  )
-  let at = tail.writeUInt8(PACK_KINDS.indexOf(kind), tail.length - tableBytes - TABLE_LENGTH_BYTES)
-  for (const { isCompressed, storedBytes, blobs } of frames) {
-    at = tail.writeUInt8(Number(isCompressed), at)
-    at = tail.writeUInt32BE(storedBytes, at)
-    at = tail.writeUInt32BE(blobs.length, at)
+}
+
+function encodeTable(table: BlobTable): Buffer {
+  const bytes = Buffer.alloc(tableBytesOf(table))
+  let at = bytes.writeUInt8(PACK_KINDS.indexOf(table.kind))
+  for (const { isCompressed, storedBytes, blobs } of table.frames) {
+    at = bytes.writeUInt8(Number(isCompressed), at)
+    at = bytes.writeUInt32BE(storedBytes, at)
+    at = bytes.writeUInt32BE(blobs.length, at)
     for (const { digest, sizeBytes } of blobs) {
-      tail.set(digest, at)
-      at = tail.writeUInt32BE(sizeBytes, at + DIGEST_BYTES)
+      bytes.set(digest, at)
+      at = bytes.writeUInt32BE(sizeBytes, at + DIGEST_BYTES)
     }
   }
-  tail.writeUInt32BE(tableBytes, at)
-  return [...frames.map(({ bytes }) => bytes), tail]
+  return bytes
 }
 
 /**

@@ -22,6 +22,7 @@ import {
   PART_BYTES,
   partsIn,
   SEALED_PART_BYTES,
+  sealedBytesFor,
   TRAILER_BYTES,
 } from '../format/envelope.js'
 import {
@@ -35,6 +36,7 @@ import {
 } from '../format/pack.js'
 import type { SealedRun } from '../format/run.js'
 import { isRefusal, type ObjectStore, type StoredVersion } from '../stores/store.js'
+import { DamagedPack } from './damaged-pack.js'
 
 export interface PackReaderComponents {
   store: Pick<ObjectStore, 'read'>
@@ -97,11 +99,23 @@ export class PackReader {
     this.#components = components
   }
 
-  table(
+  /**
+   * Reads the table of a pack, usually with one request. If the end of the pack is corrupt or missing, it salvages the
+   * table, and sets `isSalvaged`. The pack is then damaged, and may lack some of the blobs that the table lists.
+   */
+  async table(
     name: string,
     options: AbortOptions,
-  ): Promise<{ envelope: ObjectEnvelope; table: BlobTable }> {
-    return this.#table(name, options, { keepsEnd: false })
+  ): Promise<{ envelope: ObjectEnvelope; table: BlobTable; isSalvaged: boolean }> {
+    try {
+      return { ...(await this.#table(name, options, { keepsEnd: false })), isSalvaged: false }
+    } catch (error) {
+      unlessDamaged(error)
+      const salvage = (version: StoredVersion) => this.#damaged(version, options).table()
+      const salvaged = await this.#fromAnyVersion(name, salvage).catch(unlessDamaged)
+      if (salvaged === undefined) throw error
+      return { ...salvaged, isSalvaged: true }
+    }
   }
 
   #table(name: string, options: AbortOptions, { keepsEnd }: { keepsEnd: boolean }) {
@@ -150,6 +164,42 @@ export class PackReader {
     return verified(pack, bytes, digest)
   }
 
+  /**
+   * Reads a blob for which {@link blob} has failed. It succeeds if the blob's own bytes, or those of its compressed
+   * frame, are intact, even though a part around them is corrupt or incomplete.
+   */
+  salvageBlob(
+    pack: ObjectEnvelope,
+    position: BlobPosition,
+    digest: Digest,
+    { signal }: AbortOptions,
+  ): Promise<Buffer> {
+    const { framePlainBytes, offset, sizeBytes } = position
+    const { start, length } = storedRangeOf(position)
+    const { from, to } = partsAround(start, length)
+    const salvage = async (version: StoredVersion) => {
+      if (isCutOff(position, version)) throw damagedObject(pack.name)
+      // Small blobs share their parts, and so the request.
+      const read = () => this.#damaged(version, this.#closing).parts(pack, from, to)
+      const key = `${partKey(version, from)} ${to} unverified`
+      const cachedBytes = Math.max(1, to - from) * PART_BYTES
+      const parts = await this.#frames.get(key, cachedBytes, () => this.#small.run(read))
+      const stored = parts.subarray(start % PART_BYTES).subarray(0, length)
+      const bytes =
+        framePlainBytes === 0
+          ? stored
+          : decompressFrame(stored, framePlainBytes)?.subarray(offset, offset + sizeBytes)
+      if (bytes === undefined) throw damagedObject(pack.name)
+      return verified(pack, bytes, digest)
+    }
+    return raceSignal(this.#fromAnyVersion(pack.name, salvage), signal)
+  }
+
+  #damaged(version: StoredVersion, { signal }: AbortOptions): DamagedPack {
+    const keyOf = (envelope: ObjectEnvelope) => this.#keyOf(envelope)
+    return new DamagedPack({ store: this.#components.store, keyOf }, version, { signal })
+  }
+
   /** The plain bytes of the frame that has this blob. */
   frame(pack: ObjectEnvelope, position: BlobPosition, { signal }: AbortOptions): Promise<Buffer> {
     const { frameOffset, frameStoredBytes, framePlainBytes, sizeBytes } = position
@@ -167,16 +217,15 @@ export class PackReader {
     )
   }
 
-  /** Reads parts with one request, past the cache. They are neither decrypted nor verified. */
+  /** Reads parts with one request, past the cache. They are neither decrypted nor verified, and a truncated pack yields fewer. */
   async sealedRun(
     pack: ObjectEnvelope,
     { from, to }: PartRange,
     options: AbortOptions,
   ): Promise<Omit<SealedRun, 'blobs'>> {
     const { secret } = await this.#keyOf(pack)
-    const [start, end] = [from * SEALED_PART_BYTES, to * SEALED_PART_BYTES]
-    const sealed = await this.#fromAnyVersion(pack.name, async (version) =>
-      from === to ? Buffer.alloc(0) : this.#components.store.read(version, start, end, options),
+    const sealed = await this.#fromAnyVersion(pack.name, (version) =>
+      this.#sealedParts(version, { from, to }, options),
     )
     return { pack, secret, from, sealed }
   }
@@ -303,15 +352,22 @@ export class PackReader {
   ): Promise<Parts> {
     if (from === to) return []
     const key = await this.#keyOf(pack)
-    const sealed = await this.#components.store.read(
-      version,
-      from * SEALED_PART_BYTES,
-      to * SEALED_PART_BYTES,
-      options,
-    )
+    const sealed = await this.#sealedParts(version, { from, to }, options)
     const parts = openParts(pack, key, from, sealed)
     freeMemory(sealed)
-    return parts
+    return Array.from({ length: to - from }, (_, at) => parts[at])
+  }
+
+  /** Leaves out the parts that a truncated object lacks, because the store would fail the whole request. */
+  async #sealedParts(
+    version: StoredVersion,
+    { from, to }: PartRange,
+    options: AbortOptions,
+  ): Promise<Buffer> {
+    const end = Math.min(to, Math.floor(version.sizeBytes / SEALED_PART_BYTES))
+    if (from >= end) return Buffer.alloc(0)
+    const { store } = this.#components
+    return store.read(version, from * SEALED_PART_BYTES, end * SEALED_PART_BYTES, options)
   }
 
   async #keyOf({ name, keyId }: ObjectEnvelope): Promise<HistoryKey> {
@@ -346,10 +402,22 @@ export function unlessUnreadable(error: unknown): undefined {
 
 /** The parts that must be read for a blob. */
 export function partsOf(position: BlobPosition): PartRange {
+  const { start, length } = storedRangeOf(position)
+  return partsAround(start, length)
+}
+
+/** Whether this version of a pack is too short to contain the blob. */
+export function isCutOff(position: BlobPosition, { sizeBytes }: StoredVersion): boolean {
+  const { start, length } = storedRangeOf(position)
+  return sizeBytes < sealedBytesFor(start + length)
+}
+
+/** Returns the plain bytes of its pack that a blob needs: its own, or all of its frame if that is compressed. */
+function storedRangeOf(position: BlobPosition): { start: number; length: number } {
   const { frameOffset, frameStoredBytes, framePlainBytes, offset, sizeBytes } = position
   return framePlainBytes === 0
-    ? partsAround(frameOffset + offset, sizeBytes)
-    : partsAround(frameOffset, frameStoredBytes)
+    ? { start: frameOffset + offset, length: sizeBytes }
+    : { start: frameOffset, length: frameStoredBytes }
 }
 
 function partsAround(start: number, length: number): PartRange {

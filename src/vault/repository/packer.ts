@@ -6,13 +6,13 @@ import type { CatalogFields } from '../format/catalog.js'
 import { sealObject } from '../format/envelope.js'
 import {
   BLOB_ROW_BYTES,
+  type BlobTable,
   type EncodedFrame,
   encodeFrame,
   encodePack,
   type NewBlob,
   PACK_COPIES,
   PACK_KINDS,
-  type PackFrame,
   type PackKind,
 } from '../format/pack.js'
 import type { SnapshotFields } from '../format/snapshot.js'
@@ -57,13 +57,21 @@ export class Packer {
   readonly #repository: Repository
   readonly #key: HistoryKey
   readonly #putOptions: () => ObjectPutOptions
+  readonly #hasHeads: boolean
   readonly #open = { data: new OpenPack(), tree: new OpenPack() }
   readonly #uploads: Promise<void>[] = []
   #uploadsMax = UPLOADS_AT_ONCE
   /** Without it, objects share the one place on the line that the repository has. */
   #line: Limit | undefined
 
-  constructor(repository: Repository, key: HistoryKey, putOptions: () => ObjectPutOptions) {
+  /** @param options.hasHeads writes packs that can be read without their end, which needs feature level 2 */
+  constructor(
+    repository: Repository,
+    key: HistoryKey,
+    putOptions: () => ObjectPutOptions,
+    { hasHeads }: { hasHeads: boolean },
+  ) {
+    this.#hasHeads = hasHeads
     this.#repository = repository
     this.#key = key
     this.#putOptions = putOptions
@@ -71,7 +79,9 @@ export class Packer {
 
   /** Another packer with the same key, whose uploads overlap. So the line is also busy while the store acknowledges one. */
   urgentTwin(): Packer {
-    const twin = new Packer(this.#repository, this.#key, this.#putOptions)
+    const twin = new Packer(this.#repository, this.#key, this.#putOptions, {
+      hasHeads: this.#hasHeads,
+    })
     twin.#uploadsMax = URGENT_UPLOADS_AT_ONCE
     twin.#line = new Limit(URGENT_PUTS_AT_ONCE)
     return twin
@@ -140,7 +150,8 @@ export class Packer {
     pack.looseBytes = 0
     while (pack.encoding.length > encodingMax) {
       const frame = await pack.encoding.shift()!
-      const sizeBytes = frame.storedBytes + frame.blobs.length * BLOB_ROW_BYTES
+      const tables = this.#hasHeads ? 2 : 1
+      const sizeBytes = frame.storedBytes + tables * frame.blobs.length * BLOB_ROW_BYTES
       if (pack.sizeBytes + sizeBytes > FILLED_BYTES || pack.blobs >= PACK_BLOBS_MAX)
         await this.#endPack(kind)
       pack.frames.push(frame)
@@ -155,18 +166,17 @@ export class Packer {
     if (frames.length === 0) return
     Object.assign(pack, { frames: [], sizeBytes: 0, blobs: 0 })
     if (this.#uploads.length >= this.#uploadsMax) await this.#uploads.shift()
-    // Without the plain bytes, which are freed once they are sealed.
-    const table = frames.map(({ bytes: _, ...frame }) => frame)
-    this.#uploads.push(observed(this.#upload(kind, table, this.#sealCopies(kind, frames))))
+    const { plain, table } = encodePack(kind, frames, { hasHead: this.#hasHeads })
+    // The upload doesn't refer to the plain bytes, so they are freed once they are sealed.
+    this.#uploads.push(observed(this.#upload(table, this.#sealCopies(kind, plain))))
   }
 
-  #sealCopies(kind: PackKind, frames: EncodedFrame[]): Promise<SealedPack[]> {
-    const plain = encodePack(kind, frames)
-    const seal = () => sealObject('packs', this.#key, plain)
+  #sealCopies(kind: PackKind, plain: Uint8Array[]): Promise<SealedPack[]> {
+    const seal = () => sealObject('packs', this.#key, plain, { hasHeader: this.#hasHeads })
     return Promise.all(Array.from({ length: PACK_COPIES[kind] }, seal))
   }
 
-  async #upload(kind: PackKind, frames: PackFrame[], copies: Promise<SealedPack[]>): Promise<void> {
+  async #upload({ kind, frames }: BlobTable, copies: Promise<SealedPack[]>): Promise<void> {
     for (const { object, envelope } of await copies) {
       await this.put(object)
       await this.#repository.index.add(envelope, { kind, frames })
@@ -184,7 +194,7 @@ export async function sealBlob(
   bytes: Uint8Array,
 ): Promise<NewObject> {
   const frame = await encodeFrame([{ digest: sha256(bytes), bytes }])
-  return (await sealObject(folder, key, encodePack('tree', [frame]))).object
+  return (await sealObject(folder, key, encodePack('tree', [frame]).plain)).object
 }
 
 /** Its error is thrown when it is awaited, which may be much later. */

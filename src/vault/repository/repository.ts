@@ -24,6 +24,7 @@ import type { BlobCopy, BlobIndex } from './blob-index.js'
 import { KeptFrames } from './kept-frames.js'
 import { REQUESTS_AT_ONCE, VaultObjects, type VaultObjectsComponents } from './objects.js'
 import {
+  isCutOff,
   PackReader,
   type PackReaderComponents,
   unlessDamaged,
@@ -250,7 +251,9 @@ export class Repository extends VaultObjects {
         // Ends the attempt if the store refuses all objects.
         await this.checkInPlace(options)
       } else {
-        const { envelope, table } = await reading
+        const { envelope, table, isSalvaged } = await reading
+        // First, so that no backup relies on the pack in between.
+        if (isSalvaged) await this.noteDamaged(name)
         this.tableless.delete(name)
         await index.add(envelope, table)
       }
@@ -310,6 +313,12 @@ export class Repository extends VaultObjects {
     return this.index.copiesOf(digest).sort((a, b) => rank(a) - rank(b))
   }
 
+  /** Whether a copy lay in the missing end of a truncated pack, whose salvaged table still lists it. */
+  isCutOff(copy: BlobCopy): boolean {
+    const { name } = copy.pack
+    return this.damaged.has(name) && this.versionsOf(name).every((each) => isCutOff(copy, each))
+  }
+
   /** Whether a new snapshot may refer to the blob. @param packs gets the names of the packs that have it */
   has(kind: PackKind, digest: Digest, packs?: Set<string>): boolean {
     const sound = this.index.copiesOf(digest).filter(({ pack }) => this.isReliable(pack.name))
@@ -359,7 +368,7 @@ export class Repository extends VaultObjects {
     throw new DpsError('DATA_LOSS', `${what} is missing or damaged in the vault`)
   }
 
-  /** Undefined if this copy is damaged. */
+  /** Returns undefined if this copy of the blob is lost. A pack counts as damaged even if the blob could be salvaged. */
   async readCopy(
     copy: BlobCopy,
     digest: Digest,
@@ -374,9 +383,9 @@ export class Repository extends VaultObjects {
     }
     const bytes = await this.reader.blob(pack, copy, digest, options).catch(unlessDamaged)
     // A prune may have deleted the pack during the read.
-    if (bytes === undefined && this.#isRefreshed && this.index.pack(pack.name))
-      await this.noteDamaged(pack.name)
-    return bytes
+    if (bytes !== undefined || !this.#isRefreshed || !this.index.pack(pack.name)) return bytes
+    await this.noteDamaged(pack.name)
+    return this.reader.salvageBlob(pack, copy, digest, options).catch(unlessDamaged)
   }
 
   /** Frees what tasks have kept on the disk. @param tables only these */

@@ -255,7 +255,8 @@ export async function isListed(
   { isReliably = false } = {},
 ): Promise<boolean> {
   const { repository } = turn
-  const counts = ({ pack }: BlobCopy) => !isReliably || repository.isReliable(pack.name)
+  const counts = (copy: BlobCopy) =>
+    isReliably ? repository.isReliable(copy.pack.name) : !repository.isCutOff(copy)
   try {
     for await (const { digest } of blobsInVault(turn, fileId)) {
       if (!repository.copiesOf(digest).some(counts)) return false

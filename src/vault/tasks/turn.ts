@@ -20,6 +20,7 @@ import {
   listNodes,
   type MemberKeys,
   readCluster,
+  readFeatureLevel,
   type StateClient,
   type VaultKey,
   type VaultRecord,
@@ -34,6 +35,7 @@ import type { ChunkStore } from '../../store/index.js'
 import type { Writes } from '../../write/index.js'
 import { isObjectName } from '../format/envelope.js'
 import { keyObject, wrapKey } from '../format/keys.js'
+import { PACK_HEAD_LEVEL } from '../format/pack.js'
 import { snapshotIdOf } from '../format/snapshot.js'
 import { Packer } from '../repository/packer.js'
 import type { Repository } from '../repository/repository.js'
@@ -399,7 +401,8 @@ export class VaultTurn {
       if (stored === undefined) await repository.put(object, this.#putOptions())
     }
     const key = await member.memberKeys.find(keys.at(-1)!.id, options)
-    this.#packer = new Packer(repository, key, () => this.#putOptions())
+    const hasHeads = readFeatureLevel(view) >= PACK_HEAD_LEVEL
+    this.#packer = new Packer(repository, key, () => this.#putOptions(), { hasHeads })
     return this.#packer
   }
 

@@ -139,6 +139,8 @@ function blobsOf(plain: Buffer): Buffer[] {
   const blobs: Buffer[] = []
   for (let at = 1, offset = 0; at < table.length; ) {
     const rows = table.readUInt32BE(at + 5)
+    // The head of a pack is a frame without blobs.
+    if (rows === 0) offset += table.readUInt32BE(at + 1)
     at += 9
     for (let row = 0; row < rows; row++, at += 36) {
       blobs.push(plain.subarray(offset, offset + table.readUInt32BE(at + 32)))
