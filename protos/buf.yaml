@@ -23,4 +23,5 @@ lint:
       - dps/metadata
       - dps/network
       - dps/raft
+      - dps/ticket
     PACKAGE_SAME_DIRECTORY: *peers
