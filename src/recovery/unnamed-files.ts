@@ -121,9 +121,9 @@ async function listedFiles(vault: UnlockedVault, options: AbortOptions) {
   const snapshots = vault.snapshots.filter(({ level }) => !newerData('a snapshot', level))
   const pages = await vault.pagesOfAll(snapshots, options)
   let base: CoveredFiles | undefined
-  for (const { block, paths } of snapshots) {
+  for (const snapshot of snapshots) {
     try {
-      const files = new CoveredFiles(pages, block, paths)
+      const files = new CoveredFiles(pages, snapshot.block, snapshot)
       for await (const { fileId, path } of files.since(base, options)) {
         const key = keyOf(fileId)
         if (named.get(key)) continue

@@ -27,7 +27,11 @@ test('covered files: a base that has the versions of a removed bucket does not c
     const builder = new TreeBuilder(cut, ({ name, bytes }) => pages.set(name, bytes))
     for (const key of [...keys, ...more].filter(isSealed).sort())
       builder.add((more.includes(key) ? state : rows).rows.get(key)!)
-    return new CoveredFiles(pages, { index: state.appliedIndex, root: builder.finish() }, ['/'])
+    return new CoveredFiles(
+      pages,
+      { index: state.appliedIndex, root: builder.finish() },
+      { paths: ['/'] },
+    )
   }
   // Versions stay for a while after their bucket has been deleted for good.
   const empty = new NamespaceState()

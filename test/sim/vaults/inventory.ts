@@ -36,7 +36,10 @@ export class Inventory {
   /** By the name of the object. */
   readonly #keys = new Map<string, HistoryKey>()
   /** The encrypted objects. `items` is undefined while the key has never been in the bucket. */
-  readonly #objects = new Map<string, { bytes: Buffer; keyId: string; items?: string[] }>()
+  readonly #objects = new Map<
+    string,
+    { bytes: Buffer; keyId: string; items?: string[]; headBytes?: number }
+  >()
   #items: Set<string> | undefined
 
   change(name: string, bytes: Buffer | undefined): void {
@@ -67,7 +70,12 @@ export class Inventory {
     for (const [name, object] of this.#objects) {
       const key = keys.get(object.keyId)
       if (key === undefined || !isIncluded(name)) continue
-      object.items ??= this.#read(name, blobsOf(decrypted(name, object.bytes, key)))
+      if (object.items === undefined) {
+        const plain = decrypted(name, object.bytes, key)
+        const blobs = blobsOf(plain)
+        object.items = this.#read(name, blobs)
+        object.headBytes = (blobs[0] ?? plain).byteOffset - plain.byteOffset
+      }
       for (const item of object.items) items.add(item)
     }
     return items
@@ -94,7 +102,7 @@ export class Inventory {
           start <= part * SEALED_PART_BYTES && (part + 1) * SEALED_PART_BYTES <= end,
       )
     const { items } = this
-    let offset = 0
+    let offset = this.#objects.get(pack)?.headBytes ?? 0
     return (this.#objects.get(pack)?.items ?? []).filter((blob) => {
       const first = Math.floor(offset / PART_BYTES)
       offset += this.#blobs.get(blob)!.length
