@@ -91,7 +91,7 @@ export async function findUnnamedFiles(
   const attributes = { mode: 0o600, mtimeNs: BigInt(Date.now()) * 1_000_000n }
   let totalBytes = 0
   for await (const { fileId, sizeBytes, mayBePart } of candidates.values()) {
-    if (!(await covered.add(fileId))) continue
+    if (!(await covered.add(fileId)) && mayBePart) continue
     if (mayBePart) found.parts++
     const name = keyOf(fileId) + (mayBePart ? PART_SUFFIX : '')
     await entries.push({ name, kind: 'file', attributes, fileId, sizeBytes })

@@ -5,7 +5,7 @@
 Needs Debian's age, python3-brotli, python3-cryptography and python3-mnemonic. It reads a pack from its head if the end is
 damaged, and stops at any other damage that it meets.
 """
-import collections, functools, hashlib, io, json, pathlib, subprocess, sys
+import collections, functools, hashlib, hmac, io, json, pathlib, subprocess, sys
 import brotli
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
@@ -48,10 +48,12 @@ class Pack:
             self.unlock(header.read(TRAILER), header.number(4))
             head = Reader(self.plain(HEADER, 36))
             self.table = self.plain(HEADER + 36, head.number(4))
-            assert hashlib.sha256(self.table).digest() == head.read(), f"{path} has no intact table"
+            tag = hmac.digest(HKDF(SHA256(), 32, None, b"dps-node/vault/tables").derive(self.secret), self.table, "sha256")
+            assert head.read()[TAG:] == tag[:TAG], f"{path} has no intact table"
 
     def unlock(self, trailer, parts):
         assert len(trailer) == TRAILER and trailer[:4] == b"dpv1", f"{self.path} is no pack"
+        self.secret = keys[trailer[4:8]]
         self.parts, self.key = parts, HKDF(SHA256(), 32, trailer[8:], b"dps-node/vault/" + self.kind).derive(keys[trailer[4:8]])
 
     def part(self, n):

@@ -20,7 +20,7 @@ async function packOf(frameCount: number, blobBytes: number, hasHead = true) {
     const blobs = pair.map((bytes) => (at % 2 ? Buffer.from(bytes.toString('hex')) : bytes))
     frames.push(await encodeFrame(blobs.map(blobOf)))
   }
-  const { plain, table } = encodePack('data', frames, { hasHead })
+  const { plain, table } = encodePack('data', frames, { headKey: hasHead ? KEY : undefined })
   const { object } = await sealObject('packs', KEY, plain, { hasHeader: hasHead })
   const spans = [...positionsIn(table)].map(([digest, position]) => {
     const { frameOffset, frameStoredBytes, framePlainBytes, offset, sizeBytes } = position
@@ -28,7 +28,7 @@ async function packOf(frameCount: number, blobBytes: number, hasHead = true) {
     const length = framePlainBytes > 0 ? frameStoredBytes : sizeBytes
     return { digest, first: offsetInObject(start), last: offsetInObject(start + length - 1) }
   })
-  return { name: object.name, bytes: Buffer.concat(object.pieces), spans }
+  return { name: object.name, bytes: Buffer.concat(object.pieces), spans, frames }
 }
 
 /** Reads a pack as a machine without an index does. Returns undefined if its table is lost. */
@@ -99,7 +99,7 @@ test.each(SHAPES)(
   'corruption at either end of a pack of %s loses only the blobs that it hits',
   async (_, ...shape) => {
     const { name, bytes, spans } = await packOf(...shape)
-    // The mark, key id, salt, number of parts, table length, checksum and table, and their like at the end.
+    // The mark, key id, salt, number of parts, table length, tags and table, and their like at the end.
     const front = [0, 5, 20, 43, 44, 47, 60, 100]
     const back = [-1, -35, -40, -41, -57, -60, -100, -410]
     const readable = spans.map(() => true)
@@ -132,4 +132,11 @@ test('a pack without a head survives corruption of its beginning, but its unveri
   const { name, bytes, spans } = await packOf(4, 24_000, false)
   expect((await readAll(name, flipped(bytes, 0)))?.readable).toEqual(spans.map((_, at) => at > 0))
   expect(await readAll(name, flipped(bytes, -100))).toBeUndefined()
+})
+
+test('a table is salvaged only if the key of the vault has authenticated it', async () => {
+  const { frames } = await packOf(4, 24_000)
+  const { plain } = encodePack('data', frames, { headKey: new HistoryKey(Buffer.alloc(32, 8)) })
+  const { object } = await sealObject('packs', KEY, plain, { hasHeader: true })
+  expect(await readAll(object.name, flipped(Buffer.concat(object.pieces), -100))).toBeUndefined()
 })

@@ -60,6 +60,19 @@ test('half of a pack yields the files in that half, and a rebuild reports the co
   )
 })
 
+test('a rebuild also reports the cold files in the zeroed end of a pack', async () => {
+  const home = await Home.with(FILES)
+  await home.cool(20)
+  await home.ok('vault run')
+  await home.peer.node.stop()
+  const pack = home.objects('packs')[0]!
+  const { size } = statSync(pack)
+  for (const sizeBytes of [10.5 * FILE_BYTES, size]) truncateSync(pack, sizeBytes)
+  const next = new Home(await startPeer('next'), home)
+  const { stdout } = await next.run(`vault rebuild ${home.place.location}`)
+  expect(stdout).toContain('10 files not restored')
+})
+
 test('cold files in a truncated pack are read without an index, and a prune moves them to a sound pack', async () => {
   const first = await Home.with(FILES)
   await first.cool(20)

@@ -2,13 +2,20 @@
  * The encryption of packs and snapshots: AES-256-GCM in parts of equal length, so that a range can be read alone, and
  * so that neither an object nor a read shows where a chunk ends. See docs/internals/formats.md#vaults.
  */
-import { createCipheriv, createDecipheriv, createHash, hkdfSync, randomBytes } from 'node:crypto'
+import {
+  createCipheriv,
+  createDecipheriv,
+  createHash,
+  createHmac,
+  hkdfSync,
+  randomBytes,
+} from 'node:crypto'
 import { DpsError, yieldEvery } from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
 import type { NewObject } from '../stores/store.js'
 
 export const PART_BYTES = 64 * 1024
-const TAG_BYTES = 16
+export const TAG_BYTES = 16
 export const SEALED_PART_BYTES = PART_BYTES + TAG_BYTES
 const MARK = Buffer.from('dpv1')
 const KEY_ID_BYTES = 4
@@ -190,7 +197,7 @@ export function openParts(
 }
 
 /**
- * Decrypts consecutive parts without checking their tags, so the caller must verify whatever it uses by a hash.
+ * Decrypts consecutive parts without checking their tags, so the caller must verify whatever it uses by a digest or a {@link tableTag}.
  *
  * @param first the number of the first part in `sealed`. The last part may be incomplete
  */
@@ -207,6 +214,16 @@ export function decryptUnverified(
     plain.push(cipher.update(sealed.subarray(at, at + PART_BYTES)))
   }
   return Buffer.concat(plain)
+}
+
+/**
+ * Returns the tag that authenticates a pack's table, or its length, where the tags of the parts can't be checked. It is
+ * HMAC-SHA-256, truncated to 16 bytes. A plain hash wouldn't do, because a stream cipher lets a store that guesses a
+ * table replace both the table and its hash.
+ */
+export function tableTag({ secret }: Pick<HistoryKey, 'secret'>, bytes: Uint8Array): Buffer {
+  const key = Buffer.from(hkdfSync('sha256', secret, '', 'dps-node/vault/tables', 32))
+  return createHmac('sha256', key).update(bytes).digest().subarray(0, TAG_BYTES)
 }
 
 /** Returns the size to which an object can be truncated without losing any of its first `plainBytes`. */

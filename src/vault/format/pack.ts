@@ -5,8 +5,9 @@
  */
 import { promisify } from 'node:util'
 import { brotliCompress, brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
-import { DIGEST_BYTES, type Digest, sha256 } from '../../content/index.js'
-import { damagedObject, HEADER_BYTES, paddedBytes } from './envelope.js'
+import type { HistoryKey } from '../../chain/index.js'
+import { DIGEST_BYTES, type Digest } from '../../content/index.js'
+import { damagedObject, HEADER_BYTES, paddedBytes, TAG_BYTES, tableTag } from './envelope.js'
 
 /** `data` packs have chunks. `tree` packs have all other blobs. */
 export type PackKind = (typeof PACK_KINDS)[number]
@@ -38,7 +39,8 @@ export interface NewBlob {
 const FRAME_HEAD_BYTES = 9
 export const BLOB_ROW_BYTES = DIGEST_BYTES + 4
 export const TABLE_LENGTH_BYTES = 4
-export const TABLE_CHECKSUM_BYTES = DIGEST_BYTES
+/** The tag of a table's length, and that of the table. */
+export const TABLE_TAGS_BYTES = 2 * TAG_BYTES
 /** The feature level from which packs are written with a head. */
 export const PACK_HEAD_LEVEL = 2
 /** Limits the memory for the table or a frame of a forged pack. Only a snapshot that lacks millions of files comes near it. */
@@ -84,26 +86,26 @@ export function decompressFrame(stored: Uint8Array, plainBytes: number): Buffer 
 /**
  * Lays out the plain bytes of a pack.
  *
- * @param options.hasHead begins with a head, which reserves the space for the header of the envelope
+ * @param options.headKey if given, the pack begins with a head whose table this key authenticates, and which reserves the space for the header of the envelope
  * @returns pieces that add up to whole parts, and the table that they contain
  */
 export function encodePack(
   kind: PackKind,
   frames: readonly EncodedFrame[],
-  { hasHead = false } = {},
+  { headKey }: { headKey?: HistoryKey | undefined } = {},
 ): { plain: Uint8Array[]; table: BlobTable } {
   // Without the bytes, so that the caller can keep the table and free them.
   const table: BlobTable = { kind, frames: frames.map(({ bytes: _, ...frame }) => frame) }
-  if (hasHead) {
+  if (headKey) {
     const tableBytes = tableBytesOf(table) + FRAME_HEAD_BYTES
-    const storedBytes = HEADER_BYTES + TABLE_LENGTH_BYTES + TABLE_CHECKSUM_BYTES + tableBytes
+    const storedBytes = HEADER_BYTES + TABLE_LENGTH_BYTES + TABLE_TAGS_BYTES + tableBytes
     table.frames.unshift({ isCompressed: false, storedBytes, blobs: [] })
   }
   const rows = encodeTable(table)
   const length = Buffer.alloc(TABLE_LENGTH_BYTES)
   length.writeUInt32BE(rows.length)
-  const checked = hasHead ? [sha256(rows), rows] : [rows]
-  const head = hasHead ? [Buffer.alloc(HEADER_BYTES), length, ...checked] : []
+  const checked = headKey ? [tableTag(headKey, length), tableTag(headKey, rows), rows] : [rows]
+  const head = headKey ? [Buffer.alloc(HEADER_BYTES), length, ...checked] : []
   const before = [...head, ...frames.map(({ bytes }) => bytes)]
   const after = [...checked, length]
   const usedBytes = [...before, ...after].reduce((sum, piece) => sum + piece.length, 0)

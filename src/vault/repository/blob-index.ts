@@ -29,6 +29,8 @@ export interface IndexedPack extends ObjectEnvelope {
   number: number
   kind: PackKind
   blobs: number
+  /** Set if the end of the pack was damaged. Each full listing then reads its table again, and so finds it damaged. */
+  isSalvaged?: boolean
 }
 
 export interface BlobCopy extends BlobPosition {
@@ -174,7 +176,7 @@ export class BlobIndex {
   }
 
   /** Adds a pack, or writes its rows again. */
-  add(envelope: ObjectEnvelope, table: BlobTable): Promise<void> {
+  add(envelope: ObjectEnvelope & Pick<IndexedPack, 'isSalvaged'>, table: BlobTable): Promise<void> {
     return this.#changes.run(async () => {
       const { name } = envelope
       const positions = [...positionsIn(table)]

@@ -1,11 +1,11 @@
 /**
  * Reads what is left of a pack that is corrupt or truncated. Authentication covers parts of 64 KiB, so it can't tell the
- * intact bytes of a damaged part from the wrong ones. This module therefore decrypts without it, and relies on hashes
- * instead: a table has a checksum, and the caller must compare each blob with its digest. See decision 167.
+ * intact bytes of a damaged part from the wrong ones. This module therefore decrypts without it, and verifies the
+ * results instead: a table has its own tag, and the caller must compare each blob with its digest. See decision 167.
  */
+import { timingSafeEqual } from 'node:crypto'
 import { type AbortOptions, toDpsError } from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
-import { sha256 } from '../../content/index.js'
 import {
   damagedObject,
   decryptUnverified,
@@ -16,14 +16,16 @@ import {
   PART_BYTES,
   partsIn,
   SEALED_PART_BYTES,
+  TAG_BYTES,
   TRAILER_BYTES,
+  tableTag,
 } from '../format/envelope.js'
 import {
   type BlobTable,
   DECODED_BYTES_MAX,
   decodeTable,
-  TABLE_CHECKSUM_BYTES,
   TABLE_LENGTH_BYTES,
+  TABLE_TAGS_BYTES,
 } from '../format/pack.js'
 import type { ObjectStore, StoredVersion } from '../stores/store.js'
 
@@ -49,7 +51,7 @@ export class DamagedPack {
 
   /**
    * Finds an intact copy of the envelope and of the table. Each is stored at both ends, and the corruption may have hit
-   * one of each, so all combinations are tried. It fails for a pack of feature level 1, whose table has no checksum.
+   * one of each, so all combinations are tried. It fails for a pack of feature level 1, whose table has no tag.
    */
   async table(): Promise<{ envelope: ObjectEnvelope; table: BlobTable }> {
     for (const readEnvelope of [() => this.#header(), () => this.#trailer()]) {
@@ -88,14 +90,20 @@ export class DamagedPack {
   async #tableAt(end: 'front' | 'back', envelope: ObjectEnvelope): Promise<BlobTable> {
     const tableEnd = envelope.parts * PART_BYTES - TABLE_LENGTH_BYTES
     const lengthAt = end === 'front' ? HEADER_BYTES : tableEnd
-    const tableBytes = (await this.#plain(envelope, lengthAt, TABLE_LENGTH_BYTES)).readUInt32BE()
-    if (tableBytes > Math.min(tableEnd, DECODED_BYTES_MAX)) throw damagedObject(envelope.name)
-    const length = TABLE_CHECKSUM_BYTES + tableBytes
-    const start = end === 'front' ? lengthAt + TABLE_LENGTH_BYTES : lengthAt - length
-    const bytes = await this.#plain(envelope, start, length)
-    const table = bytes.subarray(TABLE_CHECKSUM_BYTES)
-    if (!bytes.subarray(0, TABLE_CHECKSUM_BYTES).equals(sha256(table)))
-      throw damagedObject(envelope.name)
+    const key = await this.#components.keyOf(envelope)
+    const length = await this.#plain(envelope, lengthAt, TABLE_LENGTH_BYTES)
+    const verify = async (bytes: Buffer, tagAt: number) => {
+      const tag = await this.#plain(envelope, tagAt, TAG_BYTES)
+      if (!timingSafeEqual(tag, tableTag(key, bytes))) throw damagedObject(envelope.name)
+    }
+    const tableBytes = length.readUInt32BE()
+    const tagsAt =
+      end === 'front' ? lengthAt + TABLE_LENGTH_BYTES : lengthAt - tableBytes - TABLE_TAGS_BYTES
+    // First, because a pack without a head has a user's bytes here, and the range of the next request would reveal them.
+    await verify(length, tagsAt)
+    if (tableBytes > DECODED_BYTES_MAX) throw damagedObject(envelope.name)
+    const table = await this.#plain(envelope, tagsAt + TABLE_TAGS_BYTES, tableBytes)
+    await verify(table, tagsAt + TAG_BYTES)
     return decodeTable(envelope.name, table, tableEnd - tableBytes)
   }
 

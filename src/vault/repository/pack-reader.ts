@@ -407,7 +407,7 @@ export function partsOf(position: BlobPosition): PartRange {
 }
 
 /** Whether this version of a pack is too short to contain the blob. */
-export function isCutOff(position: BlobPosition, { sizeBytes }: StoredVersion): boolean {
+function isCutOff(position: BlobPosition, { sizeBytes }: StoredVersion): boolean {
   const { start, length } = storedRangeOf(position)
   return sizeBytes < sealedBytesFor(start + length)
 }

@@ -166,7 +166,9 @@ export class Packer {
     if (frames.length === 0) return
     Object.assign(pack, { frames: [], sizeBytes: 0, blobs: 0 })
     if (this.#uploads.length >= this.#uploadsMax) await this.#uploads.shift()
-    const { plain, table } = encodePack(kind, frames, { hasHead: this.#hasHeads })
+    const { plain, table } = encodePack(kind, frames, {
+      headKey: this.#hasHeads ? this.#key : undefined,
+    })
     // The upload doesn't refer to the plain bytes, so they are freed once they are sealed.
     this.#uploads.push(observed(this.#upload(table, this.#sealCopies(kind, plain))))
   }

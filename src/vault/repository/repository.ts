@@ -24,7 +24,6 @@ import type { BlobCopy, BlobIndex } from './blob-index.js'
 import { KeptFrames } from './kept-frames.js'
 import { REQUESTS_AT_ONCE, VaultObjects, type VaultObjectsComponents } from './objects.js'
 import {
-  isCutOff,
   PackReader,
   type PackReaderComponents,
   unlessDamaged,
@@ -234,7 +233,8 @@ export class Repository extends VaultObjects {
       if (name.startsWith(prefix) && isGone(name)) this.damaged.delete(name)
     const isIndexed = (name: string) => {
       const pack = index.pack(name)
-      return pack && this.versionsOf(name).some(({ sizeBytes }) => sizeBytes === sealedBytes(pack))
+      if (pack === undefined || pack.isSalvaged) return false
+      return this.versionsOf(name).some(({ sizeBytes }) => sizeBytes === sealedBytes(pack))
     }
     const unread = names.filter(
       (name) => isFull || this.damaged.has(name) || this.blindSpots.has(name) || !isIndexed(name),
@@ -255,7 +255,7 @@ export class Repository extends VaultObjects {
         // First, so that no backup relies on the pack in between.
         if (isSalvaged) await this.noteDamaged(name)
         this.tableless.delete(name)
-        await index.add(envelope, table)
+        await index.add({ ...envelope, ...(isSalvaged && { isSalvaged }) }, table)
       }
     }
     return blindSpot === undefined
@@ -311,12 +311,6 @@ export class Repository extends VaultObjects {
   copiesOf(digest: Digest): BlobCopy[] {
     const rank = ({ pack }: BlobCopy) => Number(!this.isReliable(pack.name))
     return this.index.copiesOf(digest).sort((a, b) => rank(a) - rank(b))
-  }
-
-  /** Whether a copy lay in the missing end of a truncated pack, whose salvaged table still lists it. */
-  isCutOff(copy: BlobCopy): boolean {
-    const { name } = copy.pack
-    return this.damaged.has(name) && this.versionsOf(name).every((each) => isCutOff(copy, each))
   }
 
   /** Whether a new snapshot may refer to the blob. @param packs gets the names of the packs that have it */

@@ -27,7 +27,6 @@ import {
 } from '../../metadata/index.js'
 import { getIfIntact } from '../../read/index.js'
 import type { PackKind } from '../format/pack.js'
-import type { BlobCopy } from '../repository/blob-index.js'
 import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
 import type { VaultTurn } from './turn.js'
@@ -245,7 +244,7 @@ async function coldOffsets(
 }
 
 /**
- * Whether the packs list all blobs of a file. Reads only its manifests, and may yield to other tasks.
+ * Whether the packs list all blobs of a file. Reads only its manifests and its blobs in damaged packs, and may yield to other tasks.
  *
  * @param options.isReliably counts only packs that new snapshots may refer to
  */
@@ -255,11 +254,14 @@ export async function isListed(
   { isReliably = false } = {},
 ): Promise<boolean> {
   const { repository } = turn
-  const counts = (copy: BlobCopy) =>
-    isReliably ? repository.isReliable(copy.pack.name) : !repository.isCutOff(copy)
   try {
     for await (const { digest } of blobsInVault(turn, fileId)) {
-      if (!repository.copiesOf(digest).some(counts)) return false
+      const packs = repository.copiesOf(digest).map(({ pack }) => pack.name)
+      if (isReliably && !packs.some((name) => repository.isReliable(name))) return false
+      if (packs.length === 0) return false
+      // The table of a damaged pack also lists the blobs that it has lost.
+      if (packs.every((name) => repository.damaged.has(name)))
+        await repository.read(digest, turn.options)
       await turn.pass()
     }
     return true
