@@ -254,11 +254,9 @@ export function inTheWay(): DpsError {
   return new DpsError('ALREADY_EXISTS', 'something else with this name is in the way')
 }
 
-const fsyncAsync = promisify(fsync)
-
 /** Some file systems can't sync. They answer EINVAL or ENOTSUP. */
 async function syncFile(file: number): Promise<void> {
-  await fsyncAsync(file).catch((error) => {
+  await promisify(fsync)(file).catch((error) => {
     if (error.code !== 'EINVAL' && !isUnsupported(error)) throw error
   })
 }
