@@ -85,3 +85,19 @@ test('public: counts that are missing are made at the start', async () => {
   const references = await start()
   expect(await arePublic(references, [...pinned, ...secret])).toEqual([true, true, false, false])
 })
+
+test('a lookup that waits for the counting ends when it is cancelled, or when the node stops', async () => {
+  const { start, file } = await world()
+  // Without serving, the counting never begins.
+  const references = await start(false)
+  const digests = (await file('private')).map(digestOf)
+  const caller = new AbortController()
+  const waitMs = 3_600_000
+  const cancelled = references.arePublic(digests, { waitMs, signal: caller.signal })
+  const stopped = references.arePublic(digests, { waitMs })
+  await references.arePublic(digests, { waitMs: 50 })
+
+  caller.abort(new Error('cancelled'))
+  await expect(cancelled).rejects.toThrow('cancelled')
+  await Promise.all([expect(stopped).rejects.toThrow('the node is stopping'), references.stop()])
+})

@@ -90,6 +90,7 @@ export class PublicContents {
   async stop(): Promise<void> {
     this.#isStarted = false
     this.#stopping.abort(new DpsError('CANCELLED', 'the node is stopping'))
+    this.#notifyWaiting()
     await this.#worker.stop()
   }
 
@@ -135,8 +136,11 @@ export class PublicContents {
       const leftMs = deadline - performance.now()
       if (round === undefined || leftMs <= 0 || found.every(Boolean)) return found
       if (this.#isDeferred) this.#wake()
-      await raceSignal(round, AbortSignal.timeout(Math.ceil(leftMs))).catch(() => {})
-      signal?.throwIfAborted()
+      const roundOrDeadline = raceSignal(round, AbortSignal.timeout(Math.ceil(leftMs)))
+      await raceSignal(
+        roundOrDeadline.catch(() => {}),
+        signal,
+      )
       this.#stopping.signal.throwIfAborted()
     }
   }
