@@ -164,6 +164,8 @@ test('a cluster that takes over keeps the cold files of the former one, which no
     stderr: expect.stringContaining('--yes'),
   })
   for (const path of catalogs) rmSync(path, { force: true })
+  const checked = await next.run('vault check')
+  expect(checked.stdout + checked.stderr).toContain('the list of cold files from before a rebuild')
   expect((await next.run('vault prune --force --yes')).stderr).toContain('may hold cold files')
   expect((await home.run('vault run')).stderr).toContain('another cluster has taken over')
   expect(sha256((await home.run('cat /files/video')).bytes)).toBe(sha256(VIDEO))

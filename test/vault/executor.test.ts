@@ -39,6 +39,7 @@ test('a dry run changes nothing, and lists what the prune then deletes and recor
       await home.ok('audit'),
     ),
   )
+  expect(await home.ok('audit')).toMatch(/prune vault +v: begins to drop \d .*, repack 1 /)
 })
 
 type Plan = planner.PrunePlan

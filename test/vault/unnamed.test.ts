@@ -45,11 +45,17 @@ test('it saves what is intact, and reports corrupt files and catalogs', async ()
   expect(Object.keys(tree).sort()).toEqual([`${video}.dps-incomplete`, note].sort())
   expect(stdout).toMatch(new RegExp(`${video}: .* are missing`))
 
-  for (const catalog of home.objects('catalogs')) flipByte(catalog, -100)
-  expect(await home.restore('--unnamed')).toMatchObject({
-    code: 3,
-    stderr: expect.stringContaining("a list of cold files can't be read"),
-  })
+  for (const damage of [
+    () => home.objects('catalogs').map((catalog) => flipByte(catalog, -100)),
+    () => home.objects('catalogs').map((catalog) => rmSync(catalog)),
+    () => rmSync(`${home.place.location}/latest/catalogs`),
+  ]) {
+    damage()
+    expect(await home.restore('--unnamed')).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining("a list of cold files can't be read"),
+    })
+  }
 })
 
 test('it marks possible pieces of files, and leaves out those whose bytes a snapshot has', async () => {

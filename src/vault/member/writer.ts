@@ -44,8 +44,6 @@ import { type Contender, Turns } from './turns.js'
 
 export interface VaultWriterComponents extends TurnComponents {
   repositories: Pick<Repositories, 'of'>
-  /** Adds a record to this node's audit log. */
-  audit(record: { task: VaultTask; subject: string; code: 'OK' | ErrorCode }): void
 }
 
 interface Job extends TaskOptions, Contender {

@@ -60,6 +60,8 @@ export class VaultObjects {
   refused: string | undefined
   /** Why a folder or an object could not be seen at the last attempt, by its name. */
   readonly blindSpots = new Map<string, DpsError>()
+  /** The object that each folder's pointer named at the last listing. */
+  readonly pointed = new Map<VaultFolder, string>()
   /** Retired objects. */
   protected readonly hidden = new Set<string>()
   readonly #components: VaultObjectsComponents
@@ -148,7 +150,10 @@ export class VaultObjects {
     const latest = POINTED_FOLDERS.includes(folder)
       ? await this.#readPointer(folder, options).catch(unlessRefused)
       : undefined
-    if (latest !== undefined) this.expect([latest])
+    if (latest !== undefined) {
+      this.pointed.set(folder, latest)
+      this.expect([latest])
+    }
     // Taken first, because an object that is put during the listing may be missing in it.
     const known = new Set([...(await this.#known(prefix)), ...this.#expected])
     const listed = new Map<string, StoredVersion[]>()

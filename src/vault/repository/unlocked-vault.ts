@@ -226,7 +226,7 @@ export class UnlockedVault {
 
   /**
    * Yields the lists of cold contents in the current catalogs of all clusters, and undefined for each catalog or list that
-   * can't be read. Call {@link pagesOf} or {@link pagesOfAll} first, which find the packs.
+   * is missing or can't be read. Call {@link pagesOf} or {@link pagesOfAll} first, which find the packs.
    */
   async *holdLists(options: AbortOptions): AsyncGenerator<FileId[] | undefined> {
     const { repository } = this
@@ -234,7 +234,13 @@ export class UnlockedVault {
     const replaced = new Set([...repository.catalogs.values()].flatMap(({ replaces }) => replaces))
     const current = repository.names('catalogs').filter((name) => !replaced.has(name))
     const catalogs = current.map((name) => repository.catalogs.get(name))
-    if (catalogs.includes(undefined) || repository.blindSpots.has('catalogs')) yield undefined
+    const latest = repository.pointed.get('catalogs')
+    const lacksLatest =
+      latest === undefined
+        ? current.length === 0 && this.snapshots.length > 0
+        : !current.includes(latest) && !replaced.has(latest)
+    if (lacksLatest || catalogs.includes(undefined) || repository.blindSpots.has('catalogs'))
+      yield undefined
     for (const digest of new Set(catalogs.flatMap((catalog) => catalog?.holds ?? []))) {
       const bytes = this.read(Buffer.from(digest, 'hex'), { ...options, keeps: true })
       yield await bytes.then(decodeHoldList).catch(unlessUnreadable)

@@ -8,6 +8,7 @@ import type { VaultSnapshot } from '../format/snapshot.js'
 import { notKept } from '../repository/objects.js'
 import { unlessDamaged } from '../repository/pack-reader.js'
 import { treePages } from '../repository/repository.js'
+import { foreignCatalogs } from './catalog.js'
 import { reviewColdFiles } from './cold-faults.js'
 import { readBack } from './copy-files.js'
 import { addProblem, some, type TaskOptions } from './report.js'
@@ -159,10 +160,16 @@ export function findingsOf(
   const isTreated = turn.vault.state.damage?.isTreated !== false
   const known = isTreated ? turn.vault.state.damagedPacks : []
   const damaged = [...turn.repository.damaged].filter((name) => !known.includes(name))
+  const lostCatalogs = foreignCatalogs(turn).unreadable.filter(
+    (name) =>
+      turn.vault.state.foreignCatalogs.includes(name) && !turn.repository.blindSpots.has(name),
+  )
   return [
     rollbackOf(turn),
     damaged.length > 0 && `wrong bytes in ${some(damaged)}`,
     unreadable.length > 0 && `${some(unreadable)} can't be read`,
+    lostCatalogs.length > 0 &&
+      `the list of cold files from before a rebuild or rollback is missing or damaged (${some(lostCatalogs)})`,
     brokenSnapshots.size > 0 &&
       `names of files are missing in ${plural(brokenSnapshots.size, 'snapshot')}`,
     weakBlobs.size > 0 &&

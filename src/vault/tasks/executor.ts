@@ -12,7 +12,7 @@
  * 4. It acts. The task doesn't yield between the first and this, so no other task of the writer can intervene. Other
  *    members are fenced by the token in each command, and other clusters by the catalog.
  */
-import { type AbortOptions, assert, batches, readAhead } from '../../base/index.js'
+import { type AbortOptions, assert, batches, plural, readAhead } from '../../base/index.js'
 import { cidOfBytes, digestHex, formatCid, sha256 } from '../../content/index.js'
 import {
   contentOf,
@@ -58,6 +58,17 @@ export interface ReleasePlan {
   readonly steps: { values(): Iterable<ReleaseStep> | AsyncIterable<ReleaseStep> }
   /** `Repository.losses` from before the vault's copies were verified. */
   readonly losses: number
+}
+
+/** Adds a plan to the audit log before its first step, because a prune that is killed can't record what it has done. */
+export function auditPlan(turn: VaultTurn, { drops, deletions, repacks }: PrunePlan): void {
+  if (drops.length + deletions.length + repacks.length === 0) return
+  const steps = `drop ${plural(drops.length, 'snapshot or catalog', 'snapshots or catalogs')}, delete ${plural(deletions.length, 'pack')}, repack ${repacks.length}`
+  turn.member.audit({
+    task: 'prune',
+    subject: `${turn.vault.name}: begins to ${steps}`,
+    code: 'OK',
+  })
 }
 
 /**

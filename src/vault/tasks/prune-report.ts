@@ -113,7 +113,11 @@ export async function reportedPlan(
   for (const { name, neededBytes } of usage.packs)
     if (repacks.has(name)) add('repack', name, REPACK_REASONS[repacks.get(name)!], neededBytes)
   for (const name of queued)
-    add('delete', name, 'it was retired earlier; it stays if it is locked or needed again')
+    add(
+      'delete',
+      name,
+      'an earlier task has queued it for deletion; it stays if it is locked or needed again',
+    )
   return reported
 }
 

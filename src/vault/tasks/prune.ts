@@ -9,7 +9,7 @@ import type { PruneFacts } from '../plan/facts.js'
 import { type PrunePlan, planPacks, planPrune } from '../plan/prune.js'
 import { hasUnreviewedBranch, reviewBranches } from './branches.js'
 import { unlessFull, writeCatalog } from './catalog.js'
-import { deleteFormerPointers, dropRoots, retireUnused } from './executor.js'
+import { auditPlan, deleteFormerPointers, dropRoots, retireUnused } from './executor.js'
 import { beginSurvey, endSurvey, hasEnoughToGain } from './prune-gain.js'
 import {
   confirmationOf,
@@ -112,6 +112,7 @@ async function carryOut(
   survey: PruneSurvey,
 ): Promise<boolean> {
   const plannedAt = survey.isCurrent ? turn.pauses : undefined
+  auditPlan(turn, plan)
   await survey.catchUp()
   await dropRoots(turn, plan, request.confirmation)
   survey.forgetDropped()

@@ -10,6 +10,7 @@ import {
   type Clock,
   DpsError,
   delay,
+  type ErrorCode,
   plural,
   SerialQueue,
   wireBytes,
@@ -41,7 +42,7 @@ import { Packer } from '../repository/packer.js'
 import type { Repository } from '../repository/repository.js'
 import type { ScratchTable } from '../repository/scratch.js'
 import type { ObjectPutOptions } from '../stores/store.js'
-import { emptyReport } from './report.js'
+import { emptyReport, type VaultTask } from './report.js'
 
 /** The parts of a member that tasks use. */
 export interface TurnComponents {
@@ -60,6 +61,8 @@ export interface TurnComponents {
   pressure(): ReadonlyMap<string, NodePressure>
   /** Whether a folder is on a disk that also has this node's own data. */
   isOnOwnDisk(folder: string): Promise<boolean>
+  /** Adds a record to this node's audit log. */
+  audit(record: { task: VaultTask; subject: string; code: 'OK' | ErrorCode }): void
   /** The cluster's time. */
   clock: Clock
   peerId: string
