@@ -20,6 +20,7 @@ async function controlWith(given: Partial<Record<keyof ControlComponents, object
     watch: { cluster: () => ({ peerId: 'p', alerts: [], files: FILES }) },
     space: { problems: async () => [], meter: { current: async () => undefined } },
     purged: { problems: () => [] },
+    collector: { problems: () => [] },
     alertSenders: [],
     ...given,
   }
