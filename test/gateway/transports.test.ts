@@ -74,8 +74,12 @@ const REQUEST = {
   kept: { path: '/a' },
 }
 
-/** A purge takes a path or a CID, not both. */
-const requestOf = ({ name }: DescMethod) => (name === 'Purge' ? { ...REQUEST, cid: '' } : REQUEST)
+const OTHER_REQUESTS: Record<string, object> = {
+  // It takes a path or a CID, not both.
+  Purge: { ...REQUEST, cid: '' },
+  PublishFilteredPaths: { paths: REQUEST },
+}
+const requestOf = ({ name }: DescMethod) => OTHER_REQUESTS[name] ?? REQUEST
 
 async function finish(answer: unknown): Promise<unknown> {
   if (typeof answer !== 'object' || answer === null || !(Symbol.asyncIterator in answer)) {
