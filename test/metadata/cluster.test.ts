@@ -3,7 +3,7 @@
  * Joining and leaving clusters where timing matters. All nodes run in one process, so that a test can
  * intervene.
  */
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
@@ -83,8 +83,8 @@ test('cluster: a damaged state is replaced while the node runs', async () => {
 })
 
 /**
- * Stops the first member of a cluster once its log no longer begins at the first entry, so that it can't
- * rebuild a damaged state by itself.
+ * Stops the first member of a cluster once its log no longer begins at the first entry, and removes its checkpoint, so
+ * that it can't rebuild a damaged state by itself.
  */
 async function stopWithCutLog(nodes: LocalNodes, { peerId, root }: LocalNode): Promise<void> {
   for (let round = 0; round < 20; round++) {
@@ -94,7 +94,8 @@ async function stopWithCutLog(nodes: LocalNodes, { peerId, root }: LocalNode): P
     const log = new LevelLogStore({}, { path: join(root, 'raft', 'log') })
     const { snapshot } = await log.open(configurationOf([`${peerId}:1`]))
     await log.close()
-    if (snapshot.index > 0) return
+    if (snapshot.index > 0)
+      return rmSync(join(root, 'raft', 'checkpoint'), { recursive: true, force: true })
   }
   throw new Error('the log was never cut')
 }
