@@ -232,6 +232,17 @@ describe('sync', () => {
     expect(await sentAfter(40_000)).toEqual([bytes])
   })
 
+  test('what is appended to a file after a pattern has begun to ignore it is not uploaded', async () => {
+    const { drive, a } = await changing((path, reads) => {
+      if (reads !== 1) return
+      fs.writeFileSync(join(path, '../.dpsignore'), 'log')
+      fs.appendFileSync(path, 'secret')
+    })
+    a.write({ log: film.subarray(0, 4 * MIB) })
+    await a.sync()
+    await expect(drive.stat('log')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  })
+
   test.each([2, 5, 9, 14, 19])(
     'a growing file that is rewritten at read %i never arrives torn',
     async (at) => {

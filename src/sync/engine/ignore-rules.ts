@@ -53,6 +53,11 @@ export class IgnoreRules {
     return true
   }
 
+  /** Whether a file is ignored by the patterns that are on the disk now, which may be newer than the last scan. */
+  async ignoresNow(path: string): Promise<boolean> {
+    return (await this.#currentFilter()).isExcluded(path, false)
+  }
+
   /** Call it before sync replaces, moves or removes `.dpsignore`. @param next its new text; '' if that is unknown */
   async beforePatternsChange(next: string): Promise<void> {
     await this.#save(await this.#formerAfter(next))
@@ -62,7 +67,7 @@ export class IgnoreRules {
   async beforeMove(from: string, to: string): Promise<void> {
     const { disk } = this.#local
     // The user may have added a pattern since the scan.
-    const filter = new PathFilter(await this.#text(IGNORE_FILE), this.#selection)
+    const filter = await this.#currentFilter()
     const former = await this.#former()
     if (!filter.dependsOnFolders && former.length === 0) return
     const isKeptHere = (path: string, isFolder: boolean) =>
@@ -143,6 +148,10 @@ export class IgnoreRules {
 
   endDryRun(): void {
     this.#pretended.clear()
+  }
+
+  async #currentFilter(): Promise<PathFilter> {
+    return new PathFilter(await this.#text(IGNORE_FILE), this.#selection)
   }
 
   async #formerAfter(next: string): Promise<(readonly string[])[]> {

@@ -9,6 +9,7 @@ import {
   type SyncTree,
   wantedEntry,
 } from '../plan/index.js'
+import type { IgnoreRules } from './ignore-rules.js'
 import { expectContent, remoteVersionOf } from './local-actions.js'
 import {
   changedMeanwhile,
@@ -39,6 +40,7 @@ export interface RemoteActionsComponents {
   tree: SyncTree
   facts: PairFacts
   local: LocalFolder
+  ignoreRules: Pick<IgnoreRules, 'ignoresNow'>
   remote: Pick<SyncRemote, 'apply' | 'upload'>
   /** See `TransferScope`. Undefined unless the actions are for a large file. */
   inTurn: (() => Promise<void>) | undefined
@@ -166,6 +168,8 @@ export class RemoteActions {
     const snapshot = known
       ? { stamp, content: known }
       : await local.snapshot(path, stamp, this.#options)
+    // These bytes may have been saved after a pattern that ignores them.
+    if (await components.ignoreRules.ignoresNow(path)) throw changedMeanwhile()
     const result = await local.readingSnapshot(path, snapshot, (all) => use(all, snapshot.stamp))
     return { result, snapshot }
   }
