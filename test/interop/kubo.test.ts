@@ -70,7 +70,7 @@ test.skipIf(!hasKubo)(
     mkdirSync(join(folder, 'hollow'))
     writeFileSync(join(folder, '.hidden é'), 'hidden')
     const cidOf = async (path: string) => {
-      const { stdout } = await node.ok(['publish', '-r', '--ipfs', path])
+      const { stdout } = await node.ok(['publish', '-r', '--hidden', '--ipfs', path])
       const cid = kubo.run('add', '-r', '-Q', '--hidden', '--cid-version', '1', path)
       expect(/^ipfs +(\w+) /m.exec(stdout)?.[1], path).toBe(cid)
       return cid
