@@ -4,3 +4,6 @@
 export const DIRECTORY_ENTRIES_MAX = 100_000
 /** Largest size of its request. */
 export const DIRECTORY_BYTES_MAX = 16 * 1024 * 1024
+
+/** Files in one call of `ReadBackCopies`. */
+export const READ_BACK_FILES_MAX = 256

@@ -283,7 +283,7 @@ export type CopiesControl = Pick<
 >
 export type GarbageCollector = Pick<Collector, 'collect'>
 export type ContentVerifier = Pick<Verifier, 'verify'>
-export type CopiesCheckControl = Pick<CopiesCheck, 'run'>
+export type CopiesCheckControl = Pick<CopiesCheck, 'run' | 'readBack'>
 export type ScrubControl = Pick<Scrubber, 'status' | 'setPaused' | 'run'>
 
 export interface NodeIdentity {

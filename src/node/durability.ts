@@ -41,7 +41,7 @@ import { isNearlyFull, overflowVaultOf, recordsWithoutLeader } from '../metadata
 import type { Host } from '../network/index.js'
 import { peerOf } from '../raft/index.js'
 import { missingOf } from '../read/index.js'
-import { TIGHT_BYTES } from '../store/index.js'
+import { locationOf, TIGHT_BYTES } from '../store/index.js'
 import { rewriter } from '../write/index.js'
 import { checkAddresses, receiverOf } from './alerts.js'
 import type { DataPlane } from './data.js'
@@ -358,6 +358,7 @@ export function durabilityPlane(
       log,
       ...systemTime,
       members: metadataParts.members,
+      location: async () => locationOf(await storage.folders()),
       streams: host,
       onProven: (ranges) => metadataParts.contribution.add('provenRanges', ranges),
     },

@@ -35,6 +35,11 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
   const parts: Part[] = [references, hashing, ...(settings.offline ? [] : [watching])]
   return {
     makeRoom: (neededBytes: number) => makeRoom(dir.paths.disk, neededBytes),
+    /** Returns the folders with this node's data: the data directory, and the disks that are present. */
+    async folders(): Promise<string[]> {
+      const present = (await disks.list()).filter(({ state }) => state !== 'missing')
+      return [settings.dataDir, ...present.map(({ path }) => path)]
+    },
     disks,
     store,
     references,

@@ -86,10 +86,7 @@ export function vaultWritingParts(environment: Environment, init: VaultWritingIn
     return replica && asObserved(replica, records())
   }
   const { repositories, meter, client, reads, isConnected, log } = reading
-  const isOnOwnDisk = async (folder: string) => {
-    const disks = (await storage.disks.list()).filter(({ state }) => state !== 'missing')
-    return isOnDriveOf(folder, [settings.dataDir, ...disks.map(({ path }) => path)])
-  }
+  const isOnOwnDisk = async (folder: string) => isOnDriveOf(folder, await storage.folders())
   const shared = { metadata, memberKeys, repositories, clock, peerId, isOnOwnDisk }
   const setup = new VaultSetup({
     ...shared,

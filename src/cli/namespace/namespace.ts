@@ -1,12 +1,12 @@
 /** The commands `put`, `mkdir`, `mv` and `rm`, which change the namespace. */
 
 import { lstat } from 'node:fs/promises'
-import { basename, resolve } from 'node:path'
+import { basename, posix, resolve } from 'node:path'
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { PutEvent } from '../../contract/index.js'
-import type { CliCommand, CommandContext, Operand } from '../api/context.js'
+import type { CliCommand, CommandContext, Operand, Options } from '../api/context.js'
 import { LastingNode } from '../api/lasting-node.js'
 import { clusterPath, parseTarget } from '../api/target.js'
 import { sourceOf } from '../local/sources.js'
@@ -29,6 +29,8 @@ export const put: CliCommand = async (context, [source, target], options) => {
   const wire = { policy, chunkSizeBytes, chunker, ...(ttlMs > 0 && { ttlMs }), ...expected }
   const report = new PutReport(context, { quiet: options.quiet === true })
   const { signal, progressHz } = context
+  if (options.move) return await putAndRemove(context, given, path, options)
+  if (options.force || options.yes) throw usageError('--force and --yes apply only to --move')
   if (given === '-') {
     if (target === undefined || path.endsWith('/')) {
       throw usageError('a file from stdin needs a name', 'give one: dps-node put - /notes.txt')
@@ -44,8 +46,14 @@ export const put: CliCommand = async (context, [source, target], options) => {
     return await putContent(context, cid, target, { policy, ttlMs, ...expected })
   const local = await sourceOf(context.io.cwd, given, { recursive, verb: 'put' })
   const { client, offline } = await context.node()
-  context.progress.start('putting')
   const { path: at, dev, ino } = local
+  if (local.isDirectory && !offline) {
+    const { noteImportSize } = await import('./import-size.js')
+    const advice = "it won't fit. To delete each original once it is stored, use --move"
+    const quiet = options.quiet === true
+    await noteImportSize(context, client, { local: at, path, policy, advice, quiet })
+  }
+  context.progress.start('putting')
   const forceRead = options.forceRead === true
   const request = {
     source: { path: at, dev, ino },
@@ -76,6 +84,30 @@ export const put: CliCommand = async (context, [source, target], options) => {
   if (ttlMs === 0 || report.isNew) return report.finish()
   noteOldFolder(context, report.path, ttlMs)
   return report.finish() || EXIT_PARTLY
+}
+
+/** `put -r --move`. */
+async function putAndRemove(
+  context: CommandContext,
+  given: string,
+  target: string,
+  options: Options,
+): Promise<number> {
+  if (options.ttl !== undefined || options.ifVersion !== undefined)
+    throw usageError("--move can't be combined with --ttl or --if-version")
+  const recursive = options.recursive === true
+  const source = await sourceOf(context.io.cwd, given, { recursive, verb: 'move' })
+  if (!source.isDirectory) throw usageError(`--move needs a folder, and ${given} is none`)
+  const { chunkSizeBytes, chunker } = context.settings.publish
+  const { moveFolder } = await import('./move.js')
+  return await moveFolder(context, {
+    local: source.path,
+    path: target.endsWith('/') ? posix.join(target, basename(source.path)) : target,
+    storage: { policy: String(options.policy ?? ''), chunkSizeBytes, chunker },
+    force: options.force === true,
+    yes: options.yes === true,
+    quiet: options.quiet === true,
+  })
 }
 
 /** The CID in an argument, unless there is a local file with this name. */

@@ -46,10 +46,12 @@ export interface UploadTreeInit {
 /** What applies only to the file or folder that was given, and not to those in it. */
 type TopOptions = Pick<UploadTreeInit, 'ttlMs' | 'version'>
 
+type UploadReport = Pick<PutReport, 'begin' | 'follow' | 'made' | 'skipped' | 'failed'>
+
 export async function uploadTree(
   context: CommandContext,
   client: ApiClient,
-  report: PutReport,
+  report: UploadReport,
   init: UploadTreeInit,
 ): Promise<void> {
   const { local, name, path, version } = init
@@ -89,10 +91,15 @@ class UploadTree {
   readonly #walker: FolderWalker
   readonly #context: CommandContext
   readonly #node: LastingNode
-  readonly #report: PutReport
+  readonly #report: UploadReport
   readonly #init: UploadTreeInit
 
-  constructor(context: CommandContext, node: LastingNode, report: PutReport, init: UploadTreeInit) {
+  constructor(
+    context: CommandContext,
+    node: LastingNode,
+    report: UploadReport,
+    init: UploadTreeInit,
+  ) {
     this.#context = context
     this.#node = node
     this.#report = report

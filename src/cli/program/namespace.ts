@@ -26,6 +26,12 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
         'remove the file or new folder after this time; it can then be restored like other removed files',
         durationArgument('--ttl'),
       )
+      .option(
+        '--move',
+        'with -r: delete each file once two disks, or a disk and a vault, hold it, so that a folder larger than the free space fits',
+      )
+      .option('--force', 'with --move: one disk is enough')
+      .option('--yes', "with --move: don't ask")
       .option('--force-read', 'read all files, even those that have not changed')
       .addOption(versionOption('the target'))
       .addOption(

@@ -68,6 +68,7 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
   await checkRemote(context, pair)
   const { claimFolder } = await import('../../sync/index.js')
   await checkSelection(context, pair, options)
+  if (pair.direction !== 'download-only') await noteSize(context, pair)
   const wasClaimed = await claimFolder(pair).catch((thrown) => {
     const { code, message } = toDpsError(thrown)
     throw new DpsError(code, `can't write to ${tilde(pair.local)}: ${message}`, {
@@ -289,6 +290,15 @@ async function checkLocal(context: CommandContext, { id, local }: SyncPair): Pro
     `${tilde(local)} overlaps ${tilde(data)}, where dps-node keeps its own data and secrets`,
     'choose a folder beside it; each may have a pair of its own',
   )
+}
+
+/** A pair can be added while the node is away. Then nothing is said. */
+async function noteSize(context: CommandContext, { local, remote }: SyncPair): Promise<void> {
+  const connection = await context.running().catch(() => undefined)
+  if (connection === undefined) return
+  const { noteImportSize } = await import('../namespace/import-size.js')
+  const advice = "it won't fit. Leave subfolders out with --except, or add a disk"
+  await noteImportSize(context, connection.client, { local, path: remote, advice })
 }
 
 /** With a mistyped `--only`, all local subfolders would go. */

@@ -1,7 +1,8 @@
 /** The API methods that report missing copies, and that list and drain nodes. */
 
 import { DpsError } from '../../base/index.js'
-import type { DurabilityService } from '../../contract/index.js'
+import { parseCid } from '../../content/index.js'
+import { type DurabilityService, READ_BACK_FILES_MAX } from '../../contract/index.js'
 import type {
   BalanceControl,
   ClusterControl,
@@ -123,6 +124,18 @@ export function durabilityService({
     checkCopies: {
       verb: 'manage',
       run: async (_, { options }) => ({ nodes: await copiesCheck.run(options) }),
+    },
+    readBackCopies: {
+      verb: 'manage',
+      async run({ cids, allowsOneDisk }, { options }) {
+        if (cids.length > READ_BACK_FILES_MAX) {
+          const message = `${cids.length} files: the limit is ${READ_BACK_FILES_MAX}`
+          throw new DpsError('INVALID_ARGUMENT', message)
+        }
+        const files = cids.map((cid) => parseCid(cid))
+        const areProven = await copiesCheck.readBack(files, { ...options, allowsOneDisk })
+        return { cids: cids.filter((_, at) => areProven[at]) }
+      },
     },
     scrubStatus: { verb: 'read', run: async () => scrubber.status() },
     runScrub: {

@@ -1,10 +1,21 @@
 /** Encodes and decodes the messages of `protos/dps/durability/v1/checks.proto`. */
+
+import type { CID } from 'multiformats/cid'
 import { DpsError, decodeMessage, wireBytes } from '../../base/index.js'
-import { DIGEST_BYTES, type Digest, MAX_CHUNK_BYTES } from '../../content/index.js'
-import { CheckReply, ProveReply, ProveRequest } from '../../wire/durability/checks.js'
+import { cidOfBytes, DIGEST_BYTES, type Digest, MAX_CHUNK_BYTES } from '../../content/index.js'
+import type { DriveLocation } from '../../store/index.js'
+import {
+  CheckReply,
+  ProveReply,
+  ProveRequest,
+  ReadBackReply,
+  ReadBackRequest,
+} from '../../wire/durability/checks.js'
 
 export const NONCE_BYTES = 32
 export const RANGES_MAX = 64
+export const READ_BACK_MAX = 256
+const DRIVES_MAX = 256
 
 /** The outcome of a check. */
 export interface CheckCounts {
@@ -22,6 +33,13 @@ export interface ChunkRange {
 export interface Challenge {
   nonce: Uint8Array
   ranges: readonly ChunkRange[]
+}
+
+/** A member's answer to `read-back`. */
+export interface ReadBackReport {
+  /** One for each requested content. */
+  areIntact: boolean[]
+  location: DriveLocation
 }
 
 export function encodeCounts(counts: CheckCounts): Uint8Array {
@@ -59,6 +77,30 @@ export function decodeProofs(bytes: Uint8Array, count: number): Uint8Array[] {
   const { proofs } = decodeMessage('check', () => ProveReply.decode(bytes, { limits }))
   if (proofs.length !== count) throw bad('wrong number of proofs')
   return proofs
+}
+
+export function encodeReadBack(cids: readonly CID[]): Uint8Array {
+  return ReadBackRequest.encode({ cids: cids.map(({ bytes }) => wireBytes(bytes)) })
+}
+
+export function decodeReadBack(bytes: Uint8Array): CID[] {
+  const limits = { cids: READ_BACK_MAX }
+  return decodeMessage('check', () =>
+    ReadBackRequest.decode(bytes, { limits }).cids.map(cidOfBytes),
+  )
+}
+
+export function encodeReadBackReport({ areIntact, location }: ReadBackReport): Uint8Array {
+  return ReadBackReply.encode({ areIntact, ...location })
+}
+
+export function decodeReadBackReport(bytes: Uint8Array, count: number): ReadBackReport {
+  const limits = { areIntact: READ_BACK_MAX, drives: DRIVES_MAX }
+  const { areIntact, ...location } = decodeMessage('check', () =>
+    ReadBackReply.decode(bytes, { limits }),
+  )
+  if (areIntact.length !== count) throw bad('wrong number of results')
+  return { areIntact, location }
 }
 
 function bad(what: string): DpsError {

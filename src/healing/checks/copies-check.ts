@@ -7,6 +7,7 @@
  * thirty parts, one each day.
  */
 
+import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
   CLOCK_TOLERANCE_MS,
@@ -23,22 +24,28 @@ import { formatCid, parseCid } from '../../content/index.js'
 import type { StateClient } from '../../metadata/index.js'
 import { type Call, CallClient, CallServer, type StreamOpener } from '../../network/index.js'
 import type { Log, WorkerComponents } from '../../observability/index.js'
-import type { ChunkStore } from '../../store/index.js'
+import type { ChunkStore, DriveLocation } from '../../store/index.js'
 import type { ExtentOverview } from '../copies/overview.js'
 import {
   type CheckCounts,
   decodeChallenge,
   decodeCounts,
   decodeProofs,
+  decodeReadBack,
+  decodeReadBackReport,
   encodeChallenge,
   encodeCounts,
   encodeProofs,
+  encodeReadBack,
+  encodeReadBackReport,
+  type ReadBackReport,
 } from './codec.js'
 import { failedExtents, newAudit, prove } from './proofs.js'
+import { type AskHolder, isStoredIntact, proveCopies } from './read-back.js'
 import { type RootPosition, repairMissing, type Verifier } from './verifier.js'
 
 const DURABILITY_PROTOCOL = protocolId('durability')
-const METHOD = { check: 'check', prove: 'prove' } as const
+const METHOD = { check: 'check', prove: 'prove', readBack: 'read-back' } as const
 
 export interface CopiesCheckComponents extends WorkerComponents {
   verifier: Pick<Verifier, 'verify' | 'repairDamaged' | 'repairNext'>
@@ -46,6 +53,8 @@ export interface CopiesCheckComponents extends WorkerComponents {
   metadata: StateClient
   overview: Pick<ExtentOverview, 'index'>
   members: { others(): string[]; isMember(peerId: string): boolean }
+  /** Returns the physical drives of this node. */
+  location(): Promise<DriveLocation>
   /** Undefined without a network. */
   streams: StreamOpener | undefined
   /** Stores when and where the last daily check ended. */
@@ -112,6 +121,10 @@ export class CopiesCheck implements Part {
         return { payload: encodeCounts(await this.#checkOwn({ signal })) }
       },
       [METHOD.prove]: (call: Call) => this.#prove(call),
+      [METHOD.readBack]: async ({ payload, signal }: Call) => {
+        const report = await this.#readBackOwn(decodeReadBack(payload), { signal })
+        return { payload: encodeReadBackReport(report) }
+      },
     }
     this.#server = streams && new CallServer({ streams, log }, { ...init, admit, handlers })
     this.#worker = new PacedWorker(components, (signal) => this.#daily(signal), {
@@ -142,6 +155,41 @@ export class CopiesCheck implements Part {
       ...others.map((peerId) => this.#checkOther(peerId, options)),
     ])
     return [{ peerId: this.#peerId, error: '', asked: 0, failed: 0, ...own }, ...checks]
+  }
+
+  /** Lets the holders of some files read their copies. Returns for each file what {@link proveCopies} does. */
+  async readBack(
+    files: readonly CID[],
+    { allowsOneDisk, ...options }: AbortOptions & { allowsOneDisk: boolean },
+  ): Promise<boolean[]> {
+    const ask: AskHolder = async (peerId, cids) => {
+      if (peerId === this.#peerId) return await this.#readBackOwn(cids, options)
+      const timeoutMs = cids.length === 0 ? PROVE_TIMEOUT_MS : DAY_MS
+      const call = { ...options, timeoutMs, replyBodyBytesMax: 0 }
+      try {
+        const request = { payload: encodeReadBack(cids) }
+        const reply = await this.#client?.call(peerId, METHOD.readBack, request, call)
+        return reply && decodeReadBackReport(reply.payload, cids.length)
+      } catch (err) {
+        options.signal?.throwIfAborted()
+        this.#log.debug({ peer: peerId, err }, 'a node could not read its copies back')
+        return undefined
+      }
+    }
+    return await proveCopies(await this.#components.metadata.read(options), files, {
+      ask,
+      allowsOneDisk,
+    })
+  }
+
+  async #readBackOwn(cids: readonly CID[], options: AbortOptions): Promise<ReadBackReport> {
+    const { metadata, store, location } = this.#components
+    // Linearizable, so that this node also has the names of the files.
+    await metadata.read(options)
+    const areIntact: boolean[] = []
+    for (const cid of cids) areIntact.push(await isStoredIntact(store, cid, options))
+    if (areIntact.includes(false)) this.repairSoon()
+    return { areIntact, location: await location() }
   }
 
   /** Doesn't leave the known damage to the next daily check. What can't be repaired is reported as lost. */

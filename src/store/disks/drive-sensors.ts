@@ -3,9 +3,10 @@
  * temperature in its files, and `smartctl` prints the age if this node may ask the drive.
  */
 import { execFile } from 'node:child_process'
-import { readdir, readFile, realpath, stat } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { readdir, readFile, stat } from 'node:fs/promises'
+import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
+import { drivesBelow } from './physical-drives.js'
 
 export interface DriveState {
   /** 0: not known. */
@@ -68,7 +69,7 @@ export class DriveSensors {
     }
     if (nowMs - known.temperatureAtMs < TEMPERATURE_MS) return
     this.#known.set(path, { ...known, temperatureAtMs: nowMs })
-    const drive = await driveBelow(path, this.#sys)
+    const drive = (await drivesBelow((await stat(path)).dev, this.#sys))[0]!
     const celsius = (await this.#temperatureOf(drive)) ?? 0
     const isNew = nowMs - known.ageAtMs >= AGE_MS
     const hoursOn = isNew ? ((await this.#hoursOnOf(drive)) ?? 0) : known.hoursOn
@@ -101,35 +102,4 @@ export class DriveSensors {
     })
     return JSON.parse(stdout).power_on_time?.hours
   }
-}
-
-/** The folder of the whole drive in `/sys`: not that of a partition, or of an encrypted or joined volume. */
-async function driveBelow(path: string, sys = '/sys'): Promise<string> {
-  const { dev } = await stat(path)
-  const major = (dev >> 8) & 0xfff
-  const minor = (dev & 0xff) | ((dev >> 12) & 0xfff00)
-  let folder = await realpath(join(sys, 'dev/block', `${major}:${minor}`))
-  for (;;) {
-    const [below] = await readdir(join(folder, 'slaves')).catch(() => [])
-    if (below === undefined) break
-    folder = await realpath(join(folder, 'slaves', below))
-  }
-  const isPartition = await stat(join(folder, 'partition')).then(
-    () => true,
-    () => false,
-  )
-  return isPartition ? dirname(folder) : folder
-}
-
-/**
- * Whether a folder is on the same drive as one of the others. On Linux, this sees through partitions and volumes with a
- * block device. Elsewhere it only compares file systems. Folders that can't be read are on no drive.
- */
-export async function isOnDriveOf(folder: string, others: readonly string[]): Promise<boolean> {
-  const idOf = (path: string) =>
-    driveBelow(path)
-      .catch(async () => (await stat(path)).dev)
-      .catch(() => undefined)
-  const [own, ...ofOthers] = await Promise.all([folder, ...others].map(idOf))
-  return own !== undefined && ofOthers.includes(own)
 }

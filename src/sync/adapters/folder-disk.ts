@@ -4,6 +4,7 @@ import { basename, dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { DpsError, doneWith, WriteWatch } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
+import { allMountPoints, openFiles } from '../../localfs/index.js'
 import {
   type DiskFile,
   type DiskStat,
@@ -13,7 +14,6 @@ import {
   type WriteOptions,
 } from '../engine/index.js'
 import { copyAccess, setOwner } from './file-access.js'
-import { allMountPoints, filesOpenForWriting } from './procfs.js'
 
 const [read, writev, fsync] = [promisify(fs.read), promisify(fs.writev), promisify(fs.fsync)]
 const ftruncate = promisify(fs.ftruncate)
@@ -223,7 +223,7 @@ export class FolderDisk implements SyncDisk {
   }
 
   openFiles(): (path: string) => boolean {
-    const isOpen = filesOpenForWriting()
+    const isOpen = openFiles({ forWriting: true })
     return (path) => isOpen(basename(path), this.stat(path)?.inode ?? -1)
   }
 

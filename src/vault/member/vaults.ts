@@ -68,6 +68,7 @@ export interface VaultInfo {
   activity: VaultActivity | undefined
   alerts: Alert[]
   shortcoming: string
+  isOnOwnDisk: boolean
 }
 
 const LOOK_MS = 2_000
@@ -134,6 +135,7 @@ export class Vaults implements Part {
         activity: await this.#activityOf(vault, options),
         alerts: vaultAlerts(view, vault, clock.now()),
         shortcoming: shortcomingOf(view, vault),
+        isOnOwnDisk: vault.state.isOnOwnDisk === true,
       }
     }
     return Promise.all(listVaults(view).map(describe))

@@ -2,14 +2,17 @@
 import { lstatSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
 import { basename } from 'node:path'
 
-/** A line of `maps` for a file that is mapped shared and writable: its inode and path. */
+/** A line of `maps` for a mapped file: its inode and path. The second matches only shared and writable mappings. */
+const ANY_MAP = /^\S+ \S+ \S+ \S+ (\d+) +(\/.*)$/gm
 const WRITABLE_MAP = /^\S+ .w.s \S+ \S+ (\d+) +(\/.*)$/gm
 
 /**
- * Finds the files that are open for writing, or mapped for it, in the processes that this user may inspect. Name and inode
- * identify a file, because a program in a container has another path to it.
+ * Finds the files that are open or mapped in the processes that this user may inspect. Name and inode identify a file,
+ * because a program in a container has another path to it.
+ *
+ * @param options.forWriting leaves out those that are only read
  */
-export function filesOpenForWriting(): (name: string, inode: number) => boolean {
+export function openFiles({ forWriting = false } = {}): (name: string, inode: number) => boolean {
   const mapped = new Set<string>()
   /** By the name of their file. They are looked at only when needed. */
   const descriptors = new Map<string, string[]>()
@@ -22,15 +25,17 @@ export function filesOpenForWriting(): (name: string, inode: number) => boolean 
       descriptors.get(name)!.push(link)
     }
     const maps = ifVisible(() => readFileSync(`/proc/${pid}/maps`, 'utf8')) ?? ''
-    for (const [, inode, path] of maps.matchAll(WRITABLE_MAP))
+    for (const [, inode, path] of maps.matchAll(forWriting ? WRITABLE_MAP : ANY_MAP))
       mapped.add(`${Number(inode)} ${basename(path!)}`)
   }
   // The mode of the link is that of the descriptor.
-  const writesTo = (link: string, inode: number) =>
-    ifVisible(() => (lstatSync(link).mode & 0o200) !== 0 && inodeOf(link) === inode)
+  const refersTo = (link: string, inode: number) =>
+    ifVisible(
+      () => (!forWriting || (lstatSync(link).mode & 0o200) !== 0) && inodeOf(link) === inode,
+    )
   return (name, inode) =>
     mapped.has(`${inode} ${name}`) ||
-    (descriptors.get(name) ?? []).some((link) => writesTo(link, inode))
+    (descriptors.get(name) ?? []).some((link) => refersTo(link, inode))
 }
 
 /** `stat` hangs on a dead network drive, but Linux before 5.14 has no other way. */

@@ -1,0 +1,512 @@
+/**
+ * `put -r --move`, which imports a folder that is larger than the free space. It works in batches that fit.
+ *
+ * An original is deleted only if all of these hold:
+ *
+ * 1. The drive has returned the same bytes for its path, and still has that version there.
+ * 2. Two disks, or a disk and a vault, hold it: see {@link MoveProof}.
+ * 3. It has not changed since it was listed, has no other hard link, and no program has it open.
+ *
+ * The move keeps no state and never replaces an entry of the drive. So an interrupted one is simply run again: a file
+ * that the drive already has skips only the upload. Everything that can't be moved stays, and is listed.
+ */
+import { createHash } from 'node:crypto'
+import { type BigIntStats, createReadStream, lstatSync, rmdirSync, unlinkSync } from 'node:fs'
+import { lstat, realpath } from 'node:fs/promises'
+import { basename, posix } from 'node:path'
+import { DpsError, delay, forEachConcurrently, shellWord, toDpsError } from '../../base/index.js'
+import type { ApiClient } from '../../client/index.js'
+import { isText, localPath, readableName } from '../../content/index.js'
+import type { Chunker, PathEntry, PutEvent } from '../../contract/index.js'
+import { attributesOf, type FoundEntry, folderEntries, readTarget } from '../../ingest/index.js'
+import { openFiles } from '../../localfs/index.js'
+import type { CommandContext } from '../api/context.js'
+import { LastingNode } from '../api/lasting-node.js'
+import { unfinished } from '../api/unfinished.js'
+import { EXIT_PARTLY } from '../output/errors.js'
+import { count, entries, humanBytes, shown } from '../output/format.js'
+import { confirmLoss, isAsked } from '../questions.js'
+import { freeBytesAt, type ImportSize, importText } from './import-size.js'
+import { MoveProof } from './move-proof.js'
+import { MoveSource } from './move-source.js'
+import { uploadTree } from './put.js'
+
+/** Each batch may need a backup, so they are large. But an interruption repeats the reading of one. */
+const BATCH_BYTES_MAX = 8 * 2 ** 30
+const BATCH_FILES_MAX = 5000
+/** A batch takes at most this share of the free space, which leaves the rest to other writers. */
+const BATCH_SHARE = 1 / 3
+const FILES_AT_ONCE = 8
+/** FAT keeps times in steps of two seconds. A write that comes later than this after a listing changes the time. */
+const TIME_STEP_MS = 2000
+const PAUSE_MS = { first: 500, noted: 4000, max: 60_000 }
+/** The move ends after this many files in a row have found no space. */
+const FULL_FILES_MAX = 10
+/** Errors that concern one entry. The move continues with the others. */
+const OF_ONE_ENTRY = [
+  'ABORTED',
+  'ALREADY_EXISTS',
+  'DATA_LOSS',
+  'FAILED_PRECONDITION',
+  'INVALID_ARGUMENT',
+  'NOT_FOUND',
+  'PERMISSION_DENIED',
+]
+
+export interface MoveInit {
+  /** The absolute path of the local folder. */
+  local: string
+  /** The path that it gets in the drive. */
+  path: string
+  /** How the files are stored. */
+  storage: { policy: string; chunkSizeBytes: number; chunker: Chunker }
+  /** One disk is enough. Without a terminal, it also stands for `yes`. */
+  force: boolean
+  yes: boolean
+  quiet: boolean
+}
+
+/** A local entry, and its path in the drive. */
+interface Item {
+  local: string
+  path: string
+  /** From the listing. */
+  stats: BigIntStats
+}
+
+/** An item that the drive has, with the same bytes or target. */
+interface Stored extends Item {
+  cid: string
+  version: number
+  /** False if the drive had it before. */
+  isNew: boolean
+}
+
+interface Batch {
+  /** Files and symlinks. */
+  items: Item[]
+  /** The folders whose entries have all been listed, children first. */
+  folders: (Item & { isNew: boolean })[]
+  sizeBytes: number
+  bytesMax: number
+}
+
+/**
+ * Asks, and then moves the contents of a local folder into the drive. The folder itself stays.
+ *
+ * @returns the exit code, which is 3 if entries were kept
+ * @throws FAILED_PRECONDITION if the folder must not be emptied, no second copy is possible, or the user doesn't agree;
+ * RESOURCE_EXHAUSTED if the drive is full
+ */
+export async function moveFolder(context: CommandContext, init: MoveInit): Promise<number> {
+  const { path, force, yes } = init
+  const { signal } = context
+  const { client } = await context.running()
+  const node = new LastingNode(context, client)
+  const proof = new MoveProof(context, node, force)
+  const source = new MoveSource(await realpath(init.local))
+  context.progress.waiting('measuring the folder')
+  const size = await source.check(signal)
+  await proof.checkPossible(path)
+  const freeBytes = await freeBytesAt(client, path, { policy: init.storage.policy, signal })
+  const copies = force ? 'one disk holds it' : 'two disks, or a disk and a backup, hold it'
+  await confirmLoss(context, {
+    warning: `${importText(size, freeBytes)}. Each file is deleted from ${shown(readableName(source.root))} once ${copies}. Extended attributes and ACLs are not kept`,
+    force: yes || (force && !isAsked(context)),
+    hint: 'to do it, add --yes',
+  })
+  return await new FolderMove({ context, node, proof, source }, { ...init, size }).run()
+}
+
+interface FolderMoveComponents {
+  context: CommandContext
+  node: LastingNode
+  proof: MoveProof
+  source: MoveSource
+}
+
+class FolderMove {
+  readonly #context: CommandContext
+  readonly #node: LastingNode
+  readonly #proof: MoveProof
+  readonly #source: MoveSource
+  readonly #init: MoveInit & { size: ImportSize }
+  readonly #call: { signal: AbortSignal }
+  readonly #sums = { files: 0, sizeBytes: 0, kept: 0 }
+  #batch!: Batch
+  #storedBytes = 0
+  #fullFiles = 0
+  /** True once a deletion has shown that the source is not the drive itself, for example through WebDAV. */
+  #isSourceSeparate = false
+
+  constructor(
+    { context, node, proof, source }: FolderMoveComponents,
+    init: MoveInit & { size: ImportSize },
+  ) {
+    this.#context = context
+    this.#node = node
+    this.#proof = proof
+    this.#source = source
+    this.#init = init
+    this.#call = { signal: context.signal }
+  }
+
+  async run(): Promise<number> {
+    const context = this.#context
+    const { path, quiet } = this.#init
+    const local = this.#source.root
+    for (let above = path; above !== '/'; above = posix.dirname(above)) await this.#find(above)
+    const root = { local, path, stats: await lstat(local, { bigint: true }) }
+    context.progress.start('moving')
+    await this.#beginBatch()
+    await this.#list(root, await this.#makeFolder(root))
+    await this.#moveBatch()
+    context.progress.clear()
+    const { files, sizeBytes, kept } = this.#sums
+    if (context.json) context.value({ event: 'summary', path, ...this.#sums })
+    else {
+      if (!quiet) context.sumUp(`moved ${count(files, 'file')}, ${humanBytes(sizeBytes)}`)
+      if (kept > 0) context.note(`${entries(kept)} stayed in ${shown(readableName(local))}`)
+    }
+    return kept > 0 ? EXIT_PARTLY : 0
+  }
+
+  /** Adds the entries of a folder to the batches, and moves each batch when it is full. */
+  async #list(folder: Item, isNew: boolean): Promise<void> {
+    // A long move may meet a folder that was not there when it began.
+    await this.#source.checkFolder(folder.local)
+    const listed = await this.#orKeep(folder, () => folderEntries(folder.local, this.#call))
+    for await (const entry of listed ?? []) {
+      if ('error' in entry) {
+        this.#keep({ local: entry.path }, toDpsError(entry.error).message)
+        continue
+      }
+      const { name, stats } = entry
+      const item = { local: entry.path, path: posix.join(folder.path, name), stats }
+      const obstacle = this.#obstacleOf(entry)
+      if (obstacle !== undefined) this.#keep(item, obstacle)
+      else if (stats.isDirectory()) {
+        const isMade = await this.#orKeep(item, () => this.#makeFolder(item))
+        if (isMade !== undefined) await this.#list(item, isMade)
+      } else {
+        const { items, sizeBytes } = this.#batch
+        const isFull =
+          items.length >= BATCH_FILES_MAX || sizeBytes + Number(stats.size) > this.#batch.bytesMax
+        if (isFull && stats.isFile() && items.length > 0) {
+          await this.#moveBatch()
+          await this.#beginBatch()
+        }
+        this.#batch.items.push(item)
+        this.#batch.sizeBytes += Number(stats.size)
+      }
+    }
+    this.#batch.folders.push({ ...folder, isNew })
+  }
+
+  #obstacleOf(entry: FoundEntry): string | undefined {
+    const { name, stats } = entry
+    if (!isText(name)) return 'its name is not UTF-8'
+    if (this.#source.isMountPoint(entry)) return 'another file system is mounted there'
+    if (stats.isDirectory()) return undefined
+    if (!stats.isFile() && !stats.isSymbolicLink()) return 'it is no file, folder or symlink'
+    return stats.nlink > 1n ? 'it has other hard links' : undefined
+  }
+
+  /** @returns false if the drive already has the folder */
+  async #makeFolder({ path, stats }: Item): Promise<boolean> {
+    if ((await this.#find(path))?.kind === 'directory') return false
+    const { mode, uid, gid } = attributesOf(stats)
+    let attempts = 0
+    await this.#node.call(({ namespace }) =>
+      // An attempt that was cut may have made it.
+      namespace.mkdir({ path, mode, uid, gid, parents: attempts++ > 0 }, this.#call),
+    )
+    return true
+  }
+
+  async #beginBatch(): Promise<void> {
+    const { path, storage } = this.#init
+    const freeBytes = await this.#node.call((client) =>
+      freeBytesAt(client, path, { policy: storage.policy, ...this.#call }),
+    )
+    const bytesMax = Math.min(BATCH_BYTES_MAX, (freeBytes ?? Infinity) * BATCH_SHARE)
+    this.#batch = { items: [], folders: [], sizeBytes: 0, bytesMax }
+  }
+
+  async #moveBatch(): Promise<void> {
+    const { items, folders } = this.#batch
+    let { unfitting, hasMoved } = await this.#move(items)
+    // The others have made space meanwhile.
+    for (let before = items.length; unfitting.size > 0 && unfitting.size < before; ) {
+      before = unfitting.size
+      unfitting = (await this.#move([...unfitting.keys()])).unfitting
+    }
+    // Files that don't fit together may fit one at a time.
+    for (const item of unfitting.keys()) {
+      const error = (await this.#move([item])).unfitting.get(item)
+      if (error === undefined) continue
+      if (++this.#fullFiles >= FULL_FILES_MAX) throw error
+      this.#keep(item, `it doesn't fit: ${error.message}`)
+    }
+    for (const { local, path, stats, isNew } of folders) {
+      // Each new entry has changed the time of its folder.
+      const { mtimeNs } = attributesOf(stats)
+      if (isNew)
+        await this.#orKeep({ local }, () =>
+          this.#node.call(({ namespace }) =>
+            namespace.setAttributes({ path, mtimeNs }, this.#call),
+          ),
+        )
+      if (hasMoved && local !== this.#source.root) removeIfEmpty(local)
+    }
+  }
+
+  /** @returns the files that found no space, and whether the copies of any file were proven */
+  async #move(items: readonly Item[]) {
+    const unfitting = new Map<Item, DpsError>()
+    const comparesFromMs = performance.now() + TIME_STEP_MS
+    const stored: Stored[] = []
+    await forEachConcurrently(FILES_AT_ONCE, this.#withoutOpen(items), async (item) => {
+      try {
+        const result = await this.#orKeep(item, () => this.#store(item))
+        if (result !== undefined) stored.push(result)
+      } catch (thrown) {
+        const error = toDpsError(thrown)
+        if (error.code !== 'RESOURCE_EXHAUSTED') throw thrown
+        unfitting.set(item, error)
+      }
+    })
+    if (stored.length === 0) return { unfitting, hasMoved: this.#init.force }
+    await delay(Math.max(0, comparesFromMs - performance.now()), this.#call)
+    const equal = await this.#filter(stored, (item) => this.#compare(item))
+    const files = await this.#awaitCopies(equal.filter(({ stats }) => stats.isFile()))
+    // Symlinks and folders have no copies of their own. The holders and backups of a later file have their names too.
+    const hasMoved = files.length > 0 || this.#init.force
+    const links = equal.filter(({ stats }) => stats.isSymbolicLink())
+    if (!hasMoved) for (const link of links) this.#keep(link, 'no file was moved along with it')
+    else await this.#remove([...files, ...links])
+    return { unfitting, hasMoved }
+  }
+
+  /** Puts an item, unless the drive has an entry at its path. */
+  async #store(item: Item): Promise<Stored> {
+    const found = await this.#find(item.path)
+    if (found === undefined) {
+      await (item.stats.isFile() ? this.#putFile(item) : this.#putSymlink(item)).catch((error) => {
+        // An attempt that was cut may have stored it. The comparison decides.
+        if (toDpsError(error).code !== 'ALREADY_EXISTS') throw error
+      })
+    }
+    const entry = found ?? (await this.#find(item.path))
+    if (entry === undefined) throw obstacle(`${item.path} was removed from the drive`)
+    this.#storedBytes += Number(item.stats.size)
+    this.#context.progress.update(this.#storedBytes, this.#init.size.sizeBytes)
+    const isSame = item.stats.isFile()
+      ? entry.kind === 'file' && entry.sizeBytes === Number(item.stats.size)
+      : entry.kind === 'symlink' && entry.target === (await readTarget(item.local))
+    if (!isSame) throw this.#difference(item)
+    return { ...item, cid: entry.cid, version: entry.version, isNew: found === undefined }
+  }
+
+  async #putFile({ local, path, stats }: Item): Promise<void> {
+    const options = { ...this.#init.storage, path, version: 0, forceRead: true }
+    const source = { path: local, dev: String(stats.dev), ino: String(stats.ino) }
+    const put = ({ namespace }: ApiClient) => namespace.putPath({ ...options, source }, this.#call)
+    try {
+      await awaitSummary(this.#node.stream(put))
+    } catch (error) {
+      if (toDpsError(error).reason !== 'NEEDS_UPLOAD') throw error
+      const { client } = await this.#context.running()
+      const report = { ...SILENT_REPORT, follow: awaitSummary }
+      await uploadTree(this.#context, client, report, { ...options, local, name: basename(local) })
+    }
+  }
+
+  async #putSymlink({ local, path, stats }: Item): Promise<void> {
+    const target = await readTarget(local)
+    if (!isText(target)) throw obstacle('its target is not UTF-8')
+    const link = { path, target, version: 0, ...attributesOf(stats) }
+    await this.#node.call(({ namespace }) => namespace.symlink(link, this.#call))
+  }
+
+  /** Reads a file from the drive and from the source. @throws FAILED_PRECONDITION if their bytes differ */
+  async #compare(item: Stored): Promise<void> {
+    if (!item.stats.isFile()) return
+    const { path, cid, local } = item
+    const theirs = await this.#node.call(async (client) =>
+      hashOf((await client.downloadPath(path, { cid, ...this.#call })).body),
+    )
+    const ours = await hashOf(createReadStream(localPath(local), { highWaterMark: 2 ** 20 }))
+    if (ours !== theirs) throw this.#difference(item)
+  }
+
+  /** Waits until the copies of all files are proven, and returns them. It gives up those that have left the drive. */
+  async #awaitCopies(files: readonly Stored[]): Promise<Stored[]> {
+    const done: Stored[] = []
+    let waiting = files
+    for (let pauseMs = PAUSE_MS.first; waiting.length > 0; ) {
+      this.#context.progress.waiting('reading the copies back')
+      const proven = await this.#proof.proven(waiting)
+      done.push(...proven)
+      waiting = await this.#filter(
+        waiting.filter((file) => !proven.has(file)),
+        (file) => this.#checkInDrive(file),
+      )
+      if (waiting.length === 0) break
+      if (pauseMs === PAUSE_MS.noted) {
+        // No other copy is on its way.
+        if (this.#init.force) {
+          for (const file of waiting) this.#keep(file, "the drive can't read its copy back")
+          break
+        }
+        this.#context.note(this.#proof.pauseText(waiting[0]!))
+      }
+      await delay(pauseMs, this.#call)
+      pauseMs = Math.min(PAUSE_MS.max, 2 * pauseMs)
+    }
+    this.#context.progress.start('moving')
+    return done
+  }
+
+  async #remove(items: readonly Stored[]): Promise<void> {
+    const current = await this.#filter(items, (item) => this.#checkInDrive(item))
+    for (const item of this.#withoutOpen(current)) {
+      this.#call.signal.throwIfAborted()
+      try {
+        // Synchronous, so that a write has the least time to come between the two.
+        if (hasChanged(item)) throw obstacle(CHANGED)
+        unlinkSync(localPath(item.local))
+      } catch (error) {
+        this.#keep(item, toDpsError(error).message)
+        continue
+      }
+      if (!item.isNew && !this.#isSourceSeparate) await this.#checkSeparate(item)
+      this.#noteMoved(item)
+    }
+  }
+
+  async #checkSeparate({ path }: Stored): Promise<void> {
+    this.#isSourceSeparate = (await this.#find(path)) !== undefined
+    if (this.#isSourceSeparate) return
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `deleting the original has also removed ${path} from the drive, so the folder seems to be a mount of the drive`,
+      { hint: `get that file back with: dps-node restore ${shellWord(path)}` },
+    )
+  }
+
+  /** @throws FAILED_PRECONDITION unless the drive still has this version on its disks */
+  async #checkInDrive({ path, version }: Stored): Promise<void> {
+    const { entry, vault } = await this.#node.call(({ namespace }) =>
+      namespace.statPath({ path }, this.#call),
+    )
+    if (entry?.version !== version) throw obstacle(`${path} has changed in the drive`)
+    if (vault !== undefined) throw obstacle(`only the vault ${vault} has ${path}`)
+  }
+
+  /** Returns the entry at a path of the drive, if there is one. @throws FAILED_PRECONDITION if it is going to expire */
+  async #find(path: string): Promise<PathEntry | undefined> {
+    const { entry } = await this.#node
+      .call(({ namespace }) => namespace.statPath({ path }, this.#call))
+      .catch((error) => {
+        if (toDpsError(error).code !== 'NOT_FOUND') throw error
+        return { entry: undefined }
+      })
+    if (!entry?.expiresAtMs) return entry
+    throw new DpsError('FAILED_PRECONDITION', `${path} is going to expire in the drive`, {
+      hint: `to keep it: dps-node expire ${shellWord(path)} never`,
+    })
+  }
+
+  #withoutOpen<T extends Item>(items: readonly T[]): T[] {
+    const isOpen = openFiles()
+    return items.filter((item) => {
+      if (!isOpen(basename(item.local), Number(item.stats.ino))) return true
+      this.#keep(item, 'a program has it open')
+      return false
+    })
+  }
+
+  /** Returns the items that pass a check. The others are kept. */
+  async #filter(items: readonly Stored[], check: (item: Stored) => Promise<void>) {
+    const passed = new Set<Stored>()
+    await forEachConcurrently(FILES_AT_ONCE, items, async (item) => {
+      await this.#orKeep(item, () => check(item).then(() => passed.add(item)))
+    })
+    return items.filter((item) => passed.has(item))
+  }
+
+  /** Runs a step for one entry. If it fails because of that entry, the entry is kept, and this resolves to undefined. */
+  async #orKeep<T>(item: { local: string }, step: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await step()
+    } catch (error) {
+      this.#call.signal.throwIfAborted()
+      const { code, message } = toDpsError(error)
+      const isLocal = error instanceof Error && 'syscall' in error && 'path' in error
+      if (!isLocal && !OF_ONE_ENTRY.includes(code)) throw error
+      this.#keep(item, message)
+      return undefined
+    }
+  }
+
+  #difference(item: Item): DpsError {
+    return obstacle(hasChanged(item) ? CHANGED : `the drive has something else at ${item.path}`)
+  }
+
+  #keep({ local }: { local: string }, reason: string): void {
+    const context = this.#context
+    const source = readableName(local)
+    this.#sums.kept++
+    if (context.json) context.value({ event: 'kept', source, reason })
+    else context.noteAsIs(shown(`kept ${source}: ${reason}`))
+  }
+
+  #noteMoved({ path, cid, stats }: Stored): void {
+    const context = this.#context
+    const sizeBytes = stats.isFile() ? Number(stats.size) : 0
+    if (stats.isFile()) this.#sums.files++
+    this.#sums.sizeBytes += sizeBytes
+    this.#fullFiles = 0
+    if (context.json) context.value({ event: 'moved', path, cid: cid || null, sizeBytes })
+    else if (!this.#init.quiet) context.line(`moved ${shown(path)}`)
+    else if (cid !== '') context.line(cid)
+  }
+}
+
+const CHANGED = 'it has changed during the move'
+const SILENT_REPORT = { begin() {}, made() {}, skipped() {}, failed() {} }
+
+function obstacle(reason: string): DpsError {
+  return new DpsError('FAILED_PRECONDITION', reason)
+}
+
+/** Whether the local entry differs from its listing. A new hard link also changes `ctime`. */
+function hasChanged({ local, stats }: Item): boolean {
+  const now = lstatSync(localPath(local), { bigint: true })
+  const fields = ['dev', 'ino', 'size', 'mtimeNs', 'ctimeNs', 'nlink'] as const
+  return fields.some((field) => now[field] !== stats[field])
+}
+
+function removeIfEmpty(folder: string): void {
+  try {
+    rmdirSync(localPath(folder))
+  } catch {
+    // It has kept or new entries, or is in use.
+  }
+}
+
+async function awaitSummary(events: AsyncIterable<PutEvent>): Promise<void> {
+  let isDone = false
+  for await (const { event } of events) {
+    if (event.case === 'notice') throw obstacle(event.value.message)
+    isDone ||= event.case === 'summary'
+  }
+  if (!isDone) throw unfinished()
+}
+
+async function hashOf(pieces: AsyncIterable<Uint8Array>): Promise<string> {
+  const hash = createHash('sha256')
+  for await (const piece of pieces) hash.update(piece)
+  return hash.digest('hex')
+}
