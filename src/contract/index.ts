@@ -37,7 +37,12 @@ export {
   STALE_SINCE_HEADER,
   VERSION_HEADER,
 } from './http.js'
-export { DIRECTORY_BYTES_MAX, DIRECTORY_ENTRIES_MAX, READ_BACK_FILES_MAX } from './limits.js'
+export {
+  DIRECTORY_BYTES_MAX,
+  DIRECTORY_ENTRIES_MAX,
+  READ_BACK_FILES_MAX,
+  VERIFIED_FILES_MAX,
+} from './limits.js'
 export { checkedInteger, checkJsonEnums, fromWire, toWire } from './mapping.js'
 export * from './schema-codec.js'
 export { SHARED_KEY_CIPHERS } from './shared-key.js'

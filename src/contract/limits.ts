@@ -7,3 +7,6 @@ export const DIRECTORY_BYTES_MAX = 16 * 1024 * 1024
 
 /** Files in one call of `ReadBackCopies`. */
 export const READ_BACK_FILES_MAX = 256
+
+/** Files that one backup reads back. Their CIDs must fit into the header of a call between members. */
+export const VERIFIED_FILES_MAX = 1000

@@ -10,7 +10,7 @@ import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { canMount, smallDisk } from '../support/small-disk.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 import { driveTree, localTree, writeTree } from '../support/trees.js'
-import { Home } from '../vault/home.js'
+import { flipByte, Home } from '../vault/home.js'
 import { jsonLines } from './support.js'
 
 const FILES = { 'a.txt': 'a', empty: '', 'sub/deep/video': randomBytes(3 * MIB, 1) }
@@ -194,8 +194,9 @@ test.skipIf(!hasDisks)('a vault on another disk counts once it has the files', a
   const home = new Home(first.peer, { place: { location: join(disk, 'vault'), env: {} } })
   await home.ok('mkdir -p /in/sub')
   await home.add('--except /in/sub')
-  await untilPaused(home, from)
-  expect(Object.keys(localTree(from))).toContain('sub/deep/video')
+  const { stderr } = await home.run(`put -r --move ${from} /in --yes`)
+  expect(stderr).toContain('no backup includes /in/sub/deep/video')
+  expect(Object.keys(localTree(from))).toEqual(['sub/deep/video'])
 
   await home.ok('vault set v --no-except')
   fs.renameSync(join(disk, 'vault'), join(disk, 'away'))
@@ -206,6 +207,28 @@ test.skipIf(!hasDisks)('a vault on another disk counts once it has the files', a
   await home.ok(`put -r --move ${from} /in --yes`)
   expect(localTree(from)).toEqual({})
   expect(Object.values((await home.restore('/in')).tree).sort()).toEqual(Object.values(tree).sort())
+})
+
+test.skipIf(!hasDisks)(
+  'a vault whose copy is corrupt counts only after a backup has repaired it',
+  async () => {
+    const video = randomBytes(3 * MIB, 2)
+    const place = { location: join(smallDisk(256 * MIB)!, 'vault'), env: {} }
+    const home = await Home.with({ video }, { place })
+    // The backup doesn't upload these bytes again.
+    const { from } = await setUp({ video }, home.peer)
+    flipByte(home.objects('packs')[0]!, MIB)
+    await home.ok(`put -r --move ${from} /in --yes`)
+    expect([localTree(from), (await home.restore('/in/video')).code]).toEqual([{}, 0])
+  },
+)
+
+test('it deletes nothing more once the target is going to expire', async () => {
+  const { home, from, move } = await setUp()
+  const tree = localTree(from)
+  beforeRemoval(() => home.ok('expire /in 1h'))
+  expect((await move()).stderr).toContain('/in is going to expire')
+  expect(localTree(from)).toEqual(tree)
 })
 
 test('put -r and sync add warn if a folder is larger than the free space', async () => {

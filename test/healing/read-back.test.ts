@@ -13,7 +13,7 @@ const cidOfText = (text: string) => cidOf('chunk', sha256(Buffer.from(text)))
  * Each holder is written as `MACHINE:DRIVE,DRIVE`, followed by an optional fault. With `needed`, the holders have the
  * slices of an erasure code.
  */
-async function isProven(holders: string[], { needed = 0, allowsOneDisk = false } = {}) {
+async function isProven(holders: string[], { needed = 0, allowsOneDisk = false, vault = '' } = {}) {
   const record = {
     holders: holders.map((holder, at) => ({
       peerId: String(at),
@@ -40,7 +40,9 @@ async function isProven(holders: string[], { needed = 0, allowsOneDisk = false }
     const areIntact = cids.map((cid) => fault !== 'corrupt' && cid.equals(held))
     return { areIntact, location: { machine, drives: drives.split(',').filter(Boolean) } }
   }
-  return (await proveCopies({} as never, [cidOfText('file')], { ask, allowsOneDisk }))[0]
+  const [machine = '', drive] = vault.split(':')
+  const otherCopy = vault ? { machine, drives: drive ? [drive] : [] } : undefined
+  return (await proveCopies({} as never, [cidOfText('file')], { ask, allowsOneDisk, otherCopy }))[0]
 }
 
 test.for<[string[], boolean, Parameters<typeof isProven>[1]?]>([
@@ -61,6 +63,12 @@ test.for<[string[], boolean, Parameters<typeof isProven>[1]?]>([
   [['a:sda', 'a:sdb', 'a:sdc'], true, { needed: 2 }],
   [['a:sda', 'a:sda', 'a:sdc'], false, { needed: 2 }],
   [['a:sda', 'a:sdb', 'a:sdc corrupt'], false, { needed: 2 }],
+  [['a:sda'], true, { vault: 'a:sdb' }],
+  [['a:'], true, { vault: 'bucket:' }],
+  [['a:sdb'], false, { vault: 'a:sdb' }],
+  [['a:'], false, { vault: 'a:sdb' }],
+  [['a:sda corrupt'], false, { vault: 'a:sdb' }],
+  [[], false, { vault: 'bucket:' }],
   [['a:sda'], true, { allowsOneDisk: true }],
   [['a:sda corrupt'], false, { allowsOneDisk: true }],
   [[], false, { allowsOneDisk: true }],

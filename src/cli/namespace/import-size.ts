@@ -82,12 +82,19 @@ export async function freeBytesAt(
 export async function noteImportSize(
   context: CommandContext,
   client: ApiClient,
-  init: { local: string; path: string; policy?: string; advice: string; quiet?: boolean },
+  init: {
+    local: string
+    path: string
+    policy?: string
+    advice: string
+    quiet?: boolean
+    includes?(entry: FoundEntry): boolean
+  },
 ): Promise<void> {
   const { signal } = context
   const freeBytes = await freeBytesAt(client, init.path, { policy: init.policy ?? '', signal })
   if (freeBytes === undefined) return
-  const size = await measureFolder(init.local, signal)
+  const size = await measureFolder(init.local, signal, init.includes)
   const text = importText(size, freeBytes)
   if (size.sizeBytes > freeBytes)
     context.note(`warning: ${text}. Unless the drive has most of it already, ${init.advice}`)

@@ -11,6 +11,9 @@ export interface StoredFile {
   cid: string
 }
 
+/** The physical drives of a vault, as the node reports them. */
+type VaultLocation = { machine: string; drives: string[] }
+
 const WAYS_OUT =
   'add a backup on another disk (`dps-node vault add NAME FOLDER`), or a second machine (`dps-node cluster invite`). To accept a single copy, add --force'
 
@@ -25,14 +28,11 @@ export class MoveProof {
     this.#allowsOneDisk = allowsOneDisk
   }
 
-  /** @throws FAILED_PRECONDITION if the drive has neither a second node nor a vault, so that waiting would be useless */
+  /** @throws FAILED_PRECONDITION if no file at this path can get a second copy, and PERMISSION_DENIED unless the caller is an admin */
   async checkPossible(path: string): Promise<void> {
     const call = { signal: this.#context.signal }
-    // Also fails early for a caller who isn't an admin, and for a node that is too old.
     await this.#node.call(({ durability }) => durability.readBackCopies({}, call))
-    if (this.#allowsOneDisk) return
-    const { nodes } = await this.#node.call(({ durability }) => durability.listNodes({}, call))
-    if (nodes.length > 1 || (await this.#vaults()).some(({ covers }) => covers(path))) return
+    if ((await this.possiblePaths())(path)) return
     throw new DpsError(
       'FAILED_PRECONDITION',
       'the drive would have the only copy of these files, on one disk',
@@ -40,28 +40,50 @@ export class MoveProof {
     )
   }
 
-  /** Returns the files that two disks, or a disk and a vault, hold now. With `--force`, one disk is enough. */
+  /** Returns a test for the paths whose files are worth waiting for, because another node or a vault may get them. */
+  async possiblePaths(): Promise<(path: string) => boolean> {
+    if (this.#allowsOneDisk) return () => true
+    const call = { signal: this.#context.signal }
+    const { nodes } = await this.#node.call(({ durability }) => durability.listNodes({}, call))
+    const vaults = await this.#vaults()
+    return (path) => nodes.length > 1 || vaults.some(({ covers }) => covers(path))
+  }
+
+  /** Returns the files that two disks, or a disk and a vault, have just read back. With `--force`, one disk is enough. */
   async proven<F extends StoredFile>(files: readonly F[]): Promise<Set<F>> {
-    const proven = new Set(await this.#readBack(files, this.#allowsOneDisk))
+    const proven = new Set(await this.#readBack(files))
     if (this.#allowsOneDisk || proven.size === files.length) return proven
     for (const { name, covers } of await this.#vaults()) {
       const covered = files.filter((file) => !proven.has(file) && covers(file.path))
-      if (covered.length === 0 || !(await this.#backUp(name))) continue
-      for (const file of await this.#readBack(covered, true)) proven.add(file)
+      const verified = covered.length > 0 ? await this.#backUp(name, covered) : undefined
+      if (verified === undefined) continue
+      // A folder may have been excluded before the backup began.
+      const vault = (await this.#vaults()).find((each) => each.name === name)
+      const cids = new Set(verified.cids)
+      const saved = covered.filter(({ path, cid }) => cids.has(cid) && vault?.covers(path))
+      for (const file of await this.#readBack(saved, verified.location)) proven.add(file)
     }
     return proven
   }
 
   /** Returns the note that is printed when the move has to wait. */
   pauseText(example: StoredFile): string {
-    return `paused: ${example.path} is not yet on two disks, or on a disk and in a backup. The move continues by itself. Switch on the other machines, and see \`dps-node status\`. If there are none, ${WAYS_OUT}`
+    return `paused: ${example.path} is not yet on two physical disks, or on a disk and in a backup. The move continues by itself. Switch on the other machines, and see \`dps-node status\`. If there are none, ${WAYS_OUT}`
   }
 
-  async #readBack<F extends StoredFile>(files: readonly F[], allowsOneDisk: boolean): Promise<F[]> {
+  /** @param otherCopy where a vault has a verified copy of all these files */
+  async #readBack<F extends StoredFile>(
+    files: readonly F[],
+    otherCopy?: VaultLocation,
+  ): Promise<F[]> {
     const call = { signal: this.#context.signal, timeoutMs: DAY_MS }
     const found: F[] = []
     for await (const some of batches(files, READ_BACK_FILES_MAX)) {
-      const request = { cids: some.map(({ cid }) => cid), allowsOneDisk }
+      const request = {
+        cids: some.map(({ cid }) => cid),
+        allowsOneDisk: this.#allowsOneDisk,
+        ...(otherCopy && { otherCopy }),
+      }
       const { cids } = await this.#node.call(({ durability }) =>
         durability.readBackCopies(request, call),
       )
@@ -84,17 +106,18 @@ export class MoveProof {
       }))
   }
 
-  /** Backs up all changes until now. Returns true if the vault has all files, and is still on a disk of its own. */
-  async #backUp(name: string): Promise<boolean> {
+  /** Backs up all changes until now, and reads these files back from the vault. Returns undefined if that has failed. */
+  async #backUp(name: string, files: readonly StoredFile[]) {
     const context = this.#context
     try {
-      const { isComplete, problemCount } = await runTask(context, name, 'backup')
-      const isSeparate = (await this.#vaults()).some((vault) => vault.name === name)
-      return isComplete && problemCount === 0 && isSeparate
+      const verify = files.map(({ cid }) => cid)
+      const { verified } = await runTask(context, name, 'backup', { verify })
+      if (verified?.location) return { cids: verified.cids, location: verified.location }
+      context.note(`warning: the node that writes to ${name} must be updated for this move`)
     } catch (error) {
       context.signal.throwIfAborted()
       context.noteAsIs(`warning: the backup to ${name} has failed: ${toDpsError(error).message}`)
-      return false
     }
+    return undefined
   }
 }

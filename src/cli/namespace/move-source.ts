@@ -2,6 +2,7 @@
  * Checks the folder that `put --move` is about to empty. Deleting files would damage some folders, or would spread to
  * other machines. They are recognised by their marker files, so those of other nodes and programs are found too.
  */
+import { statSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { dirname, sep } from 'node:path'
 import { DpsError } from '../../base/index.js'
@@ -39,15 +40,22 @@ const PROTECTED_FOLDERS = [
 export class MoveSource {
   /** Without symlinks. */
   readonly root: string
-  readonly #mountPoints = new Set(allMountPoints())
+  readonly #device: bigint
+  #mountPoints = new Set(allMountPoints())
 
   constructor(root: string) {
     this.root = root
+    this.#device = statSync(root, { bigint: true }).dev
+  }
+
+  /** Reads the table of mounts again. */
+  refresh(): void {
+    this.#mountPoints = new Set(allMountPoints())
   }
 
   /** Whether another file system is mounted on an entry. The move doesn't enter it. */
-  isMountPoint({ path }: FoundEntry): boolean {
-    return this.#mountPoints.has(path)
+  isMountPoint({ path, stats }: FoundEntry): boolean {
+    return this.#mountPoints.has(path) || (stats.isDirectory() && stats.dev !== this.#device)
   }
 
   /**

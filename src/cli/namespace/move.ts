@@ -12,12 +12,17 @@
  */
 import { createHash } from 'node:crypto'
 import { type BigIntStats, createReadStream, lstatSync, rmdirSync, unlinkSync } from 'node:fs'
-import { lstat, realpath } from 'node:fs/promises'
+import { lstat, readdir, realpath } from 'node:fs/promises'
 import { basename, posix } from 'node:path'
 import { DpsError, delay, forEachConcurrently, shellWord, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { isText, localPath, readableName } from '../../content/index.js'
-import type { Chunker, PathEntry, PutEvent } from '../../contract/index.js'
+import {
+  type Chunker,
+  type PathEntry,
+  type PutEvent,
+  VERIFIED_FILES_MAX,
+} from '../../contract/index.js'
 import { attributesOf, type FoundEntry, folderEntries, readTarget } from '../../ingest/index.js'
 import { openFiles } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
@@ -33,7 +38,6 @@ import { uploadTree } from './put.js'
 
 /** Each batch may need a backup, so they are large. But an interruption repeats the reading of one. */
 const BATCH_BYTES_MAX = 8 * 2 ** 30
-const BATCH_FILES_MAX = 5000
 /** A batch takes at most this share of the free space, which leaves the rest to other writers. */
 const BATCH_SHARE = 1 / 3
 const FILES_AT_ONCE = 8
@@ -155,7 +159,7 @@ class FolderMove {
     const context = this.#context
     const { path, quiet } = this.#init
     const local = this.#source.root
-    for (let above = path; above !== '/'; above = posix.dirname(above)) await this.#find(above)
+    await this.#checkNoExpiry([path])
     const root = { local, path, stats: await lstat(local, { bigint: true }) }
     context.progress.start('moving')
     await this.#beginBatch()
@@ -191,7 +195,8 @@ class FolderMove {
       } else {
         const { items, sizeBytes } = this.#batch
         const isFull =
-          items.length >= BATCH_FILES_MAX || sizeBytes + Number(stats.size) > this.#batch.bytesMax
+          items.length >= VERIFIED_FILES_MAX ||
+          sizeBytes + Number(stats.size) > this.#batch.bytesMax
         if (isFull && stats.isFile() && items.length > 0) {
           await this.#moveBatch()
           await this.#beginBatch()
@@ -226,6 +231,7 @@ class FolderMove {
 
   async #beginBatch(): Promise<void> {
     const { path, storage } = this.#init
+    this.#source.refresh()
     const freeBytes = await this.#node.call((client) =>
       freeBytesAt(client, path, { policy: storage.policy, ...this.#call }),
     )
@@ -235,19 +241,21 @@ class FolderMove {
 
   async #moveBatch(): Promise<void> {
     const { items, folders } = this.#batch
-    let { unfitting, hasMoved } = await this.#move(items)
+    const movedBefore = this.#sums.files
+    let unfitting = await this.#move(items)
     // The others have made space meanwhile.
     for (let before = items.length; unfitting.size > 0 && unfitting.size < before; ) {
       before = unfitting.size
-      unfitting = (await this.#move([...unfitting.keys()])).unfitting
+      unfitting = await this.#move([...unfitting.keys()])
     }
     // Files that don't fit together may fit one at a time.
     for (const item of unfitting.keys()) {
-      const error = (await this.#move([item])).unfitting.get(item)
+      const error = (await this.#move([item])).get(item)
       if (error === undefined) continue
       if (++this.#fullFiles >= FULL_FILES_MAX) throw error
       this.#keep(item, `it doesn't fit: ${error.message}`)
     }
+    const hasMoved = this.#sums.files > movedBefore || this.#init.force
     for (const { local, path, stats, isNew } of folders) {
       // Each new entry has changed the time of its folder.
       const { mtimeNs } = attributesOf(stats)
@@ -257,12 +265,14 @@ class FolderMove {
             namespace.setAttributes({ path, mtimeNs }, this.#call),
           ),
         )
-      if (hasMoved && local !== this.#source.root) removeIfEmpty(local)
+      if (local === this.#source.root) continue
+      if (hasMoved) removeIfEmpty(local)
+      else if (await isEmpty(local)) this.#keep({ local }, UNPROVEN)
     }
   }
 
-  /** @returns the files that found no space, and whether the copies of any file were proven */
-  async #move(items: readonly Item[]) {
+  /** @returns the files that found no space */
+  async #move(items: readonly Item[]): Promise<Map<Item, DpsError>> {
     const unfitting = new Map<Item, DpsError>()
     const comparesFromMs = performance.now() + TIME_STEP_MS
     const stored: Stored[] = []
@@ -276,16 +286,15 @@ class FolderMove {
         unfitting.set(item, error)
       }
     })
-    if (stored.length === 0) return { unfitting, hasMoved: this.#init.force }
+    if (stored.length === 0) return unfitting
     await delay(Math.max(0, comparesFromMs - performance.now()), this.#call)
     const equal = await this.#filter(stored, (item) => this.#compare(item))
-    const files = await this.#awaitCopies(equal.filter(({ stats }) => stats.isFile()))
-    // Symlinks and folders have no copies of their own. The holders and backups of a later file have their names too.
-    const hasMoved = files.length > 0 || this.#init.force
+    const hasProof = await this.#removeWhenProven(equal.filter(({ stats }) => stats.isFile()))
+    // Symlinks and folders have no copies of their own. The holders and backups of a file have all earlier names too.
     const links = equal.filter(({ stats }) => stats.isSymbolicLink())
-    if (!hasMoved) for (const link of links) this.#keep(link, 'no file was moved along with it')
-    else await this.#remove([...files, ...links])
-    return { unfitting, hasMoved }
+    if (hasProof || this.#init.force) await this.#remove(links)
+    else for (const link of links) this.#keep(link, UNPROVEN)
+    return unfitting
   }
 
   /** Puts an item, unless the drive has an entry at its path. */
@@ -340,18 +349,22 @@ class FolderMove {
     if (ours !== theirs) throw this.#difference(item)
   }
 
-  /** Waits until the copies of all files are proven, and returns them. It gives up those that have left the drive. */
-  async #awaitCopies(files: readonly Stored[]): Promise<Stored[]> {
-    const done: Stored[] = []
+  /** Removes each file when its copies are proven, and waits for those that can still get them. @returns false if none was proven */
+  async #removeWhenProven(files: readonly Stored[]): Promise<boolean> {
+    let hasProof = false
     let waiting = files
     for (let pauseMs = PAUSE_MS.first; waiting.length > 0; ) {
       this.#context.progress.waiting('reading the copies back')
       const proven = await this.#proof.proven(waiting)
-      done.push(...proven)
-      waiting = await this.#filter(
-        waiting.filter((file) => !proven.has(file)),
-        (file) => this.#checkInDrive(file),
-      )
+      hasProof ||= proven.size > 0
+      await this.#remove([...proven])
+      waiting = waiting.filter((file) => !proven.has(file))
+      if (waiting.length === 0) break
+      const isPossible = await this.#proof.possiblePaths()
+      waiting = await this.#filter(waiting, async (file) => {
+        if (!isPossible(file.path)) throw obstacle(`no backup includes ${file.path}`)
+        await this.#checkInDrive(file)
+      })
       if (waiting.length === 0) break
       if (pauseMs === PAUSE_MS.noted) {
         // No other copy is on its way.
@@ -365,10 +378,12 @@ class FolderMove {
       pauseMs = Math.min(PAUSE_MS.max, 2 * pauseMs)
     }
     this.#context.progress.start('moving')
-    return done
+    return hasProof
   }
 
   async #remove(items: readonly Stored[]): Promise<void> {
+    if (items.length === 0) return
+    await this.#checkNoExpiry(items.map(({ path }) => posix.dirname(path)))
     const current = await this.#filter(items, (item) => this.#checkInDrive(item))
     for (const item of this.#withoutOpen(current)) {
       this.#call.signal.throwIfAborted()
@@ -416,6 +431,17 @@ class FolderMove {
     throw new DpsError('FAILED_PRECONDITION', `${path} is going to expire in the drive`, {
       hint: `to keep it: dps-node expire ${shellWord(path)} never`,
     })
+  }
+
+  /** @throws FAILED_PRECONDITION if one of these folders, or one above them, is going to expire */
+  async #checkNoExpiry(folders: readonly string[]): Promise<void> {
+    const all = new Set(folders)
+    for (const folder of all) all.add(posix.dirname(folder))
+    await forEachConcurrently(
+      FILES_AT_ONCE,
+      [...all],
+      async (path) => void (await this.#find(path)),
+    )
   }
 
   #withoutOpen<T extends Item>(items: readonly T[]): T[] {
@@ -475,6 +501,7 @@ class FolderMove {
 }
 
 const CHANGED = 'it has changed during the move'
+const UNPROVEN = 'it was copied, but no file has shown that a second disk has it'
 const SILENT_REPORT = { begin() {}, made() {}, skipped() {}, failed() {} }
 
 function obstacle(reason: string): DpsError {
@@ -486,6 +513,10 @@ function hasChanged({ local, stats }: Item): boolean {
   const now = lstatSync(localPath(local), { bigint: true })
   const fields = ['dev', 'ino', 'size', 'mtimeNs', 'ctimeNs', 'nlink'] as const
   return fields.some((field) => now[field] !== stats[field])
+}
+
+async function isEmpty(folder: string): Promise<boolean> {
+  return (await readdir(localPath(folder)).catch(() => undefined))?.length === 0
 }
 
 function removeIfEmpty(folder: string): void {

@@ -1,8 +1,9 @@
 /** The commands that change pairs: `sync add`, `set`, `pause`, `resume` and `rm`. */
 import { randomBytes, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, statSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import { isAbsolute, join, posix, relative, sep } from 'node:path'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, IGNORE_FILE, toDpsError } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
 import { otherDisks } from '../../store/index.js'
 import type { SyncPair } from '../../sync/index.js'
@@ -293,12 +294,22 @@ async function checkLocal(context: CommandContext, { id, local }: SyncPair): Pro
 }
 
 /** A pair can be added while the node is away. Then nothing is said. */
-async function noteSize(context: CommandContext, { local, remote }: SyncPair): Promise<void> {
+async function noteSize(context: CommandContext, pair: SyncPair): Promise<void> {
+  const { local, remote } = pair
   const connection = await context.running().catch(() => undefined)
   if (connection === undefined) return
   const { noteImportSize } = await import('../namespace/import-size.js')
   const advice = "it won't fit. Leave subfolders out with --except, or add a disk"
-  await noteImportSize(context, connection.client, { local, path: remote, advice })
+  const { PathFilter } = await import('../../sync/index.js')
+  const patterns = await readFile(join(local, IGNORE_FILE), 'utf8').catch(() => '')
+  const filter = new PathFilter(patterns, pair)
+  await noteImportSize(context, connection.client, {
+    local,
+    path: remote,
+    advice,
+    includes: ({ path, stats }) =>
+      !filter.isExcluded(path.slice(local.length + 1).replaceAll(sep, '/'), stats.isDirectory()),
+  })
 }
 
 /** With a mistyped `--only`, all local subfolders would go. */

@@ -23,7 +23,7 @@ export async function runTask(
   context: CommandContext,
   name: string,
   task: VaultTask | 'plan',
-  { all, force, abandoned }: Options = {},
+  { all, force, abandoned, verify }: Options = {},
   confirmation = '',
 ): Promise<Report> {
   const { client } = await context.running()
@@ -34,6 +34,7 @@ export async function runTask(
     force: force === true,
     abandoned: abandoned === true,
     confirmation,
+    verify: (verify ?? []) as string[],
   }
   const onWait = waitNotices(context)
   for await (const { progress, report } of client.vaults.runVaultTask(request, {

@@ -127,13 +127,17 @@ export function durabilityService({
     },
     readBackCopies: {
       verb: 'manage',
-      async run({ cids, allowsOneDisk }, { options }) {
+      async run({ cids, allowsOneDisk, otherCopy }, { options }) {
         if (cids.length > READ_BACK_FILES_MAX) {
           const message = `${cids.length} files: the limit is ${READ_BACK_FILES_MAX}`
           throw new DpsError('INVALID_ARGUMENT', message)
         }
         const files = cids.map((cid) => parseCid(cid))
-        const areProven = await copiesCheck.readBack(files, { ...options, allowsOneDisk })
+        const areProven = await copiesCheck.readBack(files, {
+          ...options,
+          allowsOneDisk,
+          otherCopy,
+        })
         return { cids: cids.filter((_, at) => areProven[at]) }
       },
     },

@@ -1,6 +1,9 @@
 /** The API methods for vaults. */
+
 import { DpsError, delay } from '../../base/index.js'
+import { formatCid, parseCid } from '../../content/index.js'
 import type { VaultOptions, VaultService } from '../../contract/index.js'
+import { VERIFIED_FILES_MAX } from '../../contract/index.js'
 import type { VaultChanges, VaultTask } from '../../vault/index.js'
 import type { VaultControl, VaultSetupControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
@@ -75,10 +78,16 @@ export function vaultService(
     },
     runVaultTask: {
       verb: 'manage',
-      async *run({ name, task, all, force, abandoned, confirmation }, { options }) {
+      size: { requestBytesMax: 128 * 1024 },
+      async *run({ name, task, all, force, abandoned, confirmation, verify }, { options }) {
+        if (verify.length > VERIFIED_FILES_MAX) {
+          const message = `${verify.length} files: the limit is ${VERIFIED_FILES_MAX}`
+          throw new DpsError('INVALID_ARGUMENT', message)
+        }
+        const cids = verify.map((cid) => formatCid(parseCid(cid)))
         const which =
           task === 'plan' ? { task: 'prune' as const, dryRun: true } : { task: task as VaultTask }
-        const request = { name, ...which, all, force, abandoned, confirmation }
+        const request = { name, ...which, all, force, abandoned, confirmation, verify: cids }
         const running = vaults.run(request, options)
         for (;;) {
           const report = await Promise.race([running, delay(PROGRESS_EVERY_MS, options)])

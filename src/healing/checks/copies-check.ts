@@ -41,7 +41,7 @@ import {
   type ReadBackReport,
 } from './codec.js'
 import { failedExtents, newAudit, prove } from './proofs.js'
-import { type AskHolder, isStoredIntact, proveCopies } from './read-back.js'
+import { type AskHolder, isStoredIntact, type ProofRules, proveCopies } from './read-back.js'
 import { type RootPosition, repairMissing, type Verifier } from './verifier.js'
 
 const DURABILITY_PROTOCOL = protocolId('durability')
@@ -160,7 +160,7 @@ export class CopiesCheck implements Part {
   /** Lets the holders of some files read their copies. Returns for each file what {@link proveCopies} does. */
   async readBack(
     files: readonly CID[],
-    { allowsOneDisk, ...options }: AbortOptions & { allowsOneDisk: boolean },
+    { allowsOneDisk, otherCopy, ...options }: AbortOptions & ProofRules,
   ): Promise<boolean[]> {
     const ask: AskHolder = async (peerId, cids) => {
       if (peerId === this.#peerId) return await this.#readBackOwn(cids, options)
@@ -179,6 +179,7 @@ export class CopiesCheck implements Part {
     return await proveCopies(await this.#components.metadata.read(options), files, {
       ask,
       allowsOneDisk,
+      otherCopy,
     })
   }
 

@@ -18,6 +18,16 @@ export type AskHolder = (
   cids: readonly CID[],
 ) => Promise<ReadBackReport | undefined>
 
+export interface ProofRules {
+  /** True if it is enough that a file can be read now. */
+  allowsOneDisk: boolean
+  /** Where a vault has a verified copy of all the files. It counts as a second copy, but never as the only one. */
+  otherCopy?: DriveLocation | undefined
+}
+
+/** Stands for {@link ProofRules.otherCopy} among the peer ids. */
+const VAULT = ''
+
 /** A whole copy of a part of a file, or one slice of its erasure code. */
 interface Copy {
   peerId: string
@@ -34,13 +44,11 @@ interface Part {
 /**
  * Returns for each file whether its holders have just read enough of it to survive the loss of any one drive. Nothing
  * is read for a file whose copies could not suffice. Cold and unknown files are never proven.
- *
- * @param allowsOneDisk true if it is enough that the file can be read now
  */
 export async function proveCopies(
   view: Getter,
   files: readonly CID[],
-  { ask, allowsOneDisk }: { ask: AskHolder; allowsOneDisk: boolean },
+  { ask, allowsOneDisk, otherCopy }: ProofRules & { ask: AskHolder },
 ): Promise<boolean[]> {
   const partsOfFiles = files.map((file) => partsOf(view, file))
   const locations = new Map<string, DriveLocation>()
@@ -50,7 +58,11 @@ export async function proveCopies(
       if (report !== undefined) locations.set(peerId, report.location)
     }),
   )
-  const failures = allowsOneDisk ? [new Set<string>()] : driveFailures(locations)
+  if (otherCopy !== undefined) locations.set(VAULT, otherCopy)
+  const losses = (allowsOneDisk ? [] : driveFailures(locations)).filter(
+    (failed) => otherCopy === undefined || failed.has(VAULT),
+  )
+  const failures = [new Set<string>(), ...losses]
   const survives = (parts: readonly Part[], isIntact: (copy: Copy) => boolean) =>
     failures.every((failed) =>
       parts.every((part) => isReadable(part, (copy) => isIntact(copy) && !failed.has(copy.peerId))),
@@ -112,11 +124,11 @@ function isReadable({ copies, needed }: Part, isUsable: (copy: Copy) => boolean)
 }
 
 /**
- * Returns the members that would fail together, for the loss of each drive and for no loss. A member that doesn't know
+ * Returns the members that would fail together, for the loss of each drive. A member that doesn't know
  * its drives is assumed to use every drive of its machine.
  */
 function driveFailures(locations: ReadonlyMap<string, DriveLocation>): Set<string>[] {
-  const failures = [new Set<string>()]
+  const failures: Set<string>[] = []
   for (const { machine, drives } of locations.values()) {
     for (const lost of drives.length > 0 ? drives : ['']) {
       const failing = [...locations].filter(

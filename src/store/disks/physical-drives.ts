@@ -4,7 +4,9 @@ import { hostname } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { bootId } from '../../base/index.js'
 
-/** Where a node keeps its data. The values are only good for comparisons, and change when the machine restarts. */
+const NETWORK_TYPES = ['nfs', 'nfs4', 'cifs', 'smb3']
+
+/** Where a node or a vault keeps its data. The values are only good for comparisons, and change when the machine restarts. */
 export interface DriveLocation {
   /** The same for all processes and containers of one machine. */
   machine: string
@@ -53,7 +55,7 @@ export async function drivesBelow(device: number, sys = '/sys'): Promise<string[
   return await resolve(join(sys, 'dev/block', `${major}:${minor}`))
 }
 
-/** Returns no drives if they are not known, as for a network drive, a pool in FUSE, or a container's own files. */
+/** Returns no drives if they are not known, as for a pool in FUSE or a container's own files. */
 async function drivesOf(folder: string): Promise<string[]> {
   const namesBelow = async (device: number) =>
     (await drivesBelow(device)).map((path) => basename(path))
@@ -65,6 +67,7 @@ async function drivesOf(folder: string): Promise<string[]> {
     const { type, source } = await mountOf(await realpath(folder))
     if (type === 'btrfs') return await namesBelow((await stat(source)).rdev)
     if (type === 'zfs') return [`zfs ${source.split('/')[0]}`]
+    if (NETWORK_TYPES.includes(type)) return [`server ${/^\/*([^:/]*)/.exec(source)![1]}`]
     return type === 'tmpfs' ? [`tmpfs ${dev}`] : []
   } catch {
     return []

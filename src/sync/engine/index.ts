@@ -1,6 +1,6 @@
 /** Scans both sides of a pair, carries out plans, and saves the tree. It reaches the outside only through `ports.ts`. */
 export { type Look, type PassOptions, SyncEngine, type SyncEngineInit } from './engine.js'
-export { isPattern, STATE_FOLDER } from './filter.js'
+export { isPattern, PathFilter, STATE_FOLDER } from './filter.js'
 export {
   changedMeanwhile,
   INCOMING,

@@ -3,7 +3,7 @@
  * crash: the next backup finds the packs that have arrived, on any member.
  */
 
-import { DpsError, delay } from '../../base/index.js'
+import { batches, DpsError, delay } from '../../base/index.js'
 import { type PageSource, pagesOfTree } from '../../chain/index.js'
 import {
   cidOfBytes,
@@ -30,6 +30,7 @@ import {
   type VaultSettings,
   type View,
 } from '../../metadata/index.js'
+import { locationOf } from '../../store/index.js'
 import { PART_BYTES } from '../format/envelope.js'
 import { BLOCKS_PER_BLOB, type SnapshotFields, type VaultSnapshot } from '../format/snapshot.js'
 import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
@@ -39,7 +40,7 @@ import { hasUnreviewedBranch, isOfChain, reviewBranches } from './branches.js'
 import { writeCatalog } from './catalog.js'
 import { checkRestorable, damageOf, findingsOf } from './check.js'
 import { reviewColdFiles } from './cold-faults.js'
-import { copyFiles } from './copy-files.js'
+import { copyFiles, readAllBack } from './copy-files.js'
 import { renewLocks } from './locks.js'
 import { NestedVaults } from './nested-vaults.js'
 import { noteSnapshot } from './prune-gain.js'
@@ -53,11 +54,15 @@ type States = Awaited<ReturnType<History['openStates']>>['store']
 /** A majority may have signed a block before this member has computed its pages. */
 const STATE_WAIT_MS = 60_000
 const STATE_POLL_MS = 50
+const VERIFIED_AT_ONCE = 64
 /** What a snapshot takes at least: its object, and the padding of three packs. */
 const SNAPSHOT_BYTES = 4 * PART_BYTES
 
 /** If a person has asked for it, it lists all packs, and includes all changes until now. */
-export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise<void> {
+export async function backup(
+  turn: VaultTurn,
+  { isAsked, verify = [] }: TaskOptions,
+): Promise<void> {
   const { member, repository, options } = turn
   await turn.look({ isBrief: !isAsked })
   await renewLocks(turn)
@@ -79,6 +84,7 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
       : await repair(turn, local)
     const losses = repository.losses
     await copyState(turn, states, found, isAsked)
+    if (verify.length > 0) await verifyFiles(turn, verify)
     await reviewColdFiles(turn)
     if (repository.losses === losses)
       await repository.index.setNote('verified', turn.vault.state.newest!.name)
@@ -90,6 +96,23 @@ export async function backup(turn: VaultTurn, { isAsked }: TaskOptions): Promise
   } finally {
     done()
   }
+}
+
+/** Downloads files from the vault, past the reader's cache, and reports those that are intact. */
+async function verifyFiles(turn: VaultTurn, cids: readonly string[]): Promise<void> {
+  const { settings } = turn.vault
+  const intact: string[] = []
+  turn.repository.reader.forget()
+  for await (const some of batches(cids, VERIFIED_AT_ONCE)) {
+    const files = some.map((cid) => ({ cid, fileId: parseCid(cid).bytes }))
+    const failed = await readAllBack(turn, files)
+    intact.push(...files.filter((file) => !failed.has(file)).map(({ cid }) => cid))
+    await turn.pass()
+  }
+  const location = isInS3(settings)
+    ? { machine: `bucket ${settings.location}`, drives: [] }
+    : await locationOf([settings.location])
+  turn.report.verified = { cids: intact, location }
 }
 
 /** Whether a snapshot has the settings without which a rebuild would bring back other files. */

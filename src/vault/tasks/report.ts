@@ -1,4 +1,5 @@
 /** What a task tells the person who has started it. */
+import type { DriveLocation } from '../../store/index.js'
 
 /** `cool` moves contents into the cold tier. `recall` fetches those that are lost or no longer cold. */
 export const VAULT_TASKS = ['backup', 'recall', 'lock', 'cool', 'prune', 'check'] as const
@@ -17,6 +18,8 @@ export interface VaultTaskRequest {
   confirmation?: string
   /** `prune` only reports its plan. Version 0.2.0 would ignore this, so such a request is a call of its own. */
   dryRun?: boolean
+  /** The CIDs of files that `backup` then reads back from the vault. */
+  verify?: string[]
 }
 
 export interface TaskOptions extends VaultTaskRequest {
@@ -55,6 +58,8 @@ export interface VaultReport {
   heldFiles?: number
   /** Set after a dry run of a prune. */
   plan?: ReportedPlan
+  /** Those files of `verify` that the vault has returned intact, and the drives that it is on. */
+  verified?: { cids: string[]; location: DriveLocation }
   /** What is wrong with the vault or the snapshot as a whole. */
   findings: string[]
   /** The number of files that have a problem, and the first {@link LISTED_MAX} of them. */
