@@ -107,7 +107,7 @@ test.runIf(process.platform === 'linux')('it keeps and lists what it must not de
     linked: 'it has other hard links',
     written: 'a program has it open',
     read: 'a program has it open',
-    other: 'the drive has something else at /in/other',
+    other: 'the drive has something else at /in/other; remove or rename one of them',
     folder: expect.any(String),
     pipe: 'it is no file, folder or symlink',
   })
@@ -117,7 +117,9 @@ test.runIf(process.platform === 'linux')('it keeps and lists what it must not de
 
 test('it keeps a file that changes on either side before it is deleted', async () => {
   const names = ['moves', 'edited', 'linked', 'removed', 'replaced', 'opened']
-  const { home, from, kept } = await setUp(Object.fromEntries(names.map((name) => [name, 'old'])))
+  const { home, from, kept, stored } = await setUp(
+    Object.fromEntries(names.map((name) => [name, 'old'])),
+  )
   beforeRemoval(async () => {
     const { atime, mtime } = fs.statSync(join(from, 'edited'))
     fs.writeFileSync(join(from, 'edited'), 'new')
@@ -131,6 +133,7 @@ test('it keeps a file that changes on either side before it is deleted', async (
   const expected = names.slice(1, process.platform === 'linux' ? undefined : -1).sort()
   expect(Object.keys(await kept()).sort()).toEqual(expected)
   expect(Object.keys(localTree(from)).sort()).toEqual(expected)
+  expect(await stored(), 'no outdated copy is in the way').not.toHaveProperty('edited')
 })
 
 test('it refuses a folder that contains or lies in one whose files must stay', async () => {

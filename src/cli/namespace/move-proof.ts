@@ -35,7 +35,7 @@ export class MoveProof {
     if ((await this.possiblePaths())(path)) return
     throw new DpsError(
       'FAILED_PRECONDITION',
-      'the drive would have the only copy of these files, on one disk',
+      `the drive would have the only copy of these files: it has one node, and no backup on another disk includes ${path}`,
       { hint: `nothing was changed; ${WAYS_OUT}` },
     )
   }
@@ -68,7 +68,7 @@ export class MoveProof {
 
   /** Returns the note that is printed when the move has to wait. */
   pauseText(example: StoredFile): string {
-    return `paused: ${example.path} is not yet on two physical disks, or on a disk and in a backup. The move continues by itself. Switch on the other machines, and see \`dps-node status\`. If there are none, ${WAYS_OUT}`
+    return `paused: ${example.path} is not yet on two physical disks, or on a disk and in a backup. The move continues by itself. Check with \`dps-node status\` that the other machines are on, and that the folder's policy makes two copies. Nodes on one disk count once. Or ${WAYS_OUT}`
   }
 
   /** @param otherCopy where a vault has a verified copy of all these files */

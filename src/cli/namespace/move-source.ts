@@ -3,7 +3,7 @@
  * other machines. They are recognised by their marker files, so those of other nodes and programs are found too.
  */
 import { statSync } from 'node:fs'
-import { readdir } from 'node:fs/promises'
+import { access, constants, readdir } from 'node:fs/promises'
 import { dirname, sep } from 'node:path'
 import { DpsError } from '../../base/index.js'
 import { localPath, readableName } from '../../content/index.js'
@@ -61,9 +61,12 @@ export class MoveSource {
   /**
    * Reads the whole tree, and returns its size.
    *
-   * @throws FAILED_PRECONDITION if it contains or lies in a protected folder or a mount of the drive
+   * @throws FAILED_PRECONDITION if it is read-only, or contains or lies in a protected folder or a mount of the drive
    */
   async check(signal: AbortSignal): Promise<ImportSize> {
+    await access(this.root, constants.W_OK).catch(() => {
+      throw this.#refusal(this.root, 'read-only', 'copy it, without --move')
+    })
     if (process.platform === 'linux') {
       const { listMounts } = await import('../../mount/index.js')
       const overlaps = (a: string, b: string) => `${a}${sep}`.startsWith(`${b}${sep}`)

@@ -7,7 +7,7 @@
  * 2. Two disks, or a disk and a vault, hold it: see {@link MoveProof}.
  * 3. It has not changed since it was listed, has no other hard link, and no program has it open.
  *
- * The move keeps no state and never replaces an entry of the drive. So an interrupted one is simply run again: a file
+ * The move keeps no state and never replaces an entry that the drive had. So an interrupted one is simply run again: a file
  * that the drive already has skips only the upload. Everything that can't be moved stays, and is listed.
  */
 import { createHash } from 'node:crypto'
@@ -300,21 +300,25 @@ class FolderMove {
   /** Puts an item, unless the drive has an entry at its path. */
   async #store(item: Item): Promise<Stored> {
     const found = await this.#find(item.path)
+    let failure: unknown
     if (found === undefined) {
       await (item.stats.isFile() ? this.#putFile(item) : this.#putSymlink(item)).catch((error) => {
         // An attempt that was cut may have stored it. The comparison decides.
-        if (toDpsError(error).code !== 'ALREADY_EXISTS') throw error
+        if (!OF_ONE_ENTRY.includes(toDpsError(error).code)) throw error
+        failure = error
       })
     }
+    const isNew = found === undefined && failure === undefined
     const entry = found ?? (await this.#find(item.path))
-    if (entry === undefined) throw obstacle(`${item.path} was removed from the drive`)
+    if (entry === undefined) throw failure ?? obstacle(`${item.path} was removed from the drive`)
     this.#storedBytes += Number(item.stats.size)
     this.#context.progress.update(this.#storedBytes, this.#init.size.sizeBytes)
     const isSame = item.stats.isFile()
       ? entry.kind === 'file' && entry.sizeBytes === Number(item.stats.size)
       : entry.kind === 'symlink' && entry.target === (await readTarget(item.local))
-    if (!isSame) throw this.#difference(item)
-    return { ...item, cid: entry.cid, version: entry.version, isNew: found === undefined }
+    const stored = { ...item, cid: entry.cid, version: entry.version, isNew }
+    if (!isSame) throw await this.#difference(stored)
+    return stored
   }
 
   async #putFile({ local, path, stats }: Item): Promise<void> {
@@ -346,7 +350,7 @@ class FolderMove {
       hashOf((await client.downloadPath(path, { cid, ...this.#call })).body),
     )
     const ours = await hashOf(createReadStream(localPath(local), { highWaterMark: 2 ** 20 }))
-    if (ours !== theirs) throw this.#difference(item)
+    if (ours !== theirs) throw await this.#difference(item)
   }
 
   /** Removes each file when its copies are proven, and waits for those that can still get them. @returns false if none was proven */
@@ -389,7 +393,7 @@ class FolderMove {
       this.#call.signal.throwIfAborted()
       try {
         // Synchronous, so that a write has the least time to come between the two.
-        if (hasChanged(item)) throw obstacle(CHANGED)
+        if (hasChanged(item)) throw await this.#difference(item)
         unlinkSync(localPath(item.local))
       } catch (error) {
         this.#keep(item, toDpsError(error).message)
@@ -476,8 +480,17 @@ class FolderMove {
     }
   }
 
-  #difference(item: Item): DpsError {
-    return obstacle(hasChanged(item) ? CHANGED : `the drive has something else at ${item.path}`)
+  /**
+   * Explains why the two sides differ. If the original has changed, the copy that this move has made goes to the trash.
+   * Otherwise it would pass for the file, and would be in the way of the next move.
+   */
+  async #difference(item: Stored): Promise<DpsError> {
+    const { path, version, isNew } = item
+    if (!hasChanged(item))
+      return obstacle(`the drive has something else at ${path}; remove or rename one of them`)
+    if (isNew)
+      await this.#node.call(({ namespace }) => namespace.removePath({ path, version }, this.#call))
+    return obstacle('it has changed during the move')
   }
 
   #keep({ local }: { local: string }, reason: string): void {
@@ -500,7 +513,6 @@ class FolderMove {
   }
 }
 
-const CHANGED = 'it has changed during the move'
 const UNPROVEN = 'it was copied, but no file has shown that a second disk has it'
 const SILENT_REPORT = { begin() {}, made() {}, skipped() {}, failed() {} }
 
@@ -530,7 +542,9 @@ function removeIfEmpty(folder: string): void {
 async function awaitSummary(events: AsyncIterable<PutEvent>): Promise<void> {
   let isDone = false
   for await (const { event } of events) {
-    if (event.case === 'notice') throw obstacle(event.value.message)
+    // A file that has changed is stored all the same, and the caller notices the change.
+    if (event.case === 'notice' && event.value.code !== 'CHANGED')
+      throw obstacle(event.value.message)
     isDone ||= event.case === 'summary'
   }
   if (!isDone) throw unfinished()

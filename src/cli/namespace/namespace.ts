@@ -49,7 +49,7 @@ export const put: CliCommand = async (context, [source, target], options) => {
   const { path: at, dev, ino } = local
   if (local.isDirectory && !offline) {
     const { noteImportSize } = await import('./import-size.js')
-    const advice = "it won't fit. To delete each original once it is stored, use --move"
+    const advice = "it won't fit. Add a disk, or use --move if the folder is on a disk of the drive"
     const quiet = options.quiet === true
     await noteImportSize(context, client, { local: at, path, policy, advice, quiet })
   }
@@ -97,7 +97,8 @@ async function putAndRemove(
     throw usageError("--move can't be combined with --ttl or --if-version")
   const recursive = options.recursive === true
   const source = await sourceOf(context.io.cwd, given, { recursive, verb: 'move' })
-  if (!source.isDirectory) throw usageError(`--move needs a folder, and ${given} is none`)
+  if (!source.isDirectory)
+    throw usageError(`--move needs a folder, and ${given} is a file or a symlink`)
   const { chunkSizeBytes, chunker } = context.settings.publish
   const { moveFolder } = await import('./move.js')
   return await moveFolder(context, {

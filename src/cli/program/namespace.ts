@@ -30,7 +30,7 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
         '--move',
         'with -r: delete each file once two disks, or a disk and a vault, hold it, so that a folder larger than the free space fits',
       )
-      .option('--force', 'with --move: one disk is enough')
+      .option('--force', 'with --move: one disk is enough; without a terminal, it implies --yes')
       .option('--yes', "with --move: don't ask")
       .option('--force-read', 'read all files, even those that have not changed')
       .addOption(versionOption('the target'))
