@@ -32,6 +32,7 @@ import {
   PageCalls,
   type Peers,
   QuorumContact,
+  type QuorumLoss,
   Replica,
   S3Keys,
   SetBackDetector,
@@ -43,7 +44,7 @@ import {
   usableFeatureLevel,
 } from '../metadata/index.js'
 import { type Host, ownMacs } from '../network/index.js'
-import { Libp2pTransport, type Transport } from '../raft/index.js'
+import { Libp2pTransport, peerOf, type Transport } from '../raft/index.js'
 import { DataDir } from '../store/index.js'
 import { ContributionLedger } from './contribution.js'
 import { type Environment, tableOf } from './environment.js'
@@ -71,7 +72,18 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   const client = host && new ClusterClient({ streams: host, log, metrics })
   const timers = systemTimers
   const random = systemRandom
+  const quorumLoss = (): QuorumLoss => {
+    const names = members.names()
+    const absent = members.configuration.voters
+      .map(peerOf)
+      .filter((other) => other !== peerId && !host?.isConnected(other))
+    return {
+      absent: absent.map((other) => names.get(other) || other),
+      readersLeftMs: settings.api.staleReadsMs - quorumContact.ageMs,
+    }
+  }
   const direct = new MetadataClient({
+    quorumLoss,
     clock,
     timers,
     random,
@@ -112,6 +124,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       memberKeys,
       clockDeviations: () => clock.deviations(),
       timeDoubt: () => clock.doubt(),
+      quorumLoss,
       makeRoom: storage.makeRoom,
       makeReplica: ({ clusterId, nodeId: id, boot, diverged = false }, path) =>
         new Replica(
@@ -173,7 +186,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   )
   direct.onChange(() => reports.noteChange())
   direct.onApplied(() => reports.noteChange())
-  const quorumContact = new QuorumContact(
+  const quorumContact: QuorumContact = new QuorumContact(
     {
       metadata,
       replica: () => {

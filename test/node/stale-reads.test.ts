@@ -266,3 +266,27 @@ describe('with a laptop', () => {
     await put(desktop, '/a', 'alone')
   })
 })
+
+test.for([
+  [24 * HOUR_MS, 'Users can still read, but in about 23 hours only the owner'],
+  [1, 'Only the owner of this machine can still read'],
+] as const)(
+  'without a quorum, messages name the machine that is off, say who can read, and give a way out (%i ms)',
+  async ([readsForMs, readers]) => {
+    const flags = { ...FAST, 'api.stale_reads_for': readsForMs }
+    const [peer, other] = (await startPeers(2, flags)) as [LocalPeer, LocalPeer]
+    await other.node.stop()
+    const expected = new RegExp(
+      `n1 is off or unreachable. ${readers}.*start n1.*cluster recover`,
+      's',
+    )
+    for (const command of ['mkdir /new', 'status', 'cluster status']) {
+      await eventually(`${command} explains it`, async () => {
+        const { stdout, stderr } = await run(peer, ...command.split(' '))
+        return expected.test(stdout + stderr)
+      })
+    }
+    await run(peer, 'cluster', 'recover', '--force')
+    expect(await run(peer, 'mkdir', '/after')).toMatchObject({ code: 0, stderr: '' })
+  },
+)

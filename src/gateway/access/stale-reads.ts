@@ -46,7 +46,9 @@ export class StaleReads {
   async confirm(options: AbortOptions = {}): Promise<void> {
     if (await this.#contact.confirm(options)) return
     const what = 'this node is cut off from its cluster, so it cannot check your access'
-    throw new DpsError('UNAVAILABLE', what, { hint: 'try again later, or use another node' })
+    throw new DpsError('UNAVAILABLE', what, {
+      hint: 'ask the owner to start the machines that are off, or use another node',
+    })
   }
 
   /** Like {@link confirm}, for callers that anybody can be. They wait a moment and share one question. */

@@ -1,6 +1,7 @@
 /** Finds what needs the attention of a person. Pure. */
 
 import { isOlderVersion, newestVersion } from '../../base/index.js'
+import { explainNoQuorum, type QuorumLoss } from '../../metadata/index.js'
 import type { FilesHealth } from '../copies/health.js'
 import { needsRepair } from '../copies/members.js'
 import { explainSpace } from '../space/explain.js'
@@ -12,6 +13,7 @@ export interface AlertsInput {
   nodes: readonly Omit<WatchedNode, 'links'>[]
   /** Whether there has been no leader for longer than an election takes. */
   isLeaderless: boolean
+  quorumLoss?: QuorumLoss | undefined
   /** The number of blocks of the history that were damaged at the last check. */
   damagedBlocks: number
   /** Why the replica of this node takes no part in the cluster. What it knows of the others may then be old. */
@@ -39,12 +41,9 @@ export function alertsOf(input: AlertsInput): Alert[] {
     const name = nodes.find((node) => node.peerId === peerId)?.name || peerId
     add('critical', `replica/${peerId}`, `On ${name}, ${message}`, hint, peerId)
   } else if (isLeaderless && !isAlone) {
-    add(
-      'critical',
-      'no-leader',
-      'Files can only be read: too few nodes answer',
-      'start the others; see: dps-node cluster status',
-    )
+    const headline = 'Files can only be read: too few nodes answer'
+    const { message, hint } = explainNoQuorum(headline, input.quorumLoss)
+    add('critical', 'no-leader', message, hint)
   }
   if (files?.unreadable === 'unrestored') {
     add('critical', 'unreadable', files.summary, files.rebuildHint ?? '')

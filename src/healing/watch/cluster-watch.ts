@@ -28,7 +28,7 @@ import {
 
 export interface ClusterWatchComponents {
   cluster: Pick<Cluster, 'brief' | 'term' | 'leaderlessMs'> &
-    Partial<Pick<Cluster, 'failure' | 'timeWarnings'>>
+    Partial<Pick<Cluster, 'failure' | 'timeWarnings' | 'quorumLoss'>>
   records(): readonly NodeRecord[]
   copies: Pick<CopiesService, 'health' | 'nodes'>
   overview: Pick<ExtentOverview, 'index'>
@@ -143,6 +143,7 @@ export class ClusterWatch {
       files,
       nodes,
       isLeaderless,
+      quorumLoss: isLeaderless ? cluster.quorumLoss?.() : undefined,
       failure,
       timeDoubt,
       ofVaults,

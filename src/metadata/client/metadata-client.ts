@@ -47,6 +47,7 @@ import {
 } from '../machine/index.js'
 import { type ClientSession, CurrentSession } from './client-session.js'
 import { lostLogError } from './lost-log.js'
+import { explainNoQuorum, type QuorumLoss } from './no-quorum.js'
 import type { Peers, ProposalReceiver, ProposeRoute } from './peers.js'
 import { failureOf, isSurelyNot, leftBehind, PendingCommand, unknown } from './pending-command.js'
 
@@ -71,6 +72,8 @@ export interface MetadataClientComponents {
   log: Log
   /** The feature level of the cluster. @default the level of this program */
   level?(): number
+  /** Returns the facts for the errors of a cluster without a leader. */
+  quorumLoss?(): QuorumLoss
 }
 
 export interface MetadataClientInit {
@@ -479,8 +482,10 @@ export class MetadataClient implements Part, ProposalReceiver {
     const sinceMs = this.#leaderlessMs ?? Number.POSITIVE_INFINITY
     if (this.#components.clock.monotonicMs() - sinceMs < this.#init.leaderlessMs) return
     if (uncertain) throw unknown('the cluster has no leader', cause)
-    const what = this.#replica === undefined ? 'this node has no metadata' : NO_LEADER
-    throw new DpsError('UNAVAILABLE', what, { cause, hint: SEE_STATUS })
+    if (this.#replica === undefined)
+      throw new DpsError('UNAVAILABLE', 'this node has no metadata', { cause, hint: SEE_STATUS })
+    const { message, hint } = explainNoQuorum(NO_LEADER, this.#components.quorumLoss?.())
+    throw new DpsError('UNAVAILABLE', message, { cause, hint })
   }
 
   /** Waits before a retry. A change of leader ends the wait early. */

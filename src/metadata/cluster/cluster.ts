@@ -20,6 +20,7 @@ import type {
   Revocation,
   WantedRole,
 } from '../../wire/state/types.js'
+import type { QuorumLoss } from '../client/index.js'
 import {
   type ClusterNetwork,
   MemberClient,
@@ -86,6 +87,7 @@ export interface ClusterComponents {
   clockDeviations?: () => readonly ClockDeviation[]
   /** Returns why the time on which the voters agree may be wrong. */
   timeDoubt?: () => TimeDoubt | undefined
+  quorumLoss?: () => QuorumLoss
 }
 
 export interface ClusterInit extends MembershipInit {
@@ -296,10 +298,15 @@ export class Cluster implements Part {
     return timeWarnings(this.#membership, this.#components.timeDoubt?.())
   }
 
+  /** Returns the facts with which messages explain a missing quorum. */
+  quorumLoss(): QuorumLoss | undefined {
+    return this.#components.quorumLoss?.()
+  }
+
   #warnings(): ClusterWarning[] {
     const deviations = this.#components.clockDeviations?.() ?? []
     return [
-      ...warningsOf(this.#membership),
+      ...warningsOf(this.#membership, this.quorumLoss()),
       ...clockWarnings(this.#membership, deviations),
       ...this.timeWarnings(),
     ]

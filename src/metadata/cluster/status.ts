@@ -3,7 +3,12 @@
 import { type AbortOptions, DAY_MS, DpsError, toDpsError } from '../../base/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type { NodeRecord } from '../../wire/state/types.js'
-import { lostLogError, type MemberClient } from '../client/index.js'
+import {
+  explainNoQuorum,
+  lostLogError,
+  type MemberClient,
+  type QuorumLoss,
+} from '../client/index.js'
 import { readFeatureLevel } from '../machine/index.js'
 import type {
   ClusterMember,
@@ -191,7 +196,7 @@ export function replicaFailureOf(membership: ClusterMembership): DpsError | unde
 }
 
 /** The problems that this node knows of without asking others. Cheap. */
-export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
+export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): ClusterWarning[] {
   const { current, members } = membership
   if (current.removed) {
     return [
@@ -263,11 +268,8 @@ export function warningsOf(membership: ClusterMembership): ClusterWarning[] {
   }
   const { voters } = members.configuration
   if (membership.leaderlessMs > LEADERLESS_MS && status?.state !== 'failed' && !awaitsRecovery) {
-    warnings.push({
-      message: 'no leader: files can only be read, and may be out of date',
-      hint: 'see which members are offline: dps-node cluster status',
-      problem: true,
-    })
+    const headline = 'no leader: files can only be read, and may be out of date'
+    warnings.push({ ...explainNoQuorum(headline, loss), problem: true })
   }
   if (voters.length === 2) {
     warnings.push({
