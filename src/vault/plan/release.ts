@@ -25,6 +25,8 @@ export interface ReleaseFacts {
 export interface ReleaseStep {
   readonly fileId: FileId
   readonly reason: 'unused' | 'disks-full' | 'no-holders'
+  /** The segments that were not read back because they were cold. The step is valid only while they stay so. */
+  readonly skippedSegments?: readonly FileId[]
 }
 
 /** Returns the step for one file, or undefined if it must stay as it is (invariant V4). */

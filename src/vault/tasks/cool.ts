@@ -7,6 +7,7 @@ import {
   checkExcludesNothing,
   coldTotalsOf,
   contentOf,
+  type FileId,
   localBytesOf,
   type SizedContent,
   segmentsOf,
@@ -163,7 +164,8 @@ class CoolingStages {
     const turn = this.#turn
     const { losses } = turn.repository
     turn.repository.reader.forget()
-    const unreturned = await readAllBack(turn, files)
+    const skipped = new Map<SizedContent, FileId[]>()
+    const unreturned = await readAllBack(turn, files, skipped)
     const view = await turn.view()
     const steps: ReleaseStep[] = []
     for (const file of files) {
@@ -171,7 +173,7 @@ class CoolingStages {
       const isBack = !unreturned.has(file) && (await isListed(turn, fileId, { isReliably: true }))
       const facts = { fileId, hasHolders: hasHolders(view, fileId), isForRoom }
       const step = planRelease({ ...facts, vaultCopy: isBack ? 'read-back' : 'incomplete' })
-      if (step !== undefined) steps.push(step)
+      if (step !== undefined) steps.push({ ...step, skippedSegments: skipped.get(file) ?? [] })
       else if (isWarm(contentOf(view, fileId)))
         this.#failed.add(fileId, unread.get(file) ?? 'the vault has not returned its bytes')
     }

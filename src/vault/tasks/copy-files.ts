@@ -29,6 +29,7 @@ import { getIfIntact } from '../../read/index.js'
 import type { PackKind } from '../format/pack.js'
 import { unlessDamaged, unlessUnreadable } from '../repository/pack-reader.js'
 import type { Packer } from '../repository/packer.js'
+import { keyOf } from './overflow.js'
 import type { VaultTurn } from './turn.js'
 
 const FILES_AHEAD = 32
@@ -189,18 +190,22 @@ export async function readBack(
  * Like {@link readBack}, for many files, whose blobs it reads in the order of their packs. It leaves out the chunks
  * in their cold segments, which were read back when those became cold.
  *
+ * @param skipped gets the segments that were left out of each file
  * @returns the files that lack a blob, have a damaged one, or were removed meanwhile
  */
 export async function readAllBack<T extends File>(
   turn: VaultTurn,
   files: readonly T[],
+  skipped?: Map<T, FileId[]>,
 ): Promise<Set<T>> {
   const { repository, options } = turn
   const view = await turn.view()
   const failed = new Set<T>()
   const blobs = repository.index.scratch.table<{ digest: Digest; number: number }>()
   for (const [number, file] of files.entries()) {
-    const isCold = await coldOffsets(turn, view, file.fileId)
+    const cold = soundColdSegments(view, file.fileId, turn.vault.name)
+    if (cold.length > 0) skipped?.set(file, cold)
+    const isCold = await coldOffsets(turn, view, file.fileId, cold)
     // The parts of an upload come and go. Without its record, nothing tells which segments of a file are cold.
     if (contentOf(view, file.fileId) === undefined) {
       failed.add(file)
@@ -225,17 +230,24 @@ export async function readAllBack<T extends File>(
   return failed
 }
 
-/** Tells whether the chunk at an offset of a file is in a segment that is cold in this vault, and has no fault. */
+/** The segments of a file that are cold in this vault, and have no fault. */
+export function soundColdSegments(view: View, fileId: FileId, vaultName: string): FileId[] {
+  return (segmentsOf(view, fileId) ?? []).flatMap((segment) => {
+    const { vault, fault } = contentOf(view, segment.fileId) ?? {}
+    return vault === vaultName && fault === undefined ? [segment.fileId] : []
+  })
+}
+
+/** Tells whether the chunk at an offset of a file is in one of these cold segments. */
 async function coldOffsets(
   turn: VaultTurn,
   view: View,
   fileId: FileId,
+  cold: readonly FileId[],
 ): Promise<(offset: number) => boolean> {
   const segments = segmentsOf(view, fileId) ?? []
-  const isCold = segments.map((segment) => {
-    const { vault, fault } = contentOf(view, segment.fileId) ?? {}
-    return vault === turn.vault.name && fault === undefined
-  })
+  const keys = new Set(cold.map(keyOf))
+  const isCold = segments.map((segment) => keys.has(keyOf(segment.fileId)))
   if (!isCold.includes(true)) return () => false
   const root = cidOfBytes(segments[0]!.fileId)
   // Without its index, all of the file is read.

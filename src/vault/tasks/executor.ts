@@ -36,7 +36,8 @@ import {
   unlessFull,
   writeCatalog,
 } from './catalog.js'
-import { isListed } from './copy-files.js'
+import { isListed, soundColdSegments } from './copy-files.js'
+import { keyOf } from './overflow.js'
 import { confirmationOf, damagedMeanwhile } from './prune-report.js'
 import type { PruneSurvey } from './prune-survey.js'
 import { hasData, isReviewedUpTo, lastRetired, noteReviewed } from './queue-review.js'
@@ -312,9 +313,13 @@ export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void>
     }
     const isForRoom = steps.every(({ reason }) => reason === 'disks-full')
     const command = { type: 'coolContents' as const, id, turn: token, isForRoom }
-    for (let at = 0; at < steps.length; ) {
-      const fileIds = steps.slice(at).map(({ fileId }) => fileId)
-      at += (await member.metadata.execute({ ...command, fileIds }, options)).looked
+    for (let rest = steps; rest.length > 0; ) {
+      // The command can't check this itself, so it is checked as late as possible.
+      const latest = await turn.view()
+      rest = rest.filter((step) => areSkippedStillCold(latest, step, name))
+      if (rest.length === 0) break
+      const fileIds = rest.map(({ fileId }) => fileId)
+      rest = rest.slice((await member.metadata.execute({ ...command, fileIds }, options)).looked)
     }
     // The command skips files that were read, or that got another policy.
     const after = await turn.view()
@@ -324,6 +329,20 @@ export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void>
     record(turn, 'released', released)
     await turn.pass()
   }
+}
+
+/**
+ * Whether the file still has the cold segments that its read-back left out. A put may have stored their bytes again.
+ * Those copies must stay until a later task has read the bytes back, because the vault's copy may have rotted.
+ */
+function areSkippedStillCold(
+  view: View,
+  { fileId, skippedSegments = [] }: ReleaseStep,
+  vaultName: string,
+): boolean {
+  if (skippedSegments.length === 0) return true
+  const cold = new Set(soundColdSegments(view, fileId, vaultName).map(keyOf))
+  return skippedSegments.every((segment) => cold.has(keyOf(segment)))
 }
 
 /** Whether any member is a holder of a file or of one of its segments. */

@@ -47,7 +47,7 @@ export const VAULTS_BUGS: readonly Mutation[] = [
   },
   {
     name: 'local copies are released without reading the file back',
-    patches: patch('vault/tasks/cool.ts', 'await readAllBack(turn, files)', 'new Set()'),
+    patches: patch('vault/tasks/cool.ts', 'await readAllBack(turn, files, skipped)', 'new Set()'),
   },
   {
     name: 'a new object gets a shorter lock than the vault promises',
