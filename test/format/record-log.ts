@@ -385,6 +385,7 @@ async function vaults(log: Recorder): Promise<void> {
     retired: [],
     isDeleted: false,
   })
+  await run({ type: 'coolContents', id, turn, fileIds, checkedIndex: log.index })
 }
 
 async function history({ run, machine }: Recorder): Promise<void> {

@@ -99,10 +99,10 @@ function runningWrite() {
   const write = (name: string) =>
     addSegmentsOf(state, { ...file, name }, { transactionId, written: copiesAt(['me']) })
   const inTurn = { id: vault.id, turn: vault.turn }
-  const cool = (fileIds: FileId[]) => {
+  const cool = (fileIds: FileId[], guard: { checkedIndex?: number } = {}) => {
     state.run({ type: 'noteUse', fileIds })
     state.timeMs += DAY_MS
-    state.run({ type: 'coolContents', ...inTurn, fileIds })
+    state.run({ type: 'coolContents', ...inTurn, ...guard, fileIds })
     checkLedger(state)
   }
   const lose = (id: FileId) =>
@@ -118,6 +118,21 @@ function runningWrite() {
   const close = () => state.run({ type: 'put', transactionId, items: [], closes: true })
   return { state, segments: write('first'), write, cool, lose, put, close }
 }
+
+test('a file stays if a segment that was cold at its read-back has been stored again', () => {
+  const { state, segments, write, cool, lose, put } = runningWrite()
+  put('large', segments)
+  const { fileId: last } = segments.at(-1)!
+  cool([last])
+  const checkedIndex = state.appliedIndex
+  lose(last)
+  write('first')
+  expect(holdersOf(state, last)).toEqual(['me'])
+  cool([fileId('large')], { checkedIndex })
+  expect(holdersOf(state, last)).toEqual(['me'])
+  cool([fileId('large')], { checkedIndex: state.appliedIndex })
+  expect(contentOf(state, fileId('large'))?.vault).toBe('v')
+})
 
 test('the segments of a running write become cold without its index, count as no files, and end in one cold file', () => {
   const { state, segments, cool, put, close } = runningWrite()

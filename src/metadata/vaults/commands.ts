@@ -10,8 +10,11 @@ import {
   contentCommand,
   cool,
   copiesCount,
+  extentWith,
+  type FileId,
   hasColdContents,
   listVaults,
+  segmentsOf,
   VAULTS,
   VAULTS_KEY,
 } from '../contents/index.js'
@@ -181,14 +184,22 @@ const coolContents = contentCommand({
   tag: 224,
   request: wire.CoolContents,
   result: wire.CoolContentsResult,
+  version: 2,
+  leastVersion: ({ checkedIndex }) => (checkedIndex === undefined ? 1 : 2),
   audit: null,
   apply: (draft, command, { timeMs, confirmedMs = timeMs }) => {
     const { name, settings } = vaultInTurn(draft.view, command)
     const isForRoom = command.isForRoom && settings.isOverflow
+    const { checkedIndex = Number.POSITIVE_INFINITY } = command
+    // Found first, because the releases change extents too.
+    const changed = command.fileIds.filter((fileId) =>
+      hasNewerSegment(draft.view, fileId, checkedIndex),
+    )
     let looked = 0
     for (const fileId of command.fileIds) {
       if (draft.extentChanges >= COMMAND_EXTENTS_MAX) break
       looked++
+      if (changed.includes(fileId)) continue
       const content = draft.content(fileId)
       const rule = content && coldRuleOf(draft.view, content, name)
       if (content === undefined || content.vault !== undefined || rule?.vault !== name) continue
@@ -198,6 +209,13 @@ const coolContents = contentCommand({
     return { looked }
   },
 })
+
+/** Whether a segment of a file is in an extent that has changed after a log index. */
+function hasNewerSegment(state: Getter, fileId: FileId, index: number): boolean {
+  if (index === Number.POSITIVE_INFINITY) return false
+  const segments = segmentsOf(state, fileId) ?? []
+  return segments.some((segment) => (extentWith(state, segment.fileId)?.version ?? 0) > index)
+}
 
 /** Begins anew the time after which these contents become cold. */
 const noteUse = contentCommand({

@@ -18,6 +18,7 @@ import {
   contentOf,
   extentWith,
   type FileId,
+  readFeatureLevel,
   retiredObjects,
   storedAs,
   type VaultState,
@@ -47,6 +48,8 @@ import { CONTENTS_AT_ONCE, type VaultTurn } from './turn.js'
 const RETIRED_AT_ONCE = 500
 /** Number of objects that are deleted before the writer checks again that it owns the vault. */
 const DELETED_AT_ONCE = 64
+/** The feature level from which `coolContents` takes `checkedIndex`. */
+const CHECKED_INDEX_LEVEL = 2
 
 /** A repack whose needed blobs have been copied into new packs. */
 export interface CopiedPack extends RepackStep {
@@ -314,12 +317,17 @@ export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void>
     const isForRoom = steps.every(({ reason }) => reason === 'disks-full')
     const command = { type: 'coolContents' as const, id, turn: token, isForRoom }
     for (let rest = steps; rest.length > 0; ) {
-      // The command can't check this itself, so it is checked as late as possible.
       const latest = await turn.view()
       rest = rest.filter((step) => areSkippedStillCold(latest, step, name))
       if (rest.length === 0) break
       const fileIds = rest.map(({ fileId }) => fileId)
-      rest = rest.slice((await member.metadata.execute({ ...command, fileIds }, options)).looked)
+      // With it, the command also notices a put that commits after this view.
+      const guard = readFeatureLevel(latest) >= CHECKED_INDEX_LEVEL &&
+        rest.some(({ skippedSegments }) => skippedSegments?.length) && {
+          checkedIndex: latest.appliedIndex,
+        }
+      const { looked } = await member.metadata.execute({ ...command, ...guard, fileIds }, options)
+      rest = rest.slice(looked)
     }
     // The command skips files that were read, or that got another policy.
     const after = await turn.view()
