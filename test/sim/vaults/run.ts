@@ -3,7 +3,7 @@
  * vault over. Then the faults stop. Everything promised must be readable, and the vault must become healthy and small.
  */
 import { delay } from '../../../src/base/index.js'
-import { coldParts, coldRuleOf } from '../../../src/metadata/index.js'
+import { coldParts, coldRuleOf, type SizedContent } from '../../../src/metadata/index.js'
 import { vaultAlerts } from '../../../src/vault/index.js'
 import { archive } from '../files/chunks.js'
 import { resultOf } from '../files/result.js'
@@ -234,7 +234,8 @@ class VaultsRun {
       const isOwn = (file: NamedFile) =>
         !this.#isInherited(cluster, file) ||
         this.#vaults.some(({ checker }) => checker.isPromised({ ...file, cluster }))
-      await this.#read(cluster, filesIn(cluster.state).filter(isOwn))
+      const isKept = (file: NamedFile) => !this.#hasPrunedBase(cluster, file)
+      await this.#read(cluster, filesIn(cluster.state).filter(isOwn).filter(isKept))
     }
     await this.#checkRestores()
     const [survivor, ...others] = this.#random.shuffle(this.#living) as [
@@ -264,8 +265,24 @@ class VaultsRun {
     }
   }
 
-  #isInherited(cluster: SimCluster, { sizeBytes }: NamedFile): boolean {
+  #isInherited(cluster: SimCluster, { sizeBytes }: SizedContent): boolean {
     return this.#inherited.get(cluster)?.includes(sizeBytes) === true
+  }
+
+  /**
+   * Whether a rebuilt cluster has changed an inherited file, whose earlier version the vault's owner has pruned since.
+   * The owner can't know that it is still needed until the rebuilt cluster has written a catalog.
+   */
+  #hasPrunedBase(cluster: SimCluster, { fileId }: NamedFile): boolean {
+    return coldParts(cluster.state, fileId).some((part) => {
+      const { checker } = this.#vaults.find(({ name }) => name === part.vault)!
+      return (
+        this.#isInherited(cluster, part) &&
+        cluster.vault(part.vault)?.state.catalog === '' &&
+        !checker.isPromised({ ...part, cluster }) &&
+        !checker.isInBucket(part)
+      )
+    })
   }
 
   /** @returns what is still wrong with the vaults */
@@ -277,8 +294,9 @@ class VaultsRun {
     // A snapshot or an image may name a file that its cluster has removed and pruned since.
     for (const file of filesIn(cluster.state))
       if (
-        this.#isInherited(cluster, file) &&
-        !vaults.some(({ checker }) => checker.isInBucket(file))
+        this.#hasPrunedBase(cluster, file) ||
+        (this.#isInherited(cluster, file) &&
+          !vaults.some(({ checker }) => checker.isInBucket(file)))
       )
         await user.remove(cluster, file.path)
     for (const vault of vaults) await user.followAlerts(cluster, vault)
