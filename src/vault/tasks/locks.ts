@@ -17,6 +17,15 @@ export function renewalOf({ settings, state }: VaultRecord): number {
   return settings.lockMs === 0 ? Number.POSITIVE_INFINITY : state.lockedUntilMs - settings.lockMs
 }
 
+/**
+ * The end of the lock of a new object. Once a renewal is due, it may have paused for this upload. If the upload then
+ * fails although the store has kept the object, the renewal doesn't know of it. So it gets a renewed lock at once.
+ */
+export function uploadLockEnd(vault: VaultRecord, nowMs: number): number {
+  const { settings, state } = vault
+  return nowMs < renewalOf(vault) ? state.lockedUntilMs : lockEnd(nowMs, settings.lockMs)
+}
+
 /** Does nothing before it is time, by the clock of the store. */
 export async function renewLocks(turn: VaultTurn): Promise<void> {
   const { repository, vault, options } = turn
@@ -41,7 +50,7 @@ export async function renewLocks(turn: VaultTurn): Promise<void> {
     if (original !== undefined) await store.lock(original, lockedUntilMs, options)
     locked.add(name)
   }
-  // What other tasks upload in between gets a shorter lock.
+  // Other tasks may upload or find more objects in between.
   for (let names = await unlocked(); names.length > 0; names = await unlocked()) {
     for await (const some of batches(names, REQUESTS_AT_ONCE)) {
       await Promise.all(some.map(lock))

@@ -42,6 +42,7 @@ import { Packer } from '../repository/packer.js'
 import type { Repository } from '../repository/repository.js'
 import type { ScratchTable } from '../repository/scratch.js'
 import type { ObjectPutOptions } from '../stores/store.js'
+import { uploadLockEnd } from './locks.js'
 import { emptyReport, type VaultTask } from './report.js'
 
 /** The parts of a member that tasks use. */
@@ -416,8 +417,8 @@ export class VaultTurn {
   }
 
   #putOptions(): ObjectPutOptions {
-    const { settings, state } = this.#vault
-    const untilMs = Math.max(state.lockedUntilMs, this.repository.store.now() + settings.lockMs)
+    const { settings } = this.#vault
+    const untilMs = uploadLockEnd(this.#vault, this.repository.store.now())
     return {
       ...this.options,
       limit: this.#limit,

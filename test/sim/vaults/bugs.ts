@@ -51,7 +51,11 @@ export const VAULTS_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a new object gets a shorter lock than the vault promises',
-    patches: patch('vault/tasks/turn.ts', 'Math.max(state.lockedUntilMs, ', 'Math.max(0, '),
+    patches: patch(
+      'vault/tasks/locks.ts',
+      '? state.lockedUntilMs :',
+      '? nowMs + settings.lockMs :',
+    ),
   },
   {
     name: 'the locks of the keys are not renewed',
