@@ -151,7 +151,10 @@ export class IgnoreRules {
   }
 
   async #currentFilter(): Promise<PathFilter> {
-    return new PathFilter(await this.#text(IGNORE_FILE), this.#selection)
+    const patterns = await this.#text(IGNORE_FILE)
+    return patterns === this.filter.patterns
+      ? this.filter
+      : new PathFilter(patterns, this.#selection)
   }
 
   async #formerAfter(next: string): Promise<(readonly string[])[]> {

@@ -148,12 +148,17 @@ export class RemoteActions {
     const known = type === 'repair' ? undefined : item.local!.content
     local.snapshots.delete(item.local!)
     let content: string | undefined
+    // The bytes may be newer than the scan and than a pattern that ignores them: the file has grown, or its times are coarse.
+    const checkNotIgnored = async () => {
+      if (await components.ignoreRules.ignoresNow(path)) throw changedMeanwhile()
+    }
     async function* hashed(file: DiskFile) {
       const hash = known === undefined ? createHash('sha256') : undefined
       for await (const piece of (hash ? durablePiecesOf : piecesOf)(file, stamp.sizeBytes)) {
         hash?.update(piece)
         yield piece
       }
+      await checkNotIgnored()
       content = known ?? hash!.digest('base64')
       if (type === 'repair') await expectContent(components, item, content)
     }
@@ -168,8 +173,7 @@ export class RemoteActions {
     const snapshot = known
       ? { stamp, content: known }
       : await local.snapshot(path, stamp, this.#options)
-    // These bytes may have been saved after a pattern that ignores them.
-    if (await components.ignoreRules.ignoresNow(path)) throw changedMeanwhile()
+    await checkNotIgnored()
     const result = await local.readingSnapshot(path, snapshot, (all) => use(all, snapshot.stamp))
     return { result, snapshot }
   }
