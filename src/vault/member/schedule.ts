@@ -1,8 +1,8 @@
 /** Decides when the tasks of a vault are due. Pure. */
 import { DAY_MS, DpsError, isWrongDate } from '../../base/index.js'
 import type { VaultRecord } from '../../metadata/index.js'
+import { renewalOf } from '../plan/lock-times.js'
 import { hasSettings } from '../tasks/backup.js'
-import { renewalOf } from '../tasks/locks.js'
 import type { VaultTask } from '../tasks/report.js'
 
 export const CHECK_EVERY_MS = 30 * DAY_MS

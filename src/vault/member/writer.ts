@@ -21,11 +21,12 @@ import {
   vaultInTurn,
   vaultNamed,
 } from '../../metadata/index.js'
+import { renewalOf } from '../plan/lock-times.js'
 import { isRefusal } from '../stores/store.js'
 import { backup } from '../tasks/backup.js'
 import { check } from '../tasks/check.js'
 import { cool } from '../tasks/cool.js'
-import { renewalOf, renewLocks } from '../tasks/locks.js'
+import { renewLocks } from '../tasks/locks.js'
 import { prune, purgesOf } from '../tasks/prune.js'
 import {
   emptyReport,

@@ -1,30 +1,9 @@
 /** Renews the Object Lock of all objects that are not retired, so that each stays locked for at least the chosen time. */
 import { batches, DpsError } from '../../base/index.js'
-import type { VaultRecord } from '../../metadata/index.js'
 import { VAULT_FOLDERS } from '../format/envelope.js'
+import { lockEnd, renewalOf } from '../plan/lock-times.js'
 import { REQUESTS_AT_ONCE } from '../repository/objects.js'
 import type { VaultTurn } from './turn.js'
-
-/** Locks are set for this multiple of the chosen time, so that they are not renewed every day. */
-const LOCK_FACTOR = 1.5
-
-export function lockEnd(nowMs: number, lockMs: number): number {
-  return Math.ceil(nowMs + LOCK_FACTOR * lockMs)
-}
-
-/** The time at which the locks must be renewed. */
-export function renewalOf({ settings, state }: VaultRecord): number {
-  return settings.lockMs === 0 ? Number.POSITIVE_INFINITY : state.lockedUntilMs - settings.lockMs
-}
-
-/**
- * The end of the lock of a new object. Once a renewal is due, it may have paused for this upload. If the upload then
- * fails although the store has kept the object, the renewal doesn't know of it. So it gets a renewed lock at once.
- */
-export function uploadLockEnd(vault: VaultRecord, nowMs: number): number {
-  const { settings, state } = vault
-  return nowMs < renewalOf(vault) ? state.lockedUntilMs : lockEnd(nowMs, settings.lockMs)
-}
 
 /** Does nothing before it is time, by the clock of the store. */
 export async function renewLocks(turn: VaultTurn): Promise<void> {

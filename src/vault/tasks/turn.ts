@@ -38,11 +38,11 @@ import { isObjectName } from '../format/envelope.js'
 import { keyObject, wrapKey } from '../format/keys.js'
 import { PACK_HEAD_LEVEL } from '../format/pack.js'
 import { snapshotIdOf } from '../format/snapshot.js'
+import { uploadLockEnd } from '../plan/lock-times.js'
 import { Packer } from '../repository/packer.js'
 import type { Repository } from '../repository/repository.js'
 import type { ScratchTable } from '../repository/scratch.js'
 import type { ObjectPutOptions } from '../stores/store.js'
-import { uploadLockEnd } from './locks.js'
 import { emptyReport, type VaultTask } from './report.js'
 
 /** The parts of a member that tasks use. */

@@ -52,7 +52,7 @@ export const VAULTS_BUGS: readonly Mutation[] = [
   {
     name: 'a new object gets a shorter lock than the vault promises',
     patches: patch(
-      'vault/tasks/locks.ts',
+      'vault/plan/lock-times.ts',
       '? state.lockedUntilMs :',
       '? nowMs + settings.lockMs :',
     ),
