@@ -7,6 +7,8 @@ export interface Mutation {
   patches: readonly Patch[]
   /** The search begins here, because earlier seeds don't have the kind of fault that reveals the bug. @default 1 */
   firstSeed?: number
+  /** The last seed of the search, for a bug that few seeds reveal. @default that of its simulator */
+  seedsMax?: number
 }
 
 /** A deliberate bug in Raft or the state machine, and the check that finds it. */

@@ -33,13 +33,14 @@ export function findsBugs(simulator: string, { bugs, bundle, seedsMax }: Simulat
   describe.concurrent(simulator, () => {
     let clean: Promise<string> | undefined
 
-    test.for(bugs)('finds: $name', async ({ name, patches, firstSeed = 1 }, { expect }) => {
+    test.for(bugs)('finds: $name', async (bug, { expect }) => {
+      const { name, patches, firstSeed = 1, seedsMax: lastSeed = seedsMax } = bug
       const found = await firstFailure(
         { worker: await bundle(patches, bundleName(name)) },
         firstSeed,
-        seedsMax,
+        lastSeed,
       )
-      expect(found, `in ${seedsMax} seeds`).toBeDefined()
+      expect(found, `in ${lastSeed} seeds`).toBeDefined()
       const { check, message } = found!.failure!
       // A patch that only makes the code of vaults throw is no such bug.
       if (simulator === 'vaults') expect(check, message).not.toBe('asserts')
