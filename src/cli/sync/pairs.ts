@@ -293,7 +293,7 @@ async function checkLocal(context: CommandContext, { id, local }: SyncPair): Pro
   )
 }
 
-/** A pair can be added while the node is away. Then nothing is said. */
+/** Warns if the folder may not fit on the drive. It skips the check if the node is not running. */
 async function noteSize(context: CommandContext, pair: SyncPair): Promise<void> {
   const { local, remote } = pair
   const connection = await context.running().catch(() => undefined)
