@@ -1,5 +1,5 @@
 /** Copies the needed blobs of packs into new ones and reads those back, so that the executor can retire the old packs. */
-import { batches, DpsError, humanBytes } from '../../base/index.js'
+import { batches, DpsError, freeMemory, humanBytes } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'
 import { paddedBytes } from '../format/envelope.js'
 import { PACK_COPIES, type PackKind, positionsIn } from '../format/pack.js'
@@ -184,14 +184,18 @@ async function copyNeeded(
       unlessDamaged(error)
       await repository.noteDamaged(name)
     }
+    // Each pack is read only once, so its cached parts would just take memory.
+    repository.reader.forget()
     await turn.pass()
   }
   await packer.flush()
   for (const name of [...packer.uploaded].filter((each) => !checked.has(each))) {
-    if (!(await repository.readWhole(name, options))) {
+    const bytes = await repository.readWhole(name, options)
+    if (bytes === undefined) {
       await repository.noteDamaged(name)
       throw notKept(turn.vault.settings.location, name)
     }
+    freeMemory(bytes)
     checked.add(name)
     await turn.pass()
   }
