@@ -10,7 +10,7 @@ import {
   hkdfSync,
   randomBytes,
 } from 'node:crypto'
-import { DpsError, yieldEvery } from '../../base/index.js'
+import { DpsError, doneWith, handOver, yieldEvery } from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
 import type { NewObject } from '../stores/store.js'
 
@@ -88,6 +88,11 @@ export async function sealObject(
     const cipher = createCipheriv('aes-256-gcm', secret, nonceOf(parts, number++))
     const encrypted = part.map((piece) => cipher.update(piece))
     add(Buffer.concat([...encrypted, cipher.final(), cipher.getAuthTag()]))
+    // Otherwise they would wait for the garbage collector, as a second copy of the object.
+    for (const piece of encrypted) {
+      handOver(piece)
+      doneWith(piece)
+    }
     await turn()
   }
   add(trailer)
