@@ -55,6 +55,8 @@ const ERROR_REASONS = {
   CONTENT_GONE: 'any node',
   /** The store of a vault answers, but withholds an object or a part of a listing. Nothing is known to be damaged. */
   READ_REFUSED: 'any node',
+  /** A vault may have the data under a key that another cluster has added. Nothing is known to be damaged. */
+  OTHER_KEY: 'any node',
   /** A path begins with the name of a bucket that an S3 client has made, and no folder has that name. */
   IS_BUCKET: 'any node',
   /** A temporary peer can't serve a chunk, because the published file has been changed or removed. */
@@ -76,6 +78,7 @@ const ERROR_REASONS = {
  * - OVERFLOW_AWAY: a disk is full, and files can't move to the overflow vault now. Repeat the write later
  * - CONTENT_GONE: stored bytes that a write needed were removed meanwhile. Repeat the write
  * - READ_REFUSED: the store of a vault withholds an object or a part of a listing
+ * - OTHER_KEY: a vault may have the data under a key that another cluster has added
  * - IS_BUCKET: the path `/photos` was given, and there is only the bucket `s3://photos`
  * - SOURCE_CHANGED: the file that a temporary peer serves has been changed or removed since it was published
  * - WRONG_FILE_HASH: the manifest of a file contradicts its chunks, so no peer can provide the file

@@ -21,6 +21,8 @@ import {
   vaultNamed,
 } from '../../metadata/index.js'
 import type { BlockRef, ContentSession } from '../../read/index.js'
+import { isObjectName } from '../format/envelope.js'
+import { keyObject } from '../format/keys.js'
 import { unlessUnreadable } from '../repository/pack-reader.js'
 import type { Repository } from '../repository/repository.js'
 import { isRefusal } from '../stores/store.js'
@@ -61,6 +63,19 @@ async function until<T>(
     clearInterval(timer)
     signal?.removeEventListener('abort', end)
   }
+}
+
+/** Whether the vault has packs that this cluster can't open, and a key that it lacks. */
+async function mayNeedOtherKey(
+  { tableless, store }: Repository,
+  { state }: VaultRecord,
+  options: AbortOptions,
+): Promise<boolean> {
+  if (tableless.size === 0) return false
+  const known = [...state.keys.map((key) => keyObject(key).name), ...state.foreignKeys]
+  // Asks the store directly, so that a running task keeps its own listing.
+  const listed = await store.list('keys/', options)
+  return listed.some(({ name }) => isObjectName('keys', name) && !known.includes(name))
 }
 
 export class VaultReads {
@@ -189,6 +204,16 @@ export class VaultReads {
     }
     const name = cold ?? [...errors.keys()].find((each) => isRefusal(errors.get(each)))
     const cause = errors.get(name)
+    if (cause?.reason === 'OTHER_KEY')
+      throw new DpsError(
+        'UNAVAILABLE',
+        `the file is only in the vault '${name}', and a part of it may be encrypted with a key that only another cluster has`,
+        {
+          cause,
+          reason: cause.reason,
+          hint: `to get the key, stop that cluster, then run: dps-node vault take-over ${name}`,
+        },
+      )
     const isLost = [...errors.values()].every(({ code }) => code === 'DATA_LOSS')
     // The reader may be a guest, who must not learn where the vault is.
     const what =
@@ -222,7 +247,8 @@ export class VaultReads {
   /**
    * Reads one blob by its SHA-256, for another member.
    *
-   * @throws NOT_FOUND if there is no such vault, DATA_LOSS if the blob is missing or damaged; the errors of the store
+   * @throws NOT_FOUND if there is no such vault, DATA_LOSS if the blob is missing or damaged, UNAVAILABLE with
+   * the reason OTHER_KEY if it may be in a pack of another cluster; the errors of the store
    */
   async read(name: string, digest: Digest, options: AbortOptions): Promise<Uint8Array> {
     return this.#here(
@@ -245,7 +271,18 @@ export class VaultReads {
     try {
       return await repository.store.patience.briefly(read, options)
     } catch (error) {
-      isAway = toDpsError(error).code !== 'DATA_LOSS' && !options.signal?.aborted
+      const isMissing = toDpsError(error).code === 'DATA_LOSS'
+      isAway = !isMissing && !options.signal?.aborted
+      const isLockedOut = (own: AbortOptions) => mayNeedOtherKey(repository, vault, own)
+      if (isMissing && (await repository.store.patience.briefly(isLockedOut, options)))
+        throw new DpsError(
+          'UNAVAILABLE',
+          `the vault '${vault.name}' has packs of another cluster`,
+          {
+            cause: error,
+            reason: 'OTHER_KEY',
+          },
+        )
       throw error
     } finally {
       if (isAway || repository.losses > losses)

@@ -2,6 +2,7 @@
  * Notes what the clusters promise: a snapshot that one calls complete, and a cold file or segment whose copies one releases.
  * After each promise and each deletion, the bucket must have every blob of them. Each vault has its own checker.
  */
+import { hash } from 'node:crypto'
 import { blockHash, parseNote } from '../../../src/chain/index.js'
 import {
   blockAt,
@@ -316,6 +317,17 @@ export class Checker {
 
   isInBucket(file: SizedContent): boolean {
     return this.#components.contents.blobsOf(file).every((blob) => this.#inventory.items.has(blob))
+  }
+
+  /** Like {@link isInBucket}, but only with the keys that the cluster has. */
+  isReadableBy(cluster: SimCluster, file: SizedContent): boolean {
+    const keys = this.#vaultOf(cluster)!.state.keys.map(
+      ({ wrapped }) => `keys/${hash('sha256', wrapped, 'hex')}`,
+    )
+    const items = this.#inventory.itemsIn(
+      (name) => !name.startsWith('keys/') || keys.includes(name),
+    )
+    return this.#components.contents.blobsOf(file).every((blob) => items.has(blob))
   }
 
   /** Restores each retained snapshot on an empty machine. Only while the store has no faults. */

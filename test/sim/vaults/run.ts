@@ -12,6 +12,7 @@ import type { Rng } from '../random.js'
 import type { RunOptions, RunResult } from '../simulation.js'
 import { World } from '../world.js'
 import { LIES, REFUSALS, type StoreFault } from './bucket.js'
+import type { Checker } from './checker.js'
 import { type ClusterComponents, type ClusterImage, SimCluster } from './cluster.js'
 import { Contents, filesIn, type NamedFile } from './contents.js'
 import { Journal } from './journal.js'
@@ -234,7 +235,11 @@ class VaultsRun {
       const isOwn = (file: NamedFile) =>
         !this.#isInherited(cluster, file) ||
         this.#vaults.some(({ checker }) => checker.isPromised({ ...file, cluster }))
-      const isKept = (file: NamedFile) => !this.#hasPrunedBase(cluster, file)
+      // A base that was only repacked is excused here but not in `#tidy`, because a take-over makes it readable.
+      const isKept = (file: NamedFile) =>
+        this.#unheldBases(cluster, file).every(({ part, checker }) =>
+          checker.isReadableBy(cluster, part),
+        )
       await this.#read(cluster, filesIn(cluster.state).filter(isOwn).filter(isKept))
     }
     await this.#checkRestores()
@@ -270,19 +275,26 @@ class VaultsRun {
   }
 
   /**
-   * Whether a rebuilt cluster has changed an inherited file, whose earlier version the vault's owner has pruned since.
-   * The owner can't know that it is still needed until the rebuilt cluster has written a catalog.
+   * The inherited cold contents that a file refers to, and that the vault's owner may prune, or repack under its own key.
+   * The owner can't know that they are still needed until the rebuilt cluster has written a catalog.
    */
-  #hasPrunedBase(cluster: SimCluster, { fileId }: NamedFile): boolean {
-    return coldParts(cluster.state, fileId).some((part) => {
+  #unheldBases(
+    cluster: SimCluster,
+    { fileId }: NamedFile,
+  ): { part: SizedContent; checker: Checker }[] {
+    return coldParts(cluster.state, fileId).flatMap((part) => {
       const { checker } = this.#vaults.find(({ name }) => name === part.vault)!
-      return (
+      const isUnheld =
         this.#isInherited(cluster, part) &&
         cluster.vault(part.vault)?.state.catalog === '' &&
-        !checker.isPromised({ ...part, cluster }) &&
-        !checker.isInBucket(part)
-      )
+        !checker.isPromised({ ...part, cluster })
+      return isUnheld ? { part, checker } : []
     })
+  }
+
+  /** Whether a rebuilt cluster has changed an inherited file, whose earlier version the vault's owner has pruned since. */
+  #hasPrunedBase(cluster: SimCluster, file: NamedFile): boolean {
+    return this.#unheldBases(cluster, file).some(({ part, checker }) => !checker.isInBucket(part))
   }
 
   /** @returns what is still wrong with the vaults */
