@@ -42,6 +42,14 @@ export function doneWith({ buffer, byteOffset, length }: Uint8Array): void {
   if (byteOffset + length === buffer.byteLength && handedOver.delete(buffer)) detach(buffer)
 }
 
+/** Frees those pieces that are large and fill their buffers. Nothing may use any of them afterwards. */
+export function freeEach(pieces: readonly Uint8Array[]): void {
+  for (const piece of pieces) {
+    handOver(piece)
+    doneWith(piece)
+  }
+}
+
 /** Frees what a socket of HTTP/1.1 receives, if that was handed over. Node's parser copies the bytes at once. */
 export function freeParsed<T extends NodeJS.EventEmitter>(socket: T): T {
   return socket.prependListener('data', (piece: Uint8Array) => {

@@ -10,7 +10,7 @@ import {
   hkdfSync,
   randomBytes,
 } from 'node:crypto'
-import { DpsError, doneWith, handOver, yieldEvery } from '../../base/index.js'
+import { DpsError, freeEach, yieldEvery } from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
 import type { NewObject } from '../stores/store.js'
 
@@ -89,10 +89,7 @@ export async function sealObject(
     const encrypted = part.map((piece) => cipher.update(piece))
     add(Buffer.concat([...encrypted, cipher.final(), cipher.getAuthTag()]))
     // Otherwise they would wait for the garbage collector, as a second copy of the object.
-    for (const piece of encrypted) {
-      handOver(piece)
-      doneWith(piece)
-    }
+    freeEach(encrypted)
     await turn()
   }
   add(trailer)

@@ -1,5 +1,5 @@
 /** Collects blobs into packs and uploads them. Compression, encryption and uploads overlap. */
-import { Limit } from '../../base/index.js'
+import { freeEach, Limit } from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
 import { type Digest, digestKey, sha256 } from '../../content/index.js'
 import type { CatalogFields } from '../format/catalog.js'
@@ -181,6 +181,7 @@ export class Packer {
   async #upload({ kind, frames }: BlobTable, copies: Promise<SealedPack[]>): Promise<void> {
     for (const { object, envelope } of await copies) {
       await this.put(object)
+      freeEach(object.pieces)
       await this.#repository.index.add(envelope, { kind, frames })
       this.uploaded.add(object.name)
     }
