@@ -1,6 +1,7 @@
 /** What Linux tells about open files and mounts; see proc(5). Other systems have no `/proc`, and tell nothing. */
 import { lstatSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
 import { basename } from 'node:path'
+import { parseMountTable } from '../base/index.js'
 
 /** A line of `maps` for a mapped file: its inode and path. The second matches only shared and writable mappings. */
 const ANY_MAP = /^\S+ \S+ \S+ \S+ (\d+) +(\/.*)$/gm
@@ -46,9 +47,8 @@ function inodeOf(link: string): number {
 
 /** The absolute paths of all mount points. `stat` doesn't show a bind mount within one file system. */
 export function allMountPoints(): string[] {
-  const lines = ifVisible(() => readFileSync('/proc/self/mountinfo', 'utf8'))?.split('\n') ?? []
-  const unescaped = (_: string, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))
-  return lines.flatMap((line) => line.split(' ')[4]?.replace(/\\(\d{3})/g, unescaped) ?? [])
+  const table = ifVisible(() => readFileSync('/proc/self/mountinfo', 'utf8')) ?? ''
+  return parseMountTable(table).map(({ point }) => point)
 }
 
 /** Undefined if the process has ended or is another user's, or if this is not Linux. */

@@ -1,7 +1,7 @@
 /** The mounts of this machine. */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { DpsError } from '../base/index.js'
+import { DpsError, parseMountTable } from '../base/index.js'
 
 export interface MountedFolder {
   folder: string
@@ -15,22 +15,13 @@ export const SOURCE_PREFIX = 'dps:'
 
 /** Lists the clusters that are mounted. @param table in the format of `/proc/self/mountinfo`, see proc(5) */
 export function listMounts(table = readFileSync('/proc/self/mountinfo', 'utf8')): MountedFolder[] {
-  return table.split('\n').flatMap((line) => {
-    const [own = '', others = ''] = line.split(' - ')
-    const [type, source = ''] = others.split(' ')
-    if (type !== 'fuse.dps') return []
-    const [, , , , folder = '', options = ''] = own.split(' ')
-    return {
-      folder: unescaped(folder),
-      path: unescaped(source).slice(SOURCE_PREFIX.length),
-      isReadOnly: options.split(',').includes('ro'),
-    }
-  })
-}
-
-/** The table writes spaces and line ends as octal numbers. */
-function unescaped(text: string): string {
-  return text.replace(/\\(\d{3})/g, (_, digits) => String.fromCharCode(Number.parseInt(digits, 8)))
+  return parseMountTable(table)
+    .filter(({ type }) => type === 'fuse.dps')
+    .map(({ point, source, isReadOnly }) => ({
+      folder: point,
+      path: source.slice(SOURCE_PREFIX.length),
+      isReadOnly,
+    }))
 }
 
 export interface UnmountOptions {

@@ -1,9 +1,9 @@
 /** The commands for a machine that has only the words and the login: `vault snapshots`, `restore` and `rebuild`. */
 import { join, resolve } from 'node:path'
-import { DpsError, shellWord } from '../../base/index.js'
+import { DpsError, isWithin, shellWord } from '../../base/index.js'
 import { packageDir } from '../../config/index.js'
 import type { RebuildFromVaultResponse } from '../../contract/index.js'
-import { isWithin, plainPath } from '../../metadata/index.js'
+import { plainPath } from '../../metadata/index.js'
 import type { RunThreads, SnapshotChoice, UnlockedVault, VaultSnapshot } from '../../vault/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'

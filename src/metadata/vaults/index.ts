@@ -32,8 +32,5 @@ export {
   canExclude,
   coversAllFiles,
   EXCLUSIONS_LEVEL,
-  isInScope,
-  isWithin,
-  type VaultScope,
 } from './scope.js'
 export { addTraffic, NO_TRAFFIC, trafficOf } from './traffic.js'

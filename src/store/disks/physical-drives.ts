@@ -2,7 +2,7 @@
 import { readdir, readFile, realpath, stat } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { basename, dirname, join } from 'node:path'
-import { bootId } from '../../base/index.js'
+import { bootId, isWithin, parseMountTable } from '../../base/index.js'
 
 const NETWORK_TYPES = ['nfs', 'nfs4', 'cifs', 'smb3']
 
@@ -74,13 +74,8 @@ async function drivesOf(folder: string): Promise<string[]> {
   }
 }
 
-/** Returns the mount that a path is on. The table's format is in proc_pid_mounts(5); later lines cover earlier ones. */
+/** Returns the mount that a path is on. */
 async function mountOf(path: string): Promise<{ type: string; source: string }> {
-  const unescaped = (_: string, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))
-  const mounts = (await readFile('/proc/self/mounts', 'utf8'))
-    .split('\n')
-    .map((line) => line.split(' ').map((field) => field.replace(/\\(\d{3})/g, unescaped)))
-  const [source = '', , type = ''] =
-    mounts.findLast(([, point]) => point === '/' || `${path}/`.startsWith(`${point}/`)) ?? []
-  return { type, source }
+  const mounts = parseMountTable(await readFile('/proc/self/mountinfo', 'utf8'))
+  return mounts.findLast(({ point }) => isWithin(path, point)) ?? { type: '', source: '' }
 }

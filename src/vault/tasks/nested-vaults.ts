@@ -3,7 +3,7 @@
  * other's backups without end. A finding only raises an alert: if it excluded the folder, anybody who may write there
  * could hide files from the backup.
  */
-import { toDpsError } from '../../base/index.js'
+import { toDpsError, type VaultScope } from '../../base/index.js'
 import {
   type CoveredFile,
   canExclude,
@@ -14,7 +14,6 @@ import {
   pathAt,
   placeOf,
   statEntry,
-  type VaultScope,
 } from '../../metadata/index.js'
 
 /** The pointers of a vault. Each of its backups rewrites the second one, so an incremental walk meets a vault that is in use. */
