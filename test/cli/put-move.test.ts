@@ -163,6 +163,15 @@ test('it refuses a folder that contains or lies in one whose files must stay', a
   expect((await home.run('stat /in')).code).toBe(4)
 })
 
+test('it deletes nothing from a folder that is a share of the drive itself', async () => {
+  const { home, from, kept } = await setUp({ same: 'text' })
+  // In a share, the files are those of the drive, and a new folder appears in the drive too.
+  await home.put({ same: 'text' }, '/in')
+  await home.ok('mkdir /in/.dps-move-probe')
+  expect(await kept()).toEqual({ same: 'the folder is a share or mount of the drive itself' })
+  expect(fs.readdirSync(from)).toEqual(['same'])
+})
+
 test('a second node or a vault on the same disk is no second copy', async () => {
   const { home, from, move } = await setUp()
   const tree = localTree(from)
@@ -193,13 +202,16 @@ test.skipIf(!hasDisks)('it waits until a node on another disk has the files', as
 test.skipIf(!hasDisks)('a vault on another disk counts once it has the files', async () => {
   const { home: first, from } = await setUp()
   const tree = localTree(from)
+  fs.symlinkSync('deep/video', join(from, 'sub/link'))
   const disk = smallDisk(256 * MIB)!
   const home = new Home(first.peer, { place: { location: join(disk, 'vault'), env: {} } })
   await home.ok('mkdir -p /in/sub')
   await home.add('--except /in/sub')
   const { stderr } = await home.run(`put -r --move ${from} /in --yes`)
   expect(stderr).toContain('no backup includes /in/sub/deep/video')
-  expect(Object.keys(localTree(from))).toEqual(['sub/deep/video'])
+  expect(Object.keys(localTree(from))).toEqual(['sub/deep/video', 'sub/link'])
+  fs.rmSync(join(from, 'sub/link'))
+  await home.ok('rm /in/sub/link')
 
   await home.ok('vault set v --no-except')
   fs.renameSync(join(disk, 'vault'), join(disk, 'away'))

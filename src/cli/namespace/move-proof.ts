@@ -1,5 +1,5 @@
 /** Decides whether the drive holds files safely enough for `put --move` to delete their originals. */
-import { batches, DAY_MS, DpsError, toDpsError } from '../../base/index.js'
+import { batches, DAY_MS, DpsError, isInVaultScope, toDpsError } from '../../base/index.js'
 import { READ_BACK_FILES_MAX } from '../../contract/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { LastingNode } from '../api/lasting-node.js'
@@ -15,12 +15,14 @@ export interface StoredFile {
 type VaultLocation = { machine: string; drives: string[] }
 
 const WAYS_OUT =
-  'add a backup on another disk (`dps-node vault add NAME FOLDER`), or a second machine (`dps-node cluster invite`). To accept a single copy, add --force'
+  'add a second disk (`dps-node disk protect DIR`), a backup on another disk (`dps-node vault add NAME FOLDER`), or a second machine (`dps-node cluster invite`). To accept a single copy, add --force'
 
 export class MoveProof {
   readonly #context: CommandContext
   readonly #node: LastingNode
   readonly #allowsOneDisk: boolean
+  /** For each proof since {@link forgetNames}: a test for the paths whose names it has also saved. */
+  #savedNames: ((path: string) => boolean)[] = []
 
   constructor(context: CommandContext, node: LastingNode, allowsOneDisk: boolean) {
     this.#context = context
@@ -44,14 +46,15 @@ export class MoveProof {
   async possiblePaths(): Promise<(path: string) => boolean> {
     if (this.#allowsOneDisk) return () => true
     const call = { signal: this.#context.signal }
-    const { nodes } = await this.#node.call(({ durability }) => durability.listNodes({}, call))
+    const { members } = await this.#node.call(({ cluster }) => cluster.clusterStatus({}, call))
     const vaults = await this.#vaults()
-    return (path) => nodes.length > 1 || vaults.some(({ covers }) => covers(path))
+    return (path) => members.length > 1 || vaults.some(({ covers }) => covers(path))
   }
 
   /** Returns the files that two disks, or a disk and a vault, have just read back. With `--force`, one disk is enough. */
   async proven<F extends StoredFile>(files: readonly F[]): Promise<Set<F>> {
     const proven = new Set(await this.#readBack(files))
+    if (proven.size > 0) this.#savedNames.push(() => true)
     if (this.#allowsOneDisk || proven.size === files.length) return proven
     for (const { name, covers } of await this.#vaults()) {
       const covered = files.filter((file) => !proven.has(file) && covers(file.path))
@@ -61,9 +64,24 @@ export class MoveProof {
       const vault = (await this.#vaults()).find((each) => each.name === name)
       const cids = new Set(verified.cids)
       const saved = covered.filter(({ path, cid }) => cids.has(cid) && vault?.covers(path))
-      for (const file of await this.#readBack(saved, verified.location)) proven.add(file)
+      const inVault = await this.#readBack(saved, verified.location)
+      for (const file of inVault) proven.add(file)
+      if (inVault.length > 0) this.#savedNames.push(vault!.covers)
     }
     return proven
+  }
+
+  /** Call it before new symlinks or folders are stored, which earlier proofs don't include. */
+  forgetNames(): void {
+    this.#savedNames = []
+  }
+
+  /**
+   * Whether a symlink or a folder is on a second disk. They have no copies of their own, but the holders of a proven file
+   * have all earlier names too, and so does its backup, unless that excludes them.
+   */
+  hasSavedName(path: string): boolean {
+    return this.#allowsOneDisk || this.#savedNames.some((includes) => includes(path))
   }
 
   /** Returns the note that is printed when the move has to wait. */
@@ -96,13 +114,11 @@ export class MoveProof {
   async #vaults(): Promise<{ name: string; covers(path: string): boolean }[]> {
     const call = { signal: this.#context.signal }
     const { vaults } = await this.#node.call(({ vaults }) => vaults.listVaults({}, call))
-    const contains = (path: string) => (folder: string) =>
-      folder === '/' || `${path}/`.startsWith(`${folder}/`)
     return vaults
       .filter(({ isReadOnly, isOnOwnDisk }) => !isReadOnly && !isOnOwnDisk)
       .map(({ summary, paths, excludedPaths }) => ({
         name: summary!.name,
-        covers: (path) => paths.some(contains(path)) && !excludedPaths.some(contains(path)),
+        covers: (path) => isInVaultScope({ paths, excludedPaths }, path),
       }))
   }
 

@@ -12,8 +12,8 @@
  */
 import { createHash } from 'node:crypto'
 import { type BigIntStats, createReadStream, lstatSync, rmdirSync, unlinkSync } from 'node:fs'
-import { lstat, readdir, realpath } from 'node:fs/promises'
-import { basename, posix } from 'node:path'
+import { lstat, mkdir, readdir, realpath } from 'node:fs/promises'
+import { basename, join, posix } from 'node:path'
 import { DpsError, delay, forEachConcurrently, shellWord, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { isText, localPath, readableName } from '../../content/index.js'
@@ -140,8 +140,8 @@ class FolderMove {
   #batch!: Batch
   #storedBytes = 0
   #fullFiles = 0
-  /** True once a deletion has shown that the source is not the drive itself, for example through WebDAV. */
-  #isSourceSeparate = false
+  /** The result of {@link #checkSeparate}, which is repeated for each batch because a full disk may have space again. */
+  #separation: Promise<void> | undefined
 
   constructor(
     { context, node, proof, source }: FolderMoveComponents,
@@ -186,6 +186,8 @@ class FolderMove {
         continue
       }
       const { name, stats } = entry
+      // An interrupted move may have left it.
+      if (name === PROBE_NAME) continue
       const item = { local: entry.path, path: posix.join(folder.path, name), stats }
       const obstacle = this.#obstacleOf(entry)
       if (obstacle !== undefined) this.#keep(item, obstacle)
@@ -232,6 +234,7 @@ class FolderMove {
   async #beginBatch(): Promise<void> {
     const { path, storage } = this.#init
     this.#source.refresh()
+    this.#separation = undefined
     const freeBytes = await this.#node.call((client) =>
       freeBytesAt(client, path, { policy: storage.policy, ...this.#call }),
     )
@@ -241,7 +244,7 @@ class FolderMove {
 
   async #moveBatch(): Promise<void> {
     const { items, folders } = this.#batch
-    const movedBefore = this.#sums.files
+    this.#proof.forgetNames()
     let unfitting = await this.#move(items)
     // The others have made space meanwhile.
     for (let before = items.length; unfitting.size > 0 && unfitting.size < before; ) {
@@ -255,7 +258,6 @@ class FolderMove {
       if (++this.#fullFiles >= FULL_FILES_MAX) throw error
       this.#keep(item, `it doesn't fit: ${error.message}`)
     }
-    const hasMoved = this.#sums.files > movedBefore || this.#init.force
     for (const { local, path, stats, isNew } of folders) {
       // Each new entry has changed the time of its folder.
       const { mtimeNs } = attributesOf(stats)
@@ -266,7 +268,7 @@ class FolderMove {
           ),
         )
       if (local === this.#source.root) continue
-      if (hasMoved) removeIfEmpty(local)
+      if (this.#proof.hasSavedName(path)) removeIfEmpty(local)
       else if (await isEmpty(local)) this.#keep({ local }, UNPROVEN)
     }
   }
@@ -289,11 +291,14 @@ class FolderMove {
     if (stored.length === 0) return unfitting
     await delay(Math.max(0, comparesFromMs - performance.now()), this.#call)
     const equal = await this.#filter(stored, (item) => this.#compare(item))
-    const hasProof = await this.#removeWhenProven(equal.filter(({ stats }) => stats.isFile()))
-    // Symlinks and folders have no copies of their own. The holders and backups of a file have all earlier names too.
-    const links = equal.filter(({ stats }) => stats.isSymbolicLink())
-    if (hasProof || this.#init.force) await this.#remove(links)
-    else for (const link of links) this.#keep(link, UNPROVEN)
+    await this.#removeWhenProven(equal.filter(({ stats }) => stats.isFile()))
+    const links = await this.#filter(
+      equal.filter(({ stats }) => stats.isSymbolicLink()),
+      async ({ path }) => {
+        if (!this.#proof.hasSavedName(path)) throw obstacle(UNPROVEN)
+      },
+    )
+    await this.#remove(links)
     return unfitting
   }
 
@@ -353,14 +358,12 @@ class FolderMove {
     if (ours !== theirs) throw await this.#difference(item)
   }
 
-  /** Removes each file when its copies are proven, and waits for those that can still get them. @returns false if none was proven */
-  async #removeWhenProven(files: readonly Stored[]): Promise<boolean> {
-    let hasProof = false
+  /** Removes each file when its copies are proven, and waits for those that can still get them. */
+  async #removeWhenProven(files: readonly Stored[]): Promise<void> {
     let waiting = files
     for (let pauseMs = PAUSE_MS.first; waiting.length > 0; ) {
       this.#context.progress.waiting('reading the copies back')
       const proven = await this.#proof.proven(waiting)
-      hasProof ||= proven.size > 0
       await this.#remove([...proven])
       waiting = waiting.filter((file) => !proven.has(file))
       if (waiting.length === 0) break
@@ -382,13 +385,15 @@ class FolderMove {
       pauseMs = Math.min(PAUSE_MS.max, 2 * pauseMs)
     }
     this.#context.progress.start('moving')
-    return hasProof
   }
 
   async #remove(items: readonly Stored[]): Promise<void> {
     if (items.length === 0) return
     await this.#checkNoExpiry(items.map(({ path }) => posix.dirname(path)))
-    const current = await this.#filter(items, (item) => this.#checkInDrive(item))
+    const current = await this.#filter(items, async (item) => {
+      if (!item.isNew) await this.#checkSeparate()
+      await this.#checkInDrive(item)
+    })
     for (const item of this.#withoutOpen(current)) {
       this.#call.signal.throwIfAborted()
       try {
@@ -399,19 +404,27 @@ class FolderMove {
         this.#keep(item, toDpsError(error).message)
         continue
       }
-      if (!item.isNew && !this.#isSourceSeparate) await this.#checkSeparate(item)
       this.#noteMoved(item)
     }
   }
 
-  async #checkSeparate({ path }: Stored): Promise<void> {
-    this.#isSourceSeparate = (await this.#find(path)) !== undefined
-    if (this.#isSourceSeparate) return
-    throw new DpsError(
-      'FAILED_PRECONDITION',
-      `deleting the original has also removed ${path} from the drive, so the folder seems to be a mount of the drive`,
-      { hint: `get that file back with: dps-node restore ${shellWord(path)}` },
-    )
+  /**
+   * An entry that the drive already had may be the original itself, if the source is the drive's own WebDAV or Samba share.
+   * Then a folder that is made in the source appears in the drive.
+   *
+   * @throws FAILED_PRECONDITION in that case, and the error of `mkdir` if that can't be found out
+   */
+  #checkSeparate(): Promise<void> {
+    const probe = async () => {
+      const local = join(this.#source.root, PROBE_NAME)
+      await mkdir(localPath(local), { recursive: true })
+      const found = await this.#find(posix.join(this.#init.path, PROBE_NAME)).finally(() =>
+        removeIfEmpty(local),
+      )
+      if (found !== undefined) throw obstacle('the folder is a share or mount of the drive itself')
+    }
+    this.#separation ??= probe()
+    return this.#separation
   }
 
   /** @throws FAILED_PRECONDITION unless the drive still has this version on its disks */
@@ -514,6 +527,7 @@ class FolderMove {
 }
 
 const UNPROVEN = 'it was copied, but no file has shown that a second disk has it'
+const PROBE_NAME = '.dps-move-probe'
 const SILENT_REPORT = { begin() {}, made() {}, skipped() {}, failed() {} }
 
 function obstacle(reason: string): DpsError {
