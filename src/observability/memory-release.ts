@@ -23,7 +23,7 @@ const STEP_MS = 5_000
 /** The node is idle while it uses less than this part of one core. */
 const IDLE_CPU_MAX = 0.05
 /** Less growth is not worth a full garbage collection, which stops the node for some 50 ms. */
-const GROWTH_BYTES_MIN = 32 * 2 ** 20
+const GROWTH_BYTES_MIN = 16 * 2 ** 20
 
 const COLLECT_AGAIN_MS = 100
 
