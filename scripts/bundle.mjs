@@ -33,7 +33,7 @@ const PARTS = {
     parent: 'cli',
     sources: [
       ENTRIES.library,
-      ...indexesOf('gateway', 'mount', 'node', 'recovery', 'sharing', 'store', 'vault'),
+      ...indexesOf('gateway', 'machine', 'mount', 'node', 'recovery', 'sharing', 'store', 'vault'),
       'src/cli/content/serve.ts',
       'src/cli/content/temporary-get.ts',
       'src/cli/local/write-saved.ts',

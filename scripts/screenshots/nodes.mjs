@@ -41,7 +41,7 @@ export async function addNodes(folder, first, names) {
   for (const name of names) {
     const node = await startNode(folder, name)
     nodes.push(node)
-    node.run('cluster', 'join', JSON.parse(token).token)
+    node.run('cluster', 'join', '--full-time', JSON.parse(token).token)
   }
   return nodes
 }

@@ -83,7 +83,10 @@ export function nodeKindOptions(command: Command): Command {
       '--witness',
       'the node votes and stores no files: with it, 2 other nodes survive the loss of one',
     )
-    .option('--part-time', 'the node is often off: it stores extra copies, which never count')
+    .option(
+      '--part-time',
+      'the node is a spare: it gets an extra copy of everything, and may be off at any time',
+    )
     .option('--full-time', 'the node is always on and stores files')
     .option(
       '--capacity <size>',

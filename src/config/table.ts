@@ -37,6 +37,8 @@ export type SectionName = Exclude<
   keyof Settings,
   | 'dataDir'
   | 'save'
+  | 'spawnDiskMember'
+  | 'diskOf'
   | 'secrets'
   | 'version'
   | 'webDir'

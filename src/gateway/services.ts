@@ -36,6 +36,7 @@ import type {
   Policies,
   Safeguard,
   Scrubber,
+  Spare,
   Verifier,
   WatchedVault,
 } from '../healing/index.js'
@@ -245,6 +246,11 @@ export interface DiskControl {
     path: string,
     options: CallOptions & { capacityBytes: number },
   ): Promise<{ disk: DiskStatus; usableBytes?: number | undefined }>
+  /** Gives each of these folders, and each added disk, a member of its own. `layout` says how files are stored then. */
+  protect(
+    paths: readonly string[],
+    call?: CallOptions,
+  ): Promise<{ disks: DiskStatus[]; layout: string }>
   /** Moves all chunks off a disk. Yields the progress until the disk is empty. */
   retire(
     disk: string,
@@ -324,6 +330,8 @@ export interface NodeStatus {
   publicPaths?: PublicPaths
   publicBuckets?: PublicBucket[]
   vaults?: WatchedVault[]
+  spares?: Spare[]
+  suggestion?: string
   /** What takes the space on this node's disks, if it is measured. */
   space?: SpaceUse
   /** Milliseconds since it was measured. */

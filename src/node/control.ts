@@ -35,7 +35,9 @@ import {
   isDeviceAlert,
   type PurgedContents,
   type SpaceMeter,
+  type Spares,
 } from '../healing/index.js'
+import type { ProtectedDisks } from '../machine/index.js'
 import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
@@ -56,6 +58,8 @@ const HANG_POLL_MS = 500
 /** The health waits this long for a leader and for the state of the files, so that a start or an election is no alarm. */
 const UNKNOWN_WAIT_MS = 3_000
 const UNKNOWN_POLL_MS = 50
+/** The status waits this long for the number of files that a spare is missing. A later one shows it. */
+const COUNT_WAIT_MS = 1_000
 /** The summary and the problems of the cluster say the same as these alerts. */
 const REPEATED_ALERTS = ['no-failure-tolerated', 'no-leader']
 
@@ -63,10 +67,15 @@ export interface ControlComponents {
   host: Host | undefined
   discovery: Discovery | undefined
   store: Pick<ChunkStore, 'stats' | 'damaged' | 'has'>
-  disks: Pick<Disks, 'damagedVolumes' | 'list' | 'problems' | 'isHanging'>
+  disks: Pick<Disks, 'damagedVolumes' | 'problems' | 'isHanging'>
+  protectedDisks: Pick<ProtectedDisks, 'list' | 'problems' | 'isRestoring'>
+  spares: Pick<Spares, 'list' | 'count' | 'suggestion'>
   meta: Record<'problem' | 'damage', () => DpsError | undefined>
   references: Pick<References, 'countKeptRoots' | 'pinOf' | 'placements' | 'share'>
-  cluster: Pick<Cluster, 'brief' | 'timeWarnings' | 'problems' | 'failure' | 'open' | 'isElecting'>
+  cluster: Pick<
+    Cluster,
+    'brief' | 'timeWarnings' | 'problems' | 'failure' | 'open' | 'isElecting' | 'isSuperseded'
+  >
   /** Undefined if the settings name no cluster to join. */
   automaticJoin: Pick<AutomaticJoin, 'isPending' | 'problems'> | undefined
   paths: Pick<NamespaceParts, 'problems'> & {
@@ -118,7 +127,9 @@ export class Control implements NodeControl {
     const { automaticJoin, disks, cluster } = this.#components
     // With a full disk the node still reads, and people must reach it to free space.
     const isStopped = cluster.failure !== undefined && cluster.failure.code !== 'RESOURCE_EXHAUSTED'
-    return this.#ready && automaticJoin?.isPending !== true && !disks.isHanging && !isStopped
+    const isJoining =
+      automaticJoin?.isPending === true || this.#components.protectedDisks.isRestoring
+    return this.#ready && !isJoining && !disks.isHanging && !isStopped
   }
 
   stop(): void {
@@ -141,7 +152,8 @@ export class Control implements NodeControl {
   }
 
   async status({ scope, ...call }: CallOptions & ScopeOptions = {}): Promise<NodeStatus> {
-    const { host, discovery, disks, store, references, cluster, paths } = this.#components
+    const { host, discovery, protectedDisks, spares, store, references, cluster, paths } =
+      this.#components
     const { settings, peerId, instanceId } = this.#init
     const ofEverybody = <T>(work: () => Promise<T>) =>
       scope ? undefined : this.#unlessDisksFail(call, work)
@@ -171,7 +183,9 @@ export class Control implements NodeControl {
       paths.namespace.publicPaths({ ...call, stale: true, scope }),
     )
     // The used bytes don't grow with a put of what the node has already, which would confirm a guess.
-    const ownDisks = (await ofEverybody(() => disks.list(call))) ?? []
+    const ownDisks = (await ofEverybody(() => protectedDisks.list(call))) ?? []
+    if (!scope)
+      await withDeadline(COUNT_WAIT_MS, 'a count', () => spares.count(), call).catch(() => {})
     const reachability = host?.reachability()
     return {
       peerId,
@@ -196,6 +210,8 @@ export class Control implements NodeControl {
       ...(publicPaths && { publicPaths }),
       ...(publicBuckets && { publicBuckets }),
       ...(scope === undefined && { vaults: this.#components.watch.cluster().vaults }),
+      ...(scope === undefined &&
+        !cluster.isSuperseded && { spares: spares.list(), suggestion: spares.suggestion() }),
       ...(space && { space, spaceAgeMs: this.#components.space.meter.ageMs }),
       ...(reachability && { reachability }),
     }
@@ -244,7 +260,12 @@ export class Control implements NodeControl {
     const damage = this.#components.meta.damage()
     if (damage !== undefined) add('store', damage.message, damage.hint)
     const doesStoreWork = failing.length === 0 && damage === undefined
-    const { cluster, automaticJoin } = this.#components
+    const { cluster, automaticJoin, protectedDisks } = this.#components
+    // `disk restore` waits until there are no such problems, and fails with the second one.
+    const { isRestoring } = protectedDisks
+    if (isRestoring) add('restore', 'the drive is being restored from its disks')
+    for (const { message, hint } of protectedDisks.problems())
+      add(isRestoring ? 'restore' : 'store', message, hint)
     const unknown = await this.#unknown(call)
     if (unknown !== undefined) add('cluster', unknown, 'try again in a moment')
     for (const { message, hint } of [...cluster.problems(), ...(automaticJoin?.problems() ?? [])])

@@ -25,7 +25,14 @@ import {
 } from '../sharing/index.js'
 import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
-import { hashHere, isPrivateHere, namespaceParts, nodesOf, otherHoldersOf } from './namespace.js'
+import {
+  hashHere,
+  isPrivateHere,
+  namespaceParts,
+  nodesOf,
+  otherHoldersOf,
+  partTimeNodesOf,
+} from './namespace.js'
 import type { Storage } from './storage.js'
 import { vaultReadingParts } from './vaults.js'
 
@@ -82,6 +89,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     lazy,
     userDelays,
     nodes: () => nodesOf(metadataParts, host, peerId),
+    partTimeNodes: () => partTimeNodesOf(metadataParts),
     hasQuarantined: () => storage.disks.hasQuarantined,
     onStored: (bytes) => metadataParts.contribution.add('storedBytes', bytes),
     keptTable: tableOf(environment, 'kept-folders'),

@@ -33,6 +33,7 @@ import {
   PurgedContents,
   refetcher,
   Scrubber,
+  Spares,
   safeguardsOf,
   UncleanStart,
   Verifier,
@@ -293,10 +294,25 @@ export function durabilityPlane(
     clock: systemClock,
     timers: systemTime.timers,
   })
+  const spares = new Spares(
+    {
+      metadata,
+      overview,
+      records,
+      members,
+      hasQuorum: () => cluster.brief().leader !== undefined,
+      onLoss: (listener) => references.incomplete.onLoss(listener),
+      clock,
+      timers: systemTime.timers,
+      log,
+    },
+    { peerId },
+  )
   const watch: ClusterWatch = new ClusterWatch(
     {
       cluster,
       copies,
+      spares,
       overview,
       members,
       reportOf,
@@ -331,6 +347,9 @@ export function durabilityPlane(
       channels: await alerts.list(options),
       nodes: watch.nodes(),
       failuresTolerated: copies.health()?.failuresTolerated,
+      survivesMachine: copies.health()?.survivesMachine,
+      spares: spares.list(),
+      nowMs: clock.now(),
       backups: offSite.backups(),
       sealsByItself: settings.history.intervalMs > 0,
     })
@@ -376,7 +395,7 @@ export function durabilityPlane(
     ...(settings.offline
       ? []
       : [scrubber, reports, overview, worker, rewriting, copiesCheck, monitor]),
-    ...(settings.offline ? [] : [purged, lastCopies]),
+    ...(settings.offline ? [] : [purged, lastCopies, spares]),
     ...offSite.parts,
     ...(settings.offline ? [] : [alerts]),
   ]
@@ -387,6 +406,8 @@ export function durabilityPlane(
     ...services,
     space,
     balancer,
+    overview,
+    spares,
     monitor,
     watch,
     failures,

@@ -1,6 +1,7 @@
 /** The gateway of a node: its API, and the file by which commands find it. */
 import { randomBytes } from 'node:crypto'
 import { rename, rm, writeFile } from 'node:fs/promises'
+import { resolve } from 'node:path'
 import { type Clock, type Part, systemTimers } from '../base/index.js'
 import { parseCid } from '../content/index.js'
 import { bucketCreator } from '../drive/index.js'
@@ -13,6 +14,7 @@ import {
   loadApiServer,
 } from '../gateway/index.js'
 import type { FailureScenario } from '../healing/index.js'
+import type { ProtectedDisks } from '../machine/index.js'
 import { namespaceTotals, nodeAsDevice, type PairStatus } from '../metadata/index.js'
 import type { Host } from '../network/index.js'
 import { Control } from './control.js'
@@ -30,13 +32,14 @@ export interface GatewayPlaneInit {
   metadataParts: MetadataPlane
   data: DataPlane
   durability: DurabilityPlane
+  protectedDisks: ProtectedDisks
   /** Called when a client asks the node to stop. */
   askToStop(): void
 }
 
 export async function gatewayPlane(environment: Environment, init: GatewayPlaneInit) {
   const { settings, instanceId, peerId, dir, meta, log, audit, metrics } = environment
-  const { storage, host, metadataParts, data, durability, askToStop } = init
+  const { storage, host, metadataParts, data, durability, protectedDisks, askToStop } = init
   const { disks, store, references } = storage
   const { automaticJoin, cluster, people, history, s3Keys } = metadataParts
   const { files, ipfs, paths, discovery, reputation } = data
@@ -49,6 +52,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       host,
       discovery,
       disks,
+      protectedDisks,
+      spares: durability.spares,
       store,
       meta,
       references,
@@ -155,11 +160,20 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       return policies.bytesBecauseOf(peerId, call)
     },
     disks: {
-      list: (call?: CallOptions) => disks.list(call),
+      list: (call?: CallOptions) => protectedDisks.list(call),
+      protect: async (paths: readonly string[], call?: CallOptions) => {
+        const layout = await protectedDisks.protect(paths, call)
+        return { layout, disks: await protectedDisks.list(call) }
+      },
       add: async (
         path: string,
         { capacityBytes, ...call }: CallOptions & { capacityBytes: number },
       ) => {
+        if (protectedDisks.isActive) {
+          await protectedDisks.protect([path], { ...call, capacityBytes })
+          const all = await protectedDisks.list(call)
+          return { disk: all.find((disk) => disk.path === resolve(path))! }
+        }
         const owner = { peerId, clusterId: cluster.brief().id }
         const disk = await disks.add(path, { ...owner, capacityBytes })
         // Without a majority it is not known. The disk was added all the same.
@@ -167,7 +181,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
         return { disk, usableBytes: await usable }
       },
       retire: (disk: string, call?: CallOptions) =>
-        retireDisk({ disks, balancer, collector, state, peerId }, disk, call),
+        retireDisk({ disks, protectedDisks, balancer, collector, state, peerId }, disk, call),
     },
   }
   const { certificate, key } = settings.api

@@ -1,4 +1,5 @@
 /** What this node tells the other members about its machine, for dashboards. */
+import type { ProtectedDisks } from '../machine/index.js'
 import {
   type Cluster,
   type ClusterMembers,
@@ -26,6 +27,8 @@ export class MachineReporter {
   apiPort = 0
   /** Set when the part that measures the space exists. */
   space: () => SpaceUse | undefined = () => undefined
+  /** Set when that part exists. */
+  protectedDisks: Pick<ProtectedDisks, 'isActive' | 'withoutMember'> | undefined
   readonly #components: MachineReporterComponents
   readonly #version: string
   readonly #rates = new Map<string, { bytes: number; atMs: number }>()
@@ -37,7 +40,7 @@ export class MachineReporter {
 
   async report(): Promise<MachineReport> {
     const { storage, cluster } = this.#components
-    const disks = await storage.disks.list()
+    const disks = [...(await storage.disks.list()), ...(this.protectedDisks?.withoutMember() ?? [])]
     const damaged = storage.disks.damagedIds()
     const space = this.space()
     return {

@@ -77,9 +77,18 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     const absent = members.configuration.voters
       .map(peerOf)
       .filter((other) => other !== peerId && !host?.isConnected(other))
+    // All users see these names, so they contain no folders.
+    const nameOf = (other: string) => {
+      const { machine = other, diskPath } =
+        members.records.find((each) => each.peerId === other) ?? {}
+      const name = names.get(machine) || machine
+      const isMachineOn = machine === peerId || host?.isConnected(machine)
+      return isMachineOn && diskPath !== undefined ? `a disk of ${name}` : name
+    }
     return {
-      absent: absent.map((other) => names.get(other) || other),
+      absent: [...new Set(absent.map(nameOf))],
       readersLeftMs: settings.api.staleReadsMs - quorumContact.ageMs,
+      isSuperseded: cluster.isSuperseded,
     }
   }
   const direct = new MetadataClient({
@@ -125,6 +134,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       clockDeviations: () => clock.deviations(),
       timeDoubt: () => clock.doubt(),
       quorumLoss,
+      hasProtectedDisks: (): boolean => machine.protectedDisks?.isActive === true,
       makeRoom: storage.makeRoom,
       makeReplica: ({ clusterId, nodeId: id, boot, diverged = false }, path) =>
         new Replica(
@@ -157,6 +167,10 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
       currentName: () => nodeNameOf(settings),
       ...settings.cluster,
       lazy: settings.offline,
+      disk: settings.diskOf && {
+        machine: settings.diskOf.machine,
+        diskPath: settings.diskOf.diskPath,
+      },
     },
   )
   const { metadata } = cluster

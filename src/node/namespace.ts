@@ -31,6 +31,8 @@ import {
   type ChangeFeed,
   type Cluster,
   type ClusterMembers,
+  EXTENT_BYTES,
+  failureDomainsOf,
   folderPolicyWorker,
   type Getter,
   type History,
@@ -77,6 +79,8 @@ export interface NamespacePartsInit {
   peerId: string
   /** Returns the nodes of the cluster that may hold files, including this one. */
   nodes(): readonly ClusterNode[]
+  /** Returns the peer ids of the spares that should get new files. @default none */
+  partTimeNodes?: () => readonly string[]
   hasQuarantined?: () => boolean
   userDelays?: UserDelays
   log: Log
@@ -172,6 +176,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     network,
     files,
     nodes,
+    partTimeNodes: init.partTimeNodes,
     hasQuarantined: init.hasQuarantined,
     peerId,
     log,
@@ -335,6 +340,21 @@ export async function hashHere(
   return view && hashOf(view, cid)
 }
 
+/** Returns the peer ids of the spares that are online and have room for a new extent. */
+export function partTimeNodesOf({
+  members,
+  reports,
+}: {
+  members: Pick<ClusterMembers, 'records'>
+  reports: Pick<NodeReports, 'of'>
+}): string[] {
+  return members.records.flatMap(({ peerId, kind, state, leaving, draining }) => {
+    if (kind !== 'part-time' || state !== 'online' || leaving || draining) return []
+    const { freeBytes = 0, diskTroubleMs } = reports.of(peerId) ?? {}
+    return freeBytes >= EXTENT_BYTES && diskTroubleMs === undefined ? peerId : []
+  })
+}
+
 /** Returns the nodes that may hold files. They are online if this node can send them something. */
 export function nodesOf(
   {
@@ -350,11 +370,12 @@ export function nodesOf(
   self: string,
 ): ClusterNode[] {
   const records = new Map(members.records.map((record) => [record.peerId, record]))
+  const domains = failureDomainsOf(members.records)
   const known = state?.()
   const overflows = known !== undefined && overflowVaultOf(known) !== undefined
   return [self, ...members.others()].flatMap((peerId) => {
     const record = records.get(peerId)
-    const zone = record?.zone ?? ''
+    const zone = domains.get(peerId) ?? ''
     const report = reports.of(peerId)
     const { freeBytes, capacityBytes } = report ?? UNKNOWN_SPACE
     // A full node makes room, so it stays a candidate.
@@ -362,7 +383,7 @@ export function nodesOf(
       freeBytes: Math.max(1, freeBytes),
       roomBytes: report === undefined ? Infinity : report.usedBytes + freeBytes,
     }
-    const isCounted = (record?.kind ?? 'full-time') === 'full-time'
+    const isCounted = (record?.kind ?? 'full-time') === 'full-time' && !record?.draining
     const hasLosses = (reports.of(peerId)?.lost?.length ?? 0) > 0
     const name = record?.name ?? ''
     const place = {
@@ -377,7 +398,7 @@ export function nodesOf(
     }
     if (peerId === self) return [{ ...place, isOnline: true }]
     // A leaving or drained node is left out, because its files move to other nodes.
-    if (record?.leaving || record?.draining || !isCounted) return []
+    if (record?.leaving || !isCounted) return []
     const isThere = (record?.state ?? 'online') === 'online' && host?.isConnected(peerId) === true
     const isOnline = isThere && reports.of(peerId)?.diskTroubleMs === undefined
     return [{ ...place, isOnline }]

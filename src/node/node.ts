@@ -30,6 +30,7 @@ import {
 } from '../metadata/index.js'
 import { Host, loadIdentity } from '../network/index.js'
 import {
+  compactHeap,
   createLog,
   Metrics,
   processMemoryRelease,
@@ -45,6 +46,7 @@ import {
   wasInCluster,
 } from '../store/index.js'
 import { dataPlane } from './data.js'
+import { protectedDisksOf } from './disk-members.js'
 import { durabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
 import { gatewayPlane } from './gateway.js'
@@ -189,7 +191,11 @@ async function startParts(
     const identity = await loadIdentity(dir.paths.identity)
     const { peerId } = identity
     const { level, format } = settings.log
-    const bindings = { node_id: peerId, instance_id: instanceId }
+    const bindings = {
+      node_id: peerId,
+      instance_id: instanceId,
+      ...(settings.diskOf && { disk: settings.diskOf.diskPath }),
+    }
     const workers = new WorkerRegistry()
     const log = await createLog({ level, format, bindings, workers })
     const keysWarning = await historyKeysFile(dir.paths.historyKeys).readSync().repair()
@@ -259,17 +265,20 @@ async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToSt
   const metadataParts = metadataPlane(environment, { storage, host, members, current })
   const data = dataPlane(environment, { storage, host, metadataParts })
   const durability = durabilityPlane(environment, { storage, host, metadataParts, data })
-  const planes = { storage, host, metadataParts, data, durability }
+  const protectedDisks = protectedDisksOf(environment, { storage, host, metadataParts, durability })
+  const planes = { storage, host, metadataParts, data, durability, protectedDisks }
   const { api, token, ...gateway } = await gatewayPlane(environment, { ...planes, askToStop })
   const parts = [
     // Started together, because some of them wait for the disk and one needs the processor.
     [storage.disks, ...(host === undefined ? [] : [host]), ...metadataParts.early],
     ...storage.parts,
     ...metadataParts.parts,
+    protectedDisks.processes,
     ...data.parts,
     ...durability.parts,
     ...gateway.parts,
     ...data.background,
+    ...(settings.offline ? [] : [protectedDisks.worker]),
     ...memoryParts(environment, storage),
     ...(metadataParts.automaticJoin === undefined ? [] : [metadataParts.automaticJoin]),
     gateway.ready,
@@ -277,10 +286,12 @@ async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToSt
   return { host, api, token, parts }
 }
 
-function memoryParts({ log }: Environment, { hashes }: Storage): Part[] {
+function memoryParts({ log, settings }: Environment, { hashes }: Storage): Part[] {
   const part = processMemoryRelease(log, async () => {
     SlabPool.dropUnused()
     await hashes.collectGarbage()
+    // A machine runs one of these per disk, and no client waits for one directly.
+    if (settings.diskOf !== undefined) await compactHeap()
   })
   return part === undefined ? [] : [part]
 }

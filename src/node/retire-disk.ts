@@ -1,6 +1,7 @@
 /** Retires a disk of this node. If its other disks have too little room, files of the cluster move to other nodes first. */
 import type { AbortOptions } from '../base/index.js'
 import type { Balancer, Collector } from '../healing/index.js'
+import type { ProtectedDisks } from '../machine/index.js'
 import { folderVaultsOf, type Getter, vaultNamed } from '../metadata/index.js'
 import { type Disks, isOnDriveOf, type RetireProgress } from '../store/index.js'
 
@@ -11,6 +12,7 @@ export interface RetireDiskParts {
   disks: Pick<Disks, 'lackingBytes' | 'retire'>
   balancer: Pick<Balancer, 'moveBytesFrom'>
   collector: Pick<Collector, 'collect'>
+  protectedDisks: Pick<ProtectedDisks, 'has' | 'retire'>
   /** This node's replica, if it has one. */
   state(): Promise<Getter | undefined>
   peerId: string
@@ -18,10 +20,27 @@ export interface RetireDiskParts {
 
 /** @throws NOT_FOUND, RESOURCE_EXHAUSTED if the other nodes have too little room as well */
 export async function* retireDisk(
-  { disks, balancer, collector, state, peerId }: RetireDiskParts,
+  parts: RetireDiskParts,
   name: string,
   options: AbortOptions = {},
 ): AsyncGenerator<RetireProgress & { folderVaults?: string[] }> {
+  const { protectedDisks, state, peerId } = parts
+  const steps = protectedDisks.has(name)
+    ? protectedDisks.retire(name, options)
+    : retireOwnDisk(parts, name, options)
+  for await (const progress of steps) {
+    const folderVaults = progress.isEmpty
+      ? await vaultsBeside(progress.path, await state(), peerId)
+      : []
+    yield { ...progress, folderVaults }
+  }
+}
+
+async function* retireOwnDisk(
+  { disks, balancer, collector, peerId }: RetireDiskParts,
+  name: string,
+  options: AbortOptions,
+): AsyncGenerator<RetireProgress> {
   const lackingBytes = await disks.lackingBytes(name, options)
   let relievedBytes = 0
   if (lackingBytes > 0) {
@@ -34,10 +53,7 @@ export async function* retireDisk(
   // The move may have taken hours, and nobody has agreed to give up a disk that went meanwhile.
   const mustBeOpen = lackingBytes > 0
   for await (const progress of disks.retire(name, { ...options, mustBeOpen })) {
-    const folderVaults = progress.isEmpty
-      ? await vaultsBeside(progress.path, await state(), peerId)
-      : []
-    yield { ...progress, folderVaults, movedBytes: relievedBytes + progress.movedBytes }
+    yield { ...progress, movedBytes: relievedBytes + progress.movedBytes }
   }
 }
 

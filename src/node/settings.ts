@@ -1,4 +1,5 @@
 /** The settings that a node runs with, already validated. */
+import type { ChildProcess } from 'node:child_process'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
 import { type CommandForm, HIDDEN } from '../base/index.js'
@@ -27,6 +28,10 @@ export interface NodeSettings {
   commandForm?: CommandForm
   /** Makes a setting last, like `api.lan`. Set by `start`. Without it, a change ends with the node. */
   save?: (key: string, value: unknown) => Promise<void>
+  /** Starts the process of a protected disk with these settings. Set by `start`. Without it, such disks don't run. */
+  spawnDiskMember?: (settings: NodeSettings) => ChildProcess
+  /** Set for the member of one disk: its host's peer id and data directory, and the disk's folder. */
+  diskOf?: { machine: string; diskPath: string; hostDir: string }
   /** The settings that no report may contain, as `section.property`. */
   secrets: readonly string[]
   /** With `isHostName`, no name was chosen: see {@link nodeNameOf}. `memoryBytes` 0: automatic. */
@@ -184,7 +189,7 @@ export function isMailServer(value: string): boolean {
 
 /** A copy of the settings for a report. */
 export function withoutSecretSettings(settings: NodeSettings): unknown {
-  const { secrets, save: _, ...rest } = settings
+  const { secrets, save: _save, spawnDiskMember: _spawn, ...rest } = settings
   const copy = structuredClone(rest) as unknown as Record<string, Record<string, unknown>>
   for (const secret of secrets) {
     const [section, property] = secret.split('.') as [string, string]

@@ -58,7 +58,7 @@ const ASKED_BLOCKS = 512
 export interface CopiesComponents {
   holderChoice: Pick<
     HolderChoice,
-    'next' | 'spread' | 'spare' | 'avoid' | 'avoidSlow' | 'isGood' | 'nameOf'
+    'next' | 'spread' | 'spare' | 'avoid' | 'avoidSlow' | 'isGood' | 'nameOf' | 'partTimeNodes'
   >
   network: Pick<FilesNetwork, 'store' | 'sync' | 'isMakingRoom' | 'membersWith' | 'openSession'>
   store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'> & { room?: RoomQueue | undefined }
@@ -586,8 +586,13 @@ export class ExtentCopies {
       return { peerId: link.peerId, state: this.#lacking.has(link) ? 'pending' : 'confirmed' }
     })
     const isNeeded = this.#isSelfCounted || this.#live().length === 0
-    const { peerId } = this.#write.components
+    const { peerId, holderChoice } = this.#write.components
     const holders: PlacedHolder[] = isNeeded ? [{ peerId, state: 'confirmed' }, ...others] : others
+    // The leader adds the slices of part-time nodes later.
+    for (const extra of this.code === undefined ? holderChoice.partTimeNodes() : []) {
+      if (holders.every((each) => each.peerId !== extra))
+        holders.push({ peerId: extra, state: 'pending' })
+    }
     this.#write.init.leases.noteEnded(this.#lease, holders, cids.length)
     return holders
   }

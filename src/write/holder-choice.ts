@@ -35,7 +35,7 @@ export interface ClusterNode {
   name?: string
   /** Its failure domain. Copies are spread over zones. */
   zone: string
-  /** False for a part-time node or a witness: its copy doesn't count. Such a node is only in the list of its own puts. */
+  /** False for a part-time node, a witness or a node that is being drained: its copy doesn't count. Such a node is only in the list of its own puts. */
   isCounted: boolean
   /** Whether this node has a connection to it. */
   isOnline: boolean
@@ -82,12 +82,16 @@ interface Group {
 export interface HolderChoiceComponents {
   /** Returns all nodes of the cluster. */
   nodes(): readonly ClusterNode[]
+  /** Returns the peer ids of the part-time nodes that are online and have room. @default none */
+  partTimeNodes?: (() => readonly string[]) | undefined
   random?: Random
   clock?: MonotonicClock
 }
 
 export class HolderChoice {
   readonly #nodes: () => readonly ClusterNode[]
+  /** The part-time nodes that fetch an extra copy of each new extent as soon as it is committed. */
+  readonly partTimeNodes: () => readonly string[]
   readonly #random: Random
   readonly #clock: MonotonicClock
   readonly #peerId: string
@@ -101,10 +105,16 @@ export class HolderChoice {
 
   /** @param init.peerId this node, which holds all small files that are put here */
   constructor(
-    { nodes, random = systemRandom, clock = systemClock }: HolderChoiceComponents,
+    {
+      nodes,
+      partTimeNodes = () => [],
+      random = systemRandom,
+      clock = systemClock,
+    }: HolderChoiceComponents,
     { peerId }: { peerId: string },
   ) {
     this.#nodes = nodes
+    this.partTimeNodes = partTimeNodes
     this.#random = random
     this.#clock = clock
     this.#peerId = peerId

@@ -22,6 +22,7 @@ import {
   policiesOf,
   purgeOf,
   referencesOf,
+  regularHolders,
   type Segment,
   segmentsOf,
   type View,
@@ -44,13 +45,13 @@ export function needsRewrite(
     isStale,
     policies,
   }: Pick<ExtentGroup, 'needed' | 'isStale' | 'policies'> & {
-    holders: readonly { state: string }[]
+    holders: readonly { state: string; isSpare?: boolean | undefined }[]
   },
   policyOf: PolicyLookup,
   nodes: number,
 ): boolean {
   if (needed === 0) return possibleCode(policies, policyOf, nodes) !== undefined
-  const shards = holders.filter(({ state }) => state !== 'leaving').length
+  const shards = regularHolders(holders).length
   return isStale === true || !isCodeWanted(policies, { needed, shards }, policyOf)
 }
 

@@ -98,6 +98,8 @@ export interface WritesComponents {
   }
   /** Returns the nodes of the cluster that may hold files, including this one. */
   nodes(): readonly ClusterNode[]
+  /** Returns the peer ids of the part-time nodes that should get new files. @default none */
+  partTimeNodes?: (() => readonly string[]) | undefined
   /** Whether this node knows of damage on its disks. It reports a loss only after a repair has failed. */
   hasQuarantined?: (() => boolean) | undefined
   /** Peer id of this node. */
@@ -198,7 +200,11 @@ export class Writes {
   })
 
   constructor(components: WritesComponents) {
-    const holderChoice = new HolderChoice({ nodes: () => components.nodes() }, components)
+    const { partTimeNodes } = components
+    const holderChoice = new HolderChoice(
+      { nodes: () => components.nodes(), partTimeNodes },
+      components,
+    )
     const transactions = new WriteTransactions(components)
     const window = new ByteWindow(memoryFor('copies'))
     this.#components = { ...components, transactions, holderChoice, window, growing: new Set() }

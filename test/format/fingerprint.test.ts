@@ -28,6 +28,7 @@ const FINGERPRINTS: Record<string, string> = {
   'log-1.jsonl': '55e72c2064ca6b5ae4321af9ec2629e65df25b695561e01ad546bca3084b8c11',
   'log-2.jsonl': 'b619ffc7aff3168eda60febfe65b32f7c26993b1652c4935e4850f15e8366c0c',
   'log-3.jsonl': 'da8acafc24c68630e85860360aebb7699fe2931ef69cd0038b57d6f5fcbc34bd',
+  'log-4.jsonl': '94f62762113a3a38980e47c08103c950f1a0ef3eb9e7a1122dfe49f781d2034d',
   'protos-0.2.0-2.binpb.gz': 'ae5482eab8940e6a1ed2aa0b84a2b6c67858eef2e50324aa2cebcda794f7accc',
   'protos-0.2.0-3.binpb.gz': '723a43a7fd57f73ab743c4837774dab1b6dfa0b500843570fd010782c06c066a',
   'protos-0.2.0.binpb.gz': '703b7e620e356be16be16ded968787a97ed02d30bd70e9a7b12e3f3dc7a29ef9',
@@ -38,6 +39,7 @@ const FINGERPRINTS: Record<string, string> = {
   'samples-5.jsonl': 'bdd6238923e0dae6cfeee78a82e6c6d12590182c4bf73addd872979caa3b7ae2',
   'samples-6.jsonl': '3aa7e2d3ce3310765c0a67cc3cbe4979fa52635af5f77c6351ace3d3318cfcd0',
   'samples-7.jsonl': '1c5e3a6f3a593a9c834729a30b9d943aa1b66af693f5ebcd2dc4611ed4ccce51',
+  'samples-8.jsonl': 'aebbc8ed521e3def602bd64688bca2ab0cb3ae2e304a1eb4852caefdf2042d48',
   'samples-format-6.jsonl': '9819f94db2d5e31c68eaf5b05deba1c627bbef55bec77e8d54e3985b1b69b26a',
   'volumes-format-6.tar.gz': 'b0a4d3c290e686f5e14db4f4a09832b09c3ba530fe2e4c18d0443ee5c3641c1e',
 }

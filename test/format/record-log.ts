@@ -138,6 +138,8 @@ async function members({ run }: Recorder): Promise<void> {
   await run({ type: 'describeNode', name: 'attic', ...described, ...last })
   await run({ type: 'setNode', capacityBytes: 1_500_000_000_000, zone: 'away', ...last })
   await run({ type: 'setNodeMacs', macs: ['00:00:5e:00:53:01'], ...last })
+  await run({ type: 'setNodeMachine', machine: A, diskPath: '/mnt/a/dps', ...last })
+  await run({ type: 'noteSpareCopy', completeAtMs: TIME_MS, ...last })
   await run({ type: 'setAlertChannels', mail: bytes(8), webhook: bytes(9) })
 }
 

@@ -1,6 +1,6 @@
 /** What dashboards get of the cluster: everything once, and then only what has changed. */
 import { expect, test } from 'vitest'
-import type { NodeOverview } from '../../src/healing/copies/service.js'
+import type { NodeOverview } from '../../src/healing/copies/machines.js'
 import { ClusterWatch, type WatchedVault } from '../../src/healing/index.js'
 import type { NodeReport } from '../../src/metadata/index.js'
 import { ManualTime } from '../support/manual-time.js'
@@ -29,7 +29,7 @@ test('watch: sends everything first, and then only what has changed', async () =
         leaderlessMs: 0,
       },
       records: () => [],
-      copies: { health: () => undefined, nodes: () => nodes },
+      copies: { health: () => undefined, members: () => nodes },
       overview: { index: undefined },
       members: () => new Map([['a', member('a')]]),
       reportOf: (peerId) => (peerId === 'a' ? report : undefined),
@@ -78,7 +78,7 @@ test('watch: a nearly full disk raises an alert only if the overflow makes no ro
         leaderlessMs: 0,
       } as never,
       records: () => [],
-      copies: { health: () => undefined, nodes: () => [{ ...node('a'), ...space }] },
+      copies: { health: () => undefined, members: () => [{ ...node('a'), ...space }] },
       overview: { index: undefined },
       members: () => new Map(),
       reportOf: () => ({ machine }) as unknown as NodeReport,

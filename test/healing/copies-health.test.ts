@@ -74,10 +74,7 @@ test.each([
   [['a b c*', 'c'], "-1: Some files can't be read: 1 of 3 nodes is offline"],
   [['a b (P*)', 'P'], "-1: Some files can't be read: 1 of 3 nodes is offline"],
   [['a* (P)', 'aP'], '0: 1 of 2 nodes is offline. Files can only be read: too few nodes answer'],
-  [
-    ['a (P)', 'aP'],
-    '0: No full-time node may fail. Part-time nodes may be off: their copies do not count',
-  ],
+  [['a (P)', 'aP'], '0: The drive runs on one machine'],
   [['a b c d e f', '4abcdef'], '2: Any 2 nodes may fail'],
   [['a b c d e f', '4abcdef?', 'abc'], '1: Any 1 node may fail (2 again in less than a minute)'],
   [

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import type { CopyMember } from '../../src/healing/copies/members.js'
 import { betterHolders } from '../../src/healing/copies/plan.js'
+import { spareTakers } from '../../src/healing/copies/spare-plan.js'
 import type { GroupHolder } from '../../src/metadata/index.js'
 import { layoutOf } from '../../src/placement/index.js'
 import { member } from './copies-support.js'
@@ -33,14 +34,11 @@ function plan(members: string, holders: string, copies = 3): string | undefined 
     const state = mark === '~' ? 'confirmed' : STATES[mark]
     return { peerId: word[0]!, state, isComplete: mark !== '~' }
   })
-  const layoutFor = (kind: CopyMember['kind'], shards: number) => {
-    const open = [...all.values()].filter((each) => each.takes && each.kind === kind)
-    const disks = open.map(({ peerId, ...disk }) => ({ id: peerId, node: peerId, ...disk }))
-    return layoutOf(disks, { shards, needed: 1 })
-  }
-  const layout = layoutFor('full-time', copies)
-  const extraLayout = layoutFor('part-time', 1)
-  return betterHolders(now, { members: all, layout, extraLayout, copies }, 1)?.sort().join('')
+  const open = [...all.values()].filter(({ takes, kind }) => takes && kind === 'full-time')
+  const disks = open.map(({ peerId, ...disk }) => ({ id: peerId, node: peerId, ...disk }))
+  const layout = layoutOf(disks, { shards: copies, needed: 1 })
+  const takers = spareTakers([], all)
+  return betterHolders(now, { members: all, layout, takers, copies }, 1)?.sort().join('')
 }
 
 describe('copies: the plan for an extent', () => {
@@ -78,7 +76,9 @@ describe('copies: the plan for an extent', () => {
     ['a copy too many is released', 'a b c d', 'a+ b+ c+ d+', 'abc'],
     ['a silent copy too many is released', 'a b c* d', 'a+ b+ c+ d+', 'abd'],
     ['a part-time node gets an extra copy', 'a b c P', 'a+ b+ c+', 'Pabc'],
-    ['one extra copy is enough', 'a b c P Q', 'P+ a+ b+ c+', undefined],
+    ['each spare with enough room gets one', 'a b c P Q', 'P+ a+ b+ c+', 'PQabc'],
+    ['a spare that sleeps keeps the files that it has', 'a P*', 'a+ P~', undefined],
+    ['nobody waits for a spare that is full', 'a b c d P#', 'a+ b+ c+ d- P?', 'abc'],
     ['an extra copy replaces no other', 'a b c P', 'a+ b+ P+', 'Pabc'],
     ['a part-time node that sleeps keeps its copy', 'a b c P*', 'a+ b+ c+ P+', undefined],
     ['nobody waits for a part-time node that sleeps', 'a b c d P*', 'a+ b+ c+ d- P?', 'abc'],

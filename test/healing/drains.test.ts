@@ -13,6 +13,7 @@ test('drain: gives up if other nodes fetch a file for a long time and never get 
     metadata: { read: async () => new Map(), execute: async () => {} },
     members: {
       resolve: () => ({ peerId: 'a', incarnation: 1 }),
+      withDisks: (peerId: string) => [peerId],
       records: ['a', 'b'].map((peerId) => ({ ...node, peerId })),
     },
     overview: {

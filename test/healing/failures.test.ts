@@ -27,6 +27,7 @@ function failures(drilled: string[] = []) {
     {
       cluster: { brief: () => ({ id: 'c', leader: 'a', role: 'voter', mode: '' }) },
       records: {
+        withDisks: (peerId) => [peerId],
         resolve: (name) => {
           if (!ids.includes(name)) throw new DpsError('NOT_FOUND', `no member matches ${name}`)
           return { peerId: name } as never
@@ -35,7 +36,7 @@ function failures(drilled: string[] = []) {
       overview: { index: { groups: () => [group], policies: { of } }, rate: {} } as never,
       state: () => undefined,
       watch: {
-        nodes: () => [
+        members: () => [
           {
             peerId: 'a',
             disks: [

@@ -1,5 +1,6 @@
 /** The list of what the files lack promises no more than is so. */
 import { expect, test } from 'vitest'
+import { DAY_MS } from '../../src/base/index.js'
 import { type SafeguardsInput, safeguardsOf } from '../../src/healing/watch/safeguards.js'
 
 const full = { kind: 'full-time' } as const
@@ -13,11 +14,25 @@ const ALL: SafeguardsInput = {
   channels: [channel],
 }
 const overflow = { ...vault, isOverflow: true, doubt: 'It is the overflow.' }
+const protectedServer = { nodes: [full], survivesMachine: false }
+const withSpare = (ageMs: number): Partial<SafeguardsInput> => ({
+  ...protectedServer,
+  nodes: [full, { kind: 'part-time' }],
+  spares: [{ completeAtMs: 1, message: '' }],
+  nowMs: 1 + ageMs,
+})
 
 test.each<[string, Partial<SafeguardsInput>, string[]]>([
   ['everything is there', {}, []],
-  ['a witness', { nodes: [full, { kind: 'witness' }] }, ['machine missing']],
-  ['a part-time node', { nodes: [full, { kind: 'part-time' }] }, ['machine weak']],
+  ['a witness', { nodes: [full, { kind: 'witness' }] }, ['disks missing', 'machine missing']],
+  ['protected disks', { ...protectedServer }, ['machine missing']],
+  [
+    'a failed disk',
+    { ...protectedServer, failuresTolerated: 0 },
+    ['disks weak', 'machine missing'],
+  ],
+  ['a spare with a recent copy', withSpare(DAY_MS), []],
+  ['a spare with an old copy', withSpare(8 * DAY_MS), ['machine weak']],
   ['a machine without copies', { failuresTolerated: 0 }, ['machine weak']],
   ['no vault', { backups: [] }, ['backup missing']],
   ['only an overflow', { backups: [overflow] }, ['backup missing']],

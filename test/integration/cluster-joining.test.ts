@@ -56,7 +56,7 @@ test("joining: a stranger can't take a member's name", async () => {
   const name = ['--name', 'backup']
   const [a, b] = await Promise.all([spawnNode(), spawnNode({ flags: name })])
   const token = (await a.ok(['cluster', 'invite'])).stdout.trim()
-  await b.ok(['cluster', 'join', token])
+  await b.ok(['cluster', 'join', '--full-time', token])
   const stranger = await spawnNode({ flags: name, bootstrap: a.addrs })
   await a.connectedTo(b, stranger)
   await eventually('both say that they are called backup', async () => {

@@ -12,6 +12,7 @@ import { encodeProbeRequest } from '../../src/metadata/members/calls-codec.js'
 import { silentLog } from '../../src/observability/index.js'
 import { startHost } from '../network/host-support.js'
 import { publish } from '../support/commands.js'
+import { untilStatus } from '../support/household.js'
 import { spawnNode, type TestNode } from '../support/processes.js'
 import { eventually, PATIENCE_MS, tempDir } from '../support/temp.js'
 import { freePort, TestCluster } from '../support/test-cluster.js'
@@ -87,7 +88,7 @@ test('membership: three nodes join, and their roles and number change', async ()
   const token = await invite(a, '--uses', '2')
   const { clusterId } = await statusOf(a)
   for (const node of [b, c]) {
-    const { stdout } = await node.ok(['cluster', 'join', token])
+    const { stdout } = await node.ok(['cluster', 'join', '--full-time', token])
     expect(stdout).toBe(`joined ${clusterId}\n`)
     expect(readdirSync(node.dataDir)).toContainEqual(expect.stringMatching(/^raft\.\w+\.1/))
   }
@@ -102,7 +103,9 @@ test('membership: three nodes join, and their roles and number change', async ()
   expect((await b.ok(['pin', 'ls'])).stdout).toContain(pinned.b)
   expect((await c.ok(['cat', pinned.c])).stdout).toBe(`of ${c.peerId}`)
   // A joined one that joins again is told that all is well.
-  expect((await b.ok(['cluster', 'join', token])).stdout).toBe(`joined ${clusterId}\n`)
+  expect((await b.ok(['cluster', 'join', '--full-time', token])).stdout).toBe(
+    `joined ${clusterId}\n`,
+  )
 
   await eventually('c leads', () => a.ok(['cluster', 'transfer', 'c']))
   expect((await untilRoles(b, voters)).leader).toBe(c.peerId)
@@ -140,7 +143,7 @@ test('membership: three nodes join, and their roles and number change', async ()
   const after = await statusOf(b)
   expect(after.leader).toBe(b.peerId)
   // And may come again.
-  await a.ok(['cluster', 'join', await invite(b)])
+  await a.ok(['cluster', 'join', '--full-time', await invite(b)])
   await untilRoles(b, { [a.peerId]: 'voter', [b.peerId]: 'voter' })
 })
 
@@ -162,11 +165,11 @@ test('membership: invalid, expired, used and foreign tokens are refused', async 
   const short = await invite(a, '--ttl', '1s')
   await new Promise((resolve) => setTimeout(resolve, 1_100))
   await refused(b, short, 'this invitation has expired')
-  await c.ok(['cluster', 'join', once])
+  await c.ok(['cluster', 'join', '--full-time', once])
   await refused(b, once, 'this invitation has been used up')
   // An invitation to a cluster that its members are no longer in.
   const stale = await invite(b)
-  await b.ok(['cluster', 'join', await invite(a)])
+  await b.ok(['cluster', 'join', '--full-time', await invite(a)])
   await refused(c, stale, 'not in the cluster of the token', 4)
   // A member of two can't just go elsewhere.
   const other = await spawnAt('other')
@@ -226,16 +229,18 @@ test('membership: after the loss of two of three members, the third one recovers
   expect(alone.clusterId).toBe(recovered.clusterId)
   expect((await a.ok(['pin', 'ls'])).stdout).toContain(pinned)
 
-  // They were not dead: a majority of the old cluster, which is none of this one.
+  // They were not dead: a majority of the old cluster, which stops writing when it learns of the new one.
   await Promise.all([b.start(), c.start()])
-  const old = await cluster.leader({ asked: [b, c] })
-  expect((await statusOf(old)).clusterId).toBe(clusterId)
+  for (const old of [b, c]) {
+    await untilStatus(old, /another machine has taken over/)
+    expect((await statusOf(old)).clusterId).toBe(clusterId)
+  }
   expect((await statusOf(a)).leader).toBe(a.peerId)
   expect((await statusOf(a)).members).toHaveLength(1)
 
   // Of one lineage: they may give up what they share with the recovered one.
   const token = await invite(a, '--uses', '2')
-  for (const node of [b, c]) await node.ok(['cluster', 'join', token])
+  for (const node of [b, c]) await node.ok(['cluster', 'join', '--full-time', token])
   await untilRoles(a, Object.fromEntries([a, b, c].map(({ peerId }) => [peerId, 'voter'])))
   await a.restart()
   expect((await statusOf(a)).clusterId).toBe(recovered.clusterId)

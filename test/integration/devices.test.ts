@@ -177,7 +177,7 @@ test.skipIf(!canMakeHomes())(
       spawnNode({ prefix: internet.home('a').prefix, listen, flags: ['--name', 'nas'] }),
     ])
     const { token } = JSON.parse((await hub.ok(['cluster', 'invite', '--json'])).stdout)
-    await nas.ok(['cluster', 'join', token])
+    await nas.ok(['cluster', 'join', '--full-time', token])
     await eventually('a witness', () => hub.ok(['node', 'set', 'hub', '--witness']), SLOWLY)
     const laptop = await pairDevice(nas, { prefix: internet.home('cafe').prefix })
     await eventually('a relayed connection', async () => {

@@ -37,9 +37,9 @@ test.skipIf(!hasHomes)(
     const server = await spawnNode({ prefix: internet.server('s').prefix, listen })
     const anna = await spawnNode({ prefix: internet.home('a', routers).prefix, listen })
     const ben = await spawnNode({ prefix: internet.home('b', routers).prefix, listen })
-    await anna.ok(['cluster', 'join', await invite(server)])
+    await anna.ok(['cluster', 'join', '--full-time', await invite(server)])
     // Anna's router lets nobody in, so the invitation also names the server.
-    await ben.ok(['cluster', 'join', await invite(anna)])
+    await ben.ok(['cluster', 'join', '--full-time', await invite(anna)])
 
     const path = join(tempDir(), 'photo')
     await writeFile(path, new Uint8Array(3_000_000).fill(7))
@@ -60,8 +60,8 @@ test.skipIf(!hasHomes)('members punch holes in their routers, and then need no r
   const [s, a, b] = [internet.server('s'), internet.home('a'), internet.home('b')]
   const start = ({ prefix }: typeof s) => spawnNode({ prefix, listen })
   const [server, anna, ben] = await Promise.all([start(s), start(a), start(b)])
-  await anna.ok(['cluster', 'join', await invite(server)])
-  await ben.ok(['cluster', 'join', await invite(server)])
+  await anna.ok(['cluster', 'join', '--full-time', await invite(server)])
+  await ben.ok(['cluster', 'join', '--full-time', await invite(server)])
   await anna.ok(['put', '-', '/before'], { input: 'before' })
   // The list shows the oldest connection, so the relayed ones are closed by then.
   const isDirect = async () => (await ben.ok(['swarm', 'peers'])).stdout.includes(`/${a.address}/`)
@@ -85,7 +85,7 @@ test.skipIf(!hasHomes)('a cloud node learns whether its router lets others in', 
   ])
   const outside = `/ip4/${home.address}/tcp/4101`
   await statusWith(anna, 'Reachable  unknown')
-  await anna.ok(['cluster', 'join', await invite(server)])
+  await anna.ok(['cluster', 'join', '--full-time', await invite(server)])
   const closed = await statusWith(anna, `could not connect to ${outside}`)
   expect(closed).toContain('Reachable  no: ')
   expect(closed).not.toContain(`Address    ${outside}`)

@@ -36,7 +36,7 @@ async function meet(a: LanMachine, b: LanMachine): Promise<[TestNode, TestNode]>
 
 async function joinCluster(founder: TestNode, joiner: TestNode): Promise<void> {
   const { token } = JSON.parse((await founder.ok(['cluster', 'invite', '--json'])).stdout)
-  await joiner.ok(['cluster', 'join', token])
+  await joiner.ok(['cluster', 'join', '--full-time', token])
 }
 
 async function expectSharedDrive(writer: TestNode, reader: TestNode, path: string): Promise<void> {

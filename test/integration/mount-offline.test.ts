@@ -14,7 +14,7 @@ test.skipIf(noMountReason !== undefined)(
   async () => {
     const [a, b] = await Promise.all([spawnNode(), spawnNode()])
     const token = (await a.ok(['cluster', 'invite'])).stdout.trim()
-    await b.ok(['cluster', 'join', token])
+    await b.ok(['cluster', 'join', '--full-time', token])
     const folder = await mountNode(a)
     writeFileSync(join(folder, 'text'), 'still here')
     await eventually('the file is committed', async () => {

@@ -237,7 +237,7 @@ test('namespace: members see the same tree, and read files of each other', async
   const { token } = lastLine<{ token: string }>(
     (await first!.ok(['cluster', 'invite', '--json'])).stdout,
   )
-  await second!.ok(['cluster', 'join', token])
+  await second!.ok(['cluster', 'join', '--full-time', token])
   const source = tempDir('dps-source-')
   const expected = await writeRandomFile(join(source, 'data'), 9 * MIB + 5, seed + 1)
   await first!.ok(['put', join(source, 'data'), '/data'])
@@ -263,7 +263,7 @@ test('namespace: members see the same tree, and read files of each other', async
 test('namespace: a removed node keeps its files until it is told to free them', async () => {
   const [first, second] = await Promise.all([spawnNode(), spawnNode()])
   const { stdout } = await first!.ok(['cluster', 'invite', '--json'])
-  await second!.ok(['cluster', 'join', lastLine<{ token: string }>(stdout).token])
+  await second!.ok(['cluster', 'join', '--full-time', lastLine<{ token: string }>(stdout).token])
   const source = tempDir('dps-source-')
   const expected = await writeRandomFile(`${source}/data`, 3 * MIB, seed + 2)
   await second!.ok(['put', `${source}/data`, '/data'])

@@ -37,9 +37,12 @@ test('witness: either of two nodes may fail, and the cluster goes on', async () 
     return lines.find(({ peerId }) => peerId === node.peerId)!
   }
   const tolerates = (node: TestNode, summary: string) =>
-    eventually(summary, async () => (await node.ok(['status'])).stdout.split('\n')[0] === summary, {
-      timeoutMs: 90_000,
-    })
+    eventually(
+      summary,
+      async () =>
+        JSON.parse((await node.ok(['status', '--json'])).stdout).health.summary === summary,
+      { timeoutMs: 90_000 },
+    )
 
   for (const [i, node] of cluster.nodes.entries()) await put(node, `from-${i}`, (i + 1) * MIB)
   await tolerates(second, 'Any 1 node may fail')

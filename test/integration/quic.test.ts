@@ -14,7 +14,7 @@ test.skipIf(!hasQuic)('a private cluster works over QUIC alone', async () => {
   const member = { listen: QUIC_LOOPBACK, flags: ['--mode', 'cluster_only'] }
   const [a, b] = await Promise.all([spawnNode(member), spawnNode(member)])
   const { token } = JSON.parse((await a.ok(['cluster', 'invite', '--json'])).stdout)
-  await b.ok(['cluster', 'join', token])
+  await b.ok(['cluster', 'join', '--full-time', token])
   const input = randomBytes(6_000_000)
   await b.ok(['put', '-', '/video'], { input })
   expect((await a.ok(['cat', '/video'])).bytes.equals(input)).toBe(true)

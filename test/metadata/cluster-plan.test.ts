@@ -390,3 +390,55 @@ test('steps: always end, and keep a majority that answers', { tags: 'slow' }, ()
     { numRuns: 1_000 },
   )
 })
+
+describe('plan: machines with a member for each disk', () => {
+  const server: Node[] = [
+    { peerId: 's', kind: 'witness' },
+    ...['a', 'b'].map((peerId) => ({ peerId, machine: 's' })),
+  ]
+  /** Takes steps until there are none, and returns the leader and the voters. */
+  function settled(members: string, nodes: Node[]): string {
+    let now = input(members, nodes)
+    for (
+      let steps = 0, step = nextStep(now);
+      step !== undefined && steps < 20;
+      step = nextStep(now), steps++
+    ) {
+      if (step.kind === 'transfer') now = { ...now, self: step.target }
+      else {
+        const kind = step.kind === 'promote' ? 'addVoter' : 'addLearner'
+        const change = { kind, id: step.id, context: new Uint8Array() } as const
+        now = { ...now, configuration: changeConfiguration(now.configuration, change) }
+      }
+    }
+    return `${now.self[0]}: ${now.configuration.voters
+      .map((voter) => voter[0])
+      .sort()
+      .join('')}`
+  }
+
+  test.each<[string, string, Node[], string]>([
+    ['the host leads, although it stores nothing', 'a* s* b*', [], 's: abs'],
+    [
+      'a second machine takes no vote from a disk',
+      's* a* b* x',
+      [{ peerId: 'x', zone: 'cellar' }],
+      's: abs',
+    ],
+    ['nor does a witness', 's* a* b* x', [{ peerId: 'x', kind: 'witness' }], 's: abs'],
+    [
+      'spares are not always on',
+      's* a* b* x y',
+      [{ peerId: 'x' }, { peerId: 'y', kind: 'part-time' }],
+      's: abs',
+    ],
+    [
+      'three machines have one vote each',
+      's* a* b* x y',
+      [{ peerId: 'x' }, { peerId: 'y' }],
+      's: sxy',
+    ],
+  ])('%s', (_, members, others, expected) => {
+    expect(settled(members, [...server, ...others])).toBe(expected)
+  })
+})

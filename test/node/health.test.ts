@@ -21,6 +21,8 @@ async function controlWith(given: Partial<Record<keyof ControlComponents, object
     space: { problems: async () => [], meter: { current: async () => undefined } },
     purged: { problems: () => [] },
     collector: { problems: () => [] },
+    protectedDisks: { list: async () => [], problems: () => [], isRestoring: false },
+    spares: { count: async () => {}, list: () => [], suggestion: () => '' },
     alertSenders: [],
     ...given,
   }

@@ -102,8 +102,9 @@ test('node: only stored content is announced', async () => {
       reputation: undefined,
       contribution: { totals: () => ({ storedBytes: 0, servedBytes: 0, provenRanges: 0 }) },
       discovery: discovery as Discovery,
+      protectedDisks: { list: async () => [], problems: () => [], isRestoring: false },
+      spares: { list: () => [], count: async () => {}, suggestion: () => '' },
       disks: {
-        list: async () => [],
         problems: () => [],
         damagedVolumes: () => [],
         isHanging: false,
@@ -125,6 +126,7 @@ test('node: only stored content is announced', async () => {
         problems: () => [],
         failure: undefined,
         isElecting: false,
+        isSuperseded: false,
       },
       automaticJoin: undefined,
       paths: { problems: () => [], namespace: {} as Namespace, buckets: {} as Buckets },

@@ -201,7 +201,8 @@ describe('with a laptop', () => {
       stdinTty: true,
       stdin: [Buffer.from(answer)],
     }
-    const { stderr } = await cli(['cluster', 'join', token, '--data-dir', peer.dataDir], {
+    const kind = answer === undefined ? ['--full-time'] : []
+    const { stderr } = await cli(['cluster', 'join', token, ...kind, '--data-dir', peer.dataDir], {
       ...person,
     })
     return { ...peer, stderr }

@@ -101,7 +101,7 @@ test('logs: the trace of a change stands in the log of the leader that carries i
 }, async () => {
   const [a, b] = await Promise.all([spawnNode({ flags: FLAGS }), spawnNode({ flags: FLAGS })])
   const token = (await a.ok(['cluster', 'invite'])).stdout.trim()
-  await b.ok(['cluster', 'join', token])
+  await b.ok(['cluster', 'join', '--full-time', token])
   const { leader } = JSON.parse((await a.ok(['cluster', 'status', '--json'])).stdout)
   const [leading, other] = leader.startsWith(a.peerId) ? [a, b] : [b, a]
   const response = await fetch(`${other.api}/dps.api.v1.NamespaceService/Mkdir`, {

@@ -278,8 +278,9 @@ test('retire does not give up a disk that vanishes while files move to other nod
   vi.spyOn(disks, 'lackingBytes').mockResolvedValue(1)
   const balancer = { moveBytesFrom: () => each([1]) }
   const collector = { collect: () => each([]) }
+  const protectedDisks = { has: () => false, retire: () => each([]) }
   const retiring = retireDisk(
-    { disks, balancer, collector, state: async () => undefined, peerId: 'p1' },
+    { disks, protectedDisks, balancer, collector, state: async () => undefined, peerId: 'p1' },
     other,
   )
   await retiring.next()

@@ -30,6 +30,7 @@ export const LAYERS: Readonly<Record<string, number>> = {
   healing: 8,
   sharing: 9,
   vault: 9,
+  machine: 10,
   recovery: 10,
   drive: 10,
   temporary: 10,

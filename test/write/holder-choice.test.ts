@@ -150,7 +150,7 @@ test('holder choice: nodes that are leaving, drained, part-time or witnesses get
   }
   const unknown = { name: '', freeBytes: 1, capacityBytes: 1, isCounted: true, hasLosses: false }
   expect(nodesOf({ members, reports }, host, 'self')).toEqual([
-    { peerId: 'self', zone: '', isOnline: true, ...unknown },
+    { peerId: 'self', zone: '', isOnline: true, ...unknown, isCounted: false },
     {
       peerId: 'a',
       name: 'nas',

@@ -16,7 +16,7 @@ import {
   shown,
   someOf,
 } from '../output/format.js'
-import { confirmLoss, firstLine, isAccepted } from '../questions.js'
+import { confirmLoss, firstLine, isAccepted, isConfirmed } from '../questions.js'
 import { availabilityOf } from './availability.js'
 import { nodeKindOf } from './durability.js'
 import { howToMoveFiles, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
@@ -151,19 +151,26 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
   const isPartTime =
     isLaptop && argument !== '-' ? await isAccepted(context, PART_TIME_PROPOSAL) : undefined
   const kind = given ?? (isPartTime ? 'part-time' : '')
-  const request = { token, importUnder, kind, capacityBytes } as const
+  const prefersSpare = given === undefined && isPartTime === undefined
+  const request = { token, importUnder, kind, capacityBytes, prefersSpare } as const
   const answer = await client.cluster.join(request, longCall(context))
   const { clusterId, caughtUp, imported, keptAside, usableBytes } = answer
   if (context.json) {
     const space = { usableBytes: usableBytes ?? null }
     context.value({ event: 'joined', clusterId, caughtUp, imported, keptAside, ...space })
   } else context.line(`joined ${clusterId}`)
-  await noteAvailability(context, client, {
+  const isSpare = await noteAvailability(context, client, {
+    isDefault: prefersSpare,
+    mayAsk: argument !== '-',
     proposesPartTime: isLaptop && isPartTime === undefined,
   })
   if (context.json) return
   if (kind === 'witness') {
     context.note('this node is a witness: it votes, and stores no files')
+  } else if (isSpare) {
+    context.note(
+      'this node gets a copy of everything that fits; see how far that is: dps-node status',
+    )
   } else if (usableBytes !== undefined && usableBytes >= MIB) {
     context.note(`with this node, the cluster can store ${humanBytes(usableBytes)} more`)
   } else if (usableBytes !== undefined) {
@@ -181,18 +188,27 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
 const PART_TIME_PROPOSAL =
   'This machine has a battery. As a part-time node it may be off at any time, and its copies of files are extra ones.\nJoin as a part-time node?'
 
-/** Says what works while a machine is off. Says nothing if the members are not known yet. */
+/**
+ * Says what works while a machine is off, and offers the alternatives. Says nothing if the members are not known yet.
+ *
+ * @param options.isDefault true if the user has not chosen the kind of this node
+ * @returns whether this node is a spare
+ */
 async function noteAvailability(
   context: CommandContext,
   client: ApiClient,
-  { proposesPartTime = false } = {},
-): Promise<void> {
+  {
+    proposesPartTime,
+    isDefault,
+    mayAsk,
+  }: Record<'proposesPartTime' | 'isDefault' | 'mayAsk', boolean>,
+): Promise<boolean> {
   const call = { signal: context.signal }
   const known = await Promise.all([
     client.durability.listNodes({}, call),
     client.cluster.clusterStatus({}, call),
   ]).catch(() => context.signal.throwIfAborted())
-  if (!known || known[0].nodes.length < 2) return
+  if (!known || known[0].nodes.length < 2) return false
   const [{ nodes }, { members, peerId: self }] = known
   const idOf = context.verbose
     ? (id: string) => id
@@ -204,8 +220,33 @@ async function noteAvailability(
       name !== '' && nodes.filter((node) => node.name === name).length === 1 ? name : idOf(peerId),
     mayVote: members.find((member) => member.peerId === peerId)?.wantedRole !== 'learner',
   }))
-  context.note(availabilityOf(machines))
+  const spares = machines.filter(({ kind }) => kind === 'part-time')
+  const canBeThree = machines.length === 3 && spares.length > 0
+  const question = `With three machines that are always on, the drive continues when any one fails. Will ${spares.map(({ name }) => name).join(' and ')} always be on?`
+  if (canBeThree && mayAsk && (await isConfirmed(context, question))) {
+    for (const spare of spares.splice(0)) {
+      await client.durability.setNode({ node: spare.peerId, kind: 'full-time' }, call)
+      spare.kind = 'full-time'
+    }
+  }
   const own = machines.find(({ peerId }) => peerId === self)
+  const isSpare = own?.kind === 'part-time'
+  if (isSpare && isDefault) context.note('this machine is a spare, so it may be off at any time')
+  context.note(availabilityOf(machines))
+  const toFullTime = spares.map(({ name }) => `: dps-node node set ${shellWord(name)} --full-time`)
+  if (canBeThree && spares.length > 0) {
+    context.note(
+      `if all three machines are always on, the drive can continue when any one fails${toFullTime.join('; then')}`,
+    )
+  } else if (isSpare && isDefault && machines.length === 2) {
+    context.note(`to make every change wait for both machines instead${toFullTime[0]}`)
+  }
+  const other = machines.find(({ peerId }) => peerId !== self)!
+  if (isDefault && machines.length === 2 && spares.length === 0 && other.kind === 'full-time') {
+    context.note(
+      `if ${other.name} is often off, make it a spare: dps-node node set ${shellWord(other.name)} --part-time`,
+    )
+  }
   const ownName = nodes.find(({ peerId }) => peerId === self)?.name
   if (own !== undefined && ownName && own.name !== ownName) {
     context.note(
@@ -221,6 +262,7 @@ async function noteAvailability(
       'if one of them is often off, let the other work alone with: dps-node node set NAME --part-time',
     )
   }
+  return isSpare
 }
 
 export const clusterLeave: CliCommand = async (context, _, options) => {

@@ -1,7 +1,7 @@
-/** The commands `disk`: they list, add and retire the disks of this node. */
+/** The commands `disk`: they list, add, protect and retire the disks of this node. */
 import { basename, relative, resolve } from 'node:path'
 import type { NodeDisk } from '../../contract/index.js'
-import type { CliCommand } from '../api/context.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
 import { unfinished } from '../api/unfinished.js'
 import { tilde } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
@@ -20,6 +20,10 @@ export const diskList: CliCommand = async (context) => {
     for (const disk of disks) context.value(disk)
     return
   }
+  printDisks(context, disks)
+}
+
+function printDisks(context: CommandContext, disks: readonly NodeDisk[]): void {
   const rows = disks.map(({ id, path, state, usedBytes, leftBytes, celsius, hoursOn }) => [
     id.slice(0, ID_CHARS),
     shown(tilde(path)),
@@ -42,7 +46,7 @@ export const diskAdd: CliCommand = async (context, [folder], { capacity }) => {
     path: resolve(context.io.cwd, String(folder)),
     capacityBytes: (capacity as number | undefined) ?? 0,
   }
-  const answer = await client.disks.addDisk(request, { signal: context.signal })
+  const answer = await client.disks.addDisk(request, longCall(context))
   const { disk, usableBytes } = answer
   if (context.json) {
     context.value({ event: 'added', ...disk, usableBytes: usableBytes ?? null })
@@ -58,6 +62,23 @@ export const diskAdd: CliCommand = async (context, [folder], { capacity }) => {
     const why = 'each file has copies on several nodes, so the others need more space too'
     context.note(`note: the cluster can't store more files yet: ${why}`)
   }
+}
+
+export const diskProtect: CliCommand = async (context, given) => {
+  const { client } = await context.running()
+  const paths = given.flat().map((folder) => resolve(context.io.cwd, String(folder)))
+  const { disks, layout } = await client.disks.protectDisks({ paths }, longCall(context))
+  if (context.json) return context.value({ event: 'protected', disks, layout })
+  context.line(`${layout}.`)
+  printDisks(context, disks)
+  context.note(
+    'existing files are protected in the background; see how far that is: dps-node status',
+  )
+}
+
+/** A protected disk is added when its process has started and joined, which can take longer than the API's usual minute. */
+function longCall({ signal }: CommandContext) {
+  return { signal, timeoutMs: 5 * 60_000 }
 }
 
 export const diskRetire: CliCommand = async (context, [given], options) => {

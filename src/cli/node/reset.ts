@@ -34,13 +34,18 @@ export const reset: CliCommand = async (context, _, options) => {
 }
 
 /** Describes in sentences which data exists only on this disk. */
-async function lossesOf(context: CommandContext): Promise<string[]> {
+export async function lossesOf(context: CommandContext): Promise<string[]> {
   const losses: string[] = []
   try {
     const { client } = await context.node()
     const { signal } = context
-    const { members, clusterId } = await client.cluster.clusterStatus({}, { signal })
-    if (members.length > 1) {
+    const { members, clusterId, peerId } = await client.cluster.clusterStatus({}, { signal })
+    const disks = members.filter(({ machine }) => machine === peerId).length
+    if (disks > 0) {
+      losses.push(
+        `the drive and its keys stay on ${count(disks, 'protected disk')}, from which it can be restored; erase them yourself`,
+      )
+    } else if (members.length > 1) {
       losses.push(
         `this node is a member of ${clusterId}; leave it first with: dps-node cluster leave`,
       )

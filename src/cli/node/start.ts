@@ -16,10 +16,12 @@ import { needsFolder } from '../output/called-as.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
 import { superviseSync } from '../sync/background.js'
+import { diskMemberSpawner, serveDisk } from './disk-member.js'
 import { linesForOthers } from './for-others.js'
 import { ensureDataDir } from './init.js'
 
-export const start: CliCommand = async (context) => {
+export const start: CliCommand = async (context, _, options) => {
+  if (options.diskMember) return await serveDisk(context)
   const { settings, signal } = context
   // The output may go to a file on a full disk, and the node is needed to make room there.
   context.out.isEssential = false
@@ -52,6 +54,7 @@ export const start: CliCommand = async (context) => {
     ...settings,
     log: logOf(context),
     commandForm: context.commandForm,
+    spawnDiskMember: diskMemberSpawner(context),
     save: (key, value) => saveForNextStart(context, key, value),
   })
   try {

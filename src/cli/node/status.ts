@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { DpsError, delay, isAlive } from '../../base/index.js'
 import { ApiClient, readApiFile } from '../../client/index.js'
-import type { StatusResponse, StatusResponse_Past } from '../../contract/index.js'
+import type { Spare, StatusResponse, StatusResponse_Past } from '../../contract/index.js'
 import { type CliCommand, type CommandContext, noNodeError } from '../api/context.js'
 import { pastLine } from '../content/du.js'
 import { askDevice } from '../device/control.js'
@@ -101,9 +101,15 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
     ...publicPathsJson(answer),
     ...(answer.publicBuckets.length > 0 && { publicBuckets: answer.publicBuckets.map(publicJson) }),
     ...(answer.vaults.length > 0 && { vaults: answer.vaults.map(summaryJson) }),
+    ...(answer.spares.length > 0 && { spares: answer.spares.map(spareJson) }),
     ...(answer.reachability && { reachability: reachabilityJson(answer.reachability) }),
     instanceId: answer.instanceId,
   }
+}
+
+function spareJson({ peerId, name, completeAtMs, missingFiles, message }: Spare) {
+  const completeAt = completeAtMs === 0 ? null : new Date(completeAtMs).toISOString()
+  return { peerId, name, completeAt, missingFiles: missingFiles ?? null, message }
 }
 
 function publicPathsJson({ publicPaths }: StatusResponse) {
@@ -177,7 +183,8 @@ function pastJson({ historyUntilMs, ...past }: StatusResponse_Past) {
 function statusScreen(context: CommandContext, answer: StatusResponse): void {
   const { content, providing, health, past } = answer
   const row = (label: string, text: string) => context.line(`${label.padEnd(11)}${text}`)
-  if (health?.summary) context.line(shown(health.summary))
+  const headline = [health?.summary, ...answer.spares.map(({ message }) => message)].filter(Boolean)
+  if (headline.length > 0) context.line(shown(headline.join('. ')))
   row('Peer', `${answer.peerId}${answer.name === '' ? '' : ` (${shown(answer.name)})`}`)
   const state = answer.online ? `up ${humanTime(answer.uptimeMs)}` : 'not running'
   row('Mode', `${answer.mode}, ${state}, dps-node ${answer.version}`)
@@ -212,6 +219,7 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
     const waiting = providing.waiting > 0 ? `, ${left} waiting` : ''
     row('Announcing', `${count(providing.roots, 'root')}${waiting}`)
   }
+  if (answer.suggestion !== '') row('Tip', context.hint(answer.suggestion))
   const isAboutSync = health?.problems.some(({ serviceId }) => serviceId === 'sync')
   const warning = isAboutSync ? 'sync needs attention' : 'ok, with warnings'
   const well: [string, number] = health?.problems.length === 0 ? ['ok', 32] : [warning, 33]

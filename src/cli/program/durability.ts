@@ -196,6 +196,24 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
   act(
     leaf(
       disk,
+      'protect [dirs...]',
+      'survive the loss of any one disk, with these empty folders and the disks that were added',
+      'disk protect /mnt/a/dps /mnt/b/dps',
+    ),
+    async () => (await disks()).diskProtect,
+  )
+  act(
+    leaf(
+      disk,
+      'restore <dirs...>',
+      'after the system disk was lost: give a fresh installation the drive on these protected disks',
+      'disk restore /mnt/a/dps /mnt/b/dps',
+    ).option('--force', 'continue even if other disks or machines are missing too'),
+    async () => (await import('../node/restore-disks.js')).diskRestore,
+  )
+  act(
+    leaf(
+      disk,
       'retire <disk>',
       'move everything on a disk to the other disks of this node, and stop using it',
       'disk retire /mnt/old/dps',

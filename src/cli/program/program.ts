@@ -1,6 +1,6 @@
 /** Defines the commands with their arguments, options and help. Loads no large modules. */
 
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import { FORMAT, OWN_STAMP } from '../../base/index.js'
 import { packageVersion } from '../../config/index.js'
 import type { CliCommand, Operand, Options } from '../api/context.js'
@@ -179,6 +179,7 @@ function addStart({ program, act }: Build): void {
     .description('start the node (also without any command)')
     .usage('[options]')
     .addHelpText('after', exampleText(program, 'start --name attic'))
+    .addOption(new Option('--disk-member').hideHelp())
     .addOption(
       new SettingOption(
         '--listen <multiaddr>',

@@ -64,12 +64,13 @@ export function clusterService(
     },
     join: {
       verb: 'manage',
-      async run({ token, importUnder, kind, capacityBytes }, call) {
+      async run({ token, importUnder, kind, capacityBytes, prefersSpare }, call) {
         const { options } = outliving(call)
         const outcome = await cluster.join(token, {
           ...options,
           kind: kind || 'full-time',
           capacityBytes,
+          prefersSpare,
           ...(importUnder !== '' && { importUnder }),
         })
         // The node has joined, whether this is known or not.

@@ -1,4 +1,4 @@
-/** The API methods that list, add and retire the disks of the node. */
+/** The API methods that list, add, protect and retire the disks of the node. */
 
 import type { DiskService } from '../../contract/index.js'
 import type { DiskControl } from '../services.js'
@@ -13,6 +13,10 @@ export function diskService(disks: DiskControl): ServiceMethods<typeof DiskServi
     addDisk: {
       verb: 'local',
       run: ({ path, capacityBytes }, { options }) => disks.add(path, { ...options, capacityBytes }),
+    },
+    protectDisks: {
+      verb: 'manage',
+      run: ({ paths }, { options }) => disks.protect(paths, options),
     },
     retireDisk: { verb: 'manage', run: ({ disk }, { options }) => disks.retire(disk, options) },
   }

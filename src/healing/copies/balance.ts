@@ -14,6 +14,8 @@ import {
   type GroupHolder,
   groupHolder,
   hasRepeatedNode,
+  regularHolders,
+  sparesAmong,
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
 import type { LookInput } from './next-extents.js'
@@ -134,7 +136,9 @@ function movableOf(state: Getter, extent: ExtentNumber): Movable | undefined {
 }
 
 function placementOf({ extent, version, holders }: Movable, { from, to }: Move): ExtentPlacement {
-  return { extent, version, holders: holders.map(({ peerId }) => (peerId === from ? to : peerId)) }
+  const moved = regularHolders(holders).map(({ peerId }) => (peerId === from ? to : peerId))
+  const spares = sparesAmong(holders)
+  return { extent, version, holders: moved, ...(spares.length > 0 && { spares }) }
 }
 
 /** Moves about this many bytes from one node to others, however full these are. At most as much as moves at a time. */
@@ -187,7 +191,9 @@ export function isSettled(
   { holders }: ExtentGroup,
   members: ReadonlyMap<string, CopyMember>,
 ): boolean {
-  if (hasRepeatedNode(holders.map(({ peerId }) => peerId))) return false
+  const isOnSpare = ({ peerId, isSpare }: GroupHolder) =>
+    isSpare && members.get(peerId)?.kind === 'part-time'
+  if (hasRepeatedNode(holders.flatMap((each) => (isOnSpare(each) ? [] : each.peerId)))) return false
   return holders.every(({ peerId, state, isComplete }) => {
     const { answers, keeps, kind } = members.get(peerId) ?? {}
     // Extra copies don't count, and stay where they are.

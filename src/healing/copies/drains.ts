@@ -6,13 +6,14 @@ import {
   folderVaultsOf,
   readNode,
   type StateClient,
+  type View,
 } from '../../metadata/index.js'
 import { bytesPerHolder } from './health.js'
 import type { ExtentOverview } from './overview.js'
 
 export interface DrainsComponents {
   metadata: StateClient
-  members: Pick<ClusterMembers, 'resolve' | 'records'>
+  members: Pick<ClusterMembers, 'resolve' | 'records' | 'withDisks'>
   overview: Pick<ExtentOverview, 'index'>
   clock: MonotonicClock
 }
@@ -42,7 +43,7 @@ export class Drains {
   }
 
   /**
-   * Moves all files of the cluster from the node to others, and ends when the node holds none. The leader continues
+   * Moves all files of the cluster from the node and its disk members to others, and ends when the node holds none. The leader continues
    * even if the caller stops waiting. The node gets no files until `undrain`.
    *
    * @param node a name, or the beginning of a peer id
@@ -53,16 +54,16 @@ export class Drains {
    */
   async *drain(node: string, options: AbortOptions = {}): AsyncGenerator<DrainProgress> {
     const { clock, members, metadata } = this.#components
-    const { peerId, wasDraining } = await this.#set(node, true, options)
+    const { peerId, peerIds, wasDraining } = await this.#set(node, true, options)
     let latest = Number.POSITIVE_INFINITY
     let movedMs = clock.monotonicMs()
     while (true) {
-      const { leftBytes, isFetched } = this.#leftOn(peerId)
-      const isEmpty = leftBytes === 0 && (await this.#isEmpty(peerId, options))
+      const { leftBytes, isFetched } = this.#leftOn(peerIds)
+      const isEmpty = leftBytes === 0 && (await this.#isEmpty(peerIds, options))
       const folderVaults = folderVaultsOf(await metadata.read({ ...options, stale: true }), peerId)
       yield { peerId, leftBytes, isEmpty, folderVaults, wasDraining }
       if (isEmpty) return
-      if (members.records.every((each) => each.peerId === peerId || !canTake(each))) {
+      if (members.records.every((each) => peerIds.includes(each.peerId) || !canTake(each))) {
         throw new DpsError('FAILED_PRECONDITION', `no other node can take the files of ${node}`, {
           hint: `start another node, or keep the files here: dps-node node undrain ${node}`,
         })
@@ -89,32 +90,44 @@ export class Drains {
   async #set(node: string, draining: boolean, options: AbortOptions) {
     const { metadata, members } = this.#components
     const view = await metadata.read(options)
-    const { peerId, incarnation } = members.resolve(node)
-    const wasDraining = readNode(view, peerId)?.draining === true
-    await metadata.execute({ type: 'drainNode', peerId, incarnation, draining }, options)
-    return { peerId, wasDraining }
+    const { peerId } = members.resolve(node)
+    const peerIds = members.withDisks(peerId)
+    const records = peerIds.flatMap((each) => readNode(view, each) ?? [])
+    for (const { peerId, incarnation } of records)
+      await metadata.execute({ type: 'drainNode', peerId, incarnation, draining }, options)
+    return { peerId, peerIds, wasDraining: records.every((each) => each.draining) }
   }
 
-  /** @returns `isFetched`: true while other nodes must fetch files that this node holds */
-  #leftOn(peerId: string): { leftBytes: number; isFetched: boolean } {
+  /** @returns `isFetched`: true while other nodes must fetch files that these members hold */
+  #leftOn(peerIds: readonly string[]): { leftBytes: number; isFetched: boolean } {
     const groups = this.#components.overview.index?.groups() ?? []
-    const left = groups.filter(({ holders }) => holders.some((each) => each.peerId === peerId))
+    const left = groups.flatMap((group) =>
+      group.holders
+        .filter(({ peerId }) => peerIds.includes(peerId))
+        .map(({ state }) => ({ state, sizeBytes: bytesPerHolder(group) })),
+    )
     return {
-      leftBytes: left.reduce((sum, group) => sum + bytesPerHolder(group), 0),
-      isFetched: left.some(({ holders }) =>
-        holders.some((each) => each.peerId === peerId && each.state === 'leaving'),
-      ),
+      leftBytes: left.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+      isFetched: left.some(({ state }) => state === 'leaving'),
     }
   }
 
   /** Reads the newest state, because the overview may be a moment behind. */
-  async #isEmpty(peerId: string, options: AbortOptions): Promise<boolean> {
+  async #isEmpty(peerIds: readonly string[], options: AbortOptions): Promise<boolean> {
     const view = await this.#components.metadata.read(options)
-    for await (const page of extentsPlacedOn(view, peerId, options)) {
-      if (page.length > 0) return false
-    }
+    for (const peerId of peerIds) if (await holdsExtents(view, peerId, options)) return false
     return true
   }
+}
+
+/** Whether any extent is placed on a member. */
+export async function holdsExtents(
+  view: View,
+  peerId: string,
+  options: AbortOptions = {},
+): Promise<boolean> {
+  for await (const page of extentsPlacedOn(view, peerId, options)) if (page.length > 0) return true
+  return false
 }
 
 function canTake({ state, leaving, draining, kind }: ClusterMembers['records'][number]): boolean {

@@ -6,10 +6,14 @@ import { majorityOf } from '../../base/index.js'
 import {
   type ColdHealth,
   copiesWanted,
+  DEFAULT_POLICY,
   type ExtentGroup,
+  failuresToleratedByPolicy,
   isOnlyPast,
   lossesOfSlices,
+  lossesToDestroy,
   type PolicyLookup,
+  regularHolders,
 } from '../../metadata/index.js'
 import { type CopyMember, countedMembers } from './members.js'
 import { failuresToleratedBy, waitsForRoom } from './plan.js'
@@ -20,6 +24,8 @@ export interface FilesHealth {
   failuresTolerated: number
   /** The same after all missing copies were made for which there is room. */
   failuresToleratedAfterRepair: number
+  /** Whether the files survive the loss of any one machine. Set only if a machine has several members. */
+  survivesMachine?: boolean
   /** The first line of `status`. It also considers the majority of voters that changes need. */
   summary: string
   extents: number
@@ -77,6 +83,13 @@ export function filesHealth(input: HealthInput): FilesHealth {
   // Without any node nothing can be read, even if there are no files.
   const isEmpty = all.every(({ answers, absence }) => !answers && absence === undefined)
   let failuresTolerated = input.hasLosses || isEmpty ? -1 : Math.max(0, answering - 1)
+  const hasDisks = all.some(({ machine }) => machine !== undefined)
+  // An empty drive must not promise more than its first file gets.
+  if (hasDisks && policyOf !== undefined && groups.length === 0)
+    failuresTolerated = Math.min(
+      failuresTolerated,
+      failuresToleratedByPolicy(policyOf(DEFAULT_POLICY)),
+    )
   let failuresToleratedAfterRepair = failuresTolerated
   let isLost = input.hasLosses === true
   let isUnrestored = false
@@ -133,7 +146,10 @@ export function filesHealth(input: HealthInput): FilesHealth {
     if (nodes > staying.length) return { needed: group.needed, nodes, has: staying.length }
     return nodes > staying.filter(({ answers }) => answers).length ? 'node' : 'disk'
   }
-  const joined = all.filter(({ absence }) => absence !== 'joining')
+  // A summary that counts disks leaves out the spares, which have a sentence of their own.
+  const joined = all.filter(
+    ({ absence, kind }) => absence !== 'joining' && !(hasDisks && kind === 'part-time'),
+  )
   const silent = joined.filter(({ answers }) => !answers)
   // Part-time nodes are often off. That alone matters only if they vote, or have the last copy of a file.
   const matters =
@@ -143,7 +159,12 @@ export function filesHealth(input: HealthInput): FilesHealth {
   // A voter with a troubled disk may still vote, unless that disk has its log. So it is no spare one.
   const spare = voters.filter(({ answers }) => answers).length - majority
   const doubtful = voters.filter(({ absence }) => absence === 'disk').length
+  const survivesMachine = hasDisks && groups.every((group) => isOnTwoMachines(group, members))
+  const machines = new Set(staying.map(({ peerId, machine = peerId }) => machine)).size
   const outlook: Outlook = {
+    ...(hasDisks && {
+      disks: { machines, survivesMachine, isConverting: all.some(({ overlaps }) => overlaps) },
+    }),
     failuresTolerated,
     failuresToleratedAfterRepair,
     secondsLeft,
@@ -164,6 +185,7 @@ export function filesHealth(input: HealthInput): FilesHealth {
   return {
     failuresTolerated,
     failuresToleratedAfterRepair,
+    ...(hasDisks && { survivesMachine: survivesMachine && machines > 1 }),
     summary,
     ...health,
     canHeal: hasRoom,
@@ -205,6 +227,16 @@ export function failuresToleratedNow(group: Group, members: HealthInput['members
 
 type Group = HealthInput['groups'][number]
 
+/** Whether an extent stays readable from the full-time members when any one machine fails. */
+function isOnTwoMachines({ holders, needed }: Group, members: HealthInput['members']): boolean {
+  const onMachines = holders.flatMap(({ peerId, state, isComplete, isSpare, slice }) => {
+    const { answers, kind, machine = peerId } = members.get(peerId) ?? {}
+    const counts = answers && kind !== 'part-time' && state !== 'pending' && isComplete && !isSpare
+    return counts ? { peerId: machine, ...(slice !== undefined && { slice }) } : []
+  })
+  return lossesToDestroy(onMachines, needed) > 1
+}
+
 /** Why an extent has no copy to spare. */
 function weaknessOf({ policies }: Group, policyOf: HealthInput['policyOf']): Outlook['weakness'] {
   if (copiesWanted(policies, policyOf) === 1) return 'policy'
@@ -216,7 +248,7 @@ function isWhole(group: Group): boolean {
 }
 
 function sliceCount({ holders, needed }: Group): number {
-  return needed === 0 ? 0 : holders.filter(({ state }) => state !== 'leaving').length
+  return needed === 0 ? 0 : regularHolders(holders).length
 }
 
 /** What each holder stores: all of the extents, or one slice of each. */

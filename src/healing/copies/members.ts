@@ -1,5 +1,8 @@
 /** The properties of members that decide about copies of files. Pure. */
 import {
+  diskMembersOf,
+  failureDomainsOf,
+  machineOf,
   type NodeKind,
   type NodeRecord,
   type NodeReport,
@@ -8,7 +11,12 @@ import {
 
 export interface CopyMember {
   peerId: string
+  /** Its failure domain: see `failureDomainsOf`. */
   zone: string
+  /** The peer id of its machine's host. Set for all members of a machine that has disk members. */
+  machine?: string
+  /** Set for a host that still has files on the disks of its disk members, so that its copies don't count. */
+  overlaps?: true
   /** Copies on part-time nodes are extra ones: they never count, and nothing replaces them. */
   kind: NodeKind
   /** True if the member answers the leader, so that others can read its copies. */
@@ -37,6 +45,8 @@ export interface CopyMember {
   /** Bytes that new copies may use. */
   freeBytes: number
   capacityBytes: number
+  /** From the same report as `freeBytes`. Undefined until the member has reported. */
+  usedBytes?: number | undefined
 }
 
 export interface MemberInput {
@@ -47,7 +57,9 @@ export interface MemberInput {
   /** The latest report of a member. */
   reportOf(
     peerId: string,
-  ): Pick<NodeReport, 'freeBytes' | 'capacityBytes' | 'diskTroubleMs'> | undefined
+  ):
+    | (Pick<NodeReport, 'freeBytes' | 'capacityBytes' | 'diskTroubleMs'> & { usedBytes?: number })
+    | undefined
   /** The current time, by the clock that set the times in the records. */
   nowMs: number
   /** The copies of a node that is offline for longer are replaced. */
@@ -68,8 +80,11 @@ export function countedMembers(members: ReadonlyMap<string, CopyMember>): Map<st
 export function copyMembers(input: MemberInput): Map<string, CopyMember> {
   const { records, voters, reportOf, nowMs, graceMs } = input
   const members = new Map<string, CopyMember>()
-  for (const { peerId, zone, kind, state, stateSinceMs, leaving, draining } of records) {
+  const domains = failureDomainsOf(records)
+  for (const record of records) {
+    const { peerId, kind, state, stateSinceMs, leaving, draining } = record
     if (state === 'removed') continue
+    const isHost = diskMembersOf(records, peerId).length > 0
     const leaves = leaving || draining || kind === 'witness'
     const troubleMs = state === 'online' ? reportOf(peerId)?.diskTroubleMs : undefined
     const answers = state === 'online' && troubleMs === undefined
@@ -78,7 +93,9 @@ export function copyMembers(input: MemberInput): Map<string, CopyMember> {
     const { freeBytes, capacityBytes } = reportOf(peerId) ?? UNKNOWN_SPACE
     members.set(peerId, {
       peerId,
-      zone,
+      zone: domains.get(peerId)!,
+      ...((isHost || record.machine !== undefined) && { machine: machineOf(record) }),
+      ...(isHost && draining && { overlaps: true }),
       kind,
       answers,
       ...(state === 'joining' && { absence: state }),
@@ -90,6 +107,7 @@ export function copyMembers(input: MemberInput): Map<string, CopyMember> {
       graceLeftMs,
       freeBytes,
       capacityBytes,
+      usedBytes: reportOf(peerId)?.usedBytes,
     })
   }
   return members

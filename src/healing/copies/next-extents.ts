@@ -1,6 +1,7 @@
 /** Chooses the extents that get other holders next, the most endangered ones first. Pure. */
 import {
   CHANGED_EXTENTS_MAX,
+  codeWanted,
   copiesWanted,
   type ExtentGroup,
   type ExtentIndex,
@@ -9,13 +10,20 @@ import {
   type Getter,
   groupHolder,
   policiesOf,
+  readFeatureLevel,
+  regularHolders,
+  sparesAmong,
 } from '../../metadata/index.js'
 import type { Scheme } from '../../placement/index.js'
 import { type CopyMember, countedMembers } from './members.js'
 import { betterHolders, betterSliceHolders, failuresToleratedBy } from './plan.js'
 import { Receivers } from './receivers.js'
+import { spareSlices, spareTakers } from './spare-plan.js'
 
-type ExtentLike = Pick<ExtentGroup, 'holders' | 'needed' | 'policies'>
+type ExtentLike = Pick<ExtentGroup, 'holders' | 'needed' | 'policies' | 'sizeBytes'>
+
+/** The feature level from which spares get slices. */
+const SPARE_SLICES_LEVEL = 2
 
 export interface LookInput {
   members: ReadonlyMap<string, CopyMember>
@@ -30,29 +38,43 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
   const partTime = new Map([...members].filter(([peerId]) => !counted.has(peerId)))
   const policyOf = policiesOf(state)
   const receivers = new Map<string, Receivers>()
-  const receiversOf = (scheme: Scheme) => {
-    const key = `${scheme.needed} ${scheme.shards}`
-    const found = receivers.get(key) ?? new Receivers(counted, groups, scheme)
+  const receiversOf = (scheme: Scheme, keepsHeadroom = false) => {
+    const key = `${scheme.needed} ${scheme.shards} ${keepsHeadroom}`
+    const found = receivers.get(key) ?? new Receivers(counted, groups, scheme, { keepsHeadroom })
     receivers.set(key, found)
     return found
   }
   const extras = new Receivers(partTime, groups, { shards: 1, needed: 1 })
-  const better = ({ holders, needed, policies }: ExtentLike, key: number) => {
+  const allTakers = spareTakers(groups, members)
+  const hasSpareSlices = allTakers.length > 0 && readFeatureLevel(state) >= SPARE_SLICES_LEVEL
+  const better = (
+    { holders, needed, policies, sizeBytes }: ExtentLike,
+    key: number,
+  ): Pick<ExtentPlacement, 'holders' | 'spares'> | undefined => {
+    const takers = allTakers.filter(({ roomBytes }) => roomBytes >= sizeBytes)
+    // While the spare that is being filled is busy, the next one must not take its extents.
+    const busy = takers.filter(({ peerId }) => extras.isFull(peerId))
+    const open = takers.filter(
+      (each) => !busy.includes(each) && (each.takesAll || busy.length === 0),
+    )
     if (needed === 0) {
       const copies = copiesWanted(policies, policyOf)
       const input = {
         members,
         copies,
-        extraLayout: extras.layout,
+        takers: open,
         // Calculated only for an extent that lacks a holder.
         get layout() {
-          return receiversOf({ shards: copies, needed: 1 }).layout
+          // If whole copies filled the disks, no extent could be erasure coded any more.
+          const awaitsCode = codeWanted(policies, policyOf) !== undefined
+          return receiversOf({ shards: copies, needed: 1 }, awaitsCode).layout
         },
       }
-      return betterHolders(holders, input, key)
+      const next = betterHolders(holders, input, key)
+      return next && { holders: next }
     }
     if (failuresToleratedBy({ holders, needed }, members) < 0) return undefined
-    const slices = holders.filter(({ state }) => state !== 'leaving')
+    const slices = regularHolders(holders)
     const input = {
       members,
       needed,
@@ -60,11 +82,17 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
         return receiversOf({ shards: slices.length, needed }).layout
       },
     }
-    return betterSliceHolders(slices, input, key)
+    const next = betterSliceHolders(slices, input, key)
+    const spares = spareSlices(holders, { members, takers: hasSpareSlices ? open : [] })
+    if (next === undefined && spares.join() === sparesAmong(holders).join()) return undefined
+    return {
+      holders: next ?? slices.map(({ peerId }) => peerId),
+      ...(spares.length > 0 && { spares }),
+    }
   }
   const urgent = new Map<number, Set<ExtentGroup>>()
   for (const group of groups) {
-    if (better(group, 0) === undefined) continue
+    if (better({ ...group, sizeBytes: group.sizeBytes / group.extents }, 0) === undefined) continue
     const failuresTolerated = failuresToleratedBy(group, members)
     urgent.set(failuresTolerated, (urgent.get(failuresTolerated) ?? new Set()).add(group))
   }
@@ -77,14 +105,22 @@ export function nextPlacements({ members, index, state }: LookInput): ExtentPlac
       const now = record.holders.map(groupHolder)
       const policies = record.policies.map(({ policy }) => policy)
       const needed = record.coding?.needed ?? 0
-      const holders = better({ holders: now, needed, policies }, extent)
-      if (holders === undefined) continue
-      placements.push({ extent, version: record.version, holders })
+      const next = better({ holders: now, needed, policies, sizeBytes: record.sizeBytes }, extent)
+      if (next === undefined) continue
+      const { holders, spares = [] } = next
+      placements.push({ extent, version: record.version, ...next })
+      for (const taker of allTakers) {
+        const { peerId } = taker
+        if (![...holders, ...spares].includes(peerId) || now.some((each) => each.peerId === peerId))
+          continue
+        taker.roomBytes -= record.sizeBytes
+        extras.add(peerId, record.sizeBytes)
+      }
       for (const [at, peerId] of holders.entries()) {
         const isNew =
           needed === 0 ? now.every((each) => each.peerId !== peerId) : now[at]?.peerId !== peerId
         if (!isNew) continue
-        for (const each of [...receivers.values(), extras]) each.add(peerId, record.sizeBytes)
+        for (const each of receivers.values()) each.add(peerId, record.sizeBytes)
       }
     }
   }

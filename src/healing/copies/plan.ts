@@ -11,14 +11,12 @@ import {
   lossesToDestroy,
 } from '../../metadata/index.js'
 import { type Layout, placeMore } from '../../placement/index.js'
-import { type CopyMember, countedMembers } from './members.js'
+import { countedMembers } from './members.js'
+import { type SparesInput, spareCopies } from './spare-plan.js'
 
-export interface CopiesInput {
-  members: ReadonlyMap<string, CopyMember>
+export interface CopiesInput extends SparesInput {
   /** The members that can take a copy now. Undefined if there are none. */
   readonly layout: Layout | undefined
-  /** The part-time nodes that can take an extra copy now. Undefined if there are none. */
-  extraLayout?: Layout | undefined
   /** The wanted number of copies. */
   copies: number
 }
@@ -29,12 +27,13 @@ export function failuresToleratedBy(
   members: CopiesInput['members'],
 ): number {
   const readable = holders.filter((each) => isReadable(each, members))
-  const extra = readable.filter(
-    ({ peerId }) => needed === 0 && members.get(peerId)?.kind === 'part-time',
-  ).length
-  const counted = lossesToDestroy(readable, needed) - extra
+  const counts = ({ peerId, isSpare }: GroupHolder) => {
+    const { kind, overlaps } = members.get(peerId)!
+    return !isSpare && !overlaps && (needed > 0 || kind !== 'part-time')
+  }
+  const counted = lossesToDestroy(readable.filter(counts), needed)
   // An extra copy doesn't count, but while it answers the extent can be read.
-  return (counted === 0 && extra > 0 ? 1 : counted) - 1
+  return (counted || Math.min(1, lossesToDestroy(readable, needed))) - 1
 }
 
 function isReadable(
@@ -55,7 +54,7 @@ export function betterHolders(
   input: CopiesInput,
   key: number,
 ): string[] | undefined {
-  const { members, extraLayout, copies } = input
+  const { members, copies } = input
   // No node could send the bytes to a new holder.
   if (failuresToleratedBy({ holders, needed: 0 }, members) < 0) return undefined
   const all = holders.filter(({ peerId }) => members.has(peerId))
@@ -94,8 +93,7 @@ export function betterHolders(
     const limit = leaves ? Math.min(copies, possible || 1) : copies
     if (wanted.length < limit || (!allAnswer && isReadable(other, members))) wanted.push(other)
   }
-  const extras = extraHolders(all.filter(isExtra), { members, extraLayout }, key)
-  const peerIds = [...wanted.map(({ peerId }) => peerId), ...extras]
+  const peerIds = [...wanted.map(({ peerId }) => peerId), ...spareCopies(all, input)]
   const now = holders.filter(({ state }) => state !== 'leaving')
   const isSame = now.length === peerIds.length && now.every((each) => peerIds.includes(each.peerId))
   return isSame ? undefined : peerIds
@@ -114,21 +112,6 @@ export function waitsForRoom(
   members: CopiesInput['members'],
 ): boolean {
   return state === 'pending' && members.get(peerId)?.freeBytes === 0
-}
-
-/** The part-time nodes that should hold an extent: one, if there is one. */
-function extraHolders(
-  holders: readonly GroupHolder[],
-  { members, extraLayout }: Pick<CopiesInput, 'members' | 'extraLayout'>,
-  key: number,
-): string[] {
-  // Other holders leave only when all that stay have the bytes, so they must not wait for a node that is off.
-  const staying = holders.filter(({ peerId, state, isComplete }) => {
-    const { answers, leaves } = members.get(peerId)!
-    return !leaves && (answers || (state !== 'pending' && isComplete))
-  })
-  if (staying.length > 0 || extraLayout === undefined) return staying.map(({ peerId }) => peerId)
-  return placeMore(extraLayout, [], key).map(({ node }) => node)
 }
 
 export interface SlicesInput extends Pick<CopiesInput, 'members' | 'layout'> {

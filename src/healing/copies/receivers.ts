@@ -9,6 +9,9 @@ import type { CopyMember } from './members.js'
  */
 const PENDING_BYTES_MAX = 512 * 1024 * 1024
 const PENDING_EXTENTS_MAX = 256
+/** The free space in which a node can still write slices: this much, or this share of a smaller node. */
+const HEADROOM_BYTES = 2 ** 30
+const HEADROOM_SHARE = 0.1
 
 interface Pending {
   extents: number
@@ -18,15 +21,19 @@ interface Pending {
 export class Receivers {
   readonly #members: ReadonlyMap<string, CopyMember>
   readonly #scheme: Scheme
+  readonly #keepsHeadroom: boolean
   readonly #pending = new Map<string, Pending>()
   /** `null` if it must be calculated again. */
   #layout: Layout | undefined | null = null
 
+  /** @param options.keepsHeadroom leaves some space free, for copies that are only needed until they are erasure coded */
   constructor(
     members: ReadonlyMap<string, CopyMember>,
     groups: readonly ExtentGroup[],
     scheme: Scheme,
+    { keepsHeadroom = false } = {},
   ) {
+    this.#keepsHeadroom = keepsHeadroom
     this.#members = members
     this.#scheme = scheme
     for (const { holders, extents, sizeBytes } of groups) {
@@ -44,9 +51,9 @@ export class Receivers {
 
   /** Notes that a node gets another extent. */
   add(peerId: string, sizeBytes: number): void {
-    const wasFull = this.#isFull(peerId)
+    const wasFull = this.isFull(peerId)
     this.#add(peerId, { extents: 1, sizeBytes })
-    if (!wasFull && this.#isFull(peerId)) this.#layout = null
+    if (!wasFull && this.isFull(peerId)) this.#layout = null
   }
 
   #add(peerId: string, { extents, sizeBytes }: Pending): void {
@@ -57,14 +64,18 @@ export class Receivers {
     })
   }
 
-  #isFull(peerId: string): boolean {
+  /** Whether a node has enough to fetch for now. */
+  isFull(peerId: string): boolean {
     const { extents, sizeBytes } = this.#pending.get(peerId) ?? { extents: 0, sizeBytes: 0 }
+    const { freeBytes = 0, capacityBytes = 0 } = this.#members.get(peerId) ?? {}
+    const headroomBytes = Math.min(HEADROOM_BYTES, HEADROOM_SHARE * capacityBytes)
+    if (this.#keepsHeadroom && freeBytes - sizeBytes < headroomBytes) return true
     return extents >= PENDING_EXTENTS_MAX || sizeBytes >= PENDING_BYTES_MAX
   }
 
   #disks(): Disk[] {
     const open = [...this.#members.values()].filter(
-      ({ peerId, takes }) => takes && !this.#isFull(peerId),
+      ({ peerId, takes }) => takes && !this.isFull(peerId),
     )
     // Each node counts as one disk, because it chooses among its disks itself.
     return open.map(({ peerId, ...disk }) => ({ id: peerId, node: peerId, ...disk }))

@@ -3,7 +3,6 @@ import type { CID } from 'multiformats/cid'
 import type { AbortOptions } from '../../base/index.js'
 import {
   asObserved,
-  type ClusterMember,
   coldHealthOf,
   coldStateOf,
   copiesCount,
@@ -15,7 +14,6 @@ import {
   isPlacedOn,
   type Metadata,
   mostHoldersMissing,
-  type NodeKind,
   type NodeRecord,
   type NodeReport,
   type ScopeOptions,
@@ -40,6 +38,7 @@ import {
   type HealthInput,
   withColdFiles,
 } from './health.js'
+import { asMachines, type NodeOverview } from './machines.js'
 import { type CopyMember, needsRepair } from './members.js'
 import type { ExtentOverview } from './overview.js'
 import { PastGroups } from './past-groups.js'
@@ -62,26 +61,6 @@ export interface CopiesServiceComponents {
   /** Gets new reports from the members that have reported losses. */
   recheckLosses(options: AbortOptions): Promise<void>
   metrics: Pick<Metrics, 'gauge'>
-}
-
-export interface NodeOverview {
-  peerId: string
-  name: string
-  zone: string
-  state: ClusterMember['state'] | 'draining'
-  role: ClusterMember['role']
-  kind: NodeKind
-  /** These three are undefined until the node has reported. */
-  capacityBytes: number | undefined
-  usedBytes: number | undefined
-  /** Bytes that new files may use. */
-  freeBytes: number | undefined
-  /** Bytes of chunks that the node has sent to others in total. Undefined until it has reported. */
-  servedBytes: number | undefined
-  /** Parts of files that the node has proved to have in total. Undefined until it has reported. */
-  provenRanges: number | undefined
-  /** Size of the cluster's files that are placed on the node. */
-  placedBytes: number
 }
 
 export interface EndangeredPage {
@@ -238,8 +217,13 @@ export class CopiesService {
     })
   }
 
-  /** All members, with their disk space. */
+  /** All machines, with their disk space. */
   nodes(): NodeOverview[] {
+    return asMachines(this.members())
+  }
+
+  /** Like {@link nodes}, but lists each disk member by itself. */
+  members(): NodeOverview[] {
     const { records, members, reportOf, overview } = this.#components
     const placed = new Map<string, number>()
     for (const { holders, sizeBytes, needed } of overview.index?.groups() ?? []) {
@@ -249,7 +233,8 @@ export class CopiesService {
       }
     }
     const known = members()
-    return records().flatMap(({ peerId, name, zone, kind, state, leaving, draining }) => {
+    return records().flatMap((record) => {
+      const { peerId, name, zone, kind, state, leaving, draining, machine, diskPath } = record
       const member = known.get(peerId)
       if (member === undefined) return []
       const report = reportOf(peerId)
@@ -261,6 +246,7 @@ export class CopiesService {
         state: leaving ? 'leaving' : draining ? 'draining' : shownState,
         role: member.votes ? 'voter' : 'learner',
         kind,
+        ...(machine !== undefined && { machine, diskPath }),
         capacityBytes: report?.capacityBytes,
         usedBytes: report?.usedBytes,
         freeBytes: report?.freeBytes,

@@ -13,6 +13,14 @@ export interface Outlook {
   /** The number of voters that may fail before there is no majority. */
   spareVoters: number
   members: number
+  /** Set if a machine has a member for each disk. The summary then counts disks instead of nodes. */
+  disks?: {
+    /** The number of machines that store counted copies. */
+    machines: number
+    survivesMachine: boolean
+    /** True while files still move to the disk members. */
+    isConverting: boolean
+  }
   /** How many members are offline, and how many have trouble with a disk. Both are 0 if only part-time nodes are off and nothing depends on them. */
   absent: { of: number; offline: number; troubled: number }
   /** Why no node may fail, if that is so and a file is the reason. */
@@ -46,6 +54,20 @@ const ADVICE = {
 
 /** The worst fact comes first, and only a cluster whose nodes all work begins with "Any". */
 export function summaryOf(outlook: Outlook): string {
+  const { disks, failuresTolerated, spareVoters } = outlook
+  const summary = summaryOfNodes(outlook)
+  if (disks === undefined) return summary
+  const isWorking = failuresTolerated >= 0 && spareVoters >= 0
+  if (isWorking && disks.isConverting)
+    return 'Files are moving between the disks. Until that is done, no disk may fail'
+  const ofDisks = summary
+    .replace('start the missing node again, or add a node', 'reconnect the disk, or replace it')
+    .replace(/\bnode(s?)\b/g, 'disk$1')
+  if (!isWorking || disks.machines < 2) return ofDisks
+  return `${ofDisks}. ${disks.survivesMachine ? 'No file is lost if a whole machine fails' : 'Some files depend on a single machine'}`
+}
+
+function summaryOfNodes(outlook: Outlook): string {
   const { failuresTolerated, absent, isLost, rebuild } = outlook
   const away = absences(absent)
   if (failuresTolerated >= 0) return [...away, ...toleranceOf(outlook)].join('. ')
@@ -112,8 +134,7 @@ function mayFail(
   soon: string,
 ): string {
   if (failuresTolerated === 0) {
-    if (weakness === 'part-time')
-      return `No full-time node may fail${soon}. Part-time nodes may be off: their copies do not count`
+    if (weakness === 'part-time') return 'The drive runs on one machine'
     return `No node may fail${soon}${weakness ? `: ${WEAKNESSES[weakness]}` : ''}`
   }
   if (spareVoters === 0 && absent.offline > 0) return 'If another one fails, files can only be read'

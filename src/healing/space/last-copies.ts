@@ -23,12 +23,14 @@ import {
   contentsOfExtents,
   copiesCount,
   type ExtentNumber,
+  extentOf,
   extentsAwaitingCopy,
   type FileId,
   faultyColdContents,
   isSlice,
   type Metadata,
   REPORTED_LOST_MAX,
+  readNode,
   segmentedFiles,
   storedAs,
   unreadableExtents,
@@ -37,6 +39,7 @@ import {
 import type { Log, WorkerComponents } from '../../observability/index.js'
 import type { CopyMember } from '../copies/members.js'
 import type { ExtentOverview } from '../copies/overview.js'
+import { isCompleteOn } from '../copies/spare-plan.js'
 import type { CachedContents, ChunkPredicate } from './cached-contents.js'
 
 export interface LastCopiesComponents extends WorkerComponents {
@@ -109,7 +112,8 @@ export class LastCopies extends WorkerPart implements Part {
     const unreadable = await unreadableExtents(view, counts, search)
     // A holder that lacks one file can be dropped with all the others, before their last copy was read.
     const awaiting = isFull ? [] : await extentsAwaitingCopy(view, counts, this.#peerId, search)
-    const found = [...unreadable, ...awaiting]
+    const replaced = isFull ? [] : this.#awaitedSlices(view)
+    const found = [...unreadable, ...awaiting, ...replaced]
     const lost = await this.#lostContents(view, options)
     if (found.length + lost.size === 0) return undefined
     const hash = createHash('sha256')
@@ -129,6 +133,23 @@ export class LastCopies extends WorkerPart implements Part {
     }
     const id = hash.digest('hex').slice(0, 16)
     return { id, chunks: () => cache.chunksOf(contents(), options) }
+  }
+
+  /**
+   * The erasure coded extents that this node must still fetch, if it is a spare that was complete. Its earlier whole copies
+   * of their files are part of what `status` has promised.
+   */
+  #awaitedSlices(view: View) {
+    const index = this.#components.overview?.index
+    const { kind, completeAtMs } = readNode(view, this.#peerId) ?? {}
+    if (index === undefined || kind !== 'part-time' || !completeAtMs) return []
+    const groups = index
+      .groups()
+      .filter((each) => each.needed > 0 && !isCompleteOn(each, this.#peerId))
+    return index.extentsIn(new Set(groups), Number.POSITIVE_INFINITY).flatMap((extent) => {
+      const record = extentOf(view, extent)
+      return record === undefined ? [] : { extent, record }
+    })
   }
 
   /** The losses that no extent shows: those of vaults, and of last holders. By {@link keyOf}. */

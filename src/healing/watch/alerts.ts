@@ -1,6 +1,6 @@
 /** Finds what needs the attention of a person. Pure. */
 
-import { isOlderVersion, newestVersion } from '../../base/index.js'
+import { DAY_MS, isOlderVersion, newestVersion } from '../../base/index.js'
 import { explainNoQuorum, type QuorumLoss } from '../../metadata/index.js'
 import type { FilesHealth } from '../copies/health.js'
 import { needsRepair } from '../copies/members.js'
@@ -10,7 +10,12 @@ import type { Alert, WatchedNode } from './watched-cluster.js'
 export interface AlertsInput {
   /** Undefined until this node has read the state of the cluster. */
   files: FilesHealth | undefined
+  /** The machines. */
   nodes: readonly Omit<WatchedNode, 'links'>[]
+  /** The number of members, including disk members. @default the number of machines */
+  members?: number
+  /** The cluster's time. Without it, spares are never overdue. */
+  nowMs?: number
   /** Whether there has been no leader for longer than an election takes. */
   isLeaderless: boolean
   quorumLoss?: QuorumLoss | undefined
@@ -29,13 +34,19 @@ export interface AlertsInput {
 /** Share of a disk from which it counts as nearly full. */
 const NEARLY_FULL = 0.9
 
+/** A spare that is off for longer raises an alert. */
+export const SPARE_OFF_MS = 7 * DAY_MS
+
 /** The most urgent first. */
 export function alertsOf(input: AlertsInput): Alert[] {
   const { files, nodes, isLeaderless, damagedBlocks, failure, timeDoubt, overflow } = input
   const alerts: Alert[] = []
   const add = (level: Alert['level'], id: string, message: string, hint: string, node = '') =>
     alerts.push({ id, level, message, hint, node })
-  const isAlone = nodes.length < 2
+  const { members = nodes.length, nowMs = 0 } = input
+  const isAlone = members < 2
+  const spares = nodes.filter(({ kind }) => kind === 'part-time').length
+  const hasDisks = members > nodes.length
   if (failure !== undefined) {
     const { peerId, message, hint } = failure
     const name = nodes.find((node) => node.peerId === peerId)?.name || peerId
@@ -57,8 +68,9 @@ export function alertsOf(input: AlertsInput): Alert[] {
     const repair = hasBadDisk ? 'repair the disks that are damaged, and ' : ''
     const first = isLost ? '' : `${repair}bring back the nodes or disks that are away; `
     add('critical', 'unreadable', message, `${first}list the files: dps-node repair ls`)
-  } else if (files?.failuresTolerated === 0 && !isAlone && !isLeaderless) {
-    add('critical', 'no-failure-tolerated', 'No node may fail now', toleranceHint(files, nodes))
+  } else if (files?.failuresTolerated === 0 && members - spares > 1 && !isLeaderless) {
+    const hint = hasDisks ? 'see why: dps-node status' : toleranceHint(files, nodes)
+    add('critical', 'no-failure-tolerated', `No ${hasDisks ? 'disk' : 'node'} may fail now`, hint)
   }
   if (files?.isPastUnreadable) {
     const hint = 'they can be restored if their nodes return; see them: dps-node trash ls'
@@ -95,6 +107,11 @@ export function alertsOf(input: AlertsInput): Alert[] {
           ? 'start it'
           : `start it, or remove it: dps-node node remove ${operand}`,
       )
+    const offMs = node.isSilent && node.kind === 'part-time' ? nowMs - node.stateSinceMs : 0
+    if (offMs >= SPARE_OFF_MS) {
+      const message = `${name} has been off for ${Math.floor(offMs / DAY_MS)} days, so its spare copy has none of the changes since then`
+      warn('spare', message, `start it, or remove it: dps-node node remove ${operand}`)
+    }
     if (node.hasDiskTrouble && !node.disks.some(needsRepair)) {
       const hint = `run on ${name}: dps-node status`
       add('critical', id('disks'), `A disk of ${name} does not answer`, hint, node.peerId)

@@ -8,29 +8,35 @@ import {
   type ExtentGroup,
   type NodeRecord,
   type NodeReport,
+  type SpaceUse,
   type WatchedDevice,
 } from '../../metadata/index.js'
 import { usableBytes } from '../../placement/index.js'
 import { bytesPerHolder } from '../copies/health.js'
+import { asMachines, diskIdOfMember, total } from '../copies/machines.js'
 import type { CopyMember } from '../copies/members.js'
 import type { ExtentOverview } from '../copies/overview.js'
 import { disksOf } from '../copies/policies.js'
 import type { CopiesService } from '../copies/service.js'
+import type { Spares } from '../copies/spares.js'
 import { alertsOf } from './alerts.js'
 import { deviceAlerts } from './device-alerts.js'
 import {
   type Alert,
   machineOf,
   type WatchedCluster,
+  type WatchedDisk,
   type WatchedNode,
   type WatchedVault,
 } from './watched-cluster.js'
 
 export interface ClusterWatchComponents {
   cluster: Pick<Cluster, 'brief' | 'term' | 'leaderlessMs'> &
-    Partial<Pick<Cluster, 'failure' | 'timeWarnings' | 'quorumLoss'>>
+    Partial<Pick<Cluster, 'failure' | 'timeWarnings' | 'quorumLoss' | 'isSuperseded'>>
   records(): readonly NodeRecord[]
-  copies: Pick<CopiesService, 'health' | 'nodes'>
+  copies: Pick<CopiesService, 'health' | 'members'>
+  /** @default none */
+  spares?: Pick<Spares, 'list' | 'count'>
   overview: Pick<ExtentOverview, 'index'>
   members(): ReadonlyMap<string, CopyMember>
   reportOf(peerId: string): NodeReport | undefined
@@ -95,6 +101,7 @@ export class ClusterWatch {
     let knownNodes = new Map<string, WatchedNode>()
     while (true) {
       signal?.throwIfAborted()
+      void this.#components.spares?.count()
       const cluster = this.cluster()
       const nodes = new Map(this.nodes().map((node) => [node.peerId, node]))
       const changes: ClusterChanges = {
@@ -113,7 +120,8 @@ export class ClusterWatch {
 
   cluster(): WatchedCluster {
     const { cluster, copies, overview, members, damagedBlocks, fullInMs } = this.#components
-    const { id: clusterId, leader } = cluster.brief()
+    const { id: clusterId, leader: leading } = cluster.brief()
+    const leader = leading && (members().get(leading)?.machine ?? leading)
     const health = copies.health()
     const { index } = overview
     const { vaults = [], alerts: ofVaults } = this.#components.vaults?.() ?? {}
@@ -125,6 +133,7 @@ export class ClusterWatch {
           vaults.some(({ coldBytes }) => coldBytes > 0) && {
             summary: `${health.summary}. Cold files depend on their vault`,
           }),
+        ...(cluster.isSuperseded && { summary: 'Another machine has taken over the drive' }),
         sizeBytes: index.groups().reduce((total, { sizeBytes }) => total + sizeBytes, 0),
         usableBytes: usableBytes(disksOf(members()), index.policies.of(DEFAULT_POLICY)),
       }
@@ -142,6 +151,8 @@ export class ClusterWatch {
       overflow: overflow && { name: overflow.name, relieved: this.#relievedBy(overflow, nodes) },
       files,
       nodes,
+      members: members().size,
+      nowMs: this.#components.clock.now(),
       isLeaderless,
       quorumLoss: isLeaderless ? cluster.quorumLoss?.() : undefined,
       failure,
@@ -155,6 +166,7 @@ export class ClusterWatch {
       files,
       alerts,
       vaults,
+      spares: this.#components.spares?.list() ?? [],
       fullInMs: overflow?.takesOverflow ? undefined : fullInMs(freeBytes),
     }
     return { clusterId, peerId: this.#peerId, leader, term: cluster.term, ...state }
@@ -179,13 +191,34 @@ export class ClusterWatch {
     return relieved
   }
 
+  /** All machines. */
   nodes(): WatchedNode[] {
+    const members = this.members()
+    const machines = new Map(members.map(({ peerId, machine = peerId }) => [peerId, machine]))
+    return asMachines(members, (host, disks) => ({
+      // During a conversion, the host still uses the same folders.
+      disks: [
+        ...host.disks.filter(({ path }) => disks.every(({ diskPath }) => diskPath !== path)),
+        ...disks.map((member) => diskOf(member, host)),
+      ],
+      pendingBytes: total([host, ...disks], 'pendingBytes'),
+      peerRate: total([host, ...disks], 'peerRate'),
+      ...(host.space && { space: spaceOf([host, ...disks]) }),
+    })).map((node) => ({
+      ...node,
+      links: node.links.filter(({ peerId }) => (machines.get(peerId) ?? peerId) === peerId),
+      sources: [...new Set(node.sources.map((peerId) => machines.get(peerId) ?? peerId))],
+    }))
+  }
+
+  /** Like {@link nodes}, but lists each disk member by itself. */
+  members(): WatchedNode[] {
     const { copies, records, members, reportOf, clocks, clock } = this.#components
     const since = new Map(records().map((each) => [each.peerId, each.stateSinceMs]))
     const wrong = clocks()
     const silent = [...members().values()].filter(({ answers, absence }) => !answers && !absence)
     const pending = pendingOf(this.#components.overview.index?.groups() ?? [])
-    return copies.nodes().map((node) => ({
+    return copies.members().map((node) => ({
       ...node,
       pendingBytes: pending.get(node.peerId)?.bytes ?? 0,
       sources: [...(pending.get(node.peerId)?.sources ?? [])].sort(),
@@ -220,6 +253,29 @@ export class ClusterWatch {
       signal?.addEventListener('abort', end)
     })
   }
+}
+
+/** Describes a disk member as a disk of its machine. While the whole machine is off, nothing is known against the disk. */
+function diskOf(member: WatchedNode, host: WatchedNode): WatchedDisk {
+  const { peerId, diskPath = '', disks, isSilent, hasDiskTrouble, state } = member
+  const unknown = { usedBytes: 0, freeBytes: 0, leftBytes: 0, capacityBytes: 0 }
+  const disk = {
+    ...unknown,
+    state: 'ok' as const,
+    ...disks[0],
+    id: diskIdOfMember(peerId),
+    path: diskPath,
+  }
+  if (isSilent && !host.isSilent) return { ...disk, ...unknown, state: 'missing' }
+  if (hasDiskTrouble) return { ...disk, state: 'failing' }
+  return state === 'draining' ? { ...disk, state: 'retiring' } : disk
+}
+
+function spaceOf(members: readonly WatchedNode[]): SpaceUse {
+  const spaces = members.flatMap(({ space }) => space ?? [])
+  const sum = { ...spaces[0]! }
+  for (const field of Object.keys(sum) as (keyof SpaceUse)[]) sum[field] = total(spaces, field)
+  return sum
 }
 
 /** Returns for each node how many bytes it must still fetch, and which nodes have them. */

@@ -9,6 +9,7 @@ import {
   isInS3,
   listVaults,
 } from '../../metadata/index.js'
+import { diskIdOfMember } from '../copies/machines.js'
 import type { CopyMember } from '../copies/members.js'
 import type { ExtentOverview } from '../copies/overview.js'
 import { type FailureOutcome, type LostDisk, whatIf } from '../copies/what-if.js'
@@ -16,9 +17,9 @@ import type { ClusterWatch } from './cluster-watch.js'
 
 export interface FailuresComponents {
   cluster: Pick<Cluster, 'brief'>
-  records: Pick<ClusterMembers, 'resolve'>
+  records: Pick<ClusterMembers, 'resolve' | 'withDisks'>
   overview: Pick<ExtentOverview, 'index' | 'rate'>
-  watch: Pick<ClusterWatch, 'nodes'>
+  watch: Pick<ClusterWatch, 'members'>
   members(): ReadonlyMap<string, CopyMember>
   /** This node's replica, if it has one. */
   state(): Getter | undefined
@@ -56,12 +57,12 @@ export class Failures {
    * @throws UNAVAILABLE until all extents were read
    */
   simulate({ nodes, zone, disk }: FailureScenario): FailureOutcome {
-    const { cluster, overview, members: current } = this.#components
+    const { cluster, overview, records, members: current } = this.#components
     const { index, rate } = overview
     if (index === undefined)
       throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
     const members = current()
-    const failed = new Set(nodes.map((node) => this.#components.records.resolve(node).peerId))
+    const failed = new Set(nodes.flatMap((node) => records.withDisks(records.resolve(node).peerId)))
     const inZone = [...members.values()].filter((member) => zone !== '' && member.zone === zone)
     if (zone !== '' && inZone.length === 0) {
       throw new DpsError('NOT_FOUND', `no node is in the zone ${JSON.stringify(zone)}`, {
@@ -130,9 +131,9 @@ export class Failures {
   }
 
   #findDisk(given: string): LostDisk & { isOnly: boolean } {
-    const found = this.#components.watch.nodes().flatMap(({ peerId, disks }) =>
+    const found = this.#components.watch.members().flatMap(({ peerId, machine, disks }) =>
       disks
-        .filter(({ id }) => id.startsWith(given))
+        .filter(({ id }) => (machine ? diskIdOfMember(peerId) : id).startsWith(given))
         .map(({ usedBytes, leftBytes }) => {
           return { peerId, usedBytes, leftBytes, isOnly: disks.length === 1 }
         }),

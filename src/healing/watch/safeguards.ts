@@ -1,11 +1,13 @@
 /** Says what the files still lack: a second machine, a backup, a way to alert a person. Pure. */
 
+import type { Spare } from '../copies/spares.js'
 import type { AlertChannel } from './alert-channels.js'
+import { SPARE_OFF_MS } from './alerts.js'
 import type { WatchedNode } from './watched-cluster.js'
 
 /** The fields are described in `protos/dps/api/v1/monitor.proto`. */
 export interface Safeguard {
-  id: 'machine' | 'backup' | 'alerts'
+  id: 'disks' | 'machine' | 'backup' | 'alerts'
   state: 'missing' | 'weak' | 'done'
   message: string
 }
@@ -28,6 +30,12 @@ export interface SafeguardsInput {
   nodes: readonly Pick<WatchedNode, 'kind'>[]
   /** See `FilesHealth`. Undefined if it is not known yet. */
   failuresTolerated: number | undefined
+  /** See `FilesHealth`. Set only if a machine protects its disks. */
+  survivesMachine?: boolean | undefined
+  /** @default none */
+  spares?: readonly Pick<Spare, 'completeAtMs' | 'message'>[]
+  /** The cluster's time. */
+  nowMs?: number
   backups: readonly Backup[]
   /** False if `history.interval` is `never`. Vaults copy only what is sealed. */
   sealsByItself: boolean
@@ -38,23 +46,37 @@ type Finding = [state: Safeguard['state'], message: string]
 
 export function safeguardsOf(input: SafeguardsInput): Safeguard[] {
   const named = (id: Safeguard['id'], [state, message]: Finding) => ({ id, state, message })
+  // With several machines, the loss of a disk is no worse than that of a machine.
+  const isSingle = input.nodes.filter(({ kind }) => kind === 'full-time').length < 2
   return [
+    ...(isSingle ? [named('disks', disks(input))] : []),
     named('machine', machines(input)),
     named('backup', backup(input)),
     named('alerts', alerts(input)),
   ]
 }
 
-function machines({ nodes, failuresTolerated, backups }: SafeguardsInput): Finding {
+function disks({ survivesMachine, failuresTolerated = 0 }: SafeguardsInput): Finding {
+  if (survivesMachine === undefined)
+    return ['missing', 'The drive stops if a disk of its machine fails.']
+  if (failuresTolerated < 1) return ['weak', 'Some files are not on two working disks now.']
+  return ['done', 'No file is lost if one disk fails.']
+}
+
+function machines(input: SafeguardsInput): Finding {
+  const { nodes, failuresTolerated, survivesMachine, backups, spares = [], nowMs = 0 } = input
   const has = (kind: WatchedNode['kind']) => nodes.filter((node) => node.kind === kind).length
   if (has('full-time') < 2) {
-    if (has('part-time') > 0)
-      return ['weak', 'Only one machine is always on. A part-time node may lack the newest files.']
+    const [newest] = [...spares].sort((a, b) => b.completeAtMs - a.completeAtMs)
+    if (newest !== undefined) {
+      const isRecent = newest.completeAtMs > 0 && nowMs - newest.completeAtMs < SPARE_OFF_MS
+      return [isRecent ? 'done' : 'weak', `${newest.message}.`]
+    }
     const witness = has('witness') > 0 ? ' A witness keeps no copies.' : ''
     return ['missing', `Only one machine has your files.${witness}`]
   }
   if (failuresTolerated === undefined) return ['weak', 'The copies are not counted yet.']
-  if (failuresTolerated < 1)
+  if (failuresTolerated < 1 || survivesMachine === false)
     return ['weak', 'Some files don’t have a copy on a second machine that answers.']
   const only = backups.find(({ isOnlyMachine }) => isOnlyMachine)
   if (only !== undefined)

@@ -1,7 +1,8 @@
 /** The state of the cluster and its nodes, as a dashboard shows it. */
 import type { NodeReport, SpaceUse, StoreTraffic } from '../../metadata/index.js'
 import type { FilesHealth } from '../copies/health.js'
-import type { NodeOverview } from '../copies/service.js'
+import type { NodeOverview } from '../copies/machines.js'
+import type { Spare } from '../copies/spares.js'
 
 export interface WatchedCluster {
   clusterId: string
@@ -16,6 +17,7 @@ export interface WatchedCluster {
   /** Time until the nodes are full if the files grow as before. Undefined if it is not known. */
   fullInMs: number | undefined
   vaults: WatchedVault[]
+  spares: Spare[]
 }
 
 /** Times are milliseconds since the epoch; 0 means never. */

@@ -7,7 +7,13 @@ export interface QuorumLoss {
   absent: readonly string[]
   /** Milliseconds for which it still lets users and tokens read. Its owner can always read. */
   readersLeftMs: number
+  /** True if the cluster was recovered without this node, so that no quorum will return. */
+  isSuperseded?: boolean
 }
+
+/** The way back for a node whose cluster was recovered without it. */
+export const SUPERSEDED_HINT =
+  'get an invitation from the machine that has the drive now, and bring the newer files of this node along: dps-node cluster join TOKEN --import-under /from-old-server'
 
 /**
  * Adds to a headline which machines are off and who can still read, and gives the ways out.
@@ -18,6 +24,10 @@ export function explainNoQuorum(
   headline: string,
   loss?: QuorumLoss,
 ): { message: string; hint: string } {
+  if (loss?.isSuperseded) {
+    const message = `${headline}. Another machine has taken over the drive. ${readersText(loss)}`
+    return { message, hint: SUPERSEDED_HINT }
+  }
   if (loss === undefined || loss.absent.length === 0) {
     const hint = 'start the machines that are off; see which: dps-node cluster status'
     return { message: loss ? `${headline}. ${readersText(loss)}` : headline, hint }
@@ -26,7 +36,7 @@ export function explainNoQuorum(
   const [is, it, them] = loss.absent.length === 1 ? ['is', 'it', 'it'] : ['are', 'they', 'them']
   return {
     message: `${headline}. ${names} ${is} off or unreachable. ${readersText(loss)}`,
-    hint: `start ${names}, and the drive continues by itself. If ${it} ${is} gone for good, see what continuing without ${them} would lose: dps-node cluster recover`,
+    hint: `${names.startsWith('a disk ') ? 'reconnect' : 'start'} ${names}, and the drive continues by itself. If ${it} ${is} gone for good, see what continuing without ${them} would lose: dps-node cluster recover`,
   }
 }
 

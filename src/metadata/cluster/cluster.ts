@@ -32,6 +32,8 @@ import type { MemberKeys, SavedHistory } from '../history/index.js'
 import {
   type ClusterStatus,
   type ClusterWarning,
+  type DiskOfMachine,
+  diskMembersOf,
   encodeToken,
   type Invitation,
   type JoinOutcome,
@@ -55,7 +57,7 @@ import { MemberServer } from './member-server.js'
 import { ClusterMembership, type ClusterMembershipComponents } from './membership.js'
 import { type MembershipInit, membershipWorker } from './membership-worker.js'
 import { measureCluster } from './metrics.js'
-import { ClusterMoves, type JoinOptions } from './moves.js'
+import { ClusterMoves, type JoinOptions, type MovesComponents } from './moves.js'
 import { EXAMPLES, type OnlyCopies, onlyCopiesOf } from './only-copies.js'
 import { planRevocation, type RevocationPlan } from './revocation-plan.js'
 import { revocationWorker } from './revocation-worker.js'
@@ -88,6 +90,7 @@ export interface ClusterComponents {
   /** Returns why the time on which the voters agree may be wrong. */
   timeDoubt?: () => TimeDoubt | undefined
   quorumLoss?: () => QuorumLoss
+  hasProtectedDisks?: MovesComponents['hasProtectedDisks']
 }
 
 export interface ClusterInit extends MembershipInit {
@@ -102,6 +105,8 @@ export interface ClusterInit extends MembershipInit {
   mode: string
   /** Opens the replica on first use instead of at the start. */
   lazy: boolean
+  /** Set if this node is the member of one disk. */
+  disk?: DiskOfMachine | undefined
 }
 
 export interface RemovalOptions extends AbortOptions {
@@ -190,7 +195,10 @@ export class Cluster implements Part {
       log,
     })
     const shared = { membership, metadata, network, client: this.#client, clock, timers, log }
-    this.#moves = new ClusterMoves(shared, init)
+    this.#moves = new ClusterMoves(
+      { ...shared, hasProtectedDisks: components.hasProtectedDisks },
+      init,
+    )
     const moves = this.#moves
     const resume = async (options: AbortOptions) => void (await moves.resume(options))
     this.#upkeep = new ClusterUpkeep({ ...shared, resume, isMoving: () => moves.isMoving }, init)
@@ -241,6 +249,11 @@ export class Cluster implements Part {
    */
   get importing(): boolean {
     return this.#membership.current.pendingImport !== undefined
+  }
+
+  /** True if the cluster was recovered without this node. */
+  get isSuperseded(): boolean {
+    return this.#membership.current.supersededAt !== undefined
   }
 
   /** The multiaddrs of a member, without its peer id. */
@@ -523,6 +536,12 @@ export class Cluster implements Part {
     const storesFiles = ({ state, leaving, kind }: NodeRecord) =>
       state !== 'removed' && !leaving && kind === 'full-time'
     const others = records.filter((each) => each.peerId !== peerId)
+    if (changes.kind === 'part-time' && diskMembersOf(records, peerId).length > 0) {
+      const message = `${peer} has protected disks, so it can't be a spare`
+      throw new DpsError('FAILED_PRECONDITION', message, {
+        hint: 'first retire them on that machine: dps-node disk retire DIR',
+      })
+    }
     if ((changes.kind ?? 'full-time') !== 'full-time' && !others.some(storesFiles)) {
       throw new DpsError('FAILED_PRECONDITION', `${peer} is the only full-time node`, {
         hint: 'invite another node first: dps-node cluster invite',
@@ -533,7 +552,7 @@ export class Cluster implements Part {
   }
 
   /**
-   * Removes a member, which may be unreachable, and revokes its credentials. For this node itself use `leave`. Once the
+   * Removes a member with its disk members, and revokes its credentials. It may be unreachable. For this node itself use `leave`. Once the
    * request is committed, the leader finishes it, also if this node fails.
    *
    * @returns the files that can't be read without the member, and the credentials
@@ -563,8 +582,14 @@ export class Cluster implements Part {
     )
     const view = await this.metadata.read(options)
     const isMember = record.state !== 'removed'
+    // Those of a lost machine have its keys too, even if a recovery has removed them.
+    const disks = this.#membership.members.records.filter(
+      (each) =>
+        each.machine === peerId && (each.state !== 'removed' || revocation === 'everything'),
+    )
+    const diskIds = disks.map((disk) => disk.peerId)
     const files = isMember
-      ? await onlyCopiesOf(view, peerId, options)
+      ? await onlyCopiesOf(view, peerId, { ...options, disks: diskIds })
       : { onlyCopies: 0, names: [] }
     const { revoked, kept } = await planRevocation(view, { peerId, revocation }, options)
     // What was issued after the node was locked out stays.
@@ -591,14 +616,16 @@ export class Cluster implements Part {
       options.signal?.throwIfAborted()
       this.#components.log.warn({ err }, 'could not seal the metadata before removing a node')
     })
-    await this.metadata.execute({ type: 'retireNode', peerId, incarnation, revocation }, options)
+    for (const { peerId, incarnation } of [...disks, record]) {
+      await this.metadata.execute({ type: 'retireNode', peerId, incarnation, revocation }, options)
+    }
     // The record of a former member must show the request, or it would look finished.
     await this.metadata.read(options)
     await this.#membership.refreshed()
     const { members } = this.#membership
     const isOut = () =>
-      members.isGone(id) &&
-      !members.records.some((each) => each.peerId === peerId && each.revocation)
+      [...disks, record].every((each) => members.isGone(nodeIdOf(each.peerId, each.incarnation))) &&
+      !members.records.some((each) => [peerId, ...diskIds].includes(each.peerId) && each.revocation)
     await this.#until(isOut, `${peerId} has not been removed yet`, options)
     return { ...removal, role: '' }
   }

@@ -24,7 +24,7 @@ export async function importFormerFiles(
   const { membership, metadata, log } = components
   const { pendingImport } = membership.current
   if (pendingImport === undefined) return 0
-  const { from, under } = pendingImport
+  const { from, under, after } = pendingImport
   const { boot } = (await readMember(from)) ?? { boot: undefined }
   if (boot === undefined) {
     // The user deleted the directory. Trying again can't bring it back.
@@ -33,8 +33,8 @@ export async function importFormerFiles(
   }
   const kept = await openWhole({ log: from, state: from, boot }, components, options)
   try {
-    const { files } = await importNamespace(kept, metadata, under, peerId, options)
-    await importPins(kept, metadata, peerId, options)
+    const { files } = await importNamespace(kept, metadata, under, peerId, { ...options, after })
+    if (after === undefined) await importPins(kept, metadata, peerId, options)
     await membership.importDone(from)
     log.info({ files, under }, 'imported the files of this node into the cluster')
     return files

@@ -6,6 +6,7 @@ export { DeviceNotes, type WatchedDevice } from './device-notes.js'
 export { Drills } from './drills.js'
 export { membershipWorker } from './membership-worker.js'
 export { NoTransport } from './no-transport.js'
+export { filesMissingFrom } from './only-copies.js'
 export { asObserved, recordsWithoutLeader } from './presence.js'
 export {
   isNearlyFull,

@@ -50,10 +50,17 @@ export interface Membership {
   removed: boolean
   /** Set once this node has stepped aside, because the majority has another past. */
   diverged?: true
+  /**
+   * Set with `diverged` if the cluster was recovered without this node: the last index of its log that the new cluster
+   * is known to have.
+   */
+  supersededAt?: number
+  /** Set on the node that has recovered this cluster: the last index that it had of the former cluster's log. */
+  recoveredAt?: number
   /** True once the log has been written. If the log is missing later, this node's votes are lost. */
   started: boolean
-  /** Set while files of the former membership still have to be imported. */
-  pendingImport?: { from: string; under: string }
+  /** Set while files of the former membership still have to be imported. With `after`, only those written after that log index. */
+  pendingImport?: { from: string; under: string; after?: number }
 }
 
 export class MemberDir {
@@ -155,7 +162,9 @@ export class MemberDir {
 
   /** Changes fields of the current membership on disk. */
   async update(
-    change: Partial<Pick<Membership, 'removed' | 'diverged' | 'started' | 'members'>>,
+    change: Partial<
+      Pick<Membership, 'removed' | 'diverged' | 'supersededAt' | 'started' | 'members'>
+    >,
   ): Promise<void> {
     const next = { ...this.#current, ...change }
     if (isDeepStrictEqual(next, this.#current)) return
@@ -271,6 +280,7 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
   }
   const { clusterId, nodeId, boot, mode, members, removed, diverged, started, pendingImport } =
     value
+  const { supersededAt, recoveredAt } = value
   const isWhole =
     value.format === MEMBER_FORMAT &&
     typeof clusterId === 'string' &&
@@ -289,6 +299,8 @@ async function readMemberFile(file: string): Promise<Membership | undefined> {
     members,
     removed,
     ...(diverged === true && { diverged }),
+    ...(supersededAt !== undefined && { supersededAt }),
+    ...(recoveredAt !== undefined && { recoveredAt }),
     started,
     ...(pendingImport === undefined ? {} : { pendingImport }),
   }

@@ -18,6 +18,7 @@ import {
   readCluster,
   readInvitation,
   readNode,
+  runsOnOneMachine,
 } from '../members/index.js'
 import { mayManage } from '../users/index.js'
 import { JoinGate } from './gate.js'
@@ -30,6 +31,8 @@ export interface MemberServerComponents {
   log: Log
 }
 
+/** The refusal of a node whose own cluster is not empty. The joining node recognises it. */
+export const BOUND_MESSAGE = 'the joining node has files or other members that it would lose'
 const POLL_MS = 50
 const POLLS_MAX = 200
 
@@ -109,13 +112,9 @@ export class MemberServer {
       !cluster.formerIds.includes(application.fromClusterId) &&
       !isSame(cluster, application)
     ) {
-      throw new DpsError(
-        'FAILED_PRECONDITION',
-        'the joining node has files or other members that it would lose',
-        {
-          hint: 'import its current files, without trash and earlier versions, with: --import-under /imported',
-        },
-      )
+      throw new DpsError('FAILED_PRECONDITION', BOUND_MESSAGE, {
+        hint: 'import its current files, without trash and earlier versions, with: --import-under /imported',
+      })
     }
     const { inviter } = readInvitation(view, application.invitationId) ?? {}
     if (!mayManage(view, inviter, this.#components.clock.now())) {
@@ -144,12 +143,15 @@ export class MemberServer {
       },
       { signal },
     )
-    const { kind, capacityBytes } = application
-    if (kind !== 'full-time' || capacityBytes > 0) {
-      // Before the answer, so that the node is never treated as a full-time one.
-      const member = { peerId: peer, incarnation }
+    const { capacityBytes, disk, prefersSpare } = application
+    const others = membership.members.records.filter(({ peerId }) => peerId !== peer)
+    const kind = prefersSpare && runsOnOneMachine(others) ? 'part-time' : application.kind
+    // Before the answer, so that the node is never treated as a full-time machine of its own.
+    const member = { peerId: peer, incarnation }
+    if (disk !== undefined)
+      await metadata.execute({ type: 'setNodeMachine', ...member, ...disk }, { signal })
+    if (kind !== 'full-time' || capacityBytes > 0)
       await metadata.execute({ type: 'setNode', ...member, kind, capacityBytes }, { signal })
-    }
     log.info({ peer }, 'admitted a node by invitation')
     return encodeAdmission({
       clusterId: current.clusterId,
@@ -200,7 +202,14 @@ export class MemberServer {
   async standing({ peer, payload }: ClusterCall): Promise<Uint8Array> {
     const { membership } = this.#components
     const asked = decodeStandingRequest(payload)
-    const { members, current } = membership
+    const { members, current, replica } = membership
+    const { formerIds = [] } = (replica && readCluster(replica.machine)) ?? {}
+    // Only after `cluster recover`: a rebuild from a vault may be a rehearsal, beside which the former cluster continues.
+    if (current.recoveredAt !== undefined && formerIds.includes(asked.clusterId)) {
+      const supersededAt = formerIds.at(-1) === asked.clusterId ? current.recoveredAt : 0
+      // `member` stays true, because release 0.2.0 would otherwise close its replica with the newer files.
+      return encodeStanding({ member: true, members: [], supersededAt })
+    }
     // This node knows nothing about other clusters, and answers a peer only about that peer.
     if (asked.clusterId !== current.clusterId || peerOf(asked.nodeId) !== peer) {
       throw new DpsError('FAILED_PRECONDITION', `this node is in cluster ${current.clusterId}`)

@@ -304,6 +304,23 @@ export class ClusterMembership {
     })
   }
 
+  /**
+   * Fences this node, because its cluster was recovered without it. The replica stays readable, but never leads or votes
+   * again, so changes and background tasks stop.
+   *
+   * @param known the membership that was reported as superseded. If this node has another one by now, nothing happens
+   * @param supersededAt the last index of this node's log that the new cluster is known to have
+   */
+  setSuperseded(known: Membership, supersededAt: number): Promise<void> {
+    return this.#moving.run(async () => {
+      if (this.current.nodeId !== known.nodeId || this.current.clusterId !== known.clusterId) return
+      await this.dir.update({ diverged: true, supersededAt })
+      await this.#close()
+      await this.#open()
+      this.#log.warn('another machine has taken over the drive, so this node is read-only now')
+    })
+  }
+
   /** Records that the import from `from` is complete, or that its files are lost. */
   importDone(from: string): Promise<void> {
     return this.#moving.run(async () => {

@@ -7,16 +7,29 @@ import {
   type Clock,
   DpsError,
   delay,
+  plural,
   type Timers,
   toDpsError,
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { configurationOf, peerOf } from '../../raft/index.js'
-import type { ClusterNetwork, MemberClient, StateClient } from '../client/index.js'
-import { holdsFiles, holdsPins, type SavedHistory } from '../history/index.js'
+import {
+  type ClusterNetwork,
+  type MemberClient,
+  type StateClient,
+  SUPERSEDED_HINT,
+} from '../client/index.js'
+import {
+  holdsFiles,
+  holdsPins,
+  isStoredOn,
+  type KeptFile,
+  type SavedHistory,
+} from '../history/index.js'
 import { programLevel } from '../machine/index.js'
 import {
   type Admission,
+  type DiskOfMachine,
   decodeToken,
   type JoinApplication,
   type JoinOutcome,
@@ -26,13 +39,14 @@ import {
   type RecoverOutcome,
   type Token,
 } from '../members/index.js'
-import { namesOfPath } from '../namespace/index.js'
+import { isBucketName, namesOfPath, UPLOADS_FOLDER } from '../namespace/index.js'
 import { listVaults } from '../vaults/index.js'
 import { importFormerFiles } from './former-files.js'
 import { checkMajorityWithout } from './majority.js'
 import { foundingOf } from './member-dir.js'
+import { BOUND_MESSAGE } from './member-server.js'
 import type { ClusterMembership } from './membership.js'
-import { EXAMPLES, onlyCopiesOf } from './only-copies.js'
+import { countFiles, EXAMPLES, onlyCopiesOf } from './only-copies.js'
 import { rebuildCluster } from './rebuild-move.js'
 import { assessRecovery, buildRecovered, openWhole } from './recover.js'
 import { DIVERGED_HINT } from './status.js'
@@ -45,6 +59,8 @@ export interface MovesComponents {
   clock: Clock
   timers: Timers
   log: Log
+  /** Whether disk members will follow this node into a cluster, even if they are not in its present one. */
+  hasProtectedDisks?: (() => boolean) | undefined
 }
 
 export interface MovesInit {
@@ -53,12 +69,16 @@ export interface MovesInit {
   zone: string
   /** The mode of a cluster that this node creates. */
   mode: string
+  /** Set if this node is the member of one disk. */
+  disk?: DiskOfMachine | undefined
 }
 
 /** The options with which a node joins. */
 export interface JoinOptions extends Pick<NodeChanges, 'kind' | 'capacityBytes'> {
   /** The folder into which the node's own files are imported. */
   importUnder?: string
+  /** Joins as a spare, instead of as `kind`, if the drive runs on a single machine. */
+  prefersSpare?: boolean
 }
 
 /**
@@ -117,7 +137,15 @@ export class ClusterMoves {
     const token = decodeToken(text)
     const under = options.importUnder
     if (under !== undefined) namesOfPath(under)
-    const outcome = await this.#alone('join', () => this.#join(token, under, options))
+    // The members of its disks are full-time, and would get most of the votes.
+    const hasDisks = this.#components.hasProtectedDisks?.() === true
+    if (hasDisks && options.kind === 'part-time') {
+      throw new DpsError('FAILED_PRECONDITION', "a machine with protected disks can't be a spare", {
+        hint: 'join it without --part-time',
+      })
+    }
+    const choices = hasDisks ? { ...options, prefersSpare: false } : options
+    const outcome = await this.#alone('join', () => this.#join(token, under, choices))
     if (under === undefined || !outcome.caughtUp) return outcome
     // The new cluster doesn't know the admin who has asked for the move.
     const asNode = { ...options, caller: undefined }
@@ -132,11 +160,10 @@ export class ClusterMoves {
     const { membership } = this.#components
     const { clusterId } = token
     const known = membership.current
-    if (membership.status()?.diverged) {
-      throw new DpsError('FAILED_PRECONDITION', 'this node has changes that its cluster has lost', {
-        hint: DIVERGED_HINT,
-      })
-    }
+    const isDiverged = membership.status()?.diverged && known.supersededAt === undefined
+    if (isDiverged) throw diverged()
+    const after = known.supersededAt ?? (await this.#askWhetherSuperseded(token, options))
+    if (after !== undefined) await this.#checkNewerFiles(after, token, under, options)
     if (known.clusterId === clusterId && !known.removed) {
       const isLed = membership.status()?.leader !== undefined
       if (isLed || (await this.#isStillMember(token, options))) {
@@ -160,7 +187,8 @@ export class ClusterMoves {
         'this node was removed from its cluster and has no files to import',
       )
     }
-    const bound = (hasFiles && under === undefined) || membership.members.others().length > 0
+    const hasOthers = membership.members.others().length > 0
+    const bound = (hasFiles && under === undefined) || hasOthers
     const [vault] = machine === undefined || bound ? [] : listVaults(machine)
     if (vault !== undefined) {
       const message = `the vault '${vault.name}' belongs to this node's own cluster, and would get no more copies`
@@ -168,7 +196,7 @@ export class ClusterMoves {
         hint: `invite the other nodes here, or first run: dps-node vault rm ${vault.name}`,
       })
     }
-    const { name, zone } = this.#init
+    const { name, zone, disk } = this.#init
     const admission = await this.#requestAdmission(
       {
         clusterId,
@@ -182,10 +210,15 @@ export class ClusterMoves {
         kind: options.kind ?? 'full-time',
         capacityBytes: options.capacityBytes ?? 0,
         level: programLevel(),
+        prefersSpare: options.prefersSpare,
+        disk,
       },
       token,
       options,
-    )
+    ).catch((error) => {
+      if (hasOthers && toDpsError(error).message === BOUND_MESSAGE) throw this.#hasOthers()
+      throw error
+    })
     const keptAside = await membership.swap(async () => {
       // Checked again now that the replica is closed: files may have been added since the request.
       const holds = hasFiles || (!current.removed && (await this.#holdsFiles(options)))
@@ -202,7 +235,9 @@ export class ClusterMoves {
       // Pins need no path, so they are imported even if nobody has named one.
       const pinsOnly = hasPins && { from, under: '/' }
       const imports =
-        under === undefined ? (pendingImport ?? pinsOnly) : (holds || hasPins) && { from, under }
+        under === undefined
+          ? (pendingImport ?? pinsOnly)
+          : (holds || hasPins) && { from, under, ...(after !== undefined && { after }) }
       return {
         clusterId: admission.clusterId,
         nodeId: admission.nodeId,
@@ -216,6 +251,82 @@ export class ClusterMoves {
     })
     this.#components.log.info({ cluster: clusterId }, 'joined a cluster')
     return { clusterId, caughtUp: await this.#caughtUp(options), imported: 0, keptAside }
+  }
+
+  /** The refusal for a node that would leave other members behind, which no import can change. */
+  #hasOthers(): DpsError {
+    const invite = 'invite the other machine here instead: dps-node cluster invite'
+    return this.#components.hasProtectedDisks?.()
+      ? new DpsError(
+          'FAILED_PRECONDITION',
+          "a machine with protected disks can't join another drive",
+          {
+            hint: `${invite}. If this drive is empty, you can also give up each disk, and protect it again after joining: dps-node disk retire DIR`,
+          },
+        )
+      : new DpsError('FAILED_PRECONDITION', BOUND_MESSAGE, {
+          hint: `${invite}. Or first run: dps-node cluster leave`,
+        })
+  }
+
+  /**
+   * Asks the members in a token whether their cluster has replaced this node's, which it may not have learnt yet. If so,
+   * it fences this node, so that no file arrives after the check.
+   *
+   * @returns the last log index that they are known to have, or undefined if this node is not superseded
+   */
+  async #askWhetherSuperseded(token: Token, options: AbortOptions): Promise<number | undefined> {
+    const { membership, network, client } = this.#components
+    const { current, members } = membership
+    if (token.clusterId === current.clusterId || current.removed) return undefined
+    for (const [peerId, addrs] of this.#peersIn(token)) {
+      if (!members.isMember(peerId)) continue
+      await network?.learn(peerId, addrs)
+      const standing = await client?.standing(peerId, current, options).catch(() => undefined)
+      if (standing?.supersededAt === undefined) continue
+      await membership.setSuperseded(current, standing.supersededAt)
+      return standing.supersededAt
+    }
+    return undefined
+  }
+
+  /**
+   * Makes sure that a superseded node loses none of the files that it got after the recovery, because joining frees them.
+   * A disk member leaves that decision to its host, which joins first.
+   *
+   * @param after the last log index that the recovered cluster is known to have
+   * @throws FAILED_PRECONDITION if there are such files, and they are not all imported
+   */
+  async #checkNewerFiles(
+    after: number,
+    token: Token,
+    under: string | undefined,
+    options: AbortOptions,
+  ): Promise<void> {
+    const { current, replica } = this.#components.membership
+    if (token.clusterId === current.clusterId) {
+      const message = 'this invitation is from before another machine took over the drive'
+      throw new DpsError('FAILED_PRECONDITION', message, { hint: SUPERSEDED_HINT })
+    }
+    if (this.#init.disk !== undefined) return
+    if (replica === undefined) throw new DpsError('UNAVAILABLE', 'the replica is not open')
+    const { machine } = replica
+    const isImported = ({ fileId, names }: KeptFile) =>
+      under !== undefined &&
+      !isBucketName(names[0]) &&
+      isStoredOn(machine, this.#init.peerId, fileId)
+    const isLeftBehind = (file: KeptFile) =>
+      file.entry.version > after && file.names[0] !== UPLOADS_FOLDER && !isImported(file)
+    const { count, paths } = await countFiles(machine, isLeftBehind, options)
+    if (count === 0) return
+    const files = `${plural(count, 'file')} that the drive is missing, such as ${paths.join(', ')}`
+    throw under === undefined
+      ? new DpsError('FAILED_PRECONDITION', `this node has ${files}`, {
+          hint: 'bring them along with: --import-under /from-old-server',
+        })
+      : new DpsError('FAILED_PRECONDITION', `this node can't import ${files}`, {
+          hint: 'save them, for example with: dps-node get --stale / -o rescued; then run: dps-node cluster leave --force; and join again',
+        })
   }
 
   /** Whether the namespace of the closed replica has files. */
@@ -297,7 +408,7 @@ export class ClusterMoves {
         .catch(() => undefined)
       options.signal?.throwIfAborted()
       if (standing?.member === false) return false
-      if (standing === undefined) continue
+      if (standing === undefined || standing.supersededAt !== undefined) continue
       isMember = true
       membership.members.setNamedByOthers(
         standing.members.filter((member) => member.nodeId !== nodeId),
@@ -351,6 +462,11 @@ export class ClusterMoves {
       (machine && (await onlyCopiesOf(machine, own, options))) ?? {}
     const isLed = membership.status()?.leader !== undefined
     let examples: string[] = []
+    if (isLed && membership.members.withDisks(own).length > 1) {
+      throw new DpsError('FAILED_PRECONDITION', "a machine with protected disks can't leave", {
+        hint: 'run this on another machine instead: dps-node node remove NAME',
+      })
+    }
     if (!current.removed) {
       const others = membership.members.others()
       if (others.length === 0 && (isLed || membership.status()?.healing !== true)) {
@@ -479,6 +595,12 @@ export class ClusterMoves {
     )
     return { clusterId, formerClusterId, keptAside, lost, warnings }
   }
+}
+
+function diverged(): DpsError {
+  return new DpsError('FAILED_PRECONDITION', 'this node has changes that its cluster has lost', {
+    hint: DIVERGED_HINT,
+  })
 }
 
 function importing({ under }: { under: string }): DpsError {

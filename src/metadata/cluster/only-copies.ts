@@ -3,16 +3,18 @@ import type { AbortOptions } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
   coldParts,
+  coldVaultOf,
   contentsPlacedOn,
   copiesCount,
   type FileId,
+  firstStoredAs,
   hasColdContents,
   isSlice,
 } from '../contents/index.js'
-import { KeptFiles } from '../history/index.js'
+import { type KeptFile, KeptFiles } from '../history/index.js'
 import type { Getter, View } from '../machine/index.js'
 import { readNode } from '../members/index.js'
-import { clusterPins } from '../namespace/index.js'
+import { clusterPins, ROOT_DIRECTORY } from '../namespace/index.js'
 import { folderVaultsOf } from '../vaults/index.js'
 
 export interface OnlyCopies {
@@ -30,17 +32,19 @@ const SUFFIXES = { file: '', version: ' (earlier version)', removed: ' (in the t
 /**
  * Includes the cold files in vaults that are folders of the node. Reads all entries and past versions, unless there is no
  * such file and the other members have all contents of the node.
+ *
+ * @param options.disks the peer ids of the node's disk members, if they leave with it
  */
 export async function onlyCopiesOf(
   view: View,
   peerId: string,
-  options: AbortOptions = {},
+  { disks = [], ...options }: AbortOptions & { disks?: readonly string[] } = {},
 ): Promise<OnlyCopies> {
   const vaults = folderVaultsOf(view, peerId).filter((name) => hasColdContents(view, name))
-  if (vaults.length === 0 && !(await hasOnlyCopy(view, peerId, options)))
+  if (vaults.length + disks.length === 0 && !(await hasOnlyCopy(view, peerId, options)))
     return { onlyCopies: 0, names: [] }
   const needsNode = (fileId: FileId) =>
-    isOnlyCopy(view, peerId, fileId) ||
+    isOnlyCopy(view, [peerId, ...disks], fileId) ||
     (vaults.length > 0 && coldParts(view, fileId).some(({ vault }) => vaults.includes(vault)))
   const [current, others]: [string[], string[]] = [[], []]
   let onlyCopies = 0
@@ -60,6 +64,32 @@ export async function onlyCopiesOf(
   return { onlyCopies, names: [...current, ...others].slice(0, NAMED_MAX) }
 }
 
+/** The current files for which a condition holds. `paths` has the first {@link EXAMPLES}. Reads all entries. */
+export async function countFiles(
+  view: View,
+  isCounted: (file: KeptFile) => boolean,
+  options: AbortOptions = {},
+): Promise<{ count: number; paths: string[] }> {
+  const found = { count: 0, paths: [] as string[] }
+  for await (const page of KeptFiles.current(view, ROOT_DIRECTORY, options)) {
+    for (const file of page)
+      if (isCounted(file) && found.count++ < EXAMPLES) found.paths.push(file.path)
+  }
+  return found
+}
+
+/** Counts the current files that can't be read from these members alone. Cold files don't count. Reads all entries. */
+export function filesMissingFrom(
+  view: View,
+  peerIds: readonly string[],
+  options: AbortOptions = {},
+): ReturnType<typeof countFiles> {
+  const isMissing = ({ fileId }: KeptFile) =>
+    coldVaultOf(view, firstStoredAs(view, fileId)) === undefined &&
+    copiesCount(view, fileId, (peerId) => peerIds.includes(peerId)) === 0
+  return countFiles(view, isMissing, options)
+}
+
 async function hasOnlyCopy(view: View, peerId: string, options: AbortOptions): Promise<boolean> {
   for await (const page of contentsPlacedOn(view, peerId, options)) {
     if (page.some((fileId) => !isSlice(view, fileId) && isOnlyCopy(view, peerId, fileId)))
@@ -72,14 +102,19 @@ async function hasOnlyCopy(view: View, peerId: string, options: AbortOptions): P
  * Whether a file can be read with the node and not without it: from all members, or from those that are online now.
  * Extents still name former members as holders, but their bytes don't count.
  */
-export function isOnlyCopy(state: Getter, peerId: string, fileId: FileId): boolean {
+export function isOnlyCopy(
+  state: Getter,
+  node: string | readonly string[],
+  fileId: FileId,
+): boolean {
+  const own = [node].flat()
   // Nodes have no record before the cluster has its own.
   const stateOf = (each: string) => readNode(state, each)?.state ?? 'online'
-  const isMember = (each: string) => each === peerId || stateOf(each) !== 'removed'
+  const isMember = (each: string) => own.includes(each) || stateOf(each) !== 'removed'
   const isOnline = (each: string) => stateOf(each) !== 'removed' && stateOf(each) !== 'offline'
   return [isMember, isOnline].some(
     (counts) =>
-      copiesCount(state, fileId, (each) => each !== peerId && counts(each)) === 0 &&
+      copiesCount(state, fileId, (each) => !own.includes(each) && counts(each)) === 0 &&
       copiesCount(state, fileId, counts) > 0,
   )
 }

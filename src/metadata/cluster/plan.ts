@@ -7,8 +7,9 @@
  */
 
 import { majorityOf } from '../../base/index.js'
-import { type Configuration, type NodeId, nodeIdOf } from '../../raft/index.js'
+import { type Configuration, type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type { NodeRecord } from '../../wire/state/types.js'
+import { diskMembersOf, machineOf } from '../members/index.js'
 
 export type MembershipStep =
   | { kind: 'addLearner' | 'promote' | 'demote' | 'remove'; id: NodeId }
@@ -53,6 +54,8 @@ export function hasMajority(voters: readonly NodeId[], online: ReadonlySet<NodeI
 interface Candidate {
   id: NodeId
   zone: string
+  /** The peer id of its machine's host. */
+  machine: string
   isVoter: boolean
   isPinned: boolean
   joinedAtMs: number
@@ -95,17 +98,41 @@ export function nextStep(input: PlanInput): MembershipStep | undefined {
   return handOver(input, staying)
 }
 
-/** Passes the leadership to a full-time node: a witness may be a slow machine, and a part-time node will be switched off. */
+/**
+ * Passes the leadership to a full-time node: a witness may be a slow machine, and a part-time node will be switched off.
+ * On a machine with disk members, the host leads, so that a failing disk needs no election.
+ */
 function handOver(
   { self, configuration, facts }: PlanInput,
   staying: ReadonlyMap<NodeId, NodeRecord>,
 ): MembershipStep | undefined {
-  if ((staying.get(self)?.kind ?? 'full-time') === 'full-time') return undefined
+  const records = [...staying.values()]
+  const own = staying.get(self)
+  const isFullTime = ({ kind, peerId }: NodeRecord) =>
+    kind === 'full-time' || diskMembersOf(records, peerId).length > 0
+  if (own === undefined || (isFullTime(own) && own.machine === undefined)) return undefined
   const target = configuration.voters.find((id) => {
     const { online = false, caughtUp = false } = facts.get(id) ?? {}
-    return online && caughtUp && staying.get(id)?.kind === 'full-time'
+    const record = staying.get(id)
+    if (!online || !caughtUp || record === undefined) return false
+    return own.machine === undefined ? isFullTime(record) : record.peerId === own.machine
   })
   return target === undefined ? undefined : { kind: 'transfer', target }
+}
+
+/**
+ * Decides how votes are divided among machines. Three machines that are always on survive the loss of one of them, so
+ * each gets one vote. Fewer can't, so the machine with the most disks keeps the votes, and survives the loss of a disk.
+ *
+ * @returns `server`: the host of that machine, if there is one
+ */
+function votingRules(records: readonly NodeRecord[]): { count: number; server?: string } {
+  const alwaysOn = records.filter(({ kind }) => kind !== 'part-time')
+  const machines = [...new Set(alwaysOn.map(machineOf))]
+  if (machines.length >= 3) return { count: votersWanted(machines.length) }
+  const disksOf = (host: string) => diskMembersOf(alwaysOn, host).length
+  const [server] = machines.filter(disksOf).sort((a, b) => disksOf(b) - disksOf(a))
+  return { count: votersWanted(alwaysOn.length), ...(server !== undefined && { server }) }
 }
 
 /** The voters that the cluster should have, chosen from the members that can vote now. */
@@ -114,13 +141,19 @@ function votersOf(input: PlanInput, staying: ReadonlyMap<NodeId, NodeRecord>): S
   const alive: Candidate[] = []
   const gone: Candidate[] = []
   const partTime = { alive: [] as Candidate[], gone: [] as Candidate[] }
+  const records = [...staying.values()]
+  const { count, server } = votingRules(records)
   for (const [id, record] of staying) {
     const isVoter = configuration.voters.includes(id)
+    const machine = machineOf(record)
     const { zone, joinedAtMs, kind, wantedRole } = record
     if (wantedRole === 'learner' && kind !== 'witness') continue
     const lists = kind === 'part-time' ? partTime : { alive, gone }
-    const isPinned = wantedRole === 'voter' || kind === 'witness'
-    const candidate: Candidate = { id, zone, joinedAtMs, isVoter, isPinned }
+    const isPinned =
+      wantedRole === 'voter' ||
+      (kind === 'witness' &&
+        (server === undefined ? diskMembersOf(records, machine).length === 0 : machine === server))
+    const candidate: Candidate = { id, zone, machine, joinedAtMs, isVoter, isPinned }
     const { online = false, caughtUp = false } = facts.get(id) ?? {}
     if (isVoter) {
       const { state, stateSinceMs } = record
@@ -130,13 +163,10 @@ function votersOf(input: PlanInput, staying: ReadonlyMap<NodeId, NodeRecord>): S
       lists.alive.push(candidate)
     }
   }
-  const count = votersWanted(
-    [...staying.values()].filter(({ kind }) => kind !== 'part-time').length,
-  )
   const chosen: Candidate[] = alive.filter(({ isPinned }) => isPinned)
   const rest = alive.filter(({ isPinned }) => !isPinned)
   while (chosen.length < count && rest.length > 0) {
-    rest.sort((a, b) => preference(a, b, chosen, self))
+    rest.sort((a, b) => preference(a, b, chosen, self, server))
     chosen.push(rest.shift()!)
   }
   // A silent voter is better than none: it may come back, and there is no other candidate.
@@ -150,11 +180,25 @@ function votersOf(input: PlanInput, staying: ReadonlyMap<NodeId, NodeRecord>): S
   return new Set(chosen.map(({ id }) => id))
 }
 
-/** Prefers zones with fewer voters. Then it prefers existing voters, to avoid needless changes. */
-function preference(a: Candidate, b: Candidate, chosen: readonly Candidate[], self: NodeId) {
-  const crowd = ({ zone }: Candidate) => chosen.filter((other) => other.zone === zone).length
+/**
+ * Prefers the members of `server`, or else machines with fewer voters, and then zones with fewer voters. Then it prefers
+ * existing voters, to avoid needless changes.
+ */
+function preference(
+  a: Candidate,
+  b: Candidate,
+  chosen: readonly Candidate[],
+  self: NodeId,
+  server?: string,
+) {
+  const crowd = (by: 'zone' | 'machine', of: Candidate) =>
+    chosen.filter((other) => other[by] === of[by]).length
+  const isHost = ({ id, machine }: Candidate) => Number(peerOf(id) === machine)
   return (
-    crowd(a) - crowd(b) ||
+    Number(b.machine === server) - Number(a.machine === server) ||
+    crowd('machine', a) - crowd('machine', b) ||
+    isHost(b) - isHost(a) ||
+    crowd('zone', a) - crowd('zone', b) ||
     Number(b.id === self) - Number(a.id === self) ||
     Number(b.isVoter) - Number(a.isVoter) ||
     a.joinedAtMs - b.joinedAtMs ||

@@ -34,10 +34,11 @@ import {
   MetadataMachine,
   NO_ACTOR,
 } from '../machine/index.js'
-import { type Probe, readCluster } from '../members/index.js'
+import { type Probe, readCluster, readNode } from '../members/index.js'
 import { PAGES_DIRECTORY } from '../replica/index.js'
 import { type Membership, newClusterId } from './member-dir.js'
 import type { ClusterMembership } from './membership.js'
+import { filesMissingFrom } from './only-copies.js'
 import { hasMajority } from './plan.js'
 import { createLog } from './rebuild.js'
 
@@ -137,13 +138,40 @@ export async function assessRecovery(
   }
   const lost = others.map(peerOf).filter((other) => other !== peerId)
   const stopped = [...probes].filter(([, { failed }]) => failed).map(([id]) => peerOf(id))
-  const warnings = warningsOf(own, { voters, up, lost })
+  const named = lost.map((other) => members.names().get(other) ?? other)
+  const warnings = warningsOf(own, { voters, up, lost: named })
+  const state = membership.replica?.machine
+  if (state !== undefined && lost.length > 0) {
+    const [changes, files] = await lossesOf(state, [...up].map(peerOf), options)
+    // Of two voters, each has every acknowledged change.
+    const ownDisks = members.withDisks(peerId)
+    const isComplete =
+      !own.healing && voters.length === 2 && voters.every((id) => ownDisks.includes(peerOf(id)))
+    if (isComplete) warnings.splice(0, 1, 'no change until now is lost', files)
+    else warnings.splice(1, 0, changes, files)
+  }
   if (stopped.length > 0) {
     warnings.push(
       `stopped, but reachable: ${stopped.join(', ')}; restart them first, it may be enough`,
     )
   }
   return { lost, warnings }
+}
+
+/** Says which changes and files the new cluster would be missing. @param peerIds the members that answer */
+async function lossesOf(
+  state: MetadataMachine,
+  peerIds: readonly string[],
+  options: AbortOptions,
+): Promise<[changes: string, files: string]> {
+  const time = new Date(state.mark.timeMs).toISOString().replace(/T(.*)\..*/, ' $1Z')
+  const { count, paths } = await filesMissingFrom(state, peerIds, options)
+  return [
+    `the last change that this node knows is from ${time}. Later ones are lost, including revocations: users, tokens, links and devices that were removed since then work again, and so do earlier passwords`,
+    count === 0
+      ? 'all files of that time are here, except cold ones, which stay in their vault'
+      : `${plural(count, 'file')} of that time can't be read without the other members, such as ${paths.join(', ')}`,
+  ]
 }
 
 function isWell({ failed, healing }: Pick<Probe, 'failed' | 'healing'>): boolean {
@@ -158,7 +186,7 @@ function warningsOf(
   const warnings: string[] = []
   if (lost.length > 0) {
     warnings.push(
-      `${answering} of ${plural(voters.length, 'voter')} ${answering === 1 ? 'is' : 'are'} reachable, this one included; changes that only the others have are lost`,
+      `${answering} of ${plural(voters.length, 'voter')} ${answering === 1 ? 'is' : 'are'} reachable; changes that only the others have are lost`,
       `no longer members: ${lost.join(', ')}; if one of them still runs, don't use it until it has joined again by invitation`,
       'files whose only copies are on lost nodes stay listed, but cannot be read until these nodes are back',
       "if a lost node has the folder of a vault, don't erase it: it may have the only copies of cold files",
@@ -235,8 +263,12 @@ export async function buildRecovered(
       incarnation,
       lost,
     }
+    // A spare or a witness is the only member now, so it must store the files.
+    const isFullTime = readNode(machine, peerId)?.kind === 'full-time'
+    const promotion: Command = { type: 'setNode', peerId, incarnation, kind: 'full-time' }
+    const commands = isFullTime ? [command] : [command, promotion]
     await machine.apply(
-      entriesTo(configuration, nodeId, { index, term, timeMs: parts.clock.now(), command }),
+      entriesTo(configuration, nodeId, { index, term, timeMs: parts.clock.now(), commands }),
     )
     await durable(machine)
     const boot = configurationOf([nodeId])
@@ -250,13 +282,14 @@ export async function buildRecovered(
       members: [],
       removed: false,
       started: true,
+      recoveredAt: index,
     }
   } finally {
     await machine.close()
   }
 }
 
-/** Entries that replace all members by this node, followed by the command that continues the cluster. */
+/** Entries that replace all members by this node, followed by the commands that continue the cluster. */
 function entriesTo(
   { voters, learners }: Configuration,
   nodeId: NodeId,
@@ -264,8 +297,8 @@ function entriesTo(
     index,
     term,
     timeMs,
-    command,
-  }: { index: number; term: number; timeMs: number; command: Command },
+    commands,
+  }: { index: number; term: number; timeMs: number; commands: readonly Command[] },
 ): Entry[] {
   const context = new Uint8Array(0)
   const entries: Entry[] = [
@@ -275,14 +308,11 @@ function entriesTo(
     ),
   ]
   const proposer = { ...NO_ACTOR, peerId: peerOf(nodeId) }
-  const proposal = encodeProposal({
-    ...encodeCommand(command),
-    session: 0,
-    seq: 0,
-    lowest: 0,
-    proposer,
-  })
-  entries.push({ kind: 'command', index: 0, term, data: encodeEntry(timeMs, proposal) })
+  for (const command of commands) {
+    const session = { session: 0, seq: 0, lowest: 0 }
+    const proposal = encodeProposal({ ...encodeCommand(command), ...session, proposer })
+    entries.push({ kind: 'command', index: 0, term, data: encodeEntry(timeMs, proposal) })
+  }
   return entries.map((entry, at) => ({ ...entry, index: index + 1 + at }))
 }
 

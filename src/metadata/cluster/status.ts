@@ -8,14 +8,16 @@ import {
   lostLogError,
   type MemberClient,
   type QuorumLoss,
+  SUPERSEDED_HINT,
 } from '../client/index.js'
 import { readFeatureLevel } from '../machine/index.js'
-import type {
-  ClusterMember,
-  ClusterStatus,
-  ClusterWarning,
-  MemberRole,
-  Probe,
+import {
+  type ClusterMember,
+  type ClusterStatus,
+  type ClusterWarning,
+  type MemberRole,
+  type Probe,
+  runsOnOneMachine,
 } from '../members/index.js'
 import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import type { ClusterMembership } from './membership.js'
@@ -138,6 +140,7 @@ function shownMembers({ membership, probes, led, isAway }: Shown): ClusterMember
       role: roleOf(membership, nodeId),
       state: stateOf(record, isAway(nodeId)),
       wantedRole: record?.wantedRole ?? 'auto',
+      ...(record?.machine !== undefined && { machine: record.machine }),
       // A match index of 0 means that the leader has not heard from the member yet.
       appliedIndex: probe?.nodeId === nodeId ? probe.appliedIndex : of?.matchIndex || undefined,
       lastHeardMs: of?.agoMs,
@@ -208,6 +211,11 @@ export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): Cl
     ]
   }
   const status = membership.status()
+  if (current.supersededAt !== undefined) {
+    const message =
+      'another machine has taken over the drive. This node is read-only, makes no backups, and keeps the files that it has'
+    return [{ message, hint: SUPERSEDED_HINT, problem: true }]
+  }
   if (current.diverged || status?.diverged) {
     return [
       {
@@ -271,7 +279,7 @@ export function warningsOf(membership: ClusterMembership, loss?: QuorumLoss): Cl
     const headline = 'no leader: files can only be read, and may be out of date'
     warnings.push({ ...explainNoQuorum(headline, loss), problem: true })
   }
-  if (voters.length === 2) {
+  if (voters.length === 2 && !runsOnOneMachine(members.records)) {
     warnings.push({
       message: 'only 2 nodes vote: if one of them fails, the cluster becomes read-only',
       hint:

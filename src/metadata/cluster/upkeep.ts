@@ -94,7 +94,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     const status = membership.status()
     if (status?.leader === undefined) return RETRY_MS
     const isBehind = status.role === 'leader' && featureLevelOf(membership) < programLevel()
-    return isBehind ? LEVEL_MS : LOOK_MS
+    return isBehind ? LEVEL_MS : this.#silentMembers().length > 0 ? LEADERLESS_MS : LOOK_MS
   }
 
   async #runOnce(signal: AbortSignal): Promise<void> {
@@ -105,6 +105,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     if (status === undefined || status.diverged || isMoving()) return
     if (await this.#checkRemoved(signal)) return
     if (status.leader === undefined) return
+    if (await this.#checkSuperseded(signal)) return
     if (status.role === 'leader') {
       await this.#createCluster(signal)
       await this.#raiseLevel(signal)
@@ -221,7 +222,7 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     }
   }
 
-  /** @returns whether this node is no longer a member */
+  /** @returns whether this node was removed or fenced */
   async #checkRemoved(signal: AbortSignal): Promise<boolean> {
     const { membership, clock } = this.#components
     const status = membership.status()
@@ -243,6 +244,37 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     return await this.#askWhetherRemoved(signal)
   }
 
+  /**
+   * Asks the silent members whether they have recovered the cluster without this node. A node that has a leader would
+   * otherwise go on accepting changes that the new cluster never gets.
+   *
+   * @returns whether this node is fenced now
+   */
+  async #checkSuperseded(signal: AbortSignal): Promise<boolean> {
+    const { membership, client } = this.#components
+    const { current } = membership
+    const answers = await Promise.all(
+      this.#silentMembers().map((peerId) =>
+        client?.standing(peerId, current, { signal }).catch(() => undefined),
+      ),
+    )
+    signal.throwIfAborted()
+    const indexes = answers.flatMap((answer) => answer?.supersededAt ?? [])
+    if (indexes.length > 0) await membership.setSuperseded(current, Math.max(...indexes))
+    return indexes.length > 0
+  }
+
+  /** The peer ids of the members that the leader doesn't hear. After a start, the records don't show that yet. */
+  #silentMembers(): string[] {
+    const { membership } = this.#components
+    const status = membership.status()
+    return membership.members.known().flatMap(({ nodeId }) => {
+      const isUnheard = status?.role === 'leader' && !status.members.get(nodeId)?.match
+      const isSilent = isUnheard || membership.members.recordOf(nodeId)?.state !== 'online'
+      return isSilent ? peerOf(nodeId) : []
+    })
+  }
+
   async #askWhetherRemoved(signal: AbortSignal): Promise<boolean> {
     const { membership, client, log } = this.#components
     if (client === undefined) return false
@@ -256,6 +288,10 @@ export class ClusterUpkeep extends WorkerPart implements Part {
         )
       signal.throwIfAborted()
       if (!standing) continue
+      if (standing.supersededAt !== undefined) {
+        await membership.setSuperseded(current, standing.supersededAt)
+        return true
+      }
       if (!standing.member) {
         await membership.setRemoved(current)
         return true

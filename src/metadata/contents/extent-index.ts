@@ -20,6 +20,8 @@ export interface GroupHolder {
   isComplete: boolean
   /** The number of the slice. Groups have it only if some holder is leaving, because only then can two be equal. */
   slice?: number
+  /** Set for an extra slice on a spare. */
+  isSpare?: true
 }
 
 interface GroupKey {
@@ -283,9 +285,15 @@ export function mostHoldersMissing(holders: readonly Holder[]): Pick<GroupKey, '
   return { lackingMax: Math.max(...counts.values()) }
 }
 
-export function groupHolder({ peerId, state, missing, slice }: Holder): GroupHolder {
+export function groupHolder({ peerId, state, missing, slice, isSpare }: Holder): GroupHolder {
   const isComplete = missing.length === 0
-  return { peerId, state, isComplete, ...(slice !== undefined && { slice }) }
+  return {
+    peerId,
+    state,
+    isComplete,
+    ...(slice !== undefined && { slice }),
+    ...(isSpare && { isSpare }),
+  }
 }
 
 function withoutNumber({ slice: _, ...holder }: GroupHolder): GroupHolder {
@@ -294,8 +302,8 @@ function withoutNumber({ slice: _, ...holder }: GroupHolder): GroupHolder {
 
 /** Policies may contain any character, so they are at the end and have their lengths. */
 function textOf({ holders, policies, needed, isStale, lackingMax }: GroupKey): string {
-  const texts = holders.map(({ peerId, state, isComplete, slice }) => {
-    return `${peerId} ${state} ${isComplete} ${slice}`
+  const texts = holders.map(({ peerId, state, isComplete, slice, isSpare }) => {
+    return `${peerId} ${state} ${isComplete} ${slice} ${isSpare}`
   })
   return [
     needed,

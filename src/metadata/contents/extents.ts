@@ -233,9 +233,22 @@ export function hasRepeatedNode(peerIds: readonly string[]): boolean {
  * holder that returns may then be the one that saves the extent.
  */
 function settled(holders: readonly Holder[]): readonly Holder[] {
-  const staying = holders.filter(({ state }) => state !== 'leaving')
-  const isSpread = !hasRepeatedNode(staying.map(({ peerId }) => peerId))
-  return staying.every(hasEverything) && isSpread ? staying : holders
+  const regular = regularHolders(holders)
+  const isSpread = !hasRepeatedNode(regular.map(({ peerId }) => peerId))
+  const isSettled = regular.every(hasEverything) && isSpread
+  return isSettled ? holders.filter(({ state }) => state !== 'leaving') : holders
+}
+
+/** The holders that stay, without the extra slices of spares. An erasure coded extent has one for each slice. */
+export function regularHolders<T extends { state: string; isSpare?: boolean | undefined }>(
+  holders: readonly T[],
+): T[] {
+  return holders.filter(({ state, isSpare }) => state !== 'leaving' && !isSpare)
+}
+
+/** The peer ids of the spares that hold extra slices, each once. */
+export function sparesAmong(holders: readonly Pick<Holder, 'peerId' | 'isSpare'>[]): string[] {
+  return [...new Set(holders.flatMap(({ peerId, isSpare }) => (isSpare ? peerId : [])))]
 }
 
 function hasEverything({ state, missing }: Holder): boolean {
@@ -305,19 +318,29 @@ export function afterLosingAll(
  * Like `afterPlacing`, for an erasure coded extent.
  *
  * @param peerIds one for each slice, in their order
+ * @param extra the spares that also hold the first `needed` slices. Other spares are released at once
  */
 export function afterPlacingSlices(
   holders: readonly Holder[],
   peerIds: readonly string[],
+  { spares, needed }: { spares: readonly string[]; needed: number } = { spares: [], needed: 0 },
 ): readonly Holder[] {
-  const isStaying = ({ peerId, slice }: Holder) => slice !== undefined && peerIds[slice] === peerId
-  const staying = peerIds.map((peerId, slice): Holder => {
-    const before = holders.find((each) => isStaying(each) && each.slice === slice)
+  const holderOf = (peerId: string, slice: number): Holder => {
+    const before = holders.find((each) => each.peerId === peerId && each.slice === slice)
     if (before === undefined) return { peerId, state: 'pending', missing: [], slice }
-    return before.state === 'leaving' ? { ...before, state: 'confirmed' } : before
-  })
+    const state = before.state === 'leaving' ? 'confirmed' : before.state
+    return { peerId, state, missing: before.missing, slice }
+  }
+  const extra = spares.flatMap((peerId) =>
+    Array.from({ length: needed }, (_, slice) => slice)
+      .filter((slice) => peerIds[slice] !== peerId)
+      .map((slice): Holder => ({ ...holderOf(peerId, slice), isSpare: true })),
+  )
+  const staying = [...peerIds.map(holderOf), ...extra]
+  const isStaying = ({ peerId, slice }: Holder) =>
+    staying.some((each) => each.peerId === peerId && each.slice === slice)
   const leaving = holders
-    .filter((each) => each.state !== 'pending' && !isStaying(each))
+    .filter((each) => each.state !== 'pending' && !each.isSpare && !isStaying(each))
     .map((each): Holder => ({ ...each, state: 'leaving' }))
   return settled([...staying, ...leaving])
 }

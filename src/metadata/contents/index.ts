@@ -83,8 +83,10 @@ export {
   pinPolicy,
   plainPolicy,
   referencesOf,
+  regularHolders,
   segmentPolicy,
   sliceNumber,
+  sparesAmong,
   verifyingHolder,
 } from './extents.js'
 export { contentKey, contentOfKey, extentKey, segmentsKey, untidyFileOfKey } from './keys.js'

@@ -1,6 +1,6 @@
 /** Finds the files of a sealed state that are below some chosen folders, and the versions that buckets there keep. */
 
-import { type AbortOptions, toDpsError, yieldEvery } from '../../base/index.js'
+import { type AbortOptions, toDpsError, type VaultScope, yieldEvery } from '../../base/index.js'
 import { diffTrees, type PageSource, rowsOf, TreeCursor } from '../../chain/index.js'
 import {
   contentOf,
@@ -30,7 +30,6 @@ import {
   versioningOf,
 } from '../namespace/index.js'
 import type { SealedVersion } from '../replica/index.js'
-import type { VaultScope } from '../vaults/index.js'
 import { PastView } from './past-view.js'
 
 export interface CoveredFile extends SizedContent {

@@ -36,6 +36,8 @@ export type ImportTarget = StateClient
 export interface ImportOptions extends AbortOptions {
   /** Whether the holder has all blocks of a content. @default what `from` says; then files keep their segments */
   isStored?: ((fileId: Uint8Array) => boolean) | undefined
+  /** Copies only the files and symlinks that were written after this log index, and the folders that contain them. */
+  after?: number | undefined
   /** Called for each entry that can't be copied. Without it, the first one stops the import. */
   onFailure?: ((item: PutItem, message: string) => void) | undefined
 }
@@ -69,7 +71,8 @@ export async function importPins(
   }
 }
 
-function isStoredOn(state: View, peerId: string, fileId: Uint8Array): boolean {
+/** Whether a node has whole copies of all parts of a content. */
+export function isStoredOn(state: View, peerId: string, fileId: Uint8Array): boolean {
   return storedAs(state, fileId).every((stored) => isPlacedOn(state, peerId, stored))
 }
 
@@ -88,7 +91,7 @@ export async function importNamespace(
   into: ImportTarget,
   under: string,
   holder: string,
-  { isStored, onFailure, ...options }: ImportOptions = {},
+  { isStored, onFailure, after, ...options }: ImportOptions = {},
 ): Promise<{ files: number }> {
   const names = namesOfPath(under)
   const { transactionId } = await into.execute(
@@ -101,14 +104,15 @@ export async function importNamespace(
     expiredOnly: false,
   }
   try {
-    return await copy(from, into, { names, transactionId, holder, isStored, onFailure }, options)
+    const init = { names, transactionId, holder, isStored, onFailure, after }
+    return await copy(from, into, init, options)
   } finally {
     // If closing fails, the transaction expires by itself.
     await into.execute(close, options).catch(() => {})
   }
 }
 
-interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure'> {
+interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure' | 'after'> {
   holder: string
   /** The path of the target directory. */
   names: readonly string[]
@@ -118,7 +122,7 @@ interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure'> {
 async function copy(
   from: View,
   into: ImportTarget,
-  { names, transactionId, holder, isStored, onFailure }: CopyInit,
+  { names, transactionId, holder, isStored, onFailure, after }: CopyInit,
   options: AbortOptions,
 ): Promise<{ files: number }> {
   const root = statEntry(from, { directoryId: ROOT_DIRECTORY, names: [] })
@@ -171,7 +175,17 @@ async function copy(
     await into.execute({ type: 'mkdir', place, attributes, parents: true }, options)
   }
   for await (const { folder, entries } of walkEntries(from, ROOT_DIRECTORY, options)) {
-    for (const info of entries) {
+    const copied =
+      after === undefined
+        ? entries
+        : entries.filter(({ kind, version }) => kind !== 'directory' && version > after)
+    if (after !== undefined && copied.length > 0 && folder[0] !== UPLOADS_FOLDER) {
+      const place = { directoryId: ROOT_DIRECTORY, names: [...names, ...folder] }
+      const { attributes } = statEntry(from, { directoryId: ROOT_DIRECTORY, names: folder })
+      if (!isBucketName(folder[0]))
+        await into.execute({ type: 'mkdir', place, attributes, parents: true }, options)
+    }
+    for (const info of copied) {
       const path = [...folder, info.name]
       // Nobody could continue these uploads.
       if (path[0] === UPLOADS_FOLDER) continue

@@ -152,11 +152,24 @@ export interface JoinApplication {
   capacityBytes: number
   /** The feature level of the joining program. */
   level: number
+  /** Joins as a spare, instead of as `kind`, if the drive runs on a single machine. */
+  prefersSpare?: boolean | undefined
+  /** Set for a disk member. */
+  disk?: DiskOfMachine | undefined
 }
 
-export function encodeJoinRequest(application: JoinApplication): Uint8Array {
+/** What makes a node the member of one disk. */
+export interface DiskOfMachine {
+  /** The peer id of the machine's host. */
+  machine: string
+  /** The absolute path of the disk's folder. */
+  diskPath: string
+}
+
+export function encodeJoinRequest({ disk, ...application }: JoinApplication): Uint8Array {
   return JoinRequest.encode({
     ...application,
+    ...disk,
     secret: wireBytes(application.secret),
     addrs: someAddrs(application.addrs),
   })
@@ -177,6 +190,10 @@ export function decodeJoinRequest(bytes: Uint8Array): JoinApplication {
       kind: kindOf(wire.kind),
       capacityBytes: wire.capacityBytes,
       level: wire.level,
+      ...(wire.prefersSpare && { prefersSpare: true }),
+      ...(wire.machine !== undefined && {
+        disk: { machine: idFrom(wire.machine), diskPath: wire.diskPath ?? '' },
+      }),
     }
   })
 }
@@ -286,10 +303,12 @@ export function decodeStandingRequest(bytes: Uint8Array): { clusterId: string; n
 export interface Standing {
   member: boolean
   members: readonly MemberAddress[]
+  /** Set if the asker's cluster was recovered without it: the last index of its log that the new cluster is known to have. */
+  supersededAt?: number | undefined
 }
 
-export function encodeStanding({ member, members }: Standing): Uint8Array {
-  return StandingReply.encode({ member, members: addressesToWire(members) })
+export function encodeStanding({ members, ...standing }: Standing): Uint8Array {
+  return StandingReply.encode({ ...standing, members: addressesToWire(members) })
 }
 
 export function decodeStanding(bytes: Uint8Array): Standing {
@@ -297,7 +316,7 @@ export function decodeStanding(bytes: Uint8Array): Standing {
     const wire = StandingReply.decode(bytes, {
       limits: { members: MEMBERS_MAX, members$: ADDRS_LIMIT },
     })
-    return { member: wire.member, members: wire.members.map(addressFrom) }
+    return { ...wire, members: wire.members.map(addressFrom) }
   })
 }
 

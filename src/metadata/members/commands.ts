@@ -395,6 +395,28 @@ const setNodeMacs = defineCommand({
   },
 })
 
+const noteSpareCopy = defineCommand({
+  type: 'noteSpareCopy',
+  tag: 37,
+  request: wire.NoteSpareCopy,
+  audit: null,
+  apply: ({ view }, { completeAtMs, ...member }) => {
+    putNode(view, { ...memberOf(view, member), completeAtMs })
+    return {}
+  },
+})
+
+const setNodeMachine = defineCommand({
+  type: 'setNodeMachine',
+  tag: 38,
+  request: wire.SetNodeMachine,
+  audit: null,
+  apply: ({ view }, { machine, diskPath, ...member }) => {
+    putNode(view, { ...memberOf(view, member), machine, diskPath })
+    return {}
+  },
+})
+
 export const CLUSTER_COMMANDS = [
   foundCluster,
   createInvitation,
@@ -413,6 +435,8 @@ export const CLUSTER_COMMANDS = [
   drainNode,
   setNode,
   setNodeMacs,
+  noteSpareCopy,
+  setNodeMachine,
 ] as const
 
 function clusterOf(view: Getter): ClusterRecord {

@@ -3,6 +3,7 @@
 export { ALERT_CHANNELS_KEY, readAlertChannels, setAlertChannels } from './alert-channels.js'
 export {
   type Admission,
+  type DiskOfMachine,
   decodeAdmission,
   decodeDeviceCode,
   decodeDrillRequest,
@@ -47,6 +48,7 @@ export {
 } from './calls-codec.js'
 export { CLUSTER_COMMANDS } from './commands.js'
 export * from './device-codec.js'
+export * from './machines.js'
 export { ClusterMembers } from './members.js'
 export {
   CLUSTER_KEY,

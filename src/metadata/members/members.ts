@@ -8,6 +8,7 @@ import { DpsError } from '../../base/index.js'
 import { type Configuration, type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type { NodeRecord } from '../../wire/state/types.js'
 import type { MemberAddress } from './calls-codec.js'
+import { diskMembersOf } from './machines.js'
 
 const PREFIX_CHARS_MIN = 6
 
@@ -71,6 +72,11 @@ export class ClusterMembers {
   names(): Map<string, string> {
     const named = this.records.filter(({ peerId, name }) => name !== '' && this.isMember(peerId))
     return new Map(named.map(({ peerId, name }) => [peerId, name]))
+  }
+
+  /** The peer ids of a member and, if it is a host, of its disk members. */
+  withDisks(peerId: string): string[] {
+    return [peerId, ...diskMembersOf(this.records, peerId).map((disk) => disk.peerId)]
   }
 
   /** Undefined if the peer has no record, or one of another incarnation. */

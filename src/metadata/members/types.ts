@@ -39,6 +39,8 @@ export interface ClusterMember {
   role: MemberRole
   state: NodeState | 'leaving'
   wantedRole: WantedRole
+  /** For a disk member: the peer id of its machine's host. */
+  machine?: string
   /** The member's own answer, or the index that the leader knows. Undefined if neither is known. */
   appliedIndex: number | undefined
   /** Milliseconds since the leader heard from the member. Undefined if the leader didn't answer. */

@@ -31,6 +31,8 @@ export interface DataDirPaths {
   disk: string
   /** Lists the disks of the node if it has others than `disk`. */
   disks: string
+  /** Lists the disks that have members of their own. `reset` of release 0.2.0 also deletes a file with this name. */
+  protectedDisks: string
   meta: string
   dht: string
   /** This node's replica of its cluster's metadata. */
@@ -69,6 +71,7 @@ export class DataDir {
       api: join(root, 'api.json'),
       disk: join(root, 'disk'),
       disks: join(root, 'disks.json'),
+      protectedDisks: join(root, 'disks.json.protected'),
       meta: join(root, 'meta'),
       dht: join(root, 'dht'),
       raft: join(root, 'raft'),

@@ -193,6 +193,11 @@ export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): P
       hint: `to get its files: dps-node salvage ${folder} --to OUT`,
     })
   }
+  if (names.includes('machine') && names.includes('member')) {
+    throw new DpsError('FAILED_PRECONDITION', `${folder} is a protected disk`, {
+      hint: `to continue with its drive, name all of its disks: dps-node disk restore ${shellWord(folder)}`,
+    })
+  }
   const foreign = names.find((name) => !EXPECTED.includes(name))
   if (foreign !== undefined || (before === undefined && names.includes('chunks'))) {
     const what = `${folder} is not empty: it contains ${JSON.stringify(foreign ?? 'chunks')}`

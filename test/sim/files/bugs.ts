@@ -154,7 +154,7 @@ export const FILES_BUGS: readonly Mutation[] = [
     name: 'files with too few copies get no others',
     patches: patch(
       'healing/copies/next-extents.ts',
-      'if (better(group, 0) === undefined) continue',
+      'if (better({ ...group, sizeBytes: group.sizeBytes / group.extents }, 0) === undefined) continue',
       'if (better) continue',
     ),
   },

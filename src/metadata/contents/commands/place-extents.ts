@@ -15,10 +15,12 @@ export const placeExtents = contentCommand({
   tag: 91,
   request: wire.PlaceExtents,
   result: wire.PlaceExtentsResult,
+  version: 2,
+  leastVersion: ({ extents }) => (extents.some(({ spares }) => spares?.length) ? 2 : 1),
   audit: null,
   apply: (draft, { extents }) => {
     let placed = 0
-    for (const { extent, version, holders } of extents) {
+    for (const { extent, version, holders, spares = [] } of extents) {
       const record = draft.findExtent(extent)
       // A slice keeps its holder until another node is free, also one that is no member any more.
       const kept = holders.filter((node) =>
@@ -28,8 +30,12 @@ export const placeExtents = contentCommand({
       if (record?.version !== version) continue
       if (record.coding === undefined && hasRepeatedNode(holders)) continue
       if (record.coding !== undefined && record.coding.slices.length !== holders.length) continue
-      const after = record.coding === undefined ? afterPlacing : afterPlacingSlices
-      draft.setExtent(extent, { ...record, holders: after(record.holders, holders) })
+      if (hasRepeatedNode(spares)) continue
+      const after =
+        record.coding === undefined
+          ? afterPlacing(record.holders, holders)
+          : afterPlacingSlices(record.holders, holders, { spares, needed: record.coding.needed })
+      draft.setExtent(extent, { ...record, holders: after })
       placed++
     }
     return { placed }

@@ -1,0 +1,72 @@
+/** The processes of protected disks. The node starts one for each disk: `start --disk-member`. */
+import { once } from 'node:events'
+import { delay, toDpsError } from '../../base/index.js'
+import type { MemberMessage } from '../../machine/index.js'
+import type { NodeSettings } from '../../node/index.js'
+import type { CommandContext } from '../api/context.js'
+import { ownCommand } from '../api/own-command.js'
+import { usageError } from '../output/errors.js'
+
+/** Ctrl-C and service managers signal all processes at once, but the host needs its members until it has stopped. */
+const HOST_STOP_MS = 10_000
+
+/** Otherwise glibc keeps freed buffers, separately for each thread. It reads these variables only when a process starts. */
+const LEAN_MALLOC = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: String(64 * 1024) }
+
+/** Returns the function with which a node starts the process of a disk member. */
+export function diskMemberSpawner({
+  io,
+  settings,
+}: CommandContext): NodeSettings['spawnDiskMember'] & {} {
+  const [program, ...script] = ownCommand()
+  const words = [...script, 'start', '--disk-member', '--data-dir', settings.dataDir]
+  // Node.js 24 would let the young generation of each process grow to over 100 MB.
+  const nodeOptions = `--max-semi-space-size=4 ${io.env.NODE_OPTIONS ?? ''}`
+  return (memberSettings) => {
+    // Loaded only now, because most nodes never need it.
+    const child = process.getBuiltinModule('node:child_process').spawn(program, words, {
+      env: { ...LEAN_MALLOC, ...io.env, NODE_OPTIONS: nodeOptions, DPS_NODE: '', DPS_TOKEN: '' },
+      stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+      serialization: 'advanced',
+      windowsHide: true,
+    })
+    // The settings contain secrets, so they are not arguments. If this fails, the process has ended, which is handled.
+    child.send(memberSettings, () => {})
+    return child
+  }
+}
+
+/** Runs the member of one disk, until its host closes the IPC channel or the disk is gone. */
+export async function serveDisk({ signal, io }: CommandContext): Promise<number> {
+  if (process.send === undefined) throw usageError('only a node uses --disk-member')
+  const send = (message: MemberMessage) =>
+    new Promise((resolve) => process.send!(message, undefined, {}, resolve))
+  const fail = async (error: unknown) => {
+    const { code, message, hint } = toDpsError(error)
+    await send({ failure: { code, message, hint } })
+    return 1
+  }
+  const hostEnded = process.connected ? once(process, 'disconnect') : Promise.resolve()
+  const [settings] = ((await Promise.race([once(process, 'message'), hostEnded])) ??
+    []) as NodeSettings[]
+  if (settings?.diskOf === undefined) return 0
+  const { machine, diskPath, hostDir } = settings.diskOf
+  const { missingDisk, watchOwnDisk } = await import('../../machine/index.js')
+  const { createNode } = await import('../../node/index.js')
+  const { locationOf } = await import('../../store/index.js')
+  const node = await createNode(settings)
+  try {
+    const { gone } = await watchOwnDisk(diskPath, { machine, dataDir: hostDir })
+    void gone.then(() => fail(missingDisk(diskPath))).then(io.exit)
+    await node.start()
+    const { drives } = await locationOf([diskPath])
+    await send({ ready: { peerId: node.peerId, addrs: node.addrs(), api: node.api, drives } })
+    const signalled = signal.aborted ? Promise.resolve() : once(signal, 'abort')
+    await Promise.race([hostEnded, signalled.then(() => delay(HOST_STOP_MS))])
+    return 0
+  } catch (error) {
+    return await fail(error)
+  } finally {
+    await node.stop().catch(() => {})
+  }
+}

@@ -1,0 +1,93 @@
+/** `disk restore` gives a fresh installation the drive that is on the protected disks of a former one. */
+import { resolve } from 'node:path'
+import { DpsError, delay } from '../../base/index.js'
+import { ApiClient, hasDataDir } from '../../client/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
+import { tilde } from '../output/errors.js'
+import { count } from '../output/format.js'
+import { diskMemberSpawner } from './disk-member.js'
+import { lossesOf } from './reset.js'
+import { stopNode } from './status.js'
+
+const POLL_MS = 250
+/** Long enough to copy a large state from the disks. */
+const RESTORE_MS = 30 * 60_000
+
+export const diskRestore: CliCommand = async (context, given, { force = false }) => {
+  context.requireOwnNode('disk restore')
+  const { dataDir } = context.settings
+  const folders = [...new Set(given.flat().map((each) => resolve(context.io.cwd, String(each))))]
+  const { prepareRestore } = await import('../../machine/index.js')
+  const restoreInto = await prepareRestore(folders)
+  if (hasDataDir(dataDir)) await eraseEmptyNode(context)
+  await restoreInto(dataDir, { force: force === true })
+  const missing = await joinDisks(context)
+  if (context.json) context.value({ event: 'restored', dataDir, disks: folders, missing })
+  else context.line(`restored the drive and the settings from ${count(folders.length, 'disk')}`)
+  for (const path of missing) {
+    context.note(
+      `warning: the disk that was at ${path} is missing, and some files may need it. After the start, add its folder: dps-node disk add DIR`,
+    )
+  }
+  context.note('folders that this machine has synced, and its own pins, must be added again')
+  context.note('invite a spare again if it is missing from this list: dps-node node ls')
+  context.note('start the node with: dps-node start')
+}
+
+/** @throws FAILED_PRECONDITION if the data directory has a drive that would be lost */
+async function eraseEmptyNode(context: CommandContext): Promise<void> {
+  const { dataDir } = context.settings
+  if ((await lossesOf(context)).length > 0) {
+    const message = `${tilde(dataDir)} is not a fresh installation, so nothing was changed`
+    throw new DpsError('FAILED_PRECONDITION', message, {
+      hint: 'to restore anyway, stop its node, and move that folder away. If you have only forgotten a disk, start the node, and run: dps-node disk add DIR',
+    })
+  }
+  await stopNode(context)
+  await context.close()
+  const { DataDir } = await import('../../store/index.js')
+  await DataDir.erase(dataDir, { identity: true })
+}
+
+/**
+ * Runs the node until it has joined the cluster of its disks. No client can reach it meanwhile, and see an empty drive.
+ *
+ * @returns the former paths of the machine's other disks
+ */
+async function joinDisks(context: CommandContext): Promise<string[]> {
+  const { settings, signal } = context
+  const { createNode } = await import('../../node/index.js')
+  const node = await createNode({
+    ...settings,
+    node: { ...settings.node, mode: 'cluster_only' },
+    network: {
+      ...settings.network,
+      listen: ['/ip4/127.0.0.1/tcp/0'],
+      isDefaultListen: false,
+      mdns: false,
+    },
+    api: { ...settings.api, listen: '127.0.0.1:0', lan: false },
+    log: { ...settings.log, level: 'fatal' },
+    spawnDiskMember: diskMemberSpawner(context),
+  })
+  let client: ApiClient | undefined
+  try {
+    await node.start()
+    client = new ApiClient(node.api)
+    for (const untilMs = performance.now() + RESTORE_MS; performance.now() < untilMs; ) {
+      const { health, disks } = await client.node.status({}, { signal })
+      const problems = health?.problems.filter(({ serviceId }) => serviceId === 'restore') ?? []
+      if (problems.length === 0)
+        return disks.filter(({ state }) => state === 'missing').map(({ path }) => path)
+      const { message, hint } = problems[1] ?? {}
+      if (message) throw new DpsError('FAILED_PRECONDITION', message, { ...(hint && { hint }) })
+      await delay(POLL_MS, { signal })
+    }
+    throw new DpsError('DEADLINE_EXCEEDED', 'the restore has not finished', {
+      hint: 'it continues when you start the node: dps-node start',
+    })
+  } finally {
+    client?.close()
+    await node.stop()
+  }
+}

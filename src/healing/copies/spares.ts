@@ -1,0 +1,264 @@
+/**
+ * Tracks what the spares have of the drive.
+ *
+ * Only a spare knows that it has both the names and the bytes, so it records that itself: it notes the time, makes a
+ * linearizable read, waits until it has confirmed every extent that it was missing then, and writes that time into its
+ * node record. Every member reports it from there, even while the spare is off.
+ */
+import {
+  type AbortOptions,
+  type Clock,
+  DAY_MS,
+  humanBytes,
+  PacedWorker,
+  type Part,
+  plural,
+  restAfter,
+  WorkerPart,
+} from '../../base/index.js'
+import {
+  type ExtentGroup,
+  type ExtentNumber,
+  extentOf,
+  filesMissingFrom,
+  groupHolder,
+  type Metadata,
+  machineOf,
+  type NodeRecord,
+  PREFIX,
+  readFeatureLevel,
+} from '../../metadata/index.js'
+import type { WorkerComponents } from '../../observability/index.js'
+import type { CopyMember } from './members.js'
+import type { ExtentOverview } from './overview.js'
+import { bytesMissingOn, isCompleteOn, isFetching } from './spare-plan.js'
+
+/** The fields are described in `protos/dps/api/v1/api.proto`. */
+export interface Spare {
+  peerId: string
+  name: string
+  completeAtMs: number
+  missingFiles?: number
+  message: string
+}
+
+export interface SparesComponents extends WorkerComponents {
+  metadata: Pick<Metadata, 'read' | 'execute' | 'onApplied'>
+  overview: Pick<ExtentOverview, 'index'>
+  records(): readonly NodeRecord[]
+  members(): ReadonlyMap<string, CopyMember>
+  /** Subscribes to the loss of a disk or a volume of this node. Returns the function that unsubscribes. */
+  onLoss(listener: () => void): () => void
+  /** False while this node has no leader, so that its state may be out of date. */
+  hasQuorum(): boolean
+  clock: Clock
+}
+
+/** The feature level that has `noteSpareCopy`. */
+const LEVEL = 2
+/** The records whose changes make a spare renew its note. The note itself changes none of them. */
+const CONTENT_PREFIXES = [PREFIX.entries, PREFIX.extents, PREFIX.users, PREFIX.tokens]
+const CHECK_MS = 1_000
+/** Minimum time between two notes. */
+const NOTE_MS = 3_000
+/** With more missing extents, a spare waits before it notes a time. */
+const AWAITED_MAX = 1024
+/** A spare that is online and has been incomplete for longer is described by what it is missing. */
+const BEHIND_MS = 60_000
+/** Counting missing files reads all entries, so it takes at most this share of the time. */
+const COUNT_SHARE = 0.05
+
+/** Reports on all spares. If this node is one, its worker also records when it is complete. */
+export class Spares extends WorkerPart implements Part {
+  readonly serviceId = 'spares'
+  readonly #components: SparesComponents
+  readonly #peerId: string
+  protected readonly worker: PacedWorker
+  #hasChanged = true
+  #hasLoss = false
+  #nextNoteMs = 0
+  /** The time that is noted once this node has these extents. */
+  #awaited: { atMs: number; extents: ExtentNumber[] } | undefined
+  /** The number of files that each spare was missing when it was missing these bytes. */
+  readonly #counts = new Map<string, { files: number; missingBytes: number }>()
+  #counting: Promise<void> | undefined
+  #nextCountMs = 0
+
+  constructor(components: SparesComponents, { peerId }: { peerId: string }) {
+    super()
+    this.#components = components
+    this.#peerId = peerId
+    const { metadata, log } = components
+    const renew = () => {
+      this.#hasChanged = true
+      this.worker.wakeWithin(CHECK_MS)
+    }
+    this.worker = new PacedWorker(components, (signal) => this.#step({ signal }), {
+      name: 'spare-copy',
+      retryMinMs: CHECK_MS,
+      retryMaxMs: BEHIND_MS,
+      follow: () => [
+        metadata.onApplied(() => this.#isSpare() && renew(), CONTENT_PREFIXES),
+        metadata.onApplied(() => this.worker.wakeWithin(CHECK_MS), [PREFIX.nodes, PREFIX.meta]),
+        components.onLoss(() => {
+          this.#hasLoss = true
+          renew()
+        }),
+      ],
+      onError: (err) => log.debug({ err }, 'could not record that this spare is complete'),
+    })
+  }
+
+  /** Describes each spare, from memory. Empty until the extents are read. */
+  list(): Spare[] {
+    const { overview, clock, members, hasQuorum } = this.#components
+    const groups = overview.index?.groups()
+    if (groups === undefined) return []
+    const nowMs = clock.now()
+    return this.#spareRecords().map((record) => {
+      const { peerId, completeAtMs: notedMs = 0, stateSinceMs } = record
+      const name = record.name || peerId
+      const missingBytes = bytesMissingOn(groups, peerId)
+      const { answers, absence, freeBytes = 0 } = members().get(peerId) ?? {}
+      const isCurrent = hasQuorum() && answers && missingBytes === 0 && notedMs >= stateSinceMs
+      const isBehind = answers && missingBytes > 0 && nowMs - notedMs > BEHIND_MS
+      if (record.draining)
+        return { peerId, name, completeAtMs: 0, message: `${name} is drained, and keeps no copy` }
+      if (notedMs > 0 && !isBehind && absence !== 'disk') {
+        // Rounded down, so that dashboards don't get an update every second.
+        const completeAtMs = isCurrent ? Math.max(notedMs, nowMs - (nowMs % 60_000)) : notedMs
+        const message = `${name} has a complete copy as of ${timeText(completeAtMs, nowMs)}`
+        return { peerId, name, completeAtMs, message }
+      }
+      const spare = { peerId, name, completeAtMs: 0 }
+      if (absence === 'disk') return { ...spare, message: `A disk of ${name} does not answer` }
+      if (missingBytes === 0)
+        return { ...spare, missingFiles: 0, message: `${name} is missing no file` }
+      const missingFiles = this.#counts.get(peerId)?.files
+      const size = humanBytes(missingBytes)
+      const what = missingFiles ? `${plural(missingFiles, 'file')} (${size})` : size
+      const isFull = freeBytes < missingBytes && !isFetching(groups, peerId)
+      const why = !answers ? 'is off' : isFull ? 'is full' : 'is still copying'
+      const message = `${name} is missing ${what}, and ${why}`
+      return { ...spare, ...(missingFiles !== undefined && { missingFiles }), message }
+    })
+  }
+
+  /** Counts the files of the incomplete spares again, if that is due. Callers share one count, and it never fails. */
+  count(): Promise<void> {
+    const { clock, log } = this.#components
+    const startMs = clock.monotonicMs()
+    if (startMs < this.#nextCountMs) return Promise.resolve()
+    this.#counting ??= this.#count()
+      .catch((err) => log.debug({ err }, 'could not count the files that a spare is missing'))
+      .finally(() => {
+        const endMs = clock.monotonicMs()
+        this.#nextCountMs = endMs + restAfter(endMs - startMs, COUNT_SHARE)
+        this.#counting = undefined
+      })
+    return this.#counting
+  }
+
+  async #count(): Promise<void> {
+    const { metadata, overview } = this.#components
+    for (const { peerId, completeAtMs } of this.list()) {
+      const missingBytes = bytesMissingOn(overview.index?.groups() ?? [], peerId)
+      if (completeAtMs > 0 || missingBytes === 0) this.#counts.delete(peerId)
+      else if (this.#counts.get(peerId)?.missingBytes !== missingBytes) {
+        const { count } = await filesMissingFrom(await metadata.read({ stale: true }), [peerId])
+        this.#counts.set(peerId, { files: count, missingBytes })
+      }
+    }
+  }
+
+  /** Suggests full-time machines if there are three, and the drive still stops with one of them. Empty otherwise. */
+  suggestion(): string {
+    const members = this.#components.records().filter(({ state }) => state !== 'removed')
+    const alwaysOn = new Set(members.filter(({ kind }) => kind !== 'part-time').map(machineOf))
+    const spares = this.#spareRecords()
+    if (alwaysOn.size >= 3 || alwaysOn.size + spares.length < 3) return ''
+    const commands = spares.slice(0, 3 - alwaysOn.size).map(({ name, peerId }) => {
+      const isUnique = name !== '' && members.filter((each) => each.name === name).length === 1
+      return `: dps-node node set ${isUnique ? name : peerId} --full-time`
+    })
+    return `if three machines are always on, the drive can continue when any one fails${commands.join('; then')}`
+  }
+
+  #spareRecords(): NodeRecord[] {
+    return this.#components
+      .records()
+      .filter(({ kind, state, leaving }) => kind === 'part-time' && state !== 'removed' && !leaving)
+  }
+
+  #isSpare(): boolean {
+    return this.#spareRecords().some(({ peerId }) => peerId === this.#peerId)
+  }
+
+  async #step(options: AbortOptions): Promise<number | undefined> {
+    const { metadata, overview, clock } = this.#components
+    const record = this.#components.records().find(({ peerId }) => peerId === this.#peerId)
+    if (record === undefined || record.state === 'removed') return undefined
+    const { peerId, incarnation, completeAtMs = 0, stateSinceMs } = record
+    const note = (completeAtMs: number) =>
+      metadata.execute({ type: 'noteSpareCopy', peerId, incarnation, completeAtMs }, options)
+    // Its copies may move away.
+    if (record.kind !== 'part-time' || record.draining) {
+      if (completeAtMs > 0) await note(0)
+      return undefined
+    }
+    if (this.#hasLoss) {
+      this.#awaited = undefined
+      if (completeAtMs > 0) await note(0)
+      this.#hasLoss = false
+      // The state doesn't show the lost copies yet.
+      this.#nextNoteMs = clock.monotonicMs() + BEHIND_MS
+    }
+    const isDue = this.#hasChanged || this.#awaited !== undefined || completeAtMs < stateSinceMs
+    if (!isDue) return undefined
+    if (clock.monotonicMs() < this.#nextNoteMs) return CHECK_MS
+    const atMs = clock.now()
+    const view = await metadata.read(options)
+    const { index } = overview
+    if (readFeatureLevel(view) < LEVEL) return undefined
+    if (index === undefined) return CHECK_MS
+    if (this.#awaited === undefined) {
+      const isMissing = (group: ExtentGroup) => !isCompleteOn(group, peerId)
+      const extents = index.extentsIn(new Set(index.groups().filter(isMissing)), AWAITED_MAX + 1)
+      if (extents.length > AWAITED_MAX) return NOTE_MS
+      this.#hasChanged = false
+      this.#awaited = { atMs, extents }
+    }
+    const awaited = this.#awaited
+    const records = awaited.extents.map((extent) => extentOf(view, extent))
+    // The files of an extent that is gone may be in a newer one now.
+    if (records.includes(undefined)) {
+      this.#awaited = undefined
+      this.#hasChanged = true
+      return 0
+    }
+    awaited.extents = awaited.extents.filter((_, at) => {
+      const { holders, coding } = records[at]!
+      return !isCompleteOn(
+        { holders: holders.map(groupHolder), needed: coding?.needed ?? 0 },
+        peerId,
+      )
+    })
+    // The next confirmation wakes the worker.
+    if (awaited.extents.length > 0) return undefined
+    await note(awaited.atMs)
+    this.#awaited = undefined
+    this.#nextNoteMs = clock.monotonicMs() + NOTE_MS
+    return NOTE_MS
+  }
+}
+
+/** Formats a time in this machine's zone: `14:02`, or `2027-01-02 14:02` for another day. */
+function timeText(timeMs: number, nowMs: number): string {
+  const local = (ms: number) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_000)
+  const [time, now] = [local(timeMs), local(nowMs)]
+  const isToday = Math.floor(+time / DAY_MS) === Math.floor(+now / DAY_MS)
+  return time
+    .toISOString()
+    .slice(isToday ? 11 : 0, 16)
+    .replace('T', ' ')
+}

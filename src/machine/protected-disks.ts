@@ -1,0 +1,770 @@
+/**
+ * The protected disks of this machine: it runs their members, and adds, replaces and retires them.
+ *
+ * Commands only mark a folder and change the list of disks. One worker then compares the list with the cluster's state,
+ * and takes the next missing step, so a crash at any point is harmless:
+ *
+ * 1. A host that still has chunks in a listed folder (from `disk add`) is drained first. No copy is placed on it while
+ *    it shares a physical disk with a member.
+ * 2. Each running member joins the host's cluster. That also brings it back after `cluster recover`.
+ * 3. The default policy is set to fit the disks.
+ * 4. The drained host gives up those folders, and gets its role.
+ * 5. Members whose disks were replaced are removed.
+ */
+import type { ChildProcess } from 'node:child_process'
+import { statfs } from 'node:fs/promises'
+import { relative, resolve } from 'node:path'
+import {
+  type AbortOptions,
+  DpsError,
+  delay,
+  FEATURE_LEVEL,
+  humanBytes,
+  PacedWorker,
+  type Part,
+  plural,
+  SerialQueue,
+  shellWord,
+  systemTime,
+  toDpsError,
+} from '../base/index.js'
+import {
+  type Collector,
+  type Drains,
+  diskIdOfMember,
+  type ExtentOverview,
+  holdsExtents,
+} from '../healing/index.js'
+import {
+  builtInPolicy,
+  type Cluster,
+  type ClusterMembers,
+  DEFAULT_POLICY,
+  diskMembersOf,
+  type NodeRecord,
+  type NodeReports,
+  policiesOf,
+  readFeatureLevel,
+  runsOnOneMachine,
+} from '../metadata/index.js'
+import type { Log } from '../observability/index.js'
+import {
+  type DiskInfo,
+  type Disks,
+  isOnDriveOf,
+  locationOf,
+  type RetireProgress,
+} from '../store/index.js'
+import { checkFolder, checkNoClones, checkPrivacy, eraseFolder, markFolder } from './disk-folder.js'
+import { type DiskListContent, diskListOf, type ProtectedDisk, saveDiskList } from './disk-list.js'
+import { layoutOf, type MachineLayout } from './layout.js'
+import { MemberProcess, type RunningMember } from './member-process.js'
+import { rejoin } from './restore.js'
+
+export interface ProtectedDisksComponents {
+  cluster: Pick<Cluster, 'brief' | 'invite' | 'endInvitation' | 'join' | 'remove' | 'metadata'>
+  members: Pick<ClusterMembers, 'records' | 'onChange'>
+  reports: Pick<NodeReports, 'of'>
+  /** The host's own disks. */
+  disks: Pick<Disks, 'list' | 'retire'>
+  drains: Pick<Drains, 'drain' | 'undrain'>
+  collector: Pick<Collector, 'collect'>
+  overview: Pick<ExtentOverview, 'index'>
+  /** Undefined if this node has no network or can't start processes. Its disk members then don't run. */
+  runtime:
+    | {
+        spawn(disk: ProtectedDisk): ChildProcess
+        /** Connects the host to a multiaddr. */
+        connect(addr: string, options: AbortOptions): Promise<unknown>
+      }
+    | undefined
+  log: Log
+}
+
+/** The start of the host waits this long for its members. Slower ones follow while it runs. */
+const START_MS = 15_000
+/** A command waits this long for a new member. */
+const JOIN_MS = 120_000
+const CALL_MS = 5_000
+const STEP_MS = 2_000
+/** Interval at which a converting host frees the chunks that have moved. */
+const CONVERT_MS = 5_000
+const RETRY_MS_MAX = 60_000
+const POLL_MS = 100
+const NO_SPACE = {
+  usedBytes: 0,
+  freeBytes: 0,
+  leftBytes: 0,
+  capacityBytes: 0,
+  celsius: 0,
+  hoursOn: 0,
+}
+
+export class ProtectedDisks {
+  /** Runs the members. It starts before the parts that need a quorum, and stops after them. */
+  readonly processes: Part
+  /** Takes the steps that are listed above. */
+  readonly worker: PacedWorker
+  readonly #components: ProtectedDisksComponents
+  readonly #peerId: string
+  readonly #dataDir: string
+  readonly #log: Log
+  /** By the path of the folder. */
+  readonly #processes = new Map<string, MemberProcess>()
+  readonly #introduced = new WeakSet<RunningMember>()
+  readonly #refusals = new WeakMap<RunningMember, { clusterId: string; error: DpsError }>()
+  readonly #commands = new SerialQueue()
+  readonly #saving = new SerialQueue()
+  #list: DiskListContent = { disks: [] }
+  /** The disk that is being retired. The layout already leaves it out. */
+  #retiring: ProtectedDisk | undefined
+  #hostDrives: readonly string[] = []
+  /** The error of the worker's last step. */
+  #failure: DpsError | undefined
+
+  constructor(components: ProtectedDisksComponents, init: { peerId: string; dataDir: string }) {
+    this.#components = components
+    this.#peerId = init.peerId
+    this.#dataDir = init.dataDir
+    this.#log = components.log.child({ component: 'store', service_id: 'protected-disks' })
+    this.processes = {
+      serviceId: 'disk-members',
+      start: () => this.#start(),
+      stop: async () =>
+        void (await Promise.all([...this.#processes.values()].map((each) => each.stop()))),
+    }
+    const step = async (signal: AbortSignal) => {
+      const waitMs = await this.#step({ signal })
+      this.#failure = undefined
+      return waitMs
+    }
+    this.worker = new PacedWorker({ ...systemTime, log: this.#log }, step, {
+      name: 'protected-disks',
+      retryMinMs: STEP_MS,
+      retryMaxMs: RETRY_MS_MAX,
+      follow: (worker) => [
+        components.members.onChange(() => this.isActive && worker.wakeWithin(STEP_MS)),
+      ],
+      onError: (err) => {
+        this.#failure = toDpsError(err)
+        this.#log.debug({ err }, 'could not set up the protected disks; trying again')
+      },
+    })
+  }
+
+  /** Whether this machine has protected disks. */
+  get isActive(): boolean {
+    return this.#list.disks.length + this.#records().length > 0
+  }
+
+  /** True until a restored host has joined the cluster of its disks. */
+  get isRestoring(): boolean {
+    return this.#list.restore !== undefined
+  }
+
+  async #start(): Promise<void> {
+    const file = diskListOf(this.#dataDir)
+    const { value, isCorrupt, repair } = await file.read()
+    // The disks' own markers are enough to list them again.
+    if (isCorrupt)
+      this.#log.error(`${file.path} is corrupt; add each disk again: dps-node disk add DIR`)
+    const warning = await repair()
+    if (warning !== undefined) this.#log.warn(warning)
+    this.#list = value ?? this.#list
+    for (const disk of this.#list.disks) this.#run(disk)
+    const untilMs = performance.now() + START_MS
+    const isStarting = ({ running, failure }: MemberProcess) => !running && !failure
+    while ([...this.#processes.values()].some(isStarting) && performance.now() < untilMs)
+      await delay(POLL_MS)
+    await this.#introduce({})
+  }
+
+  #run(disk: ProtectedDisk): void {
+    const { runtime } = this.#components
+    if (runtime === undefined) return
+    const spawn = () => {
+      // Another program may have taken the port.
+      const keepsPort = (member.failure?.code ?? 'NOT_FOUND') !== 'FAILED_PRECONDITION'
+      return runtime.spawn(keepsPort ? disk : { ...disk, port: 0 })
+    }
+    const log = this.#log.child({ disk: disk.path })
+    const member: MemberProcess = new MemberProcess({
+      spawn,
+      onChange: () => this.worker.wake(),
+      log,
+    })
+    this.#processes.set(disk.path, member)
+    member.start()
+  }
+
+  #save(changes: Partial<DiskListContent> = {}): Promise<void> {
+    this.#list = { ...this.#list, ...changes }
+    return this.#saving.run(() => saveDiskList(this.#dataDir, this.#list))
+  }
+
+  #records(): NodeRecord[] {
+    return diskMembersOf(this.#components.members.records, this.#peerId)
+  }
+
+  #recordOf({ peerId }: ProtectedDisk): NodeRecord | undefined {
+    return this.#records().find((record) => record.peerId === peerId)
+  }
+
+  #runningOn({ path }: ProtectedDisk): RunningMember | undefined {
+    return this.#processes.get(path)?.running
+  }
+
+  /** The members of this machine that no listed disk has, because theirs was replaced or not restored. */
+  #unlisted(): NodeRecord[] {
+    return this.#records().filter(({ peerId }) =>
+      this.#list.disks.every((disk) => disk.peerId !== peerId),
+    )
+  }
+
+  // ---- What people see
+
+  /** Lists all disks of the machine, the host's own first. */
+  async list(options: AbortOptions = {}): Promise<DiskInfo[]> {
+    const own = await this.#components.disks.list(options)
+    const listed = this.#list.disks.map((disk) => {
+      const info = this.#infoOf(disk)
+      const usedBytes = own.find(({ path }) => path === disk.path)?.usedBytes ?? 0
+      return { ...info, usedBytes: info.usedBytes + usedBytes }
+    })
+    const unlisted = this.#unlisted().map(({ peerId, diskPath = '' }): DiskInfo => {
+      return { id: diskIdOfMember(peerId), path: diskPath, ...NO_SPACE, state: 'missing' }
+    })
+    return [...own.filter((disk) => !this.#isListed(disk)), ...listed, ...unlisted]
+  }
+
+  #isListed({ path }: { path: string }): boolean {
+    return this.#list.disks.some((disk) => disk.path === path)
+  }
+
+  #infoOf(disk: ProtectedDisk): DiskInfo {
+    const { path, peerId = '' } = disk
+    const id = diskIdOfMember(peerId)
+    const problem = this.#problemOf(disk)
+    if (problem !== undefined)
+      return { id, path, ...NO_SPACE, state: problem.code === 'NOT_FOUND' ? 'missing' : 'failing' }
+    const reported = this.#components.reports.of(peerId)?.machine?.disks[0]
+    const state =
+      disk === this.#retiring ? 'retiring' : ((reported?.state ?? 'ok') as DiskInfo['state'])
+    return { ...NO_SPACE, ...reported, freeBytes: reported?.leftBytes ?? 0, id, path, state }
+  }
+
+  #problemOf(disk: ProtectedDisk): DpsError | undefined {
+    const { path, peerId = '' } = disk
+    const { failure } = this.#processes.get(path) ?? {}
+    if (failure?.code === 'NOT_FOUND') return failure
+    const hint = `check the disk. To replace it, add a new one, and then run: dps-node disk retire ${shellWord(path)}`
+    if (failure?.message.includes(' is in use by ')) {
+      return new DpsError('UNAVAILABLE', `the disk of ${path} is in use by another node`, {
+        hint: 'stop that node',
+      })
+    }
+    if (failure !== undefined)
+      return new DpsError('UNAVAILABLE', `the disk of ${path} doesn't work: ${failure.message}`, {
+        hint,
+      })
+    const refusal = this.#refusalOf(disk)
+    if (refusal !== undefined || !this.#processes.has(path)) return refusal
+    const { diskTroubleMs, machine } = this.#components.reports.of(peerId) ?? {}
+    const isSilent = this.#recordOf(disk)?.state === 'offline'
+    const isFailing = diskTroubleMs !== undefined || machine?.disks[0]?.state === 'failing'
+    if (!isSilent && !isFailing) return undefined
+    return new DpsError('UNAVAILABLE', `the disk of ${path} is damaged or doesn't answer`, { hint })
+  }
+
+  /** The listed disks that don't work and have no member, so that no alert of the cluster would name them. */
+  withoutMember(): DiskInfo[] {
+    const failed = this.#list.disks.filter((disk) => !this.#recordOf(disk) && this.#problemOf(disk))
+    return failed.map((disk) => this.#infoOf(disk))
+  }
+
+  /** Says why disks can't be used, or don't protect each other. */
+  problems(): DpsError[] {
+    const { disks } = this.#list
+    const problems = disks.flatMap((disk) => this.#problemOf(disk) ?? [])
+    for (const { peerId, diskPath = '' } of this.#unlisted()) {
+      const hint = `mount it, and add it again. If it is lost for good: dps-node disk retire ${diskIdOfMember(peerId)}`
+      problems.push(
+        new DpsError('NOT_FOUND', `the former disk of ${diskPath} is missing`, { hint }),
+      )
+    }
+    const used = new Map(this.#hostDrives.map((drive) => [drive, this.#dataDir]))
+    for (const disk of disks) {
+      const { drives = [] } = this.#runningOn(disk) ?? {}
+      const other = drives.map((drive) => used.get(drive)).find(Boolean)
+      if (other !== undefined) problems.push(sameDrive(disk.path, other))
+      for (const drive of drives) used.set(drive, disk.path)
+    }
+    // Others pass by themselves, or follow from a problem that is reported anyway.
+    const isLasting = !['UNAVAILABLE', 'DEADLINE_EXCEEDED', undefined].includes(this.#failure?.code)
+    return isLasting ? [...problems, this.#failure!] : problems
+  }
+
+  // ---- Commands
+
+  /**
+   * Protects these folders, and the disks that `disk add` has added. A folder whose disk was lost gets a new member.
+   * Resolves when the members have joined.
+   *
+   * @param options.capacityBytes limits each of the given folders
+   * @returns a sentence that says how files are stored
+   * @throws FAILED_PRECONDITION if a folder is not empty, can't be private, or shares a physical disk with another one;
+   * RESOURCE_EXHAUSTED if the files would not fit; UNAVAILABLE without a quorum. Nothing has changed then
+   * @throws DEADLINE_EXCEEDED if a member is slow to join. The worker continues
+   */
+  protect(
+    folders: readonly string[],
+    { capacityBytes = 0, ...options }: AbortOptions & { capacityBytes?: number } = {},
+  ): Promise<string> {
+    return this.#commands.run(async () => {
+      const added = await this.#plan(folders, capacityBytes, options)
+      for (const { path } of added) await markFolder(path, this.#peerId)
+      const kept = this.#list.disks.filter(({ path }) => added.every((disk) => disk.path !== path))
+      // The first layout replaces the policy with which every drive begins.
+      const first = !this.isActive && {
+        scheme: this.#list.scheme ?? schemeText(builtInPolicy(DEFAULT_POLICY)!),
+      }
+      await this.#save({ disks: [...kept, ...added], needsLayout: true, ...first })
+      for (const disk of added) {
+        await this.#processes.get(disk.path)?.stop()
+        this.#run(disk)
+      }
+      const untilMs = performance.now() + JOIN_MS
+      const hasJoined = (disk: ProtectedDisk) =>
+        this.#recordOf(disk)?.state === 'online' && this.#infoOf(disk).capacityBytes > 0
+      while (!added.every(hasJoined)) {
+        const failure = added
+          .map((disk) => this.#processes.get(disk.path)?.failure ?? this.#refusalOf(disk))
+          .find(Boolean)
+        if (failure !== undefined) throw failure
+        if (performance.now() > untilMs) {
+          const why = this.#failure ? `: ${this.#failure.message}` : ''
+          throw new DpsError('DEADLINE_EXCEEDED', `the disks are not in use yet${why}`, {
+            hint: 'the node keeps trying; see: dps-node status',
+          })
+        }
+        await delay(POLL_MS, options)
+      }
+      // A disk that is mounted in a new place has brought its member along.
+      const isMoved = (disk: ProtectedDisk) =>
+        !added.includes(disk) && added.some(({ peerId }) => peerId === disk.peerId)
+      for (const disk of this.#list.disks.filter(isMoved)) await this.#forget(disk)
+      // So that the next write already has the new policy.
+      await this.#applyPolicy(options)
+      return await this.#describe(options)
+    })
+  }
+
+  /** Checks all that {@link protect} needs. Returns the disks to list. */
+  async #plan(folders: readonly string[], capacityBytes: number, options: AbortOptions) {
+    await this.#checkNode(options)
+    const own = (await this.#components.disks.list(options)).filter((disk) => !this.#isListed(disk))
+    const [hostDisks, legacy]: [DiskInfo[], DiskInfo[]] = [[], []]
+    for (const disk of own) {
+      if (disk.state !== 'ok' && disk.state !== 'full') {
+        throw new DpsError('FAILED_PRECONDITION', `${disk.path} is ${disk.state}`, {
+          hint: 'first bring it back, or retire it; see: dps-node disk ls',
+        })
+      }
+      ;((await isOnDriveOf(disk.path, [this.#dataDir])) ? hostDisks : legacy).push(disk)
+    }
+    const working = this.#list.disks.filter((disk) => this.#problemOf(disk) === undefined)
+    const paths = [
+      ...new Set([...legacy.map(({ path }) => path), ...folders.map((each) => resolve(each))]),
+    ]
+    const fresh = paths.filter((path) => working.every((disk) => disk.path !== path))
+    if (fresh.length + working.length === 0) {
+      throw new DpsError('FAILED_PRECONDITION', 'this node has only one physical disk', {
+        hint: 'mount another one, and name an empty folder on it: dps-node disk protect /mnt/second/dps',
+      })
+    }
+    await checkNoClones([...working.map(({ path }) => path), ...fresh])
+    const others = [this.#dataDir, ...working.map(({ path }) => path)]
+    const diskBytes = working.map((disk) => roomOf(this.#infoOf(disk)))
+    const added: ProtectedDisk[] = []
+    for (const path of fresh) {
+      const former = legacy.find((disk) => disk.path === path)
+      await checkFolder(path, this.#peerId, former !== undefined)
+      for (const other of others) if (await isOnDriveOf(path, [other])) throw sameDrive(path, other)
+      await checkPrivacy(path)
+      others.push(path)
+      const { bavail, blocks, bsize } = await statfs(path)
+      const isLimited = former !== undefined && former.capacityBytes < blocks * bsize
+      const limit = isLimited ? former.capacityBytes : former ? 0 : capacityBytes
+      diskBytes.push(former ? roomOf(former) : Math.min(bavail * bsize, limit || Infinity))
+      const number = Math.max(0, ...[...this.#list.disks, ...added].map((each) => each.number)) + 1
+      added.push({ path, capacityBytes: limit, number })
+    }
+    // A host that is drained stores nothing until the conversion has ended.
+    const hostBytes = hostDisks.reduce((sum, disk) => sum + roomOf(disk), 0)
+    if (this.#list.disks.length === 0) {
+      this.#checkRoom(layoutOf(hostBytes, diskBytes))
+      if (legacy.length > 0) this.#checkRoom(layoutOf(0, diskBytes))
+    }
+    return added
+  }
+
+  async #checkNode(options: AbortOptions): Promise<void> {
+    const { runtime, cluster, members } = this.#components
+    if (runtime === undefined) {
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        'protected disks need a running node with a network',
+        {
+          hint: 'start it, in any mode but local_only: dps-node start',
+        },
+      )
+    }
+    if (readFeatureLevel(await cluster.metadata.read(options)) < FEATURE_LEVEL) {
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        'some members of the cluster run an older dps-node',
+        {
+          hint: 'see which ones must be updated: dps-node cluster status',
+        },
+      )
+    }
+    const { kind, name } = members.records.find(({ peerId }) => peerId === this.#peerId) ?? {}
+    if (kind === 'full-time' || this.isActive) return
+    throw new DpsError('FAILED_PRECONDITION', `a ${kind} node can't protect its disks`, {
+      hint: `if it is always on, first run: dps-node node set ${name || this.#peerId} --full-time`,
+    })
+  }
+
+  /** With other machines, the files need not fit on this one. */
+  #checkRoom({ usableBytes }: MachineLayout): void {
+    const { overview, members } = this.#components
+    const groups = overview.index?.groups()
+    if (groups === undefined)
+      throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
+    const filesBytes = groups.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    if (filesBytes <= usableBytes || !runsOnOneMachine(members.records)) return
+    const message = `these disks can protect ${humanBytes(usableBytes)}, and the drive has ${humanBytes(filesBytes)} with its versions and trash`
+    throw new DpsError('RESOURCE_EXHAUSTED', message, { hint: 'add another disk, or free space' })
+  }
+
+  async #describe(options: AbortOptions): Promise<string> {
+    const { needed, shards } = policiesOf(await this.#components.cluster.metadata.read(options))(
+      DEFAULT_POLICY,
+    )
+    const { hostStores } = await this.#layout(options)
+    const how =
+      needed === 1
+        ? `Each file gets ${plural(shards, 'copy', 'copies')} on different disks`
+        : `Files are spread over ${shards} disks with the erasure code ${needed}+${shards - needed}, and take ${shards / needed} times their size`
+    const host = hostStores ? '' : '. The system disk keeps only the names'
+    const two =
+      this.#list.disks.length === 1
+        ? '. If one of the two disks fails, the drive waits for one command'
+        : ''
+    return how + host + two
+  }
+
+  /** Whether a path or an id names a protected disk. */
+  has(name: string): boolean {
+    return this.#find(name) !== undefined
+  }
+
+  #find(
+    name: string,
+  ): { disk?: ProtectedDisk; peerId: string | undefined; path: string } | undefined {
+    const all = [
+      ...this.#list.disks.map((disk) => ({ disk, peerId: disk.peerId, path: disk.path })),
+      ...this.#unlisted().map(({ peerId, diskPath = '' }) => ({ peerId, path: diskPath })),
+    ]
+    return all.find(
+      ({ peerId, path }) =>
+        relative(path, name) === '' ||
+        (name.length >= 4 && diskIdOfMember(peerId ?? '').startsWith(name)),
+    )
+  }
+
+  /**
+   * Moves the files of a protected disk to the others, and erases it. A disk that doesn't work is given up instead, and
+   * stays as it is. Yields the bytes that have moved.
+   *
+   * @param name a name that {@link has} accepts
+   * @throws RESOURCE_EXHAUSTED if the other disks have too little room, FAILED_PRECONDITION during a conversion or another
+   * retirement, UNAVAILABLE without a quorum
+   */
+  async *retire(name: string, options: AbortOptions = {}): AsyncGenerator<RetireProgress> {
+    const { cluster, runtime } = this.#components
+    const { disk, peerId, path } = this.#find(name)!
+    if (runtime === undefined) await this.#checkNode(options)
+    await cluster.metadata.read(options)
+    const isWorking = disk !== undefined && this.#problemOf(disk) === undefined
+    const isMember = this.#records().some((record) => record.peerId === peerId)
+    // Only a member can prove that the others have its files.
+    const isBusy = isWorking && (!isMember || (await this.#legacyDisks(options)).length > 0)
+    if (this.#retiring !== undefined || isBusy) {
+      throw new DpsError('FAILED_PRECONDITION', 'the disks are still being set up or changed', {
+        hint: 'wait until that is done; see: dps-node status',
+      })
+    }
+    this.#retiring = disk
+    let movedBytes = 0
+    try {
+      if (isWorking) {
+        for await (movedBytes of this.#empty(peerId!, options))
+          yield { path, movedBytes, isEmpty: false }
+      }
+      if (isMember)
+        await cluster.remove(peerId!, { ...options, force: !isWorking, revocation: 'invitations' })
+      await this.#forget(disk)
+    } finally {
+      this.#retiring = undefined
+      this.worker.wake()
+    }
+    const reason = isWorking
+      ? 'the other disks have confirmed all of its files'
+      : 'it is missing or has failed'
+    this.#log.warn({ disk: path, reason }, isWorking ? 'erasing a retired disk' : 'gave up a disk')
+    if (isWorking) await eraseFolder(path)
+    yield { path, movedBytes, isEmpty: true }
+  }
+
+  /** Takes a disk off the list, and stops its process. Changes nothing on the disk. */
+  async #forget(disk: ProtectedDisk | undefined): Promise<void> {
+    await this.#save({ disks: this.#list.disks.filter((each) => each !== disk), needsLayout: true })
+    if (disk === undefined) return
+    await this.#processes.get(disk.path)?.stop()
+    this.#processes.delete(disk.path)
+  }
+
+  /** Drains a member. If that ends early, the worker takes it into use again. */
+  async *#empty(peerId: string, options: AbortOptions): AsyncGenerator<number> {
+    this.#checkRoom(await this.#layout(options))
+    await this.#save({ needsLayout: true })
+    await this.#applyPolicy(options)
+    await this.#applyRole(options)
+    let totalBytes = 0
+    for await (const { leftBytes } of this.#components.drains.drain(peerId, options)) {
+      totalBytes = Math.max(totalBytes, leftBytes)
+      yield totalBytes - leftBytes
+    }
+  }
+
+  // ---- The worker
+
+  async #step(options: AbortOptions): Promise<number | undefined> {
+    const { cluster, runtime } = this.#components
+    if (runtime === undefined || (!this.isActive && !this.#list.needsLayout)) return undefined
+    await this.#introduce(options)
+    if (this.#list.restore !== undefined)
+      return await this.#restore(this.#list.restore.force, options)
+    if (cluster.brief().leader === undefined) return STEP_MS
+    const legacy = await this.#legacyDisks(options)
+    if (legacy.length > 0) await this.#setDraining(this.#peerId, true, options)
+    const joins = await Promise.allSettled(
+      this.#list.disks.map((disk) => this.#join(disk, options)),
+    )
+    if (this.#list.needsLayout && this.#retiring === undefined) {
+      const isKnown = (disk: ProtectedDisk) =>
+        this.#problemOf(disk) || this.#infoOf(disk).capacityBytes > 0
+      const refusal = joins.find((each) => each.status === 'rejected')
+      if (refusal !== undefined) throw refusal.reason
+      if (!this.#list.disks.every(isKnown)) return STEP_MS
+      const { disks } = this.#list
+      await this.#applyPolicy(options)
+      if (legacy.length > 0 && !(await this.#convert(legacy, options))) return CONVERT_MS
+      await this.#applyRole(options)
+      for (const { peerId } of this.#records()) await this.#setDraining(peerId, false, options)
+      if (disks === this.#list.disks) await this.#save({ needsLayout: false })
+    }
+    for (const each of joins) if (each.status === 'rejected') throw each.reason
+    await this.#removeReplaced(options)
+    return undefined
+  }
+
+  /** Connects new processes to the host and to each other, because the state may have their former addresses. */
+  async #introduce({ signal }: AbortOptions): Promise<void> {
+    const call = { ...(signal && { signal }), timeoutMs: CALL_MS }
+    const all = this.#list.disks.flatMap((disk) => this.#runningOn(disk) ?? [])
+    if (all.length > 0) this.#hostDrives = (await locationOf([this.#dataDir])).drives
+    for (const disk of this.#list.disks) {
+      const member = this.#runningOn(disk)
+      if (member === undefined || this.#introduced.has(member)) continue
+      const addr = member.addrs.find((each) => each.startsWith('/ip4/127.')) ?? member.addrs[0]!
+      const others = all.filter((other) => other !== member)
+      // One that fails finds the member later, by its record.
+      await Promise.allSettled([
+        this.#components.runtime!.connect(addr, call),
+        ...others.map(({ client }) => client.node.swarmConnect({ addr }, call)),
+      ])
+      this.#introduced.add(member)
+      const port = Number(/\/tcp\/(\d+)/.exec(addr)![1])
+      if (disk.peerId === member.peerId && disk.port === port) continue
+      Object.assign(disk, { peerId: member.peerId, port })
+      await this.#save().catch((err) => this.#log.warn({ err }, 'could not save the list of disks'))
+    }
+  }
+
+  async #restore(force: boolean, options: AbortOptions): Promise<number> {
+    const { cluster } = this.#components
+    const members = this.#list.disks.flatMap((disk) => this.#runningOn(disk) ?? [])
+    if (this.#records().length === 0) {
+      const failure = [...this.#processes.values()].find((each) => each.failure)?.failure
+      if (failure !== undefined && !force) throw failure
+      if ([...this.#processes.values()].some((each) => !each.running && !each.failure))
+        return STEP_MS
+      await rejoin({ cluster, peerId: this.#peerId, members, force }, options)
+    }
+    if (this.#records().length === 0) return STEP_MS
+    await this.#save({ restore: undefined })
+    return 0
+  }
+
+  /** Makes the member of a disk join the host's cluster, unless it is in there. */
+  async #join(disk: ProtectedDisk, options: AbortOptions): Promise<void> {
+    const { cluster } = this.#components
+    const member = this.#runningOn(disk)
+    const record = this.#recordOf(disk)
+    if (member === undefined || member.peerId !== disk.peerId || disk === this.#retiring) return
+    if (record?.state === 'online' && record.diskPath !== disk.path) {
+      const { peerId, incarnation } = record
+      const place = { machine: this.#peerId, diskPath: disk.path }
+      await cluster.metadata.execute(
+        { type: 'setNodeMachine', peerId, incarnation, ...place },
+        options,
+      )
+    }
+    if (record?.state === 'online' || record?.leaving || this.#refusalOf(disk)) return
+    const { clusterId } = await member.client.cluster.clusterStatus(
+      {},
+      { ...options, timeoutMs: CALL_MS },
+    )
+    if (record !== undefined && clusterId === cluster.brief().id) return
+    if (!this.#list.needsLayout) await this.#save({ needsLayout: true })
+    const { token, id } = await cluster.invite({ ttlMs: JOIN_MS }, options)
+    try {
+      await member.client.cluster.join({ token }, { ...options, timeoutMs: JOIN_MS })
+    } catch (cause) {
+      await cluster.endInvitation(id, options)
+      const { code, message } = toDpsError(cause)
+      if (code !== 'FAILED_PRECONDITION' && code !== 'PERMISSION_DENIED') throw cause
+      const error = new DpsError(
+        code,
+        `the disk of ${disk.path} has another drive, or was locked out: ${message}`,
+        {
+          cause,
+          hint: 'to continue with the drive that is on the disks, see: dps-node disk restore --help',
+        },
+      )
+      this.#refusals.set(member, { clusterId: cluster.brief().id, error })
+    }
+  }
+
+  /** Why the host's cluster has refused the member of a disk. It would refuse again, so that is not tried. */
+  #refusalOf(disk: ProtectedDisk): DpsError | undefined {
+    const member = this.#runningOn(disk)
+    const refusal = member && this.#refusals.get(member)
+    return refusal?.clusterId === this.#components.cluster.brief().id ? refusal.error : undefined
+  }
+
+  /** The disks from `disk add` that the host still uses, although they have a member now. */
+  async #legacyDisks(options: AbortOptions): Promise<DiskInfo[]> {
+    return (await this.#components.disks.list(options)).filter((disk) => this.#isListed(disk))
+  }
+
+  /** Frees what has moved, and gives up the folders once the host holds no files. @returns whether that is done */
+  async #convert(legacy: readonly DiskInfo[], options: AbortOptions): Promise<boolean> {
+    const { cluster, collector, disks } = this.#components
+    const isDrained = !(await holdsExtents(
+      await cluster.metadata.read(options),
+      this.#peerId,
+      options,
+    ))
+    for await (const _ of collector.collect(options));
+    if (!isDrained) return false
+    // What is left belongs to this node alone, such as its pins, and moves to the data directory.
+    for (const { path } of legacy)
+      for await (const _ of disks.retire(path, { ...options, mustBeOpen: true }));
+    return true
+  }
+
+  async #layout(options: AbortOptions): Promise<MachineLayout> {
+    const own = (await this.#components.disks.list(options)).filter((disk) => !this.#isListed(disk))
+    const all = await this.list(options)
+    const sizes = this.#list.disks
+      .filter((disk) => disk !== this.#retiring)
+      .map((disk) => roomOf(all.find(({ path }) => path === disk.path)!))
+    // A disk that is missing now is expected back.
+    const diskBytes = sizes.map((bytes) => bytes || Math.max(...sizes))
+    return layoutOf(
+      own.reduce((sum, disk) => sum + roomOf(disk), 0),
+      diskBytes,
+    )
+  }
+
+  /** Sets the default policy, unless other machines share it, or a person has chosen another one. */
+  async #applyPolicy(options: AbortOptions): Promise<void> {
+    const { cluster, members } = this.#components
+    const now = policiesOf(await cluster.metadata.read(options))(DEFAULT_POLICY)
+    const { scheme } = await this.#layout(options)
+    if (!runsOnOneMachine(members.records)) return
+    if (schemeText(now) !== schemeText(scheme)) {
+      if (schemeText(now) !== this.#list.scheme || now.minCopies || now.zones) return
+      const policy = { ...now, ...scheme }
+      await cluster.metadata.execute({ type: 'setPolicy', name: DEFAULT_POLICY, policy }, options)
+    }
+    if (this.#list.scheme !== schemeText(scheme)) await this.#save({ scheme: schemeText(scheme) })
+  }
+
+  async #applyRole(options: AbortOptions): Promise<void> {
+    const { cluster, members } = this.#components
+    const own = members.records.find(({ peerId }) => peerId === this.#peerId)
+    if (own === undefined) return
+    const kind = (await this.#layout(options)).hostStores ? 'full-time' : 'witness'
+    const { peerId, incarnation } = own
+    if (own.kind !== kind)
+      await cluster.metadata.execute({ type: 'setNode', peerId, incarnation, kind }, options)
+    await this.#setDraining(peerId, false, options)
+  }
+
+  async #setDraining(peerId: string, draining: boolean, options: AbortOptions): Promise<void> {
+    const { cluster, members } = this.#components
+    const record = members.records.find((each) => each.peerId === peerId)
+    if (record === undefined || record.draining === draining) return
+    const { incarnation } = record
+    await cluster.metadata.execute({ type: 'drainNode', peerId, incarnation, draining }, options)
+  }
+
+  /** Removes the members in whose folders another one runs now, unless files can't be read without them. */
+  async #removeReplaced(options: AbortOptions): Promise<void> {
+    for (const { peerId, diskPath, state } of this.#unlisted()) {
+      const successor = this.#list.disks.find(({ path }) => path === diskPath)
+      if (
+        state === 'online' ||
+        successor === undefined ||
+        this.#recordOf(successor)?.state !== 'online'
+      )
+        continue
+      const removal = { ...options, revocation: 'invitations' as const }
+      const { onlyCopies } = await this.#components.cluster.remove(peerId, {
+        ...removal,
+        dryRun: true,
+      })
+      if (onlyCopies === 0) await this.#components.cluster.remove(peerId, removal)
+    }
+  }
+}
+
+function schemeText({ needed, shards }: { needed: number; shards: number }): string {
+  return `${needed}/${shards}`
+}
+
+/** The space that files can have on a disk. */
+function roomOf({ usedBytes, leftBytes }: DiskInfo): number {
+  return usedBytes + leftBytes
+}
+
+function sameDrive(folder: string, other: string): DpsError {
+  const message = `${folder} is on the same physical disk as ${other}, so they would fail together`
+  return new DpsError('FAILED_PRECONDITION', message, {
+    hint: 'check that the disk is mounted, and use only one folder of each disk; see: dps-node disk ls',
+  })
+}

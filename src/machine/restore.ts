@@ -1,0 +1,67 @@
+/** Lets a fresh host join the cluster that its disks still have. */
+import { type AbortOptions, DpsError, toDpsError } from '../base/index.js'
+import type { ClusterStatusResponse } from '../contract/index.js'
+import type { Cluster } from '../metadata/index.js'
+import type { RunningMember } from './member-process.js'
+
+export interface RejoinInput {
+  cluster: Pick<Cluster, 'join'>
+  /** The peer id of the host, which the former host had too. */
+  peerId: string
+  members: readonly RunningMember[]
+  /** Whether changes that only missing voters have may be given up. */
+  force: boolean
+}
+
+const INVITATION_MS = 5 * 60_000
+
+/**
+ * Joins through a disk member that has a leader. If the disks are no majority, it first recovers the cluster on one of
+ * them. That loses nothing if the former host is the only voter that is missing, because every majority included a disk.
+ *
+ * @throws UNAVAILABLE while the members elect a leader, FAILED_PRECONDITION if other voters are missing too
+ */
+export async function rejoin(input: RejoinInput, options: AbortOptions): Promise<void> {
+  const { cluster, peerId, members, force } = input
+  const statuses = await Promise.all(
+    members.map(({ client }) => client.cluster.clusterStatus({}, options)),
+  )
+  const led = members.find((_, at) => statuses[at]!.leader && hasJoined(statuses[at]!))
+  const source = led ?? (await recover(members.filter((_, at) => hasJoined(statuses[at]!))))
+  const { token } = await source.client.cluster.invite({ ttlMs: INVITATION_MS }, options)
+  await cluster.join(token, options)
+
+  async function recover(candidates: readonly RunningMember[]): Promise<RunningMember> {
+    const present = [peerId, ...members.map((each) => each.peerId)]
+    let refusal: unknown
+    for (const member of candidates) {
+      // It refuses if the others can elect a leader, or if one of them has a more complete log.
+      const isBest = await member.client.cluster.recover({ force: false }, options).then(
+        () => true,
+        (error) => {
+          refusal = error
+        },
+      )
+      if (!isBest) continue
+      const missing = statuses[members.indexOf(member)]!.members.filter(
+        (each) => each.role === 'voter' && !present.includes(each.peerId),
+      )
+      if (missing.length > 0 && !force) {
+        const names = missing.map(({ name, peerId }) => name || peerId).join(' and ')
+        throw new DpsError('FAILED_PRECONDITION', `the drive can't continue without ${names}`, {
+          hint: 'name all disks, and start the other machines. To give up the changes and files that only these have, add: --force',
+        })
+      }
+      await member.client.cluster.recover({ force: true }, options)
+      return member
+    }
+    const why =
+      refusal === undefined ? 'none of the disks has the drive' : toDpsError(refusal).message
+    throw new DpsError('UNAVAILABLE', why)
+  }
+}
+
+/** A disk that has never joined leads an empty cluster of its own. */
+function hasJoined({ members, peerId }: ClusterStatusResponse): boolean {
+  return members.some((each) => each.peerId === peerId && each.machine !== '')
+}

@@ -1,0 +1,84 @@
+/** Connects the protected disks to the other parts of a node, and derives the settings of their members. */
+import { MEMORY_BYTES_MIN } from '../base/index.js'
+import { memberDirOf, type ProtectedDisk, ProtectedDisks } from '../machine/index.js'
+import type { Host } from '../network/index.js'
+import type { DurabilityPlane } from './durability.js'
+import type { Environment } from './environment.js'
+import type { MetadataPlane } from './metadata.js'
+import { type NodeSettings, nodeNameOf } from './settings.js'
+import type { Storage } from './storage.js'
+
+interface Planes {
+  storage: Storage
+  host: Host | undefined
+  metadataParts: MetadataPlane
+  durability: DurabilityPlane
+}
+
+/** Leaves room for `-diskN` in a name of 63 characters. */
+const NAME_CHARS_MAX = 54
+
+export function protectedDisksOf(
+  { settings, peerId, log }: Environment,
+  { storage, host, metadataParts, durability }: Planes,
+): ProtectedDisks {
+  const { spawnDiskMember, dataDir } = settings
+  const { cluster, members, reports, machine } = metadataParts
+  const { drains, collector, overview } = durability
+  const runtime = host &&
+    spawnDiskMember && {
+      spawn: (disk: ProtectedDisk) => spawnDiskMember(memberSettings(settings, peerId, disk)),
+      connect: host.connect.bind(host),
+    }
+  const disks = new ProtectedDisks(
+    { cluster, members, reports, disks: storage.disks, drains, collector, overview, runtime, log },
+    { peerId, dataDir },
+  )
+  machine.protectedDisks = disks
+  return disks
+}
+
+/** A member has the settings of its host. Only the host serves clients, so a member gets the smallest memory budget. */
+function memberSettings(
+  settings: NodeSettings,
+  machine: string,
+  { path, capacityBytes, number, port = 0 }: ProtectedDisk,
+): NodeSettings {
+  const { node, network, api, s3, ipfs } = settings
+  const [listen = '/ip4/127.0.0.1/tcp/0'] = network.listen.filter((addr) =>
+    /\/tcp\/\d+$/.test(addr),
+  )
+  const { save: _save, spawnDiskMember: _spawn, ...shared } = settings
+  return {
+    ...shared,
+    dataDir: memberDirOf(path),
+    diskOf: { machine, diskPath: path, hostDir: settings.dataDir },
+    node: {
+      name: `${nodeNameOf(settings).slice(0, NAME_CHARS_MAX)}-disk${number}`,
+      zone: node.zone,
+      mode: node.mode === 'cloud' ? 'hybrid' : node.mode,
+      memoryBytes: MEMORY_BYTES_MIN,
+    },
+    network: {
+      ...network,
+      listen: [listen.replace(/\d+$/, String(port))],
+      isDefaultListen: false,
+      announce: [],
+      upnp: false,
+    },
+    api: {
+      ...api,
+      listen: '127.0.0.1:0',
+      lan: false,
+      publicUrl: '',
+      certificate: '',
+      key: '',
+      sharedKeyListen: '',
+      sharedKey: '',
+    },
+    s3: { ...s3, listen: '', accessKey: '', secretKey: '', buckets: [] },
+    ipfs: { ...ipfs, gateway: false },
+    store: { ...settings.store, capacityBytes },
+    cluster: { ...settings.cluster, join: '' },
+  }
+}
