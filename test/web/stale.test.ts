@@ -11,7 +11,12 @@ test.skipIf(!hasBrowser)(
   'without a quorum, the drive shows its files, and no link has "ended"',
   async () => {
     const [node, other] = await Promise.all([spawnNode(), spawnNode()])
-    await other.ok(['cluster', 'join', (await node.ok(['cluster', 'invite'])).stdout.trim()])
+    await other.ok([
+      'cluster',
+      'join',
+      '--full-time',
+      (await node.ok(['cluster', 'invite'])).stdout.trim(),
+    ])
     await eventually('both vote', async () => {
       const { members } = JSON.parse((await node.ok(['cluster', 'status', '--json'])).stdout)
       return members.every(({ role }: { role: string }) => role === 'voter')

@@ -20,7 +20,7 @@ async function startCluster(zones: Record<string, string>): Promise<TestNode[]> 
   const uses = String(others.length)
   const invitation = await first!.ok(['cluster', 'invite', '--json', '--uses', uses])
   const { token } = JSON.parse(invitation.stdout)
-  for (const other of others) await other.ok(['cluster', 'join', token])
+  for (const other of others) await other.ok(['cluster', 'join', '--full-time', token])
   return [first!, ...others]
 }
 

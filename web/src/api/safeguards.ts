@@ -8,6 +8,11 @@ export async function listSafeguards(signal?: AbortSignal): Promise<Safeguard[]>
   return (await call('MonitorService/ListSafeguards', {}, { signal })).safeguards
 }
 
+/** Makes the node's machine survive the loss of any one disk. Needs the owner of that machine. */
+export function protectDisks(paths: string[]) {
+  return call('DiskService/ProtectDisks', { paths })
+}
+
 export type Vault = Answer<'VaultService/ListVaults'>['vaults'][number]
 export type VaultRequest = Question<'VaultService/AddVault'>
 export type VaultOptions = NonNullable<VaultRequest['options']>

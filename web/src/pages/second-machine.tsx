@@ -42,7 +42,9 @@ export function SecondMachine({ title = 'Add a second machine' }) {
   )
   const form = useCommandForm()
   const { program } = formOfNewMachine(form)
-  const command = invitation && `${program} cluster join ${invitation.token}`
+  const [isFullTime, setFullTime] = useState(false)
+  const option = isFullTime ? ' --full-time' : ''
+  const command = invitation && `${program} cluster join ${invitation.token}${option}`
   if (invitation && joined) {
     return (
       <div className="second" role="status">
@@ -91,6 +93,22 @@ export function SecondMachine({ title = 'Add a second machine' }) {
               New invitation
             </button>
           </p>
+        )}
+        {invitation && (
+          <>
+            <p className="small muted">
+              If the drive runs on one machine, the new one joins as a spare. It gets a copy of
+              everything, and may be off at any time.
+            </p>
+            <label className="choice">
+              <input
+                type="checkbox"
+                checked={isFullTime}
+                onChange={({ target }) => setFullTime(target.checked)}
+              />
+              It is always on: let changes wait for it too
+            </label>
+          </>
         )}
         <OpenInvitations
           shownId={invitation?.id}

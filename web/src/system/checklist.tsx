@@ -6,10 +6,12 @@ import type { Watched } from '../state/cluster'
 import { useAnswer } from '../state/use-answer'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
+import { ProtectDisks } from './protect-disks'
 
 const EVERY_MS = 3_000
 
 const TITLES: Record<string, string> = {
+  disks: 'A second disk',
   machine: 'A second machine',
   backup: 'A backup',
   alerts: 'A way to be alerted',
@@ -20,8 +22,10 @@ const STATES: Record<string, string> = { missing: 'missing', weak: 'not enough',
 export function Checklist({ watched: { nodes } }: { watched: Watched }) {
   const { value: safeguards } = useAnswer(listSafeguards, '', EVERY_MS)
   const [isInviting, setInviting] = useState(false)
+  const [isProtecting, setProtecting] = useState(false)
   if (safeguards === undefined) return null
   const isDone = safeguards.every(({ state }) => state === 'done')
+  const hasSpare = nodes.some(({ kind }) => kind === 'part-time')
   const actionOf = ({ id, state }: Safeguard) => {
     const link = (page: string, text: string) => (
       <a className={state === 'done' ? 'btn' : 'btn line'} href={`#system/${page}`}>
@@ -32,7 +36,16 @@ export function Checklist({ watched: { nodes } }: { watched: Watched }) {
     if (id === 'backup')
       return isMissing ? link('backup/new', 'Set up a backup') : link('backup', 'Show the backup')
     if (id === 'alerts') return link('alerts', isMissing ? 'Set up alerts' : 'Show the alerts')
-    if (state === 'done') return link('nodes', 'Show the machines')
+    if (id === 'disks' && !isMissing) return link('nodes', 'Show the disks')
+    if (id === 'disks') {
+      return (
+        <button type="button" className="btn line" onClick={() => setProtecting(true)}>
+          Protect the disks
+        </button>
+      )
+    }
+    if (state === 'done' || (state === 'weak' && hasSpare))
+      return link('nodes', 'Show the machines')
     if (nodes.filter(({ kind }) => kind === 'full-time').length > 1)
       return link('healing', 'Show the copies')
     return (
@@ -70,6 +83,13 @@ export function Checklist({ watched: { nodes } }: { watched: Watched }) {
         onClose={() => setInviting(false)}
       >
         <SecondMachine />
+      </MessageBox>
+      <MessageBox
+        title="Protect the disks"
+        isOpen={isProtecting}
+        onClose={() => setProtecting(false)}
+      >
+        <ProtectDisks />
       </MessageBox>
     </section>
   )

@@ -25,7 +25,7 @@ export function NodeCard({ node, isLeader }: { node: NodeState; isLeader: boolea
         <b className="cut">{titleOf(node)}</b>
         <NodeTags node={node} isLeader={isLeader} />
         <span className="grow" />
-        <span className={absence ? 'caption warn' : 'caption'}>
+        <span className={absence && kind !== 'part-time' ? 'caption warn' : 'caption'}>
           {absence ?? (kind === 'witness' ? 'votes, stores nothing' : space)}
         </span>
       </header>
@@ -45,7 +45,7 @@ export function NodeTags({ node, isLeader }: { node: NodeState; isLeader: boolea
   return (
     <>
       {isLeader && <span className="tag">leader</span>}
-      {kind !== 'full-time' && <span className="tag">{kind}</span>}
+      {kind !== 'full-time' && <span className="tag">{kind === 'part-time' ? 'spare' : kind}</span>}
       {state === 'draining' && <span className="tag accent">moving out</span>}
       {state === 'leaving' && <span className="tag warn">leaving</span>}
     </>

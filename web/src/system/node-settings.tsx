@@ -7,7 +7,7 @@ import { showToast } from '../state/toasts'
 
 const KINDS = [
   ['full-time', 'always on, stores files'],
-  ['part-time', 'often off, stores extra copies'],
+  ['part-time', 'a spare: may be off, gets a copy of everything'],
   ['witness', 'votes, stores nothing'],
 ] as const
 

@@ -1,7 +1,7 @@
 /** The whole cluster at a glance: how safe the files are, how much room there is, and all nodes. */
 
 import { useState } from 'react'
-import type { ClusterFiles, NodeState } from '../api/monitor'
+import type { ClusterFiles, ClusterState, NodeState } from '../api/monitor'
 import { SecondMachine } from '../pages/second-machine'
 import type { Watched } from '../state/cluster'
 import { ForAdmins } from '../ui/allowed'
@@ -34,7 +34,7 @@ export function Overview({ watched }: PageProps) {
     <div className="page">
       <header className="hero">
         <div className="grow">
-          <Sentence files={files} />
+          <Sentence files={files} spares={cluster.spares} />
           {files && files.leftBytes > 0 && <Progress files={files} />}
         </div>
         <ForAdmins>
@@ -81,9 +81,10 @@ export function Overview({ watched }: PageProps) {
   )
 }
 
-function Sentence({ files }: { files: ClusterFiles | undefined }) {
+function Sentence({ files, spares }: Pick<ClusterState, 'files' | 'spares'>) {
   if (!files) return <h1 className="sentence">Reading the state of the files.</h1>
-  const [main, rest] = sentenceParts(files.summary)
+  const [main, more] = sentenceParts(files.summary)
+  const rest = [more, ...spares.map(({ message }) => `${message}.`)].filter(Boolean).join(' ')
   return (
     <h1 className="sentence">
       {files.failuresTolerated < 0 && <Icon name="error" />}

@@ -6,6 +6,18 @@ import { titleOf, type Watched } from '../state/cluster'
 export function WorthKnowing({ watched: { nodes, cluster } }: { watched: Watched }) {
   const voters = nodes.filter(({ role }) => role === 'voter')
   const needed = majorityOf(voters.length)
+  const spares = cluster.spares.map(({ name }) => name)
+  const [server, second] = nodes.filter(({ kind }) => kind !== 'part-time')
+  if (server !== undefined && second === undefined && spares.length > 0) {
+    return (
+      <p className="small">
+        <b>The drive needs {titleOf(server)}.</b> If it fails, you can continue on{' '}
+        {spares.join(' or ')} with one command.
+        {spares.length > 1 &&
+          ' If all three are always on, make them full-time: then the drive continues by itself.'}
+      </p>
+    )
+  }
   if (voters.length < 2) {
     const complete = cluster.vaults.filter(({ completeAtMs }) => completeAtMs > 0)
     // Only buckets have traffic.
