@@ -15,7 +15,7 @@ export function diskService(disks: DiskControl): ServiceMethods<typeof DiskServi
       run: ({ path, capacityBytes }, { options }) => disks.add(path, { ...options, capacityBytes }),
     },
     protectDisks: {
-      verb: 'manage',
+      verb: 'owner',
       run: ({ paths }, { options }) => disks.protect(paths, options),
     },
     retireDisk: { verb: 'manage', run: ({ disk }, { options }) => disks.retire(disk, options) },
