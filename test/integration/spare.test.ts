@@ -97,6 +97,28 @@ test('a month with a spare that is off at night, and once for ten days; then the
   expect(names.sort()).toEqual(promised.map((path) => path.slice(1)).sort())
 })
 
+test('an old server keeps its newer files even if the spare was replaced after it took over', {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  const [server, desktop] = [await startMachine('server'), await startMachine('desktop')]
+  await desktop.ok(['cluster', 'join', await invite(server)])
+  await desktop.stop()
+  await server.ok(['put', '-', '/newer.txt'], { input: 'newer' })
+  await server.stop()
+  await desktop.start()
+  await desktop.ok(['cluster', 'recover', '--force'])
+  const nas = await startMachine('nas')
+  await nas.ok(['cluster', 'join', '--full-time', await invite(desktop)])
+  await nas.ok(['node', 'remove', 'desktop', '--keep-access'])
+  await desktop.stop()
+
+  await server.start()
+  const token = await invite(nas)
+  expect((await server.run(['cluster', 'join', token])).stderr).toContain('such as /newer.txt')
+  await server.ok(['cluster', 'join', token, '--import-under', '/old'])
+  expect((await nas.ok(['cat', '/old/newer.txt'])).stdout).toBe('newer')
+})
+
 test('an old server that returns becomes read-only, and brings its newer files along', {
   timeout: TIMEOUT_MS,
 }, async () => {

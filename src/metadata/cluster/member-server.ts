@@ -31,8 +31,6 @@ export interface MemberServerComponents {
   log: Log
 }
 
-/** The refusal of a node whose own cluster is not empty. The joining node recognises it. */
-export const BOUND_MESSAGE = 'the joining node has files or other members that it would lose'
 const POLL_MS = 50
 const POLLS_MAX = 200
 
@@ -112,9 +110,13 @@ export class MemberServer {
       !cluster.formerIds.includes(application.fromClusterId) &&
       !isSame(cluster, application)
     ) {
-      throw new DpsError('FAILED_PRECONDITION', BOUND_MESSAGE, {
-        hint: 'import its current files, without trash and earlier versions, with: --import-under /imported',
-      })
+      throw new DpsError(
+        'FAILED_PRECONDITION',
+        'the joining node has files or other members that it would lose',
+        {
+          hint: 'if it has other members or protected disks, let it invite the other machine instead, or first run `dps-node cluster leave` or `dps-node disk retire DIR`. Otherwise import its current files, without trash and earlier versions, with: --import-under /imported',
+        },
+      )
     }
     const { inviter } = readInvitation(view, application.invitationId) ?? {}
     if (!mayManage(view, inviter, this.#components.clock.now())) {
@@ -205,8 +207,10 @@ export class MemberServer {
     const { members, current, replica } = membership
     const { formerIds = [] } = (replica && readCluster(replica.machine)) ?? {}
     // Only after `cluster recover`: a rebuild from a vault may be a rehearsal, beside which the former cluster continues.
-    if (current.recoveredAt !== undefined && formerIds.includes(asked.clusterId)) {
-      const supersededAt = formerIds.at(-1) === asked.clusterId ? current.recoveredAt : 0
+    // A recovery also leaves a record of each lost member, which remains if the node that recovered is replaced.
+    const isLost = replica !== undefined && readNode(replica.machine, peer)?.state === 'removed'
+    if ((current.recoveredAt !== undefined || isLost) && formerIds.includes(asked.clusterId)) {
+      const supersededAt = formerIds.at(-1) === asked.clusterId ? (current.recoveredAt ?? 0) : 0
       // `member` stays true, because release 0.2.0 would otherwise close its replica with the newer files.
       return encodeStanding({ member: true, members: [], supersededAt })
     }

@@ -44,7 +44,6 @@ import { listVaults } from '../vaults/index.js'
 import { importFormerFiles } from './former-files.js'
 import { checkMajorityWithout } from './majority.js'
 import { foundingOf } from './member-dir.js'
-import { BOUND_MESSAGE } from './member-server.js'
 import type { ClusterMembership } from './membership.js'
 import { countFiles, EXAMPLES, onlyCopiesOf } from './only-copies.js'
 import { rebuildCluster } from './rebuild-move.js'
@@ -162,7 +161,10 @@ export class ClusterMoves {
     const known = membership.current
     const isDiverged = membership.status()?.diverged && known.supersededAt === undefined
     if (isDiverged) throw diverged()
-    const after = known.supersededAt ?? (await this.#askWhetherSuperseded(token, options))
+    // Only the node that has recovered knows the index. Others answer 0.
+    const after =
+      known.supersededAt ||
+      ((await this.#askWhetherSuperseded(token, options)) ?? known.supersededAt)
     if (after !== undefined) await this.#checkNewerFiles(after, token, under, options)
     if (known.clusterId === clusterId && !known.removed) {
       const isLed = membership.status()?.leader !== undefined
@@ -187,8 +189,7 @@ export class ClusterMoves {
         'this node was removed from its cluster and has no files to import',
       )
     }
-    const hasOthers = membership.members.others().length > 0
-    const bound = (hasFiles && under === undefined) || hasOthers
+    const bound = (hasFiles && under === undefined) || membership.members.others().length > 0
     const [vault] = machine === undefined || bound ? [] : listVaults(machine)
     if (vault !== undefined) {
       const message = `the vault '${vault.name}' belongs to this node's own cluster, and would get no more copies`
@@ -215,10 +216,7 @@ export class ClusterMoves {
       },
       token,
       options,
-    ).catch((error) => {
-      if (hasOthers && toDpsError(error).message === BOUND_MESSAGE) throw this.#hasOthers()
-      throw error
-    })
+    )
     const keptAside = await membership.swap(async () => {
       // Checked again now that the replica is closed: files may have been added since the request.
       const holds = hasFiles || (!current.removed && (await this.#holdsFiles(options)))
@@ -253,22 +251,6 @@ export class ClusterMoves {
     return { clusterId, caughtUp: await this.#caughtUp(options), imported: 0, keptAside }
   }
 
-  /** The refusal for a node that would leave other members behind, which no import can change. */
-  #hasOthers(): DpsError {
-    const invite = 'invite the other machine here instead: dps-node cluster invite'
-    return this.#components.hasProtectedDisks?.()
-      ? new DpsError(
-          'FAILED_PRECONDITION',
-          "a machine with protected disks can't join another drive",
-          {
-            hint: `${invite}. If this drive is empty, you can also give up each disk, and protect it again after joining: dps-node disk retire DIR`,
-          },
-        )
-      : new DpsError('FAILED_PRECONDITION', BOUND_MESSAGE, {
-          hint: `${invite}. Or first run: dps-node cluster leave`,
-        })
-  }
-
   /**
    * Asks the members in a token whether their cluster has replaced this node's, which it may not have learnt yet. If so,
    * it fences this node, so that no file arrives after the check.
@@ -279,15 +261,17 @@ export class ClusterMoves {
     const { membership, network, client } = this.#components
     const { current, members } = membership
     if (token.clusterId === current.clusterId || current.removed) return undefined
-    for (const [peerId, addrs] of this.#peersIn(token)) {
-      if (!members.isMember(peerId)) continue
-      await network?.learn(peerId, addrs)
-      const standing = await client?.standing(peerId, current, options).catch(() => undefined)
-      if (standing?.supersededAt === undefined) continue
-      await membership.setSuperseded(current, standing.supersededAt)
-      return standing.supersededAt
-    }
-    return undefined
+    if (members.others().length === 0) return undefined
+    const answers = await Promise.all(
+      [...this.#peersIn(token)].map(async ([peerId, addrs]) => {
+        await network?.learn(peerId, addrs)
+        return await client?.standing(peerId, current, options).catch(() => undefined)
+      }),
+    )
+    const indexes = answers.flatMap((answer) => answer?.supersededAt ?? [])
+    if (indexes.length === 0) return undefined
+    await membership.setSuperseded(current, Math.max(...indexes))
+    return Math.max(...indexes)
   }
 
   /**

@@ -146,7 +146,10 @@ export async function assessRecovery(
     // Of two voters, each has every acknowledged change.
     const ownDisks = members.withDisks(peerId)
     const isComplete =
-      !own.healing && voters.length === 2 && voters.every((id) => ownDisks.includes(peerOf(id)))
+      !own.healing &&
+      voters.includes(nodeId) &&
+      voters.length === 2 &&
+      voters.every((id) => ownDisks.includes(peerOf(id)))
     if (isComplete) warnings.splice(0, 1, 'no change until now is lost', files)
     else warnings.splice(1, 0, changes, files)
   }
