@@ -8,6 +8,7 @@ import type { Dirent } from 'node:fs'
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, delay, MirroredFile, shellWord, writeFileDurably } from '../base/index.js'
+import { loadIdentity } from '../network/index.js'
 
 /** The files of the host's data directory that each disk keeps a copy of. */
 export const HOST_FILES = ['identity.key', 'identity.key.copy', 'config.toml', 'config.toml.copy']
@@ -74,19 +75,29 @@ export async function checkFolder(folder: string, machine: string, hasChunks: bo
 /**
  * Checks that no two folders have the same member, as after `cp -a`. Two voters with one identity could lose changes.
  *
+ * @param running the folders of the members that run, by peer id. They are not read, because their disks may hang
  * @throws FAILED_PRECONDITION
  */
-export async function checkNoClones(folders: readonly string[]): Promise<void> {
-  const owners = new Map<string, string>()
+export async function checkNoClones(
+  folders: readonly string[],
+  running: ReadonlyMap<string, string> = new Map(),
+): Promise<void> {
+  const owners = new Map(running)
   for (const folder of folders) {
-    const key = await readFile(join(memberDirOf(folder), 'identity.key'), 'hex').catch(() => '')
-    const original = owners.get(key)
-    if (key !== '' && original !== undefined) {
+    const path = join(memberDirOf(folder), 'identity.key')
+    // The member reports a missing or corrupt key when it starts.
+    const identity = await stat(path)
+      .then(() => loadIdentity(path))
+      .catch(() => undefined)
+    if (identity === undefined) continue
+    const peerId = identity.peerId.toString()
+    const original = owners.get(peerId) ?? folder
+    if (original !== folder) {
       throw new DpsError('FAILED_PRECONDITION', `${folder} is a copy of the disk ${original}`, {
-        hint: 'use only one of them, or empty the copy first',
+        hint: 'unmount one of them, or empty the copy first',
       })
     }
-    owners.set(key, folder)
+    owners.set(peerId, folder)
   }
 }
 
@@ -95,8 +106,11 @@ async function isLeftOver(folder: string, name: string): Promise<boolean> {
   const options = { recursive: true, withFileTypes: true } as const
   const entries = await readdir(join(folder, name), options).catch(() => undefined)
   const ownFiles = name === 'machine' ? [...HOST_FILES, MARKER] : []
+  // Without the suffixes of a checksummed copy and of a temporary file.
+  const baseOf = (file: string) => file.replace(/(\.copy)?(\.\d+\.new)?$/, '')
   const isOwn = (entry: Dirent) =>
-    entry.isDirectory() || ownFiles.some((own) => entry.name.includes(own))
+    entry.isDirectory() ||
+    (entry.parentPath === join(folder, name) && ownFiles.includes(baseOf(entry.name)))
   return entries?.every(isOwn) ?? false
 }
 

@@ -57,7 +57,7 @@ import {
 } from '../store/index.js'
 import { checkFolder, checkNoClones, checkPrivacy, eraseFolder, markFolder } from './disk-folder.js'
 import { type DiskListContent, diskListOf, type ProtectedDisk, saveDiskList } from './disk-list.js'
-import { layoutOf, type MachineLayout } from './layout.js'
+import { layoutOf, type MachineLayout, SCHEMES } from './layout.js'
 import { MemberProcess, type RunningMember } from './member-process.js'
 import { rejoin } from './restore.js'
 
@@ -257,12 +257,7 @@ export class ProtectedDisks {
     const { path, peerId = '' } = disk
     const { failure } = this.#processes.get(path) ?? {}
     if (failure?.code === 'NOT_FOUND') return failure
-    const hint = `check the disk. To replace it, add a new one, and then run: dps-node disk retire ${shellWord(path)}`
-    if (failure?.message.includes(' is in use by ')) {
-      return new DpsError('UNAVAILABLE', `the disk of ${path} is in use by another node`, {
-        hint: 'stop that node',
-      })
-    }
+    const hint = `check the disk, and that no other node uses it. To replace it, add a new one, and then run: dps-node disk retire ${shellWord(path)}`
     if (failure !== undefined)
       return new DpsError('UNAVAILABLE', `the disk of ${path} doesn't work: ${failure.message}`, {
         hint,
@@ -349,10 +344,7 @@ export class ProtectedDisks {
         }
         await delay(POLL_MS, options)
       }
-      // A disk that is mounted in a new place has brought its member along.
-      const isMoved = (disk: ProtectedDisk) =>
-        !added.includes(disk) && added.some(({ peerId }) => peerId === disk.peerId)
-      for (const disk of this.#list.disks.filter(isMoved)) await this.#forget(disk)
+      await this.#forgetMoved()
       // So that the next write already has the new policy.
       await this.#applyPolicy(options)
       return await this.#describe(options)
@@ -382,7 +374,10 @@ export class ProtectedDisks {
         hint: 'mount another one, and name an empty folder on it: dps-node disk protect /mnt/second/dps',
       })
     }
-    await checkNoClones([...working.map(({ path }) => path), ...fresh])
+    const running = [...this.#processes].flatMap(([path, { running }]) =>
+      running ? [[running.peerId, path] as const] : [],
+    )
+    await checkNoClones(fresh, new Map(running))
     const others = [this.#dataDir, ...working.map(({ path }) => path)]
     const diskBytes = working.map((disk) => roomOf(this.#infoOf(disk)))
     const added: ProtectedDisk[] = []
@@ -437,11 +432,10 @@ export class ProtectedDisks {
 
   /** With other machines, the files need not fit on this one. */
   #checkRoom({ usableBytes }: MachineLayout): void {
-    const { overview, members } = this.#components
-    const groups = overview.index?.groups()
-    if (groups === undefined)
+    const { members } = this.#components
+    const filesBytes = this.#filesBytes()
+    if (filesBytes === undefined)
       throw new DpsError('UNAVAILABLE', 'the node is still reading the state of the cluster')
-    const filesBytes = groups.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
     if (filesBytes <= usableBytes || !runsOnOneMachine(members.records)) return
     const message = `these disks can protect ${humanBytes(usableBytes)}, and the drive has ${humanBytes(filesBytes)} with its versions and trash`
     throw new DpsError('RESOURCE_EXHAUSTED', message, { hint: 'add another disk, or free space' })
@@ -497,7 +491,8 @@ export class ProtectedDisks {
     if (runtime === undefined) await this.#checkNode(options)
     await cluster.metadata.read(options)
     const isWorking = disk !== undefined && this.#problemOf(disk) === undefined
-    const isMember = this.#records().some((record) => record.peerId === peerId)
+    const isMember =
+      !(disk && this.#hasMoved(disk)) && this.#records().some((record) => record.peerId === peerId)
     // Only a member can prove that the others have its files.
     const isBusy = isWorking && (!isMember || (await this.#legacyDisks(options)).length > 0)
     if (this.#retiring !== undefined || isBusy) {
@@ -535,6 +530,17 @@ export class ProtectedDisks {
     this.#processes.delete(disk.path)
   }
 
+  /** Whether a disk's member runs in another folder now, because the disk is mounted there. */
+  #hasMoved(disk: ProtectedDisk): boolean {
+    const { running, failure } = this.#processes.get(disk.path) ?? {}
+    if (running !== undefined || failure === undefined || disk.peerId === undefined) return false
+    return this.#list.disks.some((other) => this.#runningOn(other)?.peerId === disk.peerId)
+  }
+
+  async #forgetMoved(): Promise<void> {
+    for (const disk of this.#list.disks) if (this.#hasMoved(disk)) await this.#forget(disk)
+  }
+
   /** Drains a member. If that ends early, the worker takes it into use again. */
   async *#empty(peerId: string, options: AbortOptions): AsyncGenerator<number> {
     this.#checkRoom(await this.#layout(options))
@@ -554,6 +560,7 @@ export class ProtectedDisks {
     const { cluster, runtime } = this.#components
     if (runtime === undefined || (!this.isActive && !this.#list.needsLayout)) return undefined
     await this.#introduce(options)
+    await this.#forgetMoved()
     if (this.#list.restore !== undefined)
       return await this.#restore(this.#list.restore.force, options)
     if (cluster.brief().leader === undefined) return STEP_MS
@@ -614,7 +621,10 @@ export class ProtectedDisks {
       await rejoin({ cluster, peerId: this.#peerId, members, force }, options)
     }
     if (this.#records().length === 0) return STEP_MS
-    await this.#save({ restore: undefined })
+    // The former list is lost. A policy that a layout could have chosen is taken for such a choice.
+    const scheme = schemeText(policiesOf(await cluster.metadata.read(options))(DEFAULT_POLICY))
+    const isOfLayout = SCHEMES.some((each) => schemeText(each) === scheme)
+    await this.#save({ restore: undefined, ...(isOfLayout && { scheme }) })
     return 0
   }
 
@@ -697,7 +707,14 @@ export class ProtectedDisks {
     return layoutOf(
       own.reduce((sum, disk) => sum + roomOf(disk), 0),
       diskBytes,
+      this.#filesBytes(),
     )
+  }
+
+  /** The size of the drive's files, with versions and trash. Undefined until the state was read. */
+  #filesBytes(): number | undefined {
+    const groups = this.#components.overview.index?.groups()
+    return groups?.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   }
 
   /** Sets the default policy, unless other machines share it, or a person has chosen another one. */

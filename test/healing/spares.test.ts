@@ -61,3 +61,9 @@ test.each([
     usableBytes,
   })
 })
+
+test('layout: a new disk does not take the system disk from files that need it', () => {
+  const hostStores = (filesBytes: number) =>
+    layoutOf(900, [1000, 1000, 1000, 700], filesBytes).hostStores
+  expect([hostStores(100), hostStores(2400)]).toEqual([false, true])
+})
