@@ -42,7 +42,8 @@ export async function answerTo(
   if (isTerminal) stderr.write(prompt)
   let text = ''
   try {
-    for await (const line of lines) {
+    // A stream that has already ended would never close the interface.
+    for await (const line of stdin.readableEnded ? [] : lines) {
       text += `${line}\n`
       if (isComplete(text) || (isTerminal && line === '')) return text.trim()
       if (isTerminal) stderr.write('… ')

@@ -161,7 +161,8 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
   } else context.line(`joined ${clusterId}`)
   const isSpare = await noteAvailability(context, client, {
     isDefault: prefersSpare,
-    mayAsk: argument !== '-',
+    // Somebody who has just chosen a part-time node has answered the question.
+    mayAsk: argument !== '-' && kind !== 'part-time',
     proposesPartTime: isLaptop && isPartTime === undefined,
   })
   if (context.json) return
