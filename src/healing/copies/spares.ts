@@ -14,6 +14,7 @@ import {
   type Part,
   plural,
   restAfter,
+  shellWord,
   WorkerPart,
 } from '../../base/index.js'
 import {
@@ -179,7 +180,7 @@ export class Spares extends WorkerPart implements Part {
     if (alwaysOn.size >= 3 || alwaysOn.size + spares.length < 3) return ''
     const commands = spares.slice(0, 3 - alwaysOn.size).map(({ name, peerId }) => {
       const isUnique = name !== '' && members.filter((each) => each.name === name).length === 1
-      return `: dps-node node set ${isUnique ? name : peerId} --full-time`
+      return `: dps-node node set ${isUnique ? shellWord(name) : peerId} --full-time`
     })
     return `if three machines are always on, the drive can continue when any one fails${commands.join('; then')}`
   }
