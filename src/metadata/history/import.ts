@@ -71,7 +71,7 @@ export async function importPins(
   }
 }
 
-/** Whether a node has whole copies of all parts of a content. */
+/** Returns whether a node stores a complete replica of every part of a file. */
 export function isStoredOn(state: View, peerId: string, fileId: Uint8Array): boolean {
   return storedAs(state, fileId).every((stored) => isPlacedOn(state, peerId, stored))
 }
