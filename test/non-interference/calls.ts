@@ -19,9 +19,11 @@ import { cidOf, sha256 } from '../../src/content/index.js'
 import * as contract from '../../src/contract/codec.js'
 import { encodeParts, fieldsOf, fromWire, PAIR_STATES, toWire } from '../../src/contract/index.js'
 import { accessService } from '../../src/gateway/api/access-service.js'
+import { NEXTCLOUD_PROPERTIES } from '../../src/gateway/nextcloud/dialect.js'
 import type { Route } from '../../src/gateway/routes/routes.js'
 import { OPERATIONS } from '../../src/gateway/s3/operations.js'
 import type { S3Operation } from '../../src/gateway/s3/request.js'
+import { LIVE_PROPERTIES } from '../../src/gateway/webdav/properties.js'
 import { collect } from '../support/files.js'
 import { type S3Answer, sendAsIs } from '../support/s3-client.js'
 import { comparable, comparableHttp } from './answers.js'
@@ -360,6 +362,12 @@ const ROUTES: Record<string, (draw: Draw, address: string) => HttpRequest | Prom
     'Http/thumbnail': (draw) => ({
       target: `/v1/thumbnails${draw.urlPath(draw.photo())}${query(draw, { at: draw.height(), past: draw.id('number') })}`,
     }),
+    'Http/web-app': (draw) => ({ target: draw.urlPath(), headers: { accept: 'text/html' } }),
+    'Http/preflight': (draw) => ({
+      target: `/v1/files${draw.urlPath()}`,
+      headers: { origin: draw.world.url },
+    }),
+    'Http/unknown': (draw) => ({ target: `/v1/unknown${draw.urlPath()}` }),
     'Http/download': (draw) => ({ target: `/v1/content/${draw.one(draw.cids)}` }),
     'Http/ipfs': (draw) => ({
       target: `/ipfs/${cidOf('chunk', sha256(draw.content()))}${query(draw, { format: 'raw' })}`,
@@ -431,8 +439,12 @@ const ROUTES: Record<string, (draw: Draw, address: string) => HttpRequest | Prom
 
 const NEXTCLOUD_FILES = '/remote.php/dav/files/x'
 const NEXTCLOUD_NAMESPACES = 'xmlns="DAV:" xmlns:o="http://owncloud.org/ns"'
-const NEXTCLOUD_PROP =
-  '<prop><o:size/><o:permissions/><o:checksums/><o:owner-id/><o:favorite/><quota-used-bytes/></prop>'
+/** Asks for every property that the node computes, because `allprop` leaves out the expensive ones. */
+const NEXTCLOUD_PROP = `<prop>${[...LIVE_PROPERTIES, ...NEXTCLOUD_PROPERTIES]
+  // These depend on the id of an entry, or on the free space of the disks.
+  .filter(({ name }) => !/^(id|fileid|data-fingerprint|getetag|quota-available-bytes)$/.test(name))
+  .map(({ namespace, name }) => `<${name} xmlns="${namespace}"/>`)
+  .join('')}</prop>`
 
 function chunkRequest(draw: Draw): HttpRequest {
   return {
@@ -467,7 +479,9 @@ function davRequest(method: string, draw: Draw, root: string): HttpRequest {
     PUT: draw.content(),
     LOCK: DAV_LOCK,
     PROPFIND:
-      root === '/dav' ? '' : `<propfind ${NEXTCLOUD_NAMESPACES}>${NEXTCLOUD_PROP}</propfind>`,
+      root === '/dav' && draw.chance(0.3)
+        ? ''
+        : `<propfind ${NEXTCLOUD_NAMESPACES}>${NEXTCLOUD_PROP}</propfind>`,
     REPORT: `<o:filter-files ${NEXTCLOUD_NAMESPACES}>${NEXTCLOUD_PROP}<o:filter-rules><o:favorite>1</o:favorite></o:filter-rules></o:filter-files>`,
     PROPPATCH:
       '<propertyupdate xmlns="DAV:"><set><prop><colour xmlns="x:">red</colour></prop></set></propertyupdate>',
@@ -505,6 +519,7 @@ const FAILING: Record<string, number> = {
   // No app waits for a login.
   'Nextcloud/pollLogin': 404,
   'Nextcloud/missing': 404,
+  'Http/unknown': 404,
   'S3/GetBucketEncryption': 404,
   'S3/GetPublicAccessBlock': 404,
 }
@@ -544,7 +559,7 @@ export function routeTargets(routes: readonly Route[]): Target[] {
       const { target, headers, body } = request
       const answer = await sendAsIs(
         url + target,
-        method,
+        method === '*' ? 'GET' : method,
         { ...draw.credentials(), ...headers },
         body,
       )

@@ -12,7 +12,7 @@ import { S3Client, sendAsIs, valuesOf } from '../support/s3-client.js'
 import { eventually } from '../support/temp.js'
 
 /** `/pail` and `/keys` are buckets with keys of their own. Only the owner changes `/marks`, and only S3 makes `/fresh`. */
-const SCOPE = ['/home', '/team/ann', '/pail/ann', '/keys', '/fresh', '/marks']
+const SCOPE = ['/team/ann', '/home', '/pail/ann', '/keys', '/fresh', '/marks']
 export const OWN_FOLDERS = ['/home', '/home/sub', '/team/ann', 's3://pail/ann', 's3://keys']
 /** Their names sort before, between and behind the user's, and some begin like them. */
 export const OTHER_FOLDERS = [
@@ -136,15 +136,18 @@ export class World {
     await this.#s3.send('PUT', '/pail')
     await this.#s3.send('PUT', '/keys', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
     await durability.setPolicy({ name: 'single', needed: 1, shards: 1 })
+    // The second quota also counts the files of others. Rounding hides their sizes while it is far from a step.
     await namespace.setQuota({ path: '/home', limitBytes: 2 ** 30 })
+    await namespace.setQuota({ path: '/team', limitBytes: 2 ** 24 + 2 ** 21 + 2 ** 20 })
     // Nobody asks for leaflets or flyers: anybody may learn what is public.
     await this.#s3.send('PUT', '/pail?policy', { body: grant(`pail/bob/leaflet-${this.side}*`) })
     if (this.side === 0) {
       for (const bucket of ['/vault', '/flyers']) await this.#s3.send('PUT', bucket)
       await this.#s3.send('PUT', '/flyers?policy', { body: grant('flyers/*') })
     } else await this.#put('/fresher', CONTENTS[0]!)
+    const folders = { paths: SCOPE, readOnly: { paths: ['/marks'] } }
     for (const role of ['reader', 'writer'] as const) {
-      await access.setUser({ name: role, isNew: true, role, paths: SCOPE, password: PASSWORD })
+      await access.setUser({ name: role, isNew: true, role, ...folders, password: PASSWORD })
       for (const path of SCOPE) {
         const key = await s3.createKey({ path, readOnly: role === 'reader' })
         this.keys.push({ path, role, client: new S3Client(key) })

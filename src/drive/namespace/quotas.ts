@@ -7,6 +7,7 @@ import {
   type DirectoryId,
   FILES_BUDGET,
   folderFull,
+  isInScope,
   limitOf,
   listEntries,
   nearestFolder,
@@ -18,6 +19,7 @@ import {
   quotasAbove,
   ROOT_DIRECTORY,
   readEntry,
+  type Scope,
   type ScopeOptions,
   type StateClient,
   scopeOfCaller,
@@ -68,19 +70,32 @@ export class Quotas {
   }
 
   /**
-   * What `df` shows for a folder, by a stale read.
+   * Returns the figures that `df` shows for a folder, in bytes, by a stale read.
    *
-   * @returns `roomBytes`: what the tightest quota still allows, or `Infinity`. `usedBytes`: the size of the files below
-   * the folder with that quota, so that both add up to its limit. Without a quota, below `folder`
+   * @param scope the caller's folders, which must contain `folder`
+   * @returns `roomBytes`: what the tightest quota within the scope still allows, or `Infinity`. `usedBytes`: the size of
+   * the files under that quota, so that both add up to its limit, or else of the files below `folder`.
+   * `sharedRoomBytes`: what the quotas above the scope still allow, or `Infinity`. That depends on the files of other
+   * people, so the caller must not get the exact figure
    */
-  async space(folder: DirectoryId): Promise<{ usedBytes: number; roomBytes: number }> {
+  async space(
+    folder: DirectoryId,
+    scope: Scope | undefined,
+  ): Promise<{ usedBytes: number; roomBytes: number; sharedRoomBytes: number }> {
     const view = await this.#metadata.read({ stale: true })
-    const limits = quotasAbove(view, folder).map(({ limitBytes, usage }) => {
-      const usedBytes = usage.files.bytes
-      return { usedBytes, roomBytes: Math.max(0, limitBytes - usedBytes) }
-    })
-    const [tightest] = limits.sort((a, b) => a.roomBytes - b.roomBytes)
-    return tightest ?? { usedBytes: usageOf(view, folder).files.bytes, roomBytes: Infinity }
+    const limits = quotasAbove(view, folder)
+      .map(({ path, limitBytes, usage }) => {
+        const usedBytes = usage.files.bytes
+        const roomBytes = Math.max(0, limitBytes - usedBytes)
+        return { usedBytes, roomBytes, isOwn: isInScope(scope, path) }
+      })
+      .sort((a, b) => a.roomBytes - b.roomBytes)
+    const own = limits.find(({ isOwn }) => isOwn)
+    return {
+      usedBytes: own?.usedBytes ?? usageOf(view, folder).files.bytes,
+      roomBytes: own?.roomBytes ?? Infinity,
+      sharedRoomBytes: limits.find(({ isOwn }) => !isOwn)?.roomBytes ?? Infinity,
+    }
   }
 
   /** The size in bytes of all files below a folder, by a stale read. */

@@ -58,7 +58,7 @@ export interface ProtocolRoutes {
 }
 
 export class Routes {
-  /** Without those of the web app and of the protocol. */
+  /** Every route that `find` can return, except those of the protocol. The non-interference test calls each of them. */
   readonly all: readonly Route[]
   readonly #exact = new Map<string, Route[]>()
   /** Routes for everything below a path, the longest path first. */
@@ -72,7 +72,7 @@ export class Routes {
    * @param protocol answers requests that it accepts, whatever their path
    */
   constructor(routes: readonly Route[], webApp?: Route, protocol?: ProtocolRoutes) {
-    this.all = routes
+    this.all = [...routes, ...(webApp ? [webApp] : []), PREFLIGHT, UNKNOWN]
     this.#webApp = webApp
     this.#protocol = protocol
     const below = new Map<string, Route[]>()

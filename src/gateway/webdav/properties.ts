@@ -52,6 +52,12 @@ const LIVE: Readonly<Record<string, (resource: Resource) => string | undefined>>
   lockdiscovery: ({ locks, dialect }) => locks.map((lock) => activeLock(lock, dialect)).join(''),
 }
 
+/** The properties that the node computes. */
+export const LIVE_PROPERTIES: readonly XmlName[] = Object.keys(LIVE).map((name) => ({
+  namespace: DAV,
+  name,
+}))
+
 export function isLive(property: XmlName, { properties }: Dialect): boolean {
   if (property.namespace === DAV) return Object.hasOwn(LIVE, property.name)
   return properties?.has(property) ?? false

@@ -1,5 +1,5 @@
 /** The used and free space of folders, which programs show as the size of the drive (RFC 4331). */
-import { shownFreeBytes } from '../../base/index.js'
+import { shownFreeBytes, writablePaths } from '../../base/index.js'
 import { mayUse } from '../access/principal.js'
 import { roughly } from '../api/durability-service.js'
 import type { PathInfo } from '../services.js'
@@ -16,18 +16,21 @@ export function spaceReader({
   folder: Pick<PathInfo, 'path' | 'id'>,
 ) => Promise<FolderSpace> {
   const usable = new Map<string, { usableBytes: number; overflows: boolean }>()
+  const { principal, scope } = call
   return async ({ path: given, id: givenId }) => {
-    // A folder that only leads to those of the caller stands for the first of these.
-    const path = mayUse(call.principal, given) ? given : (call.scope?.[0] ?? given)
+    // A folder that only leads to those of the caller stands for the first of these, preferably a writable one.
+    const [path] = mayUse(principal, given) ? [given] : [...writablePaths(principal), ...scope!]
+    if (path === undefined) return { usedBytes: 0, freeBytes: 0 }
     const options = { ...call.options, stale: true }
     const { id, policy } = await namespace.stat(path, options).catch(() => {
       return { id: path === given ? givenId : undefined, policy: 'default' }
     })
     if (!usable.has(policy)) usable.set(policy, await policies.show(policy, options))
     const { usableBytes, overflows } = usable.get(policy)!
-    const disks = shownFreeBytes(call.scope ? roughly(usableBytes) : usableBytes, overflows)
+    const disks = shownFreeBytes(scope ? roughly(usableBytes) : usableBytes, overflows)
     if (id === undefined) return { usedBytes: 0, freeBytes: disks }
-    const { usedBytes, roomBytes } = await quotas.space(id)
-    return { usedBytes, freeBytes: Math.floor(Math.min(disks, roomBytes)) }
+    const { usedBytes, roomBytes, sharedRoomBytes } = await quotas.space(id, scope)
+    const shared = sharedRoomBytes === Infinity ? Infinity : roughly(sharedRoomBytes)
+    return { usedBytes, freeBytes: Math.floor(Math.min(disks, roomBytes, shared)) }
   }
 }

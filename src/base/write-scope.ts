@@ -1,0 +1,81 @@
+/** Which of a person's folders they may change. Pure, and shared by the node, the CLI and the web app. */
+
+/** The folders of a person, or of a token, link, device or S3 key. */
+export interface Folders {
+  /** All folders that may be read, each with everything below it. `/` is the whole drive. */
+  readonly paths: readonly string[]
+  /** The subset of `paths` that must not be changed. */
+  readonly readOnlyPaths?: readonly string[] | undefined
+}
+
+/**
+ * Decides which paths a writer may change.
+ *
+ * Folders can be nested, and the innermost one that contains a path decides. So a writable folder can lie in a
+ * read-only one, and a read-only folder in a writable one. The role is not considered here: a reader changes nothing.
+ */
+export class WriteScope {
+  /** Sorted so that each folder comes before those that contain it. */
+  readonly #folders: readonly { path: string; prefix: string; isWritable: boolean }[]
+
+  constructor({ paths, readOnlyPaths = [] }: Folders) {
+    this.#folders = paths
+      .map((path) => ({
+        path,
+        prefix: pathPrefix(path),
+        isWritable: !readOnlyPaths.includes(path),
+      }))
+      .sort((a, b) => b.prefix.length - a.prefix.length || +a.isWritable - +b.isWritable)
+  }
+
+  /** Returns whether the entry at a path may be created or changed. */
+  has(path: string): boolean {
+    const prefix = pathPrefix(path)
+    return this.#folders.find((folder) => prefix.startsWith(folder.prefix))?.isWritable ?? false
+  }
+
+  /** Returns whether a path and everything below it may be changed, as is needed to move or remove a folder. */
+  hasTree(path: string): boolean {
+    return this.has(path) && this.readOnlyFolderIn(path) === undefined
+  }
+
+  /** Returns whether a path is writable, or has a writable folder below it. */
+  leadsTo(path: string): boolean {
+    const above = pathPrefix(path)
+    const isBelow = ({ prefix }: { prefix: string }) => prefix.startsWith(above)
+    return this.has(path) || this.#folders.some((folder) => folder.isWritable && isBelow(folder))
+  }
+
+  /** Returns a read-only folder at or below a path, or undefined if there is none. */
+  readOnlyFolderIn(path: string): string | undefined {
+    const above = pathPrefix(path)
+    return this.#folders.find(({ prefix, isWritable }) => !isWritable && prefix.startsWith(above))
+      ?.path
+  }
+}
+
+/** Returns those of the folders that are not read-only, in their order. */
+export function writablePaths({ paths, readOnlyPaths = [] }: Folders): string[] {
+  return paths.filter((path) => !readOnlyPaths.includes(path))
+}
+
+/** Returns the folder that a new person gets by default, and that holds their own files. */
+export function ownFolderOf(userName: string): string {
+  return `/${userName}`
+}
+
+/**
+ * Splits a path into its names as the namespace does, so `//a/` is the same as `/a`. The bucket `s3://a` counts as
+ * the folder `/a`.
+ */
+export function pathNames(path: string): string[] {
+  return path
+    .replace(/^s3:\/\//, '')
+    .split('/')
+    .filter((name) => name !== '')
+}
+
+/** Returns a text that the prefixes of this path and of all paths below it start with: `a/b/` for `/a/b`. */
+export function pathPrefix(path: string): string {
+  return [...pathNames(path), ''].join('/')
+}
