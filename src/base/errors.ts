@@ -51,6 +51,8 @@ const ERROR_REASONS = {
   OVERFLOW_AWAY: 'any node',
   /** The quota of a folder has no room for a change. */
   QUOTA_EXCEEDED: 'any node',
+  /** The change would affect a folder that the caller may only read. Nothing was changed. */
+  READ_ONLY_FOLDER: 'any node',
   /** A write counted on stored bytes that were removed or rewritten meanwhile. It has changed nothing, and can be repeated. */
   CONTENT_GONE: 'any node',
   /** The store of a vault answers, but withholds an object or a part of a listing. Nothing is known to be damaged. */
@@ -74,6 +76,7 @@ const ERROR_REASONS = {
  * - NEEDS_UPLOAD: the node can't read this local path. Send the bytes instead
  * - OTHER_FORMAT: data or a peer has another format version. Nothing was changed
  * - DISK_FULL, QUOTA_EXCEEDED: a disk, or the quota of a folder, has no room
+ * - READ_ONLY_FOLDER: the change would affect a folder that the caller may only read
  * - MAKING_ROOM: a disk has no room yet. Only nodes get this reason
  * - OVERFLOW_AWAY: a disk is full, and files can't move to the overflow vault now. Repeat the write later
  * - CONTENT_GONE: stored bytes that a write needed were removed meanwhile. Repeat the write

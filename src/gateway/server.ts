@@ -296,7 +296,7 @@ export class ApiServer implements Part {
     const publicName = new URL(publicUrl ?? 'http://localhost').hostname
     const { isPublicBucket = () => false } = components
     const s3 = new S3Api(
-      { buckets, transfer, hashes, s3Keys, limits, isPublicBucket, clock: systemClock },
+      { buckets, transfer, hashes, s3Keys, people, limits, isPublicBucket, clock: systemClock },
       {
         allowsStaleReads: init.staleReads?.isForS3 ?? false,
         allowsSignatureV2: init.s3SignatureV2 ?? true,

@@ -29,6 +29,7 @@ const FINGERPRINTS: Record<string, string> = {
   'log-2.jsonl': 'b619ffc7aff3168eda60febfe65b32f7c26993b1652c4935e4850f15e8366c0c',
   'log-3.jsonl': 'da8acafc24c68630e85860360aebb7699fe2931ef69cd0038b57d6f5fcbc34bd',
   'log-4.jsonl': '94f62762113a3a38980e47c08103c950f1a0ef3eb9e7a1122dfe49f781d2034d',
+  'log-5.jsonl': '0de0d0fa713024df00759a6267d6843c9095f021f66896dac225d4dc9688a382',
   'protos-0.2.0-2.binpb.gz': 'ae5482eab8940e6a1ed2aa0b84a2b6c67858eef2e50324aa2cebcda794f7accc',
   'protos-0.2.0-3.binpb.gz': '723a43a7fd57f73ab743c4837774dab1b6dfa0b500843570fd010782c06c066a',
   'protos-0.2.0.binpb.gz': '703b7e620e356be16be16ded968787a97ed02d30bd70e9a7b12e3f3dc7a29ef9',
@@ -40,6 +41,7 @@ const FINGERPRINTS: Record<string, string> = {
   'samples-6.jsonl': '3aa7e2d3ce3310765c0a67cc3cbe4979fa52635af5f77c6351ace3d3318cfcd0',
   'samples-7.jsonl': '1c5e3a6f3a593a9c834729a30b9d943aa1b66af693f5ebcd2dc4611ed4ccce51',
   'samples-8.jsonl': 'aebbc8ed521e3def602bd64688bca2ab0cb3ae2e304a1eb4852caefdf2042d48',
+  'samples-9.jsonl': 'c9d4667d8f8c94eda7da84708ae57a8d811b42e465fc62d71339ae18c725e7e4',
   'samples-format-6.jsonl': '9819f94db2d5e31c68eaf5b05deba1c627bbef55bec77e8d54e3985b1b69b26a',
   'volumes-format-6.tar.gz': 'b0a4d3c290e686f5e14db4f4a09832b09c3ba530fe2e4c18d0443ee5c3641c1e',
 }

@@ -104,7 +104,7 @@ class Recorder {
 export async function runEveryCommand(): Promise<LogLine[]> {
   const log = new Recorder(await LoggedMachine.open())
   const parts = [members, files, folders, objects, extents, people, devices, locks, vaults]
-  for (const part of [...parts, history, accidents]) await part(log)
+  for (const part of [...parts, readOnlyFolders, history, accidents]) await part(log)
   return log.lines
 }
 
@@ -261,6 +261,26 @@ async function extents(log: Recorder): Promise<void> {
   const whole = { fileId: fileId('segmented'), policies: ['default'], written: copiesAt([A]) }
   await run({ type: 'rewriteContent', transactionId, ...whole })
   await run({ type: 'closeTransactions', transactionIds: [transactionId], expiredOnly: false })
+}
+
+async function readOnlyFolders(log: Recorder): Promise<void> {
+  const { run } = log
+  await log.put('/kid/school/grades/math', 'B')
+  const folders = { paths: ['/kid', '/kid/school/grades'], readOnlyPaths: ['/kid/school/grades'] }
+  await run({ type: 'setUser', name: 'kid', isNew: true, ...folders })
+  const id = 'B'.repeat(20)
+  await run({ type: 'createS3Key', id, path: '/', sealed: bytes(60), readOnly: false, user: 'kid' })
+  const key = { needs: 'write', skipsPathCheck: false, kind: 's3Key', id, version: 0 } as const
+  const asKid = { caller: encodeState(wire.Caller, key) }
+  const items = [{ from: place('/kid/school/grades/math'), to: place('/kid/math') }]
+  await run({ type: 'copy', items, by }, asKid)
+  for (const path of ['/kid/school/grades/math', '/kid/school']) {
+    const outcome = await log.propose(
+      { type: 'remove', place: place(path), recursive: true },
+      asKid,
+    )
+    expect(outcome).toMatchObject({ reason: 'READ_ONLY_FOLDER' })
+  }
 }
 
 async function people(log: Recorder): Promise<void> {

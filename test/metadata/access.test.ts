@@ -9,7 +9,14 @@ import {
 import { apply } from '../../src/metadata/machine/apply.js'
 import { decodeOutcome } from '../../src/metadata/machine/codec.js'
 import type { StateValue } from '../../src/metadata/machine/state-value.js'
-import { readToken, readTotals, readUser } from '../../src/metadata/users/records.js'
+import {
+  readToken,
+  readTotals,
+  readUser,
+  USERS,
+  withoutSecrets,
+} from '../../src/metadata/users/records.js'
+import { rightsOfUser } from '../../src/metadata/users/rights.js'
 import { unneededTokens } from '../../src/metadata/workers/token-sweeper.js'
 import { TIME_MS } from './machine-support.js'
 
@@ -119,4 +126,60 @@ test('expired tokens are removed, unless a later one needs them', () => {
     token('old-child', 10, 'parent'),
   ]
   expect(unneededTokens(tokens, 100)).toEqual(['old', 'old-child'])
+})
+
+const KID = {
+  type: 'setUser',
+  name: 'kid',
+  isNew: true,
+  paths: ['/kid', '/photos'],
+  readOnlyPaths: ['/photos'],
+} as const
+
+test('read-only folders and the S3 keys of users wait for feature level 2', () => {
+  const sealed = new Uint8Array(1)
+  const key = {
+    type: 'createS3Key',
+    id: 'A'.repeat(20),
+    path: '/',
+    readOnly: false,
+    sealed,
+  } as const
+  for (const command of [KID, { ...key, user: 'kid' }]) {
+    expect(() => encodeCommand(command, 1)).toThrow('older dps-node')
+    expect(encodeCommand(command, 2).version).toBe(2)
+  }
+  for (const command of [{ ...KID, readOnlyPaths: [] }, key])
+    expect(encodeCommand(command, 1).version).toBe(1)
+})
+
+test('0.2.0 takes a writer with read-only folders for a reader, if it rebuilds a cluster from the history', () => {
+  const { state, execute } = emptyState()
+  execute(KID)
+  const user = readUser(state, 'kid')!
+  expect(rightsOfUser(user)).toMatchObject({ role: 'writer', readOnlyPaths: ['/photos'] })
+  // The only fields about rights that 0.2.0 decodes.
+  const { role, paths } = USERS.decode(withoutSecrets(USERS.encode(user)))
+  expect({ role, paths }).toEqual({ role: 'reader', paths: ['/kid', '/photos'] })
+})
+
+test('a folder stays read-only until a command says otherwise', () => {
+  const { state, execute } = emptyState()
+  const change = { type: 'setUser', name: 'kid', isNew: false } as const
+  const rightsAfter = (command: Command) => {
+    expect(execute(command)).toEqual({})
+    return rightsOfUser(readUser(state, 'kid')!)
+  }
+  execute(KID)
+  for (const fields of [{ password }, { role: 'reader' }, { role: 'writer' }] as const)
+    expect(rightsAfter({ ...change, ...fields }).readOnlyPaths).toEqual(['/photos'])
+  expect(rightsAfter({ ...change, paths: ['/photos', '/more'] })).toEqual({
+    role: 'writer',
+    paths: ['/photos', '/more'],
+    readOnlyPaths: ['/photos'],
+  })
+  expect(execute({ ...change, readOnlyPaths: ['/unknown'] })).toBe('INVALID_ARGUMENT')
+  expect(execute({ ...change, role: 'admin', paths: ['/', '/photos'] })).toBe('INVALID_ARGUMENT')
+  expect(rightsAfter({ ...change, readOnlyPaths: [] }).readOnlyPaths).toEqual([])
+  expect(readUser(state, 'kid')!.role).toBe('writer')
 })

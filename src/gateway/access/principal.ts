@@ -1,10 +1,11 @@
 /** Principals (the senders of calls) and their rights. */
-import { DpsError, OWNER_PARTY, type Party } from '../../base/index.js'
+import { DpsError, type Folders, OWNER_PARTY, type Party, WriteScope } from '../../base/index.js'
 import {
   type Caller,
   type Credential,
   isInScope,
   leadsToScope,
+  type Rights,
   type UserRole,
 } from '../../metadata/index.js'
 import { networkOf } from '../../parsing/index.js'
@@ -34,15 +35,13 @@ export type Verb =
   | 'view'
   | 'drop'
 
-export interface Principal {
+export interface Principal extends Folders {
   /** For log lines and the audit log: `owner`, the name of a user, or of a token. */
   readonly name: string
   /** Whose share of connections, calls and memory it uses. Undefined: that of strangers, see {@link partyOf}. */
   readonly party?: Party | undefined
   /** The kinds of calls that it may make. */
   readonly verbs: ReadonlySet<Verb>
-  /** The folders of the namespace that it may use, with everything below them. `/` means everything. */
-  readonly paths: readonly string[]
   /** The user to whom it belongs. Undefined for the owner of the node. */
   readonly user?: string | undefined
   /** Tells that user from a removed one with the same name. */
@@ -118,23 +117,17 @@ export function isAnonymous(principal: Principal): boolean {
   return principal === ANONYMOUS_READER || principal === ANONYMOUS_WRITER
 }
 
-/** A program with an access key for the files below a path. */
-export function principalWith({
-  name,
-  path,
-  readOnly,
-  credential,
-}: {
-  name: string
-  path: string
-  readOnly: boolean
-  credential?: Credential | undefined
-}): Principal {
+/** Returns the principal of a program that uses an S3 key. */
+export function principalOfKey(
+  { name, user, credential }: Pick<Principal, 'name' | 'user' | 'credential'>,
+  { role, ...folders }: Rights,
+): Principal {
   return {
     name,
-    party: { name },
-    verbs: readOnly ? verbs('read') : verbs('read', 'write'),
-    paths: [path],
+    user,
+    party: { name: user === undefined ? name : `user ${user}` },
+    verbs: role === 'reader' ? verbs('read') : verbs('read', 'write'),
+    ...folders,
     credential,
   }
 }
@@ -155,15 +148,23 @@ export function seesEverything({ paths }: Pick<Principal, 'paths'>): boolean {
   return paths.includes('/')
 }
 
-export interface Action {
-  readonly verb: Verb
-  /** Paths of the namespace that the call reads or changes. `/` for a call that concerns everything. */
-  readonly paths: readonly string[]
+/** How a call uses its paths. */
+export interface PathUse {
+  /** Additional paths that a call only reads, although it changes others. An example is the source of a copy. */
+  readonly sources?: readonly string[] | undefined
+  /** Whether the call changes everything below its paths, so that they must not contain a read-only folder. */
+  readonly isRecursive?: boolean | undefined
   /**
    * Whether the call reads only within the principal's scope. Then the principal may also ask for the folders that lead
    * to its own.
    */
   readonly isScoped?: boolean | undefined
+}
+
+export interface Action extends PathUse {
+  readonly verb: Verb
+  /** Paths of the namespace that the call reads or changes, depending on its verb. `/` if it concerns everything. */
+  readonly paths: readonly string[]
   /** Whether a bucket allows it to everybody. */
   readonly isPublic?: boolean | undefined
 }
@@ -175,13 +176,23 @@ export interface Action {
  * @throws UNAUTHENTICATED when the caller must first show who it is, PERMISSION_DENIED when this
  * principal may not do it
  */
-export function authorise(principal: Principal, { verb, paths, isScoped, isPublic }: Action): void {
+export function authorise(principal: Principal, action: Action): void {
+  const { verb, isPublic } = action
   if (principal === OWNER || verb === 'probe') return
   if (!isKnown(principal)) throw unknownCaller(principal)
   if (!principal.verbs.has(verb)) throw forbidden(principal, verb)
-  if (isPublic || seesEverything(principal)) return
+  if (isPublic) return
+  if (!seesEverything(principal)) checkInFolders(principal, action)
+  if (isChange(verb) && principal.readOnlyPaths?.length) checkWritable(principal, action)
+}
+
+function isChange(verb: Verb): boolean {
+  return verb === 'write' || verb === 'drop'
+}
+
+function checkInFolders(principal: Principal, { verb, paths, sources = [], isScoped }: Action) {
   const may = isScoped ? canSee : mayUse
-  const path = paths.find((path) => !may(principal, path))
+  const path = [...sources, ...paths].find((path) => !may(principal, path))
   if (path === undefined) return
   if (isAnonymous(principal)) {
     throw new DpsError('PERMISSION_DENIED', 'Access Denied', { hint: 'this needs an access key' })
@@ -194,18 +205,39 @@ export function authorise(principal: Principal, { verb, paths, isScoped, isPubli
   })
 }
 
+/** Refuses a change early. The commit checks each entry again, and finds the folders that contain a read-only one. */
+function checkWritable(principal: Principal, { paths, isRecursive }: Action): void {
+  const writable = new WriteScope(principal)
+  const refusal = (message: string) =>
+    new DpsError('PERMISSION_DENIED', `${message} read-only for ${principal.user}`, {
+      reason: 'READ_ONLY_FOLDER',
+      hint: 'an admin can allow changes in this folder',
+    })
+  for (const path of paths) {
+    const shown = path.slice(0, 200)
+    if (!writable.has(path)) throw refusal(`${shown} is`)
+    const inside = isRecursive && writable.readOnlyFolderIn(path)
+    if (inside) throw refusal(`${shown} contains ${inside.slice(0, 200)}, which is`)
+  }
+}
+
 /** Who the commands of this action name as their caller. */
 export function callerOf(
   { credential }: Principal,
   { verb, isPublic = false }: Action,
 ): Caller | undefined {
-  const needs = verb === 'manage' ? verb : verb === 'write' || verb === 'drop' ? 'write' : 'read'
+  const needs = verb === 'manage' ? verb : isChange(verb) ? 'write' : 'read'
   return credential && { needs, skipsPathCheck: isPublic, ...credential }
 }
 
 /** Whether a path is one of the principal's folders, or below it. */
 export function mayUse({ paths }: Pick<Principal, 'paths'>, path: string): boolean {
   return isInScope(paths, path)
+}
+
+/** Returns the paths that a principal may change. It has none without the verb `write`. */
+export function writeScopeOf(principal: Principal): WriteScope {
+  return new WriteScope(principal.verbs.has('write') ? principal : { paths: [] })
 }
 
 /** Like {@link mayUse}, and true for the folders that lead to those of the principal. */

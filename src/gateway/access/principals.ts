@@ -7,15 +7,23 @@ import { DpsError, type WallClock } from '../../base/index.js'
 import {
   type AccessDirectory,
   type AccessToken,
-  commonPaths,
+  limitedBy,
   loginVersion,
+  rightsOfUser,
   secretHashOf,
   tokenFrom,
   type User,
   type UserRole,
 } from '../../metadata/index.js'
 import type { ActiveSession } from './browser-sessions.js'
-import { BROWSER, EVERYTHING, mayUse, type Principal, ROLE_VERBS, type Verb } from './principal.js'
+import {
+  BROWSER,
+  mayUse,
+  type Principal,
+  ROLE_VERBS,
+  type Verb,
+  writeScopeOf,
+} from './principal.js'
 
 /** Users and tokens, as the node knows them now. */
 export type AccessRecords = Pick<AccessDirectory, 'user' | 'token' | 'onChange' | 'hasEnded'>
@@ -111,8 +119,8 @@ export class Principals {
     const principal = this.#holderOf(token)
     if (principal === undefined || share === undefined) return principal
     if (this.#components.records.hasEnded(principal.credential!)) return undefined
-    // The user may have become a reader since.
-    if (!principal.verbs.has(share === 'drop' ? 'write' : 'read')) return undefined
+    // The user may have lost the right to change this folder since.
+    if (share === 'drop' && !writeScopeOf(principal).has(token.paths[0]!)) return undefined
     const verbs = new Set<Verb>(['probe', 'guest', share])
     const name = `link ${token.id}`
     // Not the share of the person who has made the link, which the guests could use up.
@@ -130,11 +138,12 @@ export class Principals {
     const rest = { token: id, credential, ...(expiresAtMs !== 0 && { expiresAtMs }) }
     if (name === '') {
       const party = { name: `token ${firstToken}` }
-      return { ...narrowed(OF_OWNER, token), name: `token ${id}`, party, ...rest }
+      return { ...tokenRights(token, undefined), name: `token ${id}`, party, ...rest }
     }
     const user = records.user(name)
     if (user === undefined || user.id !== userId) return undefined
-    return { ...narrowed(principalOf(user), token), name: `${name} (token ${id})`, ...rest }
+    const rights = tokenRights(token, user)
+    return { ...principalOf(user), ...rights, name: `${name} (token ${id})`, ...rest }
   }
 
   /** The id of the token's oldest ancestor, or its own. Undefined if an ancestor was removed. */
@@ -200,31 +209,22 @@ export function tokenWithSecret(
 
 /** A guest who has not entered the password of the link. */
 function locked(principal: Principal): Principal {
-  return { ...principal, paths: [], verbs: new Set<Verb>(['probe', 'guest']) }
+  return { ...principal, paths: [], readOnlyPaths: [], verbs: new Set<Verb>(['probe', 'guest']) }
 }
 
-function principalOf({ name, id, passwordIndex, role, paths }: User): Principal {
-  const credential = {
-    kind: 'user' as const,
-    id: name,
-    version: loginVersion({ id, passwordIndex }),
-  }
+function principalOf(user: User): Principal {
+  const { name, id } = user
+  const { role, ...folders } = rightsOfUser(user)
+  const credential = { kind: 'user' as const, id: name, version: loginVersion(user) }
   return {
     name,
     user: name,
     userId: id,
     party: { name: `user ${name}` },
     verbs: ROLE_VERBS[role],
-    paths,
+    ...folders,
     credential,
   }
-}
-
-/** The most that a token of the node's owner can do. */
-const OF_OWNER: Principal = {
-  name: 'token',
-  verbs: ROLE_VERBS.admin,
-  paths: EVERYTHING,
 }
 
 function textOf({ verbs, credential, ...principal }: Principal): string {
@@ -233,18 +233,13 @@ function textOf({ verbs, credential, ...principal }: Principal): string {
   return JSON.stringify({ ...principal, version, verbs: [...verbs] })
 }
 
-/** The rights that both have. */
-function narrowed(
-  principal: Principal,
-  { role, paths }: { role: UserRole; paths: readonly string[] },
-) {
-  const verbs = new Set([...principal.verbs].filter((verb) => ROLE_VERBS[role].has(verb)))
-  const both = commonPaths(paths, principal.paths)
-  // Only a principal for everything can manage the cluster.
-  if (!both.includes('/')) verbs.delete('manage')
+/** Returns the verbs and folders of a token, which never exceed those of its user. */
+function tokenRights(token: AccessToken, user: User | undefined) {
+  const { role, ...folders } = limitedBy(token, user)
+  const verbs = new Set(ROLE_VERBS[role])
   // A read-only token changes nothing, not even what a reader may change in person.
-  if (!verbs.has('write')) verbs.delete('self')
-  return { ...principal, verbs, paths: both }
+  if (role === 'reader') verbs.delete('self')
+  return { verbs, ...folders }
 }
 
 export interface NewToken {

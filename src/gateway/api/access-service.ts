@@ -5,6 +5,7 @@ import type { AccessService, DriveAddress, Init, Role, Token } from '../../contr
 import {
   type AccessToken,
   linkQuota,
+  rightsOfUser,
   type ShareKind,
   TOKENS_REMOVED_MAX,
   type User,
@@ -12,7 +13,7 @@ import {
 } from '../../metadata/index.js'
 import { type BrowserSessions, loginUrl } from '../access/browser-sessions.js'
 import { hashPassword, newPassword } from '../access/passwords.js'
-import { type Principal, roleOf } from '../access/principal.js'
+import { authorise, type Principal, roleOf, writeScopeOf } from '../access/principal.js'
 import { checkMayGive, newToken } from '../access/principals.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import type { PeopleControl } from '../services.js'
@@ -20,7 +21,7 @@ import { type AccountMethodsComponents, accountMethods } from './account-methods
 import type { ServiceOptions } from './api-call.js'
 import { checkFolders, createFolders, type FolderMaker, surveyFolders } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
-import { endTokensOf, ownTokens, withDescendants } from './own-tokens.js'
+import { endTokensOf, ownTokens, readOnlyPathsOf, withDescendants } from './own-tokens.js'
 import { LISTING_SIZE, SCRYPT_SIZE } from './sizes.js'
 
 export interface AccessServiceComponents extends AccountMethodsComponents {
@@ -72,6 +73,7 @@ export function accessService(
         user: principal.user ?? '',
         role: roleOf(principal),
         paths: principal.paths,
+        readOnlyPaths: principal.readOnlyPaths ?? [],
       }),
     },
     listUsers: {
@@ -102,6 +104,7 @@ export function accessService(
           ...({ type: 'setUser', name, isNew } as const),
           ...(request.role !== '' && { role: request.role }),
           ...(paths.length > 0 && { paths }),
+          ...(request.readOnly && { readOnlyPaths: request.readOnly.paths }),
           ...(password !== '' && {
             password: await hashPassword(password),
             keptLogin: call.principal.login,
@@ -144,10 +147,8 @@ export function accessService(
       size: LISTING_SIZE,
       async run(_, call) {
         const listed = (token: AccessToken) => ({
-          ...tokenToWire(token),
-          isBroken:
-            token.share !== undefined &&
-            people.hasEnded({ kind: 'token', id: token.id, version: 0 }),
+          ...tokenToWire(token, people),
+          isBroken: isBrokenLink(token, people),
         })
         return { tokens: (await ownTokens(people, call)).map(listed) }
       },
@@ -168,10 +169,12 @@ export function accessService(
           paths: paths.length > 0 ? paths : principal.paths,
         }
         checkMayGive(principal, rights)
+        if (share === 'drop') authorise(principal, { verb: 'write', paths })
         await checkCount(principal, people, options)
         // A token may also be for one file.
-        const mayCreate = share === undefined && principal.verbs.has('write')
-        const { missing } = await surveyFolders(namespace, mayCreate ? paths : [], options)
+        const writable = writeScopeOf(principal)
+        const creatable = share === undefined ? paths.filter((path) => writable.has(path)) : []
+        const { missing } = await surveyFolders(namespace, creatable, options)
         const { id, secretHash, text } = newToken()
         const user = principal.user ?? ''
         const parent = principal.token ?? ''
@@ -197,7 +200,11 @@ export function accessService(
           options,
         )
         await createFolders(namespace, missing, options)
-        const answer = { secret: text, token: tokenToWire({ ...token, ...created }), password }
+        const answer = {
+          secret: text,
+          token: tokenToWire({ ...token, ...created }, people),
+          password,
+        }
         return { ...answer, createdFolders: missing, ...remote() }
       },
     },
@@ -219,6 +226,7 @@ export function accessService(
           role: roleFor(share ?? link.share, { readOnly: false, role: '' }, principal),
           paths: link.paths,
         })
+        if (share === 'drop') authorise(principal, { verb: 'write', paths: link.paths })
         await people.change(
           {
             type: 'setLink',
@@ -236,7 +244,7 @@ export function accessService(
           options,
         )
         const changed = (await people.tokens(options)).find((token) => token.id === id)
-        return { ...(changed && { token: tokenToWire(changed) }) }
+        return { ...(changed && { token: tokenToWire(changed, people) }) }
       },
     },
     removeToken: {
@@ -321,16 +329,28 @@ function roleFor(
 }
 
 function userToWire(user: User) {
-  const { name, role, paths, password, createdAtMs } = user
-  return { name, role, paths, hasPassword: password !== undefined, createdAtMs }
+  const { name, password, createdAtMs } = user
+  return { name, ...rightsOfUser(user), hasPassword: password !== undefined, createdAtMs }
 }
 
-function tokenToWire(token: Omit<AccessToken, 'secretHash' | 'userId'>): Init<Token> {
+/** Returns whether a link doesn't work now, because its folder is gone, or guests can no longer add files to it. */
+function isBrokenLink(token: AccessToken, people: Pick<PeopleControl, 'user' | 'hasEnded'>) {
+  const { id, share, paths } = token
+  if (share === undefined) return false
+  if (people.hasEnded({ kind: 'token', id, version: 0 })) return true
+  return share === 'drop' && readOnlyPathsOf(token, people).includes(paths[0]!)
+}
+
+function tokenToWire(
+  token: Omit<AccessToken, 'secretHash' | 'userId'>,
+  people: Pick<PeopleControl, 'user'>,
+): Init<Token> {
   const { share = '', password, ...rest } = token
   return {
     ...rest,
     ...(share !== '' && linkQuota(token)),
     share,
+    readOnlyPaths: readOnlyPathsOf(token, people),
     hasPassword: password !== undefined,
   }
 }

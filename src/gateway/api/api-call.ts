@@ -10,11 +10,11 @@ import {
   traceIdOf,
 } from '../../observability/index.js'
 import {
-  type Action,
   authorise,
   callerOf,
   EVERYTHING,
   NOBODY,
+  type PathUse,
   type Principal,
   partyOf,
   seesEverything,
@@ -87,7 +87,7 @@ const READING: ReadonlySet<Verb> = new Set(['read', 'guest', 'view'])
 /** Belongs to no budget of a server. */
 const UNCOUNTED = new CallMemory(new MemoryBudget(), { name: '' })
 
-export class ApiCall implements Action {
+export class ApiCall {
   readonly name: string
   readonly verb: Verb
   readonly connection: object
@@ -126,7 +126,7 @@ export class ApiCall implements Action {
   readonly #controller = new AbortController()
   readonly #timeoutMs: number | undefined
   #paths: readonly string[]
-  #isScoped = false
+  #use: PathUse = {}
   #isPublic = false
   #rightsEndMs = Infinity
 
@@ -166,8 +166,10 @@ export class ApiCall implements Action {
     }
   }
 
+  /** All paths that the call reads or changes. */
   get paths(): readonly string[] {
-    return this.#paths
+    const { sources } = this.#use
+    return sources === undefined ? this.#paths : [...sources, ...this.#paths]
   }
 
   /** The folders within which this call must read. Undefined if the caller may see everything. */
@@ -184,19 +186,13 @@ export class ApiCall implements Action {
     return this.#isPublic
   }
 
-  get isScoped(): boolean {
-    return this.#isScoped
-  }
-
   /**
    * Adds the paths that the call reads or changes, when they are known only after the request was
    * decoded. @throws like {@link authorise}
-   *
-   * @param isScoped see {@link Action}
    */
-  usePaths(paths: readonly string[], isScoped = false): void {
+  usePaths(paths: readonly string[], use: PathUse = {}): void {
     this.#paths = paths
-    this.#isScoped = isScoped
+    this.#use = use
     this.#isPublic = false
     this.authorise()
   }
@@ -210,8 +206,9 @@ export class ApiCall implements Action {
 
   /** Checks the rights of the principal, and has each command of the call check them again. @throws like {@link authorise} */
   authorise(): void {
-    authorise(this.principal, this)
-    const caller = callerOf(this.principal, this)
+    const action = { ...this.#use, verb: this.verb, paths: this.#paths, isPublic: this.#isPublic }
+    authorise(this.principal, action)
+    const caller = callerOf(this.principal, action)
     if (caller !== undefined) this.options.caller = caller
   }
 

@@ -17,10 +17,11 @@ import {
   encodeDeviceCode,
   type LastContact,
   type PairStatus,
+  rightsOfUser,
   TOKEN_ADDRS_MAX,
 } from '../../metadata/index.js'
 import { APP_LOGIN_MS, type AppLogins, loginNameOf } from '../access/app-logins.js'
-import { mayUse, type Principal, roleOf } from '../access/principal.js'
+import { mayUse, type Principal, roleOf, writeScopeOf } from '../access/principal.js'
 import { checkMayGive, newToken } from '../access/principals.js'
 import { isLoopbackAddr } from '../devices/cluster-facts.js'
 import type { DeviceControl, PeopleControl, QuestionControl } from '../services.js'
@@ -28,7 +29,7 @@ import { checkCount, lifetimeFor, type NodeAddresses } from './access-service.js
 import type { ApiCall } from './api-call.js'
 import { checkFolders, createFolders, type FolderMaker } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
-import { ownTokens } from './own-tokens.js'
+import { ownTokens, readOnlyPathsOf } from './own-tokens.js'
 import { computerOf, questionMethods } from './question-methods.js'
 import { LISTING_SIZE } from './sizes.js'
 
@@ -72,9 +73,8 @@ export function deviceService(
     }
     await checkCount(principal, people, options)
     const missing = await checkFolders(namespace, wanted.paths, options)
-    if (missing.length > 0 && !principal.verbs.has('write')) {
-      throw new DpsError('NOT_FOUND', `${missing[0]} does not exist`)
-    }
+    const uncreatable = missing.find((path) => !writeScopeOf(principal).has(path))
+    if (uncreatable !== undefined) throw new DpsError('NOT_FOUND', `${uncreatable} does not exist`)
     const { id, secretHash, secret, text } = newToken()
     const parent = principal.token ?? ''
     const token = { id, secretHash, user, label: wanted.name, role, paths, parent, device } as const
@@ -102,7 +102,7 @@ export function deviceService(
         const invitation = { clusterId: devices.clusterId(), invitationId: id, secret, expiresAtMs }
         return {
           code: encodeDeviceCode({ ...invitation, addrs }),
-          device: deviceToWire(token, undefined),
+          device: deviceToWire(token, people),
           createdFolders,
           isLocalOnly: addrs.every(isLoopbackAddr),
         }
@@ -116,12 +116,12 @@ export function deviceService(
         if (request.ticket === '') {
           const { token, text } = await createToken(wanted, { device: 'joined', ttlMs: 0 }, call)
           const login = { loginName: loginNameOf(token.user), secret: text }
-          return { device: deviceToWire(token, undefined), ...login, ...remote() }
+          return { device: deviceToWire(token, people), ...login, ...remote() }
         }
         // An invitation, so that no token is left if the app has stopped waiting.
         const invited = { device: 'invited', ttlMs: APP_LOGIN_MS } as const
         const invite = async () => (await createToken(wanted, invited, call)).token
-        return { device: deviceToWire(await appLogins.grant(request.ticket, invite), undefined) }
+        return { device: deviceToWire(await appLogins.grant(request.ticket, invite), people) }
       },
     },
     showAppLogin: {
@@ -149,7 +149,7 @@ export function deviceService(
           devices: tokens.map((token) => {
             const contact = contacts?.get(token.id)
             const isOutdated = isOlderVersion(contact?.version, devices.ownVersion)
-            return { ...deviceToWire(token, contact), isOutdated }
+            return { ...deviceToWire(token, people, contact), isOutdated }
           }),
         }
       },
@@ -182,7 +182,7 @@ async function holderOf(
   }
   await people.catchUp(options)
   const user = people.user(name)
-  if (user !== undefined) return user
+  if (user !== undefined) return rightsOfUser(user)
   throw new DpsError('NOT_FOUND', `there is no user '${name.slice(0, 80)}'`, {
     hint: 'list the users with: dps-node user ls',
   })
@@ -222,7 +222,8 @@ function pairFromWire(pair: PairReport): PairStatus {
 
 function deviceToWire(
   token: Omit<AccessToken, 'secretHash' | 'userId'>,
-  contact: LastContact | undefined,
+  people: Pick<PeopleControl, 'user'>,
+  contact?: LastContact,
 ): Init<Device> {
   const { id, label: name, user, role, paths, createdAtMs, expiresAtMs } = token
   const { pairs = [], contactAtMs: lastContactMs = 0, isOnline = false } = contact ?? {}
@@ -240,6 +241,7 @@ function deviceToWire(
     pairs: pairs as PairReport[],
     readOnly: role === 'reader',
     paths,
+    readOnlyPaths: readOnlyPathsOf(token, people),
     state: token.device === 'invited' ? 'invited' : joinedState,
   }
 }

@@ -173,7 +173,9 @@ export function editService(editing: FileEditing): ServiceMethods<typeof EditSer
       audit: 'continued',
       async run({ fromHandle, fromOffset, handle: id, offset, length }, call) {
         const handle = writes(id, call)
-        const source = reads(fromHandle, call).named.file
+        const from = own(fromHandle, call)
+        call.usePaths([lastPathOf(handle)], { sources: [visiblePathOf(from, call)] })
+        const source = from.named.file
         await editing.checkRoom(handle, offset + length)
         await waitFor(handle, handle.named.file.copyFrom(source, fromOffset, offset, length))
         return stateOf(handle, call)
@@ -370,9 +372,15 @@ function compact(data: Uint8Array): Uint8Array {
  * have moved. A removed file has no path, so its last path counts.
  */
 function authorised(handle: Handle, call: ApiCall): Handle {
-  if (!mayUse(call.principal, lastPathOf(handle))) throw movedAway()
-  call.usePaths([lastPathOf(handle)])
+  call.usePaths([visiblePathOf(handle, call)])
   return handle
+}
+
+/** @throws PERMISSION_DENIED, without naming the path, if the file has left the caller's folders */
+function visiblePathOf(handle: Handle, { principal }: ApiCall): string {
+  const path = lastPathOf(handle)
+  if (!mayUse(principal, path)) throw movedAway()
+  return path
 }
 
 function lastPathOf({ named }: Handle): string {

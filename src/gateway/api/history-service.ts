@@ -56,7 +56,8 @@ export function historyService(
     },
     restoreHistory: {
       verb: 'write',
-      paths: ({ path, target }) => (target === '' ? [path] : [path, target]),
+      sources: ({ path, target }) => (target === '' ? [] : [path]),
+      paths: ({ path, target }) => [target || path],
       audit: 'stepwise',
       run({ height, path, target, version }, call) {
         const options = { ...versionFromWire(version), ...call.options }

@@ -36,6 +36,10 @@ interface MethodRecord<M extends DescMethod> {
    * folders that lead to theirs.
    */
   readonly isScoped?: true
+  /** The paths that a call only reads, although it changes its `paths`. */
+  readonly sources?: (request: Plain<M['input']>) => readonly string[]
+  /** True if the method changes everything below its paths, and no commit with the caller's rights checks that. */
+  readonly isRecursive?: true
   /** @default {@link DEFAULT_SIZE} */
   readonly size?: Partial<MethodSize<Plain<M['input']>>>
   readonly audit?: AuditKind
@@ -116,9 +120,10 @@ export class ApiMethod {
     const plain = (message: object) => fromWire(this.desc.input.name, message)
     const convert = this.isUpload ? (all: never) => map(all, plain) : plain
     const request = this.#isMapped ? (convert(received as never) as AnyMessage) : received
-    const { paths, isScoped } = this.#record
+    const { paths, sources, isScoped, isRecursive } = this.#record
     if (!this.isSafe) call.subject = subjectOf(request)
-    if (paths !== undefined) call.usePaths(paths(request), isScoped)
+    if (paths !== undefined)
+      call.usePaths(paths(request), { sources: sources?.(request), isScoped, isRecursive })
     return this.#runWithRoom(request, call)
   }
 

@@ -95,6 +95,7 @@ export function namespaceService({
     cancelUploads: {
       verb: 'write',
       paths: itsPath,
+      isRecursive: true,
       audit: 'stepwise',
       run: async ({ path }, { options }) => ({
         uploads: await quotas.cancelUploads(path, options),
@@ -111,7 +112,8 @@ export function namespaceService({
     putContent: {
       // Whoever gives a content a path can read it, also if it was private to another folder.
       verb: 'write',
-      paths: topFolder,
+      sources: topFolder,
+      paths: itsPath,
       audit: 'stepwise',
       run({ cid, path, policy, ttlMs, version }, call) {
         const options = {
@@ -124,7 +126,8 @@ export function namespaceService({
     },
     copy: {
       verb: 'write',
-      paths: ({ from, to }) => [from, to],
+      sources: ({ from }) => [from],
+      paths: ({ to }) => [to],
       audit: 'stepwise',
       run: ({ from, to, exactly, versionFrom, versionTo }, call) =>
         namespace.copy(from, to, { exactly, versionFrom, versionTo }, call.options),

@@ -2,6 +2,7 @@
 
 import { parseCid } from '../../content/index.js'
 import type { NodeService } from '../../contract/index.js'
+import { programLevel } from '../../metadata/index.js'
 import { healthFor } from '../access/device-privacy.js'
 import type { NodeControl } from '../services.js'
 import { noPaths, type ServiceMethods } from './methods.js'
@@ -11,7 +12,14 @@ const STOP_DELAY_MS = 50
 
 export function nodeService(node: NodeControl): ServiceMethods<typeof NodeService> {
   return {
-    id: { verb: 'read', paths: noPaths, run: (_, { options }) => node.id(options) },
+    id: {
+      verb: 'read',
+      paths: noPaths,
+      run: async (_, { options }) => ({
+        ...(await node.id(options)),
+        programLevel: programLevel(),
+      }),
+    },
     status: {
       verb: 'read',
       paths: noPaths,

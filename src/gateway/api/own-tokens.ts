@@ -1,7 +1,7 @@
 /** Which tokens and links a caller may see, change and end. */
 
 import { batches } from '../../base/index.js'
-import { type AccessToken, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
+import { type AccessToken, limitedBy, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
 import type { PeopleControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 
@@ -19,6 +19,15 @@ export async function ownTokens(
     return tokens.filter(({ userId }) => userId === principal.userId)
   const ids = new Set(withDescendants(principal.token, tokens))
   return tokens.filter(({ id }) => ids.has(id))
+}
+
+/** Returns the folders that a token can read but not change, because they are read-only for its user. */
+export function readOnlyPathsOf(
+  token: Pick<AccessToken, 'user' | 'role' | 'paths'>,
+  people: Pick<PeopleControl, 'user'>,
+): readonly string[] {
+  const user = token.user === '' ? undefined : people.user(token.user)
+  return limitedBy(token, user).readOnlyPaths ?? []
 }
 
 /** The id, and those of the tokens that were created with this token or with its descendants. */

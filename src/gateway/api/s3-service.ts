@@ -1,24 +1,36 @@
 /** The API methods for the access keys of S3 programs, and for public buckets. */
 
+import { DpsError } from '../../base/index.js'
 import type { S3Service } from '../../contract/index.js'
 import type { Buckets } from '../../drive/index.js'
-import { isInScope } from '../../metadata/index.js'
-import type { S3KeyControl } from '../services.js'
+import { isInScope, leadsToScope, type User } from '../../metadata/index.js'
+import type { PeopleControl, S3KeyControl } from '../services.js'
 import type { ServiceMethods } from './methods.js'
 
 /** AWS's first region, which all S3 programs know. */
 export const S3_REGION = 'us-east-1'
 
+export interface S3ServiceComponents {
+  s3Keys: S3KeyControl
+  buckets: Pick<Buckets, 'public'>
+  people: Pick<PeopleControl, 'user' | 'catchUp'>
+}
+
 /** @param endpoint returns the address for S3 programs */
 export function s3Service(
-  { s3Keys: keys, buckets }: { s3Keys: S3KeyControl; buckets: Pick<Buckets, 'public'> },
+  { s3Keys: keys, buckets, people }: S3ServiceComponents,
   endpoint: () => string,
 ): ServiceMethods<typeof S3Service> {
   return {
     createKey: {
       verb: 'login',
-      async run({ path, readOnly }, { options }) {
-        const { id, secret } = await keys.create({ path: path || '/', readOnly }, options)
+      async run({ path, readOnly, user }, { options }) {
+        const rights = { path: path || '/', readOnly, ...(user !== '' && { user }) }
+        if (user !== '') {
+          await people.catchUp(options)
+          checkSharesFolder(people.user(user), rights.path)
+        }
+        const { id, secret } = await keys.create(rights, options)
         return { id, secret, endpoint: endpoint(), region: S3_REGION }
       },
     },
@@ -27,8 +39,9 @@ export function s3Service(
       async run(_, { options }) {
         const all = await keys.list(options)
         return {
-          keys: all.map(({ id, path, readOnly, createdAtMs }) => ({
+          keys: all.map(({ id, path, readOnly, user = '', createdAtMs }) => ({
             id,
+            user,
             path,
             readOnly,
             created: createdAtMs === 0 ? '' : new Date(createdAtMs).toISOString(),
@@ -62,4 +75,10 @@ export function s3Service(
       },
     },
   }
+}
+
+/** Refuses a key that could access nothing. The commit reports an unknown user. @throws INVALID_ARGUMENT */
+function checkSharesFolder(user: User | undefined, path: string): void {
+  if (user === undefined || leadsToScope(user.paths, path)) return
+  throw new DpsError('INVALID_ARGUMENT', `${user.name} has no access to ${path.slice(0, 200)}`)
 }

@@ -11,7 +11,7 @@ import {
   type SyncChange as WireChange,
 } from '../../contract/index.js'
 import type { AppliedChanges, SyncChange } from '../../drive/index.js'
-import { mayUse } from '../access/principal.js'
+import { writeScopeOf } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'
 import type { CopiesControl, NamespaceFiles, SetBackControl } from '../services.js'
@@ -44,7 +44,7 @@ export function syncService({
         const checking = { ...options, scope, seen }
         const { folder, ...rest } = await namespace.sync.checkFolder(path, checking)
         // A set-back makes the apps of all people merge, so the caller must have the right to change all files.
-        const isTrusted = principal.verbs.has('write') && mayUse(principal, '/')
+        const isTrusted = writeScopeOf(principal).hasTree('/')
         const sharedIndex =
           rest.isInPast || rest.isForgotten
             ? 0

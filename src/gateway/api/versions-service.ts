@@ -4,7 +4,7 @@ import { type Clock, DpsError, systemClock } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { Init, PastVersion, VersionsService } from '../../contract/index.js'
 import type { PastEntry } from '../../drive/index.js'
-import { authorise, EVERYTHING, mayUse, seesEverything } from '../access/principal.js'
+import { authorise, EVERYTHING, mayUse, writeScopeOf } from '../access/principal.js'
 import type { VersionFiles } from '../services.js'
 import type { ApiCall } from './api-call.js'
 import { itsPath, type ServiceMethods, topFolder } from './methods.js'
@@ -50,11 +50,12 @@ export function versionsService(
       audit: 'stepwise',
       async *run({ path, sinceMs, agoMs, change }, call) {
         const since = agoMs === undefined ? sinceMs : Math.max(1, clock.now() - agoMs)
+        const writable = writeScopeOf(call.principal)
         const options = {
           ...(since > 0 && { sinceMs: since }),
           ...(change > 0 && { change }),
           ...(path !== '' && { path }),
-          mayChange: (each: string) => mayUse(call.principal, each),
+          mayChange: (each: string) => writable.has(each),
         }
         for await (const page of past.undo({ ...options, ...call.options })) {
           const entries = page.map(({ error, changedAtMs: endedAtMs, ...entry }) => {
@@ -73,10 +74,11 @@ export function versionsService(
       audit: 'stepwise',
       async run({ all, path, force, keepHistory, dryRun, untilIndex }, call) {
         const { principal, options } = call
-        const isLimited = !seesEverything(principal)
+        const writable = writeScopeOf(principal)
+        const isLimited = !writable.hasTree('/')
         // Otherwise the stolen token of one folder could empty its trash. Under a quota, people must be able to make room.
         if (isLimited && !(await past.hasQuota(path, options))) {
-          authorise(principal, { verb: 'write', paths: EVERYTHING })
+          authorise(principal, { verb: 'write', paths: EVERYTHING, isRecursive: true })
         }
         if (force) authorise(principal, { verb: 'manage', paths: EVERYTHING })
         if (force && keepHistory) {
@@ -87,7 +89,8 @@ export function versionsService(
           all,
           untilIndex,
           path: path || '/',
-          ...(isLimited ? optionsOf(call) : options),
+          ...options,
+          ...(isLimited && { mayUse: (each: string) => writable.hasTree(each) }),
         }
         const keepsSealed = keepHistory || !mayForce
         if (dryRun) {

@@ -4,10 +4,11 @@
  *
  * The path of these requests is `/<user>/<upload>/<chunk>`, and none of the namespace.
  */
+import { writablePaths } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { UploadedChunk } from '../../drive/index.js'
 import { joinPath } from '../../metadata/index.js'
-import { identityOf, mayUse } from '../access/principal.js'
+import { identityOf, writeScopeOf } from '../access/principal.js'
 import { ResponseWriter } from '../http/body.js'
 import { LISTING_BYTES } from '../limits/budget.js'
 import { parseCount } from '../routes/byte-transfer.js'
@@ -39,7 +40,8 @@ export async function beginUpload(request: DavRequest): Promise<void> {
   const { namespace, call } = request
   const { upload } = targetOf(request, UPLOAD)
   const file = { paths: possiblePaths(request), sizeBytes: totalBytesOf(request) ?? 0 }
-  if (file.paths.length === 0) throw new DavError(403, `${call.principal.name} has no folders`)
+  if (file.paths.length === 0)
+    throw new DavError(403, `${call.principal.name} has no writable folder`)
   const isNew = await namespace.chunked.create(upload, file, call.options)
   if (!isNew) throw new DavError(405, 'this upload exists')
   sendStatus(request, 201)
@@ -48,11 +50,12 @@ export async function beginUpload(request: DavRequest): Promise<void> {
 /** The destination only chooses the quota here, so an unusable one is ignored. The MOVE checks it. */
 function possiblePaths(request: DavRequest): string[] {
   const { principal } = request.call
-  const anywhere = principal.paths.map((folder) => joinPath(folder, '.file'))
+  const anywhere = writablePaths(principal).map((folder) => joinPath(folder, '.file'))
   try {
     const path = destinationOf(request)
     // One of the caller's folders itself would count for the folder above it, which may have no quota.
-    return mayUse(principal, path) && !principal.paths.includes(path) ? [path] : anywhere
+    const isUsable = writeScopeOf(principal).has(path) && !principal.paths.includes(path)
+    return isUsable ? [path] : anywhere
   } catch {
     return anywhere
   }

@@ -18,7 +18,13 @@ import {
   sendStatus,
   statOf,
 } from '../webdav/request.js'
-import { auditOf, type DavOperation, davRoute, sendOptions } from '../webdav/routes.js'
+import {
+  auditOf,
+  authoriseMethod,
+  type DavOperation,
+  davRoute,
+  sendOptions,
+} from '../webdav/routes.js'
 import { prepareChecksums, sendChecksum } from './checksum-operations.js'
 import {
   beginUpload,
@@ -67,12 +73,9 @@ export function nextcloudDavRoutes(components: DavComponents & SearchComponents)
     const { method = '' } = http.request
     const request = await requestOf(http, call)
     const path = request.dialect.pathIn(http.path) ?? '/'
-    const paths = ['COPY', 'MOVE'].includes(method) ? [path, destinationOf(request)] : [path]
-    // These may also show the folders that lead to those of the caller.
-    call.usePaths(
-      paths,
-      ['OPTIONS', 'GET', 'HEAD', 'PROPFIND', 'REPORT', 'SEARCH'].includes(method),
-    )
+    const destination = ['COPY', 'MOVE'].includes(method) ? destinationOf(request) : undefined
+    const isScoped = ['OPTIONS', 'GET', 'HEAD', 'PROPFIND', 'REPORT', 'SEARCH'].includes(method)
+    authoriseMethod(call, { method, path, destination, isScoped })
     return { ...request, path }
   }
   const ofChunks = async (http: HttpCall, call: ApiCall): Promise<DavRequest> => {

@@ -1,8 +1,9 @@
 /** What Nextcloud adds to WebDAV: its addresses, entity tags of folders, and properties. */
 import { createHash } from 'node:crypto'
+import { posix } from 'node:path'
 import { isForS3Only, plainPath } from '../../metadata/index.js'
 import { loginNameOf } from '../access/app-logins.js'
-import { mayUse, type Principal, roleOf } from '../access/principal.js'
+import { mayUse, type Principal, roleOf, writeScopeOf } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import { storedType } from '../http/media-types.js'
 import { escapeXml } from '../http/xml.js'
@@ -16,7 +17,7 @@ import type {
 import { DavError } from '../webdav/errors.js'
 import { keyOf, mtimeOf } from '../webdav/properties.js'
 import { type Dialect, PLAIN, pathIn } from '../webdav/request.js'
-import { DAV, NC, OC, xmlOf } from '../webdav/xml.js'
+import { DAV, NC, OC, type XmlName, xmlOf } from '../webdav/xml.js'
 import { checksumText } from './checksum-operations.js'
 import { type FilePaths, fileIdOf, longIdOf } from './file-ids.js'
 
@@ -71,6 +72,12 @@ const PROPERTIES: Readonly<Record<string, (info: PathInfo, viewer: Viewer) => st
       return `${hasPreview}`
     },
   }
+
+/** The properties that the node computes for Nextcloud's apps. */
+export const NEXTCLOUD_PROPERTIES: readonly XmlName[] = Object.keys(PROPERTIES).map((key) => {
+  const [namespace = '', name = ''] = key.split(' ')
+  return { namespace, name }
+})
 
 /** Without parameters. */
 export function mediaTypeOf({ name, kind }: Pick<PathInfo, 'name' | 'kind'>): string {
@@ -155,13 +162,22 @@ function filePathIn(address: string): string | undefined {
 
 /** Apps skip a folder while its tag stays the same. So it also changes with the rights of the viewer. */
 function folderEtag({ id, version }: PathInfo, { fingerprint, principal }: Viewer): string {
-  const facts = JSON.stringify([fingerprint, id, version, roleOf(principal), principal.paths])
+  const { paths, readOnlyPaths = [] } = principal
+  const facts = JSON.stringify([
+    fingerprint,
+    id,
+    version,
+    roleOf(principal),
+    paths,
+    ...readOnlyPaths,
+  ])
   return `"${createHash('sha256').update(facts).digest('hex').slice(0, 24)}"`
 }
 
 /** G: read. W: write. C, K: add files, folders. D, N, V: delete, rename, move. */
 function permissionsOf({ path, kind }: PathInfo, principal: Principal): string {
-  if (!principal.verbs.has('write') || !mayUse(principal, path)) return 'G'
-  const isTop = path === '/' || !mayUse(principal, path.slice(0, path.lastIndexOf('/')) || '/')
-  return `G${isTop ? '' : 'DNV'}${kind === 'directory' ? 'CK' : 'W'}`
+  const writable = writeScopeOf(principal)
+  if (!writable.has(path)) return 'G'
+  const isMovable = path !== '/' && writable.has(posix.dirname(path)) && writable.hasTree(path)
+  return `G${isMovable ? 'DNV' : ''}${kind === 'directory' ? 'CK' : 'W'}`
 }

@@ -27,7 +27,7 @@ export async function search(given: DavRequest, components: SearchComponents): P
   const dialect = await dialectOf(components, query.address, call)
   const path = dialect.pathIn(query.address)
   if (path === undefined) throw new DavError(400, 'the scope of a search must be below /files/')
-  call.usePaths([path], true)
+  call.usePaths([path], { isScoped: true })
   const request = { ...given, dialect, path }
   if ((await statOf(request, path))?.kind !== 'directory') throw notFound(path)
   const known = query.fileId && (await components.filePaths.cached(query.fileId, call))

@@ -7,9 +7,9 @@ import { headerOf, type S3Request } from './request.js'
 
 export const PUBLIC_READ = 'public-read'
 
-/** A key for all buckets that may write. Only the owner of a node can create one. */
+/** Whether the key may write to all buckets, and belongs to no user. Only the owner of a node can create such a key. */
 export function isAdmin({ call: { principal } }: S3Request): boolean {
-  return seesEverything(principal) && principal.verbs.has('write')
+  return principal.user === undefined && seesEverything(principal) && principal.verbs.has('write')
 }
 
 /** @throws S3Error */

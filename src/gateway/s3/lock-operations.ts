@@ -4,6 +4,7 @@ import type { BucketLock, ObjectDetails, ObjectVersion, StoredObject } from '../
 import { LOCK_MODES } from '../../metadata/index.js'
 import type { HttpResponse } from '../http/http.js'
 import { elementsOf, textOf, type XmlElement } from '../http/xml.js'
+import { isAdmin } from './acl.js'
 import { bucketOf } from './bucket-operations.js'
 import { invalidArgument, S3Error } from './errors.js'
 import { namedVersion } from './named-version.js'
@@ -199,7 +200,7 @@ async function changeLock(
 /** Whether the request may delete in spite of locks with the mode `GOVERNANCE`. @throws S3Error */
 function mayBypass(request: S3Request): boolean {
   if (headerOf(request, 'x-amz-bypass-governance-retention')?.toLowerCase() !== 'true') return false
-  if (request.call.principal.paths.includes('/')) return true
+  if (isAdmin(request)) return true
   throw new S3Error('AccessDenied', 'Only a key for all buckets can bypass a lock.')
 }
 

@@ -7,7 +7,7 @@ import { DpsError } from '../../base/index.js'
 import { type Buckets, checkRoom, type PublicRights, type Room } from '../../drive/index.js'
 import type { PublicAction } from '../../metadata/index.js'
 import { networkOf } from '../../parsing/index.js'
-import { canSee, isAnonymous, mayUse } from '../access/principal.js'
+import { canSee, isAnonymous, mayUse, type PathUse } from '../access/principal.js'
 import type { ApiCall } from '../api/api-call.js'
 import type { HttpCall } from '../http/http.js'
 import { S3Error } from './errors.js'
@@ -25,7 +25,7 @@ interface Asking {
 }
 
 /** What a request wants to do. */
-export interface Wanted {
+export interface Wanted extends Omit<PathUse, 'isScoped'> {
   /** Undefined: the operation is never public. */
   action: PublicAction | undefined
   /** The keys of the objects, or the prefix of a listing. */
@@ -81,18 +81,19 @@ export class PublicCalls {
   async authorise(request: Asking, wanted: Wanted): Promise<void> {
     const { call, bucket } = request
     const { principal } = call
-    const { action, paths } = wanted
+    const { action, paths, sources = [], isRecursive } = wanted
     const hasOwnRights =
       !isAnonymous(principal) &&
       canSee(principal, `/${bucket}`) &&
-      paths.every((path) => mayUse(principal, path))
+      [...sources, ...paths].every((path) => mayUse(principal, path))
     // For anonymous callers the quorum is asked, because another node may have just made the bucket public.
     const mayBePublic =
       !hasOwnRights &&
       action !== undefined &&
       (isAnonymous(principal) || this.#isPublicBucket(bucket))
     if (!mayBePublic || !(await this.#enter(request, wanted))) {
-      call.usePaths(isAnonymous(principal) && paths.length === 0 ? [`/${bucket}`] : paths)
+      const named = isAnonymous(principal) && paths.length === 0 ? [`/${bucket}`] : paths
+      call.usePaths(named, { sources, isRecursive })
       return
     }
     call.usePublicPaths(paths)

@@ -2,14 +2,19 @@
 
 import { raceSignal, withDeadline } from '../../base/index.js'
 import { BUCKET_NAME, pathOfObject } from '../../drive/index.js'
-import type { S3Keys, S3KeyWithSecret } from '../../metadata/index.js'
+import {
+  type AccessDirectory,
+  rightsOfS3Key,
+  type S3Keys,
+  type S3KeyWithSecret,
+} from '../../metadata/index.js'
 import type { LoginLimits } from '../access/login-limits.js'
 import {
   ANONYMOUS_READER,
   ANONYMOUS_WRITER,
   NOBODY,
   type Principal,
-  principalWith,
+  principalOfKey,
 } from '../access/principal.js'
 import type { HttpCall } from '../http/http.js'
 import { splitOnce } from '../http/split-once.js'
@@ -55,6 +60,7 @@ import { VirtualHosts, type VirtualHostsInit } from './virtual-hosts.js'
 
 export interface S3ApiComponents extends S3Components {
   s3Keys: Pick<S3Keys, 'find'>
+  people: Pick<AccessDirectory, 'user'>
   limits: LoginLimits
   isPublicBucket(name: string): boolean
 }
@@ -70,9 +76,8 @@ const UNGUESSABLE_CHARACTERS = 24
 /** Time for the fields of a form, which anybody may send. */
 const FORM_MS = 30_000
 
-/** What is derived from a key. */
+/** The signing key that was last derived from an access key. */
 interface KnownKey {
-  principal: Principal
   scope: string
   signingKey: Buffer
 }
@@ -218,10 +223,10 @@ export class S3Api {
         if (isFormV2(form)) this.#checkV2Allowed()
         const claim = claimOfForm(form)
         const key = await this.#findKey(claim.accessKeyId)
-        const known = this.#keyFor(key, claim)
+        const signingKey = this.#signingKeyFor(key, claim)
         accessKeyId = claim.accessKeyId
-        this.#limited(key, http, () => verifyForm(form, key, known.signingKey))
-        return known.principal
+        this.#limited(key, http, () => verifyForm(form, key, signingKey))
+        return this.#principalOf(key)
       },
       // The key of the object is a field. The operation checks the rights for it.
       paths: () => [],
@@ -251,9 +256,9 @@ export class S3Api {
     if (v2 === undefined) {
       const claim = claimOf(request)
       const key = await this.#findKey(claim.accessKeyId)
-      const { principal, signingKey } = this.#keyFor(key, claim)
+      const signingKey = this.#signingKeyFor(key, claim)
       this.#limited(key, http, () => verify(request, claim, signingKey, clock.now()))
-      return { principal, claim, signingKey }
+      return { principal: this.#principalOf(key), claim, signingKey }
     }
     this.#checkV2Allowed()
     const key = await this.#findKey(v2.accessKeyId)
@@ -262,8 +267,8 @@ export class S3Api {
     this.#limited(key, http, () => verifyV2(signed, v2, key.secret, clock.now()))
     const payload = `${headers['x-amz-content-sha256'] ?? UNSIGNED}`
     const claim = { ...v2, time: '', scope: '', payload }
-    const { principal, signingKey } = this.#keyFor(key, claim)
-    return { principal, claim, signingKey }
+    const signingKey = this.#signingKeyFor(key, claim)
+    return { principal: this.#principalOf(key), claim, signingKey }
   }
 
   /** Checks a signature. A short secret has the limit of passwords. An expired address is no guess. */
@@ -298,17 +303,23 @@ export class S3Api {
     return key
   }
 
-  #keyFor(key: S3KeyWithSecret, { scope }: Pick<Claim, 'scope'>): KnownKey {
+  #signingKeyFor(key: S3KeyWithSecret, { scope }: Pick<Claim, 'scope'>): Buffer {
     const known = this.#known.get(key)
-    if (known?.scope === scope) return known
-    const { id, path, readOnly, secret, createdAtMs } = key
+    if (known?.scope === scope) return known.signingKey
+    const signingKey = signingKeyOf(key.secret, scope)
+    this.#known.set(key, { scope, signingKey })
+    return signingKey
+  }
+
+  /** Not cached, because the rights of a user's key change with those of the user. @throws S3Error */
+  #principalOf(key: S3KeyWithSecret): Principal {
+    const { id, user, createdAtMs } = key
+    const rights = rightsOfS3Key(key, (name) => this.#components.people.user(name))
+    if (rights === undefined) throw errorWith('InvalidAccessKeyId', { AWSAccessKeyId: id })
     // The key in the settings has no record.
     const credential = createdAtMs === 0 ? undefined : { kind: 's3Key' as const, id, version: 0 }
-    const principal =
-      known?.principal ?? principalWith({ name: `s3 key ${id}`, path, readOnly, credential })
-    const fresh = { principal, scope, signingKey: signingKeyOf(secret, scope) }
-    this.#known.set(key, fresh)
-    return fresh
+    const name = user === undefined ? `s3 key ${id}` : `${user} (s3 key ${id})`
+    return principalOfKey({ name, user, credential }, rights)
   }
 }
 
@@ -345,7 +356,9 @@ function wantedBy(operation: S3Operation, target: ObjectAddress, http: HttpCall)
   const { name, on, action } = operation
   const prefix = name.startsWith('List') ? (http.query.get('prefix') ?? '') : ''
   const keys = [on === 'object' ? target.key : prefix]
-  return { action, keys, paths: pathsOf(operation, target, http) }
+  const paths = pathsOf(operation, target, http)
+  // A change of a bucket, such as a lifecycle rule, affects all of its objects.
+  return { action, keys, paths, sources: sourcesOf(http), isRecursive: on === 'bucket' }
 }
 
 /** Operations that only need to see the bucket. */
@@ -359,13 +372,17 @@ function pathsOf(
 ): string[] {
   if (on === 'service' || SEEING.includes(name)) return []
   const prefix = name.startsWith('ListObject') ? (http.query.get('prefix') ?? '') : ''
-  const path = pathOfObject(bucket, key || prefix.slice(0, prefix.lastIndexOf('/') + 1))
-  if (http.request.headers['x-amz-copy-source'] === undefined) return [path]
+  return [pathOfObject(bucket, key || prefix.slice(0, prefix.lastIndexOf('/') + 1))]
+}
+
+/** Returns the path of the object that a request copies, if there is one. */
+function sourcesOf(http: HttpCall): string[] {
+  if (http.request.headers['x-amz-copy-source'] === undefined) return []
   try {
     const from = copySourceOf({ http })
-    return [path, pathOfObject(from.bucket, from.key)]
+    return [pathOfObject(from.bucket, from.key)]
   } catch {
     // The operation reads the source in the same way, and refuses it.
-    return [path]
+    return []
   }
 }

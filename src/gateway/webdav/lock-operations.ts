@@ -37,6 +37,8 @@ export async function lock(request: DavRequest): Promise<void> {
   }
   const depth = depthOf(request, 'infinity')
   if (depth === '1') throw new DavError(400, 'a lock has the depth 0 or infinity')
+  // A deep lock keeps others from writing anywhere below the folder.
+  call.usePaths([path], { isRecursive: depth === 'infinity' })
   const info = await statOf(request, path)
   expectedVersion(request, info)
   const isNew = info === undefined

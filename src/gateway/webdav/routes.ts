@@ -50,7 +50,9 @@ export function davRoutes(components: DavComponents & { logins: BasicLogins }): 
       method,
       (http, call) => ({ ...rest, http, call, dialect: PLAIN, path: pathIn(http.path) }),
       async (request) => {
-        if (method === 'PROPFIND') request.call.usePaths([request.path], true)
+        const { call, http, path } = request
+        const destination = destinationIn(http)
+        authoriseMethod(call, { method, path, destination, isScoped: method === 'PROPFIND' })
         if (!(await macFiles.answer(request))) await run(request)
       },
     ),
@@ -58,7 +60,8 @@ export function davRoutes(components: DavComponents & { logins: BasicLogins }): 
     verb,
     audit: auditOf(method),
     authenticate: (http: HttpCall) => logins.principalOf(http),
-    paths: pathsOf,
+    // The handler checks all paths. An upload is also checked first, so that a refused one isn't sent.
+    paths: (http: HttpCall) => (method === 'PUT' ? [pathIn(http.path)] : []),
   }))
   return [...operations, OPTIONS].flatMap((route) => [
     { ...route, path: PREFIX },
@@ -88,14 +91,32 @@ export function davRoute(
 }
 
 /**
- * What a request reads or changes. For a PROPFIND the handler checks it, because it may also list the folders above
- * those of the caller.
+ * Checks the caller's rights for the paths of a request. @throws like {@link ApiCall.usePaths}
+ *
+ * @param isScoped whether the method may also show the folders that lead to those of the caller
  */
-function pathsOf(http: HttpCall): string[] {
-  if (http.request.method === 'PROPFIND') return []
+export function authoriseMethod(call: ApiCall, { method, path, destination, isScoped }: DavTarget) {
+  if (destination === undefined) {
+    call.usePaths([path], { isScoped, isRecursive: method === 'DELETE' })
+    return
+  }
+  // These remove the destination first, so they must not be refused afterwards.
+  const isRecursive = true
+  if (method === 'COPY') call.usePaths([destination], { sources: [path], isRecursive })
+  else call.usePaths([path, destination], { isRecursive })
+}
+
+interface DavTarget {
+  method: string
+  path: string
+  /** Of a COPY or MOVE. */
+  destination: string | undefined
+  isScoped: boolean
+}
+
+function destinationIn(http: HttpCall): string | undefined {
   const { destination } = http.request.headers
-  const path = pathIn(http.path)
-  return destination === undefined ? [path] : [path, pathOfLink(http, `${destination}`)]
+  return destination === undefined ? undefined : pathOfLink(http, `${destination}`)
 }
 
 /** The disks are full, or an entry has too many properties. Other limits end a request before it gets here. */

@@ -84,7 +84,7 @@ export class S3Keys extends WorkerPart {
 
   /** Creates a key with a random id and secret. Rejects like `MetadataClient.execute`. */
   async create(
-    { path, readOnly }: Pick<S3Key, 'path' | 'readOnly'>,
+    rights: Pick<S3Key, 'path' | 'readOnly' | 'user'>,
     options: AbortOptions = {},
   ): Promise<S3KeyWithSecret> {
     const { metadata, memberKeys } = this.#components
@@ -95,8 +95,8 @@ export class S3Keys extends WorkerPart {
     const known = used && (await memberKeys.find(used, options).catch(() => undefined))
     const key = known || (await memberKeys.createSecret())
     const sealed = key.encrypt(Buffer.from(`${id}:${secret}`))
-    await metadata.execute({ type: 'createS3Key', id, sealed, path, readOnly }, options)
-    return { id, secret, path, readOnly, createdAtMs: Date.now() }
+    await metadata.execute({ type: 'createS3Key', id, sealed, ...rights }, options)
+    return { id, secret, ...rights, createdAtMs: Date.now() }
   }
 
   /** @throws NOT_FOUND if there is no such key, FAILED_PRECONDITION for the key in the settings */

@@ -1,5 +1,6 @@
 /** Who has asked for a command. The state machine checks the rights of the caller when it applies the command. */
 
+import type { Folders } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { Caller } from '../../wire/state/types.js'
 import { encodeState } from './state-codec.js'
@@ -13,9 +14,7 @@ export interface CallerOptions {
 }
 
 /** What a caller may do at the moment of a commit. */
-export interface CallerRights {
-  /** The folders that it may use, with everything below them. `/` means everything. */
-  readonly paths: readonly string[]
+export interface CallerRights extends Folders {
   readonly isAdmin: boolean
   /** True for a device, and for the tokens that it has made. */
   readonly isDevice?: boolean

@@ -40,7 +40,11 @@ export const RELEASES: Release[] = [
     ],
     versions: {},
   },
-  { name: '0.3.0', commands: [37, 38], versions: { 91: 2, 220: 2, 223: 2, 224: 2 } },
+  {
+    name: '0.3.0',
+    commands: [37, 38],
+    versions: { 91: 2, 140: 2, 160: 2, 220: 2, 223: 2, 224: 2 },
+  },
 ]
 
 /** The level of a new cluster. Every program has it. */

@@ -83,3 +83,6 @@ export const S3_SETTINGS_ATTRIBUTE = 'user.s3-settings'
 
 /** The attribute of a bucket whose objects can be locked. It can't be removed. The value is the lock of new objects. */
 export const S3_LOCK_ATTRIBUTE = 'user.s3-lock'
+
+/** The names of all attributes that hold the settings of a bucket start with this. */
+export const S3_ATTRIBUTE_PREFIX = 'user.s3-'

@@ -3,7 +3,7 @@
  * afterwards. So not even the pages, limits and counts of their answers depend on other entries. Pure.
  */
 
-import { DpsError } from '../../base/index.js'
+import { DpsError, type Folders, pathNames, pathPrefix, WriteScope } from '../../base/index.js'
 import type { EntryName, NamespaceEntry, PastVersion, Place } from '../../wire/state/types.js'
 import { bytesOfKey, type Change, keyAfter, rangeOf } from '../machine/index.js'
 import { isBucketName, s3BucketName } from './bucket-names.js'
@@ -25,8 +25,8 @@ export interface ScopeOptions {
 /** Whether a path is one of the scope, or below one. */
 export function isInScope(scope: Scope | undefined, path: string): boolean {
   if (scope === undefined || scope.includes('/')) return true
-  const names = namesOf(path)
-  return scope.some((own) => beginsWith(names, namesOf(own)))
+  const names = pathNames(path)
+  return scope.some((own) => beginsWith(names, pathNames(own)))
 }
 
 /** Like {@link isInScope}, and true for the paths that lead to the scope. */
@@ -82,47 +82,87 @@ export function changeInScope(scope: Scope, change: Change): Change | undefined 
 }
 
 /**
- * Limits a command to the folders of its caller. Entries count where they are at the commit.
+ * Limits a command to the folders of its caller, and its changes to the writable ones. Entries count where they are at
+ * the commit. Every check except {@link checkSource} is for a change.
  *
  * Every check throws PERMISSION_DENIED, or NOT_FOUND in a removed folder. No error names a path.
  */
 export class FolderScope {
   readonly #tree: NamespaceTree
-  /** See {@link prefixOf}. A command checks many paths, and a caller may have many long ones. */
+  /** See {@link pathPrefix}. A command checks many paths, and a caller may have many long ones. */
   readonly #prefixes: readonly string[]
+  readonly #writable: WriteScope
+  /**
+   * The checks for read-only folders look up entries, and lookups count towards the work limit of a command. So a
+   * command must skip them for other callers, to get the same result as on a member that runs 0.2.0.
+   */
+  readonly hasReadOnlyFolders: boolean
 
-  constructor(tree: NamespaceTree, folders: Scope) {
+  /** Returns undefined for a caller who may change everything. */
+  static of(tree: NamespaceTree, folders: Folders): FolderScope | undefined {
+    const isUnlimited = folders.paths.includes('/') && !folders.readOnlyPaths?.length
+    return isUnlimited ? undefined : new FolderScope(tree, folders)
+  }
+
+  private constructor(tree: NamespaceTree, folders: Folders) {
     this.#tree = tree
-    this.#prefixes = folders.map(prefixOf)
+    this.#prefixes = folders.paths.map(pathPrefix)
+    this.#writable = new WriteScope(folders)
+    this.hasReadOnlyFolders = Boolean(folders.readOnlyPaths?.length)
+  }
+
+  /** Checks a place that the command only reads. */
+  checkSource(place: Place): void {
+    checkAttached(this.#tree, place.directoryId)
+    this.#checkReadable(pathOf(this.#tree, place))
   }
 
   checkPlace(place: Place): void {
     checkAttached(this.#tree, place.directoryId)
-    if (!this.#covers(pathOf(this.#tree, place))) throw movedAway()
+    this.#checkWritable(pathOf(this.#tree, place))
+  }
+
+  /** Checks, in addition to the place itself, a change that affects everything below a folder, such as a move or a policy. */
+  checkTree(place: Place): void {
+    if (!this.hasReadOnlyFolders) return
+    this.checkPlace(place)
+    this.#checkNothingReadOnlyIn(pathOf(this.#tree, place))
   }
 
   /** @param isOnTheWay also allows the folders above the caller's own. They come and go with the keys of S3 */
   checkEntry({ directoryId, name }: EntryName, isOnTheWay = false): void {
     const place = { directoryId, names: [name] }
-    if (isOnTheWay && this.#leadsTo(pathOf(this.#tree, place))) return
+    if (isOnTheWay && this.#writable.leadsTo(pathOf(this.#tree, place))) return
     this.checkPlace(place)
   }
 
   /** A past version is the caller's if it has ended in their folders, and its own folder hasn't left them since. */
   checkPast(past: PastVersion): void {
-    if (!this.#covers(past.path)) throw movedAway()
+    this.#checkWritable(past.path)
+    if (past.entry.kind === 'directory') this.#checkNothingReadOnlyIn(past.path)
     if (isAttached(this.#tree, past.directoryId)) this.checkEntry(past)
   }
 
-  #covers(path: string): boolean {
-    const prefix = prefixOf(path)
-    return this.#prefixes.some((own) => prefix.startsWith(own))
+  #checkReadable(path: string): void {
+    const prefix = pathPrefix(path)
+    if (!this.#prefixes.some((own) => prefix.startsWith(own))) throw movedAway()
   }
 
-  #leadsTo(path: string): boolean {
-    const prefix = prefixOf(path)
-    return this.#prefixes.some((own) => prefix.startsWith(own) || own.startsWith(prefix))
+  #checkWritable(path: string): void {
+    if (this.#writable.has(path)) return
+    this.#checkReadable(path)
+    throw readOnly('this folder is read-only for you')
   }
+
+  #checkNothingReadOnlyIn(path: string): void {
+    if (this.#writable.readOnlyFolderIn(path) === undefined) return
+    throw readOnly('this folder contains one that is read-only for you')
+  }
+}
+
+function readOnly(why: string): DpsError {
+  const message = `nothing was changed: ${why}`
+  return new DpsError('PERMISSION_DENIED', message, { reason: 'READ_ONLY_FOLDER' })
 }
 
 /**
@@ -137,28 +177,15 @@ export function movedAway(): DpsError {
 
 /** The names that lead from a folder to each path of the scope below it. */
 function pathsBelow(scope: Scope, folder: string): string[][] {
-  const above = namesOf(folder)
+  const above = pathNames(folder)
   return scope
-    .map(namesOf)
+    .map(pathNames)
     .filter((names) => beginsWith(names, above))
     .map((names) => names.slice(above.length))
 }
 
 function beginsWith(names: readonly string[], first: readonly string[]): boolean {
   return first.every((name, at) => names[at] === name)
-}
-
-/** Splits a path as the namespace does, so that `//a/` is `/a` here too. */
-function namesOf(path: string): string[] {
-  return path
-    .replace(/^s3:\/\//, '')
-    .split('/')
-    .filter((name) => name !== '')
-}
-
-/** The text with which the prefixes of this path and of all paths below it begin: `a/b/` for `/a/b`. */
-function prefixOf(path: string): string {
-  return [...namesOf(path), ''].join('/')
 }
 
 function widestFirst(a: Range, b: Range): number {

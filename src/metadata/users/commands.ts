@@ -47,6 +47,7 @@ import {
   AUTHORITY_KEY,
   isRetired,
   nameOfAuthority,
+  noUser,
   readAuthority,
   readToken,
   readTotals,
@@ -56,6 +57,7 @@ import {
   USERS,
   userKey,
 } from './records.js'
+import { type Rights, rightsOfUser, storedRights } from './rights.js'
 import { starsKey } from './stars.js'
 
 /** An app that logs in by a QR code needs no invitation. */
@@ -65,22 +67,26 @@ const setUser = defineCommand({
   type: 'setUser',
   tag: 140,
   request: wire.SetUser,
+  version: 2,
+  leastVersion: ({ readOnlyPaths }) => (readOnlyPaths?.length ? 2 : 1),
   check: ({ name, paths, password, passkey }) => {
     checkName(name)
     if (paths !== undefined) checkPaths(paths)
     if (password !== undefined) checkPassword(password)
     if (passkey !== undefined) checkPasskey(passkey)
   },
-  audit: ({ name, isNew, role, paths, password, passkey, removedPasskey }, before) => {
+  audit: (command, before) => {
+    const { name, isNew, role, password, passkey, removedPasskey } = command
+    const folders = folderChanges(readUser(before, name), command)
     const changes = [
       role,
-      ...(paths ?? []),
+      ...folders,
       password && 'new password',
       passkey && `new passkey '${passkey.name}'`,
       removedPasskey && 'passkey removed',
     ]
     if (!isNew && !changes.some(Boolean)) return undefined
-    const isOwnSecret = !isNew && role === undefined && paths === undefined
+    const isOwnSecret = !isNew && role === undefined && folders.length === 0
     return {
       action: isNew ? 'addUser' : 'setUser',
       subject: withValues(name, changes),
@@ -88,7 +94,7 @@ const setUser = defineCommand({
     }
   },
   apply: ({ view, index, timeMs, caller, proposer }, command) => {
-    const { name, isNew, role, paths, password, passkey, keptLogin } = command
+    const { name, isNew, password, passkey, keptLogin } = command
     const before = readUser(view, name)
     if (isNew && before !== undefined) {
       throw new DpsError('ALREADY_EXISTS', `there is already a user '${name}'`, {
@@ -99,11 +105,12 @@ const setUser = defineCommand({
     if (before === undefined) count(view, 'users', 1, USERS_MAX)
     const issuers =
       isNew || password || passkey ? [...issuersBehind(view, caller), proposer?.peerId] : []
+    const rights = changedRights(before, command)
+    checkRights(rights)
     const user: User = {
       name,
       id: before?.id ?? index,
-      role: role ?? before?.role ?? 'writer',
-      paths: paths ?? before?.paths ?? ['/'],
+      ...storedRights(rights),
       password: password ?? before?.password,
       passwordIndex: password === undefined ? (before?.passwordIndex ?? 0) : index,
       passkeys: passkeysOf(before, command, timeMs),
@@ -111,11 +118,6 @@ const setUser = defineCommand({
         .filter((each) => each !== undefined)
         .slice(-ISSUERS_MAX),
       createdAtMs: before?.createdAtMs ?? timeMs,
-    }
-    if (user.role === 'admin' && !user.paths.includes('/')) {
-      throw new DpsError('INVALID_ARGUMENT', 'an admin manages the whole cluster, not one folder', {
-        hint: 'choose the role reader or writer, or the folder /',
-      })
     }
     view.put(userKey(name), USERS.encode(user))
     if (password !== undefined) keepLogins(view, name, ({ id }) => id === keptLogin)
@@ -395,6 +397,41 @@ function issuersBehind(view: Draft, caller: Caller | undefined): readonly string
   return issuers
 }
 
+/** Returns the rights that a user has after the command. */
+function changedRights(before: User | undefined, command: SetUser): Required<Rights> {
+  const kept: Rights = before ? rightsOfUser(before) : { role: 'writer', paths: ['/'] }
+  const { role = kept.role, paths = kept.paths } = command
+  // A client that doesn't know read-only folders must not make them writable.
+  const { readOnlyPaths = kept.readOnlyPaths?.filter((path) => paths.includes(path)) } = command
+  return { role, paths, readOnlyPaths: [...new Set(readOnlyPaths)] }
+}
+
+/** @throws INVALID_ARGUMENT */
+function checkRights({ role, paths, readOnlyPaths = [] }: Rights): void {
+  if (role === 'admin' && !paths.includes('/')) {
+    throw new DpsError('INVALID_ARGUMENT', 'an admin manages the whole cluster, not one folder', {
+      hint: 'choose the role reader or writer, or the folder /',
+    })
+  }
+  if (role === 'admin' && readOnlyPaths.length > 0) {
+    throw new DpsError('INVALID_ARGUMENT', "an admin can't have read-only folders", {
+      hint: 'choose the role writer, or remove the read-only folders',
+    })
+  }
+  const unknown = readOnlyPaths.find((path) => !paths.includes(path))
+  if (unknown === undefined) return
+  const message = `the read-only folder '${unknown.slice(0, 200)}' is not one of the user's folders`
+  throw new DpsError('INVALID_ARGUMENT', message)
+}
+
+/** Describes a user's new folders for the audit log. Empty if the command doesn't change them. */
+function folderChanges(before: User | undefined, command: SetUser): string[] {
+  const isAnyReadOnly = Boolean(command.readOnlyPaths?.length || before?.readOnlyPaths)
+  if (command.paths === undefined && !(command.readOnlyPaths && isAnyReadOnly)) return []
+  const { paths, readOnlyPaths = [] } = changedRights(before, command)
+  return paths.map((path) => (readOnlyPaths.includes(path) ? `${path} (read-only)` : path))
+}
+
 function passkeysOf(
   before: User | undefined,
   { password, passkey, removedPasskey }: SetUser,
@@ -404,12 +441,6 @@ function passkeysOf(
   const gone = removedPasskey ?? passkey?.id
   const others = kept.filter(({ id }) => gone === undefined || Buffer.compare(id, gone) !== 0)
   return [...others, ...(passkey ? [{ ...passkey, createdAtMs }] : [])].slice(-PASSKEYS_MAX)
-}
-
-function noUser(name: string): DpsError {
-  return new DpsError('NOT_FOUND', `there is no user '${name}'`, {
-    hint: 'list the users with: dps-node user ls',
-  })
 }
 
 /** @throws RESOURCE_EXHAUSTED if there would be more than `max` */

@@ -4,7 +4,7 @@
  * The changes of a question are final, so an answer to its id holds for exactly what the person has seen.
  */
 
-import { type AbortOptions, DAY_MS, DpsError, plural } from '../../base/index.js'
+import { type AbortOptions, DAY_MS, DpsError, plural, WriteScope } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { QuestionedChanges, QuestionRecord } from '../../wire/state/types.js'
 import {
@@ -128,7 +128,8 @@ const answerQuestion = defineCommand({
     }
     const question = findQuestion(view, user, id)
     if (question === undefined || question.choice) throw noQuestion()
-    if (!readQuestionedChanges(view, id).places.every(({ path }) => isInScope(rights?.paths, path)))
+    const writable = rights && new WriteScope(rights)
+    if (writable && !readQuestionedChanges(view, id).places.every(({ path }) => writable.has(path)))
       throw new DpsError('PERMISSION_DENIED', 'you may not change all of these files')
     putQuestion(view, user, { ...question, choice, atMs: timeMs })
     return {}

@@ -1,7 +1,7 @@
 /** Keys of the records about people and tokens, and functions that read them. */
 
 import { createHash } from 'node:crypto'
-import type { AbortOptions } from '../../base/index.js'
+import { type AbortOptions, DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type {
   AccessToken,
@@ -57,6 +57,13 @@ export function tokenKey(id: string): KeyText {
 
 export function readUser(state: Getter, name: string): User | undefined {
   return state.get(userKey(name))?.record(USERS)
+}
+
+/** Returns the NOT_FOUND error for an unknown user. */
+export function noUser(name: string): DpsError {
+  return new DpsError('NOT_FOUND', `there is no user '${name}'`, {
+    hint: 'list the users with: dps-node user ls',
+  })
 }
 
 /** The record of a user without password and passkeys. For the history. */

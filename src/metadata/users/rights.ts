@@ -1,7 +1,7 @@
 /** The rights that a user, token or S3 key has in a state. Pure. */
 
-import { DpsError } from '../../base/index.js'
-import type { User, UserRole } from '../../wire/state/types.js'
+import { DpsError, type Folders, WriteScope } from '../../base/index.js'
+import type { S3KeyRecord, User, UserRole } from '../../wire/state/types.js'
 import type { Caller, CallerRights, Credential, Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
 import { isInScope, type Scope, UPLOADS_FOLDER } from '../namespace/index.js'
@@ -10,7 +10,13 @@ import { readToken, readUser, S3_KEYS } from './records.js'
 import { s3KeyKey } from './s3-commands.js'
 import { ROLES } from './types.js'
 
-type Rights = Pick<User, 'role' | 'paths'>
+/** What a user, token or S3 key may do. */
+export interface Rights extends Folders {
+  readonly role: UserRole
+}
+
+/** The most that a token or S3 key without a user can do. */
+const UNRESTRICTED: Rights = { role: 'admin', paths: ['/'] }
 
 const NEEDED_ROLES: Readonly<Record<Caller['needs'], UserRole>> = {
   read: 'reader',
@@ -33,14 +39,14 @@ export function checkedRights(state: Getter, caller: Caller, nowMs: number): Cal
   if (rights === undefined) {
     throw new DpsError('UNAUTHENTICATED', `not saved: your ${NAMES[caller.kind]} has ended`)
   }
-  const { role, paths } = rights
+  const { role, ...folders } = rights
   if (lower(role, NEEDED_ROLES[caller.needs]) !== NEEDED_ROLES[caller.needs]) {
     throw new DpsError('PERMISSION_DENIED', `not saved: you may no longer ${caller.needs}`)
   }
   const author = authorOf(state, caller)
   const actor = actorOf(state, caller)
   return {
-    paths: caller.skipsPathCheck ? ['/'] : paths,
+    ...(caller.skipsPathCheck ? { paths: ['/'] } : folders),
     isAdmin: role === 'admin',
     isDevice: caller.kind === 'token' && isOfDevice(state, caller.id),
     author,
@@ -96,7 +102,7 @@ export function mayWrite(
 ): boolean {
   if (caller === undefined) return true
   const rights = rightsOf(state, caller, nowMs)
-  return rights !== undefined && rights.role !== 'reader' && isInScope(rights.paths, path)
+  return rights !== undefined && rights.role !== 'reader' && new WriteScope(rights).has(path)
 }
 
 /** A log index that changes with the password, and differs from that of a removed user with the same name. */
@@ -123,13 +129,53 @@ function rightsOf(
   if (kind === 'token') return rightsOfToken(state, id, nowMs)
   if (kind === 'user') {
     const user = readUser(state, id)
-    return user !== undefined && loginVersion(user) === version ? user : undefined
+    return user !== undefined && loginVersion(user) === version ? rightsOfUser(user) : undefined
   }
-  const value = state.get(s3KeyKey(id))
-  if (value === undefined) return undefined
-  const { path, readOnly } = value.record(S3_KEYS)
+  const key = state.get(s3KeyKey(id))?.record(S3_KEYS)
+  const rights = key && rightsOfS3Key(key, (name) => readUser(state, name))
   // The parts of all uploads are in one folder, which no key of an object can name.
-  return { role: readOnly ? 'reader' : 'writer', paths: [path, `/${UPLOADS_FOLDER}`] }
+  return rights && { ...rights, paths: [...rights.paths, `/${UPLOADS_FOLDER}`] }
+}
+
+/** Returns the rights in a user's record. Use this, and not the record's `role`, to find out whether a user may write. */
+export function rightsOfUser({ role, isWriter, paths, readOnlyPaths = [] }: User): Rights {
+  return { role: isWriter ? 'writer' : role, paths, readOnlyPaths }
+}
+
+/** Returns the fields of a user's record for these rights. The inverse of {@link rightsOfUser}. */
+export function storedRights({
+  role,
+  paths,
+  readOnlyPaths = [],
+}: Rights): Pick<User, 'role' | 'isWriter' | 'paths' | 'readOnlyPaths'> {
+  if (readOnlyPaths.length === 0) return { role, paths }
+  return { role: 'reader', paths, readOnlyPaths, ...(role === 'writer' && { isWriter: true }) }
+}
+
+/** Returns the current rights of an S3 key, or undefined if its user was removed. */
+export function rightsOfS3Key(
+  { path, readOnly, user: name, userId }: Omit<S3KeyRecord, 'sealed'>,
+  findUser: (name: string) => User | undefined,
+): Rights | undefined {
+  const own: Rights = { role: readOnly ? 'reader' : 'writer', paths: [path] }
+  if (name === undefined) return own
+  const user = findUser(name)
+  return user !== undefined && user.id === userId ? limitedBy(own, user) : undefined
+}
+
+/**
+ * Returns the rights that a token or S3 key has now: its own, but never more than those of its user.
+ *
+ * @param user undefined for one of the node's owner
+ */
+export function limitedBy(own: Pick<Rights, 'role' | 'paths'>, user: User | undefined): Rights {
+  const limit = user === undefined ? UNRESTRICTED : rightsOfUser(user)
+  const paths = commonPaths(own.paths, limit.paths)
+  const writable = new WriteScope(limit)
+  // Only a token for everything can manage the cluster.
+  const most = lower(limit.role, paths.includes('/') ? 'admin' : 'writer')
+  const readOnlyPaths = paths.filter((path) => !writable.has(path))
+  return { role: lower(own.role, most), paths, readOnlyPaths }
 }
 
 function rightsOfToken(state: Getter, id: string, nowMs: number): Rights | undefined {
@@ -144,10 +190,7 @@ function rightsOfToken(state: Getter, id: string, nowMs: number): Rights | undef
   }
   const user = token.user === '' ? undefined : readUser(state, token.user)
   if (token.user !== '' && user?.id !== token.userId) return undefined
-  const paths = commonPaths(token.paths, user?.paths ?? ['/'])
-  // Only a token for everything can manage the cluster.
-  const most = lower(user?.role ?? 'admin', paths.includes('/') ? 'admin' : 'writer')
-  return { role: lower(token.role, most), paths }
+  return limitedBy(token, user)
 }
 
 function lower(a: UserRole, b: UserRole): UserRole {

@@ -3,7 +3,7 @@
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import { defineCommand, type KeyText, keyOf, PREFIX, withValues } from '../machine/index.js'
-import { S3_KEYS } from './records.js'
+import { noUser, readUser, S3_KEYS } from './records.js'
 
 export function s3KeyKey(id: string): KeyText {
   return keyOf(PREFIX.s3Keys, id)
@@ -13,17 +13,19 @@ const createS3Key = defineCommand({
   type: 'createS3Key',
   tag: 160,
   request: wire.CreateS3Key,
-  audit: ({ id, path, readOnly }) => ({
-    subject: withValues(id, [readOnly ? 'reader' : 'writer']),
+  version: 2,
+  leastVersion: ({ user }) => (user ? 2 : 1),
+  audit: ({ id, path, readOnly, user }) => ({
+    subject: withValues(user ? `${id} of ${user}` : id, [readOnly ? 'reader' : 'writer']),
     path,
   }),
   apply: ({ view, timeMs, proposer }, { id, ...record }) => {
     const key = s3KeyKey(id)
     if (view.get(key) !== undefined) throw new DpsError('ALREADY_EXISTS', `the key ${id} exists`)
-    view.put(
-      key,
-      S3_KEYS.encode({ ...record, createdAtMs: timeMs, issuer: proposer?.peerId ?? '' }),
-    )
+    const user = record.user && readUser(view, record.user)
+    if (record.user && !user) throw noUser(record.user)
+    const origin = { createdAtMs: timeMs, issuer: proposer?.peerId ?? '' }
+    view.put(key, S3_KEYS.encode({ ...record, ...origin, ...(user && { userId: user.id }) }))
     return {}
   },
 })

@@ -3,9 +3,9 @@ import { EventEmitter } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { assign, Connections } from '../../../src/gateway/access/connections.js'
-import { OWNER, type Principal, principalWith } from '../../../src/gateway/access/principal.js'
+import { OWNER, type Principal, principalOfKey } from '../../../src/gateway/access/principal.js'
 
-const person = (name: string) => principalWith({ name, path: '/', readOnly: true })
+const person = (name: string) => principalOfKey({ name }, { role: 'reader', paths: ['/'] })
 
 /** A socket or a response. Like real ones, it tells of its end only later. */
 class Closable extends EventEmitter {

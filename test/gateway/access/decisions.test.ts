@@ -13,7 +13,7 @@ import {
   NOBODY,
   OWNER,
   type Principal,
-  principalWith,
+  principalOfKey,
   ROLE_VERBS,
   roleOf,
   STRANGER,
@@ -24,7 +24,7 @@ import { outcomeOf } from './http-calls.js'
 
 const VERBS = 'probe read write self local manage login guest view drop'.split(' ') as Verb[]
 const credential = { kind: 'token', id: 'a', version: 0 } as const
-const KEY = principalWith({ name: 'key', path: '/a', readOnly: false, credential })
+const KEY = principalOfKey({ name: 'key', credential }, { role: 'writer', paths: ['/a'] })
 const decide = (principal: Principal, action: Action) =>
   outcomeOf(() => authorise(principal, action))
 
@@ -85,9 +85,9 @@ test('without a quorum, first guests and then users must wait for it, but never 
 })
 
 test('a read-only key cannot write', () => {
-  const { verbs } = principalWith({ name: 'key', path: '/a', readOnly: true })
+  const { verbs } = principalOfKey({ name: 'key' }, { role: 'reader', paths: ['/a'] })
   expect([...verbs]).toEqual(['probe', 'read'])
-  expect(principalWith({ name: 'key', path: '/a', readOnly: false }).verbs).toContain('write')
+  expect(KEY.verbs).toContain('write')
 })
 
 test('who may not name files of this machine is told to upload them', () => {

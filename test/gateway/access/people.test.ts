@@ -9,6 +9,8 @@ import { startPeer } from '../../support/nodes.js'
 import { S3Client } from '../../support/s3-client.js'
 import { cleanUp, tempDir } from '../../support/temp.js'
 
+type Space = { used: number; free: number }
+
 async function node() {
   const { client, dataDir, node } = await startPeer('people')
   await client.namespace.mkdir({ path: '/photos' })
@@ -39,7 +41,8 @@ test('user: people with a role, a folder and a quota', { tags: 'slow' }, async (
     ['user set mira', 'nothing to change'],
     ['user set mira --new-password --password-stdin', 'give either'],
     ['user set mira --password-stdin', 'no password on stdin'],
-    ['user add anna --quota 5GB', 'a quota needs a user with one folder'],
+    ['user add anna --path / --quota 5GB', 'a quota needs a user with one writable folder'],
+    ['user add anna --path /a --read-path /a/', 'with both --path and --read-path'],
   ] as const) {
     expect(await run(argv), argv).toMatchObject({
       code: 2,
@@ -51,6 +54,52 @@ test('user: people with a role, a folder and a quota', { tags: 'slow' }, async (
 
   const created = await run('user add anna --path /team/anna --quota 5GB')
   expect(created.stderr).toContain('created the folder /team/anna')
+})
+
+test('user: a new person gets a folder of their own, and each option replaces its own list', async () => {
+  const { run } = await node()
+  const rowAfter = async (argv: string) => (await run(argv)).stdout.split('\n')[0]
+  for (const [argv, row] of [
+    ['user add kid', 'kid | writer | /kid'],
+    ['user add ann --read-path /photos', 'ann | writer | /ann, /photos (read-only)'],
+    ['user add gran --role reader --read-path /photos', 'gran | reader | /photos (read-only)'],
+    ['user add mum --role admin', 'mum | admin | everything'],
+    ['user set ann --path /a --path /b', 'ann | writer | /a, /b, /photos (read-only)'],
+    ['user set ann --read-path /b', 'ann | writer | /a, /b (read-only)'],
+    ['user set ann --role reader', 'ann | reader | /a, /b (read-only)'],
+    ['user set ann --role writer', 'ann | writer | /a, /b (read-only)'],
+    ['user set ann --path /', 'ann | writer | everything, /b (read-only)'],
+    ['user set ann --no-read-path', 'ann | writer | everything'],
+    ['user set kid --read-path /photos', 'kid | writer | /kid, /photos (read-only)'],
+    ['user set kid --role admin', 'kid | admin | everything'],
+  ] as const)
+    expect(await rowAfter(argv), argv).toBe(row)
+  expect((await run('user add photos')).stderr).toContain('/photos exists already')
+  expect((await run('user set gran --no-read-path')).stderr).toContain('no folder left')
+  expect((await run('user set mum --read-path /photos')).stderr).toContain("can't have read-only")
+  expect((await run('audit')).stdout).toContain('kid: /kid, /photos (read-only)')
+})
+
+test('the space of a folder shows no files of others under the same quota', async () => {
+  const { run, client, url } = await node()
+  await client.put({ text: 'x'.repeat(77) }, '/photos/own')
+  await client.namespace.setQuota({ path: '/', limitBytes: 50_000_000 })
+  const secret = (await run('token create --read-only --path /photos')).stdout
+  const headers = { authorization: `Basic ${btoa(`x:${secret}`)}`, depth: '0' }
+  const body =
+    '<propfind xmlns="DAV:"><prop><quota-used-bytes/><quota-available-bytes/></prop></propfind>'
+  const figures = async () => {
+    const account = await fetch(`${url}/ocs/v2.php/cloud/user?format=json`, { headers })
+    const { used, free } = ((await account.json()) as { ocs: { data: { quota: Space } } }).ocs.data
+      .quota
+    const found = await fetch(`${url}/dav/photos`, { method: 'PROPFIND', headers, body })
+    return [used, free, ...(await found.text()).match(/(?<=-bytes>)\d+/g)!.map(Number)]
+  }
+  // The free space is rounded down by up to a fifth.
+  const expected = [77, 41_943_040, 77, 41_943_040]
+  expect(await figures()).toEqual(expected)
+  await client.put({ text: 'x'.repeat(123_457) }, '/of-others')
+  expect(await figures()).toEqual(expected)
 })
 
 test('the folder of a person, device or token is created, and its loss is explained', async () => {

@@ -5,7 +5,13 @@ import { ApiClient } from '../../../src/client/index.js'
 import type { Role, ShareKind, SyncChangeKind } from '../../../src/contract/index.js'
 import { Buckets } from '../../../src/drive/index.js'
 import { newToken } from '../../../src/gateway/access/principals.js'
-import { type Caller, type Command, MetadataClient, placeOf } from '../../../src/metadata/index.js'
+import {
+  type Caller,
+  type Command,
+  MetadataClient,
+  type Place,
+  placeOf,
+} from '../../../src/metadata/index.js'
 import { type LocalPeer, startPeer } from '../../support/nodes.js'
 import { S3Client, valuesOf } from '../../support/s3-client.js'
 import { cleanUp } from '../../support/temp.js'
@@ -89,6 +95,35 @@ function beforeCommand(isIt: (command: Command) => boolean, meanwhile: () => Pro
 const isA = (type: string) => (command: Command) => command.type === type
 /** A put without items only closes a transaction, perhaps that of an earlier test. */
 const isCommit = (command: Command) => command.type === 'put' && command.items.length > 0
+
+test('the commit protects a read-only folder, even from a node that has checked nothing', async () => {
+  const { name, own, caller } = await writer()
+  const fixed = `${own}/in/fixed`
+  await mkdir(fixed)
+  await put(owner, `${fixed}/file`, 'first')
+  await put(owner, `${fixed}/file`, 'second')
+  const [past] = (await owner.versions.listVersions({ path: `${fixed}/file` })).versions
+  await owner.access.setUser({ name, paths: [own, fixed], readOnly: { paths: [fixed] } })
+  const [file, above, free] = [`${fixed}/file`, `${own}/in`, `${own}/free`].map(placeOf) as Place[]
+  const by = (await owner.node.id({})).peerId
+  const commands: Command[] = [
+    { type: 'remove', place: file!, recursive: false },
+    { type: 'remove', place: above!, recursive: true },
+    { type: 'rename', from: file!, to: free!, into: false },
+    { type: 'rename', from: above!, to: free!, into: false },
+    { type: 'rename', from: placeOf(`${own}/in/file`), to: placeOf(fixed), into: true },
+    { type: 'setExpiry', place: above!, ttlMs: 1 },
+    { type: 'setAttributes', place: placeOf(fixed), mode: 0 },
+    { type: 'dropVersions', versions: [past!.number], expiredOnly: false, keepsHistory: false, by },
+  ]
+  for (const command of commands) {
+    await expect(metadata.execute(command, { caller }), command.type).rejects.toMatchObject({
+      code: 'PERMISSION_DENIED',
+      message: expect.stringContaining('read-only'),
+    })
+  }
+  expect(await read(`${fixed}/file`)).toBe('second')
+})
 
 describe('a folder that is moved away', () => {
   test('gets nothing of an upload that began before, and the upload keeps its bytes', async () => {

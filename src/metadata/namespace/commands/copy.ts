@@ -4,6 +4,7 @@ import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { CopyItem, EntryChange } from '../../../wire/state/types.js'
 import { copiedAttributes, keptAttributes, unsetAttributes } from '../inheritance.js'
+import type { NamespaceTree } from '../records.js'
 import { type Author, ROOT_DIRECTORY } from '../types.js'
 import {
   checkExpected,
@@ -37,13 +38,24 @@ export const copy = namespaceCommand({
   },
 })
 
+/** Returns the draft as a tree in which the caller needs only the right to read. */
+function sourceTreeOf(draft: NamespaceDraft): NamespaceTree {
+  const { scope } = draft
+  return {
+    directory: (id) => draft.directory(id),
+    entry: (directory, name) => draft.entry(directory, name),
+    scope: scope && { checkPlace: (place) => scope.checkSource(place) },
+  }
+}
+
 function copyItem(
   draft: NamespaceDraft,
   { from, to, expected, expectedFrom, details, parents }: CopyItem,
   by: Author,
 ): EntryChange {
-  checkNames(draft, from)
-  const { entry } = spotAt(draft, from)
+  const source = sourceTreeOf(draft)
+  checkNames(source, from)
+  const { entry } = spotAt(source, from)
   checkExpected(draft, from, entry, expectedFrom)
   if (entry === undefined) throw notFound(draft, from)
   if (details !== undefined && entry.kind !== 'file') throw notFile(draft, from)

@@ -141,8 +141,7 @@ export class NamespaceDraft implements NamespaceTree {
 
   constructor(context: ApplyContext) {
     const { view, timeMs, index, rights } = context
-    const isLimited = rights !== undefined && !rights.paths.includes('/')
-    this.scope = isLimited ? new FolderScope(this, rights.paths) : undefined
+    this.scope = rights && FolderScope.of(this, rights)
     this.isAdmin = rights?.isAdmin ?? true
     this.isDevice = rights?.isDevice ?? false
     this.actor = rights?.actor
@@ -313,6 +312,8 @@ export class NamespaceDraft implements NamespaceTree {
         ? entry?.kind === 'directory'
         : before.kind === 'directory' && this.directory(before.directoryId)?.entries === 0
     this.scope?.checkEntry({ directoryId: directory, name }, isOnTheWay)
+    if (this.scope?.hasReadOnlyFolders && (this.#hasEntries(before) || this.#hasEntries(entry)))
+      this.scope.checkTree({ directoryId: directory, names: [name] })
     const by = (entry === undefined ? 0 : 1) - (before === undefined ? 0 : 1)
     const parent = this.directory(directory)
     assert(parent !== undefined, `directory ${directory} of an entry does not exist`)
@@ -342,6 +343,10 @@ export class NamespaceDraft implements NamespaceTree {
     }
   }
 
+  #hasEntries(entry: NamespaceEntry | undefined): boolean {
+    return entry?.kind === 'directory' && this.directory(entry.directoryId)?.entries !== 0
+  }
+
   /** A new folder with the name of a bucket would not have its objects, and S3 clients would never see the folder. */
   #checkNoBucket(directory: DirectoryId, name: string): void {
     if (directory !== ROOT_DIRECTORY || this.isRestoring) return
@@ -352,6 +357,7 @@ export class NamespaceDraft implements NamespaceTree {
   /** Changes an entry without changing its directory's times. */
   changeEntry(directory: DirectoryId, name: string, entry: NamespaceEntry): void {
     this.scope?.checkEntry({ directoryId: directory, name })
+    if (entry.kind === 'directory') this.scope?.checkTree({ directoryId: directory, names: [name] })
     const slot = this.#entry(directory, name)
     this.#indexExpiry(directory, name, slot.now, entry)
     this.usage.entryChanged(directory, slot.now, entry)

@@ -42,6 +42,7 @@ export const applyPolicy = namespaceCommand({
 })
 
 function setFolderPolicy(draft: NamespaceDraft, id: DirectoryId, policy: string): void {
+  draft.scope?.checkTree({ directoryId: id, names: [] })
   const before = draft.policies.nearest(id).policy
   draft.policies.set(id, policy)
   const after = draft.policies.nearest(id).policy

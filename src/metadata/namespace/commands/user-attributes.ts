@@ -3,7 +3,7 @@
 import { DpsError } from '../../../base/index.js'
 import * as wire from '../../../wire/state/messages.js'
 import type { Attributes, SetUserAttribute } from '../../../wire/state/types.js'
-import { S3_LOCK_ATTRIBUTE, S3_VERSIONS_ATTRIBUTE } from '../bucket-names.js'
+import { S3_ATTRIBUTE_PREFIX, S3_LOCK_ATTRIBUTE, S3_VERSIONS_ATTRIBUTE } from '../bucket-names.js'
 import {
   ATTRIBUTE_NAME_BYTES_MAX,
   USER_ATTRIBUTES_BYTES_MAX,
@@ -36,6 +36,9 @@ export const setUserAttribute = namespaceCommand({
       draft.changeEntry(directoryId, name, { ...entry, ...change, attributes } as typeof spot.entry)
     } else {
       const id = spot?.entry?.directoryId ?? place.directoryId
+      // The settings of a bucket, such as its lifecycle rules, apply to all of its objects.
+      if (command.name.startsWith(S3_ATTRIBUTE_PREFIX))
+        draft.scope?.checkTree({ directoryId: id, names: [] })
       const record = draft.directory(id)!
       draft.setDirectory(id, { ...record, ...change, attributes: changed(record.attributes) })
     }
