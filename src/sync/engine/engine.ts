@@ -1,5 +1,11 @@
 /** Keeps one local folder and one folder of the cluster equal: looks at both, plans, acts, and saves what it has seen. */
-import { type AbortOptions, type Clock, DAY_MS, forEachConcurrently } from '../../base/index.js'
+import {
+  type AbortOptions,
+  type Clock,
+  DAY_MS,
+  DpsError,
+  forEachConcurrently,
+} from '../../base/index.js'
 import { readableName } from '../../content/index.js'
 import {
   changed,
@@ -145,6 +151,8 @@ interface Pass extends Memory {
   lost: Set<SyncItem>
   /** The {@link contentsOf} of files that have only grown at the source of a one-way pair. */
   grown: Set<string>
+  /** The items that the cluster has refused to move or remove, because of a read-only folder. */
+  immovable: Set<SyncItem>
   /** Milliseconds until the first file may be read that the last plan had to leave out. */
   untilQuietMs?: number | undefined
   /** As in `PlanRules`, if the cluster has answered that it was set back. */
@@ -221,6 +229,7 @@ export class SyncEngine {
       downloads: new Map(),
       lost: new Set(),
       grown: new Set(),
+      immovable: new Set(),
     }
     let report: PassReport
     try {
@@ -568,6 +577,7 @@ export class SyncEngine {
         failed.isHeld(item) ||
         (item.local !== undefined && item.folder?.unreadable !== undefined) ||
         (!options.isDryRun && this.#isBeingWritten(pass, item)),
+      isImmovable: (item) => pass.immovable.has(item),
       isRunning: (item) => pass.transfers.has(item),
       isSurelyGone: (item, side) =>
         (options.isDryRun === true ||
@@ -664,6 +674,7 @@ export class SyncEngine {
       if (error !== undefined) {
         const isLost = action === undefined && (error as { code?: string }).code === 'DATA_LOSS'
         if (isLost && noteLost(pass, item)) return
+        if (noteImmovable(pass, action, error)) return
         failed.add(item, error)
         if (isOutdated(error)) markStale(pass, item, action)
         return
@@ -952,6 +963,19 @@ function ignoredIn(tree: SyncTree): IgnoredEntry[] {
         .filter(([, reason]) => reason === '')
         .map(([name]) => ({ parent, name, path: tree.pathAt(parent, name, 'local') })),
     )
+}
+
+/** Records a move or removal that a read-only folder has prevented. Returns true if the next plan can resolve it. */
+function noteImmovable(
+  { immovable }: Pass,
+  action: SyncAction | undefined,
+  error: unknown,
+): boolean {
+  if (action?.type !== 'move' && action?.type !== 'remove') return false
+  const isRefused = error instanceof DpsError && error.reason === 'READ_ONLY_FOLDER'
+  if (!isRefused || immovable.has(action.item)) return false
+  immovable.add(action.item)
+  return true
 }
 
 /** @returns false if this pass knew it already */

@@ -66,6 +66,11 @@ export interface PlanRules {
   isHeld(item: SyncItem): boolean
   /** Whether the item belongs to a question. It keeps its place and name on both sides, and so do removed folders around it. */
   isAsked?(item: SyncItem): boolean
+  /**
+   * Whether the cluster has refused to move or remove the item, because that would change a read-only folder. The item
+   * then comes back at its old local place, and what is at the new place is synced as a copy.
+   */
+  isImmovable?(item: SyncItem): boolean
   /** Whether the action of an earlier plan is still running. It is then never left to a later plan. */
   isRunning?(item: SyncItem): boolean
   /** False while an item that is missing on this side may still turn up at another place. */
@@ -277,6 +282,7 @@ class Planner {
     const isChanged = !isSameContent(entry, base) || isExecutable(entry) !== isExecutable(base)
     const isMoved = !isSamePlace(this.#placeOf(item, side), base)
     if (isChanged || isMoved || this.#rules.keepsRemoved) return 'kept'
+    if (side === 'remote' && this.#rules.isImmovable?.(item)) return 'kept'
     const fates = new Set(
       this.#tree.children(item, side).map((each) => this.#fateInRemoved(each, side)),
     )
@@ -325,7 +331,7 @@ class Planner {
       return true
     }
     if (!this.#rules.writable[side]) return false
-    if (side === 'remote' && this.#isOutOfReach(to)) {
+    if (side === 'remote' && (this.#isOutOfReach(to) || this.#rules.isImmovable?.(item))) {
       this.#correct('split', item)
       return true
     }
