@@ -94,7 +94,9 @@ test.skipIf(!hasNamespaces())(
     const starter = join(home, 'chromium')
     const script = `#!/bin/sh\nexport HOME=${home}\nexec ip netns exec ${NAME} ${CHROMIUM} "$@"\n`
     await writeFile(starter, script, { mode: 0o755 })
-    const { password } = JSON.parse((await node.ok(['user', 'add', 'mira', '--json'])).stdout)
+    const { password } = JSON.parse(
+      (await node.ok(['user', 'add', 'mira', '--path', '/', '--json'])).stdout,
+    )
     const browser = await chromium.launch({ executablePath: starter, args: ['--no-sandbox'] })
     cleanUp(() => browser.close())
     const page = await browser.newPage()

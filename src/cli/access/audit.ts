@@ -4,7 +4,7 @@ import type { AuditEntry } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { pastTime } from '../options.js'
 import { localTime, shown } from '../output/format.js'
-import { plain } from './users.js'
+import { plain } from './folders.js'
 
 interface AuditOptions {
   count?: number

@@ -5,7 +5,7 @@ import type { CreateTokenRequest, Init, Token } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, localTime, shown } from '../output/format.js'
-import { plain } from './users.js'
+import { plain } from './folders.js'
 
 interface LimitOptions {
   maxSize?: number

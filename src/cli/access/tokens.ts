@@ -3,7 +3,8 @@
 import type { Token } from '../../contract/index.js'
 import type { CliCommand } from '../api/context.js'
 import { localTime, shown } from '../output/format.js'
-import { noteCreated, plain } from './users.js'
+import { foldersText, plain } from './folders.js'
+import { noteCreated } from './users.js'
 
 export const tokenList: CliCommand = async (context) => {
   const { client } = await context.running()
@@ -46,18 +47,27 @@ export const tokenRemove: CliCommand = async (context, [id]) => {
   else context.line(`removed the token ${shown(String(id))}`)
 }
 
-function jsonOf({ id, label, user, role, paths, createdAtMs, expiresAtMs }: Token) {
+function jsonOf({ id, label, user, role, paths, readOnlyPaths, createdAtMs, expiresAtMs }: Token) {
   const created = new Date(createdAtMs).toISOString()
   const expires = expiresAtMs === 0 ? null : new Date(expiresAtMs).toISOString()
-  return { id, label, user: user === '' ? null : user, role, paths, created, expires }
+  return {
+    id,
+    label,
+    user: user === '' ? null : user,
+    role,
+    paths,
+    readOnlyPaths,
+    created,
+    expires,
+  }
 }
 
-function rowOf({ id, label, user, role, paths, expiresAtMs }: Token): string[] {
+function rowOf({ id, label, user, role, expiresAtMs, ...folders }: Token): string[] {
   return [
     id,
     user === '' ? 'owner' : user,
     role,
-    paths.includes('/') ? 'everything' : paths.map(shown).join(', '),
+    foldersText(folders),
     shown(label),
     expiresAtMs === 0 ? 'never expires' : `until ${localTime(expiresAtMs)}`,
   ]

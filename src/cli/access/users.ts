@@ -1,16 +1,19 @@
 /** The commands of `user`. */
 
-import type { ApiClient } from '../../client/index.js'
+import { type Folders, ownFolderOf, writablePaths } from '../../base/index.js'
 import type { Quota, Role, User } from '../../contract/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { quotaCells, quotaJson } from '../namespace/quotas.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { firstLine, isConfirmed } from '../questions.js'
+import { checkNodeSupports, foldersText, plain } from './folders.js'
 
 interface UserOptions {
   role?: Role
   path?: string[]
+  /** `false` for `--no-read-path`. */
+  readPath?: string[] | false
   quota?: number
   newPassword?: boolean
   passwordStdin?: boolean
@@ -64,25 +67,32 @@ async function change(
   name: string,
   options: UserOptions & { isNew: boolean },
 ) {
-  const {
-    role = '',
-    path = [],
-    passwordStdin,
-    newPassword = false,
-    isNew,
-    quota,
-    endTokens = false,
-  } = options
-  const paths = path.map(plain)
+  const { role = '', passwordStdin, newPassword = false, isNew, quota, endTokens = false } = options
   const password = passwordStdin ? await passwordFrom(context) : ''
   const { client } = await context.running()
   const { signal } = context
-  // Checked first, so that nothing is changed when the quota isn't possible.
-  if (quota !== undefined) await checkFolder(client, { name, isNew, paths }, { signal })
-  const request = { name, isNew, role, paths, password, newPassword, endTokens }
-  const answer = await client.access.setUser(request, { signal })
+  if (options.readPath) await checkNodeSupports('--read-path', client, { signal })
+  const { users } = await client.access.listUsers({}, { signal })
+  const before = users.find((each) => each.name === name)
+  const folders = wantedFolders(name, options, isNew ? undefined : before)
+  // Checked first, so that nothing is changed if the quota isn't possible. The node reports a wrong name.
+  if (quota !== undefined && isNew === (before === undefined))
+    checkHasQuotaFolder(name, folders ?? before!)
+  const answer = await client.access.setUser(
+    {
+      ...{ name, isNew, role, password, newPassword, endTokens },
+      ...(folders && { paths: folders.paths, readOnly: { paths: folders.readOnlyPaths } }),
+    },
+    { signal },
+  )
   const user = answer.user!
   noteCreated(context, answer)
+  const own = ownFolderOf(name)
+  const isByDefault = isNew && options.path === undefined && writablePaths(user).includes(own)
+  if (isByDefault && !answer.createdFolders.includes(own))
+    context.noteAsIs(
+      `warning: the folder ${shown(own)} exists already, and ${name} can use its files`,
+    )
   if (quota !== undefined) {
     const path = folderOf(user)!
     const { created } = await client.namespace.mkdir({ path, parents: true }, { signal })
@@ -109,6 +119,39 @@ async function change(
     await offerToEndTokens(context, name, { mayAsk: !passwordStdin })
 }
 
+/**
+ * Returns the folders that the options give a user, or undefined if they stay as they are. `--path` and `--read-path`
+ * each replace their own list, and keep the other one. A new user gets a folder of their own by default.
+ *
+ * @param before undefined for a new user
+ */
+function wantedFolders(
+  name: string,
+  { role, path, readPath, isNew }: UserOptions & { isNew: boolean },
+  before: Folders | undefined,
+): { paths: string[]; readOnlyPaths: string[] } | undefined {
+  if (!isNew && path === undefined && readPath === undefined && role !== 'admin') return undefined
+  const givenWritable = path?.map(plain)
+  const givenReadOnly = readPath === undefined ? undefined : (readPath || []).map(plain)
+  const twice = givenWritable?.find((each) => givenReadOnly?.includes(each))
+  if (twice !== undefined)
+    throw usageError(`${shown(twice)} is given with both --path and --read-path`, 'choose one')
+
+  const defaults = role === 'admin' ? { paths: ['/'] } : (before ?? defaultFolders())
+  const writable =
+    givenWritable ?? writablePaths(defaults).filter((each) => !givenReadOnly?.includes(each))
+  const readOnlyPaths =
+    givenReadOnly ?? (defaults.readOnlyPaths ?? []).filter((each) => !writable.includes(each))
+  const paths = [...new Set([...writable, ...readOnlyPaths])]
+  if (paths.length > 0) return { paths, readOnlyPaths }
+  throw usageError(`${name} would have no folder left`, 'add one with: --path FOLDER')
+
+  function defaultFolders(): Folders {
+    // A reader could never put anything into a folder of their own.
+    return { paths: role === 'reader' && givenReadOnly ? [] : [ownFolderOf(name)] }
+  }
+}
+
 /** Somebody who knew the old password may have created a token. */
 async function offerToEndTokens(
   context: CommandContext,
@@ -131,27 +174,18 @@ function tokensText(count: number): string {
   return count === 1 ? '1 token or link' : `${count} tokens and links`
 }
 
-/** The quota of a user is that of the only folder that the user may use. Undefined if there is no such folder. */
-function folderOf({ paths }: Pick<User, 'paths'>): string | undefined {
-  return paths.length === 1 && paths[0] !== '/' ? paths[0] : undefined
+/** The quota of a user is that of their only writable folder. Undefined if there is no such folder. */
+function folderOf(folders: Folders): string | undefined {
+  const [first, ...others] = writablePaths(folders)
+  return others.length === 0 && first !== '/' ? first : undefined
 }
 
-async function checkFolder(
-  client: Pick<ApiClient, 'access'>,
-  { name, isNew, paths }: { name: string; isNew: boolean; paths: string[] },
-  options: { signal: AbortSignal },
-): Promise<void> {
-  const { users } = await client.access.listUsers({}, options)
-  const user = users.find((each) => each.name === name)
-  // The node says what is wrong.
-  if (isNew !== (user === undefined)) return
-  const folder = folderOf({ paths: paths.length > 0 ? paths : (user?.paths ?? []) })
-  if (folder === undefined) {
-    throw usageError(
-      'a quota needs a user with one folder',
-      `for example: dps-node user set ${name} --path /${name} --quota 50GB`,
-    )
-  }
+function checkHasQuotaFolder(name: string, folders: Folders): void {
+  if (folderOf(folders) !== undefined) return
+  throw usageError(
+    'a quota needs a user with one writable folder',
+    `for example: dps-node user set ${name} --path ${ownFolderOf(name)} --quota 50GB`,
+  )
 }
 
 export function noteCreated(context: CommandContext, answer: { createdFolders: string[] }): void {
@@ -174,27 +208,18 @@ export const userRemove: CliCommand = async (context, [name]) => {
   else context.line(`removed the user ${shown(String(name))}`)
 }
 
-/** `/photos/` means `/photos`. */
-export function plain(path: string): string {
-  return path.length > 1 ? path.replace(/\/+$/, '') || '/' : path
-}
-
 function jsonOf(user: User, quotas: readonly Quota[]) {
-  const { name, role, paths, hasPassword, createdAtMs } = user
+  const { name, role, paths, readOnlyPaths, hasPassword, createdAtMs } = user
   const found = quotaOf(user, quotas)
   const quota = found === undefined ? null : quotaJson(found)
-  return { name, role, paths, hasPassword, created: new Date(createdAtMs).toISOString(), quota }
+  const created = new Date(createdAtMs).toISOString()
+  return { name, role, paths, readOnlyPaths, hasPassword, created, quota }
 }
 
 function rowOf(user: User, quotas: readonly Quota[]): string[] {
-  const { name, role, paths } = user
+  const { name, role } = user
   const quota = quotaOf(user, quotas)
-  return [
-    name,
-    role,
-    paths.includes('/') ? 'everything' : paths.map(shown).join(', '),
-    ...(quota ? quotaCells(quota) : ['', '']),
-  ]
+  return [name, role, foldersText(user), ...(quota ? quotaCells(quota) : ['', ''])]
 }
 
 function quotaOf(user: User, quotas: readonly Quota[]): Quota | undefined {

@@ -1,7 +1,8 @@
 /** `device invite`, `device ls` and `device rm`. */
 import { DpsError } from '../../base/index.js'
 import type { Device } from '../../contract/index.js'
-import { noteCreated, plain } from '../access/users.js'
+import { foldersText, plain } from '../access/folders.js'
+import { noteCreated } from '../access/users.js'
 import type { CliCommand } from '../api/context.js'
 import { noteNewMachine } from '../api/new-machine.js'
 import { localMinute, localTime, shown } from '../output/format.js'
@@ -74,16 +75,16 @@ export const deviceRemove: CliCommand = async (context, [argument]) => {
     )
 }
 
-function rightsOf({ readOnly, paths }: Device): string {
-  return `${readOnly ? 'read' : 'read and change'} ${foldersOf(paths)}`
+function rightsOf(device: Device): string {
+  return `${device.readOnly ? 'read' : 'read and change'} ${foldersOf(device)}`
 }
 
-function foldersOf(paths: readonly string[]): string {
-  return paths.includes('/') ? 'everything' : paths.map(shown).join(', ')
+function foldersOf({ readOnly, paths, readOnlyPaths }: Device): string {
+  return foldersText(readOnly ? { paths } : { paths, readOnlyPaths })
 }
 
 function jsonOf(device: Device) {
-  const { id, name, user, readOnly, paths, state, pairs } = device
+  const { id, name, user, readOnly, paths, readOnlyPaths, state, pairs } = device
   const date = (ms: number) => (ms === 0 ? null : new Date(ms).toISOString())
   return {
     id,
@@ -91,6 +92,7 @@ function jsonOf(device: Device) {
     user: user || null,
     readOnly,
     paths,
+    readOnlyPaths,
     state,
     created: date(device.createdAtMs),
     expires: date(device.expiresAtMs),
@@ -101,7 +103,7 @@ function jsonOf(device: Device) {
 }
 
 function rowsOf(device: Device): string[][] {
-  const { id, name, user, readOnly, paths, state, pairs, lastContactMs, expiresAtMs } = device
+  const { id, name, user, readOnly, state, pairs, lastContactMs, expiresAtMs } = device
   const contact = lastContactMs === 0 ? 'none yet' : localMinute(lastContactMs)
   return [
     [
@@ -110,7 +112,7 @@ function rowsOf(device: Device): string[][] {
       user || 'owner',
       device.isOutdated ? `${state}, outdated (${shown(device.version)})` : state,
       state === 'invited' ? `code ends ${localMinute(expiresAtMs)}` : contact,
-      `${foldersOf(paths)}${readOnly ? ' (read-only)' : ''}`,
+      `${foldersOf(device)}${readOnly ? ' (read-only)' : ''}`,
     ],
     ...pairs.map((pair) => ['', '', '', '', '', pairLine(pair)]),
   ]

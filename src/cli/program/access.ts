@@ -17,10 +17,15 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       '--role <role>',
       'reader: reads files; writer: also changes them; admin: also manages people and nodes',
     ).choices(ROLES)
+  const readPath = () =>
+    new Option(
+      '--read-path <path>',
+      'a folder that the user may read but not change; may be repeated',
+    ).argParser((value, previous: string[] | false) => repeated(value, previous || []))
   const userQuota = () =>
     new Option(
       '--quota <size>',
-      'the most that all files in the folder of the user may have; 0: no limit',
+      'the most that all files in the writable folder of the user may have; 0: no limit',
     ).argParser(sizeArgument('--quota'))
   act(
     leaf(user, 'ls', 'list the users with their roles, folders and quotas', 'user ls'),
@@ -31,10 +36,15 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       user,
       'add <name>',
       'create a user, who logs in to the web app with a password; prints a new one',
-      'user add mira --path /photos',
+      'user add mira --read-path /photos',
     )
       .addOption(role().default('writer'))
-      .option('--path <path>', 'only this folder; may be repeated (default: everything)', repeated)
+      .option(
+        '--path <path>',
+        'a folder that the user may use; may be repeated; / is everything (default: /NAME, or / for an admin)',
+        repeated,
+      )
+      .addOption(readPath())
       .addOption(userQuota())
       .option('--password-stdin', 'read the password from stdin'),
     async () => (await users()).userAdd,
@@ -47,7 +57,13 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       'user set mira --role reader',
     )
       .addOption(role())
-      .option('--path <path>', 'only this folder; may be repeated; / is everything', repeated)
+      .option(
+        '--path <path>',
+        'a folder that the user may use; may be repeated; / is everything',
+        repeated,
+      )
+      .addOption(readPath())
+      .option('--no-read-path', 'take all read-only folders away')
       .addOption(userQuota())
       .option('--new-password', 'print a new password; the user must log in again everywhere')
       .option('--password-stdin', 'read the new password from stdin')

@@ -24,6 +24,9 @@ export function addProgramCommands({ program, act, leaf, group }: Build): void {
   act(
     withLimits(
       leaf(keys, 'create', 'create an access key', 's3 key create --path /photos --read-only'),
+    ).option(
+      '--user <name>',
+      'the key has at most the rights of this user, and ends with the user',
     ),
     async () => (await load()).keyCreate,
   )

@@ -1,7 +1,7 @@
 /** `connect` prints a configuration with which another program can use the files of the cluster. */
 import { DpsError, shellWord } from '../../base/index.js'
+import { plain } from '../access/folders.js'
 import { HOW_TO_LET_OTHERS_IN, reachableUrl } from '../access/shares.js'
-import { plain } from '../access/users.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { usageError } from '../output/errors.js'

@@ -1,5 +1,6 @@
 /** The commands `s3 key create`, `ls` and `rm`. */
 
+import { checkNodeSupports } from '../access/folders.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { localDay, shown } from '../output/format.js'
@@ -7,11 +8,12 @@ import { localDay, shown } from '../output/format.js'
 /** Returns a new key, with an endpoint that this machine can reach. */
 export async function createKey(
   context: CommandContext,
-  { path, readOnly }: { path: string; readOnly: boolean },
+  { path, readOnly, user = '' }: { path: string; readOnly: boolean; user?: string | undefined },
 ) {
   const { client, url } = await context.running()
+  if (user !== '') await checkNodeSupports('--user', client, { signal: context.signal })
   // A bucket has the same rights as the folder with its name.
-  const request = { path: clusterPath(path).replace(/^s3:\//, ''), readOnly }
+  const request = { path: clusterPath(path).replace(/^s3:\//, ''), readOnly, user }
   const key = await client.s3.createKey(request, { signal: context.signal })
   // The node names the endpoint for its own machine. Its API also answers S3 clients, unless it needs a shared key.
   const { remote } = context
@@ -23,9 +25,15 @@ export async function createKey(
   }
 }
 
+interface KeyOptions {
+  path?: string
+  readOnly?: boolean
+  user?: string
+}
+
 export const keyCreate: CliCommand = async (context, _, options) => {
-  const { path = '/', readOnly = false } = options as { path?: string; readOnly?: boolean }
-  const key = await createKey(context, { path, readOnly })
+  const { path = '/', readOnly = false, user } = options as KeyOptions
+  const key = await createKey(context, { path, readOnly, user })
   const { id: accessKeyId, secret: secretAccessKey, endpoint, region } = key
   if (context.json) {
     context.value({ accessKeyId, secretAccessKey, endpoint, region })
@@ -42,8 +50,14 @@ export const keyList: CliCommand = async (context) => {
   const { client } = await context.node()
   const { keys } = await client.s3.listKeys({}, { signal: context.signal })
   if (context.json) {
-    for (const { id, path, readOnly, created } of keys) {
-      context.value({ accessKeyId: id, path, readOnly, created: created || null })
+    for (const { id, path, readOnly, user, created } of keys) {
+      context.value({
+        accessKeyId: id,
+        path,
+        readOnly,
+        user: user || null,
+        created: created || null,
+      })
     }
     return
   }
@@ -51,10 +65,10 @@ export const keyList: CliCommand = async (context) => {
     context.note('there are no access keys; create one with: dps-node s3 key create')
     return
   }
-  const rows = keys.map(({ id, path, readOnly, created }) => [
+  const rows = keys.map(({ id, path, readOnly, user, created }) => [
     id,
     shown(path),
-    readOnly ? 'read only' : 'read and write',
+    `${readOnly ? 'read only' : 'read and write'}${user && `, as far as ${user} may`}`,
     created === '' ? 'by the settings' : localDay(Date.parse(created)),
   ])
   context.table([['ACCESS KEY', 'PATH', 'RIGHTS', 'CREATED'], ...rows], 1)

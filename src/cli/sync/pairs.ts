@@ -3,7 +3,7 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, statSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { isAbsolute, join, posix, relative, sep } from 'node:path'
-import { DpsError, IGNORE_FILE, toDpsError } from '../../base/index.js'
+import { DpsError, IGNORE_FILE, toDpsError, WriteScope } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
 import { otherDisks } from '../../store/index.js'
 import type { SyncPair } from '../../sync/index.js'
@@ -365,15 +365,16 @@ async function checkRemote(
   const call = { signal: context.signal }
   try {
     const { client } = await context.running()
-    const { role, paths } = await client.access.whoAmI({}, call)
+    const { role, paths, readOnlyPaths } = await client.access.whoAmI({}, call)
     if (!paths.some((each) => each === '/' || `${remote}/`.startsWith(`${each}/`))) {
       const what = `this device may use only ${shown(paths.join(', '))}`
       throw new DpsError('PERMISSION_DENIED', what, { hint: 'choose a folder there' })
     }
-    if (role === 'reader' && direction !== 'download-only')
-      throw new DpsError('PERMISSION_DENIED', 'this device may only read', {
-        hint: 'add: --download-only',
-      })
+    const isWritable = new WriteScope({ paths, readOnlyPaths }).leadsTo(remote)
+    if ((role === 'reader' || !isWritable) && direction !== 'download-only') {
+      const what = `this device may only read${role === 'reader' ? '' : ` ${shown(remote)}`}`
+      throw new DpsError('PERMISSION_DENIED', what, { hint: 'add: --download-only' })
+    }
     await client.namespace.statPath({ path: remote, stale: true }, call).catch((error) => {
       if (toDpsError(error).reason === 'IS_BUCKET') throw error
     })
