@@ -60,7 +60,7 @@ test.skipIf(!hasBrowser)('a person compares versions, and keeps one or both', as
   expect(await textOf('/docs/blob')).toBe('\0\x01')
   expect(errors.filter((error) => !/status of 40[49]/.test(error))).toEqual([])
 
-  const added = await node.ok(['user', 'add', 'noor', '--role', 'reader', '--json'])
+  const added = await node.ok(['user', 'add', 'noor', '--role', 'reader', '--path', '/', '--json'])
   const { page: phone } = await openPage(`${node.api}/#conflicts`, { isPhone: true })
   await phone.getByLabel('Name').fill('noor')
   await phone.getByLabel('Password').fill(JSON.parse(added.stdout).password)

@@ -159,7 +159,6 @@ test.skipIf(!canRun || !hasServer('minio')).for(['desktop', 'phone'])(
     await go(page, 'Nodes')
     await page.getByRole('link', { name: 'People' }).click()
     await page.getByLabel('Name').fill('mira')
-    await page.getByLabel('Folders').fill('/mira')
     await button(page, 'Invite').click()
     const invitation = await page.getByText(`Open ${origin} and log in as mira`).innerText()
     await expectNoBarriers(page)

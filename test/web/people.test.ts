@@ -130,6 +130,7 @@ test.skipIf(!hasBrowser)('an admin invites a person, who sees no buttons for adm
   await page.getByRole('link', { name: 'People' }).click()
   await page.getByLabel('Name').fill('Noor')
   await page.getByRole('combobox', { name: 'Role', exact: true }).selectOption('reader')
+  await page.getByLabel('Folder 1', { exact: true }).fill('/')
   await page.getByRole('button', { name: 'Invite' }).click()
   await page.getByRole('heading', { name: 'Send this to noor' }).waitFor()
   await page.getByText(ONLY_HERE).waitFor()

@@ -1,4 +1,5 @@
 /** The API calls about people, links for guests, and the audit log. */
+import type { Folders } from '../../../src/base/write-scope'
 import type { Answer, Question } from './messages'
 import { call } from './rpc'
 
@@ -11,12 +12,10 @@ export const ROLES = ['reader', 'writer', 'admin'] as const
 export type Role = (typeof ROLES)[number]
 
 /** The person who has logged in. */
-export interface Person {
+export interface Person extends Folders {
   /** Empty for the owner of the node. */
   user: string
   role: Role
-  /** The folders that the person may use, with everything below them. */
-  paths: readonly string[]
 }
 
 export async function readPerson(): Promise<Person> {
@@ -67,9 +66,11 @@ export async function setLan(isOn: boolean): Promise<Address> {
 export type UserChange = Question<'AccessService/SetUser'> & { name: string }
 
 /** @returns the new password, which is empty unless the node was asked to choose one, and where to log in */
-export async function setUser(change: UserChange): Promise<{ password: string; address: Address }> {
+export async function setUser(
+  change: UserChange,
+): Promise<{ password: string; address: Address; createdFolders: string[] }> {
   const answer = await call('AccessService/SetUser', change)
-  return { password: answer.password, address: addressOf(answer) }
+  return { ...answer, address: addressOf(answer) }
 }
 
 export async function removeUser(name: string): Promise<void> {

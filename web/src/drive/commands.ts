@@ -5,7 +5,7 @@
 import type { Entry } from '../api/drive'
 import type { Person } from '../api/people'
 import { clipboard } from '../state/clipboard'
-import { mayChange } from '../state/person'
+import { mayChange, mayChangeAll } from '../state/person'
 import { changeStars, hasStar } from '../state/stars'
 
 export interface Command {
@@ -66,8 +66,8 @@ export function commandsOf(who: Person, folder: string, actions: CommandActions)
   return allCommands(actions).map((command) => {
     if (!command.isChange) return command
     const isAllowed = (chosen: readonly Entry[]) => {
-      const paths = chosen.length === 0 ? [folder] : chosen.map(({ path }) => path)
-      return paths.every((path) => mayChange(who, path))
+      if (chosen.length === 0) return mayChange(who, folder)
+      return chosen.every(({ path }) => mayChangeAll(who, path))
     }
     return { ...command, isPossible: (chosen) => command.isPossible(chosen) && isAllowed(chosen) }
   })

@@ -22,7 +22,7 @@ import { useCollection } from '../state/collections'
 import { download } from '../state/download'
 import { folderStore, readFolder } from '../state/folders'
 import { shareLink } from '../state/links'
-import { mayUse, person } from '../state/person'
+import { mayChange, person } from '../state/person'
 import { foldersAbove, historyOf, openFolder, type Page, page, place } from '../state/place'
 import { useFollowPublic } from '../state/public'
 import { useFollowStars } from '../state/stars'
@@ -252,7 +252,7 @@ export function Drive() {
           <ConnectionNote />
           <InterruptedNote />
           <QuestionNotes />
-          {isFolder && !mayUse(who, folder) && <OwnFolders />}
+          {isFolder && !mayChange(who, folder) && <OwnFolders folder={folder} />}
           <Buckets buckets={listing.buckets ?? []} />
           <QuotaLine folder={folder} entries={entries} />
           <SelectionBar

@@ -11,7 +11,7 @@ export function DropLink({ folder, ...props }: DropLinkProps) {
   const ref = useRef<HTMLAnchorElement>(null)
   const { dropProps, isDropTarget } = useDrop({
     ref,
-    getDropOperation: operationFor,
+    getDropOperation: (types) => operationFor(types, folder),
     onDrop: ({ items }) => void dropInto(folder, items),
   })
   return <a {...props} {...dropProps} ref={ref} data-drop-target={isDropTarget || undefined} />

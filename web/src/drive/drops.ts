@@ -2,6 +2,7 @@
 import type { DragItem, DropItem, DropOperation, Key } from '@react-types/shared'
 import { moveInto } from '../state/actions'
 import { uploadDropped } from '../state/choose-files'
+import { mayChange, person } from '../state/person'
 
 /** Marks entries of the drive while they are dragged. */
 const PATHS_TYPE = 'application/x-dps-paths'
@@ -18,7 +19,9 @@ export function isInternal(types: Types): boolean {
   return types.has(PATHS_TYPE)
 }
 
-export function operationFor(types: Types): DropOperation {
+/** Returns what a drop into a folder would do. */
+export function operationFor(types: Types, folder: string): DropOperation {
+  if (!mayChange(person.value, folder)) return 'cancel'
   return isInternal(types) ? 'move' : 'copy'
 }
 

@@ -5,7 +5,7 @@
 import { type MouseEvent, type PointerEvent, type ReactNode, useRef, useState } from 'react'
 import { useDrop } from 'react-aria/useDrop'
 import { nameOf } from '../state/actions'
-import { dropInto, isInternal } from './drops'
+import { dropInto, isInternal, operationFor } from './drops'
 
 interface Frame {
   readonly left: number
@@ -39,7 +39,7 @@ export function FileArea({ folder, selected, onSelect, onMenu, children }: FileA
   const area = useRef<HTMLDivElement>(null)
   const { dropProps, isDropTarget } = useDrop({
     ref: area,
-    getDropOperation: (types) => (isInternal(types) ? 'cancel' : 'copy'),
+    getDropOperation: (types) => (isInternal(types) ? 'cancel' : operationFor(types, folder)),
     onDrop: ({ items }) => void dropInto(folder, items),
   })
   const start = useRef<Start>(undefined)

@@ -41,7 +41,7 @@ export function ListItem({ node, state, rect, isGrid, isRenamed, onMenu }: ListI
   const { dropProps, isDropTarget } = useDrop({
     ref,
     isDisabled: kind !== 'directory',
-    getDropOperation: operationFor,
+    getDropOperation: (types) => operationFor(types, path),
     onDrop: ({ items }) => void dropInto(path, items),
   })
   const props = mergeProps(rowProps, dragProps, dropProps, {

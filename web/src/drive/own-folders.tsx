@@ -1,9 +1,9 @@
-/** In the folders above a person's own, says where files can be added, and which of the own folders are gone. */
+/** In a folder that the person can't change, says where files can be added, and which of the person's folders are gone. */
 import { makeFolder, namesOf, statPath } from '../api/drive'
 import type { ApiError } from '../api/rpc'
 import { nameOf, report } from '../state/actions'
 import { folderStore, readFolder } from '../state/folders'
-import { person } from '../state/person'
+import { mayChange, mayUse, person } from '../state/person'
 import { addressOf } from '../state/place'
 import { useStore } from '../state/store'
 import { useAnswer } from '../state/use-answer'
@@ -18,23 +18,25 @@ async function isFolder(path: string, signal: AbortSignal): Promise<boolean> {
   }
 }
 
-export function OwnFolders() {
+export function OwnFolders({ folder }: { folder: string }) {
   const top = useStore(folderStore('/'))
-  const { paths: all, role } = useStore(person)
+  const who = useStore(person)
+  const isReadOnly = mayUse(who, folder)
   const isBucket = (path: string) =>
     top.buckets?.some(({ name }) => name === `s3://${namesOf(path)[0]}`)
   const { value: folders = [] } = useAnswer(
     (signal) =>
-      Promise.all(all.map(async (path) => ({ path, isThere: await isFolder(path, signal) }))),
+      Promise.all(who.paths.map(async (path) => ({ path, isThere: await isFolder(path, signal) }))),
     top.entries.map(({ version }) => version).join(),
   )
-  const there = folders.filter(({ isThere }) => isThere)
+  const writable = folders.filter(({ path, isThere }) => isThere && mayChange(who, path))
   const gone = folders.filter(({ path, isThere }) => !isThere && !isBucket(path))
   const create = (path: string) =>
     makeFolder(path, { parents: true }).then(() => readFolder('/'), report)
   return (
     <>
       {top.isComplete &&
+        !isReadOnly &&
         gone.map(({ path }) => (
           <div key={path} className="note warn own-folders" role="status">
             <Icon name="alert" small />
@@ -46,18 +48,19 @@ export function OwnFolders() {
               </a>
               . If it was moved, an admin can give you its new place.
             </p>
-            {role !== 'reader' && (
+            {mayChange(who, path) && (
               <button type="button" className="btn tiny line" onClick={() => create(path)}>
                 Create it again
               </button>
             )}
           </div>
         ))}
-      {role !== 'reader' && there.length > 0 && (
+      {writable.length > 0 && (
         <p className="note own-folders">
           <span>
+            {isReadOnly && 'This folder is read-only for you. '}
             To add files, open{' '}
-            {there.map(({ path }, at) => (
+            {writable.map(({ path }, at) => (
               <span key={path}>
                 {at > 0 && ' or '}
                 <a className="link" href={addressOf(path)}>

@@ -12,7 +12,7 @@ import {
 import { KindGlyph } from '../drive/row'
 import { bringBack, nameOf, readErrorOf, report } from '../state/actions'
 import { folderStore } from '../state/folders'
-import { mayChange, person } from '../state/person'
+import { mayChangeAll, person } from '../state/person'
 import { useStore } from '../state/store'
 import { useAnswer } from '../state/use-answer'
 import { ForWriters } from '../ui/allowed'
@@ -99,7 +99,7 @@ export function Trash() {
 
 /** People who may use only some folders can empty their trash where it takes the room of a quota. */
 function OwnQuotas({ onChanged }: { onChanged(): void }) {
-  const mayEmptyAll = mayChange(useStore(person), '/')
+  const mayEmptyAll = mayChangeAll(useStore(person), '/')
   const { value: quotas = [], read } = useAnswer((signal) => listQuotas({ signal }), '')
   const changed = () => {
     read()

@@ -1,4 +1,5 @@
 /** Who has logged in, and what this person may do. The app shows no buttons for anything else. */
+import { WriteScope } from '../../../src/base/write-scope'
 import { type Person, readPerson } from '../api/people'
 import { learnCommandForm } from './commands'
 import { Store, useStore } from './store'
@@ -23,7 +24,12 @@ export function seesEverything({ paths }: Person): boolean {
 
 /** Whether the person may add and change files in a folder. */
 export function mayChange(who: Person, folder: string): boolean {
-  return who.role !== 'reader' && mayUse(who, folder)
+  return who.role !== 'reader' && new WriteScope(who).has(folder)
+}
+
+/** Whether the person may change a path and everything below it, as is needed to move or delete it. */
+export function mayChangeAll(who: Person, path: string): boolean {
+  return who.role !== 'reader' && new WriteScope(who).hasTree(path)
 }
 
 /** Whether a path is in one of the person's folders. */

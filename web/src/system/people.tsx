@@ -1,5 +1,6 @@
 /** The people who may use the drive, with their roles and folders. Only for admins. */
 import { type FormEvent, type ReactNode, useState } from 'react'
+import { ownFolderOf, writablePaths } from '../../../src/base/write-scope'
 import { endTokensOf, listTokensOf } from '../api/account'
 import {
   type Address,
@@ -16,18 +17,21 @@ import { report } from '../state/actions'
 import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
 import { CopiedText } from '../ui/copied-text'
-import { foldersIn } from '../ui/folder-list'
 import { AddressNote, ForOthers } from '../ui/for-others'
 import { formatBytes } from '../ui/format'
 import { Icon } from '../ui/icons'
 import { MessageBox } from '../ui/message-box'
 import { SizeLimit } from '../ui/size-limit'
+import { type FolderLine, foldersOf, linesOf, PersonFolders } from './person-folders'
 
 const ROLE_NAMES: Record<Role, string> = {
   reader: 'reads files',
   writer: 'reads and changes files',
   admin: 'also manages people and nodes',
 }
+
+/** An admin manages the whole drive. */
+const WHOLE_DRIVE = foldersOf([{ path: '/', isReadOnly: false }])
 
 /** A password that the node has chosen. It is shown once. */
 interface Chosen {
@@ -42,9 +46,10 @@ export function People() {
   const [chosen, setChosen] = useState<Chosen>()
   const change = async (wanted: UserChange) => {
     try {
-      const { password, address } = await setUser(wanted)
+      const { password, address, createdFolders } = await setUser(wanted)
       if (password !== '') setChosen({ name: wanted.name, password, address })
-      else showToast('Saved')
+      else if (createdFolders.length === 0) showToast('Saved')
+      else showToast(`Saved, and created the folder ${createdFolders.join(', ')}`)
       read()
       return true
     } catch (thrown) {
@@ -105,10 +110,13 @@ interface SpaceProps {
   onChanged(): void
 }
 
-/** Limits belong to folders, so only a person with one folder can have one. */
-function Space({ user: { name, paths }, quotas, onChanged }: SpaceProps) {
-  const [folder = '/', ...others] = paths
-  if (folder === '/' || others.length > 0) return <span className="muted">Needs one folder</span>
+/** Limits belong to folders, so only a person with one writable folder can have one. */
+function Space({ user, quotas, onChanged }: SpaceProps) {
+  const { name } = user
+  if (user.role === 'admin') return null
+  const [folder = '/', ...others] = writablePaths(user)
+  if (folder === '/' || others.length > 0)
+    return <span className="muted">A limit needs one writable folder</span>
   const quota = quotas.find(({ path }) => path === folder)
   const moreBytes = quota ? quota.pastBytes + quota.historyBytes + quota.uploadBytes : 0
   return (
@@ -132,12 +140,8 @@ interface RowProps {
 }
 
 function Row({ user, children, onChange, onRemoved }: RowProps) {
-  const { name, role, paths } = user
+  const { name, role } = user
   const [isRemoving, setRemoving] = useState(false)
-  const saveFolders = (text: string) => {
-    const next = foldersIn(text)
-    if (next.join() !== paths.join()) void onChange({ name, paths: next })
-  }
   const remove = () =>
     removeUser(name).then(() => {
       setRemoving(false)
@@ -153,7 +157,10 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
         <select
           aria-label={`Role of ${name}`}
           value={role}
-          onChange={({ target }) => void onChange({ name, role: target.value as Role })}
+          onChange={({ target }) => {
+            const role = target.value as Role
+            void onChange({ name, role, ...(role === 'admin' && WHOLE_DRIVE) })
+          }}
         >
           {ROLES.map((each) => (
             <option key={each} value={each}>
@@ -163,14 +170,7 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
         </select>
       </td>
       <td>
-        <input
-          key={paths.join()}
-          aria-label={`Folders of ${name}`}
-          defaultValue={paths.join(', ')}
-          disabled={role === 'admin'}
-          onBlur={({ target }) => saveFolders(target.value)}
-          onKeyDown={({ key, currentTarget }) => key === 'Enter' && currentTarget.blur()}
-        />
+        <SavedFolders user={user} onChange={onChange} />
         {user.missingPaths.map((path) => (
           <p key={path} className="caption warn">
             {path} was moved or deleted
@@ -210,19 +210,52 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
   )
 }
 
+/** Saves each finished change of the folders. Refused changes stay in the editor, so that they can be corrected. */
+function SavedFolders({ user, onChange }: Pick<RowProps, 'user' | 'onChange'>) {
+  const { name, role } = user
+  const saved = JSON.stringify(foldersOf(linesOf(user)))
+  const [draft, setDraft] = useState<{ lines: FolderLine[]; basedOn: string }>()
+  const isCurrent = draft && [draft.basedOn, JSON.stringify(foldersOf(draft.lines))].includes(saved)
+  const change = (lines: FolderLine[], isFinished: boolean) => {
+    setDraft({ lines, basedOn: saved })
+    const folders = foldersOf(lines)
+    if (isFinished && folders.paths.length > 0 && JSON.stringify(folders) !== saved)
+      void onChange({ name, ...folders })
+  }
+  const lines = isCurrent ? draft.lines : linesOf(user)
+  return (
+    <PersonFolders
+      label={`Folders of ${name}`}
+      role={role as Role}
+      lines={lines}
+      onChange={change}
+    />
+  )
+}
+
 function Invite({ onChange }: Pick<RowProps, 'onChange'>) {
+  const [typedName, setName] = useState('')
+  const [role, setRole] = useState<Role>('writer')
+  const [edited, setEdited] = useState<FolderLine[]>()
+  const name = typedName.trim().toLowerCase()
+  const ownFolder = (name: string) => (name === '' ? '' : ownFolderOf(name))
+  const lines = edited ?? [{ path: ownFolder(name), isReadOnly: false }]
+  // The person's own folder follows the name until it is edited.
+  const rename = (text: string) => {
+    const path = ownFolder(text.trim().toLowerCase())
+    const [first, ...others] = lines
+    if (first!.path === ownFolder(name)) setEdited([{ ...first!, path }, ...others])
+    setName(text)
+  }
   const invite = async (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault()
-    const form = event.currentTarget
-    const fields = new FormData(form)
-    const change = {
-      name: `${fields.get('name')}`.trim().toLowerCase(),
-      role: fields.get('role') as Role,
-      paths: foldersIn(`${fields.get('folders')}`),
-      isNew: true,
-      newPassword: true,
-    }
-    if (await onChange(change)) form.reset()
+    const folders = role === 'admin' ? WHOLE_DRIVE : foldersOf(lines)
+    // Without folders, the node would grant the whole drive.
+    if (folders.paths.length === 0) return showToast(`Choose a folder for ${name}`)
+    if (!(await onChange({ name, role, ...folders, isNew: true, newPassword: true }))) return
+    setName('')
+    setRole('writer')
+    setEdited(undefined)
   }
   return (
     <section>
@@ -230,11 +263,18 @@ function Invite({ onChange }: Pick<RowProps, 'onChange'>) {
       <form className="fields" onSubmit={invite}>
         <label>
           <span className="caption">Name</span>
-          <input name="name" placeholder="mira" autoCapitalize="none" maxLength={64} required />
+          <input
+            value={typedName}
+            onChange={({ target }) => rename(target.value)}
+            placeholder="mira"
+            autoCapitalize="none"
+            maxLength={64}
+            required
+          />
         </label>
         <label>
           <span className="caption">Role</span>
-          <select name="role" defaultValue="writer">
+          <select value={role} onChange={({ target }) => setRole(target.value as Role)}>
             {ROLES.map((role) => (
               <option key={role} value={role}>
                 {ROLE_NAMES[role]}
@@ -242,10 +282,10 @@ function Invite({ onChange }: Pick<RowProps, 'onChange'>) {
             ))}
           </select>
         </label>
-        <label>
-          <span className="caption">Folders: / is everything</span>
-          <input name="folders" defaultValue="/" required />
-        </label>
+        <div className="whole-line">
+          <span className="caption">Folders</span>
+          <PersonFolders label="Folders" role={role} lines={lines} onChange={setEdited} />
+        </div>
         <button type="submit" className="btn main">
           Invite
         </button>

@@ -1,0 +1,144 @@
+/** The editor for a person's folders, each of which the person may change or only read. */
+import { useId, useState } from 'react'
+import type { Folders } from '../../../src/base/write-scope'
+import { listFolder, parentOf } from '../api/drive'
+import type { Role } from '../api/people'
+import { useAnswer } from '../state/use-answer'
+import { folderIn } from '../ui/folder-list'
+import { Icon } from '../ui/icons'
+
+/** One line of the editor. `path` is the text as it was typed, and may be empty. */
+export interface FolderLine {
+  readonly path: string
+  readonly isReadOnly: boolean
+}
+
+export function linesOf({ paths, readOnlyPaths = [] }: Folders): FolderLine[] {
+  return paths.map((path) => ({ path, isReadOnly: readOnlyPaths.includes(path) }))
+}
+
+/** Converts lines to the fields of `setUser`. Empty lines are ignored, and a folder that is listed twice stays read-only. */
+export function foldersOf(lines: readonly FolderLine[]) {
+  const pathsOf = (some: readonly FolderLine[]) => [
+    ...new Set(some.filter(({ path }) => path.trim() !== '').map(({ path }) => folderIn(path))),
+  ]
+  return {
+    paths: pathsOf(lines),
+    readOnly: { paths: pathsOf(lines.filter(({ isReadOnly }) => isReadOnly)) },
+  }
+}
+
+interface PersonFoldersProps {
+  /** The accessible name of the whole editor. */
+  label: string
+  role: Role
+  lines: readonly FolderLine[]
+  /** @param isFinished false while a path is being typed */
+  onChange(lines: FolderLine[], isFinished: boolean): void
+}
+
+export function PersonFolders({ label, role, lines, onChange }: PersonFoldersProps) {
+  if (role === 'admin') return <p className="muted">The whole drive</p>
+  return (
+    <fieldset className="person-folders" aria-label={label}>
+      {lines.map((line, at) => (
+        <Line
+          // biome-ignore lint/suspicious/noArrayIndexKey: a line has no identity besides its position
+          key={at}
+          line={line}
+          number={at + 1}
+          isReader={role === 'reader'}
+          onChange={(changed, isFinished) =>
+            onChange(
+              lines.map((each) => (each === line ? changed : each)),
+              isFinished,
+            )
+          }
+          onRemove={
+            lines.length > 1
+              ? () =>
+                  onChange(
+                    lines.filter((each) => each !== line),
+                    true,
+                  )
+              : undefined
+          }
+        />
+      ))}
+      <button
+        type="button"
+        className="btn tiny"
+        onClick={() => onChange([...lines, { path: '', isReadOnly: true }], false)}
+      >
+        <Icon name="plus" small />
+        Add a folder
+      </button>
+    </fieldset>
+  )
+}
+
+interface LineProps {
+  line: FolderLine
+  /** Counts from 1. */
+  number: number
+  isReader: boolean
+  onChange(line: FolderLine, isFinished: boolean): void
+  /** Undefined for the only line, because a person needs a folder. */
+  onRemove: (() => void) | undefined
+}
+
+function Line({ line, number, isReader, onChange, onRemove }: LineProps) {
+  const suggestionsId = useId()
+  const [hasFocus, setFocus] = useState(false)
+  return (
+    <div className="line">
+      <input
+        aria-label={`Folder ${number}`}
+        value={line.path}
+        placeholder={number === 1 ? 'Their own folder' : '/Photos, or / for everything'}
+        autoCapitalize="none"
+        list={suggestionsId}
+        onChange={({ target }) => onChange({ ...line, path: target.value }, false)}
+        onFocus={() => setFocus(true)}
+        onBlur={() => {
+          setFocus(false)
+          onChange(line, true)
+        }}
+        onKeyDown={({ key, currentTarget }) => key === 'Enter' && currentTarget.blur()}
+      />
+      <datalist id={suggestionsId}>{hasFocus && <Suggestions typed={line.path} />}</datalist>
+      <select
+        aria-label={`Access to folder ${number}`}
+        value={line.isReadOnly || isReader ? 'read' : 'write'}
+        disabled={isReader}
+        onChange={({ target }) => onChange({ ...line, isReadOnly: target.value === 'read' }, true)}
+      >
+        <option value="write">can change</option>
+        <option value="read">can only read</option>
+      </select>
+      <button
+        type="button"
+        className="btn icon tiny"
+        aria-label={`Remove folder ${number}`}
+        disabled={onRemove === undefined}
+        onClick={onRemove}
+      >
+        <Icon name="close" small />
+      </button>
+    </div>
+  )
+}
+
+/** Lists the existing folders next to the one that is being typed. */
+function Suggestions({ typed }: { typed: string }) {
+  const parent = typed.endsWith('/') ? folderIn(typed) : parentOf(folderIn(typed))
+  const { value: paths = [] } = useAnswer(() => firstFoldersIn(parent), parent)
+  return paths.map((path) => <option key={path} value={path} />)
+}
+
+/** Reads only the first page, because a folder may have any number of files. */
+async function firstFoldersIn(parent: string): Promise<string[]> {
+  for await (const entries of listFolder(parent))
+    return entries.filter(({ kind }) => kind === 'directory').map(({ path }) => path)
+  return []
+}
