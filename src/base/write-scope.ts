@@ -1,5 +1,10 @@
 /** Which of a person's folders they may change. Pure, and shared by the node, the CLI and the web app. */
 
+import { IGNORE_FILE } from './ignore-file.js'
+
+/** The folder in the root that holds the parts of all unfinished uploads. */
+export const UPLOADS_FOLDER = '.s3-uploads'
+
 /** The folders of a person, or of a token, link, device or S3 key. */
 export interface Folders {
   /** All folders that may be read, each with everything below it. `/` is the whole drive. */
@@ -17,8 +22,10 @@ export interface Folders {
 export class WriteScope {
   /** Sorted so that each folder comes before those that contain it. */
   readonly #folders: readonly { path: string; prefix: string; isWritable: boolean }[]
+  readonly #hasReadOnlyFolders: boolean
 
   constructor({ paths, readOnlyPaths = [] }: Folders) {
+    this.#hasReadOnlyFolders = readOnlyPaths.length > 0
     this.#folders = paths
       .map((path) => ({
         path,
@@ -31,7 +38,15 @@ export class WriteScope {
   /** Returns whether the entry at a path may be created or changed. */
   has(path: string): boolean {
     const prefix = pathPrefix(path)
-    return this.#folders.find((folder) => prefix.startsWith(folder.prefix))?.isWritable ?? false
+    const innermost = this.#folders.find((folder) => prefix.startsWith(folder.prefix))
+    if (!innermost?.isWritable) return false
+    if (!this.#hasReadOnlyFolders) return true
+    // Two kinds of entries affect other folders. The parts of uploads become files anywhere in the drive, and an ignore
+    // file decides what every computer syncs below its folder.
+    if (prefix.startsWith(`${UPLOADS_FOLDER}/`)) return innermost.path !== '/'
+    const names = pathNames(path)
+    const isIgnoreFile = names.pop()?.toLowerCase() === IGNORE_FILE
+    return !isIgnoreFile || this.readOnlyFolderIn(names.join('/')) === undefined
   }
 
   /** Returns whether a path and everything below it may be changed, as is needed to move or remove a folder. */

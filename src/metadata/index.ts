@@ -339,7 +339,6 @@ export {
   UNDO_AUTHOR,
   UndoWindows,
   UPLOADS_BUDGET,
-  UPLOADS_FOLDER,
   undoWindows,
   unsetAttributes,
   usageOf,

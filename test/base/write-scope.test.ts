@@ -20,6 +20,8 @@ test.each([
   ['/family//kid/school/grades/2025/', false, false, false],
   ['s3://family/kid/school/grades/a', false, false, false],
   ['s3://notes/a', true, true, true],
+  ['/family/kid/.dpsignore', false, false, false],
+  ['/notes/.dpsignore', true, true, true],
 ])('the innermost folder decides about %s', (path, ...expected) => {
   expect([scope.has(path), scope.hasTree(path), scope.leadsTo(path)]).toEqual(expected)
 })

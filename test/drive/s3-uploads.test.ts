@@ -1,13 +1,9 @@
 /** Uploads of S3: in parts, and of many small objects. */
+
 import { expect, test, vi } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
+import { DpsError, UPLOADS_FOLDER } from '../../src/base/index.js'
 import { Buckets, type MultipartUpload, type ObjectDetails } from '../../src/drive/index.js'
-import {
-  ROOT_DIRECTORY,
-  statEntry,
-  transactions,
-  UPLOADS_FOLDER,
-} from '../../src/metadata/index.js'
+import { ROOT_DIRECTORY, statEntry, transactions } from '../../src/metadata/index.js'
 import { randomBytes } from '../content/support.js'
 import { collect, pieces } from '../support/files.js'
 import { collected, NamespaceWorld, SELF } from '../support/namespace.js'

@@ -1,9 +1,10 @@
 // @module-tag full
 /** Open files move on into the cluster when this node has little room for their changes. */
+
 import { expect, test } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
+import { DpsError, UPLOADS_FOLDER } from '../../src/base/index.js'
 import type { OpenFile } from '../../src/drive/open/open-file.js'
-import { entryIn, ROOT_DIRECTORY, UPLOADS_FOLDER } from '../../src/metadata/index.js'
+import { entryIn, ROOT_DIRECTORY } from '../../src/metadata/index.js'
 import { generator } from '../metadata/random.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { bytesAt, collected, NamespaceWorld, putBytes } from '../support/namespace.js'

@@ -11,7 +11,7 @@ import { pairDevice, TestDevice } from '../support/devices.js'
 import { collect } from '../support/files.js'
 import { mountNode, noMountReason } from '../support/mounts.js'
 import { spawnNode, type TestNode } from '../support/processes.js'
-import { type S3Answer, S3Client, sendAsIs } from '../support/s3-client.js'
+import { type S3Answer, S3Client, sendAsIs, valuesOf } from '../support/s3-client.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 import { driveTree, localTree, type Tree, writeTree } from '../support/trees.js'
 
@@ -73,6 +73,8 @@ interface Person {
 }
 
 const PASSWORD = 'the password of everybody'
+const LOCK =
+  '<lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>'
 const DENIED = /PERMISSION_DENIED|EACCES|403/
 
 let node: TestNode
@@ -120,6 +122,17 @@ function outcomeOf(attempt: Promise<unknown>): Promise<string> {
     () => 'OK',
     (error) => error.code,
   )
+}
+
+/** Begins a resumable upload of one byte, and returns its address. */
+async function beginUpload(token: string, path: string): Promise<string> {
+  const headers = {
+    authorization: `Bearer ${token}`,
+    'upload-length': '1',
+    'upload-metadata': `path ${btoa(path)}`,
+  }
+  const answer = succeeded(await sendAsIs(`${node.api}/v1/uploads`, 'POST', headers))
+  return answer.headers.get('location')!
 }
 
 function overApi({ client, token }: Person): Protocol {
@@ -324,8 +337,7 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
     const file = `${readOnly}/a`
     const parent = above ?? top
     const dav = davSender('/dav', `${user}:${person.token}`)
-    const lock =
-      '<lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>'
+    const uploadId = (await beginUpload((await apiFile()).token, file)).split('/').at(-1)
     const lifecycle =
       '<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>'
     const attempts: Record<string, () => Promise<unknown>> = {
@@ -336,14 +348,12 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
       'take from the trash': () => versions.restore({ path: `${readOnly}/b`, to: `${writable}/x` }),
       'restore a state': () => history.restoreHistory({ height, path: readOnly }),
       'upload link': () => access.createToken({ share: 'drop', paths: [readOnly] }),
-      'resumable upload': async () => {
-        const metadata = `path ${Buffer.from(file).toString('base64')}`
-        const headers = { 'upload-length': '1', 'upload-metadata': metadata }
-        const authorization = `Bearer ${person.token}`
-        succeeded(await sendAsIs(`${node.api}/v1/uploads`, 'POST', { authorization, ...headers }))
-      },
+      'resumable upload': () => beginUpload(person.token, file),
+      'part of an upload': () => person.client.put({ text: 'x' }, `/.s3-uploads/${uploadId}/0`),
+      'ignore file of the parent': () => person.client.put({ text: '*' }, `${parent}/.dpsignore`),
+      unpin: () => person.client.content.releaseFolder({ path: readOnly }),
       'policy of the parent': () => durability.applyPolicy({ path: parent, policy: 'single' }),
-      'deep lock of the parent': () => dav('LOCK', parent, { depth: 'infinity' }, lock),
+      'deep lock of the parent': () => dav('LOCK', parent, { depth: 'infinity' }, LOCK),
       'replace the parent': () => dav('COPY', `${writable}/a`, { destination: `/dav${parent}` }),
       'lifecycle of the bucket': async () =>
         succeeded(await person.s3.send('PUT', `${top}?lifecycle`, { body: lifecycle })),
@@ -366,6 +376,43 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
     await owner.namespace.mkdir({ path: writable, parents: true })
     await history.restoreHistory({ height, path: `${readOnly}/b`, target: `${writable}/old` })
     expect((await tree())[`${nameOf(writable)}/old`]).toBe(`${readOnly} b`)
+  })
+
+  test('uploads in parts work in the writable folder', async () => {
+    await reset()
+    const headers = {
+      authorization: `Bearer ${person.token}`,
+      'content-type': 'application/offset+octet-stream',
+      'upload-offset': '0',
+    }
+    const address = await beginUpload(person.token, `${writable}/tus`)
+    succeeded(await sendAsIs(node.api + address, 'PATCH', headers, 't'))
+
+    // As rclone does before each upload.
+    expect(valuesOf(await person.s3.send('PUT', top), 'Code')).toEqual(['BucketAlreadyOwnedByYou'])
+    const [id] = valuesOf(await person.s3.send('POST', `${writable}/s3?uploads`), 'UploadId')
+    const target = `${writable}/s3?uploadId=${id}`
+    const part = succeeded(await person.s3.send('PUT', `${target}&partNumber=1`, { body: 's' }))
+    const body = `<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>${part.headers.get('etag')}</ETag></Part></CompleteMultipartUpload>`
+    succeeded(await person.s3.send('POST', target, { body }))
+
+    const chunks = davSender(`/remote.php/dav/uploads/${user}`, `${user}:${person.token}`)
+    const destination = `/remote.php/dav/files/${user}${writable}/chunks`
+    await chunks('MKCOL', '/up', { destination })
+    await chunks('PUT', '/up/1', { destination }, 'c')
+    await chunks('MOVE', '/up/.file', { destination })
+    expect(await driveTree(owner, writable)).toMatchObject({ tus: 't', s3: 's', chunks: 'c' })
+  })
+
+  test('the person can’t release a lock that covers the read-only folder', async () => {
+    await reset()
+    const asOwner = davSender('/dav', `x:${(await apiFile()).token}`)
+    const token = (await asOwner('LOCK', top, {}, LOCK)).headers.get('lock-token')!
+    const unlock = davSender('/dav', `x:${person.token}`)('UNLOCK', writable, {
+      'lock-token': token,
+    })
+    expect(await outcomeOf(unlock)).toBe('403')
+    await asOwner('UNLOCK', top, { 'lock-token': token })
   })
 
   test('Nextcloud apps are told what they may do', async () => {
@@ -418,6 +465,14 @@ test('tokens, links, devices and S3 keys follow their person', async () => {
   // A client of 0.2.0 doesn't send the read-only folders.
   await owner.access.setUser({ name: 'dan', paths: ['/dan', '/shared', '/more'] })
   expect(await outcomes()).toEqual([false, false, false, false, false])
+
+  // A lock ends when a folder below it becomes read-only.
+  await davSender('/dav', `x:${person.token}`)('LOCK', '/dan', {}, LOCK)
+  await node.ok(['user', 'set', 'dan', '--read-path', '/dan/kept'])
+  const asOwner = overDav('/dav', `x:${(await apiFile()).token}`)
+  await expect
+    .poll(() => outcomeOf(asOwner.write('/dan/kept/x', 'x')), { timeout: 30_000 })
+    .toBe('OK')
 
   await node.ok(['user', 'rm', 'dan'])
   await node.ok(['user', 'add', 'dan'])

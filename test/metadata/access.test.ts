@@ -178,6 +178,17 @@ test('a folder stays read-only until a command says otherwise', () => {
     paths: ['/photos', '/more'],
     readOnlyPaths: ['/photos'],
   })
+  for (const [paths, expected] of [
+    [['/'], { paths: ['/', '/photos'], readOnlyPaths: ['/photos'] }],
+    [
+      ['/more', '/photos/2024'],
+      { paths: ['/more', '/photos/2024'], readOnlyPaths: ['/photos/2024'] },
+    ],
+  ] as const)
+    expect(rightsAfter({ ...change, paths })).toMatchObject(expected)
+  // The record would be too large for a sealed state.
+  const long = ['a', 'b', 'c'].map((name) => `/${name.repeat(4000)}`)
+  expect(execute({ ...change, paths: long, readOnlyPaths: long })).toBe('INVALID_ARGUMENT')
   expect(execute({ ...change, readOnlyPaths: ['/unknown'] })).toBe('INVALID_ARGUMENT')
   expect(execute({ ...change, role: 'admin', paths: ['/', '/photos'] })).toBe('INVALID_ARGUMENT')
   expect(rightsAfter({ ...change, readOnlyPaths: [] }).readOnlyPaths).toEqual([])

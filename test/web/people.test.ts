@@ -304,7 +304,7 @@ test.skipIf(!hasBrowser)(
   async () => {
     const node = await spawnNode()
     const { password } = JSON.parse(
-      (await node.ok(['user', 'add', 'mira', '--role', 'reader', '--json'])).stdout,
+      (await node.ok(['user', 'add', 'mira', '--role', 'reader', '--path', '/', '--json'])).stdout,
     )
     const logIn = async (size = {}) => {
       const opened = await openPage(`${node.api}/#account`, size)

@@ -2,7 +2,7 @@
  * The commands `undo`, `versions`, `restore` and `trash`, which list and restore replaced and removed
  * entries.
  */
-import { shellWord } from '../../base/index.js'
+import { shellWord, writablePaths } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type {
@@ -66,9 +66,13 @@ export const undo: CliCommand = async (context, [given], options) => {
   return undone > 0 ? EXIT_PARTLY : 1
 }
 
-/** What a command without a path applies to: the caller's one folder, or '' for everything. */
+/** What a command without a path applies to: the caller's one writable folder, or '' for everything. */
 async function defaultFolder(context: CommandContext, client: ApiClient): Promise<string> {
-  const folders = (await ownFolders(context, client)) ?? ['']
+  if (!context.isRemote) return ''
+  const own = await client.access.whoAmI({}, { signal: context.signal })
+  const folders = writablePaths(own)
+  // Without a writable folder, the node explains its refusal.
+  if (folders.length === 0 || folders.includes('/')) return ''
   if (folders.length === 1) return folders[0]!
   throw usageError('the command needs a path', `add one of your folders: ${folders.join(', ')}`)
 }

@@ -63,7 +63,7 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
         repeated,
       )
       .addOption(readPath())
-      .option('--no-read-path', 'take all read-only folders away')
+      .option('--no-read-path', 'empty that list; a folder inside a writable one becomes writable')
       .addOption(userQuota())
       .option('--new-password', 'print a new password; the user must log in again everywhere')
       .option('--password-stdin', 'read the new password from stdin')

@@ -4,6 +4,7 @@
  */
 
 import { createHash, randomBytes } from 'node:crypto'
+import { UPLOADS_FOLDER } from '../../base/index.js'
 import { cidOfBytes, type WholeFile } from '../../content/index.js'
 import {
   coldParts,
@@ -12,7 +13,6 @@ import {
   onlyChange,
   placeOf,
   ROOT_DIRECTORY,
-  UPLOADS_FOLDER,
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'

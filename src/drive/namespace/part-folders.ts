@@ -1,6 +1,7 @@
 /** The hidden folders in which the parts of unfinished uploads are files. They count for quotas, and expire. */
+
 import { createHash } from 'node:crypto'
-import { DAY_MS, DpsError, toDpsError } from '../../base/index.js'
+import { DAY_MS, DpsError, toDpsError, UPLOADS_FOLDER } from '../../base/index.js'
 import { cidOfBytes, type WholeFile } from '../../content/index.js'
 import {
   DEFAULT_POLICY,
@@ -14,7 +15,6 @@ import {
   quotasAbove,
   ROOT_DIRECTORY,
   type StateClient,
-  UPLOADS_FOLDER,
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'

@@ -1,5 +1,5 @@
 /** Quotas of folders. The commands of the state enforce them. The checks here refuse a file before its bytes are stored. */
-import { DpsError } from '../../base/index.js'
+import { DpsError, UPLOADS_FOLDER } from '../../base/index.js'
 import {
   BUDGETS,
   type CallerOptions,
@@ -25,7 +25,6 @@ import {
   scopeOfCaller,
   statEntry,
   UPLOADS_BUDGET,
-  UPLOADS_FOLDER,
   undoWindows,
   usageOf,
   usedOf,

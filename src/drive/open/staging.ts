@@ -5,9 +5,10 @@
  * segments are spread and cooled like any others. The open file goes on as a change of that content, and its commit
  * shares the segments. See docs/decisions/0146-open-files-are-staged-in-the-cluster.md.
  */
+
 import { randomUUID } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, nowNs, toDpsError } from '../../base/index.js'
+import { type AbortOptions, nowNs, toDpsError, UPLOADS_FOLDER } from '../../base/index.js'
 import {
   DEFAULT_POLICY,
   entryIn,
@@ -16,7 +17,6 @@ import {
   type Place,
   placeOf,
   ROOT_DIRECTORY,
-  UPLOADS_FOLDER,
   unsetAttributes,
   type View,
 } from '../../metadata/index.js'

@@ -34,7 +34,7 @@ import {
   sourcesFromWire,
   timeoutFromWire,
 } from './codec.js'
-import type { ServiceMethods } from './methods.js'
+import { itsPath, type ServiceMethods, topFolder } from './methods.js'
 import { map, throttleProgress } from './progress.js'
 import { LISTING_SIZE, MIB } from './sizes.js'
 
@@ -217,6 +217,9 @@ export function contentService({
     },
     releaseFolder: {
       verb: 'write',
+      sources: topFolder,
+      paths: itsPath,
+      isRecursive: true,
       async run({ path }, call) {
         if (await keptFolders.remove(path, call.options)) return {}
         throw new DpsError('NOT_FOUND', `this node doesn't keep ${path}`, {

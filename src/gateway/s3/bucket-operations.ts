@@ -1,7 +1,7 @@
 /** Creates, lists and removes buckets. */
 import { DpsError } from '../../base/index.js'
 import { BUCKET_NAME, type Bucket } from '../../drive/index.js'
-import { canSee } from '../access/principal.js'
+import { canSee, writeScopeOf } from '../access/principal.js'
 import { S3_REGION as REGION } from '../api/s3-service.js'
 import { elementsOf } from '../http/xml.js'
 import { checkAdmin, PUBLIC_READ, wantsPublicRead } from './acl.js'
@@ -75,6 +75,10 @@ export async function listBuckets(request: S3Request): Promise<void> {
 export async function createBucket(request: S3Request): Promise<void> {
   const { buckets, bucket, call, http } = request
   if (!BUCKET_NAME.test(bucket)) throw new S3Error('InvalidBucketName')
+  // rclone creates the bucket before each upload, even with a key that may change only a folder in it.
+  if (!writeScopeOf(call.principal).hasTree(`/${bucket}`) && (await isVisible(request)))
+    throw new S3Error('BucketAlreadyOwnedByYou')
+  call.usePaths([`/${bucket}`], { isRecursive: true })
   // A cluster has no region, so `LocationConstraint` may name any.
   const configuration = await readXml(request, 'CreateBucketConfiguration')
   const [list] = elementsOf(configuration ?? {}, 'Tags')
@@ -101,6 +105,17 @@ export async function createBucket(request: S3Request): Promise<void> {
   http.response.setHeader('location', `/${bucket}`)
   http.response.setHeader('x-amz-bucket-arn', `arn:aws:s3:::${bucket}`)
   sendEmpty(request, 200)
+}
+
+/** Returns whether the bucket exists, and the caller may know that. */
+async function isVisible(request: S3Request): Promise<boolean> {
+  try {
+    await bucketOf(request)
+    return true
+  } catch (error) {
+    if (error instanceof S3Error) return false
+    throw error
+  }
 }
 
 export async function headBucket(request: S3Request): Promise<void> {

@@ -361,8 +361,8 @@ function wantedBy(operation: S3Operation, target: ObjectAddress, http: HttpCall)
   return { action, keys, paths, sources: sourcesOf(http), isRecursive: on === 'bucket' }
 }
 
-/** Operations that only need to see the bucket. */
-const SEEING = ['HeadBucket', 'GetBucketLocation']
+/** Operations that only need to see the bucket. CreateBucket checks for more if the bucket doesn't exist yet. */
+const SEEING = ['HeadBucket', 'GetBucketLocation', 'CreateBucket']
 
 /** The paths that a request reads or changes. Empty: it only needs to see the bucket. */
 function pathsOf(

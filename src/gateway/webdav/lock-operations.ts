@@ -30,6 +30,7 @@ export async function lock(request: DavRequest): Promise<void> {
   if (document === undefined) {
     const held = await locks.on(path, call.options)
     const own = held.find(({ id }) => submitted.has(TOKEN + id))
+    if (own) authoriseLock(call, own.path)
     const refreshed = own && locks.refresh(own.id, ttlMs)
     if (refreshed === undefined) throw new DavError(412, `${path} has no such lock`)
     await sendLock(request, 200)
@@ -37,8 +38,7 @@ export async function lock(request: DavRequest): Promise<void> {
   }
   const depth = depthOf(request, 'infinity')
   if (depth === '1') throw new DavError(400, 'a lock has the depth 0 or infinity')
-  // A deep lock keeps others from writing anywhere below the folder.
-  call.usePaths([path], { isRecursive: depth === 'infinity' })
+  authoriseLock(call, path)
   const info = await statOf(request, path)
   expectedVersion(request, info)
   const isNew = info === undefined
@@ -51,6 +51,16 @@ export async function lock(request: DavRequest): Promise<void> {
   if (made === undefined) throw locked(path)
   http.response.setHeader('lock-token', `<${TOKEN}${made.id}>`)
   await sendLock(request, isNew ? 201 : 200)
+}
+
+/**
+ * Checks that the caller may take, refresh or release a lock, which keeps others from writing below its path. That
+ * path may lie above the one of the request.
+ *
+ * @throws PERMISSION_DENIED
+ */
+function authoriseLock(call: DavRequest['call'], path: string): void {
+  call.usePaths([path], { isRecursive: true })
 }
 
 /** Programs lock the name of a new file before they send it. */
@@ -93,6 +103,8 @@ export async function unlock(request: DavRequest): Promise<void> {
   // npm's webdav leaves out the angle brackets.
   const token = headerOf(request, 'lock-token')?.replace(/^<(.*)>$/, '$1')
   if (!token) throw new DavError(400, 'the header Lock-Token is missing')
+  const held = (await locks.on(path, call.options)).find(({ id }) => TOKEN + id === token)
+  if (held) authoriseLock(call, held.path)
   const isUnlocked =
     token.startsWith(TOKEN) && (await locks.unlock(path, token.slice(TOKEN.length), call.options))
   if (!isUnlocked) {

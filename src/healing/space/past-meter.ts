@@ -4,15 +4,21 @@
  * Because of deduplication, the exact answer needs the manifests of all past versions. So a large past is only read
  * again when an eighth as much has changed. Until then, the last result follows the cluster's counters.
  */
+
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, DpsError, type Table, type WallClock } from '../../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  type Table,
+  UPLOADS_FOLDER,
+  type WallClock,
+} from '../../base/index.js'
 import {
   isOnlyForHistory,
   namespaceTotals,
   pastVersions,
   ROOT_DIRECTORY,
   statEntry,
-  UPLOADS_FOLDER,
   usageOf,
   type View,
 } from '../../metadata/index.js'

@@ -10,6 +10,7 @@ import {
   plural,
   type Timers,
   toDpsError,
+  UPLOADS_FOLDER,
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { configurationOf, peerOf } from '../../raft/index.js'
@@ -39,7 +40,7 @@ import {
   type RecoverOutcome,
   type Token,
 } from '../members/index.js'
-import { isBucketName, namesOfPath, UPLOADS_FOLDER } from '../namespace/index.js'
+import { isBucketName, namesOfPath } from '../namespace/index.js'
 import { listVaults } from '../vaults/index.js'
 import { importFormerFiles } from './former-files.js'
 import { checkMajorityWithout } from './majority.js'

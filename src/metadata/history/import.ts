@@ -1,6 +1,6 @@
 /** Copies a node's former namespace into the cluster that it joined. */
 
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, UPLOADS_FOLDER } from '../../base/index.js'
 import type { StateClient } from '../client/index.js'
 import {
   DEFAULT_COPIES,
@@ -24,7 +24,6 @@ import {
   type PutItem,
   ROOT_DIRECTORY,
   statEntry,
-  UPLOADS_FOLDER,
   walkEntries,
 } from '../namespace/index.js'
 

@@ -1,6 +1,7 @@
 /** Finds what a purge destroys. Reads all entries and past versions, because there is no index by content. */
+
 import { createHash } from 'node:crypto'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, UPLOADS_FOLDER } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import { type FileId, isSameFile } from '../contents/index.js'
 import { textOfKey, type View } from '../machine/index.js'
@@ -18,7 +19,6 @@ import {
   type NumberedVersion,
   namesOfPath,
   pathOfNames,
-  UPLOADS_FOLDER,
 } from '../namespace/index.js'
 import { isRetained, lockedBlocks, retainedBlocks, retentionOf } from '../seals/index.js'
 import { type ContentUse, type KeptFile, KeptFiles, spanOfFile } from './kept-files.js'

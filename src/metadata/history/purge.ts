@@ -1,5 +1,5 @@
 /** Destroys files for good: exactly those that `purge-plan.ts` has listed. */
-import { type AbortOptions, DpsError, toDpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, toDpsError, UPLOADS_FOLDER } from '../../base/index.js'
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import type { StateClient } from '../client/index.js'
 import { contentOf, isNamed, isSameFile } from '../contents/index.js'
@@ -14,7 +14,6 @@ import {
   pastVersionOf,
   ROOT_DIRECTORY,
   readEntry,
-  UPLOADS_FOLDER,
 } from '../namespace/index.js'
 import type { ContentUse, KeptFile } from './kept-files.js'
 import { type PurgePlan, type PurgeTarget, planPurge } from './purge-plan.js'

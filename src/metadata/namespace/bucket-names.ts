@@ -4,7 +4,7 @@
  * slash, so listings of the root leave buckets out. Pure.
  */
 
-import { DpsError } from '../../base/index.js'
+import { DpsError, UPLOADS_FOLDER } from '../../base/index.js'
 
 const PREFIX = 's3://'
 /** The names that buckets can have in S3. */
@@ -56,10 +56,7 @@ export function bucketIsNoFolder(
   )
 }
 
-/** The folder of unfinished multipart uploads, below the root. */
-export const UPLOADS_FOLDER = '.s3-uploads'
-
-/** A folder in it with this ending is a draft of sync or `put`. Its sender can do without it. */
+/** A folder in {@link UPLOADS_FOLDER} with this ending is a draft of sync or `put`. Its sender can do without it. */
 export const DRAFT_SUFFIX = '.draft'
 
 /** Whether only S3 clients should see this path in a listing of the folder above it. */

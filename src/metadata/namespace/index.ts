@@ -33,7 +33,6 @@ export {
   S3_SETTINGS_ATTRIBUTE,
   S3_VERSIONS_ATTRIBUTE,
   s3BucketName,
-  UPLOADS_FOLDER,
 } from './bucket-names.js'
 export {
   changeNotes,

@@ -1,6 +1,6 @@
 /** The commands that change users and tokens. Pure. */
 
-import { DpsError, plural } from '../../base/index.js'
+import { DpsError, plural, WriteScope } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type {
   AccessToken,
@@ -20,6 +20,7 @@ import {
   limitText,
   withValues,
 } from '../machine/index.js'
+import { isInScope } from '../namespace/index.js'
 import { deviceKey, readDevice } from './devices.js'
 import {
   AUTHORITY_BYTES_MAX,
@@ -401,9 +402,14 @@ function issuersBehind(view: Draft, caller: Caller | undefined): readonly string
 function changedRights(before: User | undefined, command: SetUser): Required<Rights> {
   const kept: Rights = before ? rightsOfUser(before) : { role: 'writer', paths: ['/'] }
   const { role = kept.role, paths = kept.paths } = command
-  // A client that doesn't know read-only folders must not make them writable.
-  const { readOnlyPaths = kept.readOnlyPaths?.filter((path) => paths.includes(path)) } = command
-  return { role, paths, readOnlyPaths: [...new Set(readOnlyPaths)] }
+  if (command.readOnlyPaths !== undefined)
+    return { role, paths, readOnlyPaths: [...new Set(command.readOnlyPaths)] }
+  // A client that doesn't know read-only folders must not make anything in them writable.
+  const stillInside = kept.readOnlyPaths?.filter((path) => isInScope(paths, path)) ?? []
+  const all = [...paths, ...stillInside.filter((path) => !paths.includes(path))]
+  const wasWritable = new WriteScope(kept)
+  const wasReadOnly = (path: string) => isInScope(kept.paths, path) && !wasWritable.has(path)
+  return { role, paths: all, readOnlyPaths: all.filter(wasReadOnly) }
 }
 
 /** @throws INVALID_ARGUMENT */
@@ -418,6 +424,8 @@ function checkRights({ role, paths, readOnlyPaths = [] }: Rights): void {
       hint: 'choose the role writer, or remove the read-only folders',
     })
   }
+  // The record stores a read-only folder twice.
+  if (readOnlyPaths.length > 0) checkPaths(paths, readOnlyPaths)
   const unknown = readOnlyPaths.find((path) => !paths.includes(path))
   if (unknown === undefined) return
   const message = `the read-only folder '${unknown.slice(0, 200)}' is not one of the user's folders`

@@ -54,7 +54,7 @@ export function checkName(name: string): void {
 }
 
 /** @throws INVALID_ARGUMENT unless the paths are written as in `/a/b` */
-export function checkPaths(paths: readonly string[]): void {
+export function checkPaths(paths: readonly string[], readOnlyPaths: readonly string[] = []): void {
   if (paths.length === 0 || paths.length > PATHS_MAX) {
     throw new DpsError('INVALID_ARGUMENT', `1 to ${PATHS_MAX} folders are possible`)
   }
@@ -68,7 +68,7 @@ export function checkPaths(paths: readonly string[]): void {
       hint: "begin it with '/', for example: /photos",
     })
   }
-  if (Buffer.byteLength(paths.join('')) <= PATHS_BYTES_MAX) return
+  if (Buffer.byteLength([...paths, ...readOnlyPaths].join('')) <= PATHS_BYTES_MAX) return
   const message = `the paths of all folders together can have at most ${PATHS_BYTES_MAX} bytes`
   throw new DpsError('INVALID_ARGUMENT', message, { hint: 'name a folder above them instead' })
 }

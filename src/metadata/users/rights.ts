@@ -1,10 +1,10 @@
 /** The rights that a user, token or S3 key has in a state. Pure. */
 
-import { DpsError, type Folders, WriteScope } from '../../base/index.js'
+import { DpsError, type Folders, UPLOADS_FOLDER, WriteScope } from '../../base/index.js'
 import type { S3KeyRecord, User, UserRole } from '../../wire/state/types.js'
 import type { Caller, CallerRights, Credential, Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
-import { isInScope, type Scope, UPLOADS_FOLDER } from '../namespace/index.js'
+import { isInScope, type Scope } from '../namespace/index.js'
 import { isDisplaced } from './links.js'
 import { readToken, readUser, S3_KEYS } from './records.js'
 import { s3KeyKey } from './s3-commands.js'
@@ -93,7 +93,10 @@ export function mayManage(state: Getter, caller: Caller | undefined, nowMs: numb
   return caller === undefined || rightsOf(state, caller, nowMs)?.role === 'admin'
 }
 
-/** Whether a caller may write at a path in this state. Always true without a caller: that is the node or its owner. */
+/**
+ * Whether a caller may change a path, and everything below it, in this state. Always true without a caller: that is
+ * the node or its owner.
+ */
 export function mayWrite(
   state: Getter,
   caller: Caller | undefined,
@@ -102,7 +105,7 @@ export function mayWrite(
 ): boolean {
   if (caller === undefined) return true
   const rights = rightsOf(state, caller, nowMs)
-  return rights !== undefined && rights.role !== 'reader' && new WriteScope(rights).has(path)
+  return rights !== undefined && rights.role !== 'reader' && new WriteScope(rights).hasTree(path)
 }
 
 /** A log index that changes with the password, and differs from that of a removed user with the same name. */

@@ -3,7 +3,7 @@
  * that fails discards its draft.
  */
 
-import { assert, DpsError } from '../../../base/index.js'
+import { assert, DpsError, UPLOADS_FOLDER } from '../../../base/index.js'
 import type {
   DirectoryRecord,
   EntryName,
@@ -46,7 +46,7 @@ import {
   type Span,
   sealedStates,
 } from '../../seals/index.js'
-import { bucketIsNoFolder, isBucketName, s3BucketName, UPLOADS_FOLDER } from '../bucket-names.js'
+import { bucketIsNoFolder, isBucketName, s3BucketName } from '../bucket-names.js'
 import { identityOf, irreversibleKey, LOG_INDEX } from '../change-notes.js'
 import {
   DIRECTORIES,

@@ -1,10 +1,10 @@
 /** Turns replaced and removed entries into past versions, or drops them. Pure. */
 
-import { DpsError } from '../../../base/index.js'
+import { DpsError, UPLOADS_FOLDER } from '../../../base/index.js'
 import type { NamespaceEntry, Origin, PastVersion } from '../../../wire/state/types.js'
 import { pastPolicy } from '../../contents/index.js'
 import type { Span } from '../../seals/index.js'
-import { isUploadPath, UPLOADS_FOLDER } from '../bucket-names.js'
+import { isUploadPath } from '../bucket-names.js'
 import { AUTHOR_BYTES_MAX, TARGET_BYTES_MAX } from '../limits.js'
 import { hasObjectLock, isLockedBucket, isLockedEntry, lockedBucket } from '../object-lock.js'
 import { idOf } from '../records.js'
