@@ -60,6 +60,7 @@ import { CaptureTimes } from './thumbnails/capture-times.js'
 import type { ThumbnailTable } from './thumbnails/picture-cache.js'
 import { Thumbnails } from './thumbnails/thumbnails.js'
 import { Certificates } from './tls/certificates.js'
+import type { CertificateTable } from './tls/node-certificate.js'
 import { BasicLogins } from './webdav/login.js'
 import { davRoutes } from './webdav/routes.js'
 
@@ -70,6 +71,8 @@ export interface ApiServerComponents extends Services {
   isPurged?: (cid: string) => Promise<boolean>
   /** Tells when all logins of browsers have ended. @default they never do */
   logins?: Pick<LoginRevoker, 'onEnded'>
+  /** Keeps the node's certificate. @default each start signs a new one */
+  tlsTable?: CertificateTable
   /** @default the node is never cut off from a quorum */
   quorumContact?: QuorumFacts
   buckets: Buckets
@@ -268,7 +271,7 @@ export class ApiServer implements Part {
     this.#isS3ForOthers = isForOthers(hosts[1]!)
     if (authorities !== undefined) {
       this.#certificates = new Certificates(
-        { authorities, clock, timers: systemTimers, log: this.#log },
+        { authorities, table: components.tlsTable, clock, timers: systemTimers, log: this.#log },
         {
           files: init.certificateFiles,
           name: init.name ?? (() => ''),

@@ -197,6 +197,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       explainFull: durability.space.explain,
       userDelays: environment.userDelays,
       authorities: metadataParts.authorities,
+      tlsTable: tableOf(environment, 'tls'),
       quorumContact: metadataParts.quorumContact,
       sessions,
       logins,

@@ -10,21 +10,35 @@ import { eventually } from '../support/temp.js'
 
 const RIGHT_MS = Date.UTC(2027, 0, 1)
 
-async function start(nowMs: number) {
+/** What a node keeps across restarts. */
+class Disk {
+  authority: CertificateAuthority | undefined
+  stored: Uint8Array | undefined
+  isFull = false
+  get = async () => this.stored
+  put = async (_key: string, value: Uint8Array) => {
+    if (this.isFull) throw new Error('no space left on device')
+    this.stored = value
+  }
+}
+
+/** @param others the addresses that the machine doesn't offer to others */
+async function start(nowMs: number, disk = new Disk(), others: string[] = []) {
   const time = new ManualTime()
-  const facts = { nowMs, unconfirmedMs: 0, name: 'nas', address: '10.0.0.1' }
+  const facts = { nowMs, unconfirmedMs: 0, name: 'nas', address: '10.0.0.1', others }
   const signed: X509Certificate[] = []
-  let authority: CertificateAuthority | undefined
   const now = () => facts.nowMs
-  const addresses = () => [facts.address]
+  const offered = () => [facts.address]
+  const addresses = () => [facts.address, ...facts.others]
   const certificates = new Certificates(
     {
       authorities: {
-        open: async (create) => (authority ??= await create([])),
+        open: async (create) => (disk.authority ??= await create([])),
         onChange: () => () => {},
       },
+      table: disk,
       clock: { ...time.clock, now, confirmedNow: () => now() - facts.unconfirmedMs },
-      machine: { now, hostname: () => facts.name, addresses, offered: addresses },
+      machine: { now, hostname: () => facts.name, addresses, offered },
       timers: time.timers as never,
       log: silentLog,
     },
@@ -87,3 +101,66 @@ test.each([1_000, RIGHT_MS + 400 * DAY_MS])(
     expect(isValidAt(new X509Certificate(certificates.authority!.pem), RIGHT_MS)).toBe(true)
   },
 )
+
+/** The fingerprint of the certificate with which a node starts. */
+async function startsWith(...args: Parameters<typeof start>): Promise<string> {
+  return (await start(...args)).signed[0]!.fingerprint256
+}
+
+test('certificates: a restart keeps it until it nears expiry, or the authority is replaced', async () => {
+  const disk = new Disk()
+  const first = await startsWith(RIGHT_MS, disk)
+  expect(await startsWith(RIGHT_MS + 70 * DAY_MS, disk)).toBe(first)
+  const renewed = await startsWith(RIGHT_MS + 80 * DAY_MS, disk)
+  expect(renewed).not.toBe(first)
+  expect(await startsWith(RIGHT_MS + 80 * DAY_MS, disk)).toBe(renewed)
+  disk.authority = undefined
+  expect(await startsWith(RIGHT_MS + 80 * DAY_MS, disk)).not.toBe(renewed)
+})
+
+test('certificates: one that a wrong clock has dated is replaced after a restart', async () => {
+  const disk = new Disk()
+  await start(RIGHT_MS + 400 * DAY_MS, disk)
+  expect(isValidAt((await start(RIGHT_MS, disk)).signed[0]!, RIGHT_MS)).toBe(true)
+})
+
+test('certificates: temporary addresses and interfaces that come and go keep it', async () => {
+  const disk = new Disk()
+  const first = await startsWith(RIGHT_MS, disk, ['fd00::1', 'fd00::aaaa'])
+  const { signed, after } = await start(RIGHT_MS, disk)
+  await after({ others: ['fd00::1', 'fd00::bbbb', '172.18.0.1'] })
+  await after({ address: '169.254.3.4' })
+  expect(signed.map(({ fingerprint256 }) => fingerprint256)).toEqual([first])
+  await after({ address: '192.168.1.5', others: [] })
+  await after({ address: '10.0.0.1', others: ['fd00::1'] })
+  expect(signed).toHaveLength(2)
+  expect((await after({ others: ['fd77::1'] })).checkIP('fd77::1')).toBeDefined()
+})
+
+test('certificates: a corrupt one is replaced', async () => {
+  const disk = new Disk()
+  const first = await startsWith(RIGHT_MS, disk)
+  const text = Buffer.from(disk.stored!).toString()
+  const record = JSON.parse(text)
+  const other = new Disk()
+  await start(RIGHT_MS, other)
+  const { key } = JSON.parse(Buffer.from(other.stored!).toString())
+  for (const corrupt of [
+    text.slice(0, 500),
+    'null',
+    JSON.stringify({ ...record, key }),
+    JSON.stringify({ ...record, cert: record.cert.slice(0, -100) }),
+    JSON.stringify({ ...record, hosts: [...record.hosts, '10.9.9.9'] }),
+  ]) {
+    disk.stored = Buffer.from(corrupt)
+    expect(await startsWith(RIGHT_MS, disk)).not.toBe(first)
+  }
+})
+
+test('certificates: with a full disk it is used at once, and stored later', async () => {
+  const disk = Object.assign(new Disk(), { isFull: true })
+  const { signed, after } = await start(RIGHT_MS, disk)
+  disk.isFull = false
+  await after({})
+  expect(signed.map((each) => each.fingerprint256)).toEqual([await startsWith(RIGHT_MS, disk)])
+})

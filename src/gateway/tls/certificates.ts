@@ -3,7 +3,7 @@
  * with the authority of its cluster and renews by itself.
  */
 
-import { createHash, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto'
+import { createHash, generateKeyPairSync, randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import type { SecureContextOptions } from 'node:tls'
@@ -22,6 +22,14 @@ import type { AuthorityStore, CertificateAuthority } from '../../metadata/index.
 import type { Log } from '../../observability/index.js'
 import { offeredAddresses, ownAddresses } from '../http/interfaces.js'
 import { isLocalHost } from './local-hosts.js'
+import {
+  type CertificateTable,
+  coversHosts,
+  loadCertificate,
+  type NodeCertificate,
+  saveCertificate,
+  withFormerAddresses,
+} from './node-certificate.js'
 
 /**
  * People install the authority once, so no clock may decide when it is valid. RFC 5280, 4.1.2.5, gives this end to a
@@ -31,6 +39,8 @@ const AUTHORITY_VALIDITY = { fromMs: 0, untilMs: Date.UTC(9999, 11, 31, 23, 59, 
 /** Clocks differ. */
 const EARLIER_MS = 2 * DAY_MS
 const NODE_MS = 90 * DAY_MS
+/** A certificate is replaced this long before it expires. */
+const RENEWAL_MS = 14 * DAY_MS
 /** The most that a certificate reaches back. Apple's systems refuse those that are valid for more than 825 days. */
 const DOUBT_MS_MAX = 700 * DAY_MS
 /** The addresses, the name and the clock of this machine, or the given files, may have changed. */
@@ -39,6 +49,8 @@ const RETRY_MS = 5_000
 
 export interface CertificatesComponents {
   authorities: Pick<AuthorityStore, 'open' | 'onChange'>
+  /** Keeps the node's own certificate across restarts. @default it is not kept */
+  table?: CertificateTable | undefined
   /** The cluster's time. */
   clock: Clock
   /** @default those of the system */
@@ -64,11 +76,15 @@ export class Certificates extends WorkerPart {
   readonly #components: CertificatesComponents
   readonly #init: CertificatesInit
   protected readonly worker: PacedWorker
-  #keys: { privateKey: KeyObject; publicKey: KeyObject } | undefined
   #authority: CertificateAuthority | undefined
   readonly #machine: NonNullable<CertificatesComponents['machine']>
-  /** Describes the current certificate, to see whether a new one would differ. */
-  #current = { text: '', hosts: [] as string[], fromMs: 0, untilMs: 0 }
+  /** The SHA-256 of the certificate and key that are in use. Empty while there are none. */
+  #servedHash = ''
+  /** The certificate that this node has signed. */
+  #own: NodeCertificate | undefined
+  #isSaved = true
+  /** The host that {@link address} has returned last. */
+  #announced: string | undefined
   /** Waiting for the next attempt to get a certificate. */
   readonly #waiting = new Set<(error?: unknown) => void>()
 
@@ -105,7 +121,7 @@ export class Certificates extends WorkerPart {
 
   /** Resolves when there is a certificate. Rejects with the reason if the next attempt to get one fails. */
   async ready({ signal }: AbortOptions): Promise<void> {
-    if (this.#current.text !== '') return
+    if (this.#servedHash !== '') return
     let tell!: (error?: unknown) => void
     const attempt = new Promise<void>((resolve, reject) => {
       tell = (error) => (error === undefined ? resolve() : reject(error))
@@ -129,7 +145,8 @@ export class Certificates extends WorkerPart {
     const host =
       [...this.#init.hosts, ...addresses, name].find(isSigned) ?? `${name.split('.')[0]}.local`
     // The address may be newer than the certificate.
-    if (known !== undefined && !this.#current.hosts.includes(host)) this.worker.wake()
+    this.#announced = host
+    if (known !== undefined && !this.#own?.hosts.includes(host)) this.worker.wake()
     const urlFor = (own: string) => `https://${own.includes(':') ? `[${own}]` : own}:${port}`
     const otherUrls = addresses.filter((own) => own !== host).map(urlFor)
     return { url: urlFor(host), ca: this.authority?.fingerprint ?? '', otherUrls }
@@ -137,40 +154,59 @@ export class Certificates extends WorkerPart {
 
   async #renew(options: AbortOptions): Promise<number> {
     const { files } = this.#init
-    if (files === undefined) await this.#sign(options)
-    else {
-      const [cert, key] = await Promise.all([readFile(files.certificate), readFile(files.key)])
-      const text = createHash('sha256').update(cert).update(key).digest('hex')
-      if (text !== this.#current.text) this.#init.onChange({ cert, key })
-      this.#current.text = text
-    }
+    const { cert, key } = await (files ? readPemFiles(files) : this.#ownCertificate(options))
+    const hash = createHash('sha256').update(cert).update(key).digest('hex')
+    if (hash !== this.#servedHash) this.#init.onChange({ cert, key })
+    this.#servedHash = hash
     for (const tell of this.#waiting) tell()
     return LOOK_MS
   }
 
-  async #sign(options: AbortOptions): Promise<void> {
-    const { authorities, clock } = this.#components
+  /** Returns the current or stored certificate while it is good, and otherwise signs a new one. */
+  async #ownCertificate(options: AbortOptions): Promise<NodeCertificate> {
+    const { authorities, clock, table } = this.#components
     const authority = await authorities.open(
       (hosts) => newAuthority([...hosts, ...this.authorityHosts()], clock.now()),
       options,
     )
     this.#authority = authority
+    const { certificate } = authority
+    const fingerprint = fingerprintOf(certificate)
+    this.#own ??= table && (await loadCertificate(table, { certificate, fingerprint }))
     const hosts = this.#hosts().filter((host) => isLocalHost(host, authority.hosts))
-    const text = `${fingerprintOf(authority.certificate)} ${hosts.join(' ')}`
-    const validity = this.#validity()
-    const { text: before, fromMs, untilMs } = this.#current
-    const isValid =
-      fromMs < validity.fromMs + EARLIER_MS / 2 && untilMs > validity.untilMs - NODE_MS / 2
-    if (text === before && isValid) return
-    const { createNodeCertificate } = await import('./x509.js')
-    this.#keys ??= generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
-    const { privateKey, publicKey } = this.#keys
-    const certificate = createNodeCertificate(publicKey, authority, { hosts, ...validity })
-    this.#current = { text, hosts, ...validity }
-    this.#init.onChange({
-      cert: pemOf(certificate) + pemOf(authority.certificate),
-      key: privateKey.export({ type: 'pkcs8', format: 'pem' }),
-    })
+    if (this.#own?.authority !== fingerprint || !this.#isGood(this.#own, hosts)) {
+      const all = withFormerAddresses(hosts, this.#own?.hosts ?? [])
+      this.#own = await signCertificate(authority, { hosts: all, ...this.#validity() })
+      this.#isSaved = false
+    }
+    await this.#save(this.#own)
+    return this.#own
+  }
+
+  #isGood({ hosts: signed, fromMs, untilMs }: NodeCertificate, hosts: string[]): boolean {
+    const required = [
+      ...this.#init.hosts,
+      // A machine picks a random link-local address whenever DHCP is slow.
+      ...this.#machine.offered().filter((address) => !address.startsWith('169.254.')),
+      ...(this.#announced === undefined ? [] : [this.#announced]),
+    ]
+    return (
+      coversHosts(signed, { hosts, required }) &&
+      fromMs < this.#validity().fromMs + EARLIER_MS / 2 &&
+      untilMs > this.#components.clock.now() + RENEWAL_MS
+    )
+  }
+
+  /** A full disk must not keep the certificate from being used. After an error, the next check tries again. */
+  async #save(own: NodeCertificate): Promise<void> {
+    const { table, log } = this.#components
+    if (this.#isSaved || table === undefined) return
+    try {
+      await saveCertificate(table, own)
+      this.#isSaved = true
+    } catch (err) {
+      log.debug({ err }, 'the certificate of the API is not stored yet')
+    }
   }
 
   /** If the time is in doubt, the certificate is valid at each of the times that may be the right one. */
@@ -219,6 +255,26 @@ export async function newAuthority(
   const hosts = [...new Set(names)]
   const certificate = createAuthority(name, privateKey, { names: hosts, ...AUTHORITY_VALIDITY })
   return { name, certificate, hosts, key: privateKey.export({ type: 'pkcs8', format: 'der' }) }
+}
+
+async function signCertificate(
+  authority: CertificateAuthority,
+  subject: Pick<NodeCertificate, 'hosts' | 'fromMs' | 'untilMs'>,
+): Promise<NodeCertificate> {
+  const { createNodeCertificate } = await import('./x509.js')
+  const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
+  const certificate = createNodeCertificate(publicKey, authority, subject)
+  return {
+    cert: pemOf(certificate) + pemOf(authority.certificate),
+    key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    authority: fingerprintOf(authority.certificate),
+    ...subject,
+  }
+}
+
+async function readPemFiles(files: { certificate: string; key: string }) {
+  const [cert, key] = await Promise.all([readFile(files.certificate), readFile(files.key)])
+  return { cert, key }
 }
 
 function pemOf(certificate: Uint8Array): string {

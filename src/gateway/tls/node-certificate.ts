@@ -1,0 +1,88 @@
+/**
+ * The certificate that a node has signed for itself. A browser remembers that its user has accepted one particular
+ * certificate, so the node stores it and replaces it as rarely as it can.
+ */
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import type { Table } from '../../base/index.js'
+import { networkOf } from '../../parsing/index.js'
+import { isIp } from './local-hosts.js'
+
+const KEY = 'certificate'
+/** Maximum number of addresses in a certificate that the machine no longer has. */
+const FORMER_ADDRESSES_MAX = 16
+
+export type CertificateTable = Pick<Table, 'get' | 'put'>
+
+export interface NodeCertificate {
+  /** The certificate of the node, followed by that of its authority, in PEM. */
+  cert: string
+  /** The private key, as PKCS #8 in PEM. */
+  key: string
+  /** The SHA-256 fingerprint of its authority, in hexadecimal digits. */
+  authority: string
+  /** The names and IP addresses for which it is valid. */
+  hosts: string[]
+  fromMs: number
+  untilMs: number
+}
+
+export function saveCertificate(table: CertificateTable, own: NodeCertificate): Promise<void> {
+  const { cert, key, hosts } = own
+  return table.put(KEY, Buffer.from(JSON.stringify({ cert, key, hosts })))
+}
+
+/**
+ * Returns the stored certificate. Returns undefined if there is none, if it is unreadable or corrupt, or if another
+ * authority has signed it.
+ *
+ * @param authority the certificate of the current authority, in DER, and its fingerprint
+ */
+export async function loadCertificate(
+  table: CertificateTable,
+  authority: { certificate: Uint8Array; fingerprint: string },
+): Promise<NodeCertificate | undefined> {
+  try {
+    const stored = await table.get(KEY)
+    if (stored === undefined) return undefined
+    const { cert, key, hosts }: NodeCertificate = JSON.parse(Buffer.from(stored).toString())
+    const leaf = new X509Certificate(cert)
+    const issuer = new X509Certificate(authority.certificate)
+    const isNamed = (host: string) =>
+      isIp(host) ? leaf.checkIP(host) : leaf.subjectAltName?.includes(`DNS:${host}`)
+    const isIntact =
+      leaf.verify(issuer.publicKey) &&
+      leaf.checkPrivateKey(createPrivateKey(key)) &&
+      cert.endsWith(issuer.toString()) &&
+      hosts.every(isNamed)
+    if (!isIntact) return undefined
+    const [fromMs, untilMs] = [Date.parse(leaf.validFrom), Date.parse(leaf.validTo)]
+    return { cert, key, authority: authority.fingerprint, hosts, fromMs, untilMs }
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * Whether a certificate for `signed` is still good for a machine with these hosts.
+ *
+ * The names must be the same. Addresses may disappear, and new ones count only if they are `required`, or are in a new
+ * IPv6 subnet. So neither the networks of containers nor temporary IPv6 addresses (RFC 8981) replace a certificate.
+ */
+export function coversHosts(
+  signed: readonly string[],
+  { hosts, required }: { hosts: readonly string[]; required: readonly string[] },
+): boolean {
+  const subnets = new Set(signed.filter(isIp).map(networkOf))
+  const isCovered = (host: string) => {
+    if (!isIp(host) || required.includes(host)) return signed.includes(host)
+    return !host.includes(':') || subnets.has(networkOf(host))
+  }
+  return hosts.every(isCovered) && signed.every((host) => isIp(host) || hosts.includes(host))
+}
+
+/** Adds the latest addresses of the previous certificate, because an interface that is down now may come back. */
+export function withFormerAddresses(hosts: readonly string[], signed: readonly string[]): string[] {
+  const subnets = new Set(hosts.filter(isIp).map(networkOf))
+  const former = signed.filter((host) => isIp(host) && !subnets.has(networkOf(host)))
+  return [...hosts, ...former.slice(0, FORMER_ADDRESSES_MAX)]
+}
