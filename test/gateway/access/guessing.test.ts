@@ -114,6 +114,8 @@ test('the password of a link opens this link, until it changes', async () => {
   for (let at = 0; at < 11; at++) await open('right')
   const request = requestAfter(guest)
   expect(links.isOpen(request, link)).toBe(true)
+  const restarted = new LinkPasswords(world().limits)
+  expect(restarted.isOpen(request, link)).toBe(true)
   expect(links.isOpen(request, { ...link, password: hashOf('new') })).toBe(false)
   const renamed = callWith({ cookie: request.headers.cookie!.replace('link-a', 'link-b') })
   expect(links.isOpen(renamed.http.request, { ...link, id: 'b' })).toBe(false)
