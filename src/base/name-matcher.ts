@@ -16,25 +16,43 @@ const GLOB = /[*?[{]/
 /** Stars, a class, alternatives, plain text, or one character. A bracket without its partner is plain text. */
 const PARTS = /\*+|\[[^\]]+\]|\{[^{}]*\}|[^*?[{]+|./gs
 
+/** @param folderOf returns the path of the entry's folder. It is called only if the name alone doesn't decide */
+type SearchMatcher = (name: string, folderOf: () => string) => boolean
+
 /**
- * Returns a function that tests names against a search text. Each word must be part of the name, or a glob pattern for
- * the whole name: `*`, `?`, `[a-z]`, `[!a]`, `{jpg,png}`. The whole text may also be one pattern with spaces. Case and
- * accents don't matter.
+ * Returns a function that tests entries against a search text. Words are separated by spaces or slashes. At least one
+ * must match the name of the entry, and each other one the name of a folder above it. So `tax 2025` finds `/Tax/2025`,
+ * but `tax` doesn't find everything in `/Tax`.
+ *
+ * A word matches if it is part of a name, or a glob pattern for the whole name: `*`, `?`, `[a-z]`, `[!a]`, `{jpg,png}`.
+ * The whole text may also be one pattern with spaces. Case and accents don't matter.
  */
-export function nameMatcher(text: string): (name: string) => boolean {
+export function searchMatcher(text: string): SearchMatcher {
   // A search looks at every depth anyway.
   const whole = plain(text)
     .trim()
     .replace(/^\*\*\/(?=.)/, '')
-  const words = whole.split(/\s+/).map(wordMatcher)
-  const withSpaces = words.length > 1 ? wordMatcher(whole) : () => false
-  return (given) => {
+  const words = (whole.match(/[^\s/]+/g) ?? []).map(wordMatcher)
+  const asOneWord = /[\s/]/.test(whole) ? wordMatcher(whole) : () => false
+  // Entries arrive folder by folder, so the words that match the last folder are kept.
+  let last = { folder: '/', words: new Set<(name: string) => boolean>() }
+  const wordsIn = (folder: string) => {
+    if (folder !== last.folder) {
+      const names = plain(folder).match(/[^/]+/g) ?? []
+      last = { folder, words: new Set(words.filter((matches) => names.some(matches))) }
+    }
+    return last.words
+  }
+  return (given, folderOf) => {
     const name = plain(given)
-    return words.every((matches) => matches(name)) || withSpaces(name)
+    if (asOneWord(name)) return true
+    const others = words.filter((matches) => !matches(name))
+    if (others.length === words.length) return false
+    return others.every((word) => wordsIn(folderOf()).has(word))
   }
 }
 
-/** Like {@link nameMatcher}, for a pattern of SQL's LIKE: `%` is any text, `_` one character, and `\` escapes them. */
+/** Tests names against a pattern of SQL's LIKE: `%` is any text, `_` one character, and `\` escapes them. Case and accents don't matter. */
 export function likeMatcher(pattern: string): (name: string) => boolean {
   const steps = (plain(pattern).match(/%+|\\.|[^%_\\]+|./gs) ?? []).map((part) => {
     if (part.startsWith('%')) return anyText

@@ -1,5 +1,6 @@
+import { posix } from 'node:path'
 import { expect, test } from 'vitest'
-import { nameMatcher } from '../../src/base/index.js'
+import { searchMatcher } from '../../src/base/index.js'
 
 test.each([
   ['*.pdf', 'Tax 2026.PDF', 'a.pdf.txt'],
@@ -16,6 +17,13 @@ test.each([
   ['cafe*', 'Café.txt', 'a café'],
   ['plan big', 'Big plans', 'plans'],
   ['*ab*ab', 'aabab', 'aab'],
+  ['tax 2025', 'Tax/2025', 'Rent/2025'],
+  ['tax', 'Tax', 'Tax/2025'],
+  ['2025 *.pdf tax', 'Täx/old/2025/a.pdf', 'Tax/2024/a.pdf'],
+  ['tax/2025/', 'Tax/2025', 'Ta/x2025'],
+  ['* a', 'a/b', 'b/c'],
 ])('%s finds %s, and not %s', (text, found, other) => {
-  expect([found, other].map(nameMatcher(text))).toEqual([true, false])
+  const matches = searchMatcher(text)
+  const isFound = (path: string) => matches(posix.basename(path), () => posix.dirname(`/${path}`))
+  expect([found, other].map(isFound)).toEqual([true, false])
 })

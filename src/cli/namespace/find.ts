@@ -31,8 +31,5 @@ export const find: CliCommand = async (context, [pattern, folder = '/'], options
     }
     if (context.out.closed) return
   }
-  if (found === 0 && !context.json)
-    context.note(
-      text.includes('/') ? 'nothing found; a pattern matches names, not paths' : 'nothing found',
-    )
+  if (found === 0 && !context.json) context.note('nothing found')
 }

@@ -78,7 +78,7 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
     leaf(
       program,
       'find <pattern> [path]',
-      'find files and folders by words of their names, or by a glob pattern',
+      'find files and folders by words of their paths, or by a glob pattern',
       'find "*.pdf" /docs',
     )
       .option('-l, --long', 'also show kind, size and time')

@@ -587,7 +587,7 @@ export class Namespace {
   }
 
   /**
-   * Finds entries below a directory whose names match `text`: words or glob patterns, see `nameMatcher`.
+   * Finds entries below a directory whose paths match `text`: words or glob patterns, see `searchMatcher`.
    *
    * @param options.limit the largest number of results
    * @param options.newest yields the files that changed last instead, whatever their names are

@@ -2,8 +2,8 @@
 import {
   type AbortOptions,
   DpsError,
-  nameMatcher,
   SEARCH_CHARACTERS_MAX,
+  searchMatcher,
   yieldEvery,
 } from '../../base/index.js'
 import { contentOf, type FileId, isSameFile } from '../contents/index.js'
@@ -13,7 +13,7 @@ import { ALL_ENTRIES, entryDirectoryOf, entryNameOf } from './keys.js'
 import { type EntryInfo, infoOf, namespaceTree, pathAt } from './reads.js'
 import { readDirectory } from './records.js'
 import { isInScope, leadsToScope, rangesInScope, type Scope, type ScopeOptions } from './scope.js'
-import type { DirectoryId } from './types.js'
+import { type DirectoryId, ROOT_DIRECTORY } from './types.js'
 import { isAttached, isWithin, pathOf } from './walk.js'
 
 export interface SearchOptions extends AbortOptions, ScopeOptions {
@@ -26,11 +26,15 @@ export interface SearchOptions extends AbortOptions, ScopeOptions {
 /** Names, times the characters of the search, after which other work gets a turn. A long pattern needs milliseconds for a long name. */
 const WORK_PER_TURN = 4096
 
+/** Tests the row of an entry. */
+type EntryTest = (name: string, value: Uint8Array, key: Uint8Array) => boolean
+
 export type SearchedEntry = EntryInfo & { path: string }
 
 /**
- * Yields the entries whose name matches `text` (see {@link nameMatcher}), in no particular order. Reads all names of
- * the namespace, or of the scope, until there are enough results.
+ * Yields the entries that match `text` (see {@link searchMatcher}), in no particular order. Reads all names of
+ * the namespace, or of the scope, until there are enough results. The folders above an entry in the scope lead to the
+ * scope, so the caller may see all names that take part in a match.
  *
  * @throws INVALID_ARGUMENT if the text is too long
  */
@@ -46,7 +50,17 @@ export async function* searchEntries(
     )
   }
   if (text.trim() === '') return
-  yield* entriesWhere(view, options, nameMatcher(text), yieldEvery(WORK_PER_TURN / text.length))
+  const matches = searchMatcher(text)
+  let last = { directoryId: ROOT_DIRECTORY, path: '/' }
+  const folderOf = (key: Uint8Array) => {
+    const directoryId = entryDirectoryOf(key)
+    if (directoryId !== last.directoryId) {
+      last = { directoryId, path: pathOf(namespaceTree(view), { directoryId, names: [] }) }
+    }
+    return last.path
+  }
+  const isWanted: EntryTest = (name, _, key) => matches(name, () => folderOf(key))
+  yield* entriesWhere(view, options, isWanted, yieldEvery(WORK_PER_TURN / text.length))
 }
 
 /** Yields the files with this content, in no particular order. Reads the whole namespace or scope if there are any. */
@@ -141,7 +155,7 @@ function searchedPath(
 async function* entriesWhere(
   view: View,
   options: SearchOptions,
-  isWanted: (name: string, value: Uint8Array) => boolean,
+  isWanted: EntryTest,
   turn?: ReturnType<typeof yieldEvery>,
 ): AsyncGenerator<SearchedEntry[]> {
   let left = options.limit
@@ -151,7 +165,7 @@ async function* entriesWhere(
       const pause = turn?.()
       if (pause !== undefined) await pause
       const name = entryNameOf(key)
-      if (!isWanted(name, value)) continue
+      if (!isWanted(name, value, key)) continue
       const path = searchedPath(view, key, options)
       if (path === undefined) continue
       const entry = ENTRIES.decode(value)

@@ -95,7 +95,7 @@ export async function newestFiles(signal: AbortSignal): Promise<Entry[]> {
   return found
 }
 
-/** Entries below a folder, at any depth, whose names match the words or glob patterns of the text. */
+/** Entries below a folder, at any depth, whose paths match the words or glob patterns of the text. */
 export async function searchPaths(path: string, text: string, options: Options): Promise<Entry[]> {
   const found: Entry[] = []
   const pages = stream('NamespaceService/SearchPaths', { path, text }, options)

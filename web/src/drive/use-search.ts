@@ -1,7 +1,7 @@
-/** Finds entries by their names, also in the folders below. */
+/** Finds entries by their names and folders, also in the folders below. */
 import { useEffect, useMemo, useState } from 'react'
-import { nameMatcher } from '../../../src/base/name-matcher'
-import { type Entry, searchPaths } from '../api/drive'
+import { searchMatcher } from '../../../src/base/name-matcher'
+import { type Entry, parentOf, searchPaths } from '../api/drive'
 import type { ApiError } from '../api/rpc'
 
 /** The search is sent to the node after a pause of this length in typing. */
@@ -40,10 +40,10 @@ export function useSearch(
   }, [folder, text, isUsed, entries])
   const matches = useMemo(() => {
     if (!isUsed) return entries
-    const isWanted = nameMatcher(text)
+    const isWanted = searchMatcher(text)
     const found = new Map(
       [...entries, ...below]
-        .filter(({ name }) => isWanted(name))
+        .filter(({ name, path }) => isWanted(name, () => parentOf(path)))
         .map((entry) => [entry.path, entry]),
     )
     return [...found.values()]
