@@ -27,7 +27,7 @@ test.skipIf(!hasBrowser)(
       await page.getByLabel('Address of the webhook').fill(`http://127.0.0.1:${port}${path}`)
       await page.getByRole('button', { name: 'Test and save' }).click()
     }
-    await page.getByRole('link', { name: 'Nodes' }).click()
+    await page.getByRole('link', { name: 'Settings' }).click()
     await page.getByRole('link', { name: 'Alerts', exact: true }).click()
     await save('/wrong')
     await page.getByRole('alert').getByText(/404/).waitFor()

@@ -156,7 +156,7 @@ test.skipIf(!canRun || !hasServer('minio')).for(['desktop', 'phone'])(
     await guest.close()
 
     // An invited person uploads.
-    await go(page, 'Nodes')
+    await go(page, 'Settings')
     await page.getByRole('link', { name: 'People' }).click()
     await page.getByLabel('Name').fill('mira')
     await button(page, 'Invite').click()
@@ -258,7 +258,7 @@ test.skipIf(!canRun)('the owner opens the drive from a dialog, and closes it aga
   await button(page, 'Remove app').waitFor()
   await closeIt()
 
-  await go(page, 'Nodes')
+  await go(page, 'Settings')
   await page.getByRole('link', { name: 'People' }).click()
   await page.getByLabel('Name').fill('mira')
   await button(page, 'Invite').click()

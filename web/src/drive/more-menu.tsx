@@ -46,8 +46,8 @@ export function MoreMenu() {
           </MenuItem>
           {seesEverything(who) && (
             <MenuItem href="#system">
-              <Icon name="topology" small />
-              Nodes
+              <Icon name="settings" small />
+              Settings
             </MenuItem>
           )}
           <MenuItem onAction={changeTheme}>

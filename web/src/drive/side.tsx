@@ -77,9 +77,9 @@ export function Side({ folder, onNewFolder }: SideProps) {
         ))}
         {seesEverything(who) && (
           <li className="to-system">
-            <a href="#system" title="Nodes">
-              <Icon name="topology" />
-              <span>Nodes</span>
+            <a href="#system" title="Settings">
+              <Icon name="settings" />
+              <span>Settings</span>
             </a>
           </li>
         )}

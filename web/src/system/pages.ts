@@ -1,4 +1,4 @@
-/** The list of pages about the system, in the order of the navigation. */
+/** The list of pages about the system, in the order of the navigation. A phone shows the first five without scrolling. */
 import type { ComponentType } from 'react'
 import type { Watched } from '../state/cluster'
 import { AlertChannels } from './alert-channels'
@@ -34,6 +34,9 @@ interface SystemPage {
 
 export const PAGES: readonly SystemPage[] = [
   { name: '', title: 'Overview', icon: 'topology', Content: Overview },
+  { name: 'people', title: 'People', icon: 'people', Content: People, isForAdmins: true },
+  { name: 'backup', title: 'Backup', icon: 'archive', Content: Backup, isForAdmins: true },
+  { name: 'alerts', title: 'Alerts', icon: 'bell', Content: AlertChannels, isForAdmins: true },
   {
     name: 'nodes',
     title: 'Nodes',
@@ -48,11 +51,8 @@ export const PAGES: readonly SystemPage[] = [
     Content: Healing,
     count: ({ nodes }) => nodes.filter(({ pendingBytes }) => pendingBytes > 0).length,
   },
-  { name: 'backup', title: 'Backup', icon: 'archive', Content: Backup, isForAdmins: true },
-  { name: 'alerts', title: 'Alerts', icon: 'bell', Content: AlertChannels, isForAdmins: true },
   { name: 'history', title: 'History', icon: 'history', Content: Blocks },
   { name: 'policies', title: 'Policies', icon: 'policy', Content: Policies },
-  { name: 'people', title: 'People', icon: 'people', Content: People, isForAdmins: true },
   { name: 'audit', title: 'Audit log', icon: 'audit', Content: Audit, isForAdmins: true },
   { name: 'workers', title: 'Workers', icon: 'retry', Content: Workers, isForAdmins: true },
   {

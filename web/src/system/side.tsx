@@ -20,7 +20,7 @@ export function SystemSide({ page }: { page: string }) {
   const own = known?.nodes.find(({ peerId }) => peerId === known.cluster.peerId)
   const isWhole = (known?.cluster.files?.underReplicated ?? 0) === 0
   return (
-    <nav className="side" aria-label="System">
+    <nav className="side" aria-label="Settings">
       <a className="brand" href="#/">
         <Mark state={isWhole ? 'whole' : 'away'} />
         <span>Drive</span>
