@@ -20,6 +20,7 @@ import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
 import { formatExactTime, formatTime } from '../ui/format'
 import { Icon } from '../ui/icons'
+import { CreateOwnerAccount } from './owner-account'
 
 export function Account() {
   const { user } = useStore(person)
@@ -49,6 +50,15 @@ export function Account() {
             You are logged in as <b>{user || 'the owner of this node'}</b>.
           </p>
           {error && <p className="warn">{error}</p>}
+          {user === '' && (
+            <section aria-label="Your account">
+              <h2>Log in from other browsers</h2>
+              <p className="muted">
+                The owner has no password. With an account, you need no command to log in.
+              </p>
+              <CreateOwnerAccount />
+            </section>
+          )}
           {account?.hasPassword && <Password user={user} tokens={tokens.length} onChanged={read} />}
           {account && user !== '' && <Passkeys user={user} account={account} after={after} />}
           {account && <Logins account={account} after={after} />}

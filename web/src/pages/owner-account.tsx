@@ -1,0 +1,82 @@
+/** Offers an account to the owner of the node, who otherwise needs a command on its machine for each new browser. */
+import { useState } from 'react'
+import { listUsers, setUser } from '../api/people'
+import { ApiError } from '../api/rpc'
+import { person } from '../state/person'
+import { KeptStore, useStore } from '../state/store'
+import { showToast } from '../state/toasts'
+import { useAnswer } from '../state/use-answer'
+import { Failure, Field, Submit, useAttempt } from '../system/attempt'
+import { Icon } from '../ui/icons'
+import { MessageBox } from '../ui/message-box'
+
+const isPostponed = new KeptStore('account-postponed', false)
+
+/** Shown to the owner while the drive has no administrator with a password. */
+export function OwnerAccountNote() {
+  const isOwner = useStore(person).user === ''
+  return !useStore(isPostponed) && isOwner ? <Offer /> : null
+}
+
+function Offer() {
+  const { value: users, read } = useAnswer((signal) => listUsers({ signal }), '')
+  if (users === undefined || users.some(({ role }) => role === 'admin')) return null
+  return (
+    <section className="note offer" aria-label="Your account">
+      <Icon name="key" small />
+      <p className="grow">
+        <b>You have no password yet.</b> With an account, you can log in from any browser.
+      </p>
+      <span className="buttons">
+        <button type="button" className="btn tiny" onClick={() => isPostponed.set(true)}>
+          Not now
+        </button>
+        <CreateOwnerAccount onCreated={read} />
+      </span>
+    </section>
+  )
+}
+
+/** A button that opens the form. This browser stays logged in as the owner, who may do more than an administrator. */
+export function CreateOwnerAccount({ onCreated }: { onCreated?(): void }) {
+  const [isOpen, setOpen] = useState(false)
+  const { isBusy, error, submit } = useAttempt()
+  const create = submit(async (text) => {
+    const name = text('name').toLowerCase()
+    const password = text('password', { isExact: true })
+    if (password !== text('again', { isExact: true })) {
+      throw new ApiError('invalid_argument', 'the passwords differ')
+    }
+    await setUser({ name, password, role: 'admin', paths: ['/'], isNew: true })
+    setOpen(false)
+    showToast(`You can now log in as ${name}`)
+    onCreated?.()
+  })
+  return (
+    <>
+      <button type="button" className="btn tiny line" onClick={() => setOpen(true)}>
+        Create your account
+      </button>
+      <MessageBox title="Create your account" isOpen={isOpen} onClose={() => setOpen(false)}>
+        <form className="form owner-account" onSubmit={create}>
+          <h2>Create your account</h2>
+          <p className="muted">
+            It is an administrator’s account: it can use all files, and manage people, backups and
+            machines.
+          </p>
+          <Field label="Name" name="name" autoComplete="username" maxLength={64} />
+          <Field
+            label="Password, at least 8 characters"
+            name="password"
+            type="password"
+            minLength={8}
+            maxLength={256}
+          />
+          <Field label="Repeat it" name="again" type="password" />
+          <Failure error={error} />
+          <Submit isBusy={isBusy}>Create account</Submit>
+        </form>
+      </MessageBox>
+    </>
+  )
+}
