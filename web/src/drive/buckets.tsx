@@ -1,5 +1,6 @@
 /** The buckets that S3 clients have made. Their objects have keys and no paths, so the drive can't open them. */
 import type { Entry } from '../api/drive'
+import { ForAdmins } from '../ui/allowed'
 import { Command } from '../ui/command'
 import { formatBytes, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
@@ -23,8 +24,10 @@ export function Buckets({ buckets }: { buckets: readonly Entry[] }) {
           ))}
         </ul>
         <p>
-          {buckets.length === 1 ? 'This bucket opens' : 'These buckets open'} in an S3 client, or
-          with <Command words={`ls ${first.path}`} />
+          {buckets.length === 1 ? 'This bucket opens' : 'These buckets open'} in an S3 client
+          <ForAdmins>
+            , or with <Command words={`ls ${first.path}`} />
+          </ForAdmins>
         </p>
       </div>
     </section>

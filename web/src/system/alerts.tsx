@@ -3,11 +3,13 @@
 import { completeCommands } from '../../../src/base/command-form'
 import type { Alert } from '../api/monitor'
 import { useCommandForm } from '../state/commands'
+import { useIsAdmin } from '../state/person'
 import { Icon } from '../ui/icons'
 import { capitalised } from './sentence'
 
 export function Alerts({ alerts }: { alerts: readonly Alert[] }) {
   const form = useCommandForm()
+  const isAdmin = useIsAdmin()
   if (alerts.length === 0) return null
   return (
     <ul className="alerts" aria-label="Needs attention">
@@ -16,9 +18,11 @@ export function Alerts({ alerts }: { alerts: readonly Alert[] }) {
           <Icon name={level === 'critical' ? 'error' : 'alert'} small />
           <p className="grow">
             <b>{message}.</b>{' '}
-            <span className="muted">{capitalised(completeCommands(hint, form))}</span>
+            <span className="muted">
+              {isAdmin ? capitalised(completeCommands(hint, form)) : 'Tell an administrator.'}
+            </span>
           </p>
-          {id === 'no-leader' && (
+          {id === 'no-leader' && isAdmin && (
             <a className="link" href="#system/recovery">
               What to do
             </a>

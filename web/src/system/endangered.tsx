@@ -1,6 +1,7 @@
 /** Names the files that are lost, that can't be read now, or that have no copy to spare. */
 import { type EndangeredFile, readEndangered } from '../api/monitor'
 import { useAnswer } from '../state/use-answer'
+import { ForAdmins } from '../ui/allowed'
 import { Command } from '../ui/command'
 import { formatBytes, plural } from '../ui/format'
 
@@ -38,7 +39,10 @@ export function Endangered({ situation }: { situation: string }) {
       </table>
       {more > 0 && (
         <p className="muted small">
-          And {plural(more, 'more file')}. List all of them: <Command words="repair ls" />
+          And {plural(more, 'more file')}.{' '}
+          <ForAdmins>
+            List all of them: <Command words="repair ls" />
+          </ForAdmins>
         </p>
       )}
     </section>

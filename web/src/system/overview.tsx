@@ -173,7 +173,9 @@ function Figures({ watched }: { watched: Watched }) {
       </div>
       <div>
         <p className="caption">Worth knowing</p>
-        <WorthKnowing watched={watched} />
+        <ForAdmins>
+          <WorthKnowing watched={watched} />
+        </ForAdmins>
       </div>
     </section>
   )

@@ -1,10 +1,11 @@
-/** The pages about the system behind the drive: its nodes, copies and history. Loaded when they are opened. */
+/** The settings: people, backups, alerts, and the nodes behind the drive. Loaded when they are opened. */
 import '../styles/safeguards.css'
 import '../styles/system-node.css'
 import '../styles/system.css'
 import { ConnectionNote } from '../drive/connection-note'
 import { ToastRegion } from '../drive/toast-region'
 import { useCluster, watched } from '../state/cluster'
+import { useIsAdmin } from '../state/person'
 import { systemPage } from '../state/place'
 import { useStore } from '../state/store'
 import { PAGES } from './pages'
@@ -14,7 +15,9 @@ export default function SystemPages() {
   useCluster()
   const known = useStore(watched)
   const [name = '', subject = ''] = (useStore(systemPage) ?? '').split('/')
-  const { Content } = PAGES.find((page) => page.name === name) ?? PAGES[0]!
+  const isAdmin = useIsAdmin()
+  const allowed = PAGES.filter(({ isForAdmins }) => isAdmin || !isForAdmins)
+  const { Content } = allowed.find((page) => page.name === name) ?? PAGES[0]!
   return (
     <div className="app system">
       <SystemSide page={name} />

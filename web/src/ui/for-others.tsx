@@ -7,6 +7,7 @@ import { useStore } from '../state/store'
 import { showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
 import { Failure, useAttempt } from '../system/attempt'
+import { ForAdmins } from './allowed'
 import { Command } from './command'
 import { MessageBox } from './message-box'
 
@@ -60,7 +61,11 @@ export function AddressNote({ address, onChange }: AddressNoteProps) {
           </>
         ) : (
           <span>
-            Its owner can open it to the network: <Command words="web --lan" />
+            Its owner can open it to the network
+            <ForAdmins>
+              {' '}
+              with <Command words="web --lan" />
+            </ForAdmins>
           </span>
         )}
         <Failure error={error} />
