@@ -1,9 +1,11 @@
 // @module-tag full
 /** Another machine, as a network namespace, uses the API of a node. */
 import { execFile, execFileSync, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { connect } from 'node:tls'
 import { promisify } from 'node:util'
 import { chromium } from 'playwright-core'
 import { expect, test } from 'vitest'
@@ -25,6 +27,14 @@ function hasNamespaces(): boolean {
   }
 }
 
+async function fingerprintAt(port: string): Promise<string> {
+  const socket = connect({ host: HERE, port: Number(port), rejectUnauthorized: false })
+  await once(socket, 'secureConnect')
+  const { fingerprint256 } = socket.getPeerCertificate()
+  socket.destroy()
+  return fingerprint256
+}
+
 test.skipIf(!hasNamespaces())(
   'another machine needs TLS and a login',
   async ({ skip }) => {
@@ -42,6 +52,12 @@ test.skipIf(!hasNamespaces())(
       flags: ['--api', '0.0.0.0:0'],
       env: { DPS_S3_LISTEN: '0.0.0.0:0' },
     })
+    const certificate = () =>
+      eventually('a certificate', () => fingerprintAt(new URL(node.api).port))
+    const first = await certificate()
+    await node.restart()
+    expect(await certificate(), 'a restart keeps the certificate').toBe(first)
+
     const { port } = new URL(node.api)
     const url = `https://${HERE}:${port}`
     const there = async (command: string, args: string[], env: Record<string, string> = {}) => {
