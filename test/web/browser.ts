@@ -2,7 +2,14 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import axe, { type AxeResults } from 'axe-core'
-import { type Browser, chromium, type Locator, type Page } from 'playwright-core'
+import {
+  type Browser,
+  type CDPSession,
+  chromium,
+  type Dialog,
+  type Locator,
+  type Page,
+} from 'playwright-core'
 import { spawnNode, type TestNode } from '../support/processes.js'
 import { cleanUp, tempDir } from '../support/temp.js'
 
@@ -85,7 +92,10 @@ type OpenDriveOptions = Parameters<typeof openPage>[1] & { node?: TestNode }
 /** Sends a request for a file to the node. This is quicker than to start a command. */
 export function requestFile(node: TestNode, path: string, init: RequestInit = {}) {
   const headers = { authorization: `Bearer ${node.token}` }
-  return fetch(`${node.api}/v1/files${encodeURI(path)}`, { ...init, headers })
+  return fetch(`${node.api}/v1/files${encodeURI(path).replaceAll('?', '%3F')}`, {
+    ...init,
+    headers,
+  })
 }
 
 /** Contents by path. */
@@ -124,6 +134,44 @@ export async function dropFiles(target: Locator, files: readonly string[]): Prom
     })
   }
   await session.detach()
+}
+
+/** A limit holds until the session that has set it changes it. */
+const networkSessions = new WeakMap<Page, CDPSession>()
+
+/** @param uploadThroughput in bytes per second. -1: no limit */
+export async function limitUploads(page: Page, uploadThroughput: number): Promise<void> {
+  const session = networkSessions.get(page) ?? (await page.context().newCDPSession(page))
+  networkSessions.set(page, session)
+  const rest = { offline: false, latency: 0, downloadThroughput: -1 }
+  await session.send('Network.emulateNetworkConditions', { ...rest, uploadThroughput })
+}
+
+/** Clicks through to the browser's picker, and chooses files of this machine, or one folder. */
+export async function chooseFiles(paths: string | string[], ...clicks: Locator[]): Promise<void> {
+  const chooser = clicks[0]!.page().waitForEvent('filechooser')
+  for (const target of clicks) await target.click()
+  await (await chooser).setFiles(paths)
+}
+
+/** Reloads the page. @returns whether the browser has asked first */
+export async function reloadAsks(page: Page): Promise<boolean> {
+  let hasAsked = false
+  const accept = (dialog: Dialog) => {
+    hasAsked = dialog.type() === 'beforeunload'
+    void dialog.accept()
+  }
+  page.on('dialog', accept)
+  await page.reload()
+  page.off('dialog', accept)
+  return hasAsked
+}
+
+/** Fills in the login form. */
+export async function logIn(page: Page, name: string, password: string): Promise<void> {
+  await page.getByLabel('Name').fill(name)
+  await page.getByLabel('Password').fill(password)
+  await page.getByRole('button', { name: 'Log in' }).click()
 }
 
 /** Rules that axe finds broken on the page in either theme, each with the first element. */

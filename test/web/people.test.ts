@@ -6,6 +6,7 @@ import {
   barriers,
   closeBrowser,
   hasBrowser,
+  logIn,
   openDrive,
   openPage,
   putFiles,
@@ -43,12 +44,14 @@ test.skipIf(!hasBrowser)('a person with a password sees only the own folder', as
   const large = { name: 'large.txt', mimeType: 'text/plain', buffer: Buffer.alloc(5000, 'x') }
   await page.locator('input[type=file]').first().setInputFiles(large)
   await page
-    .getByText(/no room in .photos/)
+    .getByText(/No room in .photos/)
     .first()
     .waitFor()
   await page.getByText(/990 B of .* free in “photos”/).waitFor()
   await page.getByRole('button', { name: 'Log out' }).click()
   await page.getByRole('heading', { name: 'Log in to the drive' }).waitFor()
+  expect(await page.locator('main').innerText()).not.toContain('dps-node')
+  await page.getByText('Is this your own drive?').click()
   await page.getByText('dps-node web --data-dir DIR').waitFor()
   await page.getByLabel('Name').fill('mira')
   await page.getByLabel('Password').fill(password)
@@ -126,7 +129,7 @@ test.skipIf(!hasBrowser)('an admin invites a person, who sees no buttons for adm
   await putFiles(node, { '/house.txt': 'a house' })
   const { page, errors } = await openDrive({ node })
   await row(page, 'house.txt').waitFor()
-  await page.getByRole('link', { name: 'Nodes' }).click()
+  await page.getByRole('link', { name: 'Settings' }).click()
   await page.getByRole('link', { name: 'People' }).click()
   await page.getByLabel('Name').fill('Noor')
   await page.getByRole('combobox', { name: 'Role', exact: true }).selectOption('reader')
@@ -159,7 +162,7 @@ test.skipIf(!hasBrowser)('an admin invites a person, who sees no buttons for adm
     expect(await phone.getByRole('button', { name, exact: true }).count(), name).toBe(0)
   }
   await phone.getByRole('button', { name: 'More', exact: true }).click()
-  await phone.getByRole('menuitem', { name: 'Nodes' }).click()
+  await phone.getByRole('menuitem', { name: 'Settings' }).click()
   await phone.getByRole('link', { name: 'Policies' }).waitFor()
   expect(await phone.getByRole('link', { name: 'People' }).count()).toBe(0)
   await phone.goBack()
@@ -183,12 +186,12 @@ test.skipIf(!hasBrowser)('an upload that is too large for its folder says so', a
   const large = { name: 'large.txt', mimeType: 'text/plain', buffer: Buffer.alloc(5000, 'x') }
   await page.getByTestId('files').setInputFiles(large)
   await page
-    .getByText(/no room in .small/)
+    .getByText(/No room in .small/)
     .first()
     .waitFor()
 
   await node.ok(['user', 'add', 'mira', '--path', '/small'])
-  await page.getByRole('link', { name: 'Nodes' }).click()
+  await page.getByRole('link', { name: 'Settings' }).click()
   await page.getByRole('link', { name: 'People' }).click()
   await page.getByLabel('Limit of mira').selectOption('10 GB')
   await page.getByText('0 B used').waitFor()
@@ -253,7 +256,7 @@ test.skipIf(!hasBrowser)(
     await row(page, 'house.txt').click({ button: 'right' })
     await page.getByRole('menuitem', { name: 'Share' }).click()
     await expectAddress(`${url}/#share=`)
-    await page.getByRole('link', { name: 'Nodes' }).click()
+    await page.getByRole('link', { name: 'Settings' }).click()
     await page.getByRole('link', { name: 'People' }).click()
     await page.getByLabel('Name').fill('noor')
     await page.getByRole('button', { name: 'Invite' }).click()
@@ -306,7 +309,7 @@ test.skipIf(!hasBrowser)(
     const { password } = JSON.parse(
       (await node.ok(['user', 'add', 'mira', '--role', 'reader', '--path', '/', '--json'])).stdout,
     )
-    const logIn = async (size = {}) => {
+    const openAccount = async (size = {}) => {
       const opened = await openPage(`${node.api}/#account`, size)
       await opened.page.getByLabel('Name').fill('mira')
       await opened.page.getByLabel('Password').fill(password)
@@ -314,14 +317,14 @@ test.skipIf(!hasBrowser)(
       await opened.page.getByText('(this browser)').waitFor()
       return opened
     }
-    const laptop = (await logIn()).page
+    const laptop = (await openAccount()).page
     for (const data of [{ label: 'backup' }, { share: 'SHARE_KIND_VIEW', paths: ['/'] }]) {
       await laptop.request.post(`${node.api}/dps.api.v1.AccessService/CreateToken`, {
         data,
         headers: { origin: node.api },
       })
     }
-    const { page, errors } = await logIn({ width: 390, height: 844 })
+    const { page, errors } = await openAccount({ width: 390, height: 844 })
     expect(await barriers(page)).toEqual([])
     await page.getByRole('button', { name: 'End Chrome on Linux' }).click()
     await page.getByText('The login has ended').waitFor()
@@ -342,3 +345,41 @@ test.skipIf(!hasBrowser)(
     expect(errors.filter((error) => !/401|403/.test(error))).toEqual([])
   },
 )
+
+test.skipIf(!hasBrowser)('a person who is no admin is shown no commands for the node', async () => {
+  const node = await spawnNode()
+  await node.ok(['mkdir', 's3://backups'])
+  await putFiles(node, { '/house.txt': 'a house' })
+  const { password } = JSON.parse((await node.ok(['user', 'add', 'kim', '--json'])).stdout)
+  const { page } = await openPage(node.api)
+  const expectNoCommands = async () =>
+    expect(await page.locator('body').innerText()).not.toMatch(/dps-node|your account/)
+  await logIn(page, 'kim', password)
+  await page.getByText('opens in an S3 client').waitFor()
+  await expectNoCommands()
+  await row(page, 'house.txt').click({ button: 'right' })
+  await page.getByRole('menuitem', { name: 'Share' }).click()
+  await page.getByText(ONLY_HERE).waitFor()
+  await expectNoCommands()
+
+  // A page that can't be loaded offers a reload.
+  await page.route(/system.*\.js$/, (route) => route.abort())
+  await page.goto(`${node.api}/#system/backup`)
+  await page.getByText('This page can’t be shown').waitFor()
+  await page.unrouteAll()
+  await page.getByRole('button', { name: 'Reload' }).click()
+  await page.getByRole('heading', { name: 'Nodes' }).first().waitFor()
+  await expectNoCommands()
+})
+
+test.skipIf(!hasBrowser)('a search matches the folders that the person can see', async () => {
+  const node = await spawnNode()
+  await node.ok(['mkdir', '-p', '/home/kim/Tax/2025', '/home/kim/Rent/2025', '/Tax/2025 secret'])
+  const added = await node.ok(['user', 'add', 'kim', '--path', '/home/kim', '--json'])
+  const { page } = await openPage(node.api)
+  await logIn(page, 'kim', JSON.parse(added.stdout).password)
+  await row(page, 'home').waitFor()
+  await page.getByRole('searchbox').fill('tax 2025')
+  await row(page, '2025').getByText('in Tax').waitFor()
+  expect(await page.getByRole('row').filter({ hasText: '2025' }).count()).toBe(1)
+})

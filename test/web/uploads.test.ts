@@ -12,6 +12,7 @@ import {
   closeBrowser,
   dropFiles,
   hasBrowser,
+  limitUploads,
   openDrive,
   openPage,
   putFiles,
@@ -51,12 +52,6 @@ async function cable(node: TestNode) {
     server.close()
   })
   return { port: (server.address() as AddressInfo).port, setCut }
-}
-
-async function limitUploads(page: Page, uploadThroughput: number): Promise<void> {
-  const session = await page.context().newCDPSession(page)
-  const rest = { offline: false, latency: 0, downloadThroughput: -1 }
-  await session.send('Network.emulateNetworkConditions', { ...rest, uploadThroughput })
 }
 
 test.skipIf(!hasBrowser)(

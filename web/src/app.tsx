@@ -1,5 +1,5 @@
 /** Logs in, then shows the drive. */
-import { useEffect, useRef, useState } from 'react'
+import { useEffect, useState } from 'react'
 import { appTicket } from './api/devices'
 import { ApiError } from './api/rpc'
 import { openSession } from './api/session'
@@ -9,13 +9,16 @@ import { Home } from './pages/home'
 import { Away, Login } from './pages/login'
 import { Share } from './pages/share'
 import { Trust } from './pages/trust'
-import { findInterrupted } from './state/interrupted'
-import { followDrops } from './state/kept-drops'
-import { learnPerson } from './state/person'
+import { continueAfterLogin, followLogin, hasLoginEnded } from './state/login'
+import { learnPerson, person } from './state/person'
 import { offerSharing, uploadShared } from './state/shared-files'
+import { useStore } from './state/store'
+import { openTransfers } from './state/transfers'
+import { driveOf, linkOf } from './state/uploads/destination'
 
 /** A guest has opened a link. */
 const link = linkInAddress()
+if (link !== undefined) openTransfers(linkOf(link))
 
 type State = 'opening' | 'open' | 'closed' | 'away' | 'cut off'
 
@@ -41,10 +44,9 @@ export function App() {
     addEventListener('hashchange', follow)
     return () => removeEventListener('hashchange', follow)
   }, [])
-  // Another person may have begun the uploads that this browser has kept.
-  const hasLoggedIn = useRef(false)
-  const enter = () => {
-    hasLoggedIn.current = true
+  const hasEnded = useStore(hasLoginEnded)
+  const enter = async () => {
+    await learnPerson()
     setState('open')
   }
   useEffect(() => {
@@ -54,16 +56,17 @@ export function App() {
     )
   }, [])
   useEffect(() => {
-    if (state !== 'open') return
+    if (state !== 'open' || link !== undefined) return undefined
     offerSharing()
-    followDrops()
-    void findInterrupted({ asks: hasLoggedIn.current })
+    openTransfers(driveOf(person.value.user))
     void uploadShared()
+    return followLogin()
   }, [state])
   if (link !== undefined) return <Share link={link} />
   if (isTrust) return <Trust />
   if (state === 'opening') return null
+  if (hasEnded) return <Login endedFor={person.value.user} onLogin={continueAfterLogin} />
   if (state === 'open') return ticket ? <AppLogin key={ticket} ticket={ticket} /> : <Home />
   if (state === 'cut off') return <Away isCutOff />
-  return state === 'away' ? <Away /> : <Login onOpen={enter} />
+  return state === 'away' ? <Away /> : <Login onLogin={enter} />
 }

@@ -1,6 +1,7 @@
 import { StrictMode } from 'react'
 import { createRoot } from 'react-dom/client'
 import { App } from './app'
+import { CrashGuard } from './pages/crash-guard'
 import './styles/tokens.css'
 import './styles/base.css'
 import './styles/shell.css'
@@ -23,6 +24,8 @@ applyTheme()
 addIcons()
 createRoot(document.getElementById('root')!).render(
   <StrictMode>
-    <App />
+    <CrashGuard>
+      <App />
+    </CrashGuard>
   </StrictMode>,
 )

@@ -1,4 +1,5 @@
 /** Calls the node's API: ConnectRPC's JSON over HTTP. */
+import { capitalised } from '../system/sentence'
 import {
   type Answer,
   fromJson,
@@ -21,6 +22,19 @@ export class ApiError extends Error {
     this.code = code
     this.hint = hint
   }
+
+  static loginEnded(): ApiError {
+    return new ApiError('unauthenticated', 'Your login has ended.')
+  }
+
+  /** The message as a sentence. */
+  get sentence(): string {
+    return `${capitalised(this.message.replace(/^api: /, '')).replace(/\.$/, '')}.`
+  }
+}
+
+export function apiErrorOf(thrown: unknown): ApiError {
+  return thrown instanceof ApiError ? thrown : new ApiError('unknown', String(thrown))
 }
 
 interface Options {
@@ -36,7 +50,10 @@ const STATUS_CODES: Record<number, string> = {
   409: 'already_exists',
   412: 'already_exists',
   429: 'resource_exhausted',
+  // A reverse proxy answers with 502 or 504 while the node is down.
+  502: 'offline',
   503: 'unavailable',
+  504: 'offline',
   507: 'resource_exhausted',
 }
 
@@ -45,6 +62,9 @@ const STATUS_CODES: Record<number, string> = {
  * missing, in milliseconds since the epoch.
  */
 export const staleAnswers = new Set<(sinceMs: number) => void>()
+
+/** Listens for responses which say that the browser is not logged in. */
+export const loginRefusals = new Set<() => void>()
 
 /** Like `fetch`, but throws an {@link ApiError} when the node can't be reached or refuses. */
 export async function request(url: string, init: RequestInit): Promise<Response> {
@@ -75,15 +95,21 @@ export function errorOf(body: unknown, fallback: string): ApiError {
     message,
     details,
     hint = details?.[0]?.debug?.hint,
+    reason = details?.[0]?.debug?.reason,
   } = (outer.error ?? outer) as ErrorBody
-  return new ApiError(code?.toLowerCase() ?? fallback, message ?? 'The node refused this.', hint)
+  const own = reason === 'NODE_STOPPING' ? 'offline' : (code?.toLowerCase() ?? fallback)
+  if (own !== 'unauthenticated') return new ApiError(own, message ?? 'The node refused this.', hint)
+  for (const listener of loginRefusals) listener()
+  // The node's message is about tokens, and is meant for programs.
+  return ApiError.loginEnded()
 }
 
 interface ErrorBody {
   code?: string
   message?: string
   hint?: string
-  details?: { debug?: { hint?: string } }[]
+  reason?: string
+  details?: { debug?: { hint?: string; reason?: string } }[]
 }
 
 function headersOf(type: string, { isCurrent }: Options) {

@@ -1,6 +1,7 @@
 /** What a guest with a link can do. */
 import type { Entry } from './drive'
 import { request } from './rpc'
+import { sendBody, type UploadOptions } from './upload'
 
 export interface SharedEntry {
   name: string
@@ -56,8 +57,12 @@ export function guestEntries(link: string, folder: string, { entries, isFile }: 
   })
 }
 
-export async function addSharedFile(link: string, file: File): Promise<void> {
-  await request(sharedUrl(link, file.name, ''), { method: 'PUT', body: file })
+export async function addSharedFile(
+  link: string,
+  file: File,
+  sending: Pick<UploadOptions, 'signal' | 'onProgress'>,
+): Promise<void> {
+  await sendBody('PUT', sharedUrl(link, file.name, ''), file, {}, sending)
 }
 
 /** @throws ApiError `unauthenticated` when the password is wrong */

@@ -1,8 +1,8 @@
 /**
  * Sends one file to the node. An interrupted upload of a large file continues where it stopped
- * (https://tus.io). After a reload of the page, it continues when the same file is dropped again.
+ * (https://tus.io). After a reload of the page, it continues when the same file is sent again.
  */
-import { fileUrl, mtimeNsOf, statPath } from './drive'
+import { type Entry, fileUrl, mtimeNsOf, statPath } from './drive'
 import { unlessKnown } from './known'
 import { ApiError, codeOf, errorOf, request } from './rpc'
 
@@ -28,21 +28,32 @@ export async function uploadFile(
   if (file.size >= RESUMABLE_BYTES) return uploadResumable(file, path, options)
   const query = new URLSearchParams({ mtimeNs: `${mtimeNsOf(file)}` })
   if (!options.replace) query.set('version', '0')
-  await send('PUT', `${fileUrl(path)}?${query}`, file, {}, options)
+  await sendBody('PUT', `${fileUrl(path)}?${query}`, file, {}, options)
   return false
 }
 
-/**
- * Whether the drive has this file already: with the same size and time, as far as the browser knows
- * them.
- */
+/** Whether the drive has this file already. See {@link isSameFile}. @throws ApiError */
 export async function isUploaded(file: File, path: string): Promise<boolean> {
   const { entry } = await statPath(path, { isCurrent: true })
+  return isSameFile(entry, { sizeBytes: file.size, modifiedMs: file.lastModified })
+}
+
+/** Whether an entry has the size and the time of a local file, as far as the browser knows them. */
+export function isSameFile(entry: Entry, local: { sizeBytes: number; modifiedMs: number }) {
   return (
     entry.kind === 'file' &&
-    entry.sizeBytes === file.size &&
-    Math.abs(entry.changedAt - file.lastModified) < 1000
+    entry.sizeBytes === local.sizeBytes &&
+    Math.abs(entry.changedAt - local.modifiedMs) < 1000
   )
+}
+
+/** Frees the bytes that unfinished uploads to these paths have sent. If that fails, they expire later. */
+export function abandonUploads(paths: ReadonlySet<string>): void {
+  for (const [key, address] of addresses.read()) {
+    if (!paths.has(key.split('\n')[0]!)) continue
+    addresses.delete(key)
+    request(address, { method: 'DELETE', headers: { 'tus-resumable': '1.0.0' } }).catch(() => {})
+  }
 }
 
 async function uploadResumable(file: File, path: string, options: UploadOptions): Promise<boolean> {
@@ -68,7 +79,7 @@ async function uploadResumable(file: File, path: string, options: UploadOptions)
       'upload-offset': `${offset}`,
     }
     isKnown = await unlessKnown(file, path, options, (sending) =>
-      send('PATCH', address, file.slice(offset), headers, {
+      sendBody('PATCH', address, file.slice(offset), headers, {
         signal: sending.signal,
         onProgress: (sentBytes) => sending.onProgress(offset + sentBytes),
       }),
@@ -125,7 +136,9 @@ async function stateOf(address: string, signal: AbortSignal) {
       isComplete: response.headers.has('content-location'),
     }
   } catch (error) {
-    if (error instanceof ApiError && error.code === 'not_found') return undefined
+    // Another person may have begun it in this browser.
+    const code = error instanceof ApiError ? error.code : ''
+    if (code === 'not_found' || code === 'permission_denied') return undefined
     throw error
   }
 }
@@ -154,8 +167,12 @@ const addresses = {
   },
 }
 
-/** `fetch` doesn't tell how much was sent, so this is an XMLHttpRequest. */
-function send(
+/**
+ * Sends a body. `fetch` doesn't tell how much was sent, so this is an XMLHttpRequest.
+ *
+ * @throws ApiError
+ */
+export function sendBody(
   method: string,
   url: string,
   body: Blob,

@@ -3,7 +3,6 @@ import { statPath } from '../api/drive'
 import { connection } from '../state/follow'
 import { useStaleSince } from '../state/stale'
 import { useStore } from '../state/store'
-import { Command } from '../ui/command'
 import { formatTimeInSentence } from '../ui/format'
 import { Icon } from '../ui/icons'
 
@@ -26,23 +25,24 @@ export function ConnectionNote() {
     )
   }
   return (
-    <div className="note" role="status">
+    <div className="note connection" role="status">
       <Icon name="info" small />
       {state === 'cut off' ? (
         <p>
           <b>This node is cut off from the other machines.</b> Nothing is lost. It goes on by itself
           when they are back.
         </p>
-      ) : state === 'away' ? (
-        <p>
-          <b>This node does not answer.</b> Nothing is lost. It goes on by itself when the node is
-          back.
-        </p>
       ) : (
-        <p>
-          <b>You have been away for a while.</b> Run <Command words="web" /> to log in again;
-          uploads go on by themselves.
-        </p>
+        <>
+          {/* A page can't tell a stopped node from one whose new certificate the browser refuses. */}
+          <p className="grow">
+            <b>This node does not answer.</b> Nothing is lost, and the page keeps trying. If the
+            node is running, reload the page.
+          </p>
+          <button type="button" className="btn tiny line" onClick={() => location.reload()}>
+            Reload
+          </button>
+        </>
       )}
     </div>
   )

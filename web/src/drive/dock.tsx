@@ -2,7 +2,7 @@
 import { useState } from 'react'
 import { useStore } from '../state/store'
 import {
-  dropDone,
+  dropAll,
   dropTransfer,
   pauseAll,
   pauseTransfer,
@@ -15,10 +15,25 @@ import {
 import { Bar } from '../ui/blocks'
 import { formatBytes, formatDuration, plural } from '../ui/format'
 import { Icon, kindOfFile } from '../ui/icons'
+import { MissingFiles } from './missing-files'
 import { Name } from './name'
 
 function leftOf({ bytes, sentBytes, state }: Transfer): number {
-  return state === 'done' ? 0 : Math.max(0, bytes - sentBytes)
+  return state === 'done' || state === 'incomplete' ? 0 : Math.max(0, bytes - sentBytes)
+}
+
+function hasEnded({ state }: Transfer): boolean {
+  return state === 'done' || state === 'incomplete'
+}
+
+function headlineOf(list: readonly Transfer[]): string {
+  const files = list.reduce((sum, one) => sum + one.files, 0)
+  const doneFiles = list.reduce((sum, one) => sum + one.doneFiles, 0)
+  if (list.every(({ state }) => state === 'done')) return `${plural(files, 'file')} uploaded`
+  const count = `${doneFiles} of ${plural(files, 'file')}`
+  if (!list.every(hasEnded)) return count
+  if (list.every(({ isFromEarlier }) => isFromEarlier)) return 'An earlier upload did not finish'
+  return doneFiles < files ? `Only ${count} uploaded` : 'Some folders were not created'
 }
 
 export function Dock() {
@@ -27,13 +42,12 @@ export function Dock() {
   if (list.length === 0) return null
   const sum = (field: (one: Transfer) => number) => list.reduce((all, one) => all + field(one), 0)
   const has = (...states: Transfer['state'][]) => list.some(({ state }) => states.includes(state))
-  const files = sum((one) => one.files)
   const bytes = sum((one) => one.bytes)
   const leftBytes = sum(leftOf)
   const isDone = list.every(({ state }) => state === 'done')
   const lines = list.filter(({ isFolded }) => !isFolded)
   // Transfers that need an answer are always shown.
-  const shown = lines.filter(({ state }) => isOpen || state === 'exists' || state === 'failed')
+  const shown = lines.filter(({ state }) => isOpen || state === 'exists' || state === 'incomplete')
   const rest = [
     leftBytes > 0 && `${formatBytes(leftBytes)} left`,
     has('running') && leftBytes > 0 && bytesPerSecond > 0
@@ -44,11 +58,7 @@ export function Dock() {
     <section className="dock" aria-label="Transfers">
       <header>
         <span className="grow cut" role="status">
-          <b>
-            {isDone
-              ? `${plural(files, 'file')} uploaded`
-              : `${sum((one) => one.doneFiles)} of ${plural(files, 'file')}`}
-          </b>
+          <b>{headlineOf(list)}</b>
           {rest.map((text) => (
             <span key={`${text}`} className="muted">{` · ${text}`}</span>
           ))}
@@ -57,6 +67,9 @@ export function Dock() {
           <HeaderButton icon="pause" title="Pause all" onClick={pauseAll} />
         ) : (
           has('paused') && <HeaderButton icon="play" title="Go on" onClick={resumeAll} />
+        )}
+        {has('running', 'offline', 'paused') && (
+          <HeaderButton icon="close" title="Cancel all" onClick={dropAll} />
         )}
         {lines.length > 0 && (
           <button
@@ -70,12 +83,12 @@ export function Dock() {
           </button>
         )}
         {isDone && (
-          <button type="button" className="btn icon tiny" aria-label="Close" onClick={dropDone}>
+          <button type="button" className="btn icon tiny" aria-label="Close" onClick={dropAll}>
             <Icon name="close" small />
           </button>
         )}
       </header>
-      {!isDone && (
+      {!list.every(hasEnded) && (
         <div className="total">
           <Bar
             value={bytes === 0 ? 1 : 1 - leftBytes / bytes}
@@ -115,11 +128,13 @@ function Line({ transfer }: { transfer: Transfer }) {
   const left =
     state === 'done'
       ? 'Done'
-      : files > 1
-        ? `${doneFiles} of ${plural(files, 'file')}`
-        : `${formatBytes(leftOf(transfer))} left`
+      : state === 'incomplete'
+        ? `${files - doneFiles} missing`
+        : files > 1
+          ? `${doneFiles} of ${plural(files, 'file')}`
+          : `${formatBytes(leftOf(transfer))} left`
   return (
-    <li className={state === 'failed' ? 'failed' : undefined}>
+    <li className={state === 'incomplete' ? 'failed' : undefined}>
       <Icon name={isFolder ? 'tree' : kindOfFile(name)} small />
       <Name name={name} />
       <Progress transfer={transfer} />
@@ -143,14 +158,14 @@ function Line({ transfer }: { transfer: Transfer }) {
       ) : (
         <span className="num">{left}</span>
       )}
-      <LineButton transfer={transfer} />
+      <LineButtons transfer={transfer} />
     </li>
   )
 }
 
 function Progress({ transfer }: { transfer: Transfer }) {
-  const { state, bytes, sentBytes, message, conflicts, files, knownFiles } = transfer
-  if (state === 'done' && knownFiles === files) {
+  const { state, bytes, sentBytes, conflicts, files, knownFiles } = transfer
+  if (state === 'done' && files > 0 && knownFiles === files) {
     return <span className="state">Already in the drive</span>
   }
   if (state === 'paused') return <span className="state">Paused by you</span>
@@ -159,21 +174,13 @@ function Progress({ transfer }: { transfer: Transfer }) {
     const text = conflicts === 1 ? 'Its name is taken' : `${conflicts} names are taken`
     return <span className="state warn">{text}</span>
   }
-  if (state === 'failed') return <span className="reason bad">{message}</span>
+  if (state === 'incomplete') return <MissingFiles transfer={transfer} />
   const share = state === 'done' || bytes === 0 ? 1 : sentBytes / bytes
   return <Bar value={share} kind="live thin" label={`${Math.floor(share * 100)} %`} />
 }
 
-function LineButton({ transfer: { id, name, state } }: { transfer: Transfer }) {
-  const [icon, verb, act] = {
-    running: ['pause', 'Pause', pauseTransfer] as const,
-    paused: ['play', 'Go on with', resumeTransfer] as const,
-    offline: ['pause', 'Pause', pauseTransfer] as const,
-    exists: ['close', 'Cancel', dropTransfer] as const,
-    failed: ['retry', 'Try again:', resumeTransfer] as const,
-    done: ['check', 'Remove from the list:', dropTransfer] as const,
-  }[state]
-  return (
+function LineButtons({ transfer: { id, name, state } }: { transfer: Transfer }) {
+  const button = (icon: string, verb: string, act: (id: number) => unknown) => (
     <button
       type="button"
       className="btn icon tiny"
@@ -182,5 +189,14 @@ function LineButton({ transfer: { id, name, state } }: { transfer: Transfer }) {
     >
       <Icon name={icon} small />
     </button>
+  )
+  return (
+    <span className="choice">
+      {(state === 'running' || state === 'offline') && button('pause', 'Pause', pauseTransfer)}
+      {state === 'paused' && button('play', 'Go on with', resumeTransfer)}
+      {state === 'done'
+        ? button('check', 'Remove from the list:', dropTransfer)
+        : button('close', 'Cancel', dropTransfer)}
+    </span>
   )
 }

@@ -13,6 +13,7 @@ import { type Entry, joinPath, parentOf } from '../api/drive'
 import { Account } from '../pages/account'
 import { Devices } from '../pages/devices'
 import { Links } from '../pages/links'
+import { OwnerAccountNote } from '../pages/owner-account'
 import { QuestionNotes } from '../pages/questions'
 import { Trash } from '../pages/trash'
 import { Viewer } from '../preview/viewer'
@@ -42,7 +43,6 @@ import { Dock } from './dock'
 import { Empty } from './empty'
 import { FileArea } from './file-area'
 import { FileList, focusEntry } from './file-list'
-import { InterruptedNote } from './interrupted-note'
 import { KeyHelp } from './key-help'
 import { LinkBox } from './link-box'
 import { OwnFolders } from './own-folders'
@@ -250,7 +250,7 @@ export function Drive() {
             </button>
           </header>
           <ConnectionNote />
-          <InterruptedNote />
+          <OwnerAccountNote />
           <QuestionNotes />
           {isFolder && !mayChange(who, folder) && <OwnFolders folder={folder} />}
           <Buckets buckets={listing.buckets ?? []} />

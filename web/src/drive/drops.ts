@@ -29,5 +29,5 @@ export async function dropInto(folder: string, items: readonly DropItem[]): Prom
   const [first] = items
   if (first?.kind === 'text' && isInternal(first.types)) {
     await moveInto(JSON.parse(await first.getText(PATHS_TYPE)), folder)
-  } else await uploadDropped(items, folder)
+  } else await uploadDropped(folder)
 }

@@ -1,11 +1,15 @@
 /** The link to the account, and the button with which people log out. */
 import { closeSession } from '../api/session'
 import { report } from '../state/actions'
+import { isBusy, reloadWithoutAsking } from '../state/leaving'
 import { person } from '../state/person'
 import { useStore } from '../state/store'
 import { Icon } from '../ui/icons'
 
-export const logOut = () => closeSession().then(() => location.reload(), report)
+export async function logOut(): Promise<void> {
+  if (isBusy() && !confirm('An upload is not finished. Log out anyway?')) return
+  await closeSession().then(reloadWithoutAsking, report)
+}
 
 export function LogOut() {
   const { user } = useStore(person)

@@ -2,11 +2,13 @@
 import { useRef } from 'react'
 import { useDrop } from 'react-aria/useDrop'
 import { ChooseFiles } from '../drive/choose-files'
+import { ConnectionNote } from '../drive/connection-note'
 import { uploadDropped } from '../state/choose-files'
 import type { System } from '../state/system'
 import { changeTheme } from '../state/theme'
 import { formatBytes, overflowNote } from '../ui/format'
 import { Icon } from '../ui/icons'
+import { OwnerAccountNote } from './owner-account'
 import { SecondMachine } from './second-machine'
 
 interface FirstRunProps {
@@ -35,6 +37,8 @@ export function FirstRun({ system: { status }, onLeave }: FirstRunProps) {
             it.
           </p>
         </div>
+        <ConnectionNote />
+        <OwnerAccountNote />
         <Drop system={status} />
         <section className="card">
           <SecondMachine />
@@ -58,7 +62,7 @@ function Drop({ system: { name, disks = [], vaults } }: { system: System['status
   const { dropProps, isDropTarget } = useDrop({
     ref: area,
     getDropOperation: () => 'copy',
-    onDrop: ({ items }) => void uploadDropped(items, '/'),
+    onDrop: () => void uploadDropped('/'),
   })
   const free = disks.reduce((sum, { freeBytes = 0 }) => sum + freeBytes, 0)
   return (

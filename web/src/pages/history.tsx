@@ -5,7 +5,7 @@ import { type Block, changesSince, listBlocks, restoreAt, seal } from '../api/hi
 import type { ApiError } from '../api/rpc'
 import { KindGlyph } from '../drive/row'
 import { sortEntries } from '../drive/sorting'
-import { nameOf, report } from '../state/actions'
+import { nameOf, readErrorOf, report } from '../state/actions'
 import { folderStore, readFolder, refreshAround } from '../state/folders'
 import { addressOf, historyOf } from '../state/place'
 import { useStore } from '../state/store'
@@ -127,7 +127,7 @@ export default function History({ folder, onOpen }: HistoryProps) {
                 ? `“${nameOf(folder)}” was not there yet`
                 : 'This moment can’t be shown'}
             </b>
-            {past.error.code !== 'not_found' && <p>{past.error.message}</p>}
+            {past.error.code !== 'not_found' && <p>{readErrorOf(past.error)}</p>}
           </div>
         ) : (
           <ul className="past-entries">

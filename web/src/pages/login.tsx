@@ -4,12 +4,18 @@ import { canUsePasskeys, openWithPasskey, PasskeyError } from '../api/passkeys'
 import { ApiError } from '../api/rpc'
 import { openWithPassword, otherLogin } from '../api/session'
 import { learnCommandForm } from '../state/commands'
-import { learnPerson } from '../state/person'
+import { isBusy as isUploading } from '../state/leaving'
 import { useAnswer } from '../state/use-answer'
 import { Command } from '../ui/command'
 import { Mark } from '../ui/mark'
 
-export function Login({ onOpen }: { onOpen(): void }) {
+interface LoginProps {
+  /** The person whose login has ended while the page was open. Empty for the owner of the node. */
+  endedFor?: string
+  onLogin(): Promise<void>
+}
+
+export function Login({ endedFor, onLogin }: LoginProps) {
   const [error, setError] = useState<string>()
   const [isBusy, setBusy] = useState(false)
   const other = useAnswer(otherLogin, '')
@@ -18,8 +24,7 @@ export function Login({ onOpen }: { onOpen(): void }) {
     setBusy(true)
     try {
       await open()
-      await learnPerson()
-      onOpen()
+      await onLogin()
     } catch (thrown) {
       setError(loginError(thrown, whenWrong))
       setBusy(false)
@@ -37,10 +42,21 @@ export function Login({ onOpen }: { onOpen(): void }) {
     <main className="center">
       <Mark state="whole" />
       <h1>Log in to the drive</h1>
+      {endedFor !== undefined && (
+        <p role="status">
+          Your login has ended.{isUploading() && ' Your uploads continue when you log in again.'}
+        </p>
+      )}
       <form className="form" onSubmit={withPassword}>
         <label>
           Name
-          <input name="user" autoComplete="username" autoCapitalize="none" required />
+          <input
+            name="user"
+            defaultValue={endedFor}
+            autoComplete="username"
+            autoCapitalize="none"
+            required
+          />
         </label>
         <label>
           Password
@@ -65,11 +81,18 @@ export function Login({ onOpen }: { onOpen(): void }) {
           </a>
         )}
       </form>
-      <p className="muted small">On the machine of the drive, this opens it without a password:</p>
-      <Command words="web" />
+      <p className="muted small">Forgot your password? An administrator can give you a new one.</p>
+      {!endedFor && (
+        <details className="for-owner small" open={endedFor === ''}>
+          <summary>Is this your own drive?</summary>
+          <p className="muted">On its machine, this command opens it without a password:</p>
+          <Command words="web" />
+          <p className="muted">Behind a reverse proxy, logins need the setting api.public_url.</p>
+        </details>
+      )}
       {location.protocol === 'https:' && (
         <a className="link small" href="#trust">
-          Does the browser warn of this page?
+          Seeing a security warning?
         </a>
       )}
     </main>
@@ -83,7 +106,7 @@ export function loginError(thrown: unknown, whenWrong: string): string {
   if (code === 'resource_exhausted') return 'Too many attempts. Wait a minute, then try again.'
   // The node doesn't know the address of this page.
   if (code === 'permission_denied')
-    return `This node refuses logins at ${location.origin}. Its owner can set api.public_url to this address.`
+    return `This drive refuses logins at ${location.origin}. Tell its owner.`
   if (code === 'unavailable')
     return 'This node is cut off from the other machines. Try again later.'
   return 'The node does not answer.'

@@ -3,7 +3,6 @@ import { type FormEvent, useEffect, useRef, useState } from 'react'
 import { type Entry, namesOf, viewUrl } from '../api/drive'
 import { ApiError } from '../api/rpc'
 import {
-  addSharedFile,
   guestEntries,
   openShare,
   readBeginning,
@@ -11,12 +10,16 @@ import {
   type Share as Shared,
   sharedUrl,
 } from '../api/share'
+import { Dock } from '../drive/dock'
 import { isPhotoOrVideo, previewOf } from '../preview/kinds'
 import { PlayMark } from '../preview/play-mark'
 import { useThumbnail } from '../preview/use-thumbnail'
 import { Viewer } from '../preview/viewer'
+import { uploadDropped, uploadFiles } from '../state/choose-files'
 import { useStaleSince } from '../state/stale'
+import { useStore } from '../state/store'
 import { changeTheme } from '../state/theme'
+import { addedByGuest } from '../state/uploads/destination'
 import { useAnswer } from '../state/use-answer'
 import { useBackCloses } from '../ui/back'
 import { formatBytes, formatTime, formatTimeInSentence, plural } from '../ui/format'
@@ -48,7 +51,7 @@ export function Share({ link }: { link: string }) {
   const [error, setError] = useState<Refusal>()
   const sinceMs = useStaleSince()
   const [opened, setOpened] = useState(0)
-  // biome-ignore lint/correctness/useExhaustiveDependencies: read again after the password was entered, and after uploads
+  // biome-ignore lint/correctness/useExhaustiveDependencies: read again after the password was entered
   useEffect(() => {
     let isCurrent = true
     readShare(link, folder).then(
@@ -65,6 +68,9 @@ export function Share({ link }: { link: string }) {
         <Mark state="away" />
         <h1>{error.title}</h1>
         <p>{error.advice}</p>
+        <button type="button" className="btn line" onClick={() => location.reload()}>
+          Reload
+        </button>
       </main>
     )
   }
@@ -130,7 +136,10 @@ export function Share({ link }: { link: string }) {
           </button>
         )}
         {canAdd ? (
-          <Drop link={link} room={share.room} onEnded={() => setOpened((before) => before + 1)} />
+          <>
+            <Dock />
+            <Drop link={link} room={share.room} />
+          </>
         ) : (
           <ul className="tiles">
             {entries.map((entry) => (
@@ -249,7 +258,6 @@ function Password({ link, onOpen }: { link: string; onOpen(): void }) {
 interface DropProps {
   link: string
   room: Shared['room']
-  onEnded(): void
 }
 
 function roomText({ bytes, files }: Shared['room'] = {}): string {
@@ -260,36 +268,13 @@ function roomText({ bytes, files }: Shared['room'] = {}): string {
   return `This link has room for ${formatBytes(bytes)} more${count}.`
 }
 
-function reasonOf(thrown: unknown): string {
-  if (!(thrown instanceof ApiError) || thrown.code === 'offline')
-    return 'the connection was lost. Try again.'
-  if (thrown.code === 'unauthenticated') return 'this link has ended.'
-  const isFull = thrown.code === 'resource_exhausted'
-  return `${thrown.message}.${isFull ? ' Tell the person who gave you the link.' : ''}`
-}
-
-function Drop({ link, room, onEnded }: DropProps) {
-  const [added, setAdded] = useState<string[]>([])
-  const [errors, setErrors] = useState<string[]>([])
-  const [isBusy, setBusy] = useState(false)
+function Drop({ link, room: first }: DropProps) {
+  const added = useStore(addedByGuest)
+  const { value: { room } = { room: first } } = useAnswer(
+    () => readShare(link, ''),
+    `${added.length}`,
+  )
   const input = useRef<HTMLInputElement>(null)
-  const add = async (files: Iterable<File>) => {
-    setBusy(true)
-    setErrors([])
-    for (const file of files) {
-      try {
-        // A browser that is still sending may not show the node's refusal.
-        if (file.size > (room?.bytes ?? file.size))
-          throw new ApiError('resource_exhausted', 'this link has no room for a file of this size')
-        await addSharedFile(link, file)
-        setAdded((before) => [...before, file.name])
-      } catch (thrown) {
-        setErrors((before) => [...before, `${file.name} has not arrived: ${reasonOf(thrown)}`])
-      }
-    }
-    setBusy(false)
-    onEnded()
-  }
   return (
     <section
       className="drop back"
@@ -297,7 +282,7 @@ function Drop({ link, room, onEnded }: DropProps) {
       onDragOver={(event) => event.preventDefault()}
       onDrop={(event) => {
         event.preventDefault()
-        void add([...event.dataTransfer.files])
+        void uploadDropped('/')
       }}
     >
       <Icon name="upload" />
@@ -315,15 +300,12 @@ function Drop({ link, room, onEnded }: DropProps) {
         multiple
         hidden
         aria-label="Files"
-        onChange={(event) => void add([...(event.target.files ?? [])])}
+        onChange={({ currentTarget }) => {
+          uploadFiles(currentTarget.files ?? [], '/')
+          currentTarget.value = ''
+        }}
       />
       <div aria-live="polite">
-        {isBusy && <p className="muted">Adding files…</p>}
-        {[...new Set(errors)].map((error) => (
-          <p key={error} className="bad">
-            {error}
-          </p>
-        ))}
         {added.map((name, at) => (
           // biome-ignore lint/suspicious/noArrayIndexKey: the list only grows
           <p key={at}>{name} has arrived.</p>

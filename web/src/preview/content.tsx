@@ -2,7 +2,8 @@
 import { lazy, Suspense, useEffect, useState } from 'react'
 import { type Entry, viewUrl } from '../api/drive'
 import { missingDecoder, scaledUrl } from '../api/pictures'
-import { type ApiError, request } from '../api/rpc'
+import { type ApiError, apiErrorOf, request } from '../api/rpc'
+import { readErrorOf } from '../state/actions'
 import { useAnswer } from '../state/use-answer'
 import { Icon, kindOfFile } from '../ui/icons'
 import { previewOf, thumbnailOf } from './kinds'
@@ -120,11 +121,11 @@ function Text({ url, isMarkdown, isSmall }: TextProps) {
     request(url, { signal: reading.signal })
       .then((response) => response.text())
       .then(setText)
-      .catch((error) => !reading.signal.aborted && setText(error))
+      .catch((error) => !reading.signal.aborted && setText(apiErrorOf(error)))
     return () => reading.abort()
   }, [url])
   if (text === undefined) return null
-  if (text instanceof Error) return <p className="no-preview">{text.message}</p>
+  if (text instanceof Error) return <p className="no-preview">{readErrorOf(text)}</p>
   const shown = isSmall ? text.slice(0, SMALL_CHARACTERS) : text
   if (!isMarkdown) return <pre className="text">{shown}</pre>
   return (

@@ -17,6 +17,7 @@ import { ApiError } from '../api/rpc'
 import { type PastVersion, restore, undoChange } from '../api/versions'
 import { plural } from '../ui/format'
 import { changeListing, folderStore, readFolder, refreshAround } from './folders'
+import { person } from './person'
 import { Store } from './store'
 import { endToast, showToast } from './toasts'
 
@@ -39,18 +40,23 @@ export function report(error: unknown): void {
 }
 
 /** Like {@link sentenceOf}, for something that could not be read. */
-export function readErrorOf({ code, message }: ApiError): string {
+export function readErrorOf(error: ApiError): string {
+  const { code } = error
   if (code === 'offline') return 'The node does not answer.'
-  if (code !== 'unavailable' && code !== 'deadline_exceeded') return message
+  if (code !== 'unavailable' && code !== 'deadline_exceeded') return sentenceOf(error)
   return 'This can’t be shown now: the node does not reach the other machines.'
 }
 
-/** Messages for common errors. */
-export function sentenceOf({ code, message }: ApiError): string {
+/** Describes an error. People who are not administrators get no details that only those can act on. */
+export function sentenceOf({ code, sentence }: ApiError): string {
   if (code === 'offline') return 'The node does not answer. Nothing was changed.'
   if (code === 'already_exists') return 'There is something with this name already.'
   if (code === 'unavailable') return 'The drive can only be read now.'
-  return message
+  if (person.value.role === 'admin') return sentence
+  if (code === 'data_loss') return 'This file can’t be read. Tell an administrator.'
+  if (code === 'internal')
+    return 'The drive has failed. If it happens again, tell an administrator.'
+  return code === 'resource_exhausted' ? `${sentence} An administrator can help.` : sentence
 }
 
 export function nameOf(path: string): string {

@@ -1,78 +1,47 @@
 /** Uploads files that were dropped, pasted or chosen. */
-import type { DirectoryDropItem, DropItem } from 'react-aria-components/useDragAndDrop'
 import { plural } from '../ui/format'
-import { keepUntilEnded } from './interrupted'
-import { type PlannedFile, startUpload } from './transfers'
+import { guardLeaving } from './leaving'
+import { startUpload } from './transfers'
+import { dropOf, listChosen, listDropped } from './uploads/listing'
+import { groupBy, type UploadItem } from './uploads/upload'
 
 /** More loose files than this are one line in the list of transfers. */
 const SINGLE_MAX = 5
 
-export async function uploadDropped(items: readonly DropItem[], folder: string): Promise<void> {
-  const start = async () => {
-    const ids: number[] = []
-    const files: File[] = []
-    for (const item of items) {
-      if (item.kind === 'file') files.push(await item.getFile())
-      else if (item.kind === 'directory') ids.push(await uploadFolder(item, folder))
-    }
-    return [...ids, ...uploadFiles(files, folder)]
+// React Aria's events have neither the entries nor the handles of a drop, so this listener runs before it.
+let lastDrop = dropOf(null)
+addEventListener('drop', ({ dataTransfer }) => (lastDrop = dropOf(dataTransfer)), { capture: true })
+
+/** Uploads the files of the drop that has just happened. */
+export async function uploadDropped(folder: string): Promise<void> {
+  const drop = lastDrop
+  lastDrop = dropOf(null)
+  const unguard = guardLeaving(() => true)
+  try {
+    uploadItems(await listDropped(drop), folder, await drop.handles)
+  } finally {
+    unguard()
   }
-  await keepUntilEnded(folder, start())
 }
 
-async function uploadFolder(item: DirectoryDropItem, folder: string): Promise<number> {
-  const folders = [item.name]
-  const files: PlannedFile[] = []
-  const walk = async (directory: DirectoryDropItem, path: string) => {
-    for await (const entry of directory.getEntries()) {
-      const below = `${path}/${entry.name}`
-      if (entry.kind === 'file') files.push({ path: below, file: await entry.getFile() })
-      else {
-        folders.push(below)
-        await walk(entry, below)
-      }
-    }
-  }
-  await walk(item, item.name)
-  return startUpload({ name: item.name, isFolder: true, folder, folders, files })
+/** Uploads chosen files. Files of a chosen folder keep their paths in this folder. */
+export function uploadFiles(chosen: Iterable<File>, folder: string): void {
+  uploadItems(listChosen(chosen), folder, [])
 }
 
-/**
- * Uploads chosen files. Files of a chosen folder keep their paths in this folder.
- * @returns the ids of the transfers
- */
-export function uploadFiles(chosen: Iterable<File>, folder: string): number[] {
-  const ids: number[] = []
-  const loose: File[] = []
-  const below = new Map<string, File[]>()
-  for (const file of chosen) {
-    const [top = '', ...rest] = file.webkitRelativePath.split('/')
-    if (rest.length === 0) loose.push(file)
-    else below.set(top, [...(below.get(top) ?? []), file])
+/** Starts one upload for each folder at the top, and others for the loose files. */
+function uploadItems(all: UploadItem[], folder: string, allHandles: FileSystemHandle[]): void {
+  const start = (name: string, items: UploadItem[], { isFolder = false } = {}) => {
+    const tops = new Set(items.map(({ path }) => path.split('/')[0]))
+    const handles = allHandles.filter((handle) => tops.has(handle.name))
+    startUpload({ name, isFolder, folder, items, handles })
   }
-  for (const [name, files] of below) {
-    const planned = files.map((file) => ({ path: file.webkitRelativePath, file }))
-    const folders = foldersOf(planned)
-    ids.push(startUpload({ name, isFolder: true, folder, folders, files: planned }))
+  const isLoose = ({ kind, path }: UploadItem) => kind === 'file' && !path.includes('/')
+  const inFolders = all.filter((item) => !isLoose(item))
+  for (const [name, items] of groupBy(inFolders, ({ path }) => path.split('/')[0]!)) {
+    start(name, items, { isFolder: true })
   }
-  const planned = loose.map((file) => ({ path: file.name, file }))
-  const plan = { isFolder: false, folder, folders: [] }
-  if (planned.length > SINGLE_MAX) {
-    ids.push(startUpload({ ...plan, name: plural(planned.length, 'file'), files: planned }))
-  } else {
-    for (const one of planned) ids.push(startUpload({ ...plan, name: one.path, files: [one] }))
-  }
-  return ids
-}
-
-/** All folders that these files are in, parents first. */
-function foldersOf(files: readonly PlannedFile[]): string[] {
-  const folders = new Set<string>()
-  for (const { path } of files) {
-    const names = path.split('/').slice(0, -1)
-    names.forEach((_, index) => {
-      folders.add(names.slice(0, index + 1).join('/'))
-    })
-  }
-  return [...folders]
+  const loose = all.filter(isLoose)
+  if (loose.length > SINGLE_MAX) start(plural(loose.length, 'file'), loose)
+  else for (const item of loose) start(item.path, [item])
 }

@@ -3,7 +3,7 @@
  * Visible folders are read again when an entry in them has changed.
  */
 import { type Entry, listFolder, parentOf } from '../api/drive'
-import { ApiError } from '../api/rpc'
+import { type ApiError, apiErrorOf } from '../api/rpc'
 import { Store } from './store'
 
 export interface Folder {
@@ -87,7 +87,7 @@ async function readOnce(path: string): Promise<void> {
     }
     store.set({ entries, buckets, isComplete: true })
   } catch (thrown) {
-    const error = thrown instanceof ApiError ? thrown : new ApiError('unknown', String(thrown))
+    const error = apiErrorOf(thrown)
     // Without a connection, the last listing stays.
     const known = error.code === 'offline' ? store.value : { entries: [], isComplete: true }
     store.set({ ...known, error })

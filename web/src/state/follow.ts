@@ -5,8 +5,8 @@ import { Store } from './store'
 
 const RETRY_MS = 2_000
 
-/** Whether the node answers, and still knows this browser. */
-export const connection = new Store<'here' | 'away' | 'cut off' | 'logged out'>('here')
+/** Whether the node answers. */
+export const connection = new Store<'here' | 'away' | 'cut off'>('here')
 
 async function follow(read: Reader, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
@@ -17,7 +17,8 @@ async function follow(read: Reader, signal: AbortSignal): Promise<void> {
       const code = error instanceof ApiError ? error.code : ''
       // A node that stops ends its streams with `unavailable` too, so only a refused new stream counts.
       const isCutOff = code === 'unavailable' && connection.value !== 'here'
-      connection.set(code === 'unauthenticated' ? 'logged out' : isCutOff ? 'cut off' : 'away')
+      // If the login has ended, the app shows the login form.
+      if (code !== 'unauthenticated') connection.set(isCutOff ? 'cut off' : 'away')
     }
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS))
   }

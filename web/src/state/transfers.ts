@@ -1,35 +1,49 @@
 /**
- * All uploads, in one list. They continue while the user opens other folders. A few files are sent
- * at a time. A lost connection only makes them wait.
+ * All uploads, in one list. They continue while the user opens other folders. A few files are sent at a time, and a lost
+ * connection only makes them wait. An upload is done only when the node has confirmed each item of its first listing.
  */
-import { joinPath, makeFolder } from '../api/drive'
-import { ApiError } from '../api/rpc'
-import { isUploaded, uploadFile } from '../api/upload'
+import { type ApiError, apiErrorOf } from '../api/rpc'
 import { nextName } from './actions'
+import { guardLeaving } from './leaving'
 import { Store } from './store'
-
-export type TransferState = 'running' | 'paused' | 'offline' | 'exists' | 'failed' | 'done'
+import type { Destination } from './uploads/destination'
+import { mayReopen, reopen } from './uploads/handles'
+import { findUnfinished, JournalEntry } from './uploads/journal'
+import {
+  type MissingItems,
+  missingOf,
+  type Progress,
+  progressOf,
+  type TransferState,
+} from './uploads/summary'
+import {
+  addItems,
+  attachFiles,
+  identityOf,
+  isAtHand,
+  UNREADABLE,
+  type Upload,
+  type UploadItem,
+} from './uploads/upload'
 
 /** One line in the list: a file, a folder, or several files that were added together. */
-export interface Transfer {
+export interface Transfer extends Progress {
   readonly id: number
   readonly name: string
   readonly isFolder: boolean
-  /** The folder that it goes to. */
-  readonly folder: string
   readonly state: TransferState
-  readonly files: number
-  readonly doneFiles: number
-  readonly bytes: number
-  readonly sentBytes: number
   /** Files whose names are taken by others. */
   readonly conflicts: number
   /** Files that the drive had already, so that they were not sent. */
   readonly knownFiles: number
-  /** Why it failed. */
-  readonly message?: string
+  /** Empty unless the state is `incomplete`. */
+  readonly missing: readonly MissingItems[]
+  /** True if the upload can continue only after the person has chosen the files again. */
+  readonly needsFiles: boolean
+  /** True if the upload is from before a reload, and has not sent anything since. */
+  readonly isFromEarlier: boolean
   /** True for transfers that ended a while ago. They count in the totals, but have no line of their own. */
-  readonly isFolded?: boolean
+  readonly isFolded: boolean
 }
 
 export interface Transfers {
@@ -38,273 +52,311 @@ export interface Transfers {
   readonly bytesPerSecond: number
 }
 
-/** A file below the folder that a transfer goes to. */
-export interface PlannedFile {
-  /** Names from the target folder, separated by slashes. */
-  readonly path: string
-  readonly file: File
-}
-
-interface Job {
-  path: string
-  readonly file: File
-  replace: boolean
-  sentBytes: number
-}
-
 interface Work {
-  transfer: Transfer
-  /** Folders that must still be created. The last one is created next. */
-  readonly folders: string[]
-  /** Files that must still be sent. The last one is sent next. */
-  waiting: Job[]
-  readonly running: Map<Job, AbortController>
-  conflicts: Job[]
-  failed: Job[]
-  /** Bytes of finished files. */
-  doneBytes: number
+  readonly id: number
+  readonly upload: Upload
+  readonly entry: JournalEntry
+  state: TransferState
+  /** Each start and each resumption prepares the upload before it sends. */
+  phase: 'unprepared' | 'preparing' | 'sending'
+  /** Items that must still be sent. The last one is sent next. */
+  waiting: UploadItem[]
+  readonly running: Map<UploadItem, AbortController>
+  readonly conflicts: Set<UploadItem>
+  /** The bytes that were sent of unfinished items. */
+  readonly partial: Map<UploadItem, number>
+  knownFiles: number
+  /** The error that has stopped the whole upload, as a sentence. */
+  stoppedBy: string
+  /** Whether the handles of the upload may still lead to files that the page can't read now. */
+  canReopen: boolean
+  isFromEarlier: boolean
+  isFolded: boolean
 }
 
-/** A browser has six connections to a node. Pictures and listings need some of them. */
-const RUNNING_MAX = 3
 const RETRY_MS = 2_000
 const FOLD_MS = 5_000
 /** The list changes at most this often. */
 const PUBLISH_MS = 100
 const SPEED_WINDOW_MS = 5_000
+/** These errors pass by themselves, or with a new login. */
+const TEMPORARY = new Set(['offline', 'unavailable', 'deadline_exceeded', 'unauthenticated'])
+/** After these errors, the other files would fail too. */
+const STOPPING = new Set([...TEMPORARY, 'resource_exhausted'])
 
 export const transfers = new Store<Transfers>({ list: [], bytesPerSecond: 0 })
 
 const works = new Map<number, Work>()
+let destination: Destination
 let lastId = 0
 let running = 0
 let isPublishing = false
 const speeds: { at: number; bytes: number }[] = []
 
-export interface UploadPlan {
-  name: string
-  isFolder: boolean
-  folder: string
-  /** Below `folder`, parents first. */
-  folders: readonly string[]
-  files: readonly PlannedFile[]
+/** Sets where the uploads of this page go, and restores the unfinished ones. Only the first call has an effect. */
+export function openTransfers(to: Destination): void {
+  if (destination !== undefined) return
+  destination = to
+  guardLeaving(() => [...works.values()].some(isUnderWay))
+  void findUnfinished(to.sender, (upload, entry) => add(upload, entry, { isFromEarlier: true }))
 }
 
-/** @returns the id of the transfer */
-export function startUpload({ name, isFolder, folder, folders, files }: UploadPlan): number {
-  const id = ++lastId
-  const jobs = files.map(({ path, file }) => ({
-    path: joinPath(folder, path),
-    file,
-    replace: false,
-    sentBytes: 0,
-  }))
-  works.set(id, {
-    transfer: {
-      id,
-      name,
-      isFolder,
-      folder,
-      state: 'running',
-      files: files.length,
-      doneFiles: 0,
-      bytes: files.reduce((sum, { file }) => sum + file.size, 0),
-      sentBytes: 0,
-      conflicts: 0,
-      knownFiles: 0,
-    },
-    folders: folders.map((path) => joinPath(folder, path)).reverse(),
-    waiting: jobs.reverse(),
-    running: new Map(),
-    conflicts: [],
-    failed: [],
-    doneBytes: 0,
-  })
-  publishSoon()
-  next()
-  return id
+/** Starts an upload. If it repeats an incomplete one, it continues that one instead. */
+export function startUpload(upload: Upload): void {
+  const repeated = [...works.values()].find((work) => isRepeatedBy(work, upload))
+  if (repeated === undefined) {
+    add(upload, JournalEntry.create(destination.sender, upload), { isFromEarlier: false })
+    return
+  }
+  addItems(repeated.upload, attachFiles(repeated.upload.items, upload.items))
+  repeated.upload.handles = [...upload.handles]
+  resume(repeated)
 }
 
-/** Resolves when all these transfers are done, or were cancelled. */
-export function whenEnded(ids: readonly number[]): Promise<void> {
-  const isEnded = (id: number) => (works.get(id)?.transfer.state ?? 'done') === 'done'
-  return new Promise((resolve) => {
-    const check = () => {
-      if (!ids.every(isEnded)) return
-      unfollow()
-      resolve()
-    }
-    const unfollow = transfers.subscribe(check)
-    check()
-  })
+function isRepeatedBy({ state, upload }: Work, again: Upload): boolean {
+  if (state !== 'incomplete' || upload.folder !== again.folder) return false
+  if (upload.isFolder) return again.isFolder && upload.name === again.name
+  const missing = new Set(upload.items.filter(({ isDone }) => !isDone).map(identityOf))
+  return again.items.some((item) => missing.has(identityOf(item)))
+}
+
+/**
+ * Continues an incomplete upload with files that the person has chosen again. It ignores those that are not missing.
+ *
+ * @returns false if none of them was missing
+ */
+export function supplyFiles(id: number, listed: readonly UploadItem[]): boolean {
+  const work = works.get(id)
+  if (work === undefined) return false
+  const { upload } = work
+  const unlisted = upload.items.filter(({ kind }) => kind === 'unlisted')
+  const wasUnlisted = (item: UploadItem) =>
+    unlisted.some(({ path }) => `${item.path}/`.startsWith(`${path}/`))
+  addItems(upload, attachFiles(upload.items, listed).filter(wasUnlisted))
+  if (!hasFilesToSend(work)) return false
+  resume(work)
+  return true
 }
 
 export function pauseTransfer(id: number): void {
   const work = works.get(id)
-  if (work === undefined || work.transfer.state === 'done') return
-  change(work, { state: 'paused' })
-  stopSending(work)
+  if (work?.state === 'running' || work?.state === 'offline') halt(work, 'paused')
 }
 
-export function resumeTransfer(id: number): void {
+/** Call it after a click, because the browser may have to ask for access to the files. */
+export async function resumeTransfer(id: number): Promise<void> {
   const work = works.get(id)
-  if (work === undefined || work.transfer.state === 'done') return
-  work.waiting.push(...work.failed.splice(0))
-  const { message: _, ...transfer } = work.transfer
-  work.transfer = { ...transfer, state: 'running' }
-  publishSoon()
-  next()
+  if (work === undefined || work.state === 'done') return
+  if (work.canReopen && lostItems(work).length > 0) {
+    work.canReopen = await mayReopen(work.upload, { asks: true })
+  }
+  resume(work)
 }
 
 export function pauseAll(): void {
-  for (const [id, { transfer }] of works) {
-    if (transfer.state === 'running' || transfer.state === 'offline') pauseTransfer(id)
-  }
+  for (const id of works.keys()) pauseTransfer(id)
 }
 
 export function resumeAll(): void {
-  for (const [id, { transfer }] of works) if (transfer.state === 'paused') resumeTransfer(id)
+  for (const work of works.values()) if (work.state === 'paused') resume(work)
 }
 
 /** Continues a transfer after the user has decided about files whose names are taken. */
 export function resolveConflicts(id: number, choice: 'replace' | 'both'): void {
   const work = works.get(id)
   if (work === undefined) return
-  for (const job of work.conflicts.splice(0)) {
-    if (choice === 'replace') job.replace = true
-    else job.path = nextName(job.path)
-    work.waiting.push(job)
+  for (const item of work.conflicts) {
+    if (choice === 'replace') item.replace = true
+    else item.newPath = nextName(item.newPath ?? item.path)
   }
-  resumeTransfer(id)
+  work.conflicts.clear()
+  resume(work)
 }
 
-/** Removes a transfer from the list. Uploaded files stay. */
+/** Cancels a transfer if it is unfinished, and removes it from the list. Files that have arrived stay. */
 export function dropTransfer(id: number): void {
   const work = works.get(id)
+  if (work === undefined) return
   works.delete(id)
-  if (work !== undefined) stopSending(work)
-  publishSoon()
+  halt(work, 'paused')
+  work.entry.remove()
+  const { folder, items } = work.upload
+  const unfinished = items.filter(({ isDone }) => !isDone)
+  destination.abandon(folder, unfinished)
 }
 
-export function dropDone(): void {
-  for (const [id, { transfer }] of works) if (transfer.state === 'done') works.delete(id)
-  publishSoon()
+export function dropAll(): void {
+  for (const id of works.keys()) dropTransfer(id)
 }
 
-function change(work: Work, fields: Partial<Transfer>): void {
-  work.transfer = { ...work.transfer, ...fields }
+function add(upload: Upload, entry: JournalEntry, { isFromEarlier }: { isFromEarlier: boolean }) {
+  const id = ++lastId
+  works.set(id, {
+    id,
+    upload,
+    entry,
+    state: 'running',
+    phase: 'unprepared',
+    waiting: [],
+    running: new Map(),
+    conflicts: new Set(),
+    partial: new Map(),
+    knownFiles: 0,
+    stoppedBy: '',
+    canReopen: upload.handles.length > 0,
+    isFromEarlier,
+    isFolded: false,
+  })
   publishSoon()
+  next()
 }
 
-function stopSending(work: Work): void {
+function isUnderWay({ state }: Work): boolean {
+  return state !== 'done' && state !== 'incomplete'
+}
+
+function hasFilesToSend({ upload }: Work): boolean {
+  return upload.items.some((item) => !item.isDone && isAtHand(item))
+}
+
+/** The missing files that the page can't read. */
+function lostItems({ upload }: Work): UploadItem[] {
+  return upload.items.filter((item) => item.kind === 'file' && !item.isDone && !isAtHand(item))
+}
+
+function resume(work: Work): void {
+  if (!works.has(work.id)) return
+  work.state = 'running'
+  if (work.phase === 'sending') work.phase = 'unprepared'
+  work.entry.saveSoon()
+  publishSoon()
+  next()
+}
+
+function halt(work: Work, state: TransferState): void {
+  work.state = state
   for (const controller of work.running.values()) controller.abort()
+  work.entry.save()
+  publishSoon()
 }
 
 function next(): void {
   for (const work of works.values()) {
-    if (work.transfer.state !== 'running') continue
-    if (work.folders.length > 0) {
-      void makeFolders(work)
-      continue
+    if (work.state !== 'running') continue
+    if (work.phase === 'unprepared' && work.running.size === 0) void prepare(work)
+    if (work.phase !== 'sending') continue
+    // Files need their folders.
+    const isCreatingFolder = () => [...work.running.keys()].some(({ kind }) => kind === 'folder')
+    while (running < destination.runningMax && work.waiting.length > 0 && !isCreatingFolder()) {
+      void send(work, work.waiting.pop()!)
     }
-    while (running < RUNNING_MAX && work.waiting.length > 0) void send(work, work.waiting.pop()!)
     if (work.waiting.length === 0 && work.running.size === 0) finish(work)
   }
 }
 
-const making = new Set<Work>()
-
-async function makeFolders(work: Work): Promise<void> {
-  if (making.has(work)) return
-  making.add(work)
+/** Finds out what is still missing, and queues the items that the page can read. */
+async function prepare(work: Work): Promise<void> {
+  const { upload } = work
+  work.phase = 'preparing'
   try {
-    for (let path = work.folders.at(-1); path !== undefined; path = work.folders.at(-1)) {
-      await makeFolder(path, { parents: true })
-      work.folders.pop()
+    await destination.prepare()
+    for (const item of await destination.findArrived(upload.folder, lostItems(work))) {
+      item.isDone = true
     }
+    if (work.canReopen && (await mayReopen(upload, { asks: false }))) {
+      await reopen(upload, lostItems(work))
+      work.canReopen = false
+    }
+    const queue = upload.items.filter(
+      (item) => !item.isDone && isAtHand(item) && !work.conflicts.has(item),
+    )
+    // Files that have failed come last, so that one which is too large doesn't block the others.
+    const rank = ({ kind, problem }: UploadItem) => (kind === 'folder' ? 0 : problem ? 2 : 1)
+    work.waiting = queue.sort((a, b) => rank(a) - rank(b)).reverse()
   } catch (error) {
-    stop(work, error)
-  } finally {
-    making.delete(work)
+    stop(work, apiErrorOf(error))
   }
+  work.phase = 'sending'
+  publishSoon()
   next()
 }
 
-async function send(work: Work, job: Job): Promise<void> {
+async function send(work: Work, item: UploadItem): Promise<void> {
   const controller = new AbortController()
-  work.running.set(job, controller)
+  work.running.set(item, controller)
   running++
+  delete item.problem
   let isContinued = false
   try {
-    const isKnown = await uploadFile(job.file, job.path, {
+    const isKnown = await destination.send(work.upload.folder, item, {
       signal: controller.signal,
-      replace: job.replace,
       onProgress: (sentBytes) => {
         // The first progress event may include bytes that an earlier attempt has sent.
-        if (isContinued) countSpeed(sentBytes - job.sentBytes)
+        if (isContinued) countSpeed(sentBytes - (work.partial.get(item) ?? 0))
         isContinued = true
-        job.sentBytes = sentBytes
+        work.partial.set(item, sentBytes)
         publishSoon()
       },
     })
-    countDone(work, job, isKnown)
+    item.isDone = true
+    work.isFromEarlier = false
+    work.knownFiles += isKnown ? 1 : 0
+    work.partial.delete(item)
+    if (destination.isIdempotent) work.entry.saveSoon()
+    else work.entry.save()
   } catch (error) {
-    if (controller.signal.aborted) work.waiting.push(job)
-    else await handleFailure(work, job, error)
+    if (!controller.signal.aborted) await handleFailure(work, item, apiErrorOf(error))
   } finally {
-    work.running.delete(job)
+    work.running.delete(item)
     running--
+    publishSoon()
     next()
   }
 }
 
-function countDone(work: Work, { file }: Job, isKnown: boolean): void {
-  const { doneFiles, knownFiles } = work.transfer
-  work.doneBytes += file.size
-  change(work, { doneFiles: doneFiles + 1, knownFiles: knownFiles + (isKnown ? 1 : 0) })
-}
-
-async function handleFailure(work: Work, job: Job, error: unknown): Promise<void> {
-  const code = error instanceof ApiError ? error.code : 'unknown'
-  if (code === 'already_exists') {
-    // The same folder was dropped again, for example because the page was closed meanwhile.
-    if (await isUploaded(job.file, job.path).catch(() => false)) countDone(work, job, true)
-    else work.conflicts.push(job)
-  } else if (STOPPING.has(code)) {
-    work.waiting.push(job)
-    stop(work, error)
+async function handleFailure(work: Work, item: UploadItem, error: ApiError): Promise<void> {
+  // The browser reports a file that it can't read like a lost connection.
+  if (item.file !== undefined && !(await isReadable(item.file))) {
+    delete item.file
+    item.problem = UNREADABLE
+    work.canReopen = work.upload.handles.length > 0
+  } else if (error.code === 'already_exists' && item.kind === 'file' && destination.isIdempotent) {
+    work.conflicts.add(item)
   } else {
-    // The other files of a folder are sent nevertheless.
-    work.failed.push(job)
-    change(work, { message: messageOf(error) })
+    if (!TEMPORARY.has(error.code)) item.problem = destination.explain(error)
+    if (STOPPING.has(error.code)) stop(work, error)
   }
 }
 
-/** After these errors, the other files would fail too. */
-const WAITING = new Set(['offline', 'unavailable', 'unauthenticated'])
-const STOPPING = new Set([...WAITING, 'resource_exhausted'])
-
-function stop(work: Work, error: unknown): void {
-  if (work.transfer.state !== 'running') return
-  if (error instanceof ApiError && WAITING.has(error.code)) {
-    change(work, { state: 'offline' })
-    const retry = () => work.transfer.state === 'offline' && resumeTransfer(work.transfer.id)
-    setTimeout(retry, RETRY_MS)
-  } else change(work, { state: 'failed', message: messageOf(error) })
-  stopSending(work)
+function isReadable(file: File): Promise<boolean> {
+  // An empty slice doesn't touch the disk.
+  return (file.size === 0 ? file : file.slice(0, 1)).arrayBuffer().then(
+    () => true,
+    () => false,
+  )
 }
 
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
+function stop(work: Work, error: ApiError): void {
+  if (work.state !== 'running') return
+  if (destination.isIdempotent && TEMPORARY.has(error.code)) {
+    halt(work, 'offline')
+    setTimeout(() => work.state === 'offline' && resume(work), RETRY_MS)
+  } else {
+    work.stoppedBy = destination.explain(error)
+    halt(work, 'incomplete')
+  }
 }
 
 function finish(work: Work): void {
-  const conflicts = work.conflicts.length
-  if (conflicts > 0) change(work, { state: 'exists', conflicts })
-  else if (work.failed.length > 0) change(work, { state: 'failed' })
+  if (work.conflicts.size > 0) halt(work, 'exists')
+  else if (work.upload.items.some(({ isDone }) => !isDone)) halt(work, 'incomplete')
   else {
-    change(work, { state: 'done' })
-    setTimeout(() => change(work, { isFolded: true }), FOLD_MS)
+    work.entry.remove()
+    halt(work, 'done')
+    setTimeout(() => {
+      work.isFolded = true
+      publishSoon()
+    }, FOLD_MS)
   }
 }
 
@@ -322,23 +374,29 @@ function speed(): number {
   return speeds.reduce((sum, { bytes }) => sum + bytes, 0) / seconds
 }
 
+function transferOf(work: Work): Transfer {
+  const { id, upload, state, knownFiles, isFromEarlier, isFolded } = work
+  const isIncomplete = state === 'incomplete'
+  return {
+    ...progressOf(upload, work.partial),
+    id,
+    name: upload.name,
+    isFolder: upload.isFolder,
+    state,
+    conflicts: work.conflicts.size,
+    knownFiles,
+    missing: isIncomplete ? missingOf(upload, work.stoppedBy) : [],
+    needsFiles: isIncomplete && !work.canReopen && !hasFilesToSend(work),
+    isFromEarlier,
+    isFolded,
+  }
+}
+
 function publishSoon(): void {
   if (isPublishing) return
   isPublishing = true
   setTimeout(() => {
     isPublishing = false
-    const list = [...works.values()].map((work) => {
-      let sentBytes = work.doneBytes
-      // Interrupted files are among the last waiting ones. The bytes that they have sent count too.
-      for (const { sentBytes: sent, file } of [
-        ...work.running.keys(),
-        ...work.waiting.slice(-RUNNING_MAX),
-      ]) {
-        sentBytes += Math.min(sent, file.size)
-      }
-      if (sentBytes !== work.transfer.sentBytes) work.transfer = { ...work.transfer, sentBytes }
-      return work.transfer
-    })
-    transfers.set({ list, bytesPerSecond: speed() })
+    transfers.set({ list: [...works.values()].map(transferOf), bytesPerSecond: speed() })
   }, PUBLISH_MS)
 }

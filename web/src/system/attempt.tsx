@@ -1,7 +1,7 @@
 /** Forms whose calls take a while and may fail outside of the node: at a store, or a mail server. */
 import { type ComponentProps, type FormEvent, type ReactNode, useState } from 'react'
 import { commandsIn, completeCommands } from '../../../src/base/command-form'
-import { ApiError } from '../api/rpc'
+import { type ApiError, apiErrorOf } from '../api/rpc'
 import { useCommandForm } from '../state/commands'
 import { Icon } from '../ui/icons'
 import { capitalised } from './sentence'
@@ -16,10 +16,7 @@ export function useAttempt() {
     setState({ isBusy: true })
     work().then(
       () => setState({ isBusy: false }),
-      (thrown) => {
-        const error = thrown instanceof ApiError ? thrown : new ApiError('unknown', String(thrown))
-        setState({ isBusy: false, error })
-      },
+      (thrown) => setState({ isBusy: false, error: apiErrorOf(thrown) }),
     )
   }
   /** Returns the `onSubmit` of a form. */
