@@ -9,9 +9,10 @@ import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { runPage } from '../support/documented.js'
+import { buildExecutable } from '../support/executable.js'
 import { canMakeHosts, Hosts } from '../support/hosts.js'
 import { noMountReason } from '../support/mounts.js'
-import { ensureBuilt, ROOT } from '../support/processes.js'
+import { ROOT } from '../support/processes.js'
 import { hasProgram } from '../support/programs.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
@@ -80,10 +81,7 @@ const buildIn = (root: string) => join(root, fs.readdirSync(root)[0]!)
 
 describe.skipIf(!canMakeHosts())('executable', () => {
   beforeAll(async () => {
-    ensureBuilt()
-    const build = [join(ROOT, 'scripts/executable/build.mjs'), tempDir()]
-    const built =
-      process.env.DPS_TEST_EXECUTABLE ?? (await execute(process.execPath, build)).stdout.trim()
+    const built = await buildExecutable()
     executable = join(openFolder(), 'dps-node')
     fs.copyFileSync(built, executable)
     tools = openFolder()
