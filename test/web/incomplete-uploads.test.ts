@@ -168,6 +168,8 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     const unblock = await block(page, /b\.txt/)
     await chooseFiles(join(writeLetters('b.txt'), 'b.txt'), button(page, 'Choose files'))
     await untilWaiting(page)
+    // A request that is being intercepted gets through when its page closes.
+    await button(page, 'Pause all').click()
     const second = await page.context().newPage()
     await second.goto(page.url())
     await second.getByText('Nothing in “in” yet').waitFor()

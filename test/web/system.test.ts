@@ -89,7 +89,7 @@ test.skipIf(!hasBrowser)('a node fails, and the others replace its copies', asyn
   await page.getByText('1 of 4 nodes away').waitFor()
   await page.getByRole('link', { name: 'Healing' }).click()
   await page.getByText('All files have all their copies').waitFor()
-  await page.getByRole('link', { name: 'Settings' }).click()
+  await page.getByRole('link', { name: 'Nodes' }).click()
   await page.getByRole('row', { name: 'studio' }).getByText('away since').waitFor()
   expect(await barriers(page)).toEqual([])
   expect(errors).toEqual([])
