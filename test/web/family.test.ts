@@ -54,10 +54,13 @@ async function openSettings(page: Page, isPhone: boolean): Promise<void> {
   await page.getByRole(isPhone ? 'menuitem' : 'link', { name: 'Settings' }).click()
 }
 
-/** Adds the child on the page People. @returns its password */
+/** Adds the child on the page People, with its own folder and read access to the photos. @returns its password */
 async function addChild(page: Page): Promise<string> {
   await page.getByLabel('Name').fill('kim')
-  await page.getByLabel('Folders: / is everything').fill('/kim')
+  const folders = page.getByRole('group', { name: 'Folders', exact: true })
+  await folders.getByRole('button', { name: 'Add a folder' }).click()
+  await folders.getByLabel('Folder 2', { exact: true }).fill('/photos')
+  await expectNoBarriers(page)
   await button(page, 'Invite').click()
   await page.getByRole('heading', { name: 'Send this to kim' }).waitFor()
   return page.getByRole('definition').last().innerText()
@@ -157,6 +160,23 @@ describe.skipIf(!hasBrowser)('a family', () => {
         expect(await response.text(), path).toBe(content)
       }
       expect(await reloadAsks(page)).toBe(false)
+
+      // The child can read a photo, but neither the page nor the node lets it change one.
+      await page.goto(`${node.api}/#/photos`)
+      await page.getByText('This folder is read-only for you').waitFor()
+      await row(page, 'beach.txt').waitFor()
+      expect(await button(page, 'Add').count()).toBe(0)
+      await expectNoBarriers(page)
+      if (!isPhone) {
+        await row(page, 'beach.txt').click({ button: 'right' })
+        const items = await page.getByRole('menuitem').allInnerTexts()
+        expect(items.join()).toContain('Download')
+        expect(items.join()).not.toMatch(/Rename|Cut|Delete/)
+      }
+      const statuses = await page.evaluate(`Promise.all(['GET', 'PUT', 'DELETE'].map(
+        async (method) => (await fetch('/v1/files/photos/beach.txt', { method })).status))`)
+      expect(statuses).toEqual([200, 403, 403])
+      expect(await (await requestFile(node, '/photos/beach.txt')).text()).toBe('a beach')
       // The browser itself reports each request that fails.
       expect(errors.filter((error) => !/^Failed to load resource/.test(error))).toEqual([])
     },

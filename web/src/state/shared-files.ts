@@ -1,5 +1,8 @@
 /** On phones, other apps can share files with the installed drive: see `public/share-target.js`. */
+import { writablePaths } from '../../../src/base/write-scope'
 import { uploadFiles } from './choose-files'
+import { mayChange, person } from './person'
+import { openFolder } from './place'
 
 /** Does nothing where the browser has no service workers, for example without TLS in a local network. */
 export function offerSharing(): void {
@@ -25,5 +28,9 @@ export async function uploadShared(): Promise<void> {
     files.push(new File([await response.blob()], name || 'Shared file'))
     await kept.delete(request)
   }
-  uploadFiles(files, '/')
+  // A person who can't add files at the top gets them in their first writable folder.
+  const who = person.value
+  const folder = mayChange(who, '/') ? '/' : (writablePaths(who)[0] ?? '/')
+  openFolder(folder)
+  uploadFiles(files, folder)
 }
