@@ -16,15 +16,16 @@ const GLOB = /[*?[{]/
 /** Stars, a class, alternatives, plain text, or one character. A bracket without its partner is plain text. */
 const PARTS = /\*+|\[[^\]]+\]|\{[^{}]*\}|[^*?[{]+|./gs
 
-/** @param folderOf returns the path of the entry's folder. It is called only if the name alone doesn't decide */
+/** @param folderOf returns the path of the entry's folder, relative to the searched one. It is called only if the name alone doesn't decide */
 type SearchMatcher = (name: string, folderOf: () => string) => boolean
 
 /**
- * Returns a function that tests entries against a search text. Words are separated by spaces or slashes. At least one
+ * Returns a function that tests entries against a search text. Words are separated by spaces. At least one
  * must match the name of the entry, and each other one the name of a folder above it. So `tax 2025` finds `/Tax/2025`,
  * but `tax` doesn't find everything in `/Tax`.
  *
  * A word matches if it is part of a name, or a glob pattern for the whole name: `*`, `?`, `[a-z]`, `[!a]`, `{jpg,png}`.
+ * A word with slashes, such as `Tax/*.pdf`, must match the end of the path, name by name.
  * The whole text may also be one pattern with spaces. Case and accents don't matter.
  */
 export function searchMatcher(text: string): SearchMatcher {
@@ -32,24 +33,35 @@ export function searchMatcher(text: string): SearchMatcher {
   const whole = plain(text)
     .trim()
     .replace(/^\*\*\/(?=.)/, '')
-  const words = (whole.match(/[^\s/]+/g) ?? []).map(wordMatcher)
-  const asOneWord = /[\s/]/.test(whole) ? wordMatcher(whole) : () => false
-  // Entries arrive folder by folder, so the words that match the last folder are kept.
-  let last = { folder: '/', words: new Set<(name: string) => boolean>() }
-  const wordsIn = (folder: string) => {
-    if (folder !== last.folder) {
-      const names = plain(folder).match(/[^/]+/g) ?? []
-      last = { folder, words: new Set(words.filter((matches) => names.some(matches))) }
-    }
-    return last.words
+  const words = (whole.match(/\S+/g) ?? []).map(pathMatcher)
+  const asOneWord = words.length > 1 ? pathMatcher(whole) : undefined
+  // Entries arrive folder by folder, so the names of the last folder are kept.
+  let last = { folder: '', names: [] as string[] }
+  const namesOf = (folder: string) => {
+    if (folder !== last.folder) last = { folder, names: plain(folder).match(/[^/]+/g) ?? [] }
+    return last.names
   }
   return (given, folderOf) => {
     const name = plain(given)
-    if (asOneWord(name)) return true
-    const others = words.filter((matches) => !matches(name))
+    const folders = () => namesOf(folderOf())
+    if (asOneWord?.(name, folders)) return true
+    const others = words.filter((matches) => !matches(name, folders))
     if (others.length === words.length) return false
-    return others.every((word) => wordsIn(folderOf()).has(word))
+    return others.every((matches) =>
+      folders().some((folder, at, all) => matches(folder, () => all.slice(0, at))),
+    )
   }
+}
+
+/** Returns a function that tests a word against a name and, if the word has slashes, the folders directly above it. */
+function pathMatcher(word: string): (name: string, folders: () => readonly string[]) => boolean {
+  const [own, ...above] = (word.match(/[^/]+/g) ?? [word]).map(wordMatcher).reverse()
+  return (name, folders) =>
+    own!(name) &&
+    above.every((matches, level) => {
+      const folder = folders().at(-1 - level)
+      return folder !== undefined && matches(folder)
+    })
 }
 
 /** Tests names against a pattern of SQL's LIKE: `%` is any text, `_` one character, and `\` escapes them. Case and accents don't matter. */

@@ -22,6 +22,9 @@ test.each([
   ['2025 *.pdf tax', 'Täx/old/2025/a.pdf', 'Tax/2024/a.pdf'],
   ['tax/2025/', 'Tax/2025', 'Ta/x2025'],
   ['* a', 'a/b', 'b/c'],
+  ['Tax/*.pdf', 'old/Tax/bill.pdf', 'Tax/2025/bill.pdf'],
+  ['2025/tax', '2025/Tax', 'Tax/2025'],
+  ['tax/2025 bill', 'Tax/2025/q1/bill.pdf', '2025/Tax/bill.pdf'],
 ])('%s finds %s, and not %s', (text, found, other) => {
   const matches = searchMatcher(text)
   const isFound = (path: string) => matches(posix.basename(path), () => posix.dirname(`/${path}`))

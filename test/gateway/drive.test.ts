@@ -108,7 +108,7 @@ test('copies: a file and a whole folder keep their content when the original is 
   expect(await text('/c/b/two')).toBe('two')
 })
 
-test('search: each word must be in the name, whatever the case and accents', async () => {
+test('search: each word must be in the name or its folders, whatever the case and accents', async () => {
   const { call, entries, put } = await drive()
   await call('Mkdir', { path: '/Müller/x', parents: true })
   await call('Mkdir', { path: '/gone' })

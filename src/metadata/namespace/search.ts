@@ -13,7 +13,7 @@ import { ALL_ENTRIES, entryDirectoryOf, entryNameOf } from './keys.js'
 import { type EntryInfo, infoOf, namespaceTree, pathAt } from './reads.js'
 import { readDirectory } from './records.js'
 import { isInScope, leadsToScope, rangesInScope, type Scope, type ScopeOptions } from './scope.js'
-import { type DirectoryId, ROOT_DIRECTORY } from './types.js'
+import type { DirectoryId } from './types.js'
 import { isAttached, isWithin, pathOf } from './walk.js'
 
 export interface SearchOptions extends AbortOptions, ScopeOptions {
@@ -51,11 +51,14 @@ export async function* searchEntries(
   }
   if (text.trim() === '') return
   const matches = searchMatcher(text)
-  let last = { directoryId: ROOT_DIRECTORY, path: '/' }
+  const pathTo = (directoryId: DirectoryId) =>
+    pathOf(namespaceTree(view), { directoryId, names: [] })
+  const top = pathTo(options.below)
+  let last = { directoryId: options.below, path: '' }
   const folderOf = (key: Uint8Array) => {
     const directoryId = entryDirectoryOf(key)
     if (directoryId !== last.directoryId) {
-      last = { directoryId, path: pathOf(namespaceTree(view), { directoryId, names: [] }) }
+      last = { directoryId, path: pathTo(directoryId).slice(top.length) }
     }
     return last.path
   }

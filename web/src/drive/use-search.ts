@@ -43,10 +43,10 @@ export function useSearch(
     const isWanted = searchMatcher(text)
     const found = new Map(
       [...entries, ...below]
-        .filter(({ name, path }) => isWanted(name, () => parentOf(path)))
+        .filter(({ name, path }) => isWanted(name, () => parentOf(path).slice(folder.length)))
         .map((entry) => [entry.path, entry]),
     )
     return [...found.values()]
-  }, [entries, below, text, isUsed])
+  }, [folder, entries, below, text, isUsed])
   return { found: matches, error }
 }
