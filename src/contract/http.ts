@@ -20,6 +20,12 @@ export const VERSION_HEADER = 'dps-version'
  * the header, routes for files and WebDAV accept it, and methods of the API refuse it.
  */
 export const STALE_READS_HEADER = 'dps-stale-reads'
+
+/**
+ * A request header that names the user for whom a web page acts, or `-` for the owner. All tabs of a browser share one
+ * cookie, so the node ignores the cookie if somebody else has logged in meanwhile.
+ */
+export const EXPECTED_USER_HEADER = 'dps-expected-user'
 /** Marks such an answer. Changes after this time (ISO 8601) may be missing in it. */
 export const STALE_SINCE_HEADER = 'dps-stale-since'
 

@@ -28,6 +28,7 @@ export {
   ACCEPT_ERROR_HEADER,
   BODY_BYTES_HEADER,
   ERROR_TRAILER,
+  EXPECTED_USER_HEADER,
   errorFromJson,
   errorFromTrailer,
   errorToJson,

@@ -17,6 +17,7 @@ import {
   logIn,
   openDrive,
   openPage,
+  putFiles,
   reloadAsks,
   requestFile,
 } from './browser.js'
@@ -104,6 +105,85 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     )
   })
 
+  /** Leaves `Who pays?.txt` missing, which the handles of a drop can't reach after a reload. */
+  async function interrupt(page: Page, folder: string, uploaded: string): Promise<void> {
+    const unblock = await block(page, /Who/)
+    await drop(page, folder)
+    await untilWaiting(page)
+    await button(page, 'Pause all').click()
+    await unblock()
+    await reloadAsks(page)
+    await dock(page)
+      .getByText(new RegExp(`${uploaded}|An earlier upload did not finish`))
+      .waitFor()
+  }
+
+  test('dropping a folder again also sends what was deleted from the drive meanwhile', async () => {
+    const { node, page } = await openFolder()
+    const folder = writeLetters('a.txt', 'Sub/b.txt', 'Who pays?.txt')
+    await interrupt(page, folder, 'Only 2 of 3')
+    await node.ok(['rm', '-r', '/in/Letters'])
+    await drop(page, folder)
+    await headline(page, '3 files uploaded')
+    expect(await filesIn(node, '/in/Letters')).toEqual([
+      'Sub/',
+      'Sub/b.txt',
+      'Who pays?.txt',
+      'a.txt',
+    ])
+  })
+
+  test('another folder with the same names doesn’t complete an upload', async () => {
+    const { node, page } = await openFolder()
+    await interrupt(page, writeLetters('Who pays?.txt'), 'Only 0 of 1')
+    const other = writeLetters('Who pays?.txt')
+    writeFileSync(join(other, 'Who pays?.txt'), 'another letter with this name')
+    await drop(page, other)
+    await expect.poll(() => filesIn(node, '/in/Letters')).toEqual(['Who pays?.txt'])
+    await headline(page, 'Only 1 of 2 files uploaded')
+    await button(page, 'Continue Letters').waitFor()
+  })
+
+  test('the consent to replace a file doesn’t extend to a newer one', async () => {
+    const { node, page } = await openFolder()
+    const textOf = async () => (await requestFile(node, '/in/plan.txt')).text()
+    await putFiles(node, { '/in/plan.txt': 'old' })
+    await drop(page, join(writeLetters('plan.txt'), 'plan.txt'))
+    await button(page, 'Replace').waitFor()
+    const unblock = await block(page, /plan/)
+    await button(page, 'Replace').click()
+    await untilWaiting(page)
+    await putFiles(node, { '/in/plan.txt': 'newer' })
+    await unblock()
+    await button(page, 'Replace').waitFor()
+    expect(await textOf()).toBe('newer')
+    await button(page, 'Replace').click()
+    await headline(page, '1 file uploaded')
+    expect(await textOf()).toBe('plan.txt')
+  })
+
+  test('a running upload stops when another tab logs in as somebody else', async () => {
+    const node = await spawnNode()
+    const add = async (name: string): Promise<string> =>
+      JSON.parse((await node.ok(['user', 'add', name, '--path', '/in', '--json'])).stdout).password
+    const [kim, noor] = [await add('kim'), await add('noor')]
+    const { page } = await openPage(`${node.api}/#/in`)
+    await logIn(page, 'kim', kim)
+    const folder = writeLetters(...[...'abcdefgh'].map((name) => `${name}.txt`))
+    // The first three files are on their way when the login changes.
+    let switched: Promise<unknown> | undefined
+    await page.route(/\/v1\/files\//, async (route) => {
+      switched ??= page.request.post(`${node.api}/v1/session`, {
+        data: { user: 'noor', password: noor },
+      })
+      await switched
+      await route.continue().catch(() => {})
+    })
+    await drop(page, folder)
+    await page.getByTitle('Log out noor').waitFor()
+    expect((await filesIn(node, '/in/Letters')).length).toBeLessThanOrEqual(3)
+  })
+
   test('files that change or vanish are listed, and the others arrive', async () => {
     const { node, page } = await openFolder()
     const folder = writeLetters('changed.txt', 'gone.txt', 'same.txt')
@@ -144,7 +224,6 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     await drop(page, folder)
     await headline(page, 'Only 2 of 3 files uploaded')
     expect(await missing(page)).toEqual(['Letters/Locked/'])
-    await button(page, 'Continue Letters').click()
     await chooseFiles(folder, button(page, 'Continue Letters'))
     await headline(page, '3 files uploaded')
     expect(await filesIn(node, '/in/Letters')).toContain('Locked/b.txt')

@@ -14,6 +14,7 @@ import { DpsError } from '../../base/index.js'
 import {
   ACCEPT_ERROR_HEADER,
   BODY_BYTES_HEADER,
+  EXPECTED_USER_HEADER,
   REQUEST_ID_HEADER,
   STALE_READS_HEADER,
   STALE_SINCE_HEADER,
@@ -112,6 +113,8 @@ export class AccessControl {
     const secret = sessionSecretOf(request)
     if (secret === undefined || !isSentByOwnPage(http)) return NOBODY
     const session = this.#sessions.use(secret)
+    const expected = request.headers[EXPECTED_USER_HEADER]
+    if (expected !== undefined && expected !== (session?.user ?? '-')) return NOBODY
     return (session && this.#principals.ofSession(session)) ?? NOBODY
   }
 

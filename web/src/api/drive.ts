@@ -173,10 +173,14 @@ export async function removePath(path: string): Promise<number | undefined> {
   return keptUntilMs > 0 ? change : undefined
 }
 
-/** Copies no bytes. @throws ApiError `already_exists` when there is an entry at `to`, unless it is replaced. */
-export function copyPath(from: string, to: string, { replace = false } = {}): Promise<Changed> {
-  const version = replace ? {} : { versionTo: 0 }
-  return call('NamespaceService/Copy', { from, to, exactly: true, ...version })
+/**
+ * Copies an entry, without copying bytes.
+ *
+ * @param versionTo the version of the entry that is replaced
+ * @throws ApiError `already_exists` if there is an entry at `to`, and `aborted` if it has another version
+ */
+export function copyPath(from: string, to: string, versionTo = 0): Promise<Changed> {
+  return call('NamespaceService/Copy', { from, to, exactly: true, versionTo })
 }
 
 export type Changes = Answer<'NamespaceService/FollowChanges'>

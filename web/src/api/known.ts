@@ -12,8 +12,8 @@ interface Sending {
 }
 
 interface KnownOptions extends Sending {
-  /** True: replaces an existing entry. */
-  replace: boolean
+  /** The version of the entry that the file replaces, or 0. */
+  version: number
 }
 
 /** After this time, the speed of the upload is known. */
@@ -71,7 +71,7 @@ export async function unlessKnown(
 async function copyKnown(
   file: File,
   path: string,
-  { signal, replace }: Pick<KnownOptions, 'signal' | 'replace'>,
+  { signal, version }: Pick<KnownOptions, 'signal' | 'version'>,
 ): Promise<boolean> {
   const cid = await fileIdOf(file, signal)
   if (cid === undefined) return false
@@ -83,7 +83,7 @@ async function copyKnown(
     entries: [found],
   } of pages) {
     if (found === undefined) continue
-    if (found.path !== path) await copyPath(found.path, path, { replace })
+    if (found.path !== path) await copyPath(found.path, path, version)
     await call('NamespaceService/SetAttributes', { path, mtimeNs: mtimeNsOf(file) })
     return true
   }

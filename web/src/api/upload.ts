@@ -8,8 +8,10 @@ import { ApiError, codeOf, errorOf, request } from './rpc'
 
 export interface UploadOptions {
   signal: AbortSignal
-  /** True: replaces an existing entry. False: the upload fails with `already_exists` if there is one. */
-  replace: boolean
+  /** The version of the entry that the file replaces, or 0 if there must be none. Otherwise the upload fails. */
+  version: number
+  /** The person who sends the file; empty for the owner. The upload fails if another one has logged in. */
+  user: string
   onProgress(sentBytes: number): void
 }
 
@@ -26,16 +28,26 @@ export async function uploadFile(
   options: UploadOptions,
 ): Promise<boolean> {
   if (file.size >= RESUMABLE_BYTES) return uploadResumable(file, path, options)
-  const query = new URLSearchParams({ mtimeNs: `${mtimeNsOf(file)}` })
-  if (!options.replace) query.set('version', '0')
-  await sendBody('PUT', `${fileUrl(path)}?${query}`, file, {}, options)
+  const query = new URLSearchParams({
+    mtimeNs: `${mtimeNsOf(file)}`,
+    version: `${options.version}`,
+  })
+  await sendBody('PUT', `${fileUrl(path)}?${query}`, file, senderOf(options), options)
   return false
 }
 
-/** Whether the drive has this file already. See {@link isSameFile}. @throws ApiError */
-export async function isUploaded(file: File, path: string): Promise<boolean> {
-  const { entry } = await statPath(path, { isCurrent: true })
-  return isSameFile(entry, { sizeBytes: file.size, modifiedMs: file.lastModified })
+function senderOf({ user }: Pick<UploadOptions, 'user'>) {
+  return { 'dps-expected-user': user || '-' }
+}
+
+/** Returns the current entry at a path, or undefined if there is none. @throws ApiError */
+export async function currentEntry(path: string, signal: AbortSignal): Promise<Entry | undefined> {
+  try {
+    return (await statPath(path, { signal, isCurrent: true })).entry
+  } catch (error) {
+    if (error instanceof ApiError && error.code === 'not_found') return undefined
+    throw error
+  }
 }
 
 /** Whether an entry has the size and the time of a local file, as far as the browser knows them. */
@@ -43,61 +55,47 @@ export function isSameFile(entry: Entry, local: { sizeBytes: number; modifiedMs:
   return (
     entry.kind === 'file' &&
     entry.sizeBytes === local.sizeBytes &&
-    Math.abs(entry.changedAt - local.modifiedMs) < 1000
+    entry.changedAt === local.modifiedMs
   )
 }
 
 /** Frees the bytes that unfinished uploads to these paths have sent. If that fails, they expire later. */
-export function abandonUploads(paths: ReadonlySet<string>): void {
+export function abandonUploads(paths: ReadonlySet<string>, user: string): void {
   for (const [key, address] of addresses.read()) {
-    if (!paths.has(key.split('\n')[0]!)) continue
+    const [sender, path] = key.split('\n')
+    if (sender !== user || !paths.has(path!)) continue
     addresses.delete(key)
     request(address, { method: 'DELETE', headers: { 'tus-resumable': '1.0.0' } }).catch(() => {})
   }
 }
 
 async function uploadResumable(file: File, path: string, options: UploadOptions): Promise<boolean> {
-  const { signal, replace, onProgress } = options
-  const key = [path, file.size, file.lastModified, replace].join('\n')
+  const { signal, version, user, onProgress } = options
+  // The node would report another entry only after the last byte. That may also be this file, if a response was lost.
+  if (((await currentEntry(path, signal))?.version ?? 0) !== version) {
+    throw new ApiError('already_exists', 'There is something with this name already.')
+  }
+  const key = [user, path, file.size, file.lastModified, version].join('\n')
   const known = addresses.get(key)
   const state = known === undefined ? undefined : await stateOf(known, signal)
-  let { address, offset } = state ?? { address: '', offset: 0 }
-  if (state === undefined) {
-    // The check comes first, because the node would report the existing entry only after the last byte.
-    if (!replace && (await exists(path, signal))) {
-      throw new ApiError('already_exists', 'There is something with this name already.')
-    }
-    address = await begin(file, path, options)
-    addresses.set(key, address)
-  }
+  const { address, offset } = state ?? { address: await begin(file, path, options), offset: 0 }
+  addresses.set(key, address)
   onProgress(offset)
-  let isKnown = false
-  if (state?.isComplete !== true) {
-    const headers = {
-      'tus-resumable': '1.0.0',
-      'content-type': 'application/offset+octet-stream',
-      'upload-offset': `${offset}`,
-    }
-    isKnown = await unlessKnown(file, path, options, (sending) =>
-      sendBody('PATCH', address, file.slice(offset), headers, {
-        signal: sending.signal,
-        onProgress: (sentBytes) => sending.onProgress(offset + sentBytes),
-      }),
-    )
+  const headers = {
+    ...senderOf(options),
+    'tus-resumable': '1.0.0',
+    'content-type': 'application/offset+octet-stream',
+    'upload-offset': `${offset}`,
   }
+  const isKnown = await unlessKnown(file, path, options, (sending) =>
+    sendBody('PATCH', address, file.slice(offset), headers, {
+      signal: sending.signal,
+      onProgress: (sentBytes) => sending.onProgress(offset + sentBytes),
+    }),
+  )
   if (isKnown) await request(address, { method: 'DELETE', headers: { 'tus-resumable': '1.0.0' } })
   addresses.delete(key)
   return isKnown
-}
-
-async function exists(path: string, signal: AbortSignal): Promise<boolean> {
-  try {
-    await statPath(path, { signal })
-    return true
-  } catch (error) {
-    if (error instanceof ApiError && error.code === 'not_found') return false
-    throw error
-  }
 }
 
 /** @returns the address of the new upload */
@@ -105,11 +103,12 @@ async function begin(file: File, path: string, options: UploadOptions): Promise<
   const metadata = {
     path,
     mtimeNs: `${mtimeNsOf(file)}`,
-    ...(!options.replace && { version: '0' }),
+    version: `${options.version}`,
   }
   const response = await request('/v1/uploads', {
     method: 'POST',
     headers: {
+      ...senderOf(options),
       'tus-resumable': '1.0.0',
       'upload-length': `${file.size}`,
       'upload-metadata': Object.entries(metadata)
@@ -125,18 +124,14 @@ function base64(text: string): string {
   return btoa(String.fromCharCode(...new TextEncoder().encode(text)))
 }
 
-/** @returns undefined when the node doesn't know the upload any more */
+/** @returns undefined if the upload can't continue, because it has expired or its file was stored and then removed */
 async function stateOf(address: string, signal: AbortSignal) {
   try {
     const headers = { 'tus-resumable': '1.0.0' }
     const response = await request(address, { method: 'HEAD', headers, signal })
-    return {
-      address,
-      offset: Number(response.headers.get('upload-offset')),
-      isComplete: response.headers.has('content-location'),
-    }
+    if (response.headers.has('content-location')) return undefined
+    return { address, offset: Number(response.headers.get('upload-offset')) }
   } catch (error) {
-    // Another person may have begun it in this browser.
     const code = error instanceof ApiError ? error.code : ''
     if (code === 'not_found' || code === 'permission_denied') return undefined
     throw error

@@ -26,7 +26,8 @@ export function MissingFiles({ transfer }: { transfer: Transfer }) {
       <p className="next">
         <span className="grow" role="status">
           {isWrongChoice && 'None of the missing files was among those. '}
-          {needsFiles && `To continue, choose ${what} again. Only what is missing is sent.`}
+          {needsFiles && `To continue, choose ${what} again. `}
+          Only what is missing is sent.
         </span>
         <button
           type="button"

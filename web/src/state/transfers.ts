@@ -70,6 +70,8 @@ interface Work {
   stoppedBy: string
   /** Whether the handles of the upload may still lead to files that the page can't read now. */
   canReopen: boolean
+  /** Set when the person continues the upload. What has arrived earlier may have been deleted since. */
+  mustRecheck: boolean
   isFromEarlier: boolean
   isFolded: boolean
 }
@@ -115,9 +117,12 @@ export function startUpload(upload: Upload): void {
 
 function isRepeatedBy({ state, upload }: Work, again: Upload): boolean {
   if (state !== 'incomplete' || upload.folder !== again.folder) return false
-  if (upload.isFolder) return again.isFolder && upload.name === again.name
-  const missing = new Set(upload.items.filter(({ isDone }) => !isDone).map(identityOf))
-  return again.items.some((item) => missing.has(identityOf(item)))
+  // The name of a folder proves nothing: every camera has one called DCIM.
+  const files = upload.items.filter(
+    ({ kind, isDone }) => kind === 'file' && (upload.isFolder || !isDone),
+  )
+  const known = new Set(files.map(identityOf))
+  return again.items.some((item) => known.has(identityOf(item)))
 }
 
 /**
@@ -166,8 +171,8 @@ export function resolveConflicts(id: number, choice: 'replace' | 'both'): void {
   const work = works.get(id)
   if (work === undefined) return
   for (const item of work.conflicts) {
-    if (choice === 'replace') item.replace = true
-    else item.newPath = nextName(item.newPath ?? item.path)
+    item.replacedVersion = choice === 'replace' ? (item.conflictVersion ?? 0) : 0
+    if (choice === 'both') item.newPath = nextName(item.newPath ?? item.path)
   }
   work.conflicts.clear()
   resume(work)
@@ -185,8 +190,9 @@ export function dropTransfer(id: number): void {
   destination.abandon(folder, unfinished)
 }
 
+/** Cancels the transfers that are under way. Incomplete ones stay listed. */
 export function dropAll(): void {
-  for (const id of works.keys()) dropTransfer(id)
+  for (const work of works.values()) if (work.state !== 'incomplete') dropTransfer(work.id)
 }
 
 function add(upload: Upload, entry: JournalEntry, { isFromEarlier }: { isFromEarlier: boolean }) {
@@ -204,6 +210,7 @@ function add(upload: Upload, entry: JournalEntry, { isFromEarlier }: { isFromEar
     knownFiles: 0,
     stoppedBy: '',
     canReopen: upload.handles.length > 0,
+    mustRecheck: false,
     isFromEarlier,
     isFolded: false,
   })
@@ -226,6 +233,7 @@ function lostItems({ upload }: Work): UploadItem[] {
 
 function resume(work: Work): void {
   if (!works.has(work.id)) return
+  work.mustRecheck ||= work.state === 'incomplete'
   work.state = 'running'
   if (work.phase === 'sending') work.phase = 'unprepared'
   work.entry.saveSoon()
@@ -260,9 +268,7 @@ async function prepare(work: Work): Promise<void> {
   work.phase = 'preparing'
   try {
     await destination.prepare()
-    for (const item of await destination.findArrived(upload.folder, lostItems(work))) {
-      item.isDone = true
-    }
+    await checkArrivals(work)
     if (work.canReopen && (await mayReopen(upload, { asks: false }))) {
       await reopen(upload, lostItems(work))
       work.canReopen = false
@@ -279,6 +285,16 @@ async function prepare(work: Work): Promise<void> {
   work.phase = 'sending'
   publishSoon()
   next()
+}
+
+/** Asks the destination about the files that the page can't send again, and about those that may have been deleted. */
+async function checkArrivals(work: Work): Promise<void> {
+  const { folder, items } = work.upload
+  const done = work.mustRecheck ? items.filter(({ isDone }) => isDone) : []
+  const doubtful = [...done, ...lostItems(work)]
+  const arrived = new Set(await destination.findArrived(folder, doubtful))
+  for (const item of doubtful) item.isDone = arrived.has(item)
+  work.mustRecheck = false
 }
 
 async function send(work: Work, item: UploadItem): Promise<void> {
@@ -386,7 +402,8 @@ function transferOf(work: Work): Transfer {
     conflicts: work.conflicts.size,
     knownFiles,
     missing: isIncomplete ? missingOf(upload, work.stoppedBy) : [],
-    needsFiles: isIncomplete && !work.canReopen && !hasFilesToSend(work),
+    needsFiles:
+      isIncomplete && !hasFilesToSend(work) && !(work.canReopen && lostItems(work).length > 0),
     isFromEarlier,
     isFolded,
   }

@@ -3,6 +3,7 @@ import { type ComponentProps, type FormEvent, type ReactNode, useState } from 'r
 import { commandsIn, completeCommands } from '../../../src/base/command-form'
 import { type ApiError, apiErrorOf } from '../api/rpc'
 import { useCommandForm } from '../state/commands'
+import { useIsAdmin } from '../state/person'
 import { Icon } from '../ui/icons'
 import { capitalised } from './sentence'
 
@@ -52,8 +53,9 @@ export function Failure({
   children?: ReactNode
 }) {
   const form = useCommandForm()
+  const isAdmin = useIsAdmin()
   if (error === undefined) return null
-  const advice = error.hint.replace(FLAG, '')
+  const advice = isAdmin ? error.hint.replace(FLAG, '') : ''
   // A full stop would be copied with a command.
   const end = advice === '' || commandsIn(advice).length > 0 ? '' : '.'
   const hint = completeCommands(advice, form) + end

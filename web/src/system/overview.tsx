@@ -171,12 +171,12 @@ function Figures({ watched }: { watched: Watched }) {
           {between > 0 && ` ${formatBytes(between)}/s between them.`}
         </p>
       </div>
-      <div>
-        <p className="caption">Worth knowing</p>
-        <ForAdmins>
+      <ForAdmins>
+        <div>
+          <p className="caption">Worth knowing</p>
           <WorthKnowing watched={watched} />
-        </ForAdmins>
-      </div>
+        </div>
+      </ForAdmins>
     </section>
   )
 }

@@ -4,8 +4,8 @@ import { ApiError } from '../../api/rpc'
 import { addSharedFile, readShare } from '../../api/share'
 import {
   abandonUploads,
+  currentEntry,
   isSameFile,
-  isUploaded,
   type UploadOptions,
   uploadFile,
 } from '../../api/upload'
@@ -30,13 +30,21 @@ export interface Destination {
    * @throws ApiError
    */
   send(folder: string, item: UploadItem, sending: Sending): Promise<boolean>
-  /** Returns those of the items that have arrived, although the page has not seen the response. */
+  /**
+   * Returns those of the files that are at the destination. One that is done counts even if it was edited there. Another
+   * one may have arrived although the page has not seen the response.
+   *
+   * @throws ApiError
+   */
   findArrived(folder: string, items: readonly UploadItem[]): Promise<UploadItem[]>
   /** Frees the parts of unfinished items that have arrived. */
   abandon(folder: string, items: readonly UploadItem[]): void
   /** Returns a sentence about a failure, with advice that the sender can follow. */
   explain(error: ApiError): string
 }
+
+const VERSION_MISMATCH = new Set(['already_exists', 'aborted', 'not_found'])
+const NO_FOLDER = new Set(['not_found', 'failed_precondition', 'permission_denied'])
 
 function targetOf(folder: string, { path, newPath = path }: UploadItem): string {
   return joinPath(folder, newPath)
@@ -51,16 +59,21 @@ export function driveOf(user: string): Destination {
     isIdempotent: true,
     prepare: confirmPerson,
     async send(folder, item, sending) {
-      const { file, replace = false } = item
+      const { file, replacedVersion: version = 0 } = item
       const path = targetOf(folder, item)
       if (file === undefined) return makeFolder(path, { parents: true }).then(() => false)
       try {
-        return await uploadFile(file, path, { ...sending, replace })
+        return await uploadFile(file, path, { ...sending, version, user })
       } catch (error) {
-        const isTaken = error instanceof ApiError && error.code === 'already_exists'
+        if (!(error instanceof ApiError && VERSION_MISMATCH.has(error.code))) throw error
+        const entry = await currentEntry(path, sending.signal)
+        if ((entry?.version ?? 0) === version) throw error
+        // The file that was to be replaced is gone.
+        if (entry === undefined) return uploadFile(file, path, { ...sending, version: 0, user })
         // The response to an earlier attempt was lost, or the same file was dropped again.
-        if (isTaken && (await isUploaded(file, path))) return true
-        throw error
+        if (isSameFile(entry, item)) return true
+        item.conflictVersion = entry.version
+        throw new ApiError('already_exists', 'There is something with this name already.')
       }
     },
     async findArrived(folder, items) {
@@ -70,18 +83,18 @@ export function driveOf(user: string): Destination {
         try {
           for await (const entries of listFolder(parent)) {
             for (const entry of entries) {
-              const item = byPath.get(entry.path)?.find((each) => isSameFile(entry, each))
-              if (item !== undefined) arrived.push(item)
+              const named = byPath.get(entry.path) ?? []
+              arrived.push(...named.filter((item) => item.isDone || isSameFile(entry, item)))
             }
           }
-        } catch {
-          // These items stay missing, which is the safe assumption.
+        } catch (error) {
+          if (!(error instanceof ApiError && NO_FOLDER.has(error.code))) throw error
         }
       }
       return arrived
     },
     abandon: (folder, items) =>
-      abandonUploads(new Set(items.map((item) => targetOf(folder, item)))),
+      abandonUploads(new Set(items.map((item) => targetOf(folder, item))), user),
     explain: sentenceOf,
   }
 }
@@ -92,7 +105,7 @@ export const addedByGuest = new Store<readonly string[]>([])
 const GUEST_ADVICE: Record<string, string> = {
   offline: 'The connection was lost.',
   unavailable: 'The drive can’t take files now. Try again later.',
-  unauthenticated: 'This link has ended. Ask the person who gave it to you.',
+  unauthenticated: 'This link has ended, or has a new password. Reload the page.',
 }
 
 /** Links take no folders, so the files of a folder arrive side by side. @param link the secret of the link */
@@ -118,7 +131,7 @@ export function linkOf(link: string): Destination {
       return false
     },
     // Guests can't see the files of the folder.
-    findArrived: async () => [],
+    findArrived: async (_, items) => items.filter(({ isDone }) => isDone),
     abandon: () => {},
     explain: (error) =>
       GUEST_ADVICE[error.code] ?? `${error.sentence} Tell the person who gave you the link.`,

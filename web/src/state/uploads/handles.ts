@@ -29,7 +29,7 @@ export async function reopen({ handles, items }: Upload, lost: readonly UploadIt
       if (file !== undefined) found.push(itemOf(path, file))
     }
   }
-  attachFiles(items, found)
+  attachFiles(items, found, { isSameSource: true })
 }
 
 async function fileAt(handle: FileSystemHandle, [name, ...rest]: string[]): Promise<File> {

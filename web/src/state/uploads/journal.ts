@@ -82,6 +82,8 @@ function lock(key: Key): Promise<() => void> {
 let database: Promise<IDBDatabase> | undefined
 
 function openDatabase(): Promise<IDBDatabase> {
+  // Version 0.2.0 kept the handles of dropped files there.
+  indexedDB.deleteDatabase('uploads')
   const opening = indexedDB.open('upload-journal', 1)
   opening.onupgradeneeded = () => opening.result.createObjectStore(STORE)
   return resultOf(opening)

@@ -12,8 +12,10 @@ export interface UploadItem {
   isDone?: boolean
   /** Replaces `path` in the drive, if the person wants to keep two files with the same name. */
   newPath?: string
-  /** Whether the person has agreed to replace an existing file. */
-  replace?: boolean
+  /** The version of the other file that had this name at the last attempt. */
+  conflictVersion?: number
+  /** The version that the person has agreed to replace. A newer one is another conflict. */
+  replacedVersion?: number
   /** Undefined if the page can't read the file, for example after a reload. */
   file?: File
   /** Why the last attempt failed, as a sentence for the person. */
@@ -58,13 +60,15 @@ export function identityOf({ path, sizeBytes, modifiedMs }: UploadItem): string 
 
 /**
  * Gives the missing items their files from a second listing. A file that has changed since the first listing is taken
- * as it is now.
+ * as it is now, but only from the same source: another memory card has other photos with the same names.
  *
+ * @param options.isSameSource @default whether any file is in both listings
  * @returns the items of the second listing that match none of the first
  */
 export function attachFiles(
   items: readonly UploadItem[],
   listed: readonly UploadItem[],
+  { isSameSource = false } = {},
 ): UploadItem[] {
   const unmatched = new Set(items)
   const rest = new Set(listed)
@@ -76,7 +80,7 @@ export function attachFiles(
       if (item === undefined) continue
       unmatched.delete(item)
       rest.delete(found)
-      if (item.isDone || found.file === undefined) continue
+      if (found.file === undefined) continue
       const { file, sizeBytes, modifiedMs } = found
       Object.assign(item, { file, sizeBytes, modifiedMs, problem: undefined })
     }
@@ -88,10 +92,12 @@ export function attachFiles(
     ({ path, sizeBytes }) => `${sizeBytes} ${path}`,
     ({ isDone }) => !isDone,
   )
-  match(
-    ({ path }) => path,
-    ({ isDone, path }) => !isDone && byPath.get(path)!.length === 1,
-  )
+  if (isSameSource || items.some((item) => item.kind === 'file' && !unmatched.has(item))) {
+    match(
+      ({ path }) => path,
+      ({ isDone, path }) => !isDone && byPath.get(path)!.length === 1,
+    )
+  }
   return [...rest]
 }
 
