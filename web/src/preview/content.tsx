@@ -4,6 +4,7 @@ import { type Entry, viewUrl } from '../api/drive'
 import { missingDecoder, scaledUrl } from '../api/pictures'
 import { type ApiError, apiErrorOf, request } from '../api/rpc'
 import { readErrorOf } from '../state/actions'
+import { download } from '../state/download'
 import { useAnswer } from '../state/use-answer'
 import { Icon, kindOfFile } from '../ui/icons'
 import { previewOf, thumbnailOf } from './kinds'
@@ -11,14 +12,25 @@ import { cancelWhenRemoved, useThumbnail } from './use-thumbnail'
 
 const Markdown = lazy(() => import('./markdown'))
 
-export function Content({ entry, isSmall = false }: { entry: Entry; isSmall?: boolean }) {
+interface ContentProps {
+  entry: Entry
+  isSmall?: boolean
+  /** Offered for a file that the browser can't show. */
+  onDownload?(entries: [Entry]): void
+}
+
+export function Content({ entry, isSmall = false, onDownload = download }: ContentProps) {
   const kind = previewOf(entry)
   const url = viewUrl(entry)
   switch (kind) {
     case 'image':
       return <Image key={url} entry={entry} isSmall={isSmall} />
     case 'video':
-      return isSmall ? <Still entry={entry} /> : <Video key={url} entry={entry} />
+      return isSmall ? (
+        <Still entry={entry} />
+      ) : (
+        <Video key={url} entry={entry} onDownload={() => onDownload([entry])} />
+      )
     case 'audio':
       // biome-ignore lint/a11y/useMediaCaption: people's own recordings have none
       return <audio key={url} src={url} controls preload="metadata" aria-label={entry.name} />
@@ -51,10 +63,21 @@ function Still({ entry }: { entry: Entry }) {
   return thumbnail ? <img {...thumbnail} alt={entry.name} /> : <NoPreview entry={entry} />
 }
 
-function Video({ entry }: { entry: Entry }) {
+function Video({ entry, onDownload }: { entry: Entry; onDownload(): void }) {
   const [hasFailed, setFailed] = useState(false)
-  if (hasFailed)
-    return <p className="no-preview">This video can't be played here. You can download it.</p>
+  if (hasFailed) {
+    return (
+      <div className="no-preview">
+        <Icon name="video" />
+        <p role="status">
+          This browser can't play this video. Download it to watch it in another app.
+        </p>
+        <button type="button" className="btn main" onClick={onDownload}>
+          Download video
+        </button>
+      </div>
+    )
+  }
   return (
     // biome-ignore lint/a11y/useMediaCaption: people's own videos have none
     <video
@@ -64,6 +87,8 @@ function Video({ entry }: { entry: Entry }) {
       preload="metadata"
       aria-label={entry.name}
       onError={() => setFailed(true)}
+      // Without a decoder for the picture, as often for HEVC, browsers play only the sound and report no error.
+      onLoadedMetadata={({ currentTarget }) => setFailed(currentTarget.videoWidth === 0)}
     />
   )
 }
@@ -100,7 +125,7 @@ function NoImage({ entry }: { entry: Entry }) {
     <div className="no-preview">
       <Icon name="image" />
       <p>This picture can't be shown.</p>
-      {missing && <p>The node needs the package {missing} for it, which is not installed.</p>}
+      {missing && <p>This build of dps-node has no decoder for HEIC photos.</p>}
     </div>
   )
 }

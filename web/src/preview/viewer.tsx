@@ -84,7 +84,7 @@ export function Viewer({ entry, files, onShow, onDownload = download }: ViewerPr
                 key={entry.path}
                 onSwipe={(step) => onShow((step > 0 ? after : before) ?? entry)}
               >
-                <Content entry={entry} />
+                <Content entry={entry} onDownload={onDownload} />
               </Stage>
             </>
           )}
