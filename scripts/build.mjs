@@ -6,6 +6,8 @@
  *   node scripts/build.mjs --if-stale only the code, and only if a source changed since the last build
  *   node scripts/build.mjs --out DIR  the code alone, elsewhere (the test of determinism)
  *
+ * With `DPS_BUILD_HEIC=off` in the environment, the build has no decoder for HEIC.
+ *
  * Bundled because start-up pays for every module that is looked up on disk: the libp2p stack takes
  * 139 ms bundled and 501 ms as separate files. See docs/decisions/0030-short-list-of-dependencies.md.
  * `bundle.mjs` explains how the code is divided.
@@ -25,6 +27,7 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildWeb, WEB_STAMP } from './build-web.mjs'
 import { billOfMaterials, bundledPackages, licenceTexts } from './bundled.mjs'
+import { decoders, hasHeic } from './decoders.mjs'
 import { generateWire } from './protos.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
@@ -62,7 +65,7 @@ function sourceHash() {
   walk(join(ROOT, 'src'))
   walk(join(ROOT, 'patches'))
   const others = ['package.json', 'package-lock.json', 'tsconfig.json']
-  const scripts = ['build', 'bundle', 'bundled'].map((name) => `scripts/${name}.mjs`)
+  const scripts = ['build', 'bundle', 'bundled', 'decoders'].map((name) => `scripts/${name}.mjs`)
   for (const name of [...others, ...scripts]) add(join(ROOT, name))
   return hash.digest('hex')
 }
@@ -89,7 +92,7 @@ const webInputs = await buildWeb(ROOT, OUT)
 if (webInputs === undefined) {
   process.stderr.write('the web app is left out: its packages are missing (run: npm ci)\n')
 }
-const hash = `${sourceHash()} ${COMMIT} ${webInputs?.join()}`
+const hash = `${sourceHash()} ${COMMIT} ${hasHeic()} ${webInputs?.join()}`
 if (ifStale && existsSync(STAMP) && readFileSync(STAMP, 'utf8') === hash) process.exit(0)
 if (!ifStale) removeOldBuild()
 const { bundle } = await import('./bundle.mjs')
@@ -97,14 +100,17 @@ const { files, inputs } = await bundle({ root: ROOT, out: OUT, commit: COMMIT })
   process.stderr.write(`${error.message}\n`)
   process.exit(1)
 })
-for (const { path, contents } of files) writeAtomically(path, contents)
+const shipped = decoders({ root: ROOT, out: join(OUT, 'decoders') })
+if (!hasHeic()) rmSync(join(OUT, 'decoders', 'libheif'), { recursive: true, force: true })
+for (const { path, contents } of [...files, ...shipped.files]) writeAtomically(path, contents)
 for (const name of readdirSync(OUT).filter((name) => /\.cjs(\.map)?$/.test(name))) {
   if (!files.some(({ path }) => path === join(OUT, name))) rmSync(join(OUT, name), { force: true })
 }
 const packages = bundledPackages([...inputs, ...(webInputs ?? [])], ROOT)
 const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 writeAtomically(join(OUT, 'THIRD-PARTY-LICENSES'), licenceTexts(packages))
-writeAtomically(join(OUT, 'sbom.cdx.json'), billOfMaterials(packages, manifest))
+const separate = shipped.packages.filter(({ name }) => !packages.some((one) => one.name === name))
+writeAtomically(join(OUT, 'sbom.cdx.json'), billOfMaterials([...packages, ...separate], manifest))
 if (!ifStale && outFlag === -1) {
   const { writeDeclarations } = await import('./declarations.mjs')
   await writeDeclarations({

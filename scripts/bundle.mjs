@@ -50,7 +50,7 @@ const PARTS = {
 
 const WORKERS = {
   'run-worker': 'src/vault/repository/run-worker.ts',
-  'thumbnail-worker': 'src/gateway/thumbnails/thumbnail-worker.ts',
+  decoder: 'src/gateway/thumbnails/decoder/main.ts',
 }
 
 /** Modules that are replaced in the bundle, as `[path, code]`. */
@@ -290,7 +290,7 @@ function exportsOf(chunks, buildId) {
 
 const hashOf = (text) => createHash('sha256').update(text).digest('hex').slice(0, 16)
 
-/** The threads of a restore, and the one that makes thumbnails, with its WebAssembly code in the same file. */
+/** The threads of a restore, and the process that decodes pictures. */
 async function bundleWorkers({ root, out, define }) {
   // An import from an `index.ts` runs only the files whose exports it uses.
   const setup = ({ onResolve }) =>
@@ -313,7 +313,8 @@ async function bundleWorkers({ root, out, define }) {
     external: EXTERNAL,
     define,
     banner: { js: banner },
-    loader: { '.wasm': 'binary' },
+    // Bundlers would otherwise get its build for browsers, which can't read a file.
+    alias: { 'mediainfo.js': './node_modules/mediainfo.js/dist/esm/index.js' },
     metafile: true,
     plugins: [{ name: 'used-files', setup }],
   })

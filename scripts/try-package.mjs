@@ -137,20 +137,18 @@ function checkTypes(home) {
   say('its types are complete')
 }
 
-/** Without the optional package, the node names it. With it, the running node decodes HEIC. */
+/** The package decodes HEIC without further packages. */
 async function checkHeic(cli) {
   cli('put', join(ROOT, 'test', 'fixtures', 'photos', '12mp-turned.heic'), '/photo.heic')
   const [, origin, secret] = /(http\S+)\/#share=(\S+)/.exec(cli('share', '/photo.heic').toString())
   // Commands block this process, so it would not notice that the node has closed an idle connection.
   const headers = { connection: 'close' }
-  const preview = () => fetch(`${origin}/v1/shared/${secret}?preview`, { method: 'HEAD', headers })
-  const missing = (await preview()).headers.get('dps-missing-decoder')
-  if (missing !== 'libheif-js') fail('the node does not say that it lacks libheif-js')
-  const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'))
-  const { version } = packages['node_modules/libheif-js']
-  run('npm', ['install', '--no-audit', '--no-fund', `libheif-js@${version}`])
-  if ((await preview()).status !== 200) fail('no preview of HEIC with libheif-js')
-  say('shows HEIC once libheif-js is installed')
+  const { status } = await fetch(`${origin}/v1/shared/${secret}?preview`, {
+    method: 'HEAD',
+    headers,
+  })
+  if (status !== 200) fail('no preview of HEIC')
+  say('shows HEIC')
 }
 
 function ready(child) {

@@ -71,13 +71,13 @@ function assetsWith(node) {
   }
 }
 
-/** What `launcher.cjs` knows of the files. Only the executable itself needs the licences. */
+/** What `launcher.cjs` knows of the files. Licences are not unpacked, except those beside the decoders. */
 function indexOf(assets) {
   const hash = createHash('sha256')
   const sizes = {}
   const licenses = Object.keys(assets).filter((name) => LICENSE.test(name))
   for (const [name, path] of Object.entries(assets)) {
-    if (licenses.includes(name)) continue
+    if (licenses.includes(name) && !name.startsWith('dist/decoders/')) continue
     const bytes = fs.readFileSync(path)
     sizes[name] = bytes.length
     hash.update(`${name}\0${bytes.length}\0`).update(bytes)

@@ -119,7 +119,7 @@ function unpackSomewhere() {
   }
   process.stderr.write(
     `error: dps-node cannot unpack its files\n${problems}` +
-      'hint: set XDG_DATA_HOME to a folder of yours that has 25 MB of room, and from which programs may run\n',
+      'hint: set XDG_DATA_HOME to a folder of yours that has 35 MB of room, and from which programs may run\n',
   )
   process.exit(1)
 }

@@ -16,7 +16,6 @@ const API_SHARES = {
   calls: [10, 160],
   requests: [32, 192],
   answers: [32, 128],
-  picture: [18, 288],
 } as const
 
 /** MiB with the smallest budget, and with an ample one. The rest is for the program, its objects and their garbage. */

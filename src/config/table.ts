@@ -228,6 +228,14 @@ const TABLE: Table = {
       shape: list(text.origin),
     },
   },
+  photos: {
+    decoders: {
+      key: 'photos.decoders',
+      doc: 'Folder with your own builds of the decoders for pictures. Empty: those of the package.',
+      fallback: '',
+      shape: text.path,
+    },
+  },
   openid: {
     issuer: {
       key: 'openid.issuer',

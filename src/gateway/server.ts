@@ -56,7 +56,9 @@ import { commandFormRoute, webAppRoute } from './routes/web-app.js'
 import type { BodyHashes } from './s3/body-hash.js'
 import { S3Api } from './s3/s3-api.js'
 import { S3Listener } from './s3/s3-listener.js'
+import { CaptureTimeIndexer } from './thumbnails/capture-time-indexer.js'
 import { CaptureTimes } from './thumbnails/capture-times.js'
+import { decoderFilesIn } from './thumbnails/decoder-files.js'
 import type { ThumbnailTable } from './thumbnails/picture-cache.js'
 import { Thumbnails } from './thumbnails/thumbnails.js'
 import { Certificates } from './tls/certificates.js'
@@ -124,6 +126,10 @@ export interface ApiServerInit extends SendersInit {
   name?: () => string
   /** Folder of the built web app. @default none, and `/` shows a plain page */
   webDir?: string | undefined
+  /** A folder with decoders that replace those of the package. @default none */
+  decodersDir?: string | undefined
+  /** The peer id of this node. The capture times of its files are read in the background. @default none are */
+  indexesPhotosOf?: string | undefined
   /** How commands for this node are typed. @default `dps-node`, without options */
   commandForm?: CommandForm | undefined
   /** The server at which people may log in with their account there. @default none */
@@ -181,6 +187,7 @@ export class ApiServer implements Part {
   readonly #connections = new Set<CallConnection>()
   readonly #thumbnails: Thumbnails | undefined
   readonly #captureTimes: CaptureTimes | undefined
+  readonly #indexer: CaptureTimeIndexer | undefined
   readonly #certificates: Certificates | undefined
   #isStopping = false
   #port: number | undefined
@@ -254,17 +261,19 @@ export class ApiServer implements Part {
     )
     const { namespace, disks, thumbnails: table, isPurged, buckets, s3Keys, hashes } = components
     if (table !== undefined && init.webDir !== undefined) {
-      const worker = join(init.webDir, '..', 'thumbnail-worker.js')
+      const decoders = decoderFilesIn(join(init.webDir, '..'), init.decodersDir)
       // The first disk is that of the data directory, which also has this table.
       const hasRoom = async () => (await disks.list())[0]?.state !== 'full'
       const diskBytes = async () =>
         (await disks.list())[0]?.capacityBytes || Number.POSITIVE_INFINITY
-      const pictures = { table, worker, hasRoom, diskBytes, isPurged }
-      this.#captureTimes = new CaptureTimes(pictures)
-      this.#thumbnails = new Thumbnails({
-        ...pictures,
-        memoryBytes: this.#budget.pictureBytes,
-      })
+      const pictures = { table, decoders, hasRoom, diskBytes, isPurged }
+      const captureTimes = new CaptureTimes(pictures)
+      this.#captureTimes = captureTimes
+      this.#thumbnails = new Thumbnails(pictures)
+      if (init.indexesPhotosOf !== undefined) {
+        const indexing = { namespace, captureTimes, table, hasRoom, log: this.#log }
+        this.#indexer = new CaptureTimeIndexer({ ...indexing, peerId: init.indexesPhotosOf })
+      }
     }
     const { authorities } = components
     const hosts = [this.#host, init.s3Address?.host ?? 'localhost']
@@ -404,6 +413,7 @@ export class ApiServer implements Part {
     // Logged as `debug`, because the start command prints the address on stdout.
     this.#log.debug({ url: this.url }, 'the API listens')
     if (this.#lan.isOpen || this.#isS3ForOthers) this.#certificates?.start()
+    await this.#indexer?.start()
   }
 
   /** Cancels running calls (UNAVAILABLE) and gives them a moment to end. */
@@ -421,6 +431,7 @@ export class ApiServer implements Part {
       this.#s3?.stop(this.#stopGraceMs),
     ])
     await this.#certificates?.stop()
+    await this.#indexer?.stop()
     await this.#thumbnails?.stop()
     await this.#captureTimes?.stop()
   }

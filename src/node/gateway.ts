@@ -217,6 +217,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       s3SignatureV2: settings.s3.signatureV2,
       s3Domains: settings.s3.domains,
       webDir: settings.webDir,
+      decodersDir: settings.photos.decoders,
+      indexesPhotosOf: settings.offline ? undefined : peerId,
       commandForm: settings.commandForm,
       name: () => nodeNameOf(settings),
       ...(certificate !== '' && { certificateFiles: { certificate, key } }),

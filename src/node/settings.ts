@@ -36,6 +36,8 @@ export interface NodeSettings {
   secrets: readonly string[]
   /** With `isHostName`, no name was chosen: see {@link nodeNameOf}. `memoryBytes` 0: automatic. */
   node: { name: string; isHostName?: boolean; zone: string; mode: Mode; memoryBytes: number }
+  /** `decoders`: a folder whose libraries replace those of the package, or ''. */
+  photos: { decoders: string }
   network: {
     /** Multiaddrs, like `/ip4/0.0.0.0/tcp/4101`. So are `announce` and `bootstrap`. */
     listen: string[]

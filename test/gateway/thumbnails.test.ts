@@ -1,130 +1,171 @@
-/** Thumbnails of pictures that somebody has prepared, and threads that fail. */
-import { writeFileSync } from 'node:fs'
+/** The cache of thumbnails, and decoder processes that fail. */
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
-import loadWabt from 'wabt'
-import { dimensionsOf } from '../../src/gateway/thumbnails/dimensions.js'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { decoderFilesIn, findLibrary } from '../../src/gateway/thumbnails/decoder-files.js'
+import { DecoderProcess } from '../../src/gateway/thumbnails/decoder-process.js'
 import { forgetPicture, PictureCache } from '../../src/gateway/thumbnails/picture-cache.js'
 import { Thumbnails } from '../../src/gateway/thumbnails/thumbnails.js'
-import { withMemoryLimit } from '../../src/gateway/thumbnails/wasm-limit.js'
 import { photo } from '../support/photos.js'
 import { tempDir } from '../support/temp.js'
 import { memoryTable, pictureOf } from '../support/thumbnails.js'
 
+const MIB = 2 ** 20
 const hex = (text: string) => Buffer.from(text, 'hex')
+const jpeg = (sizeBytes = 10) => pictureOf(Buffer.concat([hex('ffd8')], sizeBytes))
+const JOB = { type: 'exif', bytes: new Uint8Array() } as const
 
-function frame(width: number, height: number): Buffer {
-  const bytes = Buffer.from('ffc00011080000000003011100021101031101', 'hex')
-  bytes.writeUInt16BE(height, 5)
-  bytes.writeUInt16BE(width, 7)
-  return bytes
+/** A folder like `dist/`, whose decoder runs this code for each `job`. It responds with `reply(text, residentBytes)`. */
+function distWith(code: string): string {
+  const dist = tempDir()
+  mkdirSync(join(dist, 'decoders/libvips'), { recursive: true })
+  writeFileSync(join(dist, 'decoders/libvips/vips-node.js'), '')
+  writeFileSync(
+    join(dist, 'decoder.js'),
+    `const reply = (text, residentBytes = 0) => process.send({ type: 'result', bytes: Buffer.from(text), residentBytes })
+    process.on('message', ({ job }) => { ${code} })`,
+  )
+  return dist
 }
 
-/** A JPEG file with these segments after its first marker. */
-const jpeg = (...segments: Buffer[]) => new Uint8Array(Buffer.concat([hex('ffd8'), ...segments]))
-
-/** Thumbnails that a thread with this code makes. */
 function thumbnailsBy(code: string) {
-  const worker = join(tempDir(), 'worker.cjs')
-  writeFileSync(worker, `const { parentPort } = require('node:worker_threads')\n${code}`)
   const { kept, table } = memoryTable()
-  const disk = { hasRoom: true }
+  const machine = { hasRoom: true, memoryBytes: 200 * MIB }
   const thumbnails = new Thumbnails({
     table,
-    worker,
-    hasRoom: async () => disk.hasRoom,
-    memoryBytes: 12_000_000,
+    decoders: decoderFilesIn(distWith(code)),
+    hasRoom: async () => machine.hasRoom,
+    memoryBytes: () => machine.memoryBytes,
   })
   onTestFinished(() => thumbnails.stop())
-  return { kept, thumbnails, disk }
+  return { kept, thumbnails, machine }
 }
 
-test('the size of a JPEG file is read only past segments that have a length', () => {
-  expect(dimensionsOf(jpeg(hex('ffe00004abcd'), frame(640, 480)))).toMatchObject({
-    type: 'jpeg',
-    width: 640,
-    height: 480,
-  })
-  expect(dimensionsOf(jpeg(hex('ff'), frame(20, 10)))).toMatchObject({ width: 20, height: 10 })
-  for (const marker of ['ff01', 'ffd0', 'ff00']) {
-    expect(dimensionsOf(jpeg(hex(`${marker}0002`), frame(20, 10)))).toBeUndefined()
+/** `run` returns the response as text. */
+function processWith(code: string, timeoutMs = 20_000) {
+  const decoder = new DecoderProcess(decoderFilesIn(distWith(code)).script, timeoutMs)
+  onTestFinished(() => decoder.end())
+  const run = async (memoryBytes = 500 * MIB) => {
+    const bytes = await decoder.run(JOB, { memoryBytes })
+    return bytes && Buffer.from(bytes).toString()
   }
+  return { decoder, run }
+}
+
+test('a decoder is reused, until it has grown large', async () => {
+  const { run } = processWith(
+    `globalThis.jobs = (globalThis.jobs ?? 0) + 1; reply(String(jobs), jobs * ${100 * MIB})`,
+  )
+  expect([await run(), await run(), await run(), await run()]).toEqual(['1', '2', '3', '1'])
 })
 
-test('a picture whose pixels need too much memory is not decoded, and large ones don’t add up', async () => {
-  const { thumbnails } = thumbnailsBy(
-    "let made = 0; parentPort.on('message', () => parentPort.postMessage(new Uint8Array([++made])))",
+test('a decoder ends when it is idle', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const pid = Number(await processWith('reply(String(process.pid))').run())
+  const signal = () => process.kill(pid, 0)
+  expect(signal).not.toThrow()
+  vi.advanceTimersByTime(10_000)
+  vi.useRealTimers()
+  await vi.waitFor(() => expect(signal).toThrow(), 10_000)
+})
+
+test('a decoder does not get the environment of the node', async () => {
+  vi.stubEnv('VAULT_SECRET', 'secret')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  expect(await processWith('reply(String(process.env.VAULT_SECRET))').run()).toBe('undefined')
+})
+
+test('a decoder that takes too long is killed', async () => {
+  expect(await processWith('', 100).run()).toBeUndefined()
+})
+
+test.skipIf(process.platform !== 'linux')(
+  'a decoder that uses too much memory is killed',
+  async () => {
+    const { run } = processWith(
+      `globalThis.held ??= Buffer.alloc(${100 * MIB}, 1); setTimeout(reply, 1000, 'done')`,
+    )
+    expect([await run(), await run(90 * MIB)]).toEqual(['done', undefined])
+  },
+)
+
+test('a file that cannot be read in time does not count as damaged', async () => {
+  const { decoder } = processWith(
+    "process.send({ type: 'read', range: { offset: 0, length: 1 } })",
+    2_000,
   )
-  const madeByThread = async (name: string, side: number) => {
-    const picture = pictureOf(jpeg(frame(side, side)))
-    return (await thumbnails.get(name, picture))?.[0]
+  const file = {
+    sizeBytes: 1,
+    async *stream() {
+      yield await new Promise<Uint8Array>(() => {})
+    },
   }
-  expect(await madeByThread('too large', 1001)).toBeUndefined()
-  expect([await madeByThread('a', 10), await madeByThread('b', 10)]).toEqual([1, 2])
-  expect([await madeByThread('large', 1000), await madeByThread('c', 10)]).toEqual([1, 1])
-  const busy = { ...pictureOf(jpeg(frame(9, 9))), hasRoom: () => false }
-  await expect(thumbnails.get('later', busy)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  await expect(decoder.run(JOB, { file, memoryBytes: 500 * MIB })).rejects.toMatchObject({
+    code: 'UNAVAILABLE',
+  })
+})
+
+test('a picture is tried again if the machine was short of memory', async () => {
+  const { thumbnails, machine } = thumbnailsBy("reply('a')")
+  machine.memoryBytes = 100 * MIB
+  await expect(thumbnails.get('a', jpeg())).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  machine.memoryBytes = 200 * MIB
+  expect(await thumbnails.get('a', jpeg())).toHaveLength(1)
 })
 
 test('a picture is tried again if the node was stopped while it made the thumbnail', async () => {
-  const { kept, thumbnails } = thumbnailsBy("parentPort.on('message', () => {})")
-  let failed: Promise<void> | undefined
-  await new Promise<void>((begun) => {
-    const making = thumbnails.get('a', {
-      ...pictureOf(jpeg(frame(10, 10))),
-      hasRoom: () => {
-        begun()
-        return true
-      },
-    })
-    failed = expect(making).rejects.toMatchObject({ code: 'UNAVAILABLE' })
-  })
+  const begun = join(tempDir(), 'begun')
+  const { kept, thumbnails } = thumbnailsBy(
+    `require('node:fs').writeFileSync(${JSON.stringify(begun)}, '')`,
+  )
+  const failed = expect(thumbnails.get('a', jpeg())).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  await vi.waitUntil(() => existsSync(begun), 10_000)
   await thumbnails.stop()
   await failed
   expect(kept.size).toBe(0)
 })
 
-test('a picture that ends the thread gets no thumbnail, and the next one gets its own', async () => {
-  const { thumbnails, kept, disk } = thumbnailsBy(`parentPort.on('message', ({ bytes }) => {
-    if (bytes.length > 100) throw new Error('damaged')
-    parentPort.postMessage(new Uint8Array([1]))
-  })`)
-  const read = (...rest: Buffer[]) => pictureOf(jpeg(frame(10, 10), ...rest))
-  expect(await thumbnails.get('damaged', read(Buffer.alloc(200)))).toBeUndefined()
-  expect(await thumbnails.get('good', read())).toEqual(new Uint8Array([1]))
-  const unreachable = { ...read(), begin: () => new Promise<void>(() => {}) }
+test('a picture that ends the decoder gets no thumbnail, and the next one gets its own', async () => {
+  const { thumbnails, kept, machine } = thumbnailsBy(
+    "if (job.bytes.length > 100) throw new Error('damaged'); reply('a')",
+  )
+  expect(await thumbnails.get('damaged', jpeg(200))).toBeUndefined()
+  expect(await thumbnails.get('good', jpeg())).toHaveLength(1)
+  const unreachable = { ...jpeg(), begin: () => new Promise<void>(() => {}) }
   const leaving = new AbortController()
   const waiting = thumbnails.get('on a node that is away', unreachable, leaving)
-  expect(await thumbnails.get('next', read())).toEqual(new Uint8Array([1]))
+  expect(await thumbnails.get('next', jpeg())).toHaveLength(1)
   leaving.abort()
   await expect(waiting).rejects.toThrow()
-  disk.hasRoom = false
-  expect(await thumbnails.get('another', read())).toEqual(new Uint8Array([1]))
+  machine.hasRoom = false
+  expect(await thumbnails.get('another', jpeg())).toHaveLength(1)
   // A failure is not stored, because the machine may have caused it.
   expect([...kept.keys()]).toEqual(['good', 'next'])
+})
+
+test('a picture that fails in a used decoder is tried in a new one', async () => {
+  const { thumbnails } = thumbnailsBy(
+    "reply(globalThis.isUsed ? '' : 'a'); globalThis.isUsed = true",
+  )
+  for (const cid of ['first', 'second']) expect(await thumbnails.get(cid, jpeg())).toHaveLength(1)
 })
 
 test('a missing decoder is named, and the picture is tried again later', async () => {
   const { thumbnails, kept } = thumbnailsBy('')
   const missing: string[] = []
   const onMissing = (decoder: string) => missing.push(decoder)
-  expect(await thumbnails.get('a', pictureOf(photo('turned.mp4')), { onMissing })).toBeUndefined()
-  expect([missing, kept.size]).toEqual([['ffmpeg'], 0])
+  for (const name of ['turned.mp4', '48mp.heic'])
+    expect(await thumbnails.get(name, pictureOf(photo(name)), { onMissing })).toBeUndefined()
+  expect([missing, kept.size]).toEqual([['ffmpeg', 'libheif'], 0])
 })
 
-declare const WebAssembly: {
-  instantiate(code: Uint8Array): Promise<{ instance: { exports: { grow(pages: number): number } } }>
-}
-
-test.each(['2', '2 32768'])(
-  'WebAssembly with (memory %s) cannot grow beyond the limit',
-  async (pages) => {
-    const text = `(module (memory ${pages}) (func (export "grow") (param i32) (result i32) local.get 0 memory.grow))`
-    const { buffer } = (await loadWabt()).parseWat('', text).toBinary({})
-    const { instance } = await WebAssembly.instantiate(withMemoryLimit(buffer, 200 * 65_536))
-    expect([instance.exports.grow(198), instance.exports.grow(1)]).toEqual([2, -1])
-  },
-)
+test('a library in the folder of the user replaces that of the package', () => {
+  const [dist, own] = [distWith(''), join(distWith(''), 'decoders')]
+  const found = (folder: string) => findLibrary(decoderFilesIn(dist, folder), 'libvips')
+  expect(found(own)).toBe(join(own, 'libvips/vips-node.js'))
+  expect(found(tempDir())).toBe(join(dist, 'decoders/libvips/vips-node.js'))
+})
 
 test('a purge removes all records of a picture, also one that is finished after it', async () => {
   const { table, kept } = memoryTable()

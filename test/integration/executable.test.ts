@@ -153,9 +153,8 @@ describe.skipIf(!canMakeHosts())('executable', () => {
     const { executable: told } = JSON.parse((await get('/v1/command-form')).slice(4))
     expect(told).toEqual({ path: 'dps-node', system: `Linux ${process.arch}` })
 
-    // A thread decodes the photo, with a package in the place that the docs name.
-    const libheif = 'node_modules/libheif-js/libheif-wasm'
-    fs.cpSync(join(ROOT, libheif), join(unpacked, libheif), { recursive: true })
+    // HEIC needs nothing but the executable, which unpacks the decoder beside its licence.
+    expect(fs.readdirSync(join(buildIn(unpacked), 'dist/decoders/libheif'))).toContain('LICENSE')
     fs.cpSync(join(ROOT, 'test/fixtures/photos/one-tile.heic'), join(home, 'a.heic'))
     const link = await sh('dps-node put a.heic /a.heic; dps-node share /a.heic')
     expect(await get(`/v1/shared/${/#share=(\S+)/.exec(link)![1]}?preview`)).toMatch(/^200 /)

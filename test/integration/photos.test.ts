@@ -1,27 +1,36 @@
 // @module-tag full
-/** The real decoders: libheif and the reader of EXIF in the built thread, and ffmpeg. */
+/** The real decoders: the libraries in the built decoder process, and ffmpeg. */
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
+import fs from 'node:fs'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Level } from 'level'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { CaptureTimes } from '../../src/gateway/thumbnails/capture-times.js'
-import { dimensionsOf } from '../../src/gateway/thumbnails/dimensions.js'
+import { loadVips } from '../../src/gateway/thumbnails/decoder/vips.js'
+import { decoderFilesIn, findFfmpeg } from '../../src/gateway/thumbnails/decoder-files.js'
 import { Thumbnails } from '../../src/gateway/thumbnails/thumbnails.js'
+import { videoFrame } from '../../src/gateway/thumbnails/video-frame.js'
 import { VideoSource } from '../../src/gateway/thumbnails/video-source.js'
-import { hasFfmpeg, jpegTakenAt, photo } from '../support/photos.js'
+import { hasFfmpeg, jpegTakenAt, motionPhoto, photo } from '../support/photos.js'
 import { ensureBuilt, spawnNode } from '../support/processes.js'
+import { tempDir } from '../support/temp.js'
 import { memoryTable, pictureOf } from '../support/thumbnails.js'
 
 const MIB = 2 ** 20
+const DIST = fileURLToPath(new URL('../../dist', import.meta.url))
 
-function decoders(memoryBytes = 288 * MIB) {
+function decoders(memoryBytes = 640 * MIB) {
   ensureBuilt()
-  const worker = fileURLToPath(new URL('../../dist/thumbnail-worker.js', import.meta.url))
   const { kept, table } = memoryTable()
-  const init = { table, worker, memoryBytes, hasRoom: async () => true }
+  const init = {
+    table,
+    decoders: decoderFilesIn(DIST),
+    memoryBytes: () => memoryBytes,
+    hasRoom: async () => true,
+  }
   const [thumbnails, times] = [new Thumbnails(init), new CaptureTimes(init)]
   onTestFinished(async () => void (await Promise.all([thumbnails.stop(), times.stop()])))
   const preview = (name: string) =>
@@ -32,10 +41,15 @@ function decoders(memoryBytes = 288 * MIB) {
 const ffmpeg = (args: string, input?: Uint8Array) =>
   execFileSync('ffmpeg', ['-v', 'error', ...args.split(' ')], { input, maxBuffer: 16 * MIB })
 
+function pixelsOf(jpeg: Uint8Array | undefined) {
+  const ppm = ffmpeg('-f mjpeg -i - -pix_fmt rgb24 -c ppm -f image2pipe -', jpeg)
+  const [header, width, height] = /^P6\n(\d+) (\d+)\n255\n/.exec(ppm.toString('latin1', 0, 20))!
+  return { width: Number(width), height: Number(height), pixels: ppm.subarray(header.length) }
+}
+
 /** The size, and the colours of the four pixels around the middle. A misplaced tile changes them. */
 function looksOf(jpeg: Uint8Array | undefined): string {
-  const { width, height } = dimensionsOf(jpeg!)!
-  const pixels = ffmpeg('-f mjpeg -i - -pix_fmt rgb24 -f rawvideo -', jpeg)
+  const { width, height, pixels } = pixelsOf(jpeg)
   const colourAt = (x: number, y: number) => {
     const at = 3 * ((height / 2 + y) * width + width / 2 + x)
     const strong = [...'rgb'].filter((_, channel) => pixels[at + channel]! > 128).join('')
@@ -45,14 +59,34 @@ function looksOf(jpeg: Uint8Array | undefined): string {
 }
 
 /** The fixture with so many unused bytes before its index. */
-function longVideo(paddingBytes: number): Buffer {
-  const video = photo('turned.mp4')
+function longVideo(paddingBytes: number, name = 'turned.mp4'): Buffer {
+  const video = photo(name)
   const index = video.lastIndexOf('moov') - 4
   const long = Buffer.alloc(video.length + paddingBytes)
   video.copy(long, 0, 0, index)
   long.write('free', long.writeUInt32BE(paddingBytes, index))
   video.copy(long, index + paddingBytes, index)
   return long
+}
+
+const largeJpeg = (width: number, height: number) =>
+  ffmpeg(`-f mjpeg -i - -s ${width}x${height} -sws_flags neighbor -f mjpeg -`, photo('small.jpg'))
+
+const CGROUPS = fs.existsSync('/sys/fs/cgroup/memory')
+  ? { root: '/sys/fs/cgroup/memory', limit: 'memory.limit_in_bytes' }
+  : { root: '/sys/fs/cgroup', limit: 'memory.max' }
+
+function canLimitMemory(): boolean {
+  try {
+    const group = fs.mkdtempSync(join(CGROUPS.root, 'dps-photos-'))
+    const hasLimit = fs.existsSync(join(group, CGROUPS.limit))
+    fs.rmdirSync(group)
+    if (hasLimit) return true
+  } catch {
+    // Only root may create a group.
+  }
+  console.log('notice: the test of photos with 1 GB is skipped, because it cannot create a cgroup')
+  return false
 }
 
 describe.skipIf(!hasFfmpeg())('thumbnails', () => {
@@ -65,11 +99,72 @@ describe.skipIf(!hasFfmpeg())('thumbnails', () => {
     expect(looksOf(await preview('one-tile.heic'))).toBe('2048x1536 wb/gr')
   })
 
-  test('32 MiB are enough for 48 megapixels in tiles, and stop a picture without tiles', async () => {
-    const { preview } = decoders(32 * MIB)
-    expect(await preview('one-tile.heic')).toBeUndefined()
-    expect(looksOf(await preview('48mp.heic'))).toBe('2048x1536 rg/bw')
+  test('250 MiB are enough for 48 megapixels in tiles', async () => {
+    expect(looksOf(await decoders(250 * MIB).preview('48mp.heic'))).toBe('2048x1536 rg/bw')
   })
+
+  test('all formats, orientations and colour models look as they should', async () => {
+    const { preview } = decoders()
+    const turned = [2, 3, 4, 5, 6, 7, 8].map((orientation) => `orientation-${orientation}.jpg`)
+    const others = 'progressive.jpg alpha.png picture.webp animated.gif alpha.heic 10-bit.heic'
+    for (const name of [...turned, ...others.split(' ')])
+      expect(looksOf(await preview(`phones/${name}`)), name).toBe('64x48 rg/bw')
+    // Printed blue is too dark to count as blue.
+    expect(looksOf(await preview('phones/cmyk.jpg'))).toBe('64x48 rg/w')
+    expect(looksOf(await preview('phones/mirrored-tiles.heic'))).toBe('1200x900 rg/bw')
+  })
+
+  test('Display P3 is converted to sRGB, and no metadata is passed on', async () => {
+    const { preview } = decoders()
+    for (const name of ['p3.jpg', 'p3.heic', 'p3-nclx.heic']) {
+      const [red, green] = pixelsOf(await preview(`phones/${name}`)).pixels
+      expect([red! > 248, green! < 20], name).toEqual([true, true])
+    }
+    expect(Buffer.from((await preview('small.jpg'))!).includes('2019:03:02')).toBe(false)
+  })
+
+  test('a panorama keeps its shape, and a truncated JPEG shows what is there', async () => {
+    const { thumbnails } = decoders()
+    const panorama = largeJpeg(24_000, 2_000)
+    expect(looksOf(await thumbnails.get('wide', pictureOf(panorama)))).toBe('480x40 rg/bw')
+    const half = pictureOf(panorama.subarray(0, panorama.length / 2))
+    expect(pixelsOf(await thumbnails.get('half', half)).pixels[0]).toBeGreaterThan(200)
+    expect(await thumbnails.get('header', pictureOf(panorama.subarray(0, 40)))).toBeUndefined()
+  })
+
+  test.skipIf(!canLimitMemory())(
+    'with a limit of 1 GB, a JPEG of 50 megapixels and a HEIC of 48 get thumbnails',
+    async () => {
+      const group = fs.mkdtempSync(join(CGROUPS.root, 'dps-photos-'))
+      fs.writeFileSync(join(group, CGROUPS.limit), '1000000000')
+      const prefix = ['sh', '-c', `echo $$ >${group}/cgroup.procs && exec "$@"`, 'sh']
+      // The page cache fills the group, as on any node that has stored something.
+      const fill = [
+        'dd',
+        'if=/dev/zero',
+        `of=${tempDir()}/cached`,
+        'bs=1M',
+        'count=1000',
+        'conv=fsync',
+      ]
+      execFileSync(prefix[0]!, [...prefix.slice(1), ...fill], { stdio: 'ignore' })
+      const node = await spawnNode({ prefix })
+      onTestFinished(async () => {
+        await node.stop()
+        fs.rmdirSync(group)
+      })
+      const headers = { authorization: `Bearer ${node.token}` }
+      for (const [name, body] of Object.entries({
+        'a.jpg': largeJpeg(8160, 6120),
+        'a.heic': photo('48mp.heic'),
+      })) {
+        await fetch(`${node.api}/v1/files/${name}`, { method: 'PUT', headers, body })
+        const response = await fetch(`${node.api}/v1/thumbnails/${name}`, { headers })
+        expect(response.status, name).toBe(200)
+        expect(looksOf(new Uint8Array(await response.arrayBuffer()))).toBe('480x360 rg/bw')
+      }
+    },
+  )
 
   test('of a video with its index at the end, only a small part is read', async () => {
     const video = pictureOf(longVideo(500 * MIB))
@@ -95,7 +190,17 @@ describe.skipIf(!hasFfmpeg())('thumbnails', () => {
   test.skipIf(process.platform !== 'linux')(
     'ffmpeg gets no more memory than the limit',
     async () => {
-      expect(await decoders(4 * MIB).preview('turned.mp4')).toBeUndefined()
+      const { file } = pictureOf(photo('turned.mp4'))
+      const job = {
+        ffmpeg: findFfmpeg()!,
+        file,
+        demuxer: 'mov',
+        side: 480,
+        timeoutMs: 20_000,
+      } as const
+      expect(
+        await videoFrame({ ...job, memoryBytes: 4 * MIB }, new AbortController()),
+      ).toHaveLength(0)
     },
   )
 
@@ -134,10 +239,50 @@ test('the capture time is that of the camera, unless it is nonsense', async () =
   for (const length of [0, 36, 60])
     expect(await timeOf(photo('small.jpg').subarray(0, length))).toBe('')
   expect(await timeOf(jpegTakenAt('1955:05:01 12:00:00'))).toBe('1955-05-01T12:00:00')
-  const atTheEnd = pictureOf(Buffer.concat([Buffer.alloc(5 * MIB), photo('48mp.heic')]))
+  const atTheEnd = pictureOf(
+    Buffer.concat([photo('phones/alpha.png'), Buffer.alloc(5 * MIB), photo('48mp.heic')]),
+  )
   expect(await times.read('b', atTheEnd.file)).toBe('2021-07-14T23:30:00')
-  expect(await times.cached('b')).toBe('2021-07-14T23:30:00')
+  expect(await times.cached(['b'])).toEqual(['2021-07-14T23:30:00'])
   expect(atTheEnd.readBytes).toBeLessThan(MIB)
+})
+
+test('a video has its local time if it records one, and otherwise UTC', async () => {
+  const { times } = decoders()
+  for (const [name, time] of Object.entries({
+    'phones/iphone.mov': '2021-07-04T23:30:00',
+    'phones/samsung.mp4': '2021-07-04T23:30:00',
+    'phones/android.mp4': '2021-07-05T06:30:00Z',
+    // Its date is zero.
+    'turned.mp4': '',
+  })) {
+    const video = pictureOf(longVideo(50 * MIB, name))
+    expect(await times.read(name, video.file), name).toBe(time)
+    expect(video.readBytes).toBeLessThan(MIB)
+  }
+  expect(await times.read('cut', pictureOf(photo('phones/iphone.mov').subarray(0, 500)).file)).toBe(
+    '',
+  )
+  expect(await times.cached(['turned.mp4', 'other'])).toEqual(['', undefined])
+})
+
+test('a file in which version 0.2.0 found no time is read again', async () => {
+  const { times, kept } = decoders()
+  kept.set('a/taken', new Uint8Array())
+  expect(await times.cached(['a'])).toEqual([undefined])
+  expect(await times.read('a', pictureOf(motionPhoto()).file)).toBe('2021-07-04T10:00:00')
+})
+
+test('libvips can open no file, and parses only the formats of thumbnails', async () => {
+  ensureBuilt()
+  const vips = await loadVips(join(DIST, 'decoders/libvips/vips-node.js'))
+  onTestFinished(() => vips.shutdown())
+  const image = vips.Image.newFromBuffer(photo('small.jpg'))
+  const path = join(tempDir(), 'written.jpg')
+  expect(() => image.jpegsave(path)).toThrow()
+  expect(fs.existsSync(path)).toBe(false)
+  const tiff = image.tiffsaveBuffer()
+  expect(() => vips.Image.newFromBuffer(tiff)).toThrow()
 })
 
 test('a limited user gets previews and times only of own files, also if others are cached', async () => {

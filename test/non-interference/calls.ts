@@ -357,7 +357,9 @@ const ROUTES: Record<string, (draw: Draw, address: string) => HttpRequest | Prom
       }
     },
     'Http/captureTimes': (draw) => ({
-      target: `/v1/capture-times?${new URLSearchParams({ path: draw.photo() })}&path=/home/a.txt`,
+      target: draw.chance(0.5)
+        ? `/v1/capture-times?${new URLSearchParams({ path: draw.photo() })}&path=/home/a.txt`
+        : `/v1/capture-times?${new URLSearchParams({ folder: draw.photo().replace(/\/[^/]*$/, '') || '/' })}`,
     }),
     'Http/thumbnail': (draw) => ({
       target: `/v1/thumbnails${draw.urlPath(draw.photo())}${query(draw, { at: draw.height(), past: draw.id('number') })}`,

@@ -1,4 +1,4 @@
-/** Pictures and videos for tests. `test/fixtures/photos/make.py` describes them. */
+/** Pictures and videos for tests. The scripts in `test/fixtures/photos/` describe them. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
@@ -10,6 +10,14 @@ export function hasFfmpeg(): boolean {
 
 export const photo = (name: string) =>
   readFileSync(new URL(`../fixtures/photos/${name}`, import.meta.url))
+
+/** A HEIC as Samsung writes it: the picture, its EXIF block, and a video. The block is far from both ends. */
+export function motionPhoto(): Buffer {
+  const video = Buffer.alloc(400_000)
+  video.write('mpvd', video.writeUInt32BE(video.length))
+  photo('turned.mp4').copy(video, 8)
+  return Buffer.concat([photo('phones/late-exif.heic'), video])
+}
 
 /** @param time as EXIF writes it: `2019:03:02 00:10:00` */
 export function jpegTakenAt(time: string): Buffer {

@@ -24,6 +24,8 @@ export function memoryTable() {
   const listed = { rows: 0 }
   const table: ThumbnailTable = {
     get: async (key) => mapOf(key).get(key),
+    getMany: async (keys) => keys.map((key) => mapOf(key).get(key)),
+    put: async (key, value) => void mapOf(key).set(key, value),
     del: async (key) => void mapOf(key).delete(key),
     async batch(operations) {
       for (const each of operations) {

@@ -113,6 +113,7 @@ test('looking at cold files fetches nothing, and is no use of them', async () =>
       const { times } = (await answer.json()) as { times: object }
       expect(Object.values(times)).toEqual(['2020-01-02T03:04:05'])
     },
+    'capture times of a folder': http(200, '/v1/capture-times?folder=/files'),
     async hashing() {
       const { now } = Date
       const later = vi.spyOn(Date, 'now').mockImplementation(() => now() + 11 * MINUTE_MS)

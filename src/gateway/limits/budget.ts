@@ -40,7 +40,7 @@ export class TooManyError extends DpsError {
   }
 }
 
-export type PartSizes = (part: 'calls' | 'requests' | 'answers' | 'picture') => number
+export type PartSizes = (part: 'calls' | 'requests' | 'answers') => number
 
 /**
  * The parts are separate because a client may need all of them to go on: one that copies files feeds its uploads from
@@ -53,9 +53,6 @@ export class MemoryBudget {
   readonly requests: FairLimit
   /** For answers, until their clients have read them. Calls beyond it wait. */
   readonly answers: FairLimit
-  /** For the one picture that is being decoded. */
-  readonly pictureBytes: number
-  readonly totalBytes: number
   /** The calls that hold more than {@link CALL_BYTES} and can wait for their clients. */
   readonly holders = new Set<CallMemory>()
   #stallTimer: NodeJS.Timeout | undefined
@@ -65,9 +62,6 @@ export class MemoryBudget {
     this.calls = new FairLimit(bytesOf('calls'))
     this.requests = new FairLimit(bytesOf('requests'))
     this.answers = new FairLimit(bytesOf('answers'))
-    this.pictureBytes = bytesOf('picture')
-    this.totalBytes =
-      this.calls.total + this.requests.total + this.answers.total + this.pictureBytes
   }
 
   /** Call it when a call begins to wait. Guests and strangers share a party, so one must not block it for ever. */
@@ -135,14 +129,6 @@ export class CallMemory {
     const enter = () => this.setReserved(bytes)
     if (this.#reservedBytes > 0) return void enter()
     return this.#acquire(this.#budget.answers, bytes, enter, options)
-  }
-
-  /** Whether the party would have at most half of the budget with a picture that needs this much. */
-  hasRoomForPicture(bytes: number): boolean {
-    const { calls, requests, answers, totalBytes } = this.#budget
-    const person = { name: this.party.name }
-    const held = calls.usedBy(person) + requests.usedBy(person) + answers.usedBy(person)
-    return held + bytes <= totalBytes / 2
   }
 
   get reservedBytes(): number {

@@ -1,39 +1,52 @@
 /**
- * `GET /v1/capture-times?path=&path=` tells when pictures were taken: `{"times":{"<cid>":"2024-07-14T23:30:00"}}`.
- * The time is empty if a file has none. Files that are gone, or can't be read now, are left out. So are cold files whose
- * time is not known: the order of a folder is not worth a download of each. Their times come with their thumbnails.
+ * `GET /v1/capture-times` tells when pictures and videos were taken: `{"times":{"<cid>":"2024-07-14T23:30:00"}}`.
+ *
+ * `?path=&path=` asks for single files. `?folder=` asks for those in a folder, in pages: if the response has `next`, pass
+ * that as `?after=`. The time is empty if a file has none. See {@link timesOf} for the files that are left out.
  */
-import { childController, DpsError, forEachConcurrently } from '../../base/index.js'
-import { formatCid } from '../../content/index.js'
+import { DpsError } from '../../base/index.js'
+import type { PathInfo } from '../../drive/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { type HttpCall, sendJson } from '../http/http.js'
 import type { NamespaceFiles } from '../services.js'
 import type { CaptureTimes } from '../thumbnails/capture-times.js'
+import { timesOf } from '../thumbnails/drive-times.js'
+import { isMediaName } from '../thumbnails/media-file.js'
 import { allowOnly } from './byte-transfer.js'
 import type { Route } from './routes.js'
 
 const PATHS_MAX = 200
+/** The number of a folder's entries that one response covers. Its size is then below 1 MB. */
+const PAGE_ENTRIES = 10_000
 const FILES_AT_ONCE = 8
 /** For the chunks at the ends of one file. */
 const FILE_MEMORY_BYTES = 2 ** 20
-/** After this time, the answer has only the times that are known. Nodes with the other files may be away. */
-const READING_MS = 10_000
+/** The time for reading files that the cache doesn't have. A whole folder must not wait long for a few of them. */
+const READING_MS = { paths: 10_000, folder: 1_000 }
 
 export interface CaptureTimeComponents {
-  namespace: Pick<NamespaceFiles, 'open' | 'stat'>
+  namespace: Pick<NamespaceFiles, 'list' | 'open' | 'stat'>
   captureTimes: CaptureTimes | undefined
 }
 
+interface Selection {
+  files: Pick<PathInfo, 'path' | 'cid'>[]
+  readingMs: number
+  next?: string | undefined
+}
+
 function pathsOf({ query }: HttpCall): string[] {
+  const folder = query.get('folder')
+  if (folder !== null) return [folder]
   const paths = query.getAll('path')
   if (paths.length > 0 && paths.length <= PATHS_MAX) return paths
   throw new DpsError(
     'INVALID_ARGUMENT',
-    `api: expected 1 to ${PATHS_MAX} paths, got ${paths.length}`,
+    `api: expected a folder or 1 to ${PATHS_MAX} paths, got ${paths.length}`,
   )
 }
 
-export function captureTimeRoute(components: CaptureTimeComponents): Route {
+export function captureTimeRoute({ namespace, captureTimes }: CaptureTimeComponents): Route {
   return {
     method: 'GET',
     path: '/v1/capture-times',
@@ -43,48 +56,51 @@ export function captureTimeRoute(components: CaptureTimeComponents): Route {
     hasDeadline: true,
     answerBytes: FILES_AT_ONCE * FILE_MEMORY_BYTES,
     handler: async (http, call) => {
-      allowOnly(http.query, ['path'])
-      const times = [...(await timesOf(components, pathsOf(http), call))]
+      const select = http.query.has('folder') ? filesInFolder : filesAtPaths
+      const { files, readingMs, next } = await select(namespace, http, call)
+      const reading = { call: call.options, readingMs, filesAtOnce: FILES_AT_ONCE }
+      const times = captureTimes ? await timesOf({ namespace, captureTimes }, files, reading) : []
       // The order must not tell which of them somebody else has had read before.
-      sendJson(http.response, 200, { times: Object.fromEntries(times.sort()) })
+      const sorted = [...times].sort(([a], [b]) => (a < b ? -1 : 1))
+      sendJson(http.response, 200, { times: Object.fromEntries(sorted), next })
     },
   }
 }
 
-async function timesOf(
-  { namespace, captureTimes }: CaptureTimeComponents,
-  paths: string[],
+async function filesAtPaths(
+  namespace: CaptureTimeComponents['namespace'],
+  http: HttpCall,
   { options }: ApiCall,
-): Promise<Map<string, string>> {
-  const times = new Map<string, string>()
-  if (captureTimes === undefined) return times
-  const reading = childController(options.signal)
-  const { signal } = reading
-  const add = async (path: string) => {
-    const { cid, vault } = await namespace.stat(path, options)
-    if (cid === undefined) return
-    const known = await captureTimes.cached(formatCid(cid))
-    if (known !== undefined) return void times.set(formatCid(cid), known)
-    if (vault !== undefined) return
-    const content = await namespace.open(path, { ...options, signal, isBackground: true })
+): Promise<Selection> {
+  allowOnly(http.query, ['path'])
+  const files: Selection['files'] = []
+  for (const path of pathsOf(http)) {
     try {
-      // The file may have been replaced meanwhile.
-      const opened = formatCid(content.info.cid)
-      times.set(opened, await captureTimes.read(opened, content, { signal }))
-    } finally {
-      content.close()
+      files.push({ ...(await namespace.stat(path, options)), path })
+    } catch (error) {
+      options.signal.throwIfAborted()
+      if (!(error instanceof DpsError)) throw error
     }
   }
-  const leaveOut = (error: unknown) => {
-    options.signal?.throwIfAborted()
-    if (!signal.aborted && !(error instanceof DpsError)) throw error
+  return { files, readingMs: READING_MS.paths }
+}
+
+async function filesInFolder(
+  namespace: CaptureTimeComponents['namespace'],
+  { query }: HttpCall,
+  { options }: ApiCall,
+): Promise<Selection> {
+  allowOnly(query, ['folder', 'after'])
+  const page = { ...options, after: query.get('after') ?? '', limit: PAGE_ENTRIES }
+  const files: Selection['files'] = []
+  let count = 0
+  let last: string | undefined
+  for await (const entries of namespace.list(query.get('folder')!, page)) {
+    for (const { path, name, cid } of entries) {
+      if (cid !== undefined && isMediaName(name)) files.push({ path, cid })
+      last = name
+      count++
+    }
   }
-  const timer = setTimeout(() => reading.abort(), READING_MS)
-  try {
-    await forEachConcurrently(FILES_AT_ONCE, paths, (path) => add(path).catch(leaveOut))
-  } finally {
-    clearTimeout(timer)
-    reading.dispose()
-  }
-  return times
+  return { files, readingMs: READING_MS.folder, next: count === PAGE_ENTRIES ? last : undefined }
 }

@@ -45,7 +45,6 @@ function pictureOf(content: OpenContent, { memory, options }: ApiCall): Picture 
     file: content,
     // As for the largest file. So a person has few pictures in the queue, and others get their turn.
     begin: async () => await memory.reserveRequest(PICTURE_BYTES_MAX, options),
-    hasRoom: (bytes) => memory.hasRoomForPicture(bytes),
   }
 }
 
@@ -70,7 +69,7 @@ async function send(
       onMissing: (decoder) => response.setHeader('dps-missing-decoder', decoder),
       // The bytes are at hand now, and may be cold when somebody asks for the time.
       onMade: async () =>
-        (await captureTimes?.cached(cid)) ?? captureTimes?.read(cid, content, options),
+        (await captureTimes?.cached([cid]))?.[0] ?? captureTimes?.read(cid, content, options),
     })
     const isExact = query.get('cid') === cid
     const caching = isExact ? 'private, max-age=31536000, immutable' : 'private, no-cache'

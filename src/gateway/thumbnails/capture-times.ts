@@ -1,15 +1,20 @@
-/** The times at which pictures were taken. Only the ends of a file are read, and no pixel is decoded. */
-import { type AbortOptions, SerialQueue } from '../../base/index.js'
-import { DecoderThread } from './decoder-thread.js'
-import { type MediaFile, readRange } from './media-file.js'
+/** The times at which pictures and videos were taken. Only their metadata is read, and no pixel is decoded. */
+import { type AbortOptions, DpsError, raceSignal, SerialQueue } from '../../base/index.js'
+import { type DecoderFiles, findLibrary } from './decoder-files.js'
+import { DecoderProcess } from './decoder-process.js'
+import type { DecoderJob } from './decoder-protocol.js'
+import { formatOf, isVideo, type MediaFile, readRange } from './media-file.js'
 import { PictureCache, type PictureCacheInit } from './picture-cache.js'
 
-/** So much is searched at each end of a file. Metadata stands before the pixels or after them. */
+/** The number of bytes that are searched for EXIF at each end of a picture. */
 const SEARCHED_BYTES = 256 * 1024
 /** The largest segment of JPEG. */
 const BLOCK_BYTES_MAX = 64 * 1024
 const TIMEOUT_MS = 5_000
-/** An EXIF block begins with a header of TIFF in JPEG, HEIC, AVIF, PNG and WebP alike. So none of them needs a parser. */
+const MEMORY_BYTES = 160 * 2 ** 20
+/** The record of a file without a time. Version 0.2.0 wrote an empty one, also for videos, so those are read again. */
+const NO_TIME = '-'
+/** An EXIF block begins with a header of TIFF in JPEG, HEIC, AVIF, PNG and WebP alike. Finding it is much faster than parsing them. */
 const SIGNATURES = ['Exif\0\0II*\0', 'Exif\0\0MM\0*', 'II*\0\x08\0\0\0', 'MM\0*\0\0\0\x08']
 
 function exifBlockIn(bytes: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> | undefined {
@@ -23,43 +28,89 @@ function exifBlockIn(bytes: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> | 
 
 export class CaptureTimes {
   readonly #cache: PictureCache
-  /** Not the thread of thumbnails: the order of a folder must not wait for them. */
-  readonly #thread: DecoderThread
+  readonly #decoders: DecoderFiles
+  /** Not the process of thumbnails: the order of a folder must not wait for them. */
+  readonly #process: DecoderProcess
   readonly #parsing = new SerialQueue()
+  readonly #stopping = new AbortController()
 
-  constructor(init: PictureCacheInit & { worker: string }) {
+  constructor(init: PictureCacheInit & { decoders: DecoderFiles }) {
     this.#cache = new PictureCache(init)
-    this.#thread = new DecoderThread(init.worker, TIMEOUT_MS)
+    this.#decoders = init.decoders
+    this.#process = new DecoderProcess(init.decoders.script, TIMEOUT_MS)
   }
 
   async stop(): Promise<void> {
-    await this.#parsing.close()
-    await this.#thread.end()
+    const closing = this.#parsing.close()
+    this.#stopping.abort(
+      new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
+    )
+    await closing
+    await this.#process.end()
   }
 
-  /** The result of an earlier {@link read}. */
-  async cached(cid: string): Promise<string | undefined> {
-    const time = await this.#cache.get('taken', cid)
-    return time && Buffer.from(time).toString()
+  /** The results of earlier calls of {@link read}, in the order of `cids`. */
+  async cached(cids: readonly string[]): Promise<(string | undefined)[]> {
+    const records = await this.#cache.getMany('taken', cids)
+    return records.map((record) => {
+      const text = Buffer.from(record ?? []).toString()
+      return text === NO_TIME ? '' : text || undefined
+    })
   }
 
-  /** @returns a time like `2024-07-14T23:30:00` by the camera's clock, or '' if the file has none */
+  /**
+   * Reads the capture time of a file, and adds it to the cache.
+   *
+   * @returns a time like `2024-07-14T23:30:00` by the camera's clock, with `Z` if the file only has UTC, or '' if it has none
+   * @throws UNAVAILABLE if the file can't be read now
+   */
   async read(cid: string, file: MediaFile, options: AbortOptions = {}): Promise<string> {
-    /** Undefined if the file has no EXIF block. */
-    let time: Uint8Array | undefined
-    for (const offset of new Set([0, Math.max(0, file.sizeBytes - SEARCHED_BYTES)])) {
-      const bytes = exifBlockIn(
-        await readRange(file, { ...options, offset, length: SEARCHED_BYTES }),
-      )
-      if (bytes === undefined) continue
-      time = await this.#parsing.run(() => {
-        options.signal?.throwIfAborted()
-        return this.#thread.run({ type: 'exif', bytes })
-      })
-      if (time.length > 0) break
+    let time = ''
+    let hasFailed = false
+    for await (const job of this.#jobsFor(file, options)) {
+      const result = await this.#run(job, file, options)
+      hasFailed ||= result === undefined
+      time = Buffer.from(result ?? []).toString()
+      if (time !== '') break
     }
-    if (time?.length === 0) this.#cache.noteFailure('taken', cid)
-    else await this.#cache.put('taken', cid, time ?? new Uint8Array())
-    return Buffer.from(time ?? []).toString()
+    const record = Buffer.from(time || NO_TIME)
+    if (hasFailed && time === '') this.#cache.noteFailure('taken', cid, record)
+    else await this.#cache.put('taken', cid, record)
+    return time
+  }
+
+  /** The ways to find the time of this file, the cheapest first. */
+  async *#jobsFor(file: MediaFile, options: AbortOptions): AsyncGenerator<DecoderJob> {
+    const { sizeBytes } = file
+    const readAt = (offset: number) =>
+      readRange(file, { ...options, offset, length: SEARCHED_BYTES })
+    const head = await readAt(0)
+    const format = formatOf(head)
+    if (format === undefined) return
+    if (!isVideo(format)) {
+      for (const offset of new Set([0, Math.max(0, sizeBytes - SEARCHED_BYTES)])) {
+        const bytes = exifBlockIn(offset === 0 ? head : await readAt(offset))
+        if (bytes !== undefined) yield { type: 'exif', bytes }
+      }
+    }
+    // The EXIF block of a motion photo may be between the picture and its video.
+    if (format === 'bitmap') return
+    const mediainfo = findLibrary(this.#decoders, 'mediainfo')
+    if (mediainfo === undefined)
+      throw new DpsError('UNAVAILABLE', 'the decoder mediainfo is missing')
+    yield { type: 'container', sizeBytes, isVideo: isVideo(format), mediainfo }
+  }
+
+  /** A job that has begun is not aborted with its caller, because that would end the process. */
+  #run(job: DecoderJob, file: MediaFile, { signal }: AbortOptions) {
+    const running = this.#parsing.run(() => {
+      signal?.throwIfAborted()
+      return this.#process.run(job, {
+        file,
+        memoryBytes: MEMORY_BYTES,
+        signal: this.#stopping.signal,
+      })
+    })
+    return raceSignal(running, signal)
   }
 }

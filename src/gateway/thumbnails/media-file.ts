@@ -25,13 +25,33 @@ export async function readRange(
 /** The names of ffmpeg. `mov` includes MP4 and 3GP, and `matroska` includes WebM. */
 export type Demuxer = 'mov' | 'matroska' | 'avi'
 
-/** {@link containerOf} needs so many of the first bytes. */
+/** `bitmap` stands for the formats that libvips reads: JPEG, PNG, WebP and GIF. */
+export type MediaFormat = 'bitmap' | 'heic' | 'avif' | Demuxer
+
+/** The first match counts. */
+const SIGNATURES: [MediaFormat, RegExp][] = [
+  ['bitmap', /^(\xff\xd8|\x89PNG|RIFF.{4}WEBP|GIF8)/s],
+  ['heic', /^.{4}ftyp(hei[cxms]|hev[cx]|mif1|msf1)/s],
+  ['avif', /^.{4}ftypavi[fs]/s],
+  ['mov', /^.{4}(ftyp|moov|mdat|wide)/s],
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: the signature begins with one
+  ['matroska', /^\x1a\x45\xdf\xa3/],
+  ['avi', /^RIFF.{4}AVI /s],
+]
+
+/** The number of bytes at the start of a file that {@link formatOf} needs. */
 export const SIGNATURE_BYTES = 12
 
-export function containerOf(head: Uint8Array): 'heic' | Demuxer | undefined {
+export function formatOf(head: Uint8Array): MediaFormat | undefined {
   const text = Buffer.from(head.subarray(0, SIGNATURE_BYTES)).toString('latin1')
-  if (/^.{4}ftyp(hei[cxms]|hev[cx]|mif1|msf1)/s.test(text)) return 'heic'
-  if (/^.{4}(ftyp(?!avi[fs])|moov|mdat|wide)/s.test(text)) return 'mov'
-  if (text.startsWith('\x1a\x45\xdf\xa3')) return 'matroska'
-  return /^RIFF.{4}AVI /s.test(text) ? 'avi' : undefined
+  return SIGNATURES.find(([, signature]) => signature.test(text))?.[0]
+}
+
+export function isVideo(format: MediaFormat): format is Demuxer {
+  return format === 'mov' || format === 'matroska' || format === 'avi'
+}
+
+/** Whether a name is that of a picture or video that may have a capture time. */
+export function isMediaName(name: string): boolean {
+  return /\.(jpe?g|hei[cf]|avif|png|webp|mp4|m4v|mov|3gp|mkv|webm|avi)$/i.test(name)
 }

@@ -3,7 +3,7 @@
 import { LRUCache } from 'lru-cache'
 import { HOUR_MS, SerialQueue, type Table, type TableOp } from '../../base/index.js'
 
-export type ThumbnailTable = Pick<Table, 'get' | 'del' | 'batch' | 'iterator'>
+export type ThumbnailTable = Pick<Table, 'get' | 'getMany' | 'put' | 'del' | 'batch' | 'iterator'>
 
 /** About 20,000 thumbnails, 400 previews and 200,000 times. Beyond this, those that were made first are removed. */
 const BYTES_MAX = { thumbnail: 400_000_000, preview: 200_000_000, taken: 40_000_000 }
@@ -57,9 +57,16 @@ export class PictureCache {
     return this.#failures.get(keyOf(kind, cid)) ?? (await this.#init.table.get(keyOf(kind, cid)))
   }
 
-  /** `get` then returns no bytes, but only for an hour: a decoder also fails if the machine is busy or short of memory. */
-  noteFailure(kind: Kind, cid: string): void {
-    this.#failures.set(keyOf(kind, cid), new Uint8Array())
+  /** Like {@link get}, in the order of `cids`. */
+  async getMany(kind: Kind, cids: readonly string[]): Promise<(Uint8Array | undefined)[]> {
+    const keys = cids.map((cid) => keyOf(kind, cid))
+    const values = await this.#init.table.getMany(keys)
+    return keys.map((key, index) => this.#failures.get(key) ?? values[index])
+  }
+
+  /** `get` then returns the value, but only for an hour: a decoder also fails if the machine is busy or short of memory. */
+  noteFailure(kind: Kind, cid: string, value = new Uint8Array()): void {
+    this.#failures.set(keyOf(kind, cid), value)
   }
 
   async put(kind: Kind, cid: string, value: Uint8Array): Promise<void> {

@@ -2,17 +2,26 @@
  * Thumbnails and previews of pictures and videos. They are made when somebody first looks at them, one at a time,
  * and kept in the node's database by the CID of the file.
  */
-import { type AbortOptions, DpsError, raceSignal, SerialQueue } from '../../base/index.js'
-import { DecoderThread } from './decoder-thread.js'
-import { dimensionsOf } from './dimensions.js'
 import {
-  containerOf,
+  type AbortOptions,
+  DpsError,
+  freeMemory,
+  raceSignal,
+  SerialQueue,
+} from '../../base/index.js'
+import { type DecoderFiles, type DecoderName, findFfmpeg, findLibrary } from './decoder-files.js'
+import { decoderMemoryBytes } from './decoder-memory.js'
+import { DecoderProcess, KEPT_BYTES_MAX } from './decoder-process.js'
+import type { ThumbnailJob } from './decoder-protocol.js'
+import {
   type Demuxer,
+  formatOf,
+  isVideo,
   type MediaFile,
+  type MediaFormat,
   readRange,
   SIGNATURE_BYTES,
 } from './media-file.js'
-import { findFfmpeg, findLibheif, type OptionalDecoder } from './optional-decoders.js'
 import { PictureCache, type PictureCacheInit } from './picture-cache.js'
 import { videoFrame } from './video-frame.js'
 
@@ -20,10 +29,10 @@ import { videoFrame } from './video-frame.js'
 export const PICTURE_BYTES_MAX = 40_000_000
 /** The longest side: for a tile on a screen with two pixels per point, and for the whole screen. */
 const SIDES = { thumbnail: 480, preview: 2048 }
-/** The memory for decoding. Measured for progressive JPEG and for PNG with 8 bits (10); PNG may have 16 bits. */
-const BYTES_PER_PIXEL = { jpeg: 12, png: 20, webp: 16 }
-/** Only the decoder learns the size of HEIC and videos. They count as this share of the limit, and may use all of it. */
-const UNKNOWN_SIZE_SHARE = 1 / 2
+/** With less free memory, not even an ordinary photo can be decoded. */
+const MEMORY_BYTES_MIN = 160 * 2 ** 20
+/** Enough for a frame of a video in 4K. */
+const FFMPEG_BYTES_MAX = 288 * 2 ** 20
 const TIMEOUT_MS = 20_000
 /** A picture whose bytes arrive more slowly is tried again later, because others wait. */
 const READ_MS = 10_000
@@ -34,23 +43,20 @@ const NONE = new Uint8Array()
 export interface Picture {
   /** Resolves when the picture may enter the queue. Until then, other pictures come first. */
   begin(): Promise<void>
-  /** Whether the person who asks may use this much memory now. @default true */
-  hasRoom?(bytes: number): boolean
   file: MediaFile
 }
 
 export interface ThumbnailsInit extends PictureCacheInit {
-  /** The built file of `thumbnail-worker.ts`. */
-  worker: string
-  /** Pictures that need more than this get no thumbnail. */
-  memoryBytes: number
+  decoders: DecoderFiles
+  /** Pictures that need more memory than this get no thumbnail. @default {@link decoderMemoryBytes} */
+  memoryBytes?: () => number
 }
 
 export interface ThumbnailOptions extends AbortOptions {
   /** @default 'thumbnail' */
   size?: keyof typeof SIDES
   /** Called if there is no thumbnail only because this decoder is not installed. */
-  onMissing?(decoder: OptionalDecoder): void
+  onMissing?(decoder: DecoderName): void
   /** Called and awaited if this call has read the picture. Its failure is ignored. */
   onMade?(): Promise<unknown>
 }
@@ -60,14 +66,14 @@ type Decode = (side: number) => Promise<Uint8Array>
 export class Thumbnails {
   readonly #init: ThumbnailsInit
   readonly #cache: PictureCache
-  readonly #thread: DecoderThread
+  readonly #process: DecoderProcess
   readonly #making = new SerialQueue()
   readonly #stopping = new AbortController()
 
   constructor(init: ThumbnailsInit) {
     this.#init = init
     this.#cache = new PictureCache(init)
-    this.#thread = new DecoderThread(init.worker, TIMEOUT_MS)
+    this.#process = new DecoderProcess(init.decoders.script, TIMEOUT_MS)
   }
 
   async stop(): Promise<void> {
@@ -76,7 +82,7 @@ export class Thumbnails {
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
     )
     await closing
-    await this.#thread.end()
+    await this.#process.end()
   }
 
   /**
@@ -102,7 +108,9 @@ export class Thumbnails {
     await picture.begin()
     // Outside of the queue, so that a file on a node that is away keeps no others waiting.
     const head = await readRange(picture.file, { ...reading, offset: 0, length: SIGNATURE_BYTES })
-    const decode = this.#decoderOf(head, picture)
+    const format = formatOf(head)
+    if (format === undefined || format === 'avif') return NONE
+    const decode = this.#decoderOf(format, picture.file)
     if (typeof decode === 'string') {
       onMissing?.(decode)
       return NONE
@@ -120,74 +128,61 @@ export class Thumbnails {
   }
 
   /** @returns the name of the decoder if it is not installed */
-  #decoderOf(head: Uint8Array, picture: Picture): Decode | OptionalDecoder {
-    const container = containerOf(head)
-    if (container === undefined) return (side) => this.#decodePlain(picture, side)
-    if (container === 'heic') {
-      const libheif = findLibheif(this.#init.worker)
-      return libheif ? (side) => this.#decodeHeic(picture, side, libheif) : 'libheif-js'
+  #decoderOf(format: MediaFormat, file: MediaFile): Decode | DecoderName {
+    if (isVideo(format)) {
+      const ffmpeg = findFfmpeg()
+      return ffmpeg
+        ? (side) => this.#decodeVideo(file, { side, ffmpeg, demuxer: format })
+        : 'ffmpeg'
     }
-    const ffmpeg = findFfmpeg()
-    return ffmpeg
-      ? (side) => this.#decodeVideo(picture, { side, ffmpeg, demuxer: container })
-      : 'ffmpeg'
+    const libvips = findLibrary(this.#init.decoders, 'libvips')
+    if (libvips === undefined) return 'libvips'
+    if (format !== 'heic') return (side) => this.#decodePicture(file, { side, libvips })
+    const libheif = findLibrary(this.#init.decoders, 'libheif')
+    return libheif ? (side) => this.#decodePicture(file, { side, libvips, libheif }) : 'libheif'
   }
 
-  async #decodePlain(picture: Picture, side: number): Promise<Uint8Array> {
-    const { memoryBytes } = this.#init
-    const bytes = await this.#read(picture)
-    const size = bytes && dimensionsOf(bytes)
-    if (bytes === undefined || size === undefined) return NONE
-    const neededBytes = size.width * size.height * BYTES_PER_PIXEL[size.type]
-    if (neededBytes > memoryBytes) return NONE
-    checkMemory(picture, neededBytes)
-    const isLarge = neededBytes > memoryBytes / 2
-    if (isLarge) await this.#thread.end()
-    const made = await this.#thread.run(
-      { type: size.type, bytes, side, memoryBytes },
-      this.#stopping,
-    )
-    if (isLarge) await this.#thread.end()
-    return made
-  }
-
-  async #decodeHeic(picture: Picture, side: number, libheif: string): Promise<Uint8Array> {
-    const { memoryBytes } = this.#init
-    checkMemory(picture, memoryBytes * UNKNOWN_SIZE_SHARE)
-    const bytes = await this.#read(picture)
-    if (bytes === undefined) return NONE
-    return await this.#thread.run(
-      { type: 'heic', bytes, side, memoryBytes, libheif },
-      this.#stopping,
-    )
+  async #decodePicture(
+    file: MediaFile,
+    job: Omit<ThumbnailJob, 'type' | 'bytes'>,
+  ): Promise<Uint8Array> {
+    if (file.sizeBytes > PICTURE_BYTES_MAX) return NONE
+    const { signal } = this.#stopping
+    const memoryBytes = this.#memoryBytes()
+    const reading = AbortSignal.any([signal, AbortSignal.timeout(READ_MS)])
+    const range = { offset: 0, length: file.sizeBytes, signal: reading }
+    const bytes = await raceSignal(readRange(file, range), reading)
+    const attempt = async () => {
+      const made = await this.#process.run(
+        { ...job, type: 'thumbnail', bytes },
+        { memoryBytes, signal },
+      )
+      // A library that has run out of memory may not have freed all of it.
+      if (made?.length === 0) await this.#process.end()
+      return made
+    }
+    const isReused = this.#process.isRunning
+    const made = await attempt()
+    // Earlier pictures may have fragmented the memory that this one needs.
+    const retried = isReused && made?.length === 0 ? await attempt() : made
+    freeMemory(bytes)
+    return retried ?? NONE
   }
 
   async #decodeVideo(
-    picture: Picture,
+    file: MediaFile,
     job: { side: number; ffmpeg: string; demuxer: Demuxer },
   ): Promise<Uint8Array> {
-    const { memoryBytes } = this.#init
-    checkMemory(picture, memoryBytes * UNKNOWN_SIZE_SHARE)
-    await this.#thread.end()
-    return await videoFrame(
-      { ...job, file: picture.file, memoryBytes, timeoutMs: TIMEOUT_MS },
-      this.#stopping,
-    )
+    // The idle decoder of pictures stays, because folders mix photos and videos, unless ffmpeg needs its memory.
+    if (this.#memoryBytes() < FFMPEG_BYTES_MAX + KEPT_BYTES_MAX) await this.#process.end()
+    const memoryBytes = Math.min(FFMPEG_BYTES_MAX, this.#memoryBytes())
+    return await videoFrame({ ...job, file, memoryBytes, timeoutMs: TIMEOUT_MS }, this.#stopping)
   }
 
-  async #read({ file }: Picture): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    if (file.sizeBytes > PICTURE_BYTES_MAX) return undefined
-    const signal = AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(READ_MS)])
-    return await raceSignal(readRange(file, { signal, offset: 0, length: file.sizeBytes }), signal)
-  }
-}
-
-function checkMemory(picture: Picture, neededBytes: number): void {
-  // The rest is for the node itself. Without memory, the system would end it.
-  if (2 * neededBytes > process.availableMemory()) {
+  /** @throws UNAVAILABLE if there is too little */
+  #memoryBytes(): number {
+    const bytes = (this.#init.memoryBytes ?? decoderMemoryBytes)()
+    if (bytes >= MEMORY_BYTES_MIN) return bytes
     throw new DpsError('UNAVAILABLE', 'this machine has too little free memory for the picture')
-  }
-  if (picture.hasRoom?.(neededBytes) === false) {
-    throw new DpsError('UNAVAILABLE', 'your other transfers leave no memory for this picture')
   }
 }

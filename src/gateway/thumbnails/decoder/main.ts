@@ -1,0 +1,60 @@
+/**
+ * The decoder process, which the build writes to `dist/decoder.js`. The libraries that parse hostile files are compiled
+ * to WebAssembly, so a memory error in them stays within their own memory.
+ */
+import { once } from 'node:events'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import type { ByteRange } from '../../http/ranges.js'
+import type { DecoderJob, DecoderRequest, DecoderResponse } from '../decoder-protocol.js'
+import { exifTimeOf, loadContainerReader } from './capture-time.js'
+import { loadRenderer } from './render.js'
+
+/** The maximum memory of each WebAssembly module: 512 MiB, in pages of 64 KiB. */
+const WASM_PAGES_MAX = 8192
+
+declare const WebAssembly: { RuntimeError: ErrorConstructor }
+
+const send = (response: DecoderResponse) => process.send?.(response)
+
+async function read(range: ByteRange): Promise<Uint8Array> {
+  send({ type: 'read', range })
+  const [{ bytes }] = await once(process, 'message')
+  return bytes
+}
+
+/** Loads the libraries that a job needs, and returns the function that does it. */
+async function prepare(job: DecoderJob, timeout: number): Promise<() => Promise<Uint8Array>> {
+  switch (job.type) {
+    case 'exif':
+      return async () => Buffer.from(exifTimeOf(job.bytes))
+    case 'container': {
+      const timeOf = await loadContainerReader(job.mediainfo)
+      return async () => Buffer.from(await timeOf({ ...job, read }))
+    }
+    case 'thumbnail': {
+      const render = await loadRenderer(job)
+      // The node enforces the time limit, but it may be killed meanwhile. Only `vm` can interrupt synchronous code.
+      return async () => runInNewContext('render()', { render }, { timeout })
+    }
+  }
+}
+
+async function handle(request: DecoderRequest): Promise<void> {
+  if (request.type !== 'job') return
+  const work = await prepare(request.job, request.timeoutMs)
+  const bytes = await work().catch((error) => {
+    // After a trap or an interruption, a library's state is undefined. Other errors report a damaged file.
+    if (error instanceof WebAssembly.RuntimeError || error?.code === 'ERR_SCRIPT_EXECUTION_TIMEOUT')
+      throw error
+    return new Uint8Array()
+  })
+  send({ type: 'result', bytes, residentBytes: process.memoryUsage.rss() })
+}
+
+/** `process.exit` would wait for the threads of libvips. */
+const exit = () => process.kill(process.pid, 'SIGKILL')
+
+setFlagsFromString(`--wasm-max-mem-pages=${WASM_PAGES_MAX}`)
+process.on('message', (request: DecoderRequest) => handle(request).catch(exit))
+process.on('disconnect', exit)

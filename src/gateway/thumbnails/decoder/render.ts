@@ -1,0 +1,87 @@
+/** Makes thumbnails with libvips, which shrinks a picture while it decodes it. */
+import type { ThumbnailJob } from '../decoder-protocol.js'
+import { HeicDecoder, type TiledPicture } from './heic.js'
+import { freeImages, loadVips, type Vips, type VipsImage } from './vips.js'
+
+const QUALITY = 72
+const WHITE = 255
+/** The factors by which libjpeg can shrink while it decodes, the largest first. */
+const JPEG_FACTORS = [8, 4, 2]
+
+let loading: Promise<Vips> | undefined
+let heic: HeicDecoder | undefined
+
+/** Loads the libraries that the job needs. The returned function makes the JPEG, and throws if the picture is damaged. */
+export async function loadRenderer(job: ThumbnailJob): Promise<() => Uint8Array> {
+  const { bytes, side, libvips, libheif } = job
+  loading ??= loadVips(libvips)
+  const vips = await loading
+  if (libheif !== undefined) heic ??= new HeicDecoder(libheif)
+  return () => {
+    try {
+      const image =
+        libheif === undefined
+          ? shrinkFile(vips, bytes, side)
+          : heic!.decode(bytes, side, (picture) => shrinkTiles(vips, picture, side))
+      const opaque = image.hasAlpha() ? image.flatten({ background: WHITE }) : image
+      // Without metadata, because it may say where the picture was taken.
+      return opaque.jpegsaveBuffer({ Q: QUALITY, keep: 'none' })
+    } finally {
+      freeImages(vips)
+    }
+  }
+}
+
+/** The options with which libvips fits a picture into the square, turns it upright and converts it to sRGB. */
+function fitting(image: VipsImage) {
+  const hasProfile = image.getTypeof('icc-profile-data') !== 0
+  return { size: 'down', ...(hasProfile && { output_profile: 'srgb' }) }
+}
+
+function shrinkFile(vips: Vips, bytes: Uint8Array, side: number): VipsImage {
+  const header = vips.Image.newFromBuffer(bytes)
+  if (header.getString('vips-loader') !== 'jpegload_buffer')
+    return vips.Image.thumbnailBuffer(bytes, side, fitting(header))
+  // By itself, libvips decodes at least twice the wanted size, which takes half as long again.
+  const longest = Math.max(header.width, header.height)
+  const shortest = Math.min(header.width, header.height)
+  const shrink = JPEG_FACTORS.find((factor) => longest >= factor * side && shortest >= factor) ?? 1
+  const image = vips.Image.jpegloadBuffer(bytes, { shrink, access: 'sequential' })
+  return image.thumbnailImage(side, fitting(header))
+}
+
+/** Shrinks each tile as soon as it is decoded, so that the whole picture is never in memory. */
+function shrinkTiles(vips: Vips, picture: TiledPicture, side: number): VipsImage {
+  const factor = shrinkFactor(picture, side)
+  const tiles: VipsImage[] = []
+  for (const { data, width, height, bands, rowBytes } of picture.tiles) {
+    // Rows are padded to a length that need not be a whole number of pixels.
+    const rows = vips.Image.newFromMemory(data, rowBytes, height, 1, vips.BandFormat.uchar)
+    const trimmed = rows.crop(0, 0, width * bands, height)
+    const pixels = trimmed.bandfold({ factor: bands })
+    const shrunk = pixels.shrink(factor, factor, { ceil: true })
+    const tile = shrunk.copyMemory()
+    tile.preventAutoDelete()
+    tiles.push(tile)
+    freeImages(vips)
+  }
+  for (const tile of tiles) tile.deleteLater()
+  const joined = vips.Image.arrayjoin(tiles, { across: picture.columns })
+  const [left, top] = [Math.floor(picture.left / factor), Math.floor(picture.top / factor)]
+  const [width, height] = [Math.ceil(picture.width / factor), Math.ceil(picture.height / factor)]
+  const image = joined.crop(left, top, width, height).copy({ interpretation: 'srgb' })
+  if (picture.profile === 'p3')
+    return image.thumbnailImage(side, { size: 'down', input_profile: 'p3', output_profile: 'srgb' })
+  if (picture.profile !== undefined) image.setBlob('icc-profile-data', picture.profile)
+  return image.thumbnailImage(side, fitting(image))
+}
+
+/** The largest factor that leaves enough pixels and divides the tiles, so that they have no seams. */
+function shrinkFactor(picture: TiledPicture, side: number): number {
+  const { width, height, columns, tileWidth, tileHeight } = picture
+  const divides = (factor: number) =>
+    tileHeight % factor === 0 && (columns === 1 || tileWidth % factor === 0)
+  let factor = Math.max(1, Math.floor(Math.max(width, height) / side))
+  while (!divides(factor)) factor--
+  return factor
+}
