@@ -1,6 +1,6 @@
 // @module-tag full
 /** Photos and videos on a phone. */
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Locator, Page, Request, Route } from 'playwright-core'
 import { afterAll, expect, test } from 'vitest'
@@ -141,16 +141,65 @@ test.skipIf(!hasBrowser)(
     const player = viewer(page, 'clip.mp4').locator('video')
     await expect.poll(() => player.boundingBox()).toMatchObject({ width: 240, height: 320 })
 
-    // The answer of a node without the package; `scripts/try-package.mjs` checks that one.
-    const headers = { 'dps-missing-decoder': 'libheif-js' }
+    // The answer of a node that was built without HEIC.
+    const headers = { 'dps-missing-decoder': 'libheif' }
     await page.route(/\?preview/, (route) => route.fulfill({ status: 204, headers }))
     await touch(page, [120, 330])
-    await page.getByText('The node needs the package libheif-js').waitFor()
+    await page.getByText('has no decoder for HEIC photos').waitFor()
     await page.goBack()
     await page.getByRole('dialog').waitFor({ state: 'detached' })
     await page.getByRole('heading', { name: 'Day 1' }).waitFor()
     await page.goBack()
     await button(page, 'Day 1').waitFor()
+  },
+)
+
+test.skipIf(!hasBrowser)(
+  'a video that the browser cannot play offers its download, also to a guest',
+  async () => {
+    const node = await spawnNode()
+    await node.ok(['mkdir', '/Trip'])
+    await putFiles(node, { '/Trip/hevc.mov': photo('phones/iphone.mov') })
+    const link = /\S+#share=\S+/.exec((await node.ok(['share', '/Trip'])).stdout)![0]
+    const { page: owner } = await openDrive({ node })
+    await row(owner, 'Trip').dblclick()
+    await row(owner, 'hevc.mov').dblclick()
+    const { page: guest } = await openPage(link, { isPhone: true })
+    await button(guest, 'hevc.mov').tap()
+    for (const page of [owner, guest]) {
+      await page.getByText("This browser can't play this video.").waitFor()
+      expect(await barriers(page)).toEqual([])
+      const [download] = await Promise.all([
+        page.waitForEvent('download'),
+        button(page, 'Download video').click(),
+      ])
+      expect(readFileSync(await download.path())).toEqual(photo('phones/iphone.mov'))
+    }
+  },
+)
+
+test.skipIf(!hasBrowser)(
+  'a folder of photos and videos is in order from the first moment, after one request',
+  async () => {
+    const folder = tempDir()
+    for (let index = 0; index < 500; index++)
+      writeFileSync(join(folder, `${index}.jpg`), jpegTakenAt(`${2020 - (index % 100)}`))
+    writeFileSync(join(folder, 'clip.mov'), photo('phones/iphone.mov'))
+    const node = await spawnNode()
+    await node.ok(['put', '-r', folder, '/Camera'])
+    await expect
+      .poll(async () => (await node.ok(['diag', 'workers'])).stdout)
+      .toMatch(/capture-times\s+idle/)
+    const { page } = await openGrid(node)
+    let requests = 0
+    await page.route(/capture-times/, (route) => {
+      requests++
+      // The listing arrives first.
+      setTimeout(() => route.continue(), 500)
+    })
+    await row(page, 'Camera').tap()
+    expect(await page.locator('.day b').first().textContent()).toBe('4 July 2021')
+    expect(requests).toBe(1)
   },
 )
 

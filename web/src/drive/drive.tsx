@@ -139,7 +139,12 @@ export function Drive() {
   const error = listing.error ?? searchError
   const isByDay = useMemo(() => isGrid && arePhotos(found), [isGrid, found])
   const isInOrder = shown === 'recent' && wanted === ''
-  const dated = useCaptureTimes(found, isByDay && !isInOrder)
+  const dated = useCaptureTimes(found, {
+    folder: isFolder && wanted === '' ? folder : undefined,
+    isComplete: listing.isComplete,
+    isWanted: isByDay && !isInOrder,
+  })
+  const isListed = listing.isComplete && dated.length === found.length
   const entries = useMemo(() => {
     const order = isByDay ? NEWEST_FIRST : sorting
     const sorted = isInOrder ? dated : sortEntries(dated, order)
@@ -282,7 +287,7 @@ export function Drive() {
                 onMenu={openMenu}
               />
             </RenamingContext>
-            {(listing.isComplete || error !== undefined) && entries.length === 0 && (
+            {(isListed || error !== undefined) && entries.length === 0 && (
               <Empty page={shown} folder={folder} wanted={wanted} error={error} />
             )}
           </FileArea>
@@ -294,7 +299,7 @@ export function Drive() {
         <Details
           title={title}
           entries={entries}
-          isKnown={listing.isComplete && error === undefined}
+          isKnown={isListed && error === undefined}
           chosen={chosen}
           onOpen={open}
           onDownload={download}

@@ -1,35 +1,66 @@
-/** Adds to photos the time at which they were taken. A folder is shown at once, and sorted again as times arrive. */
+/** Adds to photos and videos the time at which they were taken. */
 import { useEffect, useMemo, useState } from 'react'
 import type { Entry } from '../api/drive'
 import { captureTimes } from '../api/pictures'
+import { isPhotoOrVideo } from '../preview/kinds'
 
-const WITH_EXIF = /\.(jpe?g|hei[cf]|avif|png|webp)$/i
 /** Time zones differ by up to 26 hours. A time further in the future comes from a wrong clock. */
 const AHEAD_MS_MAX = 26 * 3_600_000
+/** The longest time for which photos of a folder that has just opened are hidden, because their days are not known yet. */
+const HIDDEN_MS_MAX = 5_000
 /** Tiles must not change their places all the time. */
 const SORT_EVERY_MS = 3_000
 const RETRY_MS = 60_000
 
-/** By CID. NaN: the picture has no time. */
+/** By CID. NaN: the file has no time. */
 const known = new Map<string, number>()
 
-export function useCaptureTimes(entries: readonly Entry[], isWanted: boolean): readonly Entry[] {
+const lacksTime = (entry: Entry) =>
+  entry.cid !== '' && !known.has(entry.cid) && isPhotoOrVideo(entry)
+
+interface Source {
+  /** The folder whose listing the entries are. Undefined for other lists, such as search results. */
+  folder: string | undefined
+  /** False while more entries are arriving. */
+  isComplete: boolean
+  /** Whether the entries are shown by day. */
+  isWanted: boolean
+}
+
+/**
+ * Returns the entries with their `takenAt`. When a folder opens, photos appear only once their time is known, so that they
+ * don't jump. If that takes long, they appear under the time of their file, and are sorted again as times arrive.
+ */
+export function useCaptureTimes(
+  entries: readonly Entry[],
+  { folder, isComplete, isWanted }: Source,
+): readonly Entry[] {
   const [knownCount, setKnownCount] = useState(known.size)
+  /** The folder whose photos are all shown. */
+  const [revealed, setRevealed] = useState<string>()
   useEffect(() => {
+    if (!isWanted) return
+    const timer = setTimeout(() => {
+      setKnownCount(known.size)
+      setRevealed(folder)
+    }, HIDDEN_MS_MAX)
+    return () => clearTimeout(timer)
+  }, [folder, isWanted])
+  useEffect(() => {
+    if (!isComplete) return
+    if (!entries.some(lacksTime)) return setRevealed(folder)
     if (!isWanted) return
     const reading = new AbortController()
     let retry: number | undefined
     const read = async () => {
-      const unknown = entries.filter(
-        ({ name, cid }) => cid !== '' && !known.has(cid) && WITH_EXIF.test(name),
-      )
+      const unknown = entries.filter(lacksTime)
       if (unknown.length === 0) return
       // The top of the grid comes first.
       unknown.sort((a, b) => b.changedAt - a.changedAt)
       const sorting = setInterval(() => setKnownCount(known.size), SORT_EVERY_MS)
       try {
-        for await (const times of captureTimes(unknown, reading.signal)) {
-          // Parsed as local time, so the day is the same as on the camera.
+        for await (const times of captureTimes(unknown, { folder, signal: reading.signal })) {
+          // A time without a zone is parsed as local time, so the day is the same as on the camera.
           for (const [cid, time] of Object.entries(times)) known.set(cid, Date.parse(time))
         }
       } catch {
@@ -37,20 +68,25 @@ export function useCaptureTimes(entries: readonly Entry[], isWanted: boolean): r
       }
       clearInterval(sorting)
       setKnownCount(known.size)
-      if (!reading.signal.aborted) retry = window.setTimeout(read, RETRY_MS)
+      if (reading.signal.aborted) return
+      setRevealed(folder)
+      retry = window.setTimeout(read, RETRY_MS)
     }
     void read()
     return () => {
       reading.abort()
       clearTimeout(retry)
     }
-  }, [entries, isWanted])
+  }, [entries, folder, isComplete, isWanted])
+  const isOpening = folder !== undefined && folder !== revealed
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `knownCount` stands for `known`
   return useMemo(() => {
-    if (!isWanted || knownCount === 0) return entries
+    if (!isWanted) return entries
     const latest = Date.now() + AHEAD_MS_MAX
-    return entries.map((entry) => {
+    const shown = isOpening ? entries.filter((entry) => !lacksTime(entry)) : entries
+    return shown.map((entry) => {
       const takenAt = known.get(entry.cid) ?? Number.NaN
       return takenAt <= latest ? { ...entry, takenAt } : entry
     })
-  }, [entries, isWanted, knownCount])
+  }, [entries, isWanted, isOpening, knownCount])
 }

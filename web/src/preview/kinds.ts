@@ -31,7 +31,7 @@ export function isPhotoOrVideo(entry: Entry): boolean {
 }
 
 /** The node makes thumbnails of these. */
-const PHOTOS = /\.(jpe?g|png|webp|hei[cf])$/i
+const PHOTOS = /\.(jpe?g|png|webp|gif|hei[cf])$/i
 const PHOTO_BYTES_MAX = 40_000_000
 /** Other pictures are shown as they are, if they are not larger. */
 const PICTURE_BYTES_MAX = 1_000_000
