@@ -1,0 +1,174 @@
+/** The CPU time of a thumbnail of 12 megapixels, and the time for the capture times of a folder of 20,000 photos. */
+import { randomBytes } from 'node:crypto'
+import fs from 'node:fs'
+import path from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { put } from './cluster.js'
+import { buildEarlier } from './earlier-build.js'
+import {
+  type BenchNode,
+  execute,
+  MIB,
+  median,
+  note,
+  processorSeconds,
+  ROOT,
+  ROUNDS,
+  report,
+  rssAnon,
+  seconds,
+  startNode,
+  tempPath,
+} from './harness.js'
+
+/** The last commit that decoded whole pictures, and read capture times only on request. */
+const BASELINE_COMMIT = process.env.BENCH_COMMIT ?? '5f592f94'
+/** The tiles on one screen. The start of the decoder is divided among them. */
+const THUMBNAILS = 20
+const PHOTOS = 20_000
+const PATHS_PER_REQUEST = 195
+/** Longer than the time after which an idle decoder ends. */
+const IDLE_MS = 12_000
+
+async function request(node: BenchNode, target: string, init: RequestInit = {}): Promise<Response> {
+  const headers = { authorization: `Bearer ${node.api.token}` }
+  const response = await fetch(`${node.api.url}/v1/${target}`, { ...init, headers })
+  if (!response.ok || response.status === 204)
+    throw new Error(`${target}: status ${response.status}`)
+  return response
+}
+
+async function phonePhoto(): Promise<Uint8Array> {
+  const file = tempPath('photo')
+  await execute(process.execPath, [path.join(ROOT, 'bench/phone-photo.mjs'), file])
+  return fs.readFileSync(file)
+}
+
+/** Returns the CPU seconds of the node and its children, and the memory that the node keeps afterwards. */
+async function makeThumbnails(bin: string | undefined, photo: Uint8Array) {
+  const node = await startNode({ bin })
+  for (let index = 0; index < THUMBNAILS; index++) {
+    // The bytes after the end of the picture give each file its own CID.
+    await request(node, `files/${index}.jpg`, {
+      method: 'PUT',
+      body: Buffer.concat([photo, randomBytes(8)]),
+    })
+  }
+  await sleep(IDLE_MS)
+  const before = { cpu: processorSeconds(node.pid), bytes: rssAnon(node.pid) }
+  const totals: number[] = []
+  for (let index = 0; index < THUMBNAILS; index++) {
+    await (await request(node, `thumbnails/${index}.jpg`)).arrayBuffer()
+    totals.push(processorSeconds(node.pid) - before.cpu)
+  }
+  // The time of a child that has ended is no longer counted.
+  if (totals.some((total, index) => total < (totals[index - 1] ?? 0)))
+    throw new Error('the decoder was restarted')
+  await sleep(IDLE_MS)
+  const keptMib = (rssAnon(node.pid) - before.bytes) / MIB
+  await node.destroy()
+  return { first: totals[0]!, mean: totals.at(-1)! / THUMBNAILS, keptMib }
+}
+
+async function measureThumbnails(earlier: string): Promise<void> {
+  const photo = await phonePhoto()
+  note(`the photo has ${photo.length} bytes`)
+  const rounds = []
+  for (let round = 0; round < ROUNDS; round++) {
+    rounds.push({
+      now: await makeThumbnails(undefined, photo),
+      before: await makeThumbnails(earlier, photo),
+    })
+  }
+  const value = median(rounds.map(({ now }) => now.mean))
+  const baseline = median(rounds.map(({ before }) => before.mean))
+  report({
+    bench: 'thumbnail-12-megapixels',
+    unit: 'CPU s',
+    value,
+    baseline,
+    against: BASELINE_COMMIT,
+    ratio: value / baseline,
+    first: median(rounds.map(({ now }) => now.first)),
+    baselineFirst: median(rounds.map(({ before }) => before.first)),
+    keptMib: median(rounds.map(({ now }) => now.keptMib)),
+    baselineKeptMib: median(rounds.map(({ before }) => before.keptMib)),
+    target: '<= 0.6 x',
+    reached: value <= 0.6 * baseline,
+  })
+}
+
+/** Writes small photos, each taken an hour before the last. */
+function cameraFolder(): string {
+  const folder = tempPath('camera')
+  fs.mkdirSync(folder)
+  const photo = fs.readFileSync(path.join(ROOT, 'test/fixtures/photos/small.jpg'))
+  const timeOffset = photo.indexOf('2019:03:02')
+  for (let index = 0; index < PHOTOS; index++) {
+    const time = new Date(Date.UTC(2020, 0, 1, -index)).toISOString().slice(0, 19)
+    photo.write(time.replaceAll('-', ':').replace('T', ' '), timeOffset)
+    fs.writeFileSync(path.join(folder, `${index}.jpg`), photo)
+  }
+  return folder
+}
+
+async function timesPage(node: BenchNode, query: string) {
+  const page = (await (await request(node, `capture-times?${query}`)).json()) as {
+    times: object
+    next?: string
+  }
+  return { count: Object.keys(page.times).length, next: page.next }
+}
+
+async function untilIndexed(node: BenchNode): Promise<void> {
+  const isIdle = async () =>
+    (await node.client.node.listWorkers({})).workers.some(
+      ({ name, state }) => name === 'capture-times' && state === 'idle',
+    )
+  while (!(await isIdle())) await sleep(200)
+}
+
+/** Measures the first opening of a folder after its upload. Each build is asked as its own web app asks. */
+async function measureFolder(earlier: string): Promise<void> {
+  const folder = cameraFolder()
+  const name = `/${path.basename(folder)}`
+  const node = await startNode()
+  await put(node, folder, true)
+  const indexingSeconds = await seconds(() => untilIndexed(node))
+  let [requests, dated] = [0, 0]
+  const value = await seconds(async () => {
+    for (let after: string | undefined = ''; after !== undefined; requests++) {
+      const { count, next } = await timesPage(node, `folder=${name}&after=${after}`)
+      dated += count
+      after = next
+    }
+  })
+  await node.destroy()
+
+  const old = await startNode({ bin: earlier })
+  await put(old, folder, true)
+  const paths = fs.readdirSync(folder).map((file) => `path=${name}/${file}`)
+  const baseline = await seconds(async () => {
+    while (paths.length > 0) await timesPage(old, paths.splice(0, PATHS_PER_REQUEST).join('&'))
+  })
+  await old.destroy()
+  report({
+    bench: 'capture-times-20000-photos',
+    unit: 's',
+    value,
+    baseline,
+    against: BASELINE_COMMIT,
+    ratio: value / baseline,
+    requests,
+    indexingSeconds,
+    target: '<= 3 s',
+    reached: value <= 3 && dated === PHOTOS,
+  })
+}
+
+export async function run(): Promise<void> {
+  const earlier = buildEarlier(BASELINE_COMMIT)
+  if (earlier === undefined) return
+  await measureThumbnails(earlier)
+  await measureFolder(earlier)
+}
