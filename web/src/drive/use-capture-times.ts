@@ -38,6 +38,7 @@ export function useCaptureTimes(
   const [knownCount, setKnownCount] = useState(known.size)
   /** The folder whose photos are all shown. */
   const [revealed, setRevealed] = useState<string>()
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the limit applies to the listing, and again to the times
   useEffect(() => {
     if (!isWanted) return
     const timer = setTimeout(() => {
@@ -45,7 +46,7 @@ export function useCaptureTimes(
       setRevealed(folder)
     }, HIDDEN_MS_MAX)
     return () => clearTimeout(timer)
-  }, [folder, isWanted])
+  }, [folder, isComplete, isWanted])
   useEffect(() => {
     if (!isComplete) return
     if (!entries.some(lacksTime)) return setRevealed(folder)
