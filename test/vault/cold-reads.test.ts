@@ -49,7 +49,7 @@ test('looking at cold files fetches nothing, and is no use of them', async () =>
   const video = randomBytes(2 * MIB, 1)
   await home.put({
     'seen.jpg': seen!,
-    'unseen.jpg': unseen!,
+    unseen: unseen!,
     video,
     changed: randomBytes(2 * MIB, 2),
   })
@@ -62,9 +62,11 @@ test('looking at cold files fetches nothing, and is no use of them', async () =>
   await home.ok('policy set cold --replicas 1 --cold-after 1s --vault v')
   await home.ok('policy apply /files cold')
   const entryOf = (path: string) => peer.client.namespace.statPath({ path })
-  for (const name of ['seen.jpg', 'unseen.jpg', 'video', 'changed'])
+  for (const name of ['seen.jpg', 'unseen', 'video', 'changed'])
     await eventually(`${name} is cold`, async () => (await entryOf(`/files/${name}`)).vault)
   await dropCaches(home)
+  // Under this name, its capture time would have been indexed before it became cold.
+  await home.ok('mv /files/unseen /files/unseen.jpg')
 
   const s3 = new S3Client(await peer.client.s3.createKey({}))
   const http = (status: number, path: string, method?: string, headers?: object) => async () =>
