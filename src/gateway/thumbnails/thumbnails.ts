@@ -33,7 +33,8 @@ const SIDES = { thumbnail: 480, preview: 2048 }
 const MEMORY_BYTES_MIN = 160 * 2 ** 20
 /** Enough for a frame of a video in 4K. */
 const FFMPEG_BYTES_MAX = 288 * 2 ** 20
-const TIMEOUT_MS = 20_000
+/** A HEIC of 48 megapixels takes 7 s on an idle server, and several times as long on a small NAS. */
+const TIMEOUT_MS = 50_000
 /** A picture whose bytes arrive more slowly is tried again later, because others wait. */
 const READ_MS = 10_000
 /** Kept in place of a thumbnail that can't be made, so that nobody tries again. */
