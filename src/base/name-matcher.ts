@@ -12,6 +12,9 @@ export const SEARCH_CHARACTERS_MAX = 255
 type Step = (name: string, starts: number[]) => number[]
 
 const ASCII = /^[\0-\x7f]*$/
+/** Only so many of the folders above an entry take part in a search, which bounds the work for one entry. */
+const FOLDER_LEVELS_MAX = 16
+
 const GLOB = /[*?[{]/
 /** Stars, a class, alternatives, plain text, or one character. A bracket without its partner is plain text. */
 const PARTS = /\*+|\[[^\]]+\]|\{[^{}]*\}|[^*?[{]+|./gs
@@ -35,31 +38,44 @@ export function searchMatcher(text: string): SearchMatcher {
     .replace(/^\*\*\/(?=.)/, '')
   const words = (whole.match(/\S+/g) ?? []).map(pathMatcher)
   const asOneWord = words.length > 1 ? pathMatcher(whole) : undefined
-  // Entries arrive folder by folder, so the names of the last folder are kept.
-  let last = { folder: '', names: [] as string[] }
-  const namesOf = (folder: string) => {
-    if (folder !== last.folder) last = { folder, names: plain(folder).match(/[^/]+/g) ?? [] }
-    return last.names
+  // Entries arrive folder by folder, so the results for the last folder are kept.
+  let last = folderMatches('')
+  const matchesIn = (folder: string) => {
+    if (folder !== last.folder) last = folderMatches(folder)
+    return last
   }
   return (given, folderOf) => {
     const name = plain(given)
-    const folders = () => namesOf(folderOf())
-    if (asOneWord?.(name, folders)) return true
-    const others = words.filter((matches) => !matches(name, folders))
-    if (others.length === words.length) return false
-    return others.every((matches) =>
-      folders().some((folder, at, all) => matches(folder, () => all.slice(0, at))),
-    )
+    const above = (level: number) => matchesIn(folderOf()).names[level]
+    if (asOneWord?.(name, above)) return true
+    const others = words.filter((matches) => !matches(name, above))
+    return others.length < words.length && others.every((word) => matchesIn(folderOf()).has(word))
   }
 }
 
+/** @param above returns the name of the entry's folder for level 0, of that folder's parent for 1, and so on */
+type PathMatcher = (name: string, above: (level: number) => string | undefined) => boolean
+
+/** Tests words against the names in the path of a folder, and remembers the results. */
+function folderMatches(folder: string) {
+  const names = folder.split('/').filter(Boolean).slice(-FOLDER_LEVELS_MAX).map(plain).reverse()
+  const known = new Map<PathMatcher, boolean>()
+  const has = (word: PathMatcher) => {
+    const isMatch =
+      known.get(word) ?? names.some((name, at) => word(name, (level) => names[at + 1 + level]))
+    known.set(word, isMatch)
+    return isMatch
+  }
+  return { folder, names, has }
+}
+
 /** Returns a function that tests a word against a name and, if the word has slashes, the folders directly above it. */
-function pathMatcher(word: string): (name: string, folders: () => readonly string[]) => boolean {
-  const [own, ...above] = (word.match(/[^/]+/g) ?? [word]).map(wordMatcher).reverse()
-  return (name, folders) =>
+function pathMatcher(word: string): PathMatcher {
+  const [own, ...folders] = (word.match(/[^/]+/g) ?? [word]).map(wordMatcher).reverse()
+  return (name, above) =>
     own!(name) &&
-    above.every((matches, level) => {
-      const folder = folders().at(-1 - level)
+    folders.every((matches, level) => {
+      const folder = above(level)
       return folder !== undefined && matches(folder)
     })
 }

@@ -10,3 +10,17 @@ export function yieldEvery(pieces: number): () => Promise<void> | undefined {
     return new Promise((resolve) => setImmediate(resolve))
   }
 }
+
+/** Like {@link yieldEvery}, for pieces of work whose cost varies: it yields once they have taken `ms` milliseconds. */
+export function yieldAfter(ms: number): () => Promise<void> | undefined {
+  let dueMs = performance.now() + ms
+  return () => {
+    if (performance.now() < dueMs) return undefined
+    return new Promise((resolve) =>
+      setImmediate(() => {
+        dueMs = performance.now() + ms
+        resolve()
+      }),
+    )
+  }
+}

@@ -39,7 +39,7 @@ export async function search(given: DavRequest, components: SearchComponents): P
 /** The namespace has no index for this. So each scan reads all names of the caller, and keeps the next results in the order. */
 async function* resultsOf(
   { namespace, call, path }: Pick<DavRequest, 'namespace' | 'call' | 'path'>,
-  { accepts, characters, compare, limit, fileId }: SearchQuery,
+  { accepts, compare, limit, fileId }: SearchQuery,
   resultsPerScan = RESULTS_PER_SCAN,
 ): AsyncGenerator<PathInfo[]> {
   let after: Candidate | undefined
@@ -57,7 +57,7 @@ async function* resultsOf(
       ...call.options,
       scope: call.scope,
       limit: fileId === undefined ? Number.POSITIVE_INFINITY : 1,
-      filter: { accepts: (entry) => isNext(entry) && accepts(entry), characters },
+      filter: { accepts: (entry) => isNext(entry) && accepts(entry) },
     })
     for await (const page of pages) {
       found.push(...page)

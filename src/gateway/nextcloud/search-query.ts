@@ -28,8 +28,6 @@ export interface SearchQuery {
   address: string
   wanted: WantedProperties
   accepts: Test
-  /** The length of its patterns together. */
-  characters: number
   /** No two entries are equal. */
   compare(a: Candidate, b: Candidate): number
   limit: number
@@ -114,7 +112,6 @@ export function queryIn(document: XmlNode | undefined, searcher: Searcher): Sear
     address: `/remote.php/dav/${names.split('/').map(encodeURIComponent).join('/')}`,
     wanted: wantedIn(childOf(search, 'select')),
     accepts: (entry) => entry.kind !== 'symlink' && tests.every((test) => test(entry)),
-    characters: cost.characters,
     compare: (a, b) => {
       for (const { field, sign } of orders) {
         const [first, second] = [field.read(a, searcher), field.read(b, searcher)]

@@ -4,7 +4,7 @@ import {
   DpsError,
   SEARCH_CHARACTERS_MAX,
   searchMatcher,
-  yieldEvery,
+  yieldAfter,
 } from '../../base/index.js'
 import { contentOf, type FileId, isSameFile } from '../contents/index.js'
 import type { View } from '../machine/index.js'
@@ -23,8 +23,8 @@ export interface SearchOptions extends AbortOptions, ScopeOptions {
   limit: number
 }
 
-/** Names, times the characters of the search, after which other work gets a turn. A long pattern needs milliseconds for a long name. */
-const WORK_PER_TURN = 4096
+/** A search lets other work run after this time. A long pattern needs milliseconds for a long name. */
+const TURN_MS = 5
 
 /** Tests the row of an entry. */
 type EntryTest = (name: string, value: Uint8Array, key: Uint8Array) => boolean
@@ -63,7 +63,7 @@ export async function* searchEntries(
     return last.path
   }
   const isWanted: EntryTest = (name, _, key) => matches(name, () => folderOf(key))
-  yield* entriesWhere(view, options, isWanted, yieldEvery(WORK_PER_TURN / text.length))
+  yield* entriesWhere(view, options, isWanted, yieldAfter(TURN_MS))
 }
 
 /** Yields the files with this content, in no particular order. Reads the whole namespace or scope if there are any. */
@@ -82,8 +82,6 @@ export async function* filesWith(
 
 export interface EntryFilter {
   accepts(info: EntryInfo): boolean
-  /** The length of its patterns together. */
-  characters: number
 }
 
 /** Yields the entries that a filter accepts, in no particular order. Reads the namespace or scope until there are enough. */
@@ -97,7 +95,7 @@ export function filterEntries(
     if (entry.kind === 'directory' && !readDirectory(view, entry.directoryId)) return false
     return filter.accepts(infoOf(view, name, entry))
   }
-  return entriesWhere(view, options, isWanted, yieldEvery(WORK_PER_TURN / (filter.characters + 1)))
+  return entriesWhere(view, options, isWanted, yieldAfter(TURN_MS))
 }
 
 /** Finds a file by the id of its entry, not by its `fileId`. Reads the namespace or scope until it finds the file. */
@@ -159,7 +157,7 @@ async function* entriesWhere(
   view: View,
   options: SearchOptions,
   isWanted: EntryTest,
-  turn?: ReturnType<typeof yieldEvery>,
+  turn?: ReturnType<typeof yieldAfter>,
 ): AsyncGenerator<SearchedEntry[]> {
   let left = options.limit
   for await (const rows of rowsFor(view, options)) {
