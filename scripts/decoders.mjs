@@ -27,6 +27,9 @@ const LIBRARIES = [
     source: 'https://github.com/catdad-experiments/libheif-js',
     files: ['libheif-wasm/libheif.js', 'libheif-wasm/libheif.wasm'],
     notices: ['libheif-wasm/LICENSE'],
+    contains:
+      'They contain libheif (https://github.com/strukturag/libheif) and the HEVC decoder libde265\n' +
+      '(https://github.com/strukturag/libde265), both copyright Dirk Farin and struktur AG, and under the LGPL 3.0.\n',
   },
   {
     folder: 'mediainfo',
@@ -50,11 +53,12 @@ export function decoders({ root, out }) {
   const files = [{ path: join(out, 'package.json'), contents: '{ "type": "commonjs" }\n' }]
   const packages = []
   for (const library of LIBRARIES.filter(({ folder }) => folder !== 'libheif' || hasHeic())) {
-    const { folder, name, licence, source, notices } = library
+    const { folder, name, licence, source, notices, contains = '' } = library
     const read = (file) => readFileSync(join(root, 'node_modules', name, file))
     const { version } = JSON.parse(read('package.json'))
     const intro =
       `These files are unchanged copies from the npm package ${name} ${version} (${licence}).\n` +
+      contains +
       `Source code and build scripts: ${source}\n` +
       'To use another build of them, see the setting photos.decoders of dps-node.\n'
     files.push(

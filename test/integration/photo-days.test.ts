@@ -81,6 +81,14 @@ test('times are cached without a request, and a restart visits only what has cha
   expect(await withCache(node, cachedYears)).toEqual(['2003'])
 })
 
+test('the first EXIF block counts, not that of an embedded picture', async () => {
+  const node = await spawnNode()
+  const own = takenIn(2024)
+  const otherOrder = Buffer.from(own.includes('Exif\0\0II') ? 'Exif\0\0MM\0*' : 'Exif\0\0II*\0')
+  await putFolder(node, '/Camera', { 'a.jpg': Buffer.concat([own, otherOrder]) })
+  expect((await timesIn(node, 'folder=/Camera')).times).toEqual(['2024-03-02T00:10:00'])
+})
+
 test('a folder is answered in pages of 10,000 entries', async () => {
   const node = await spawnNode()
   const others = Array.from({ length: 9_999 }, (_, index) => [`m${index}.txt`, new Uint8Array()])

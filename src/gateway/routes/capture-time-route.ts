@@ -58,7 +58,12 @@ export function captureTimeRoute({ namespace, captureTimes }: CaptureTimeCompone
     handler: async (http, call) => {
       const select = http.query.has('folder') ? filesInFolder : filesAtPaths
       const { files, readingMs, next } = await select(namespace, http, call)
-      const reading = { call: call.options, readingMs, filesAtOnce: FILES_AT_ONCE }
+      const reading = {
+        call: call.options,
+        readingMs,
+        filesAtOnce: FILES_AT_ONCE,
+        party: call.memory.party.name,
+      }
       const times = captureTimes ? await timesOf({ namespace, captureTimes }, files, reading) : []
       // The order must not tell which of them somebody else has had read before.
       const sorted = [...times].sort(([a], [b]) => (a < b ? -1 : 1))

@@ -53,7 +53,7 @@ async function send(
   http: HttpCall,
   call: ApiCall,
 ): Promise<void> {
-  const { options } = call
+  const options = { ...call.options, party: call.memory.party.name }
   const { query, response } = http
   allowOnly(query, ['cid', 'at', 'past', 'preview', 'required'])
   const size = flag(query.get('preview'), 'preview') ? 'preview' : 'thumbnail'

@@ -2,17 +2,10 @@
  * Fills the cache of capture times in the background, so that a folder of photos is in order when it opens.
  *
  * It follows the change feed. Where changes are missing from the feed, as after a restart, it descends only into the
- * folders whose version has grown. It reads only files that this node stores, so it downloads nothing from peers or
- * vaults. Whatever it leaves out is read when a page asks for it.
+ * folders whose version has grown. It reads only files that this node stores or is about to store, and never cold
+ * ones. Whatever it leaves out, or fails to read, is read when a page asks for it.
  */
-import {
-  batches,
-  DpsError,
-  PacedWorker,
-  systemClock,
-  systemTimers,
-  WorkerPart,
-} from '../../base/index.js'
+import { DpsError, PacedWorker, systemClock, systemTimers, WorkerPart } from '../../base/index.js'
 import type { PathInfo } from '../../drive/index.js'
 import type { FeedPage, FeedPosition } from '../../metadata/index.js'
 import type { Log } from '../../observability/index.js'
@@ -29,13 +22,15 @@ const FOLLOW_RETRY_MS = 10_000
 const FULL_DISK_RETRY_MS = 600_000
 /** If more paths are waiting, they are dropped, and found again by their versions. */
 const WAITING_MAX = 10_000
-const FILES_PER_STEP = 64
-const READING = { readingMs: 60_000, filesAtOnce: 4 }
+/** A step visits one folder, or this many of its entries. */
+const ENTRIES_PER_STEP = 64
+/** Long enough for each file of a step to reach the decoder's own time limit. */
+const READING = { readingMs: 600_000, filesAtOnce: 4 }
 /** Names like `notes.txt` are taken for files without a lookup. `2024.07` may be a folder. */
 const FILE_NAME = /\.[a-z]\w{0,4}$/i
 
 export interface CaptureTimeIndexerComponents extends DriveTimesComponents {
-  namespace: Pick<NamespaceFiles, 'follow' | 'list' | 'open' | 'stat'>
+  namespace: Pick<NamespaceFiles, 'follow' | 'list' | 'open' | 'stat' | 'sync'>
   table: Pick<ThumbnailTable, 'get' | 'put'>
   /** Whether the cache can take more records. */
   hasRoom(): Promise<boolean>
@@ -74,7 +69,7 @@ export class CaptureTimeIndexer extends WorkerPart {
   async #step(signal: AbortSignal): Promise<number | undefined> {
     if (!this.#isFollowing) await this.#follow(signal)
     if (this.#round === undefined && this.#waiting.size > 0) {
-      const files = batches(this.#filesIn(this.#waiting, signal), FILES_PER_STEP)
+      const files = this.#filesIn(this.#waiting, signal)
       this.#round = { position: this.#seen!, files }
       this.#waiting = new Map()
     }
@@ -101,7 +96,8 @@ export class CaptureTimeIndexer extends WorkerPart {
   /** Begins to read the feed, until the worker stops. If that fails, a later step begins again. */
   async #follow(signal: AbortSignal): Promise<void> {
     const { namespace, table } = this.#components
-    this.#indexed = parsePosition(await table.get(POSITION_KEY))
+    const saved = parsePosition(await table.get(POSITION_KEY))
+    this.#indexed = saved && (await this.#isInHistory(saved, signal)) ? saved : undefined
     this.#isFollowing = true
     const read = async () => {
       const options = { signal, since: this.#indexed, onStale: () => {} }
@@ -111,6 +107,19 @@ export class CaptureTimeIndexer extends WorkerPart {
       this.#isFollowing = false
       this.worker.wakeWithin(FOLLOW_RETRY_MS)
     })
+  }
+
+  /** After a rollback, or in another cluster, the same versions belong to other changes. */
+  async #isInHistory({ epoch = '', ...position }: FeedPosition, signal: AbortSignal) {
+    const checking = this.#components.namespace.sync.checkFolder('/', {
+      seen: { ...position, epoch },
+      signal,
+    })
+    // The check needs a quorum. If a rollback is missed, pages read the missing times when they need them.
+    return await checking.then(
+      ({ isInPast }) => isInPast,
+      () => true,
+    )
   }
 
   #note({ position, isReset, changes }: FeedPage): void {
@@ -135,25 +144,28 @@ export class CaptureTimeIndexer extends WorkerPart {
     this.#waiting = new Map([['/', isSameHistory ? indexed.index : 0]])
   }
 
-  /** Yields the photos and videos of this node that are at these paths or below, and newer than the given versions. */
-  async *#filesIn(
-    paths: Iterable<[string, number]>,
-    signal: AbortSignal,
-  ): AsyncGenerator<PathInfo> {
-    const { namespace } = this.#components
-    for (const [path, changedSince] of paths) {
+  /**
+   * Yields the photos and videos of this node that are at these paths or below, and newer than the given versions. Each
+   * result is the work of one step, and may be empty.
+   *
+   * @param todo is emptied. It holds each path once, so a new folder isn't visited again for each of its new parents
+   */
+  async *#filesIn(todo: Map<string, number>, signal: AbortSignal): AsyncGenerator<PathInfo[]> {
+    // The feed lists a folder before its entries, and iterating a map includes the paths that are added meanwhile.
+    for (const [path, changedSince] of todo) {
+      todo.delete(path)
+      const options = { changedSince, copies: true, stale: true, signal }
       try {
-        for await (const page of namespace.list(path, {
-          changedSince,
-          copies: true,
-          stale: true,
-          signal,
-        })) {
-          for (const entry of page) {
-            if (entry.kind === 'directory')
-              yield* this.#filesIn([[entry.path, changedSince]], signal)
-            else if (isMediaName(entry.name) && (await this.#isStoredHere(entry, signal)))
-              yield entry
+        for await (const page of this.#components.namespace.list(path, options)) {
+          for (let at = 0; at < page.length; at += ENTRIES_PER_STEP) {
+            const files: PathInfo[] = []
+            for (const entry of page.slice(at, at + ENTRIES_PER_STEP)) {
+              if (entry.kind === 'directory')
+                todo.set(entry.path, Math.min(changedSince, todo.get(entry.path) ?? changedSince))
+              else if (isMediaName(entry.name) && (await this.#isStoredHere(entry, signal)))
+                files.push(entry)
+            }
+            yield files
           }
         }
       } catch (error) {

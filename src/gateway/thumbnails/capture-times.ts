@@ -1,5 +1,5 @@
 /** The times at which pictures and videos were taken. Only their metadata is read, and no pixel is decoded. */
-import { type AbortOptions, DpsError, raceSignal, SerialQueue } from '../../base/index.js'
+import { type AbortOptions, DpsError, RoundRobinQueue, raceSignal } from '../../base/index.js'
 import { type DecoderFiles, findLibrary } from './decoder-files.js'
 import { DecoderProcess } from './decoder-process.js'
 import type { DecoderJob } from './decoder-protocol.js'
@@ -17,13 +17,19 @@ const NO_TIME = '-'
 /** An EXIF block begins with a header of TIFF in JPEG, HEIC, AVIF, PNG and WebP alike. Finding it is much faster than parsing them. */
 const SIGNATURES = ['Exif\0\0II*\0', 'Exif\0\0MM\0*', 'II*\0\x08\0\0\0', 'MM\0*\0\0\0\x08']
 
+/** Returns the first EXIF block. Later ones belong to embedded pictures. */
 function exifBlockIn(bytes: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> | undefined {
-  for (const signature of SIGNATURES) {
+  const starts = SIGNATURES.flatMap((signature) => {
     const found = Buffer.from(bytes.buffer).indexOf(signature, 0, 'latin1')
-    const start = found + signature.search(/II|MM/)
-    if (found !== -1) return bytes.slice(start, start + BLOCK_BYTES_MAX)
-  }
-  return undefined
+    return found === -1 ? [] : found + signature.search(/II|MM/)
+  })
+  const start = Math.min(...starts)
+  return starts.length === 0 ? undefined : bytes.slice(start, start + BLOCK_BYTES_MAX)
+}
+
+interface CaptureTimeOptions extends AbortOptions {
+  /** Who asks. The files of different parties take turns. @default the node itself */
+  party?: string | undefined
 }
 
 export class CaptureTimes {
@@ -31,7 +37,7 @@ export class CaptureTimes {
   readonly #decoders: DecoderFiles
   /** Not the process of thumbnails: the order of a folder must not wait for them. */
   readonly #process: DecoderProcess
-  readonly #parsing = new SerialQueue()
+  readonly #parsing = new RoundRobinQueue()
   readonly #stopping = new AbortController()
 
   constructor(init: PictureCacheInit & { decoders: DecoderFiles }) {
@@ -64,7 +70,7 @@ export class CaptureTimes {
    * @returns a time like `2024-07-14T23:30:00` by the camera's clock, with `Z` if the file only has UTC, or '' if it has none
    * @throws UNAVAILABLE if the file can't be read now
    */
-  async read(cid: string, file: MediaFile, options: AbortOptions = {}): Promise<string> {
+  async read(cid: string, file: MediaFile, options: CaptureTimeOptions = {}): Promise<string> {
     let time = ''
     let hasFailed = false
     for await (const job of this.#jobsFor(file, options)) {
@@ -102,8 +108,8 @@ export class CaptureTimes {
   }
 
   /** A job that has begun is not aborted with its caller, because that would end the process. */
-  #run(job: DecoderJob, file: MediaFile, { signal }: AbortOptions) {
-    const running = this.#parsing.run(() => {
+  #run(job: DecoderJob, file: MediaFile, { signal, party = '' }: CaptureTimeOptions) {
+    const running = this.#parsing.run(party, () => {
       signal?.throwIfAborted()
       return this.#process.run(job, {
         file,

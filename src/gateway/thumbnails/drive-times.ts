@@ -16,6 +16,8 @@ export interface DriveTimesOptions {
   /** After this time, no more files are read. The nodes that have them may be offline. */
   readingMs: number
   filesAtOnce: number
+  /** See {@link CaptureTimes.read}. */
+  party?: string
 }
 
 /**
@@ -25,7 +27,7 @@ export interface DriveTimesOptions {
 export async function timesOf(
   { namespace, captureTimes }: DriveTimesComponents,
   entries: readonly Pick<PathInfo, 'path' | 'cid'>[],
-  { call, readingMs, filesAtOnce }: DriveTimesOptions,
+  { call, readingMs, filesAtOnce, party }: DriveTimesOptions,
 ): Promise<Map<string, string>> {
   const files = entries.flatMap(({ path, cid }) => (cid ? [{ path, cid: formatCid(cid) }] : []))
   const cached = await captureTimes.cached(files.map(({ cid }) => cid))
@@ -45,7 +47,7 @@ export async function timesOf(
     try {
       // The file may have been replaced meanwhile.
       const cid = formatCid(content.info.cid)
-      times.set(cid, await captureTimes.read(cid, content, { signal }))
+      times.set(cid, await captureTimes.read(cid, content, { signal, party }))
     } finally {
       content.close()
     }

@@ -6,8 +6,8 @@ import {
   type AbortOptions,
   DpsError,
   freeMemory,
+  RoundRobinQueue,
   raceSignal,
-  SerialQueue,
 } from '../../base/index.js'
 import { type DecoderFiles, type DecoderName, findFfmpeg, findLibrary } from './decoder-files.js'
 import { decoderMemoryBytes } from './decoder-memory.js'
@@ -56,6 +56,8 @@ export interface ThumbnailsInit extends PictureCacheInit {
 export interface ThumbnailOptions extends AbortOptions {
   /** @default 'thumbnail' */
   size?: keyof typeof SIDES
+  /** Who asks. The pictures of different parties take turns. */
+  party?: string
   /** Called if there is no thumbnail only because this decoder is not installed. */
   onMissing?(decoder: DecoderName): void
   /** Called and awaited if this call has read the picture. Its failure is ignored. */
@@ -68,7 +70,7 @@ export class Thumbnails {
   readonly #init: ThumbnailsInit
   readonly #cache: PictureCache
   readonly #process: DecoderProcess
-  readonly #making = new SerialQueue()
+  readonly #making = new RoundRobinQueue()
   readonly #stopping = new AbortController()
 
   constructor(init: ThumbnailsInit) {
@@ -105,7 +107,7 @@ export class Thumbnails {
   }
 
   async #make(cid: string, picture: Picture, options: ThumbnailOptions): Promise<Uint8Array> {
-    const { size = 'thumbnail', onMissing, ...reading } = options
+    const { size = 'thumbnail', party = '', onMissing, ...reading } = options
     await picture.begin()
     // Outside of the queue, so that a file on a node that is away keeps no others waiting.
     const head = await readRange(picture.file, { ...reading, offset: 0, length: SIGNATURE_BYTES })
@@ -116,7 +118,7 @@ export class Thumbnails {
       onMissing?.(decode)
       return NONE
     }
-    return await this.#making.run(async () => {
+    return await this.#making.run(party, async () => {
       // A request that was waiting may have made it, or its browser may be gone.
       options.signal?.throwIfAborted()
       const known = await this.#cache.get(size, cid)

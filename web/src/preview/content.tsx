@@ -64,8 +64,9 @@ function Still({ entry }: { entry: Entry }) {
 }
 
 function Video({ entry, onDownload }: { entry: Entry; onDownload(): void }) {
-  const [hasFailed, setFailed] = useState(false)
-  if (hasFailed) {
+  const [problem, setProblem] = useState<'unplayable' | 'no-picture'>()
+  const [wantsSound, setWantsSound] = useState(false)
+  if (problem !== undefined && !wantsSound) {
     return (
       <div className="no-preview">
         <Icon name="video" />
@@ -75,6 +76,11 @@ function Video({ entry, onDownload }: { entry: Entry; onDownload(): void }) {
         <button type="button" className="btn main" onClick={onDownload}>
           Download video
         </button>
+        {problem === 'no-picture' && (
+          <button type="button" className="btn line" onClick={() => setWantsSound(true)}>
+            Play only the sound
+          </button>
+        )}
       </div>
     )
   }
@@ -86,9 +92,11 @@ function Video({ entry, onDownload }: { entry: Entry; onDownload(): void }) {
       playsInline
       preload="metadata"
       aria-label={entry.name}
-      onError={() => setFailed(true)}
+      onError={() => setProblem('unplayable')}
       // Without a decoder for the picture, as often for HEVC, browsers play only the sound and report no error.
-      onLoadedMetadata={({ currentTarget }) => setFailed(currentTarget.videoWidth === 0)}
+      onLoadedMetadata={({ currentTarget }) =>
+        setProblem(currentTarget.videoWidth === 0 ? 'no-picture' : undefined)
+      }
     />
   )
 }

@@ -27,17 +27,20 @@ async function read(range: ByteRange): Promise<Uint8Array> {
 async function prepare(job: DecoderJob, timeout: number): Promise<() => Promise<Uint8Array>> {
   switch (job.type) {
     case 'exif':
-      return async () => Buffer.from(exifTimeOf(job.bytes))
+      return withTimeout(() => Buffer.from(exifTimeOf(job.bytes)), timeout)
     case 'container': {
       const timeOf = await loadContainerReader(job.mediainfo)
-      return async () => Buffer.from(await timeOf({ ...job, read }))
+      // MediaInfo reports a damaged file by an empty result, so an error means that the library has failed.
+      return () => timeOf({ ...job, read }).then((time) => Buffer.from(time), exit)
     }
-    case 'thumbnail': {
-      const render = await loadRenderer(job)
-      // The node enforces the time limit, but it may be killed meanwhile. Only `vm` can interrupt synchronous code.
-      return async () => runInNewContext('render()', { render }, { timeout })
-    }
+    case 'thumbnail':
+      return withTimeout(await loadRenderer(job), timeout)
   }
+}
+
+/** The node enforces the time limit, but it may be killed meanwhile. Only `vm` can interrupt synchronous code. */
+function withTimeout(work: () => Uint8Array, timeout: number): () => Promise<Uint8Array> {
+  return async () => runInNewContext('work()', { work }, { timeout })
 }
 
 async function handle(request: DecoderRequest): Promise<void> {
@@ -53,7 +56,10 @@ async function handle(request: DecoderRequest): Promise<void> {
 }
 
 /** `process.exit` would wait for the threads of libvips. */
-const exit = () => process.kill(process.pid, 'SIGKILL')
+function exit(): never {
+  process.kill(process.pid, 'SIGKILL')
+  throw new Error('the process was not killed')
+}
 
 setFlagsFromString(`--wasm-max-mem-pages=${WASM_PAGES_MAX}`)
 process.on('message', (request: DecoderRequest) => handle(request).catch(exit))

@@ -5,6 +5,8 @@ import { freeImages, loadVips, type Vips, type VipsImage } from './vips.js'
 
 const QUALITY = 72
 const WHITE = 255
+/** Phones take up to 200 megapixels. A small file can claim far more, and would keep the decoder busy. */
+const PIXELS_MAX = 250_000_000
 /** The factors by which libjpeg can shrink while it decodes, the largest first. */
 const JPEG_FACTORS = [8, 4, 2]
 
@@ -38,8 +40,13 @@ function fitting(image: VipsImage) {
   return { size: 'down', ...(hasProfile && { output_profile: 'srgb' }) }
 }
 
+function checkSize({ width, height }: { width: number; height: number }): void {
+  if (width * height > PIXELS_MAX) throw new Error('the picture has too many pixels')
+}
+
 function shrinkFile(vips: Vips, bytes: Uint8Array, side: number): VipsImage {
   const header = vips.Image.newFromBuffer(bytes)
+  checkSize(header)
   if (header.getString('vips-loader') !== 'jpegload_buffer')
     return vips.Image.thumbnailBuffer(bytes, side, fitting(header))
   // By itself, libvips decodes at least twice the wanted size, which takes half as long again.
@@ -52,6 +59,7 @@ function shrinkFile(vips: Vips, bytes: Uint8Array, side: number): VipsImage {
 
 /** Shrinks each tile as soon as it is decoded, so that the whole picture is never in memory. */
 function shrinkTiles(vips: Vips, picture: TiledPicture, side: number): VipsImage {
+  checkSize(picture)
   const factor = shrinkFactor(picture, side)
   const tiles: VipsImage[] = []
   for (const { data, width, height, bands, rowBytes } of picture.tiles) {
