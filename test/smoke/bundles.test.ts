@@ -7,8 +7,8 @@ import { ensureBuilt, ROOT } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 
 const DIST = join(ROOT, 'dist')
-/** Each worker is the only bundle of its thread. */
-const WORKER = /-worker\.js$/
+/** Each worker is the only bundle of its thread, and the decoder of pictures that of its process. */
+const WORKER = /(-worker|^decoder)\.js$/
 
 const read = (name: string) => readFileSync(join(DIST, name), 'utf8')
 const bundles = () => readdirSync(DIST).filter((name) => name.endsWith('.cjs'))
