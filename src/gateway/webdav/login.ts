@@ -66,19 +66,17 @@ export class BasicLogins {
     const client = { address: sender.address, device: deviceOf(request, hash) }
     const { name, passwordIndex } = await this.#check(login, client)
     const principal = principals.ofUser(name, passwordIndex)
-    if (principal === undefined) {
-      // The password was changed since.
-      this.#logins.clear()
-      throw wrong()
-    }
+    if (principal === undefined) throw wrong()
     rememberDevice(http, hash, PREFIX)
     return principal
   }
 
   async #check(login: { user: string; password: string }, client: Client): Promise<Login> {
     // HMAC-SHA-256 with a key of this run, so that the memory has no passwords.
+    // A new password, even an equal one, is checked again.
+    const { passwordIndex } = this.#components.people.user(login.user) ?? {}
     const key = createHmac('sha256', this.#key)
-      .update(JSON.stringify([login.user, login.password]))
+      .update(JSON.stringify([login.user, login.password, passwordIndex]))
       .digest('base64')
     const known = this.#logins.get(key)
     if (known !== undefined) {
@@ -111,6 +109,6 @@ export class BasicLogins {
 
 function wrong(): DpsError {
   return new DpsError('UNAUTHENTICATED', 'the name, the password or the token is wrong', {
-    hint: 'an admin can set a new password: dps-node user set NAME --new-password',
+    hint: 'if you have forgotten your password, ask an admin for a new one',
   })
 }
