@@ -38,7 +38,7 @@ export class WriteScope {
   /** Returns whether the entry at a path may be created or changed. */
   has(path: string): boolean {
     const prefix = pathPrefix(path)
-    const innermost = this.#folders.find((folder) => prefix.startsWith(folder.prefix))
+    const innermost = this.#innermostAt(prefix)
     if (!innermost?.isWritable) return false
     if (!this.#hasReadOnlyFolders) return true
     // Two kinds of entries affect other folders. The parts of uploads become files anywhere in the drive, and an ignore
@@ -47,6 +47,15 @@ export class WriteScope {
     const names = pathNames(path)
     const isIgnoreFile = names.pop()?.toLowerCase() === IGNORE_FILE
     return !isIgnoreFile || this.readOnlyFolderIn(names.join('/')) === undefined
+  }
+
+  /** Returns whether a path is in one of the folders, and the innermost of these is read-only. */
+  isReadOnly(path: string): boolean {
+    return this.#innermostAt(pathPrefix(path))?.isWritable === false
+  }
+
+  #innermostAt(prefix: string) {
+    return this.#folders.find((folder) => prefix.startsWith(folder.prefix))
   }
 
   /** Returns whether a path and everything below it may be changed, as is needed to move or remove a folder. */
@@ -72,6 +81,12 @@ export class WriteScope {
 /** Returns those of the folders that are not read-only, in their order. */
 export function writablePaths({ paths, readOnlyPaths = [] }: Folders): string[] {
   return paths.filter((path) => !readOnlyPaths.includes(path))
+}
+
+/** Returns the people who have a folder at or below a path. Their rights don't follow when that path is moved. */
+export function peopleWithFolderIn<T extends Folders>(people: readonly T[], path: string): T[] {
+  const above = pathPrefix(path)
+  return people.filter(({ paths }) => paths.some((own) => pathPrefix(own).startsWith(above)))
 }
 
 /** Returns the folder that a new person gets by default, and that holds their own files. */

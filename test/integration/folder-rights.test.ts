@@ -261,6 +261,7 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
     }
     if (removeTree) {
       await expectRefused('remove the folder', () => removeTree(readOnly))
+      if (!above) await expectRefused('remove the own folder', () => removeTree(writable))
       await expectRefused('remove its parent', () => removeTree(above ?? top))
     }
 

@@ -2,7 +2,7 @@
 
 import { lstat } from 'node:fs/promises'
 import { basename, posix, resolve } from 'node:path'
-import { DpsError, shellWord, toDpsError } from '../../base/index.js'
+import { DpsError, peopleWithFolderIn, shellWord, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { PutEvent } from '../../contract/index.js'
@@ -210,6 +210,13 @@ export const move: CliCommand = async (context, [from, to], options) => {
   } else {
     context.line(`moved ${shown(paths.from)} to ${shown(moved.path)}`)
   }
+  if (context.isRemote) return
+  // The move has succeeded, whatever happens to this call.
+  const listed = await client.access
+    .listUsers({}, { signal: context.signal })
+    .catch(() => undefined)
+  for (const { name } of peopleWithFolderIn(listed?.users ?? [], paths.from))
+    context.note(`warning: the rights of ${name} don't follow the folder; see: dps-node user ls`)
 }
 
 /** Continues after a path that can't be removed. The exit code is 3 if only some were removed. */

@@ -129,6 +129,14 @@ export class FolderScope {
     this.#checkNothingReadOnlyIn(pathOf(this.#tree, place))
   }
 
+  /** Checks a removal, or a new entry that is no folder. Those also change the folder above, which may be read-only. */
+  checkParent({ directoryId }: EntryName): void {
+    if (!this.hasReadOnlyFolders) return
+    const parent = pathOf(this.#tree, { directoryId, names: [] })
+    if (this.#writable.isReadOnly(parent) && !isBucketName(parent))
+      throw readOnly('the folder above this one is read-only for you')
+  }
+
   /** @param isOnTheWay also allows the folders above the caller's own. They come and go with the keys of S3 */
   checkEntry({ directoryId, name }: EntryName, isOnTheWay = false): void {
     const place = { directoryId, names: [name] }

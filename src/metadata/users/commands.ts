@@ -407,9 +407,8 @@ function changedRights(before: User | undefined, command: SetUser): Required<Rig
   // A client that doesn't know read-only folders must not make anything in them writable.
   const stillInside = kept.readOnlyPaths?.filter((path) => isInScope(paths, path)) ?? []
   const all = [...paths, ...stillInside.filter((path) => !paths.includes(path))]
-  const wasWritable = new WriteScope(kept)
-  const wasReadOnly = (path: string) => isInScope(kept.paths, path) && !wasWritable.has(path)
-  return { role, paths: all, readOnlyPaths: all.filter(wasReadOnly) }
+  const scope = new WriteScope(kept)
+  return { role, paths: all, readOnlyPaths: all.filter((path) => scope.isReadOnly(path)) }
 }
 
 /** @throws INVALID_ARGUMENT */

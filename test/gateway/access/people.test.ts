@@ -77,6 +77,7 @@ test('user: a new person gets a folder of their own, and each option replaces it
   expect((await run('user add photos')).stderr).toContain('/photos exists already')
   expect((await run('user set gran --no-read-path')).stderr).toContain('no folder left')
   expect((await run('user set mum --read-path /photos')).stderr).toContain("can't have read-only")
+  expect((await run('mv /photos /pictures')).stderr).toContain("the rights of gran don't follow")
   expect((await run('audit')).stdout).toContain('kid: /kid, /photos (read-only)')
 })
 

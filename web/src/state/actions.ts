@@ -2,6 +2,7 @@
  * Changes of files: create, rename, move, copy, delete, restore. Listings show a change before the node has
  * answered. If the node refuses it, the listing is corrected.
  */
+import { peopleWithFolderIn } from '../../../src/base/write-scope'
 import {
   type Changed,
   copyPath,
@@ -13,13 +14,14 @@ import {
   parentOf,
   removePath,
 } from '../api/drive'
+import { listUsers } from '../api/people'
 import { ApiError } from '../api/rpc'
 import { type PastVersion, restore, undoChange } from '../api/versions'
 import { plural } from '../ui/format'
 import { changeListing, folderStore, readFolder, refreshAround } from './folders'
 import { person } from './person'
 import { Store } from './store'
-import { endToast, showToast } from './toasts'
+import { endToast, showToast, toast } from './toasts'
 
 /** Paths that are being moved or removed. Lists don't show them. */
 export const leaving = new Store<ReadonlySet<string>>(new Set())
@@ -118,7 +120,20 @@ async function moveAll(moves: readonly Move[], text: string): Promise<void> {
   arriving.set(new Set())
   void refreshAround(moves.flat()).then(() => unhide(hidden))
   if (changes.length < moves.length) return
-  showToast(text, { undo: () => void undoAll(changes, moves.flat()) })
+  const undo = () => void undoAll(changes, moves.flat())
+  showToast(text, { undo })
+  const shown = toast.value
+  const names = await peopleLeftBehind(moves)
+  if (names === '' || toast.value !== shown) return
+  const warning = `What ${names} may do there doesn’t follow: check it in Settings, under People.`
+  showToast(`${text}. ${warning}`, { undo })
+}
+
+/** Returns the names of the people whose rights name one of the old paths. Only admins can find that out. */
+async function peopleLeftBehind(moves: readonly Move[]): Promise<string> {
+  const users = person.value.role === 'admin' ? await listUsers({}).catch(() => []) : []
+  const found = new Set(moves.flatMap(([from]) => peopleWithFolderIn(users, from)))
+  return [...found].map(({ name }) => name).join(', ')
 }
 
 /** Undoes changes by their numbers, the last one first, and reads the folders of these paths again. */

@@ -312,8 +312,8 @@ export class NamespaceDraft implements NamespaceTree {
         ? entry?.kind === 'directory'
         : before.kind === 'directory' && this.directory(before.directoryId)?.entries === 0
     this.scope?.checkEntry({ directoryId: directory, name }, isOnTheWay)
-    if (this.scope?.hasReadOnlyFolders && (this.#hasEntries(before) || this.#hasEntries(entry)))
-      this.scope.checkTree({ directoryId: directory, names: [name] })
+    if (this.scope?.hasReadOnlyFolders)
+      this.#checkReadOnlyFolders(this.scope, { directoryId: directory, name }, before, entry)
     const by = (entry === undefined ? 0 : 1) - (before === undefined ? 0 : 1)
     const parent = this.directory(directory)
     assert(parent !== undefined, `directory ${directory} of an entry does not exist`)
@@ -343,8 +343,21 @@ export class NamespaceDraft implements NamespaceTree {
     }
   }
 
-  #hasEntries(entry: NamespaceEntry | undefined): boolean {
-    return entry?.kind === 'directory' && this.directory(entry.directoryId)?.entries !== 0
+  /** Protects the read-only folders below an entry, and the one that contains it. */
+  #checkReadOnlyFolders(
+    scope: FolderScope,
+    at: EntryName,
+    before: NamespaceEntry | undefined,
+    after: NamespaceEntry | undefined,
+  ): void {
+    const [old, next] = [before, after].map((entry) =>
+      entry?.kind === 'directory' ? this.directory(entry.directoryId) : undefined,
+    )
+    if (old?.entries || next?.entries) scope.checkTree({ ...at, names: [at.name] })
+    // The caller may create a missing folder of their own. Implicit folders go with their last key of S3.
+    const isRemoval = old !== undefined && !(old.isImplicit && old.entries === 0)
+    const isNewFile = before === undefined && next === undefined
+    if (isRemoval || isNewFile) scope.checkParent(at)
   }
 
   /** A new folder with the name of a bucket would not have its objects, and S3 clients would never see the folder. */
