@@ -144,6 +144,17 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     await button(page, 'Continue Letters').waitFor()
   })
 
+  test('a file with the name, size and time of another one is a conflict', async () => {
+    const { page } = await openFolder()
+    const file = join(writeLetters('pay.txt'), 'pay.txt')
+    await drop(page, file)
+    await headline(page, '1 file uploaded')
+    writeFileSync(file, 'pay 500')
+    utimesSync(file, 1e9, 1e9)
+    await drop(page, file)
+    await button(page, 'Replace').waitFor()
+  })
+
   test('the consent to replace a file doesn’t extend to a newer one', async () => {
     const { node, page } = await openFolder()
     const textOf = async () => (await requestFile(node, '/in/plan.txt')).text()

@@ -2,6 +2,7 @@
  * Sends one file to the node. An interrupted upload of a large file continues where it stopped
  * (https://tus.io). After a reload of the page, it continues when the same file is sent again.
  */
+import { fileIdOf } from '../file-id/file-id'
 import { type Entry, fileUrl, mtimeNsOf, statPath } from './drive'
 import { unlessKnown } from './known'
 import { ApiError, codeOf, errorOf, request } from './rpc'
@@ -57,6 +58,24 @@ export function isSameFile(entry: Entry, local: { sizeBytes: number; modifiedMs:
     entry.sizeBytes === local.sizeBytes &&
     entry.changedAt === local.modifiedMs
   )
+}
+
+/**
+ * Returns whether an entry has the content of a local file. It may also be false for an equal, large file whose upload
+ * was interrupted, because that gets another CID.
+ */
+export async function hasSameContent(
+  entry: Entry,
+  file: File,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (entry.kind !== 'file' || entry.sizeBytes !== file.size) return false
+  if (file.size >= RESUMABLE_BYTES) return entry.cid === (await fileIdOf(file, signal))
+  // `fileIdOf` is made for large files, and starts a thread for each.
+  const response = await request(fileUrl(entry.path), { signal })
+  const stored = new Uint8Array(await response.arrayBuffer())
+  const local = new Uint8Array(await file.arrayBuffer())
+  return stored.length === local.length && stored.every((byte, at) => byte === local[at])
 }
 
 /** Frees the bytes that unfinished uploads to these paths have sent. If that fails, they expire later. */

@@ -5,6 +5,7 @@ import { addSharedFile, readShare } from '../../api/share'
 import {
   abandonUploads,
   currentEntry,
+  hasSameContent,
   isSameFile,
   type UploadOptions,
   uploadFile,
@@ -71,7 +72,7 @@ export function driveOf(user: string): Destination {
         // The file that was to be replaced is gone.
         if (entry === undefined) return uploadFile(file, path, { ...sending, version: 0, user })
         // The response to an earlier attempt was lost, or the same file was dropped again.
-        if (isSameFile(entry, item)) return true
+        if (await hasSameContent(entry, file, sending.signal)) return true
         item.conflictVersion = entry.version
         throw new ApiError('already_exists', 'There is something with this name already.')
       }
