@@ -87,10 +87,13 @@ test('formats: the directory of a build from before the number is refused', asyn
 
 const git = (...args: string[]) => spawnSync('git', args, { cwd: ROOT, encoding: 'utf8' })
 
-/** Stands in for npm. With this clone's packages one folder above it, the build leaves out the web app. */
+/**
+ * Stands in for npm. With this clone's packages one folder above it, the build leaves out the web app. The old decoders
+ * for thumbnails are no longer among these packages, so their worker is emptied.
+ */
 const NPM = `npm() {
   case "$*" in
-    ci) ln -s "$ROOT/node_modules" .. ;;
+    ci) ln -s "$ROOT/node_modules" .. && : > src/gateway/thumbnails/thumbnail-worker.ts ;;
     'run build') node scripts/build.mjs --if-stale ;;
     *) return 1 ;;
   esac
