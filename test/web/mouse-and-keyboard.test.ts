@@ -202,8 +202,8 @@ test.skipIf(!hasBrowser)('the node makes thumbnails, and survives damaged pictur
   const { page, errors } = await openFolder('Photos', { 'Note.txt': 'n' })
   const photo = await picture(page, 'image/jpeg')
   const huge = Buffer.from(photo)
-  // The frame says that the picture has 7,072 × 7,072 pixels, just above the limit.
-  huge.writeUInt32BE(7072 * 0x10001, huge.indexOf(Buffer.from([0xff, 0xc0])) + 5)
+  // The frame says that the picture has 15,812 × 15,812 pixels, just above the limit.
+  huge.writeUInt32BE(15_812 * 0x10001, huge.indexOf(Buffer.from([0xff, 0xc0])) + 5)
   const good = {
     '/Photos/a.jpg': photo,
     '/Photos/b.png': await picture(page, 'image/png'),

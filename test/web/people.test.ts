@@ -350,7 +350,9 @@ test.skipIf(!hasBrowser)('a person who is no admin is shown no commands for the 
   const node = await spawnNode()
   await node.ok(['mkdir', 's3://backups'])
   await putFiles(node, { '/house.txt': 'a house' })
-  const { password } = JSON.parse((await node.ok(['user', 'add', 'kim', '--json'])).stdout)
+  const { password } = JSON.parse(
+    (await node.ok(['user', 'add', 'kim', '--path', '/', '--json'])).stdout,
+  )
   const { page } = await openPage(node.api)
   const expectNoCommands = async () =>
     expect(await page.locator('body').innerText()).not.toMatch(/dps-node|your account/)
@@ -379,6 +381,8 @@ test.skipIf(!hasBrowser)('a search matches the folders that the person can see',
   const { page } = await openPage(node.api)
   await logIn(page, 'kim', JSON.parse(added.stdout).password)
   await row(page, 'home').waitFor()
+  // Settings, which somebody else may have left open, are not for this person.
+  await page.goto(`${node.api}/#system`)
   await page.getByRole('searchbox').fill('tax 2025')
   await row(page, '2025').getByText('in Tax').waitFor()
   expect(await page.getByRole('row').filter({ hasText: '2025' }).count()).toBe(1)

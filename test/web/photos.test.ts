@@ -191,15 +191,15 @@ test.skipIf(!hasBrowser)(
       .poll(async () => (await node.ok(['diag', 'workers'])).stdout)
       .toMatch(/capture-times\s+idle/)
     const { page } = await openGrid(node)
-    let requests = 0
+    const requests: string[] = []
     await page.route(/capture-times/, (route) => {
-      requests++
+      requests.push(new URL(route.request().url()).search.slice(0, 100))
       // The listing arrives first.
       setTimeout(() => route.continue(), 500)
     })
     await row(page, 'Camera').tap()
     expect(await page.locator('.day b').first().textContent()).toBe('4 July 2021')
-    expect(requests).toBe(1)
+    expect(requests).toEqual(['?folder=%2FCamera&after='])
   },
 )
 

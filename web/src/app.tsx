@@ -38,6 +38,8 @@ export function App() {
   const [ticket, setTicket] = useState(appTicket)
   useEffect(() => {
     const follow = () => {
+      // A page logs in only when it loads.
+      if (location.hash.startsWith('#login=')) location.reload()
       setTrust(location.hash === '#trust')
       setTicket(appTicket())
     }

@@ -14,7 +14,7 @@ const TYPES: Readonly<Record<string, string>> = {
   'image/avif': 'avif',
   'image/bmp': 'bmp',
   'image/gif': 'gif',
-  'image/heic': 'heic heif',
+  'image/heic': 'heic heif hif',
   'image/jpeg': 'jpg jpeg jfif',
   'image/png': 'png',
   'image/svg+xml': 'svg',

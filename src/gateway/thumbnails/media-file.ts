@@ -53,5 +53,5 @@ export function isVideo(format: MediaFormat): format is Demuxer {
 
 /** Whether a name is that of a picture or video that may have a capture time. */
 export function isMediaName(name: string): boolean {
-  return /\.(jpe?g|hei[cf]|avif|png|webp|mp4|m4v|mov|3gp|mkv|webm|avi)$/i.test(name)
+  return /\.(jpe?g|hei[cf]|hif|avif|png|webp|mp4|m4v|mov|3gp|mkv|webm|avi)$/i.test(name)
 }

@@ -4,7 +4,7 @@ import { Drive } from '../drive/drive'
 import { ToastRegion } from '../drive/toast-region'
 import { useChanges } from '../state/changes'
 import { folderStore, readFolder } from '../state/folders'
-import { useIsAdmin } from '../state/person'
+import { person, seesEverything, useIsAdmin } from '../state/person'
 import { place, systemPage } from '../state/place'
 import { useStore } from '../state/store'
 import { system, useSystem } from '../state/system'
@@ -18,7 +18,9 @@ export function Home() {
   const top = useStore(folderStore('/'))
   const known = useStore(system)
   const hasTransfers = useStore(transfers).list.length > 0
-  const isInSystem = useStore(systemPage) !== undefined
+  // Settings may have been left open by somebody else on this device.
+  const mayOpenSystem = seesEverything(useStore(person))
+  const isInSystem = useStore(systemPage) !== undefined && mayOpenSystem
   const isTop = useStore(place) === '/'
   const isAdmin = useIsAdmin()
   // Once shown, the drive stays, even if its last file is deleted.

@@ -102,19 +102,25 @@ function Video({ entry, onDownload }: { entry: Entry; onDownload(): void }) {
 }
 
 /** Of the common browsers, only Safari shows these itself. */
-const isHeic = ({ name }: Entry) => /\.hei[cf]$/i.test(name)
+const isHeic = ({ name }: Entry) => /\.(hei[cf]|hif)$/i.test(name)
 
 function Image({ entry, isSmall }: { entry: Entry; isSmall: boolean }) {
   const [failures, setFailures] = useState(0)
+  const [loaded, setLoaded] = useState<string>()
   const scaled = isSmall ? thumbnailOf(entry) : isHeic(entry) && scaledUrl(entry, 'preview')
   // The last one is for a HEIC with the name of a JPEG.
   const src = [...new Set([scaled || viewUrl(entry), viewUrl(entry), scaledUrl(entry, 'preview')])][
     failures
   ]
   if (src === undefined) return <NoImage entry={entry} />
+  // The node needs seconds for the preview of a HEIC. The thumbnail is shown until then.
+  const placeholder = !isSmall && isHeic(entry) && loaded !== src && thumbnailOf(entry)
   return (
     <img
       ref={cancelWhenRemoved}
+      className={placeholder ? 'loading' : undefined}
+      style={placeholder ? { backgroundImage: `url("${placeholder}")` } : undefined}
+      onLoad={() => setLoaded(src)}
       src={src}
       alt={entry.name}
       decoding="async"

@@ -8,7 +8,7 @@ export type PreviewKind = 'image' | 'video' | 'audio' | 'pdf' | 'markdown' | 'te
 /** Larger texts are not shown: the browser would need too long. */
 const TEXT_BYTES_MAX = 2_000_000
 
-const IMAGES = /\.(jpe?g|png|gif|webp|avif|hei[cf]|svg|bmp|ico)$/i
+const IMAGES = /\.(jpe?g|png|gif|webp|avif|hei[cf]|hif|svg|bmp|ico)$/i
 
 export function previewOf({
   kind,
@@ -31,7 +31,7 @@ export function isPhotoOrVideo(entry: Entry): boolean {
 }
 
 /** The node makes thumbnails of these. */
-const PHOTOS = /\.(jpe?g|png|webp|gif|hei[cf])$/i
+const PHOTOS = /\.(jpe?g|png|webp|gif|hei[cf]|hif)$/i
 const PHOTO_BYTES_MAX = 40_000_000
 /** Other pictures are shown as they are, if they are not larger. */
 const PICTURE_BYTES_MAX = 1_000_000

@@ -14,7 +14,9 @@ import {
 } from '../api/people'
 import { listQuotas, type Quota } from '../api/quotas'
 import { report } from '../state/actions'
-import { showToast } from '../state/toasts'
+import { person } from '../state/person'
+import { useStore } from '../state/store'
+import { endToast, showToast } from '../state/toasts'
 import { useAnswer } from '../state/use-answer'
 import { CopiedText } from '../ui/copied-text'
 import { AddressNote, ForOthers } from '../ui/for-others'
@@ -47,6 +49,7 @@ export function People() {
   const change = async (wanted: UserChange) => {
     try {
       const { password, address, createdFolders } = await setUser(wanted)
+      endToast()
       if (password !== '') setChosen({ name: wanted.name, password, address })
       else if (createdFolders.length === 0) showToast('Saved')
       else showToast(`Saved, and created the folder ${createdFolders.join(', ')}`)
@@ -91,7 +94,7 @@ export function People() {
             </tbody>
           </table>
         )}
-        <Invite onChange={change} />
+        <Invite onChange={change} taken={users?.map(({ name }) => name) ?? []} />
       </div>
       <MessageBox
         title="New password"
@@ -142,6 +145,8 @@ interface RowProps {
 function Row({ user, children, onChange, onRemoved }: RowProps) {
   const { name, role } = user
   const [isRemoving, setRemoving] = useState(false)
+  // Admins who demote or remove themselves could leave the drive without any.
+  const isSelf = useStore(person).user === name
   const remove = () =>
     removeUser(name).then(() => {
       setRemoving(false)
@@ -157,6 +162,7 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
         <select
           aria-label={`Role of ${name}`}
           value={role}
+          disabled={isSelf}
           onChange={({ target }) => {
             const role = target.value as Role
             void onChange({ name, role, ...(role === 'admin' && WHOLE_DRIVE) })
@@ -190,6 +196,7 @@ function Row({ user, children, onChange, onRemoved }: RowProps) {
           type="button"
           className="btn icon tiny"
           aria-label={`Remove ${name}`}
+          disabled={isSelf}
           onClick={() => setRemoving(true)}
         >
           <Icon name="trash" small />
@@ -233,7 +240,7 @@ function SavedFolders({ user, onChange }: Pick<RowProps, 'user' | 'onChange'>) {
   )
 }
 
-function Invite({ onChange }: Pick<RowProps, 'onChange'>) {
+function Invite({ onChange, taken }: Pick<RowProps, 'onChange'> & { taken: readonly string[] }) {
   const [typedName, setName] = useState('')
   const [role, setRole] = useState<Role>('writer')
   const [edited, setEdited] = useState<FolderLine[]>()
@@ -250,6 +257,7 @@ function Invite({ onChange }: Pick<RowProps, 'onChange'>) {
   const invite = async (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault()
     const folders = role === 'admin' ? WHOLE_DRIVE : foldersOf(lines)
+    if (taken.includes(name)) return showToast(`There is already a person called ${name}`)
     // Without folders, the node would grant the whole drive.
     if (folders.paths.length === 0) return showToast(`Choose a folder for ${name}`)
     if (!(await onChange({ name, role, ...folders, isNew: true, newPassword: true }))) return
@@ -269,6 +277,8 @@ function Invite({ onChange }: Pick<RowProps, 'onChange'>) {
             placeholder="mira"
             autoCapitalize="none"
             maxLength={64}
+            pattern=" *[A-Za-z0-9][\w.@+\-]* *"
+            title="Use the letters a to z, digits and . _ @ + -, without spaces"
             required
           />
         </label>
@@ -284,7 +294,7 @@ function Invite({ onChange }: Pick<RowProps, 'onChange'>) {
         </label>
         <div className="whole-line">
           <span className="caption">Folders</span>
-          <PersonFolders label="Folders" role={role} lines={lines} onChange={setEdited} />
+          <PersonFolders label="Folders" role={role} lines={lines} onChange={setEdited} isNew />
         </div>
         <button type="submit" className="btn main">
           Invite

@@ -33,11 +33,13 @@ interface PersonFoldersProps {
   label: string
   role: Role
   lines: readonly FolderLine[]
+  /** For a new person, each line says whether its folder exists, which shows typing errors. */
+  isNew?: boolean
   /** @param isFinished false while a path is being typed */
   onChange(lines: FolderLine[], isFinished: boolean): void
 }
 
-export function PersonFolders({ label, role, lines, onChange }: PersonFoldersProps) {
+export function PersonFolders({ label, role, lines, isNew = false, onChange }: PersonFoldersProps) {
   if (role === 'admin') return <p className="muted">The whole drive</p>
   return (
     <fieldset className="person-folders" aria-label={label}>
@@ -48,6 +50,7 @@ export function PersonFolders({ label, role, lines, onChange }: PersonFoldersPro
           line={line}
           number={at + 1}
           isReader={role === 'reader'}
+          isNew={isNew}
           onChange={(changed, isFinished) =>
             onChange(
               lines.map((each) => (each === line ? changed : each)),
@@ -82,12 +85,13 @@ interface LineProps {
   /** Counts from 1. */
   number: number
   isReader: boolean
+  isNew: boolean
   onChange(line: FolderLine, isFinished: boolean): void
   /** Undefined for the only line, because a person needs a folder. */
   onRemove: (() => void) | undefined
 }
 
-function Line({ line, number, isReader, onChange, onRemove }: LineProps) {
+function Line({ line, number, isReader, isNew, onChange, onRemove }: LineProps) {
   const suggestionsId = useId()
   const [hasFocus, setFocus] = useState(false)
   return (
@@ -125,8 +129,20 @@ function Line({ line, number, isReader, onChange, onRemove }: LineProps) {
       >
         <Icon name="close" small />
       </button>
+      {isNew && line.path.trim() !== '' && <Existence path={folderIn(line.path)} />}
     </div>
   )
+}
+
+function Existence({ path }: { path: string }) {
+  const { value: siblings } = useAnswer(() => firstFoldersIn(parentOf(path)), parentOf(path))
+  if (siblings === undefined || path === '/') return null
+  const similar = siblings.find((each) => each.toLowerCase() === path.toLowerCase())
+  if (siblings.includes(path))
+    return <p className="caption">This folder exists, and its files are included.</p>
+  if (similar !== undefined)
+    return <p className="caption warn">This would be a new folder. Did you mean {similar}?</p>
+  return <p className="caption">If this folder doesn’t exist, it is created.</p>
 }
 
 /** Lists the existing folders next to the one that is being typed. */

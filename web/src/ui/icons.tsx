@@ -16,7 +16,7 @@ export function Icon({ name, small = false }: { name: string; small?: boolean })
 
 const BY_EXTENSION: Record<string, string> = {}
 const KINDS = {
-  image: 'jpg jpeg png gif webp avif svg bmp ico tif tiff heic heif',
+  image: 'jpg jpeg png gif webp avif svg bmp ico tif tiff heic heif hif',
   video: 'mp4 webm mov mkv avi m4v ogv 3gp',
   audio: 'mp3 flac ogg oga opus wav m4a aac',
   pdf: 'pdf',
