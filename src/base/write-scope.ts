@@ -11,6 +11,8 @@ export interface Folders {
   readonly paths: readonly string[]
   /** The subset of `paths` that must not be changed. */
   readonly readOnlyPaths?: readonly string[] | undefined
+  /** For a token: the read-only folders of its user that lie above its own. They grant no right to read. */
+  readonly readOnlyAbove?: readonly string[] | undefined
 }
 
 /**
@@ -22,15 +24,16 @@ export interface Folders {
 export class WriteScope {
   /** Sorted so that each folder comes before those that contain it. */
   readonly #folders: readonly { path: string; prefix: string; isWritable: boolean }[]
-  readonly #hasReadOnlyFolders: boolean
+  readonly hasReadOnlyFolders: boolean
 
-  constructor({ paths, readOnlyPaths = [] }: Folders) {
-    this.#hasReadOnlyFolders = readOnlyPaths.length > 0
-    this.#folders = paths
+  constructor({ paths, readOnlyPaths = [], readOnlyAbove = [] }: Folders) {
+    const readOnly = [...readOnlyPaths, ...readOnlyAbove]
+    this.hasReadOnlyFolders = readOnly.length > 0
+    this.#folders = [...paths, ...readOnlyAbove]
       .map((path) => ({
         path,
         prefix: pathPrefix(path),
-        isWritable: !readOnlyPaths.includes(path),
+        isWritable: !readOnly.includes(path),
       }))
       .sort((a, b) => b.prefix.length - a.prefix.length || +a.isWritable - +b.isWritable)
   }
@@ -40,7 +43,7 @@ export class WriteScope {
     const prefix = pathPrefix(path)
     const innermost = this.#innermostAt(prefix)
     if (!innermost?.isWritable) return false
-    if (!this.#hasReadOnlyFolders) return true
+    if (!this.hasReadOnlyFolders) return true
     // Two kinds of entries affect other folders. The parts of uploads become files anywhere in the drive, and an ignore
     // file decides what every computer syncs below its folder.
     if (prefix.startsWith(`${UPLOADS_FOLDER}/`)) return innermost.path !== '/'

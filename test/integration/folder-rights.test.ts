@@ -367,6 +367,13 @@ describe.each(Object.entries(NESTINGS))('%s', (_, nesting) => {
     }
     for (const [what, attempt] of Object.entries(attempts)) await expectRefused(what, attempt)
 
+    if (!above) {
+      const { secret } = await access.createToken({ paths: [writable] })
+      const removal = () =>
+        clientWith(secret).namespace.removePath({ path: writable, recursive: true })
+      await expectRefused('a token for the own folder removes it', removal)
+    }
+
     const before = await tree()
     await collect(versions.undo({ path: above ?? writable, agoMs: 60_000 })).catch(() => {})
     expect((await tree())[nameOf(file)]).toBe(before[nameOf(file)])

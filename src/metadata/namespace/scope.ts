@@ -108,7 +108,7 @@ export class FolderScope {
     this.#tree = tree
     this.#prefixes = folders.paths.map(pathPrefix)
     this.#writable = new WriteScope(folders)
-    this.hasReadOnlyFolders = Boolean(folders.readOnlyPaths?.length)
+    this.hasReadOnlyFolders = this.#writable.hasReadOnlyFolders
   }
 
   /** Checks a place that the command only reads. */

@@ -399,7 +399,7 @@ function issuersBehind(view: Draft, caller: Caller | undefined): readonly string
 }
 
 /** Returns the rights that a user has after the command. */
-function changedRights(before: User | undefined, command: SetUser): Required<Rights> {
+function changedRights(before: User | undefined, command: SetUser): Rights {
   const kept: Rights = before ? rightsOfUser(before) : { role: 'writer', paths: ['/'] }
   const { role = kept.role, paths = kept.paths } = command
   if (command.readOnlyPaths !== undefined)

@@ -4,7 +4,7 @@ import { DpsError, type Folders, UPLOADS_FOLDER, WriteScope } from '../../base/i
 import type { S3KeyRecord, User, UserRole } from '../../wire/state/types.js'
 import type { Caller, CallerRights, Credential, Getter } from '../machine/index.js'
 import { readNode } from '../members/index.js'
-import { isInScope, type Scope } from '../namespace/index.js'
+import { isInScope, leadsToScope, type Scope } from '../namespace/index.js'
 import { isDisplaced } from './links.js'
 import { readToken, readUser, S3_KEYS } from './records.js'
 import { s3KeyKey } from './s3-commands.js'
@@ -178,7 +178,10 @@ export function limitedBy(own: Pick<Rights, 'role' | 'paths'>, user: User | unde
   // Only a token for everything can manage the cluster.
   const most = lower(limit.role, paths.includes('/') ? 'admin' : 'writer')
   const readOnlyPaths = paths.filter((path) => !writable.has(path))
-  return { role: lower(own.role, most), paths, readOnlyPaths }
+  const readOnlyAbove = (limit.readOnlyPaths ?? []).filter(
+    (folder) => !paths.includes(folder) && leadsToScope(paths, folder),
+  )
+  return { role: lower(own.role, most), paths, readOnlyPaths, readOnlyAbove }
 }
 
 function rightsOfToken(state: Getter, id: string, nowMs: number): Rights | undefined {

@@ -355,7 +355,8 @@ export class NamespaceDraft implements NamespaceTree {
     )
     if (old?.entries || next?.entries) scope.checkTree({ ...at, names: [at.name] })
     // The caller may create a missing folder of their own. Implicit folders go with their last key of S3.
-    const isRemoval = old !== undefined && !(old.isImplicit && old.entries === 0)
+    const isUnused = old?.isImplicit && old.entries === 0
+    const isRemoval = (old !== undefined || after === undefined) && !isUnused
     const isNewFile = before === undefined && next === undefined
     if (isRemoval || isNewFile) scope.checkParent(at)
   }
