@@ -148,42 +148,61 @@ export class CaptureTimeIndexer extends WorkerPart {
    * Yields the photos and videos of this node that are at these paths or below, and newer than the given versions. Each
    * result is the work of one step, and may be empty.
    *
-   * @param todo is emptied. It holds each path once, so a new folder isn't visited again for each of its new parents
+   * @param waiting is emptied. A path that the walk reaches is removed from it, so that no folder is visited twice
    */
-  async *#filesIn(todo: Map<string, number>, signal: AbortSignal): AsyncGenerator<PathInfo[]> {
-    // The feed lists a folder before its entries, and iterating a map includes the paths that are added meanwhile.
-    for (const [path, changedSince] of todo) {
-      todo.delete(path)
-      const options = { changedSince, copies: true, stale: true, signal }
-      try {
-        for await (const page of this.#components.namespace.list(path, options)) {
-          for (let at = 0; at < page.length; at += ENTRIES_PER_STEP) {
-            const files: PathInfo[] = []
-            for (const entry of page.slice(at, at + ENTRIES_PER_STEP)) {
-              if (entry.kind === 'directory')
-                todo.set(entry.path, Math.min(changedSince, todo.get(entry.path) ?? changedSince))
-              else if (isMediaName(entry.name) && (await this.#isStoredHere(entry, signal)))
-                files.push(entry)
-            }
-            yield files
+  async *#filesIn(waiting: Map<string, number>, signal: AbortSignal): AsyncGenerator<PathInfo[]> {
+    // The feed lists a folder before its entries.
+    for (const first of waiting) {
+      const stack = [first]
+      for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
+        const [path, since] = next
+        const changedSince = Math.min(since, waiting.get(path) ?? since)
+        waiting.delete(path)
+        for await (const entries of this.#entriesIn(path, changedSince, signal)) {
+          const files: PathInfo[] = []
+          for (const entry of entries) {
+            if (entry.kind === 'directory') stack.push([entry.path, changedSince])
+            else if (isMediaName(entry.name) && (await this.#isStoredHere(entry, signal)))
+              files.push(entry)
           }
+          yield files
         }
-      } catch (error) {
-        // The path was moved or removed meanwhile. The feed reports where it is now.
-        const isGone =
-          error instanceof DpsError && ['NOT_FOUND', 'FAILED_PRECONDITION'].includes(error.code)
-        if (!isGone) throw error
       }
     }
+  }
+
+  /** Yields the changed entries at a path in parts for one step, and ends with an empty one. */
+  async *#entriesIn(
+    path: string,
+    changedSince: number,
+    signal: AbortSignal,
+  ): AsyncGenerator<PathInfo[]> {
+    const options = { changedSince, copies: true, stale: true, signal }
+    try {
+      for await (const page of this.#components.namespace.list(path, options)) {
+        for (let at = 0; at < page.length; at += ENTRIES_PER_STEP)
+          yield page.slice(at, at + ENTRIES_PER_STEP)
+      }
+    } catch (error) {
+      ignoreIfGone(error)
+    }
+    yield []
   }
 
   async #isStoredHere({ path, copies }: PathInfo, signal: AbortSignal): Promise<boolean> {
     const { namespace, peerId } = this.#components
     // Only the listing of a folder has the copies, not that of a single file.
-    const { holders, pendingHolders } =
-      copies ?? (await namespace.stat(path, { stale: true, signal }))
-    return holders.includes(peerId) || pendingHolders.includes(peerId)
+    const found =
+      copies ?? (await namespace.stat(path, { stale: true, signal }).catch(ignoreIfGone))
+    return found !== undefined && [...found.holders, ...found.pendingHolders].includes(peerId)
   }
+}
+
+/** Rethrows an error unless its path was moved or removed meanwhile. The feed then reports where it is now. */
+function ignoreIfGone(error: unknown): undefined {
+  const isGone =
+    error instanceof DpsError && ['NOT_FOUND', 'FAILED_PRECONDITION'].includes(error.code)
+  if (!isGone) throw error
 }
 
 function parsePosition(record: Uint8Array | undefined): FeedPosition | undefined {

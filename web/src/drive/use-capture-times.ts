@@ -1,5 +1,5 @@
 /** Adds to photos and videos the time at which they were taken. */
-import { useEffect, useMemo, useState } from 'react'
+import { useEffect, useMemo, useRef, useState } from 'react'
 import type { Entry } from '../api/drive'
 import { captureTimes } from '../api/pictures'
 import { isPhotoOrVideo } from '../preview/kinds'
@@ -47,15 +47,20 @@ export function useCaptureTimes(
     }, HIDDEN_MS_MAX)
     return () => clearTimeout(timer)
   }, [folder, isComplete, isWanted])
+  const latest = useRef(entries)
+  const wake = useRef<() => void>(undefined)
+  // A new listing doesn't restart a running request, because a folder may change faster than its times arrive.
   useEffect(() => {
-    if (!isComplete) return
-    if (!entries.some(lacksTime)) return setRevealed(folder)
-    if (!isWanted) return
+    if (!isComplete || !isWanted) return
     const reading = new AbortController()
     let retry: number | undefined
+    let isReading = false
     const read = async () => {
-      const unknown = entries.filter(lacksTime)
-      if (unknown.length === 0) return
+      const listed = latest.current
+      const unknown = listed.filter(lacksTime)
+      if (isReading || unknown.length === 0) return
+      clearTimeout(retry)
+      isReading = true
       // The top of the grid comes first.
       unknown.sort((a, b) => b.changedAt - a.changedAt)
       const sorting = setInterval(() => setKnownCount(known.size), SORT_EVERY_MS)
@@ -67,27 +72,35 @@ export function useCaptureTimes(
       } catch {
         // Until the next attempt, the remaining photos stay at the time of their file.
       }
+      isReading = false
       clearInterval(sorting)
       setKnownCount(known.size)
       if (reading.signal.aborted) return
       setRevealed(folder)
-      retry = window.setTimeout(read, RETRY_MS)
+      retry = window.setTimeout(read, latest.current === listed ? RETRY_MS : 0)
     }
-    void read()
+    wake.current = () => void read()
     return () => {
+      wake.current = undefined
       reading.abort()
       clearTimeout(retry)
     }
+  }, [folder, isComplete, isWanted])
+  // biome-ignore lint/correctness/useExhaustiveDependencies: it must also run after the effect above
+  useEffect(() => {
+    latest.current = entries
+    if (isComplete && !entries.some(lacksTime)) setRevealed(folder)
+    else wake.current?.()
   }, [entries, folder, isComplete, isWanted])
   const isOpening = folder !== undefined && folder !== revealed
   // biome-ignore lint/correctness/useExhaustiveDependencies: `knownCount` stands for `known`
   return useMemo(() => {
     if (!isWanted) return entries
-    const latest = Date.now() + AHEAD_MS_MAX
+    const limit = Date.now() + AHEAD_MS_MAX
     const shown = isOpening ? entries.filter((entry) => !lacksTime(entry)) : entries
     return shown.map((entry) => {
       const takenAt = known.get(entry.cid) ?? Number.NaN
-      return takenAt <= latest ? { ...entry, takenAt } : entry
+      return takenAt <= limit ? { ...entry, takenAt } : entry
     })
   }, [entries, isWanted, isOpening, knownCount])
 }
