@@ -153,6 +153,8 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     utimesSync(file, 1e9, 1e9)
     await drop(page, file)
     await button(page, 'Replace').waitFor()
+    await reloadAsks(page)
+    await button(page, 'Replace').waitFor()
   })
 
   test('the consent to replace a file doesn’t extend to a newer one', async () => {

@@ -37,6 +37,10 @@ export async function uploadFile(
   return false
 }
 
+function connectionLost(): never {
+  throw new ApiError('offline', 'The connection was lost.')
+}
+
 function senderOf({ user }: Pick<UploadOptions, 'user'>) {
   return { 'dps-expected-user': user || '-' }
 }
@@ -49,15 +53,6 @@ export async function currentEntry(path: string, signal: AbortSignal): Promise<E
     if (error instanceof ApiError && error.code === 'not_found') return undefined
     throw error
   }
-}
-
-/** Whether an entry has the size and the time of a local file, as far as the browser knows them. */
-export function isSameFile(entry: Entry, local: { sizeBytes: number; modifiedMs: number }) {
-  return (
-    entry.kind === 'file' &&
-    entry.sizeBytes === local.sizeBytes &&
-    entry.changedAt === local.modifiedMs
-  )
 }
 
 /**
@@ -73,7 +68,7 @@ export async function hasSameContent(
   if (file.size >= RESUMABLE_BYTES) return entry.cid === (await fileIdOf(file, signal))
   // `fileIdOf` is made for large files, and starts a thread for each.
   const response = await request(fileUrl(entry.path), { signal })
-  const stored = new Uint8Array(await response.arrayBuffer())
+  const stored = new Uint8Array(await response.arrayBuffer().catch(connectionLost))
   const local = new Uint8Array(await file.arrayBuffer())
   return stored.length === local.length && stored.every((byte, at) => byte === local[at])
 }

@@ -268,7 +268,7 @@ async function prepare(work: Work): Promise<void> {
   work.phase = 'preparing'
   try {
     await destination.prepare()
-    await checkArrivals(work)
+    if (work.mustRecheck) await recheck(work)
     if (work.canReopen && (await mayReopen(upload, { asks: false }))) {
       await reopen(upload, lostItems(work))
       work.canReopen = false
@@ -287,13 +287,11 @@ async function prepare(work: Work): Promise<void> {
   next()
 }
 
-/** Asks the destination about the files that the page can't send again, and about those that may have been deleted. */
-async function checkArrivals(work: Work): Promise<void> {
-  const { folder, items } = work.upload
-  const done = work.mustRecheck ? items.filter(({ isDone }) => isDone) : []
-  const doubtful = [...done, ...lostItems(work)]
-  const arrived = new Set(await destination.findArrived(folder, doubtful))
-  for (const item of doubtful) item.isDone = arrived.has(item)
+/** Marks the finished items that have been deleted from the destination as missing again. */
+async function recheck(work: Work): Promise<void> {
+  const done = work.upload.items.filter(({ isDone }) => isDone)
+  const remaining = new Set(await destination.findRemaining(work.upload.folder, done))
+  for (const item of done) item.isDone = remaining.has(item)
   work.mustRecheck = false
 }
 

@@ -6,7 +6,6 @@ import {
   abandonUploads,
   currentEntry,
   hasSameContent,
-  isSameFile,
   type UploadOptions,
   uploadFile,
 } from '../../api/upload'
@@ -31,13 +30,8 @@ export interface Destination {
    * @throws ApiError
    */
   send(folder: string, item: UploadItem, sending: Sending): Promise<boolean>
-  /**
-   * Returns those of the files that are at the destination. One that is done counts even if it was edited there. Another
-   * one may have arrived although the page has not seen the response.
-   *
-   * @throws ApiError
-   */
-  findArrived(folder: string, items: readonly UploadItem[]): Promise<UploadItem[]>
+  /** Returns those of the finished items that are still at the destination, edited or not. @throws ApiError */
+  findRemaining(folder: string, items: readonly UploadItem[]): Promise<UploadItem[]>
   /** Frees the parts of unfinished items that have arrived. */
   abandon(folder: string, items: readonly UploadItem[]): void
   /** Returns a sentence about a failure, with advice that the sender can follow. */
@@ -77,22 +71,21 @@ export function driveOf(user: string): Destination {
         throw new ApiError('already_exists', 'There is something with this name already.')
       }
     },
-    async findArrived(folder, items) {
-      const arrived: UploadItem[] = []
+    async findRemaining(folder, items) {
+      const remaining: UploadItem[] = []
       for (const [parent, wanted] of groupBy(items, (item) => parentOf(targetOf(folder, item)))) {
         const byPath = groupBy(wanted, (item) => targetOf(folder, item))
         try {
           for await (const entries of listFolder(parent)) {
             for (const entry of entries) {
-              const named = byPath.get(entry.path) ?? []
-              arrived.push(...named.filter((item) => item.isDone || isSameFile(entry, item)))
+              remaining.push(...(byPath.get(entry.path) ?? []))
             }
           }
         } catch (error) {
           if (!(error instanceof ApiError && NO_FOLDER.has(error.code))) throw error
         }
       }
-      return arrived
+      return remaining
     },
     abandon: (folder, items) =>
       abandonUploads(new Set(items.map((item) => targetOf(folder, item))), user),
@@ -132,7 +125,7 @@ export function linkOf(link: string): Destination {
       return false
     },
     // Guests can't see the files of the folder.
-    findArrived: async (_, items) => items.filter(({ isDone }) => isDone),
+    findRemaining: async (_, items) => [...items],
     abandon: () => {},
     explain: (error) =>
       GUEST_ADVICE[error.code] ?? `${error.sentence} Tell the person who gave you the link.`,
