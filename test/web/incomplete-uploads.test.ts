@@ -68,6 +68,8 @@ async function openFolder() {
   await node.ok(['mkdir', '/in'])
   await page.goto(`${node.api}/#/in`)
   await page.getByText('Nothing in “in” yet').waitFor()
+  // While the service worker takes over the page, a request may escape interception.
+  await page.waitForFunction('navigator.serviceWorker.controller !== null')
   return { node, page }
 }
 
@@ -195,6 +197,22 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     await drop(page, folder)
     await page.getByTitle('Log out noor').waitFor()
     expect((await filesIn(node, '/in/Letters')).length).toBeLessThanOrEqual(3)
+  })
+
+  test('chosen files arrive although their button has disappeared meanwhile', async () => {
+    const { node, page } = await openFolder()
+    const chooser = page.waitForEvent('filechooser')
+    await button(page, 'Choose files').click()
+    await putFiles(node, { '/in/other.txt': 'from somebody else' })
+    await button(page, 'Choose files').waitFor({ state: 'detached' })
+    // Playwright's `setFiles` refuses an input that has left the page.
+    await (await chooser).element().evaluate((input: HTMLInputElement) => {
+      const chosen = new DataTransfer()
+      chosen.items.add(new File(['a'], 'a.txt'))
+      input.files = chosen.files
+      input.dispatchEvent(new Event('change', { bubbles: true }))
+    })
+    await headline(page, '1 file uploaded')
   })
 
   test('files that change or vanish are listed, and the others arrive', async () => {

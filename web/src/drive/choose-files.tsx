@@ -12,22 +12,21 @@ interface ChooseFilesProps {
 /** A button that opens the browser's dialog for files, and uploads the chosen ones. */
 export function ChooseFiles({ folder, className, testId, children }: ChooseFilesProps) {
   const input = useRef<HTMLInputElement>(null)
+  // Not React's `onChange`, which loses the choice if the button disappears while the dialog is open.
+  const attach = (picker: HTMLInputElement | null) => {
+    if (picker === null) return
+    input.current = picker
+    picker.onchange = () => {
+      uploadFiles(picker.files ?? [], folder)
+      picker.value = ''
+    }
+  }
   return (
     <>
       <button type="button" className={className} onClick={() => input.current?.click()}>
         {children}
       </button>
-      <input
-        ref={input}
-        type="file"
-        multiple
-        hidden
-        data-testid={testId}
-        onChange={() => {
-          uploadFiles(input.current?.files ?? [], folder)
-          if (input.current !== null) input.current.value = ''
-        }}
-      />
+      <input ref={attach} type="file" multiple hidden data-testid={testId} />
     </>
   )
 }
