@@ -5,6 +5,7 @@
 import { once } from 'node:events'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import { DpsError } from '../../../base/index.js'
 import type { ByteRange } from '../../http/ranges.js'
 import type { DecoderJob, DecoderRequest, DecoderResponse } from '../decoder-protocol.js'
 import { exifTimeOf, loadContainerReader } from './capture-time.js'
@@ -58,7 +59,7 @@ async function handle(request: DecoderRequest): Promise<void> {
 /** `process.exit` would wait for the threads of libvips. */
 function exit(): never {
   process.kill(process.pid, 'SIGKILL')
-  throw new Error('the process was not killed')
+  throw new DpsError('INTERNAL', 'the process was not killed')
 }
 
 setFlagsFromString(`--wasm-max-mem-pages=${WASM_PAGES_MAX}`)

@@ -1,4 +1,5 @@
 /** Makes thumbnails with libvips, which shrinks a picture while it decodes it. */
+import { DpsError } from '../../../base/index.js'
 import type { ThumbnailJob } from '../decoder-protocol.js'
 import { HeicDecoder, type TiledPicture } from './heic.js'
 import { freeImages, loadVips, type Vips, type VipsImage } from './vips.js'
@@ -41,7 +42,8 @@ function fitting(image: VipsImage) {
 }
 
 function checkSize({ width, height }: { width: number; height: number }): void {
-  if (width * height > PIXELS_MAX) throw new Error('the picture has too many pixels')
+  if (width * height > PIXELS_MAX)
+    throw new DpsError('INVALID_ARGUMENT', 'the picture has too many pixels')
 }
 
 function shrinkFile(vips: Vips, bytes: Uint8Array, side: number): VipsImage {
