@@ -27,6 +27,14 @@ export class ApiError extends Error {
     return new ApiError('unauthenticated', 'Your login has ended.')
   }
 
+  static connectionLost(): ApiError {
+    return new ApiError('offline', 'The connection was lost.')
+  }
+
+  static nameTaken(): ApiError {
+    return new ApiError('already_exists', 'There is something with this name already.')
+  }
+
   /** The message as a sentence. */
   get sentence(): string {
     return `${capitalised(this.message.replace(/^api: /, '')).replace(/\.$/, '')}.`

@@ -37,10 +37,6 @@ export async function uploadFile(
   return false
 }
 
-function connectionLost(): never {
-  throw new ApiError('offline', 'The connection was lost.')
-}
-
 function senderOf({ user }: Pick<UploadOptions, 'user'>) {
   return { 'dps-expected-user': user || '-' }
 }
@@ -68,7 +64,8 @@ export async function hasSameContent(
   if (file.size >= RESUMABLE_BYTES) return entry.cid === (await fileIdOf(file, signal))
   // `fileIdOf` is made for large files, and starts a thread for each.
   const response = await request(fileUrl(entry.path), { signal })
-  const stored = new Uint8Array(await response.arrayBuffer().catch(connectionLost))
+  const body = await response.arrayBuffer().catch(() => Promise.reject(ApiError.connectionLost()))
+  const stored = new Uint8Array(body)
   const local = new Uint8Array(await file.arrayBuffer())
   return stored.length === local.length && stored.every((byte, at) => byte === local[at])
 }
@@ -87,7 +84,7 @@ async function uploadResumable(file: File, path: string, options: UploadOptions)
   const { signal, version, user, onProgress } = options
   // The node would report another entry only after the last byte. That may also be this file, if a response was lost.
   if (((await currentEntry(path, signal))?.version ?? 0) !== version) {
-    throw new ApiError('already_exists', 'There is something with this name already.')
+    throw ApiError.nameTaken()
   }
   const key = [user, path, file.size, file.lastModified, version].join('\n')
   const known = addresses.get(key)
@@ -194,7 +191,7 @@ export function sendBody(
     sending.open(method, url)
     for (const [name, value] of Object.entries(headers)) sending.setRequestHeader(name, value)
     sending.upload.onprogress = ({ loaded }) => onProgress(loaded)
-    sending.onerror = () => reject(new ApiError('offline', 'The connection was lost.'))
+    sending.onerror = () => reject(ApiError.connectionLost())
     sending.onload = () => {
       const isUnfinished = method === 'PATCH' && !sending.getResponseHeader('content-location')
       const error =

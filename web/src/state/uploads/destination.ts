@@ -68,7 +68,7 @@ export function driveOf(user: string): Destination {
         // The response to an earlier attempt was lost, or the same file was dropped again.
         if (await hasSameContent(entry, file, sending.signal)) return true
         item.conflictVersion = entry.version
-        throw new ApiError('already_exists', 'There is something with this name already.')
+        throw ApiError.nameTaken()
       }
     },
     async findRemaining(folder, items) {
