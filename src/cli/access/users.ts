@@ -80,7 +80,12 @@ async function change(
     checkHasQuotaFolder(name, folders ?? before!)
   const answer = await client.access.setUser(
     {
-      ...{ name, isNew, role, password, newPassword, endTokens },
+      name,
+      isNew,
+      role,
+      password,
+      newPassword,
+      endTokens,
       ...(folders && { paths: folders.paths, readOnly: { paths: folders.readOnlyPaths } }),
     },
     { signal },

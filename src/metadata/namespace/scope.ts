@@ -133,6 +133,7 @@ export class FolderScope {
   checkParent({ directoryId }: EntryName): void {
     if (!this.hasReadOnlyFolders) return
     const parent = pathOf(this.#tree, { directoryId, names: [] })
+    // A bucket has no folders, so it is the parent of all keys, including those under a writable prefix.
     if (this.#writable.isReadOnly(parent) && !isBucketName(parent))
       throw readOnly('the folder above this one is read-only for you')
   }
