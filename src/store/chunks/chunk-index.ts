@@ -314,6 +314,7 @@ export class ChunkIndex {
   ): Promise<void> {
     const totals = { chunks: 0, bytes: 0 }
     const newest = this.#newest
+    const released = new Set<string>()
     for (const op of ops) {
       if (op.before !== undefined) count(totals, op.before, -1)
       if (op.type === 'put') {
@@ -332,14 +333,16 @@ export class ChunkIndex {
       }
       if (op.before !== undefined) regions.freed({ digest: op.digest, at: op.before })
       const quarantined = this.findQuarantined(op.digest)
-      if (quarantined === undefined) continue
+      if (quarantined === undefined || released.has(digestKey(op.digest))) continue
       regions.freed({ digest: op.digest, at: quarantined })
-      this.#quarantine.delete(digestKey(op.digest))
+      released.add(digestKey(op.digest))
       writes.push({ type: 'del', key: quarantineKey(op.digest) })
     }
     if (this.#newest !== newest)
       writes.push({ type: 'put', key: NEWEST_KEY, value: sequenceKey(this.#newest!) })
     await this.#write(writes, totals, regions)
+    // Only after the write, so that a concurrent read finds a returning chunk in the quarantine or in the index.
+    for (const key of released) this.#quarantine.delete(key)
   }
 
   /** Writes rows together with the changes of the counts. */
