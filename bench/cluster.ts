@@ -14,7 +14,7 @@ export const SLICES = 6
 
 export async function startCluster(
   count = NODES,
-  options: Pick<NodeOptions, 'env' | 'bin'> = {},
+  options: Pick<NodeOptions, 'env' | 'bin' | 'program'> = {},
 ): Promise<BenchNode[]> {
   const nodes: BenchNode[] = []
   for (let at = 0; at < count; at++) nodes.push(await startNode(options))

@@ -9,7 +9,7 @@ export type RatioLimit = `${'<=' | '>='} ${number}`
 
 export interface Targets {
   unit: string
-  /** Against {@link BASELINE_COMMIT}. */
+  /** Against the baseline, which is {@link BASELINE_COMMIT} unless the caller names another. */
   must?: RatioLimit
   /** Against the peer. */
   aim?: RatioLimit
@@ -24,19 +24,20 @@ export type Rounds = ReadonlyMap<string, readonly number[]>
 export function reportComparison(
   bench: string,
   rounds: Rounds,
-  { unit, must, aim, atMost, peer, own = OWN, ...more }: Targets & { peer: string; own?: string },
+  options: Targets & { peer: string; own?: string; baseline?: string },
 ): void {
+  const { unit, must, aim, atMost, peer, own = OWN, baseline = BASELINE_COMMIT, ...more } = options
   const values = rounds.get(own)!
   const value = median(values)
   if (atMost !== undefined)
     report({ bench, unit, value, kind: 'must', target: `<= ${atMost}`, reached: value <= atMost })
   for (const [kind, target, against] of [
-    ['must', must, BASELINE_COMMIT],
+    ['must', must, baseline],
     ['aim', aim, peer],
   ] as const) {
     if (target === undefined) continue
     const baselines = rounds.get(against) ?? []
-    const ratios = baselines.map((baseline, round) => values[round]! / baseline)
+    const ratios = baselines.map((each, round) => values[round]! / each)
     const [ratio, limit] = [median(ratios), Number(target.slice(3))]
     report({
       bench,

@@ -1,8 +1,8 @@
-/** Builds an earlier commit from the history of this clone, as a baseline. */
+/** Builds an earlier commit from the history of this clone as a baseline, and builds executables. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
-import { note, ROOT } from './harness.js'
+import { BIN, note, ROOT, tempPath } from './harness.js'
 
 /** The last commit whose holders kept whole files. `BENCH_COMMIT` names another one, or `none`. */
 export const EARLIER_COMMIT = process.env.BENCH_COMMIT ?? '5ca7d905'
@@ -33,4 +33,16 @@ export function buildEarlier(name = EARLIER_COMMIT): string | undefined {
     execFileSync('npm', ['ci', '--no-audit', '--no-fund'], { cwd: folder, stdio: 'pipe' })
   }
   return path.join(folder, 'bin/dps-node.cjs')
+}
+
+/**
+ * Builds the executable of a clone. For this clone, `BENCH_EXECUTABLE` can name one that exists already.
+ *
+ * @param bin the clone's program, as {@link buildEarlier} returns it
+ * @returns the path of the executable, which is deleted when the benchmark ends
+ */
+export function buildExecutable(bin = BIN): string {
+  if (bin === BIN && process.env.BENCH_EXECUTABLE) return process.env.BENCH_EXECUTABLE
+  const words = [path.join(bin, '../../scripts/executable/build.mjs'), tempPath('executable')]
+  return execFileSync(process.execPath, words, { encoding: 'utf8' }).trim()
 }

@@ -4,7 +4,8 @@
  */
 import fs from 'node:fs'
 import path from 'node:path'
-import { BIN, execute, median, ROOT, ROUNDS, report, startNode, tempPath } from './harness.js'
+import { buildExecutable } from './earlier-build.js'
+import { BIN, median, ROUNDS, report, startNode, tempPath } from './harness.js'
 
 const RATIO_MAX = 1.5
 
@@ -36,10 +37,7 @@ async function twoStarts(program: string[]) {
 }
 
 export async function run(): Promise<void> {
-  const script = path.join(ROOT, 'scripts/executable/build.mjs')
-  const file =
-    process.env.BENCH_EXECUTABLE ??
-    (await execute(process.execPath, [script, tempPath('executable')])).trim()
+  const file = buildExecutable()
   const ours = []
   const theirs = []
   for (let round = 0; round < ROUNDS; round++) {
