@@ -72,6 +72,21 @@ test('chunk log: a barrier flushes small records when they take 8 MiB', async ()
   expect(found).toEqual([0, 1, 1])
 })
 
+test('chunk log: a large memtable is flushed when writes pause, and a small one is not', async () => {
+  const [large, small] = [await openLog(), await openLog()]
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  cleanUp(() => void vi.useRealTimers())
+  for (const [{ log }, mib] of [[small, 7], [large, 9]] as const) {
+    await log.append(Array.from({ length: mib }, () => record(log, new Uint8Array(MIB))))
+    await log.sync()
+  }
+  expect(await tables(large.path)).toBe(0)
+  vi.advanceTimersByTime(4000)
+  // Waits for the flush.
+  for (const { log } of [large, small]) await log.sync()
+  expect([await tables(large.path), await tables(small.path)]).toEqual([1, 0])
+})
+
 test('chunk log: with the smallest budget, writes that a flush may overtake count for the next log', async () => {
   setMemoryBudget(MEMORY_BYTES_MIN)
   cleanUp(() => setMemoryBudget(0))

@@ -48,6 +48,8 @@ const GROUP_RECORDS_MAX = 1024
  * write buffer in memory. Large tables are only needed for large records, of which a disk has terabytes.
  */
 const SMALL_BYTES_MAX = 8 * 1024 * 1024
+/** When writes pause for this long, a memtable of more than {@link SMALL_BYTES_MAX} is flushed, which frees its memory. */
+const IDLE_FLUSH_MS = 4000
 /**
  * With more writes in flight, LevelDB stalls them, and they block libuv threads that other work
  * needs.
@@ -115,6 +117,7 @@ export class ChunkLog {
   #unsynced = false
   /** Sequence of the last record passed to LevelDB. */
   #lastWritten = 0
+  #idleFlush: NodeJS.Timeout | undefined
   #failure: DpsError | undefined
   readonly #shared: SharedSequence
 
@@ -170,6 +173,7 @@ export class ChunkLog {
 
   async close(): Promise<void> {
     this.#fail(new DpsError('UNAVAILABLE', 'the chunk store is closed'))
+    clearTimeout(this.#idleFlush)
     // A new volume may be opening.
     await this.#syncing.settled()
     await this.volumes.close()
@@ -200,7 +204,16 @@ export class ChunkLog {
         this.#queue.push({ sequence: at.sequence, key: chunkKey(digest, at), bytes, group })
       }
       this.#pump()
+      this.#flushWhenIdle()
     })
+  }
+
+  #flushWhenIdle(): void {
+    this.#idleFlush ??= setTimeout(() => {
+      // The next write reports a failure.
+      if (this.#appendedBytes > SMALL_BYTES_MAX) this.flush().catch(() => {})
+    }, IDLE_FLUSH_MS).unref()
+    this.#idleFlush.refresh()
   }
 
   #pump(): void {
