@@ -1,7 +1,7 @@
 /**
  * Packs what is in `dist/` now, and prints the path of the tarball. `npm run package` builds first.
  *
- *   node scripts/pack.mjs [FOLDER]   writes the tarball and the executable there, or into the current folder
+ *   node scripts/pack.mjs [FOLDER]   writes the tarball and the executables there, or into the current folder
  *   … --no-executable                only the tarball, which needs no download
  *
  * The program is bundled, so the package needs a shorter `package.json` than the repository. npm packs a staging
@@ -14,7 +14,7 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { EXTERNAL } from './bundled.mjs'
-import { buildExecutable } from './executable/build.mjs'
+import { buildExecutable, packagedArchitectures } from './executable/build.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 /** Fields of `package.json` that only concern a clone. */
@@ -57,7 +57,8 @@ try {
   rmSync(staging, { recursive: true, force: true })
 }
 if (!values['no-executable']) {
-  const path = buildExecutable(folder)
+  const architectures = packagedArchitectures()
   // Scripts take stdout as the path of the tarball.
-  console.error(path ? `built ${path}` : 'no executable: npm has no Node.js for this system')
+  if (architectures.length === 0) console.error('no executable: npm has no Node.js for this system')
+  for (const arch of architectures) console.error(`built ${buildExecutable(folder, arch)}`)
 }

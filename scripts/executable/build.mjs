@@ -1,8 +1,12 @@
 /**
- * Builds the executable for this system from what is in `dist/` now: Node.js, `launcher.cjs`, and the files that an
+ * Builds the executable for this operating system from what is in `dist/` now: Node.js, `launcher.cjs`, and the files that an
  * installed package runs. See docs/decisions/0158-one-executable-file.md.
  *
  *   node scripts/executable/build.mjs [FOLDER]   writes it there, and prints its path. `npm run package` does so too
+ *   … --arch arm64                               for that architecture instead of this machine's
+ *
+ * A build for another architecture runs none of its code: this machine's Node.js makes the blob, which holds neither a
+ * snapshot nor a code cache, and it is injected into the other binary of the same version.
  */
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -10,13 +14,15 @@ import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
 import { EXTERNAL } from '../bundled.mjs'
+import { installAddons } from './addons.mjs'
 import { installTools, nodePackage, shippedNode } from './node.mjs'
 
 const HERE = fileURLToPath(new URL('.', import.meta.url))
 const ROOT = join(HERE, '..', '..')
-const { platform, arch } = process
-const SYSTEM = `${{ darwin: 'macos', win32: 'windows' }[platform] ?? platform}-${arch}`
+const { platform } = process
+const OS = { darwin: 'macos', win32: 'windows' }[platform] ?? platform
 const ENDING = platform === 'win32' ? '.exe' : ''
 /** Node.js looks for this text in itself to learn whether it has an application. */
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2'
@@ -33,41 +39,45 @@ function nodeLicense(node) {
   return fs.existsSync(own) ? own : join(installTools(linux), linux, 'LICENSE')
 }
 
-/** The files below a folder of the clone, by their paths in the clone. */
-function filesIn(folder) {
-  if (!fs.existsSync(join(ROOT, folder))) return []
+/** The files below `folder`, as pairs of the path relative to `root` and the absolute path. */
+function filesIn(folder, root = ROOT) {
   return fs
-    .readdirSync(join(ROOT, folder), { recursive: true })
-    .map((name) => `${folder}/${name.replaceAll(sep, '/')}`)
-    .filter((path) => fs.statSync(join(ROOT, path), { throwIfNoEntry: false })?.isFile())
+    .readdirSync(join(root, folder), { recursive: true })
+    .map((name) => [`${folder}/${name.replaceAll(sep, '/')}`, join(root, folder, name)])
+    .filter(([, path]) => fs.statSync(path, { throwIfNoEntry: false })?.isFile())
 }
 
-/** What the bundles load from other packages, with the compiled modules of this system only. */
-function externalFiles() {
-  const { packages } = readJson(ROOT, 'package-lock.json')
-  const compiled = [...EXTERNAL, '@chainsafe/libp2p-quic'].flatMap((name) =>
-    Object.keys(packages[`node_modules/${name}`].optionalDependencies ?? {}),
-  )
-  const isForeign = (path) =>
-    path.includes('musl') ||
-    (path.includes('/prebuilds/') && !new RegExp(`/${platform}-(\\w+\\+)?${arch}\\b`).test(path))
-  // `classic-level` finds its compiled module with `node-gyp-build`. Its other dependencies are bundled.
-  return [...EXTERNAL, ...compiled, 'node-gyp-build']
-    .flatMap((name) => filesIn(`node_modules/${name}`))
-    .filter((path) => /\.(c?js|node)$|\/package\.json$/.test(path) || LICENSE.test(path))
-    .filter((path) => !isForeign(path))
+/** What the bundles load from other packages, with the native addons of one architecture only. */
+function externalFiles(arch) {
+  const addons = installAddons([...EXTERNAL, '@chainsafe/libp2p-quic'], { platform, arch })
+  const prebuild = new RegExp(`/prebuilds/${platform}-(\\w+\\+)?${arch}\\b`)
+  const isForeign = (name) =>
+    name.includes('musl') || (name.includes('/prebuilds/') && !prebuild.test(name))
+  const files = [
+    // `classic-level` finds its addon with `node-gyp-build`. Its other dependencies are bundled.
+    ...[...EXTERNAL, 'node-gyp-build'].flatMap((name) => filesIn(`node_modules/${name}`)),
+    ...addons.paths.flatMap((path) => filesIn(path, addons.folder)),
+  ]
+    .filter(([name]) => /\.(c?js|node)$|\/package\.json$/.test(name) || LICENSE.test(name))
+    .filter(([name]) => !isForeign(name))
+  if (!files.some(([name]) => prebuild.test(name))) {
+    throw new Error(`classic-level has no addon for ${platform}-${arch}`)
+  }
+  return files
 }
 
 /** The files of the executable: the path of each source, by its name. */
-function assetsWith(node) {
-  const built = filesIn('dist').filter(
-    (path) => !/^dist\/(bench\/|sim\/|fuzz\/|\.)|\.map$/.test(path),
-  )
-  const own = ['package.json', 'LICENSE-MIT', 'LICENSE-APACHE', ...filesIn('bin'), ...built]
-  const names = [...own, ...externalFiles()].sort()
+function assetsFor(arch) {
+  const files = Object.fromEntries([
+    ...['package.json', 'LICENSE-MIT', 'LICENSE-APACHE'].map((name) => [name, join(ROOT, name)]),
+    ...filesIn('bin'),
+    ...filesIn('dist').filter(([name]) => !/^dist\/(bench\/|sim\/|fuzz\/|\.)|\.map$/.test(name)),
+    ...externalFiles(arch),
+  ])
+  const names = Object.keys(files).sort()
   return {
-    ...Object.fromEntries(names.map((name) => [name, join(ROOT, name)])),
-    'node/LICENSE': nodeLicense(node),
+    ...Object.fromEntries(names.map((name) => [name, files[name]])),
+    'node/LICENSE': nodeLicense(nodePackage({ platform, arch })),
   }
 }
 
@@ -86,16 +96,26 @@ function indexOf(assets) {
   return { id, sizes, licenses }
 }
 
-/** @returns the path of the executable, or undefined if npm has no Node.js for this system */
-export function buildExecutable(folder) {
-  const place = nodePackage()
-  if (place === undefined) return undefined
-  const tools = installTools(place)
+/** The architectures for which `npm run package` builds on this machine. Empty if npm has no Node.js for it. */
+export function packagedArchitectures() {
+  if (nodePackage() === undefined) return []
+  return platform === 'linux' && process.arch === 'x64' ? ['x64', 'arm64'] : [process.arch]
+}
+
+/**
+ * Builds the executable into a folder, and returns its path.
+ *
+ * @param arch a value of `process.arch`
+ * @throws if Node.js or a native addon is not available for that architecture
+ */
+export function buildExecutable(folder, arch) {
+  const targetNode = shippedNode({ platform, arch })
   const node = shippedNode()
+  const tools = installTools(nodePackage())
   const staging = fs.mkdtempSync(join(tmpdir(), 'dps-executable-'))
   const run = (command, ...words) => execFileSync(command, words, { cwd: staging, ...QUIET })
   try {
-    const assets = assetsWith(place)
+    const assets = assetsFor(arch)
     fs.writeFileSync(join(staging, 'index'), JSON.stringify(indexOf(assets)))
     // The executable keeps the path of its script, which must not tell where it was built.
     fs.cpSync(join(HERE, 'launcher.cjs'), join(staging, 'launcher.cjs'))
@@ -112,7 +132,7 @@ export function buildExecutable(folder) {
     })
 
     const file = join(staging, `dps-node${ENDING}`)
-    fs.copyFileSync(node, file)
+    fs.copyFileSync(targetNode, file)
     if (platform === 'darwin') run('codesign', '--remove-signature', file)
     const postject = join(tools, 'node_modules', 'postject', 'dist', 'cli.js')
     const options = ['--sentinel-fuse', FUSE, '--macho-segment-name', 'NODE_SEA']
@@ -124,7 +144,7 @@ export function buildExecutable(folder) {
     // macOS on arm64 starts only signed programs. This signature names nobody.
     if (platform === 'darwin') run('codesign', '--sign', '-', file)
 
-    const target = resolve(folder, `dps-node-${SYSTEM}${ENDING}`)
+    const target = resolve(folder, `dps-node-${OS}-${arch}${ENDING}`)
     // A file that is running can't be overwritten.
     fs.rmSync(target, { force: true })
     fs.cpSync(file, target)
@@ -135,7 +155,9 @@ export function buildExecutable(folder) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const path = buildExecutable(process.argv[2] ?? '.')
-  if (path === undefined) throw new Error(`npm has no Node.js for this system (${SYSTEM})`)
-  console.log(path)
+  const { values, positionals } = parseArgs({
+    options: { arch: { type: 'string', default: process.arch } },
+    allowPositionals: true,
+  })
+  console.log(buildExecutable(positionals[0] ?? '.', values.arch))
 }

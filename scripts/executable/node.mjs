@@ -4,22 +4,21 @@
  *
  *   node scripts/executable/node.mjs   installs it, and prints the folder to put first in PATH
  */
-import { execSync, spawn } from 'node:child_process'
-import { createHash } from 'node:crypto'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { installLocked } from './install.mjs'
 
-const HERE = fileURLToPath(new URL('.', import.meta.url))
-const ROOT = join(HERE, '..', '..')
-const LOCK = fs.readFileSync(join(HERE, 'package-lock.json'))
+const LOCK = fs.readFileSync(new URL('package-lock.json', import.meta.url), 'utf8')
 const { packages } = JSON.parse(LOCK)
-const { platform, arch } = process
 
-/** Returns the path in the lock file of Node.js for this system. Undefined if there is none, as on Alpine Linux. */
-export function nodePackage() {
-  if (platform === 'linux' && !process.report.getReport().header.glibcVersionRuntime)
+/**
+ * Returns the path in the lock file of Node.js for a system, by default this one. Undefined if there is none, as on
+ * Alpine Linux.
+ */
+export function nodePackage({ platform, arch } = process) {
+  if (process.platform === 'linux' && !process.report.getReport().header.glibcVersionRuntime)
     return undefined
   const fits = ({ os, cpu }) => `${os}` === platform && `${cpu}` === arch
   return Object.keys(packages).find((path) => fits(packages[path]))
@@ -28,29 +27,15 @@ export function nodePackage() {
 /** Installs the lock file for the system of the given package of Node.js, unless that is done. Returns the folder. */
 export function installTools(node) {
   const { os, cpu } = packages[node]
-  const hash = createHash('sha256').update(LOCK).digest('hex').slice(0, 16)
-  const folder = join(ROOT, 'node_modules', '.cache', `executable-${os}-${cpu}-${hash}`)
-  const done = join(folder, 'installed')
-  if (fs.existsSync(done) && fs.existsSync(join(folder, node, 'bin'))) return folder
-  console.error(`downloading Node.js ${packages[node].version} from npm`)
-  for (const name of ['package.json', 'package-lock.json']) {
-    fs.cpSync(join(HERE, name), join(folder, name))
-  }
-  // Through a shell, because npm is a batch file on Windows. Callers read a path from our stdout.
-  const options = '--ignore-scripts --no-bin-links --include=optional --no-audit --no-fund'
-  execSync(`npm ci --prefix . --os=${os} --cpu=${cpu} ${options} --loglevel error`, {
-    cwd: folder,
-    stdio: ['ignore', 'ignore', 'inherit'],
-  })
-  // npm skips an optional package that it can't download.
-  if (!fs.existsSync(join(folder, node))) throw new Error(`npm could not download ${node}`)
-  fs.writeFileSync(done, '')
-  return folder
+  return installLocked({ name: 'executable', lock: LOCK, os, cpu, required: [node] })
 }
 
-/** Installs the executable's Node.js, and returns the path of its binary. Throws if the download fails. */
-export function shippedNode() {
-  const node = nodePackage()
+/**
+ * Installs the executable's Node.js for a system, by default this one, and returns the path of its binary. Throws if
+ * the download fails.
+ */
+export function shippedNode({ platform, arch } = process) {
+  const node = nodePackage({ platform, arch })
   if (node === undefined) throw new Error(`the executable has no Node.js for ${platform}-${arch}`)
   return join(installTools(node), node, 'bin', platform === 'win32' ? 'node.exe' : 'node')
 }
