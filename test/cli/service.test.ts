@@ -55,6 +55,30 @@ describe('service', () => {
     ])
   })
 
+  test('service install: the unit gets the folders of the PATH that are safe to keep', async () => {
+    const { env, home, unit } = await systemd()
+    const shared = join(home, 'shared')
+    await mkdir(shared)
+    await chmod(shared, 0o1777)
+    const kept = ['/home/ann/.local/bin', '/home/ann/.nix-profile/bin']
+    const dropped = [
+      '',
+      '.',
+      'bin',
+      '/src/node_modules/.bin',
+      '/a\nUser=root',
+      `${shared}/gone/bin`,
+    ]
+    const PATH = [...dropped, ...kept, ...kept, env.PATH].join(':')
+    await (await fakeNode()).cli(['service', 'install'], { env: { ...env, PATH } })
+    const folders = /^Environment=PATH=(.*)$/m.exec(await readFile(unit, 'utf8'))![1]!.split(':')
+    // Whether the folder of the stand-ins is kept depends on where temporary files are.
+    expect(folders.filter((folder) => folder !== join(home, 'bin'))).toEqual([
+      ...kept,
+      ...'/usr/bin /bin /snap/bin /usr/local/bin /usr/local/sbin /usr/sbin /sbin'.split(' '),
+    ])
+  })
+
   test('service install: a node that was started by hand has to be stopped first', async () => {
     const { env } = await systemd('[ "$2" = is-active ] && exit 3')
     const { code, stderr } = await (await fakeNode()).cli(['service', 'install'], { env })
@@ -87,7 +111,12 @@ describe('service', () => {
   })
 
   test('service: the unit of the machine runs as a user, with escaped arguments', () => {
-    const text = unitText({ command: ['/usr/bin/node', '/my disk/100%/a"b$c'], user: 'ann' })
+    const text = unitText({
+      command: ['/usr/bin/node', '/my disk/100%/a"b$c'],
+      searchPath: '/my disk/100%/a"b$c:/bin',
+      user: 'ann',
+    })
+    expect(text).toContain('\nEnvironment="PATH=/my disk/100%%/a\\"b$c:/bin"\n')
     expect(text).toContain(
       'User=ann\nEnvironment=MALLOC_ARENA_MAX=2\nExecStart=/usr/bin/node "/my disk/100%%/a\\"b$$c"\n',
     )
@@ -139,6 +168,7 @@ describe('service on other systems', () => {
       print*/dps-node) [ -e gone ] && exit 113; [ -e leaving ] && mv leaving gone; echo "  pid = 7" ;;
     esac`)
     const dataDir = await awkwardDir()
+    env.PATH = `/Users/ann/a & b:${env.PATH}`
     pretend('darwin')
     const installed = await cli(['service', 'install', '--data-dir', dataDir], { env })
     expect(installed.code, installed.stderr).toBe(0)
@@ -150,7 +180,10 @@ describe('service on other systems', () => {
       RunAtLoad: 'true',
       KeepAlive: { SuccessfulExit: 'false' },
       StandardErrorPath: join(home, 'Library', 'Logs', 'dps-node.log'),
-      EnvironmentVariables: { DPS_ROTATE_LOG: join(home, 'Library', 'Logs', 'dps-node.log') },
+      EnvironmentVariables: {
+        PATH: expect.stringMatching(/^\/Users\/ann\/a & b:.*:\/opt\/homebrew\/bin:.*:\/usr\/sbin:/),
+        DPS_ROTATE_LOG: join(home, 'Library', 'Logs', 'dps-node.log'),
+      },
     })
     expect((await cli(['service', 'remove'], { env })).code).toBe(0)
     expect((await calls()).filter((call) => call.includes('bootout'))).toHaveLength(2)

@@ -13,16 +13,25 @@ import {
   setFile,
   xmlText,
 } from './manager.js'
+import { serviceSearchPath } from './search-path.js'
 
 const LABEL = 'dps-node'
 /** Time between SIGTERM and SIGKILL. */
 const STOP_S = 120
 const POLL_MS = 100
+/** Homebrew on Apple silicon, and MacPorts. On Intel Macs, Homebrew uses `/usr/local`. */
+const PACKAGE_FOLDERS = [
+  '/opt/homebrew/bin',
+  '/opt/homebrew/sbin',
+  '/opt/local/bin',
+  '/opt/local/sbin',
+]
 
 export class Launchd implements ServiceManager {
   readonly path: string
   readonly logCommand: string
   readonly #logPath: string
+  readonly #searchPath: string
   readonly #launchctl: ManagerProgram
   readonly #domain = `gui/${userInfo().uid}`
   readonly #target = `${this.#domain}/${LABEL}`
@@ -33,6 +42,7 @@ export class Launchd implements ServiceManager {
     this.path = join(library, 'LaunchAgents', `${LABEL}.plist`)
     this.#logPath = join(library, 'Logs', 'dps-node.log')
     this.logCommand = `tail -f ${posixWord(this.#logPath)}`
+    this.#searchPath = serviceSearchPath(env.PATH, PACKAGE_FOLDERS)
     this.#launchctl = new ManagerProgram(['launchctl'], env)
     this.#signal = signal
   }
@@ -52,7 +62,7 @@ export class Launchd implements ServiceManager {
 
   async install(command: readonly string[]): Promise<string[]> {
     await mkdir(dirname(this.#logPath), { recursive: true })
-    await setFile(this.path, plistText(command, this.#logPath))
+    await setFile(this.path, plistText(command, this.#logPath, this.#searchPath))
     await this.#unload()
     await this.#launchctl.must(['enable', this.#target])
     await this.#launchctl.must(['bootstrap', this.#domain, this.path])
@@ -80,7 +90,7 @@ export class Launchd implements ServiceManager {
 }
 
 /** Restarts the program after a failure, but not after `dps-node stop`. Without a limit, it could open only 256 files. */
-function plistText(command: readonly string[], logPath: string): string {
+function plistText(command: readonly string[], logPath: string, searchPath: string): string {
   const string = (text: string) => `<string>${xmlText(text)}</string>`
   return `<?xml version="1.0" encoding="UTF-8"?>
 <plist version="1.0">
@@ -95,7 +105,11 @@ function plistText(command: readonly string[], logPath: string): string {
   <key>ThrottleInterval</key><integer>30</integer>
   <key>ExitTimeOut</key><integer>${STOP_S}</integer>
   <key>SoftResourceLimits</key><dict><key>NumberOfFiles</key><integer>10240</integer></dict>
-  <key>EnvironmentVariables</key><dict><key>${LOG_FILE_VARIABLE}</key>${string(logPath)}</dict>
+  <key>EnvironmentVariables</key>
+  <dict>
+    <key>PATH</key>${string(searchPath)}
+    <key>${LOG_FILE_VARIABLE}</key>${string(logPath)}
+  </dict>
   <key>StandardOutPath</key>${string(logPath)}
   <key>StandardErrorPath</key>${string(logPath)}
 </dict>

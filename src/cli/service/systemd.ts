@@ -2,6 +2,7 @@
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { type ManagerInit, ManagerProgram, type ServiceManager, setFile } from './manager.js'
+import { serviceSearchPath } from './search-path.js'
 
 const UNIT = 'dps-node.service'
 const NEEDS_ROOT = 'a service of the whole machine needs root: run the same command with sudo'
@@ -10,6 +11,7 @@ export class Systemd implements ServiceManager {
   readonly path: string
   readonly logCommand: string
   readonly #user: string | undefined
+  readonly #searchPath: string
   readonly #systemctl: ManagerProgram
   readonly #loginctl: ManagerProgram
 
@@ -21,6 +23,7 @@ export class Systemd implements ServiceManager {
     this.path = join(isSystem ? '/etc/systemd/system' : join(home, 'systemd', 'user'), UNIT)
     this.logCommand = ['journalctl', ...scope, '-u dps-node'].join(' ')
     this.#user = user
+    this.#searchPath = serviceSearchPath(env.PATH, ['/snap/bin'])
     this.#systemctl = new ManagerProgram(['systemctl', ...scope], env)
     this.#loginctl = new ManagerProgram(['loginctl'], env)
   }
@@ -39,7 +42,8 @@ export class Systemd implements ServiceManager {
 
   async install(command: readonly string[]): Promise<string[]> {
     const user = this.#user
-    await setFile(this.path, unitText({ command, ...(user && { user }) }), NEEDS_ROOT)
+    const unit = unitText({ command, searchPath: this.#searchPath, ...(user && { user }) })
+    await setFile(this.path, unit, NEEDS_ROOT)
     await this.#must('daemon-reload')
     await this.#must('enable', UNIT)
     // A restart also applies the new unit to a node that is already running.
@@ -68,11 +72,13 @@ export class Systemd implements ServiceManager {
 export interface UnitInit {
   /** The program and its arguments, by absolute paths. */
   command: readonly string[]
+  /** The value of `PATH`. */
+  searchPath: string
   /** The user that the node runs as, in a unit of the whole machine. Undefined in a unit of one user. */
   user?: string
 }
 
-export function unitText({ command, user }: UnitInit): string {
+export function unitText({ command, searchPath, user }: UnitInit): string {
   const isSystem = user !== undefined
   const lines = [
     '[Unit]',
@@ -81,10 +87,11 @@ export function unitText({ command, user }: UnitInit): string {
     ...(isSystem ? ['Wants=network-online.target', 'After=network-online.target'] : []),
     '',
     '[Service]',
+    `Environment=${quoted(`PATH=${searchPath}`)}`,
     ...(isSystem ? [`User=${user}`] : []),
     // Otherwise the C library keeps freed memory for each thread.
     'Environment=MALLOC_ARENA_MAX=2',
-    `ExecStart=${command.map(quoted).join(' ')}`,
+    `ExecStart=${command.map(quotedArgument).join(' ')}`,
     // No restart after `dps-node stop`. None after exit code 2 either, because invalid settings stay invalid.
     'Restart=on-failure',
     'RestartSec=5',
@@ -100,8 +107,13 @@ export function unitText({ command, user }: UnitInit): string {
   return lines.join('\n')
 }
 
-/** Escapes an argument for systemd, which gives `%`, `$`, `"` and `\` a meaning. */
-function quoted(argument: string): string {
-  const escaped = argument.replace(/[\\"]/g, '\\$&').replace(/%/g, '%%').replace(/\$/g, '$$$$')
+/** Escapes a word for systemd, which gives `%`, `"` and `\` a meaning. */
+function quoted(word: string): string {
+  const escaped = word.replace(/[\\"]/g, '\\$&').replace(/%/g, '%%')
   return /^[\w@%+=:,./-]+$/.test(escaped) ? escaped : `"${escaped}"`
+}
+
+/** systemd expands `$` only in command lines. */
+function quotedArgument(argument: string): string {
+  return quoted(argument).replace(/\$/g, '$$$$')
 }

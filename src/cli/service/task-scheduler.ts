@@ -1,4 +1,7 @@
-/** The service on Windows: a task of the Task Scheduler, which starts when its user logs in. */
+/**
+ * The service on Windows: a task of the Task Scheduler, which starts when its user logs in. Unlike the other services it
+ * records no `PATH`, because a task gets the one that installers maintain in the user's registry.
+ */
 
 import { homedir, userInfo } from 'node:os'
 import { join } from 'node:path'
