@@ -83,6 +83,12 @@ const NEEDS = [
   program('sync with editors', 'vim'),
   program('sync on exFAT', 'mkfs.exfat', 'exfatprogs'),
   program('sync on exFAT', 'mount.exfat-fuse', 'exfat-fuse'),
+  program('the glibc that the executables need', 'readelf', 'binutils'),
+  program('the executable for arm64', 'qemu-aarch64', 'qemu-user'),
+  // It depends on libc6-arm64-cross.
+  apt('the executable for arm64', 'libstdc++6-arm64-cross', () =>
+    existsSync('/usr/aarch64-linux-gnu/lib/libstdc++.so.6'),
+  ),
   program('the playbook in deploy/', 'ansible-playbook', 'ansible-core'),
   installed('IPFS', 'kubo', 'bin/ipfs'),
   installed('IPFS', 'helia', 'node_modules/helia'),

@@ -5,11 +5,12 @@ import { promisify } from 'node:util'
 import { ensureBuilt, ROOT, type SpawnOptions } from './processes.js'
 import { tempDir } from './temp.js'
 
-/** Builds the executable, unless `DPS_TEST_EXECUTABLE` names one. @returns its path */
-export async function buildExecutable(): Promise<string> {
+/** Builds the executable, unless `DPS_TEST_EXECUTABLE` names one for this machine. @returns its path */
+export async function buildExecutable(arch = process.arch): Promise<string> {
   ensureBuilt()
-  if (process.env.DPS_TEST_EXECUTABLE !== undefined) return process.env.DPS_TEST_EXECUTABLE
-  const build = [join(ROOT, 'scripts/executable/build.mjs'), tempDir()]
+  const { DPS_TEST_EXECUTABLE: built } = process.env
+  if (built !== undefined && arch === process.arch) return built
+  const build = [join(ROOT, 'scripts/executable/build.mjs'), tempDir(), '--arch', arch]
   return (await promisify(execFile)(process.execPath, build)).stdout.trim()
 }
 
