@@ -18,8 +18,6 @@ ENV DPS_PATH=/data \
   DPS_API_LISTEN=0.0.0.0:4180 \
   DPS_NETWORK_MDNS=false \
   DPS_LOG_FORMAT=json
-# Otherwise the C library keeps freed memory for each thread.
-ENV MALLOC_ARENA_MAX=2
 # Nodes connect to 4101, browsers and programs to 4180. 9000 is for S3, if DPS_S3_LISTEN names it.
 EXPOSE 4101 4180 9000
 HEALTHCHECK --start-period=60s \

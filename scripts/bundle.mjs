@@ -59,6 +59,11 @@ const REPLACEMENTS = [
   [/zod[/\\]v4[/\\]locales[/\\]index\.js$/, 'export {}'],
   // `classic-level` finds its compiled module beside `binding.js`, so this file must stay in its package.
   [/classic-level[/\\]binding\.js$/, "module.exports = require('classic-level/binding.js')"],
+  // Its loader would also look for the compiled module in folders above the bundle, where other users may put code.
+  [
+    /koffi[/\\]index\.js$/,
+    "export const { load } = require('@koromix/koffi-linux-'.concat(process.arch))",
+  ],
   // A lock of libp2p looks for other processes of `node:cluster`, which takes 10 ms to load. There are none.
   [/^\0node:cluster$/, 'export default { isPrimary: true, on() {} }'],
   // Commander starts other programs for subcommands that are files. There are none here.

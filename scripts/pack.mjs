@@ -25,12 +25,16 @@ const readJson = (name) => JSON.parse(readFileSync(join(ROOT, name), 'utf8'))
 function publishedManifest() {
   const manifest = readJson('package.json')
   for (const field of UNPUBLISHED) delete manifest[field]
-  const quic = readJson('package-lock.json').packages['node_modules/@chainsafe/libp2p-quic']
+  const { packages } = readJson('package-lock.json')
+  const addonsOf = (name) => Object.entries(packages[`node_modules/${name}`].optionalDependencies)
   return {
     ...manifest,
     dependencies: Object.fromEntries(EXTERNAL.map((name) => [name, manifest.dependencies[name]])),
-    // The compiled modules of QUIC, one for each system. npm installs only the one that fits.
-    optionalDependencies: quic.optionalDependencies,
+    // The native addons of bundled packages, one for each system. npm installs only those that fit.
+    optionalDependencies: Object.fromEntries([
+      ...addonsOf('@chainsafe/libp2p-quic'),
+      ...addonsOf('koffi').filter(([name]) => name.includes('linux')),
+    ]),
   }
 }
 

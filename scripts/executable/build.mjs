@@ -49,7 +49,8 @@ function filesIn(folder, root = ROOT) {
 
 /** What the bundles load from other packages, with the native addons of one architecture only. */
 function externalFiles(arch) {
-  const addons = installAddons([...EXTERNAL, '@chainsafe/libp2p-quic'], { platform, arch })
+  const bundled = ['@chainsafe/libp2p-quic', ...(platform === 'linux' ? ['koffi'] : [])]
+  const addons = installAddons([...EXTERNAL, ...bundled], { platform, arch })
   const prebuild = new RegExp(`/prebuilds/${platform}-(\\w+\\+)?${arch}\\b`)
   const isForeign = (name) =>
     name.includes('musl') || (name.includes('/prebuilds/') && !prebuild.test(name))

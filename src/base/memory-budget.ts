@@ -21,12 +21,16 @@ const API_SHARES = {
 /** MiB with the smallest budget, and with an ample one. The rest is for the program, its objects and their garbage. */
 const SHARES = {
   ...API_SHARES,
+  /** One of the two halves of V8's young generation. A larger one means fewer collections. */
+  semiSpace: [2, 8],
   /** New bytes of all open files. */
   openFiles: [16, 128],
   /** Chunks that all handles have read ahead, or read last. */
   handles: [8, 64],
   /** Chunks of all writes on their way to other nodes. */
   copies: [16, 32],
+  /** Encrypted packs that one backup is uploading. */
+  packUploads: [16, 128],
   /** One pool of slabs. Each kind of transfer has its own. */
   slabPool: [8, 32],
   /** LevelDB's write buffer for the chunks of one disk. While it is written to a table, a second one fills. */

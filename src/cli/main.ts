@@ -4,7 +4,8 @@ import { rotateLog } from './output/log-rotation.js'
 import { fromFstab } from './program/fstab.js'
 import { run } from './run.js'
 
-rotateLog(process.env)
+// In this order, because `io` keeps the environment for a restart, and `rotateLog` changes it.
 const io = processIo()
+rotateLog(process.env)
 // Sockets that are still open must not delay the end of the process.
 void run(fromFstab(process.argv.slice(2)), io).then((code) => process.exit(code))

@@ -87,7 +87,7 @@ const TABLE: Table = {
     },
     memoryBytes: {
       key: 'node.memory',
-      doc: 'Memory budget: the sizes of caches and buffers, and the number of calls at once, follow it. auto: half of the machine’s memory, but at most 1536MiB and the limit of the container or service.',
+      doc: 'Memory budget: the sizes of caches and buffers, and the number of calls at once, follow it. A size also limits the JavaScript heap. auto: half of the machine’s memory, but at most 1536MiB and the limit of the container or service.',
       fallback: 0,
       shape: size({ word: 'auto', minBytes: MEMORY_BYTES_MIN }),
     },

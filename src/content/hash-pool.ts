@@ -106,11 +106,9 @@ export class HashPool {
     await Promise.all(this.#threads.map((thread) => thread.close()))
   }
 
-  /**
-   * Runs the garbage collector in each worker, which frees the shared buffers that it has read. Needs `--expose-gc`.
-   */
-  async collectGarbage(): Promise<void> {
-    await Promise.all(this.#threads.map((thread) => thread.collectGarbage()))
+  /** Ends the threads that have no work, which frees their memory and the slabs that they have read. They start again when needed. */
+  async endIdleThreads(): Promise<void> {
+    await Promise.all(this.#threads.map((thread) => thread.endIfIdle()))
   }
 }
 
@@ -122,7 +120,7 @@ interface Task {
   reject(error: unknown): void
 }
 
-/** One worker thread. It starts with the first task, and again after a crash. */
+/** One worker thread. It starts with the first task, and again after it has crashed or was ended. */
 class HashThread {
   /** Bytes assigned to this thread and not yet read. */
   load = 0
@@ -154,11 +152,11 @@ class HashThread {
     process.nextTick(() => this.#flush())
   }
 
-  async collectGarbage(): Promise<void> {
-    if (this.#worker === undefined) return
-    await new Promise((resolve, reject) => {
-      this.add({ job: { op: 'collect' }, cost: 0, resolve, reject })
-    })
+  async endIfIdle(): Promise<void> {
+    if (this.streams > 0 || this.#sent.length > 0 || this.#queued.length > 0) return
+    const worker = this.#worker
+    this.#worker = undefined
+    await worker?.terminate()
   }
 
   #flush(): void {

@@ -10,7 +10,6 @@ export type HashJob =
   | { op: 'update'; stream: number; algorithm: HashAlgorithm; bytes: Uint8Array }
   | { op: 'finish'; stream: number }
   | { op: 'drop'; stream: number }
-  | { op: 'collect' }
 
 export type HashAlgorithm = 'sha256' | 'md5'
 
@@ -24,7 +23,6 @@ closed.close()
 const digestOf = (hash) => new Uint8Array(hash.digest())
 parentPort.on('message', (jobs) => {
   parentPort.postMessage(jobs.map(({ op, bytes, stream, algorithm }) => {
-    if (op === 'collect') return globalThis.gc?.()
     if (op === 'digest') return digestOf(createHash('sha256').update(bytes))
     if (op === 'update') {
       const hash = streams.get(stream) ?? createHash(algorithm)

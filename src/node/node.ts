@@ -287,13 +287,12 @@ async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToSt
 }
 
 function memoryParts({ log, settings }: Environment, { hashes }: Storage): Part[] {
-  const part = processMemoryRelease(log, async () => {
+  return processMemoryRelease(log, async () => {
     SlabPool.dropUnused()
-    await hashes.collectGarbage()
+    await hashes.endIdleThreads()
     // A machine runs one of these per disk, and no client waits for one directly.
     if (settings.diskOf !== undefined) await compactHeap()
   })
-  return part === undefined ? [] : [part]
 }
 
 function hostOf(environment: Environment, members: ClusterMembers): Host {

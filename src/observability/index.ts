@@ -12,6 +12,7 @@
  */
 
 export { compactHeap } from './compact-heap.js'
+export { findExecve } from './libc.js'
 export type { WorkerComponents } from './log.js'
 export * from './log.js'
 export { processMemoryRelease } from './memory-release.js'

@@ -1,62 +1,84 @@
-/** Frees the memory that a load has left, once the process is idle. See docs/decisions/0110-memory-budget.md. */
+/**
+ * Keeps the memory of a process close to what it needs. See docs/decisions/0110-memory-budget.md.
+ *
+ * V8 collects garbage only when a process allocates, lets 64 MiB of dead buffers pile up first, and hands them to a C
+ * library that keeps them. So two workers watch the size of the process: one frees what a job has left, and one limits
+ * the garbage during a job if the budget is small.
+ */
 import { runInNewContext } from 'node:vm'
 import {
   delay,
   type MonotonicClock,
+  memoryBudget,
   PacedWorker,
   type Part,
   systemTime,
   type Timers,
 } from '../base/index.js'
+import { trimNativeHeap } from './libc.js'
 import type { Log } from './log.js'
+import { anonymousBytes } from './metrics.js'
 
 export interface MemoryReleaseComponents {
-  /** The CPU time of the process so far, and the size of its heap and buffers. */
+  /** The CPU time of the process so far, and the memory that it uses. */
   usage(): { cpuMs: number; bytes: number }
-  release(): Promise<void>
+  /** Runs a full garbage collection, which stops the process for some 50 ms. */
+  collect(): Promise<void>
+  /** Frees what the process keeps for the next job, such as threads and pools. */
+  dropCaches(): Promise<void>
+  /** Returns memory that is already free to the system. */
+  trim(): Promise<void>
   clock: MonotonicClock
   timers: Pick<Timers, 'after'>
   log: Log
 }
 
-const STEP_MS = 5_000
-/** The node is idle while it uses less than this part of one core. */
-const IDLE_CPU_MAX = 0.05
-/** Less growth is not worth a full garbage collection, which stops the node for some 50 ms. */
-const GROWTH_BYTES_MIN = 16 * 2 ** 20
+const MIB = 2 ** 20
 
-const COLLECT_AGAIN_MS = 100
+const RELEASE_STEP_MS = 5_000
+/** The process is idle while it uses less than this part of one core. */
+const IDLE_CPU_MAX = 0.05
+/** Less growth is not worth a release. */
+const GROWTH_BYTES_MIN = 8 * MIB
+
+/** From this budget on, V8's own limits keep the garbage small enough. */
+const SMALL_BUDGET_BYTES = 600 * MIB
+/** Above this part of a small budget, garbage is limited. The rest is for other processes and the page cache. */
+const PRESSURE_SHARE = 1 / 3
+const GARBAGE_BYTES_MAX = 24 * MIB
+const PRESSURE_STEP_MS = { growing: 50, resting: 1_000 }
+
+/** Another thread frees the bytes of dead buffers after a collection. */
+const SWEEP_MS = 50
 
 /**
- * Returns a part that runs V8's garbage collector when the process is idle after a load. Undefined without
- * `--expose-gc`, which `bin/dps-node.cjs` sets.
+ * Returns the parts that release the memory of this process. There are none without `--expose-gc`, which
+ * `bin/dps-node.cjs` sets.
  *
- * @param before called before each collection, to free memory that the collector can't
+ * @param dropCaches called when the process is idle after a job, before its garbage is collected
  */
-export function processMemoryRelease(
-  log: Log,
-  before = async () => {},
-): Required<Part> | undefined {
+export function processMemoryRelease(log: Log, dropCaches: () => Promise<void>): Required<Part>[] {
   // Only a context that was created after the flag was set has the function.
-  const collect = runInNewContext('globalThis.gc') as (() => void) | undefined
-  if (collect === undefined) return undefined
+  const gc = runInNewContext('globalThis.gc') as (() => void) | undefined
+  if (gc === undefined) return []
   const usage = () => {
     const { user, system } = process.cpuUsage()
-    const { heapTotal, arrayBuffers } = process.memoryUsage()
-    return { cpuMs: (user + system) / 1000, bytes: heapTotal + arrayBuffers }
+    return { cpuMs: (user + system) / 1000, bytes: anonymousBytes() ?? process.memoryUsage.rss() }
   }
-  const release = async () => {
-    await before()
-    collect()
-    // V8 shrinks its young generation only when it has seen two collections with few allocations in between.
-    await delay(COLLECT_AGAIN_MS)
-    collect()
+  const collect = async () => {
+    gc()
+    await delay(SWEEP_MS)
   }
-  return memoryRelease({ usage, release, ...systemTime, log })
+  const components = { usage, collect, dropCaches, trim: trimNativeHeap, log, ...systemTime }
+  const budgetBytes = memoryBudget()
+  const parts = [memoryRelease(components)]
+  if (budgetBytes < SMALL_BUDGET_BYTES) parts.push(garbageLimit(components, budgetBytes))
+  return parts
 }
 
+/** Returns a part that trims the C heap during a job, and frees all that it can once the process is idle again. */
 export function memoryRelease(components: MemoryReleaseComponents): Required<Part> {
-  const { usage, release, clock } = components
+  const { usage, collect, dropCaches, trim, clock } = components
   let last = { cpuMs: 0, atMs: clock.monotonicMs() }
   let leastBytes = 0
   const step = async () => {
@@ -65,14 +87,49 @@ export function memoryRelease(components: MemoryReleaseComponents): Required<Par
     const isIdle = cpuMs - last.cpuMs < IDLE_CPU_MAX * (atMs - last.atMs)
     last = { cpuMs, atMs }
     leastBytes = Math.min(leastBytes, bytes)
-    if (!isIdle) worker.noteChange()
-    else if (bytes - leastBytes >= GROWTH_BYTES_MIN) {
-      await release()
+    const hasGrown = bytes - leastBytes >= GROWTH_BYTES_MIN
+    if (!isIdle) {
+      worker.noteChange()
+      if (hasGrown) await trim()
+    } else if (hasGrown) {
+      await dropCaches()
+      // V8 shrinks its young generation only when it has seen two collections with few allocations in between.
+      await collect()
+      await collect()
+      await trim()
       leastBytes = usage().bytes
     }
-    return STEP_MS
+    return RELEASE_STEP_MS
   }
   const serviceId = 'memory-release'
   const worker = new PacedWorker(components, step, { name: serviceId, slowsWhenIdle: true })
-  return { serviceId, start: async () => worker.start(STEP_MS), stop: () => worker.stop() }
+  return { serviceId, start: async () => worker.start(RELEASE_STEP_MS), stop: () => worker.stop() }
+}
+
+/** Returns a part that collects the garbage whenever the process has grown by 24 MiB, while it is above a third of the budget. */
+export function garbageLimit(
+  components: MemoryReleaseComponents,
+  budgetBytes: number,
+): Required<Part> {
+  const { usage, collect, trim } = components
+  let stepMs = PRESSURE_STEP_MS.resting
+  let lastBytes = 0
+  let leastBytes = Number.POSITIVE_INFINITY
+  const step = async () => {
+    const { bytes } = usage()
+    const isGrowing = bytes - lastBytes >= MIB
+    lastBytes = bytes
+    leastBytes = Math.min(leastBytes, bytes)
+    if (bytes > PRESSURE_SHARE * budgetBytes && bytes - leastBytes >= GARBAGE_BYTES_MAX) {
+      await collect()
+      await trim()
+      lastBytes = usage().bytes
+      leastBytes = lastBytes
+    }
+    stepMs = isGrowing ? PRESSURE_STEP_MS.growing : Math.min(2 * stepMs, PRESSURE_STEP_MS.resting)
+    return stepMs
+  }
+  const serviceId = 'garbage-limit'
+  const worker = new PacedWorker(components, step, { name: serviceId })
+  return { serviceId, start: async () => worker.start(), stop: () => worker.stop() }
 }

@@ -153,8 +153,8 @@ function plain<Label extends string>(init: MetricInit<Label>) {
   return { name: init.name, help: init.help, labelNames: [...(init.labelNames ?? [])] }
 }
 
-/** Only Linux reports anonymous memory separately. */
-function anonymousBytes(): number | undefined {
+/** Returns the resident memory of this process without mapped files, in bytes. Undefined except on Linux. */
+export function anonymousBytes(): number | undefined {
   try {
     const kibibytes = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]
     return kibibytes === undefined ? undefined : Number(kibibytes) * 1024

@@ -118,7 +118,7 @@ describe('service', () => {
     })
     expect(text).toContain('\nEnvironment="PATH=/my disk/100%%/a\\"b$c:/bin"\n')
     expect(text).toContain(
-      'User=ann\nEnvironment=MALLOC_ARENA_MAX=2\nExecStart=/usr/bin/node "/my disk/100%%/a\\"b$$c"\n',
+      'User=ann\nExecStart=/usr/bin/node "/my disk/100%%/a\\"b$$c"\n',
     )
     expect(text).toContain('WantedBy=multi-user.target')
   })

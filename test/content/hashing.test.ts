@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url'
 import { Worker } from 'node:worker_threads'
 import { buildSync } from 'esbuild'
 import fc from 'fast-check'
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { HASH_WORKER_SOURCE } from '../../src/content/hash-worker.js'
 import { HashPool, SlabPool, sha256 } from '../../src/content/index.js'
 import { PATIENCE_MS, tempDir } from '../support/temp.js'
@@ -223,4 +223,25 @@ test('slabs: a pool drops its memory only while no slab is in use', async () => 
   SlabPool.dropUnused()
   expect((await slabs.acquire()).buffer.buffer).not.toBe(a.buffer.buffer)
   slabs.close()
+})
+
+test('hash pool: idle threads end and start again, and a running stream keeps its thread', async () => {
+  const started = vi.spyOn(Worker.prototype, 'on')
+  const ended = vi.spyOn(Worker.prototype, 'terminate')
+  onTestFinished(() => void vi.restoreAllMocks())
+  const [hashes, bytes] = [pool(1), shared(128 * KIB)]
+  const stream = hashes.stream()
+  await stream.update(bytes.subarray(0, 64 * KIB))
+  await hashes.endIdleThreads()
+  await stream.update(bytes.subarray(64 * KIB))
+  const digest = stream.digest()
+  await hashes.endIdleThreads()
+  expect(await digest).toEqual(sha256(bytes))
+  expect(ended).not.toHaveBeenCalled()
+
+  const ending = hashes.endIdleThreads()
+  expect(await hashes.digest(bytes)).toEqual(sha256(bytes))
+  await ending
+  expect(ended).toHaveBeenCalledOnce()
+  expect(new Set(started.mock.contexts).size).toBe(2)
 })

@@ -9,7 +9,8 @@ import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { runPage } from '../support/documented.js'
-import { buildExecutable } from '../support/executable.js'
+import { buildExecutable, withExecutable } from '../support/executable.js'
+import { spawnObservedNode } from '../support/heap-limit.js'
 import { canMakeHosts, Hosts } from '../support/hosts.js'
 import { noMountReason } from '../support/mounts.js'
 import { ROOT } from '../support/processes.js'
@@ -168,6 +169,12 @@ describe.skipIf(!canMakeHosts())('executable', () => {
     cleanUp(() => void spawnSync('umount', ['--lazy', join(home, 'drive')]))
     await sh('started; mkdir drive; dps-node mount drive; echo text >drive/file')
     expect(await sh('dps-node umount drive >/dev/null; dps-node cat /file')).toBe('text\n')
+  })
+
+  test('node.memory bounds its heap', async () => {
+    const env = { DPS_NODE_MEMORY: '300MiB' }
+    const { node, runtime } = await spawnObservedNode({ ...withExecutable(executable), env })
+    expect(await runtime()).toMatchObject({ pid: node.pid, heapLimitBytes: 300 * 2 ** 20 })
   })
 
   test('first starts may run at once, and a later one mends what was changed', async () => {

@@ -63,7 +63,7 @@ describe.skipIf(!isLinuxX64).for([
     if (!hasProgram('readelf')) skip('binutils is missing')
     const addons = addonsOf(program)
     const names = addons.map((path) => basename(path).split('.')[0])
-    expect(names.sort()).toEqual(['classic-level', 'crc32', 'libp2p-quic', 'xattr'])
+    expect(names.sort()).toEqual(['classic-level', 'crc32', 'koffi', 'libp2p-quic', 'xattr'])
 
     for (const path of [executable, ...addons]) {
       expect(readElf(path, '--file-header'), path).toContain(machine)

@@ -6,7 +6,6 @@ import { EARLIEST_MS, HOUR_MS, MINUTE_MS, systemTimers } from '../../src/base/in
 import { copiesWorker, LastCopies, Monitor, Scrubber } from '../../src/healing/index.js'
 import { ClusterClock, QuorumContact, TimeKeeper } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { memoryRelease } from '../../src/observability/memory-release.js'
 import { rewriter } from '../../src/write/index.js'
 import { newChunk } from '../support/chunk-store-suite.js'
 import { randomBytes } from '../support/data.js'
@@ -113,32 +112,4 @@ test('idle: the records are saved at the stop', async () => {
   await runUntil(10 * MINUTE_MS)
   await stop()
   expect(keysOf(writes)).toEqual(['clock', 'confirmation', 'samples'])
-})
-
-test('idle: the memory of a load is released once, after the load', async () => {
-  const time = new ManualTime()
-  const MIB = 2 ** 20
-  const used = { cpuMs: 0, bytes: 0 }
-  let releases = 0
-  const release = async () => {
-    releases++
-    used.bytes = 50 * MIB
-  }
-  const { clock, timers } = time
-  const part = memoryRelease({ usage: () => used, release, clock, timers, log: silentLog })
-  await part.start()
-  cleanUp(() => part.stop())
-  const run = async (seconds: number, cpuMsEach: number, bytes: number) => {
-    used.bytes = bytes
-    for (let second = 0; second < seconds; second++) {
-      used.cpuMs += cpuMsEach
-      time.goTo(time.nowMs + 1000)
-      await turn()
-    }
-    return releases
-  }
-  expect(await run(100, 500, 200 * MIB)).toBe(0)
-  expect(await run(10, 5, 200 * MIB)).toBe(1)
-  expect(await run(100, 5, 60 * MIB)).toBe(1)
-  expect(await run(20, 5, 90 * MIB)).toBe(2)
 })

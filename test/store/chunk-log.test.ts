@@ -76,7 +76,10 @@ test('chunk log: a large memtable is flushed when writes pause, and a small one 
   const [large, small] = [await openLog(), await openLog()]
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   cleanUp(() => void vi.useRealTimers())
-  for (const [{ log }, mib] of [[small, 7], [large, 9]] as const) {
+  for (const [{ log }, mib] of [
+    [small, 7],
+    [large, 9],
+  ] as const) {
     await log.append(Array.from({ length: mib }, () => record(log, new Uint8Array(MIB))))
     await log.sync()
   }

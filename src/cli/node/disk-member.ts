@@ -5,13 +5,14 @@ import type { MemberMessage } from '../../machine/index.js'
 import type { NodeSettings } from '../../node/index.js'
 import type { CommandContext } from '../api/context.js'
 import { ownCommand } from '../api/own-command.js'
+import { runtimeEnvironment } from '../api/runtime-options.js'
 import { usageError } from '../output/errors.js'
 
 /** Ctrl-C and service managers signal all processes at once, but the host needs its members until it has stopped. */
 const HOST_STOP_MS = 10_000
 
-/** Otherwise glibc keeps freed buffers, separately for each thread. It reads these variables only when a process starts. */
-const LEAN_MALLOC = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: String(64 * 1024) }
+/** A machine runs one process for each disk, so they trade some speed for memory. */
+const RUNTIME_OPTIONS = { semiSpaceBytes: 4 * 2 ** 20, heapBytes: 0 }
 
 /** Returns the function with which a node starts the process of a disk member. */
 export function diskMemberSpawner({
@@ -20,12 +21,10 @@ export function diskMemberSpawner({
 }: CommandContext): NodeSettings['spawnDiskMember'] & {} {
   const [program, ...script] = ownCommand()
   const words = [...script, 'start', '--disk-member', '--data-dir', settings.dataDir]
-  // Node.js 24 would let the young generation of each process grow to over 100 MB.
-  const nodeOptions = `--max-semi-space-size=4 ${io.env.NODE_OPTIONS ?? ''}`
   return (memberSettings) => {
     // Loaded only now, because most nodes never need it.
     const child = process.getBuiltinModule('node:child_process').spawn(program, words, {
-      env: { ...LEAN_MALLOC, ...io.env, NODE_OPTIONS: nodeOptions, DPS_NODE: '', DPS_TOKEN: '' },
+      env: { ...runtimeEnvironment(io.env, RUNTIME_OPTIONS), DPS_NODE: '', DPS_TOKEN: '' },
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
       serialization: 'advanced',
       windowsHide: true,

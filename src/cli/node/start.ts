@@ -1,5 +1,12 @@
 /** `start` runs a node until a signal or `dps-node stop` ends it. */
-import { commandIn, DpsError, needsClone, raceSignal } from '../../base/index.js'
+import {
+  commandIn,
+  DpsError,
+  memoryFor,
+  needsClone,
+  raceSignal,
+  setMemoryBudget,
+} from '../../base/index.js'
 import { findRunningNode, isDevice } from '../../client/index.js'
 import {
   envNameOf,
@@ -23,6 +30,7 @@ import { ensureDataDir } from './init.js'
 export const start: CliCommand = async (context, _, options) => {
   if (options.diskMember) return await serveDisk(context)
   const { settings, signal } = context
+  await limitMemory(context)
   // The output may go to a file on a full disk, and the node is needed to make room there.
   context.out.isEssential = false
   const asDevice = isDevice(settings.dataDir)
@@ -85,6 +93,19 @@ export const start: CliCommand = async (context, _, options) => {
     })
   }
   return code
+}
+
+/** Applies `node.memory` to the JavaScript heap. With `auto`, V8 derives its own limit from the machine or container. */
+async function limitMemory(context: CommandContext): Promise<void> {
+  const { memoryBytes: heapBytes } = context.settings.node
+  setMemoryBudget(heapBytes)
+  const options = { semiSpaceBytes: memoryFor('semiSpace'), heapBytes }
+  const isApplied = await context.io.applyRuntimeOptions?.(options)
+  if (isApplied === false && heapBytes > 0) {
+    context.noteAsIs(
+      'warning: node.memory limits the caches, but not the JavaScript heap. That needs Node.js 22.15 or newer, and a start without the IPC channel of a process manager',
+    )
+  }
 }
 
 /** @throws FAILED_PRECONDITION if the environment would override the file */

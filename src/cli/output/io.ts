@@ -1,6 +1,7 @@
 /** The streams, environment and signals of the process. Tests pass their own. */
 import type { Readable, Writable } from 'node:stream'
 import { DpsError, isSingleExecutable, toDpsError } from '../../base/index.js'
+import { applyRuntimeOptions, type RuntimeOptions } from '../api/runtime-options.js'
 import { calledAs, isStartedByNpm } from './called-as.js'
 
 export type OutStream = Writable & { isTTY?: boolean; columns?: number }
@@ -17,6 +18,8 @@ export interface Io {
   onSignal(listener: (signal: NodeJS.Signals) => void): () => void
   /** Ends the process at once, after the second signal. */
   exit(code: number): void
+  /** See {@link applyRuntimeOptions}. Absent if the command doesn't have the process to itself. */
+  applyRuntimeOptions?(options: RuntimeOptions): Promise<boolean>
   /** Whether this machine is a laptop. */
   hasBattery(): Promise<boolean>
 }
@@ -26,6 +29,7 @@ const STOP_SIGNALS =
   process.platform === 'win32' ? ['SIGINT', 'SIGHUP', 'SIGBREAK'] : ['SIGINT', 'SIGTERM']
 
 export function processIo(): Io {
+  const launchEnv = { ...process.env }
   return {
     // Most commands read no input, and the stream takes a while to create.
     get stdin() {
@@ -41,6 +45,7 @@ export function processIo(): Io {
       cwd: process.cwd(),
       env: process.env,
     }),
+    applyRuntimeOptions: (options) => applyRuntimeOptions(launchEnv, options),
     hasBattery: async () => (await import('./battery.js')).hasBattery(),
     onSignal(given) {
       const listener = isStartedByNpm(process.env) ? withoutEchoes(given) : given

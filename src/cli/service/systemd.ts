@@ -89,8 +89,6 @@ export function unitText({ command, searchPath, user }: UnitInit): string {
     '[Service]',
     `Environment=${quoted(`PATH=${searchPath}`)}`,
     ...(isSystem ? [`User=${user}`] : []),
-    // Otherwise the C library keeps freed memory for each thread.
-    'Environment=MALLOC_ARENA_MAX=2',
     `ExecStart=${command.map(quotedArgument).join(' ')}`,
     // No restart after `dps-node stop`. None after exit code 2 either, because invalid settings stay invalid.
     'Restart=on-failure',

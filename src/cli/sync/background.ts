@@ -1,10 +1,11 @@
 /** Syncing in the background. A device and a node both start one process for each pair: `sync run --serve ID`. */
-import { type Part, toDpsError } from '../../base/index.js'
+import { memoryFor, type Part, setMemoryBudget, toDpsError } from '../../base/index.js'
 import type { Settings } from '../../config/index.js'
 import type { DevicePartInit } from '../../device/index.js'
 import { PairFiles, pairsWatcher } from '../../sync/index.js'
 import type { CommandContext } from '../api/context.js'
 import { ownCommand } from '../api/own-command.js'
+import { runtimeEnvironment } from '../api/runtime-options.js'
 import { machineName, pairFilesOf } from './select.js'
 
 export async function syncOfDevice(
@@ -50,7 +51,8 @@ async function processesOf(context: CommandContext, log: Settings['log']) {
   const [program, ...script] = ownCommand()
   const words = [...script, 'sync', 'run', '--data-dir', dataDir, '--log-level', log.level]
   const env = {
-    ...context.io.env,
+    // The heap of a pair grows with the number of its files, so `node.memory` doesn't limit it.
+    ...runtimeEnvironment(context.io.env, { semiSpaceBytes: memoryFor('semiSpace'), heapBytes: 0 }),
     DPS_NODE: '',
     DPS_TOKEN: '',
     DPS_LOG_FORMAT: log.format,
@@ -74,6 +76,7 @@ export async function serveSync(context: CommandContext, id: string): Promise<vo
   const files = pairFilesOf(context)
   const pair = files.read(id)
   if (pair === undefined || pair.isPaused) return
+  setMemoryBudget(settings.node.memoryBytes)
   const { client } = await context.running()
   const { servePair } = await import('../../sync/index.js')
   await servePair({ client, files, device: machineName(context) }, pair, {

@@ -29,8 +29,8 @@ export async function servePair(
     else void live.check().then(() => send('checked'))
   })
   live.start()
-  await memory?.start()
+  for (const part of memory) await part.start()
   if (process.connected) await raceSignal(once(process, 'disconnect'), signal).catch(() => {})
-  await memory?.stop()
+  for (const part of memory) await part.stop()
   await live.stop()
 }

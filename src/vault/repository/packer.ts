@@ -1,5 +1,5 @@
 /** Collects blobs into packs and uploads them. Compression, encryption and uploads overlap. */
-import { freeEach, Limit } from '../../base/index.js'
+import { freeEach, Limit, memoryFor } from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
 import { type Digest, digestKey, sha256 } from '../../content/index.js'
 import type { CatalogFields } from '../format/catalog.js'
@@ -165,7 +165,8 @@ export class Packer {
     const { frames } = pack
     if (frames.length === 0) return
     Object.assign(pack, { frames: [], sizeBytes: 0, blobs: 0 })
-    if (this.#uploads.length >= this.#uploadsMax) await this.#uploads.shift()
+    const uploadsMax = Math.min(this.#uploadsMax, Math.floor(memoryFor('packUploads') / PACK_BYTES))
+    if (this.#uploads.length >= uploadsMax) await this.#uploads.shift()
     const { plain, table } = encodePack(kind, frames, {
       headKey: this.#hasHeads ? this.#key : undefined,
     })

@@ -1,0 +1,72 @@
+import { setImmediate } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import type { Part } from '../../src/base/index.js'
+import { silentLog } from '../../src/observability/index.js'
+import {
+  garbageLimit,
+  type MemoryReleaseComponents,
+  memoryRelease,
+} from '../../src/observability/memory-release.js'
+import { ManualTime } from '../support/manual-time.js'
+import { cleanUp } from '../support/temp.js'
+
+const MIB = 2 ** 20
+const LIVE_BYTES = 50 * MIB
+
+/** Starts a part in a simulated process, which a collection and a trim shrink to its live bytes. */
+async function startProcess(create: (components: MemoryReleaseComponents) => Required<Part>) {
+  const time = new ManualTime()
+  const used = { cpuMs: 0, bytes: LIVE_BYTES }
+  const calls: string[] = []
+  const counts = { steps: 0, peakBytes: 0 }
+  const part = create({
+    usage: () => {
+      counts.steps++
+      return { ...used }
+    },
+    dropCaches: async () => void calls.push('drop'),
+    collect: async () => void calls.push('collect'),
+    trim: async () => {
+      if (calls.at(-1) === 'collect') used.bytes = LIVE_BYTES
+      calls.push('trim')
+    },
+    clock: time.clock,
+    timers: time.timers,
+    log: silentLog,
+  })
+  await part.start()
+  cleanUp(() => part.stop())
+  /** Lets time pass, in which the process uses a share of a core and makes garbage. Returns what the part has called. */
+  const run = async (seconds: number, { cpuShare = 0.005, mibPerSecond = 0 } = {}) => {
+    Object.assign(counts, { steps: 0, peakBytes: 0 })
+    for (let tick = 0; tick < 20 * seconds; tick++) {
+      used.cpuMs += 50 * cpuShare
+      used.bytes += (mibPerSecond * MIB) / 20
+      counts.peakBytes = Math.max(counts.peakBytes, used.bytes)
+      time.goTo(time.nowMs + 50)
+      await setImmediate()
+    }
+    return calls.splice(0)
+  }
+  return { run, counts }
+}
+
+test('memory release: a job only trims, and what it has left is freed once', async () => {
+  const { run } = await startProcess(memoryRelease)
+  const release = ['drop', 'collect', 'collect', 'trim']
+  expect(await run(10)).toEqual(release)
+  expect(await run(20, { cpuShare: 0.5, mibPerSecond: 10 })).toEqual(Array(4).fill('trim'))
+  expect(await run(10)).toEqual(release)
+  expect(await run(100, { mibPerSecond: 0.05 })).toEqual([])
+  expect(await run(100, { mibPerSecond: 0.05 })).toEqual(release)
+})
+
+test('garbage limit: a job stays near a third of the budget, and an idle process is polled once a second', async () => {
+  const { run, counts } = await startProcess((components) => garbageLimit(components, 450 * MIB))
+  expect(await run(2, { mibPerSecond: 40 })).toEqual([])
+  expect(await run(20, { mibPerSecond: 40 })).toContain('collect')
+  expect(counts.peakBytes).toBeLessThan(155 * MIB)
+  await run(5)
+  expect(await run(20)).toEqual([])
+  expect(counts.steps).toBe(20)
+})

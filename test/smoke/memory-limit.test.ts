@@ -1,0 +1,28 @@
+/** `node.memory` and the runtime of the built program. CI runs this on Node.js 20 and 24, which restart in different ways. */
+import { expect, test } from 'vitest'
+import { spawnObservedNode } from '../support/heap-limit.js'
+
+const MIB = 2 ** 20
+
+test('memory limit: node.memory bounds the heap of the process that was started', async () => {
+  const { node, runtime, preload } = await spawnObservedNode()
+  const before = await runtime()
+  expect(before.heapLimitBytes).toBeGreaterThan(300 * MIB)
+
+  await node.ok(['config', 'set', 'node.memory', '300MiB'])
+  await node.restart()
+  const { pid, heapLimitBytes, env } = await runtime()
+  expect(heapLimitBytes).toBe(300 * MIB)
+  // Service managers watch this process.
+  expect(pid).toBe(node.pid)
+  // Programs that the node starts don't inherit the limit.
+  expect(env.NODE_OPTIONS).toBe(preload)
+  expect(node.log).not.toMatch(/warning/i)
+  await node.stop()
+})
+
+test("memory limit: the user's own flag takes precedence", async () => {
+  const env = { DPS_NODE_MEMORY: '256MB', NODE_OPTIONS: '--max-old-space-size=500' }
+  const { runtime } = await spawnObservedNode({ env })
+  expect((await runtime()).heapLimitBytes).toBeGreaterThan(500 * MIB)
+})
