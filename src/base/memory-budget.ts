@@ -8,6 +8,8 @@ const MIB = 2 ** 20
 
 /** The smallest memory budget. A lower one is raised to this. */
 export const MEMORY_BYTES_MIN = 256_000_000
+/** Below this budget, the program itself takes a large part of it. */
+const TIGHT_BYTES = 400_000_000
 /** From this budget on, caches and buffers have their full size. Only the shares of the API grow further. */
 const AMPLE_BYTES = 1536 * MIB
 
@@ -29,8 +31,6 @@ const SHARES = {
   handles: [8, 64],
   /** Chunks of all writes on their way to other nodes. */
   copies: [16, 32],
-  /** Encrypted packs that one backup is uploading. */
-  packUploads: [16, 128],
   /** One pool of slabs. Each kind of transfer has its own. */
   slabPool: [8, 32],
   /** LevelDB's write buffer for the chunks of one disk. While it is written to a table, a second one fills. */
@@ -82,6 +82,11 @@ export function setMemoryBudget(bytes: number): void {
 /** The budget that is in effect, in bytes. */
 export function memoryBudget(): number {
   return budgetBytes
+}
+
+/** Whether the budget is so small that jobs should give up threads and concurrency to save memory. */
+export function isMemoryTight(): boolean {
+  return budgetBytes < TIGHT_BYTES
 }
 
 /**

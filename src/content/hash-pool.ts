@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { Worker } from 'node:worker_threads'
-import { type AbortOptions, copyOf, DpsError, raceSignal } from '../base/index.js'
+import { type AbortOptions, copyOf, DpsError, isMemoryTight, raceSignal } from '../base/index.js'
 import { type Digest, sha256 } from './cid.js'
 import { HASH_WORKER_SOURCE, type HashAlgorithm, type HashJob } from './hash-worker.js'
 
@@ -16,7 +16,7 @@ const INLINE_BYTES_MAX = 32 * 1024
 const MESSAGE_JOBS_MAX = 16
 
 export interface HashPoolInit {
-  /** Number of threads. Each one starts with its first job. @default 2 */
+  /** Number of threads. Each one starts with its first job. @default 2, or 1 if memory is tight */
   workers?: number
 }
 
@@ -43,7 +43,7 @@ export class HashPool {
   #closed = false
   #streams = 0
 
-  constructor({ workers = 2 }: HashPoolInit = {}) {
+  constructor({ workers = isMemoryTight() ? 1 : 2 }: HashPoolInit = {}) {
     this.#threads = Array.from({ length: workers }, () => new HashThread())
   }
 

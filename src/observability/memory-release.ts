@@ -45,7 +45,8 @@ const GROWTH_BYTES_MIN = 8 * MIB
 const SMALL_BUDGET_BYTES = 600 * MIB
 /** Above this part of a small budget, garbage is limited. The rest is for other processes and the page cache. */
 const PRESSURE_SHARE = 1 / 3
-const GARBAGE_BYTES_MAX = 24 * MIB
+/** The garbage that may then pile up, as a part of the budget. */
+const GARBAGE_SHARE = 1 / 20
 const PRESSURE_STEP_MS = { growing: 50, resting: 1_000 }
 
 /** Another thread frees the bytes of dead buffers after a collection. */
@@ -106,7 +107,7 @@ export function memoryRelease(components: MemoryReleaseComponents): Required<Par
   return { serviceId, start: async () => worker.start(RELEASE_STEP_MS), stop: () => worker.stop() }
 }
 
-/** Returns a part that collects the garbage whenever the process has grown by 24 MiB, while it is above a third of the budget. */
+/** Returns a part that collects the garbage whenever the process is above a third of the budget, and has grown by a twentieth of it. */
 export function garbageLimit(
   components: MemoryReleaseComponents,
   budgetBytes: number,
@@ -120,7 +121,7 @@ export function garbageLimit(
     const isGrowing = bytes - lastBytes >= MIB
     lastBytes = bytes
     leastBytes = Math.min(leastBytes, bytes)
-    if (bytes > PRESSURE_SHARE * budgetBytes && bytes - leastBytes >= GARBAGE_BYTES_MAX) {
+    if (bytes > PRESSURE_SHARE * budgetBytes && bytes - leastBytes >= GARBAGE_SHARE * budgetBytes) {
       await collect()
       await trim()
       lastBytes = usage().bytes

@@ -1,5 +1,5 @@
 /** Collects blobs into packs and uploads them. Compression, encryption and uploads overlap. */
-import { freeEach, Limit, memoryFor } from '../../base/index.js'
+import { freeEach, isMemoryTight, Limit } from '../../base/index.js'
 import type { HistoryKey } from '../../chain/index.js'
 import { type Digest, digestKey, sha256 } from '../../content/index.js'
 import type { CatalogFields } from '../format/catalog.js'
@@ -19,9 +19,10 @@ import type { SnapshotFields } from '../format/snapshot.js'
 import type { NewObject, ObjectPutOptions } from '../stores/store.js'
 import type { Repository } from './repository.js'
 
+/** The size of a full pack. A backup has about three in memory, so they are half as large if memory is tight. */
 export const PACK_BYTES = 16 * 2 ** 20
 /** Leaves room for the heads of the frames, so that a full pack is not padded to the next step. */
-const FILLED_BYTES = PACK_BYTES - 2 ** 16
+const RESERVED_BYTES = 2 ** 16
 /** Limits the memory for the table of a pack with tiny blobs. */
 const PACK_BLOBS_MAX = 32_768
 /** Smaller blobs share a frame, because they compress better together. */
@@ -60,6 +61,7 @@ export class Packer {
   readonly #hasHeads: boolean
   readonly #open = { data: new OpenPack(), tree: new OpenPack() }
   readonly #uploads: Promise<void>[] = []
+  readonly #filledBytes = (isMemoryTight() ? PACK_BYTES / 2 : PACK_BYTES) - RESERVED_BYTES
   #uploadsMax = UPLOADS_AT_ONCE
   /** Without it, objects share the one place on the line that the repository has. */
   #line: Limit | undefined
@@ -152,7 +154,7 @@ export class Packer {
       const frame = await pack.encoding.shift()!
       const tables = this.#hasHeads ? 2 : 1
       const sizeBytes = frame.storedBytes + tables * frame.blobs.length * BLOB_ROW_BYTES
-      if (pack.sizeBytes + sizeBytes > FILLED_BYTES || pack.blobs >= PACK_BLOBS_MAX)
+      if (pack.sizeBytes + sizeBytes > this.#filledBytes || pack.blobs >= PACK_BLOBS_MAX)
         await this.#endPack(kind)
       pack.frames.push(frame)
       pack.sizeBytes += sizeBytes
@@ -165,7 +167,7 @@ export class Packer {
     const { frames } = pack
     if (frames.length === 0) return
     Object.assign(pack, { frames: [], sizeBytes: 0, blobs: 0 })
-    const uploadsMax = Math.min(this.#uploadsMax, Math.floor(memoryFor('packUploads') / PACK_BYTES))
+    const uploadsMax = isMemoryTight() ? 1 : this.#uploadsMax
     if (this.#uploads.length >= uploadsMax) await this.#uploads.shift()
     const { plain, table } = encodePack(kind, frames, {
       headKey: this.#hasHeads ? this.#key : undefined,
