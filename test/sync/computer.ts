@@ -229,6 +229,7 @@ export function foldingDisk(root: string, fold: (name: string) => string): SyncD
     rmdir: (path) => real.rmdir(find(path)),
     syncFolder: (path) => real.syncFolder(find(path)),
     freeBytes: () => real.freeBytes(),
+    layout: () => real.layout(),
     openFiles: () => real.openFiles(),
     mountPoints: () => real.mountPoints(),
     nameProblem: (name) => real.nameProblem(name),

@@ -43,7 +43,13 @@ async function scan({ tree }: PairState, onLastFile = () => {}): Promise<void> {
     }
   }
   const names = () => Array.from({ length: FILES }, (_, at) => ['file-', at, '.txt'].join(''))
-  const disk: Partial<SyncDisk> = { stat, names, watch() {}, mountPoints: () => new Set() }
+  const disk: Partial<SyncDisk> = {
+    stat,
+    names,
+    watch() {},
+    layout: () => ({ type: 0, blocks: 0, branches: [] }),
+    mountPoints: () => new Set(),
+  }
   const local = new LocalFolder(disk as SyncDisk, systemClock)
   const filter = new PathFilter('', { only: [], except: [] })
   const transfers = { defersChange: () => false }

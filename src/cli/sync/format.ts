@@ -143,9 +143,11 @@ export function choicesOf(context: CommandContext, pair: SyncPair, halt: Halt): 
     halt.side === 'local'
       ? 'if this is ransomware, stop it on the other computer first; --merge then keeps your files as conflict copies'
       : 'if this is ransomware, stop it and delete the files that it has overwritten here, or --merge uploads them as conflict copies'
+  const remount = 'if a disk has dropped out, mount it again; sync then continues by itself'
   const examples = `for example: ${shown(halt.examples.join(', '))}`
   return [
     examples,
+    ...(halt.hasDiskChanged ? [remount] : []),
     ...(halt.encrypted > 0 ? [ransomware] : []),
     ...choices,
     ...(halt.synced > 0 ? [earlier] : []),

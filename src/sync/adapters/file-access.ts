@@ -85,8 +85,8 @@ function attributesOf(path: string): Map<string, Buffer> {
 const require = createRequire(import.meta.url)
 let library: Xattr | undefined
 
-/** It has no compiled module for Windows. */
-function xattr(): Xattr {
+/** Loads the library for extended attributes. It has no compiled module for Windows. */
+export function xattr(): Xattr {
   library ??= require('@napi-rs/xattr') as Xattr
   return library
 }

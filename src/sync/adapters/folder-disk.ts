@@ -7,6 +7,7 @@ import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
 import { allMountPoints, openFiles } from '../../localfs/index.js'
 import {
   type DiskFile,
+  type DiskLayout,
   type DiskStat,
   type Pieces,
   type SyncDisk,
@@ -14,6 +15,7 @@ import {
   type WriteOptions,
 } from '../engine/index.js'
 import { copyAccess, setOwner } from './file-access.js'
+import { readLayout } from './read-layout.js'
 
 const [read, writev, fsync] = [promisify(fs.read), promisify(fs.writev), promisify(fs.fsync)]
 const ftruncate = promisify(fs.ftruncate)
@@ -220,6 +222,10 @@ export class FolderDisk implements SyncDisk {
     const { blocks, bavail, bsize } = fs.statfsSync(this.#root)
     // Some network drives report no size at all.
     return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize
+  }
+
+  layout(): DiskLayout {
+    return readLayout(this.#root)
   }
 
   openFiles(): (path: string) => boolean {

@@ -24,6 +24,7 @@ import {
   type SyncTree,
 } from '../plan/index.js'
 import { BatchSize } from './batch-size.js'
+import { LayoutWatch } from './disk-layout.js'
 import { type FolderSelection, IGNORE_FILE, isLitter, patternOfPath } from './filter.js'
 import { type Exposure, IgnoreRules } from './ignore-rules.js'
 import {
@@ -98,7 +99,7 @@ export interface SyncEngineInit extends FolderSelection {
   direction: 'two-way' | 'upload-only' | 'download-only'
   /** True: what is removed on one side stays on the other. */
   keepsRemoved: boolean
-  /** False: mass changes are synced like others, and a restore is merged. */
+  /** False: mass changes are synced like others, and a restore is merged. A pair still asks if a disk may be missing. */
   asks: boolean
 }
 
@@ -131,6 +132,7 @@ interface Memory {
   /** Local folders from which names were taken since the state was saved. */
   touched: Set<SyncItem>
   guard: LossGuard
+  layout: LayoutWatch
   failed: FailedItems
   busy: BusyItems
   missing: Record<Side, MissingItems>
@@ -267,7 +269,7 @@ export class SyncEngine {
   async #open(store: RecordStore, marker: string, { isDryRun }: PassOptions): Promise<Memory> {
     if (await this.#memory?.state.isCurrent(store)) return this.#memory!
     this.#memory = undefined
-    const { remote, clock, newId } = this.#components
+    const { disk, remote, clock, newId } = this.#components
     this.#local.clearIncoming()
     let state = await PairState.load(store)
     if (state === undefined) {
@@ -288,6 +290,7 @@ export class SyncEngine {
       stale: new Map([[state.tree.root, true]]),
       touched: new Set(),
       guard: new LossGuard({ state, remote, clock, newId, asks: this.#init.asks }),
+      layout: new LayoutWatch(state, disk, clock),
       failed: new FailedItems(clock),
       busy: new BusyItems(clock),
       missing: {
@@ -396,9 +399,10 @@ export class SyncEngine {
   }
 
   async #scanLocal(pass: Pass, isFirst: boolean): Promise<Halt | undefined> {
-    const { state, stale, missing, transfers, options } = pass
+    const { state, stale, missing, layout, transfers, options } = pass
     const { tree, facts } = state
     if (await this.#ignoreRules.refresh()) stale.set(tree.root, true)
+    if (isFirst && layout.needsFullScan()) stale.set(tree.root, true)
     for (const path of this.#hints) {
       let folder = tree.root
       for (const name of path.split('/')) {
@@ -438,9 +442,12 @@ export class SyncEngine {
       scan.apply()
       stale.clear()
       for (const [folder, isDeep] of scan.again) stale.set(folder, isDeep)
+      // A disk may have dropped out during the scan.
+      if (layout.needsFullScan()) stale.set(tree.root, true)
     }
     // Only the first scan of a look has all hints, or lists everything.
     missing.local.update(tree, isFirst && scan.again.size === 0)
+    if (stale.size === 0) layout.noteCompleteScan()
     return undefined
   }
 
@@ -875,6 +882,7 @@ export class SyncEngine {
     const problems = [...sorted, ...plan.obstacles.map(problemOf)]
     const waits = [
       missing.local.dueInMs(),
+      pass.layout.rescanInMs(),
       pass.untilQuietMs,
       stale.size > 0 || plan.unread.length > 0 ? 0 : undefined,
     ]
@@ -887,7 +895,7 @@ export class SyncEngine {
         tree.unsaved.add(tree.root)
       }
     }
-    const due = [...waits, ...failures.map(({ retryInMs }) => retryInMs)]
+    const due = [...waits, pass.layout.pollInMs(), ...failures.map(({ retryInMs }) => retryInMs)]
     return {
       halt,
       files: tree.files,

@@ -44,7 +44,7 @@ export interface LossGuardComponents {
   remote: Pick<SyncRemote, 'decisions'>
   clock: Pick<Clock, 'now'>
   newId(): string
-  /** False: only the order of git's changes is kept. */
+  /** False: it only keeps the order of git's changes, and asks about files that may be on a lost disk. */
   asks: boolean
 }
 
@@ -94,14 +94,16 @@ export class LossGuard {
     const { tree, facts } = this.#components.state
     for (const side of SIDES) {
       const question = questionOf(tree, side, facts.asking ?? '')
-      if (question) return { ...question, synced: this.#recent(side).length }
+      if (question === undefined) continue
+      const synced = this.#recent(side).length
+      return { ...question, synced, ...(this.#mayLackDisk(side) && { hasDiskChanged: true }) }
     }
     return undefined
   }
 
   /** @param plan one that holds nothing back @throws if the cluster can't be reached */
   async review(plan: SyncPlan, scope: ReviewScope): Promise<Review> {
-    const { state, clock, asks } = this.#components
+    const { state, clock } = this.#components
     const { tree, facts } = state
     const review: Review = { held: new Set(), merged: [] }
     facts.recentLosses = stillRecent(facts.recentLosses, clock.now())
@@ -111,11 +113,12 @@ export class LossGuard {
       const kept = new Set(losses)
       for (const [item, loss] of tree.asked) {
         const mayStay = kept.has(item) || review.held.has(item) || scope.isUndecided(item)
-        if (!asks || (loss.side === side ? !mayStay : kept.has(item)))
+        if (!this.#asksOn(loss.side) || (loss.side === side ? !mayStay : kept.has(item)))
           tree.setAsked(item, undefined)
       }
-      if (asks) await this.#reviewSide(losses, side, scope, review)
+      if (this.#asksOn(side)) await this.#reviewSide(losses, side, scope, review)
     }
+    if (this.#mayLackDisk('remote')) this.#holdForLostDisk(review)
     for (const [item, { isAllowed }] of tree.asked) if (!isAllowed) review.held.add(item)
     return review
   }
@@ -139,6 +142,30 @@ export class LossGuard {
     state.facts.recentLosses.push(loss)
   }
 
+  /** Whether removals on this side may come from a local disk that has dropped out. See `LayoutWatch`. */
+  #mayLackDisk(side: Side): boolean {
+    return side === 'remote' && this.#components.state.facts.layout?.isSuspect === true
+  }
+
+  #asksOn(side: Side): boolean {
+    return this.#components.asks || this.#mayLackDisk(side)
+  }
+
+  /** Holds what else a lost disk would cause: the removal of its empty folders, and uploads that its `.dpsignore` forbids. */
+  #holdForLostDisk({ held, merged }: Review): void {
+    const { tree } = this.#components.state
+    const isMissing = (item?: SyncItem) => item?.base && item.remote && !item.local
+    const isAsking = askedOn(tree, 'remote').length > 0
+    const isMerging = merged.some(isMissing)
+    const lacksPatterns = isMissing(tree.child(tree.root, 'remote', IGNORE_FILE))
+    for (const item of tree.unsettled) {
+      if (lacksPatterns && !item.base && !item.remote) held.add(item)
+      if (!isAsking || !item.folder || !isMissing(item)) continue
+      held.add(item)
+      if (isMerging) merged.push(item)
+    }
+  }
+
   async #withoutHousekeeping(losses: SyncItem[], side: Side, scope: ReviewScope, { held }: Review) {
     const { tree } = this.#components.state
     const harmless = new Set<SyncItem>()
@@ -157,7 +184,7 @@ export class LossGuard {
       if (items !== 'early') this.#housekeeping.set(folder, { stamp, items })
       for (const item of removals.keys()) {
         if (items === 'early') held.add(item)
-        else if (items.has(item)) harmless.add(item)
+        else if (items.has(item) && !this.#mayLackDisk(side)) harmless.add(item)
       }
     }
     return losses.filter((item) => !harmless.has(item) && !held.has(item))
@@ -171,6 +198,7 @@ export class LossGuard {
     if (side === 'remote') await this.#findNoise(unmarked(), scope)
     const isSuspect =
       before.length > 0 ||
+      (this.#mayLackDisk(side) && losses.some((item) => !item.local)) ||
       losses.some((item) => tree.asked.has(item)) ||
       this.#isMass(
         losses.map((item) => this.#countOf(item, side, 'lost')),
@@ -250,6 +278,8 @@ export class LossGuard {
       open.some(({ change }) => change !== '') ||
       destroyed.some((item) => item.local && item.remote)
     const asked = counted.filter((item) => {
+      if (this.#mayLackDisk(side) && !item.local) return true
+      if (!this.#components.asks) return false
       if (asksSaved || tree.asked.has(item)) return true
       return (
         asksDestroyed && (harmTo(item) === 'opaque' ? asksOpaque : harmTo(item) !== 'rewritten')

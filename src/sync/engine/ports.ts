@@ -17,6 +17,16 @@ export interface DiskStat {
   birthtimeMs: number
 }
 
+/** Describes the storage that a folder is on. It stays the same across a reboot. */
+export interface DiskLayout {
+  /** The type of the file system, as in statfs(2). 0 if it is unknown. */
+  type: number
+  /** The size of the file system, in its own unit. 0 if it is unknown, or says nothing about disks. */
+  blocks: number
+  /** Identifies the disks of a pool that hold a part of the folder. Empty if the system doesn't tell. */
+  branches: string[]
+}
+
 export interface DiskFile {
   stat(): DiskStat
   /** Returns fewer bytes only at the end of the file. */
@@ -82,6 +92,7 @@ export interface SyncDisk {
   /** Makes the names in a folder durable. */
   syncFolder(path: string): Promise<void>
   freeBytes(): number
+  layout(): DiskLayout
   /**
    * Looks up the files that programs have open for writing, as far as the system tells. That takes milliseconds.
    *

@@ -29,7 +29,7 @@ export type Halt =
     }
   | MassChange
 
-/** The question about very many removals and replacements. Its size is bounded, however many they are. */
+/** The question about very many removals and replacements, or about any removal after a disk may have dropped out. Its size is bounded, however many they are. */
 export interface MassChange {
   cause: 'mass-change'
   /** Names exactly these changes of this pair, in at most 80 characters. */
@@ -47,6 +47,8 @@ export interface MassChange {
   fingerprints: string
   /** The files that sync has already removed or replaced on this side, in the last ten minutes. */
   synced: number
+  /** Set if the local file system has shrunk or changed, so that the missing files may be on a disk that is not mounted. */
+  hasDiskChanged?: true
 }
 
 export interface ChangedPlace {

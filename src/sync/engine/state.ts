@@ -11,6 +11,7 @@ import {
   SyncItem,
   SyncTree,
 } from '../plan/index.js'
+import type { KnownLayout } from './disk-layout.js'
 import { type DiskTraits, localKeyOf } from './local-folder.js'
 import type { RecentLoss } from './mass-change.js'
 import type { ClusterPosition, RecordStore } from './ports.js'
@@ -23,6 +24,8 @@ export interface PairFacts {
   /** See `FolderRevision`. 0 in a dry run before the first pass. */
   revision: number
   traits: DiskTraits
+  /** Missing until the first scan, and if only version 0.2.0 has synced the pair. */
+  layout?: KnownLayout
   /** As in `PlanRules`, from the last merge. */
   sharedIndex?: number
   /** The patterns of this computer at the last pass. */

@@ -125,12 +125,15 @@ export function haltMessage(halt: Halt): string {
     case 'unignored':
       return `sync would upload ${plural(halt.entries, 'entry', 'entries')} that this computer has ignored until now`
     case 'mass-change': {
-      const { removed, replaced, encrypted, side } = halt
+      const { removed, replaced, encrypted, side, hasDiskChanged } = halt
       const what = [removed > 0 && `remove ${removed}`, replaced > 0 && `replace ${replaced}`]
       const where = side === 'local' ? 'on this computer' : 'in the drive'
       const why =
         encrypted > 0 ? `; at least ${plural(encrypted, 'file looks', 'files look')} encrypted` : ''
-      return `sync would ${what.filter(Boolean).join(' and ')} of the files ${where}${why}`
+      const disk = hasDiskChanged
+        ? '; a disk may be missing, because the local file system has shrunk or changed'
+        : ''
+      return `sync would ${what.filter(Boolean).join(' and ')} of the files ${where}${why}${disk}`
     }
   }
 }

@@ -244,6 +244,7 @@ export class Device {
       syncFolder: (path) => reading().syncFolder(path),
       freeBytes: () => reading().freeBytes(),
       openFiles: () => disk.openFiles(),
+      layout: () => disk.layout(),
       mountPoints: () => disk.mountPoints(),
       watch: (path) => reading().watch(path),
       nameProblem: (name) => (name === this.settings.forbidden ? 'it is reserved' : undefined),

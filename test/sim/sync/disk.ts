@@ -1,6 +1,7 @@
 /** A file system in memory. A power cut rolls back the names that no `syncFolder` has made durable, and tears unflushed files. */
 import {
   type DiskFile,
+  type DiskLayout,
   type DiskStat,
   type Pieces,
   REVISION,
@@ -290,6 +291,10 @@ export class MemoryDisk implements SyncDisk {
 
   openFiles(): (path: string) => boolean {
     return () => false
+  }
+
+  layout(): DiskLayout {
+    return { type: 0, blocks: 0, branches: [] }
   }
 
   mountPoints(): ReadonlySet<string> {
