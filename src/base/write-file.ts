@@ -1,6 +1,7 @@
 // Not `node:fs/promises`: every command loads this module, and most never need that one.
 import { promises as fs } from 'node:fs'
 import { dirname } from 'node:path'
+import { renamePath } from './rename.js'
 import { syncFolder } from './sync-folder.js'
 
 /**
@@ -24,6 +25,6 @@ export async function writeFileDurably(
   } finally {
     await file.close()
   }
-  await fs.rename(aside, path)
+  await renamePath(aside, path)
   await syncFolder(dirname(path))
 }

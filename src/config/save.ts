@@ -1,6 +1,6 @@
 /** Changes one setting in `config.toml`. */
 import { promises } from 'node:fs'
-import { DpsError, SerialQueue } from '../base/index.js'
+import { DpsError, renamePath, SerialQueue } from '../base/index.js'
 import { configPathOf, defaultConfigFile, formatSetting, parseConfigFile } from './config.js'
 import { lostSettingsError, updateConfigCopy } from './copy.js'
 import { setInToml } from './set-in-toml.js'
@@ -16,7 +16,7 @@ const saves = new SerialQueue()
 export function saveSetting(dataDir: string, key: string, value: unknown): Promise<void> {
   return saves.run(async () => {
     // Every command loads this file, and most of them must not load `fs/promises`.
-    const { open, readFile, rename, rm } = promises
+    const { open, readFile, rm } = promises
     const path = configPathOf(dataDir)
     // Saving would replace the copy, which is the only place that still has them.
     const loss = await lostSettingsError(dataDir)
@@ -39,7 +39,7 @@ export function saveSetting(dataDir: string, key: string, value: unknown): Promi
         .writeFile(after)
         .then(() => file.sync())
         .finally(() => file.close())
-      await rename(temporary, path)
+      await renamePath(temporary, path)
     } catch (error) {
       await rm(temporary, { force: true })
       throw error

@@ -8,9 +8,9 @@
  *
  * LevelDB's own `RepairDB` is not used: it parses tables without verifying them, which can end the process.
  */
-import { mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { syncFolder } from '../base/index.js'
+import { renamePath, syncFolder } from '../base/index.js'
 import { decodeBatch, encodeBatch, internalKeyOf, type LevelEntry } from './entries.js'
 import { fileReader } from './file-reader.js'
 import { completeRecords, encodeLevelLog, readLevelLog } from './log-format.js'
@@ -69,7 +69,7 @@ export async function retryLostFiles(path: string): Promise<boolean> {
   const [lost, present] = [await lostFiles(path), await readdir(path)]
   const names = lost.filter((name) => TABLE_NAME.test(name) || LOG_NAME.test(name))
   for (const name of names.filter((each) => !present.includes(each))) {
-    await rename(join(path, LOST_FOLDER, name), join(path, name))
+    await renamePath(join(path, LOST_FOLDER, name), join(path, name))
   }
   return names.length > 0
 }
@@ -140,7 +140,7 @@ class Repair {
     await this.#write(name, encodeManifest(version))
     const lost = join(this.#path, LOST_FOLDER)
     await mkdir(lost, { recursive: true })
-    for (const each of this.#corrupt) await rename(join(this.#path, each), join(lost, each))
+    for (const each of this.#corrupt) await renamePath(join(this.#path, each), join(lost, each))
     await syncFolder(lost)
     await this.#write('CURRENT', Buffer.from(`${name}\n`))
     return this.#changed
@@ -225,7 +225,7 @@ class Repair {
       await rm(aside, { force: true })
       throw error
     })
-    await rename(aside, join(this.#path, name))
+    await renamePath(aside, join(this.#path, name))
     await syncFolder(this.#path)
   }
 }

@@ -3,9 +3,9 @@
  * not changed.
  */
 import { existsSync } from 'node:fs'
-import { rename, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { batches, syncFolder } from '../base/index.js'
+import { batches, renamePath, syncFolder } from '../base/index.js'
 import { levelDb, levelError, openLevel } from './database.js'
 import { decodeBatch, type LevelEntry } from './entries.js'
 import { fileReader, readWholeFile } from './file-reader.js'
@@ -78,14 +78,14 @@ export async function salvageLevel(
  */
 export async function replaceLevel(path: string, rebuilt: string, aside: string): Promise<void> {
   await rm(aside, { recursive: true, force: true })
-  await rename(path, aside)
-  await rename(rebuilt, path)
+  await renamePath(path, aside)
+  await renamePath(rebuilt, path)
   await syncFolder(dirname(path))
 }
 
 /** Completes a {@link replaceLevel} that a crash has interrupted. Call it before the database is opened. */
 export async function finishReplacing(path: string, rebuilt: string): Promise<void> {
-  if (!existsSync(path) && existsSync(rebuilt)) await rename(rebuilt, path)
+  if (!existsSync(path) && existsSync(rebuilt)) await renamePath(rebuilt, path)
 }
 
 /**

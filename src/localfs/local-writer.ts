@@ -4,20 +4,11 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import {
-  chmodSync,
-  closeSync,
-  fsync,
-  lstatSync,
-  openSync,
-  renameSync,
-  type Stats,
-  utimesSync,
-} from 'node:fs'
+import { chmodSync, closeSync, fsync, lstatSync, openSync, type Stats, utimesSync } from 'node:fs'
 import { mkdir, readlink, rm, symlink } from 'node:fs/promises'
 import { basename, dirname, join, sep } from 'node:path'
 import { promisify } from 'node:util'
-import { DpsError, syncFolder, toDpsError, withPath } from '../base/index.js'
+import { DpsError, renamePathSync, syncFolder, toDpsError, withPath } from '../base/index.js'
 import { localPath, nameOfBytes } from '../content/index.js'
 import { type FetchedSymlink, staysInside } from './symlinks.js'
 
@@ -110,7 +101,7 @@ export class LocalWriter {
    *
    * @param written its path now, in the same folder. It may be the final one
    * @param syncsFirst also a new file gets its name only after it is on the disk. Commit many such files at once
-   * @param beforeRename runs in the same turn as the rename, and may throw to prevent it
+   * @param beforeRename runs right before each attempt to rename, and may throw to prevent it
    */
   async commit(
     written: string,
@@ -129,7 +120,7 @@ export class LocalWriter {
       if (written !== path) {
         if (syncsFirst || statOf(path) !== undefined) await syncFile(file)
         beforeRename?.()
-        renameSync(localPath(written), localPath(path))
+        renamePathSync(localPath(written), localPath(path), { beforeRetry: beforeRename })
         this.#changed.add(dirname(path))
       }
     } catch (error) {

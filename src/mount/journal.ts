@@ -14,12 +14,18 @@ import {
   fsyncSync,
   openSync,
   readFileSync,
-  renameSync,
   rmSync,
   writeFileSync,
 } from 'node:fs'
 import { posix } from 'node:path'
-import { DpsError, FORMAT, OWN_STAMP, otherFormat, parseStamp } from '../base/index.js'
+import {
+  DpsError,
+  FORMAT,
+  OWN_STAMP,
+  otherFormat,
+  parseStamp,
+  renamePathSync,
+} from '../base/index.js'
 import { ROOT_NODE } from './protocol/numbers.js'
 
 export interface JournalInode {
@@ -413,7 +419,7 @@ export class MountJournal {
       writeFileSync(fd, lines.map(textOf).join(''))
       // These may wait for days, and the file that this one replaces has reached the disk.
       if (this.#stranded.size > 0) fsyncSync(fd)
-      renameSync(`${this.#path}.new`, this.#path)
+      renamePathSync(`${this.#path}.new`, this.#path)
     } catch (error) {
       closeSync(fd)
       rmSync(`${this.#path}.new`, { force: true })

@@ -1,8 +1,8 @@
 /** The gateway of a node: its API, and the file by which commands find it. */
 import { randomBytes } from 'node:crypto'
-import { rename, rm, writeFile } from 'node:fs/promises'
+import { rm, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import { type Clock, type Part, systemTimers } from '../base/index.js'
+import { type Clock, type Part, renamePath, systemTimers } from '../base/index.js'
 import { parseCid } from '../content/index.js'
 import { bucketCreator } from '../drive/index.js'
 import {
@@ -280,7 +280,7 @@ function apiFile(path: string, content: () => object): Part {
       await rm(temporary, { force: true })
       const text = `${JSON.stringify({ ...content(), pid: process.pid })}\n`
       await writeFile(temporary, text, { mode: 0o600 })
-      await rename(temporary, path)
+      await renamePath(temporary, path)
     },
     stop: () => rm(path, { force: true }),
   }

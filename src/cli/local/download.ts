@@ -1,8 +1,8 @@
 /** Gets the bytes of files from a node, and writes them to new local files. */
 
 import { writeFileSync } from 'node:fs'
-import { chmod, type FileHandle, lstat, open, rename } from 'node:fs/promises'
-import { DpsError, toDpsError, WriteWatch, writeSparse } from '../../base/index.js'
+import { chmod, type FileHandle, lstat, open } from 'node:fs/promises'
+import { DpsError, renamePath, toDpsError, WriteWatch, writeSparse } from '../../base/index.js'
 import { compareDigests, localPath, sha256 } from '../../content/index.js'
 import { type FileAttributes, NEW_FILE_MODE, saveFile, statOf } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
@@ -177,7 +177,7 @@ async function takeOver({ path, earlier = [] }: DownloadInit, mode: number): Pro
   const move = async (from: string | Buffer) => {
     const stats = await lstat(from)
     if (!stats.isFile() || stats.nlink > 1 || stats.size === 0) return false
-    await rename(from, to)
+    await renamePath(from, to)
     return true
   }
   // Another command may be faster.

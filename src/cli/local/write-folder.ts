@@ -5,9 +5,9 @@
  */
 
 import type { Stats } from 'node:fs'
-import { rename, rm, rmdir } from 'node:fs/promises'
+import { rm, rmdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { DpsError, Limit, syncFolder, toDpsError } from '../../base/index.js'
+import { DpsError, Limit, renamePath, syncFolder, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import {
   fileNameProblem,
@@ -178,7 +178,7 @@ export async function writeFolder(
     if (!merge) {
       // `path` may be an empty folder. If it is no longer empty, this fails.
       if (statOf(path) !== undefined) await rmdir(path)
-      await rename(root, path)
+      await renamePath(root, path)
       await syncFolder(dirname(path))
     }
   } catch (error) {

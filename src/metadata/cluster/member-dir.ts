@@ -11,11 +11,11 @@
  * other.
  */
 import { createHash, randomBytes } from 'node:crypto'
-import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises'
+import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { base58btc } from 'multiformats/bases/base58'
-import { DpsError, isCorruptionError, writeFileDurably } from '../../base/index.js'
+import { DpsError, isCorruptionError, renamePath, writeFileDurably } from '../../base/index.js'
 import { LOST_IDENTITY_HINT } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
 import {
@@ -92,7 +92,7 @@ export class MemberDir {
         await mkdir(aside, { mode: 0o700 })
         await writeMember(aside, foundingOf(founder))
       }
-      await rename(aside, path)
+      await renamePath(aside, path)
       await syncDirectory(dirname(path))
       current = (await readMember(path))!
     } else {
@@ -133,8 +133,8 @@ export class MemberDir {
     const aside = `${this.path}.new`
     await writeMember(aside, membership)
     const kept = await this.keepPath()
-    await rename(this.path, kept)
-    await rename(aside, this.path)
+    await renamePath(this.path, kept)
+    await renamePath(aside, this.path)
     await syncDirectory(dirname(this.path))
     this.#current = membership
     return kept

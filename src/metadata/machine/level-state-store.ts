@@ -1,7 +1,7 @@
 /** Stores states in LevelDB. Each generation is a database of its own in `<directory>/state-<n>/`. */
-import { mkdir, readdir, rename, rm } from 'node:fs/promises'
+import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DpsError, memoryFor } from '../../base/index.js'
+import { DpsError, memoryFor, renamePath } from '../../base/index.js'
 import {
   levelBytes,
   levelError,
@@ -75,7 +75,7 @@ export class LevelStateStore implements StateStore {
   async setAside(generation: number): Promise<void> {
     const aside = join(this.#directory, DAMAGED_STATE_DIRECTORY)
     await rm(aside, { recursive: true, force: true })
-    await rename(this.pathOf(generation), aside).catch((error: NodeJS.ErrnoException) => {
+    await renamePath(this.pathOf(generation), aside).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT') throw error
     })
   }

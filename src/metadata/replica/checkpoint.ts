@@ -15,7 +15,7 @@
  *
  * See docs/decisions/0160-recovery-from-corruption.md.
  */
-import { mkdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises'
+import { mkdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import {
   type AbortOptions,
@@ -27,6 +27,7 @@ import {
   delay,
   humanBytes,
   PacedWorker,
+  renamePath,
   restAfter,
   SerialQueue,
   syncFolder,
@@ -240,7 +241,7 @@ export class StateCheckpoint implements LogArchive {
 
   /** Makes a verified snapshot the newest one, and deletes the files that it replaces. */
   async #adopt(from: string, name: string, made: { index: number; requests: number }) {
-    await rename(join(this.#folder, from), join(this.#folder, name))
+    await renamePath(join(this.#folder, from), join(this.#folder, name))
     await syncFolder(this.#folder)
     // A compaction meanwhile may have archived entries from both sides of the snapshot.
     for (const segment of (await readChain(this.#folder)).segments) {

@@ -1,5 +1,5 @@
 /** One replica of a cluster's metadata, stored in one directory. */
-import { readFile, rename, rm } from 'node:fs/promises'
+import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
   type AbortOptions,
@@ -7,6 +7,7 @@ import {
   DpsError,
   type Part,
   type Random,
+  renamePath,
   syncFolder,
   type Timers,
   toDpsError,
@@ -365,7 +366,10 @@ export class Replica implements Part {
           return restore()
         })
         await store.setAside(contents.generation)
-        await rename(new LevelStateStore(to).pathOf(generation), store.pathOf(contents.generation))
+        await renamePath(
+          new LevelStateStore(to).pathOf(generation),
+          store.pathOf(contents.generation),
+        )
         // The entries that it has applied may include a purge.
         this.#checkpoint.renew()
       } catch (err) {

@@ -1,6 +1,6 @@
 /** The pages that one replica has stored. Opened at the first use, because short commands rarely need them. */
-import { rename, rm } from 'node:fs/promises'
-import { type DpsError, toDpsError } from '../../base/index.js'
+import { rm } from 'node:fs/promises'
+import { type DpsError, renamePath, toDpsError } from '../../base/index.js'
 import type { HistoryKeys } from '../../chain/index.js'
 import type { OpenChecked } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
@@ -91,7 +91,7 @@ export class StoredPages {
     const movedTo = asideOf(this.#path)
     await this.salvaged.close()
     await rm(movedTo, { recursive: true, force: true })
-    await rename(this.#path, movedTo)
+    await renamePath(this.#path, movedTo)
     this.#log.warn(
       { component: 'history', err, movedTo },
       'the pages of the history are corrupt; rebuilding them from the intact ones',

@@ -5,11 +5,10 @@
  * write or a query, and don't wake the disk. While the disk is full, peers are kept in memory. Provider records are limited, and a
  * record is hidden when the addresses of its peer are no longer known.
  */
-import { rename } from 'node:fs/promises'
 import { NotFoundError } from '@libp2p/interface'
 import { LevelDatastore } from 'datastore-level'
 import type { Level } from 'level'
-import { type AbortOptions, DpsError, systemRandom } from '../../base/index.js'
+import { type AbortOptions, DpsError, renamePath, systemRandom } from '../../base/index.js'
 import { openScrubbed, reopeningLevel } from '../../leveldb/index.js'
 import {
   PROVIDER_PREFIX,
@@ -325,7 +324,7 @@ export async function openHostStore(
   } catch (error) {
     if (!(error instanceof DpsError) || error.code !== 'DATA_LOSS') throw error
     const movedTo = `${path}.damaged-${Date.now()}`
-    await rename(path, movedTo)
+    await renamePath(path, movedTo)
     onDamage(movedTo, error)
     return open()
   }

@@ -3,9 +3,15 @@
  * disk, or on a read-only one. Opens them again after an I/O error.
  */
 import { randomUUID } from 'node:crypto'
-import { mkdir, rename, rm, stat } from 'node:fs/promises'
+import { mkdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type AbortOptions, DpsError, memoryFor, SerialQueue } from '../../base/index.js'
+import {
+  type AbortOptions,
+  DpsError,
+  memoryFor,
+  renamePath,
+  SerialQueue,
+} from '../../base/index.js'
 import { finishReplacing, replaceLevel, salvageLevel, scanLevel } from '../../leveldb/index.js'
 import type { Log } from '../../observability/index.js'
 import {
@@ -320,7 +326,7 @@ export class Databases {
   async #moveIndexAside(): Promise<void> {
     const aside = `${this.#indexPath}.broken`
     for (const each of [this.#salvagedPath, aside]) await rm(each, { recursive: true, force: true })
-    if (await exists(this.#indexPath)) await rename(this.#indexPath, aside)
+    if (await exists(this.#indexPath)) await renamePath(this.#indexPath, aside)
   }
 
   /**

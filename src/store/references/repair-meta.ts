@@ -3,9 +3,9 @@
  * node computes everything else again. If pins may be lost, no chunk is freed until a person has accepted that.
  */
 import { existsSync } from 'node:fs'
-import { rename, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { batches, systemClock, toDpsError, writeFileDurably } from '../../base/index.js'
+import { batches, renamePath, systemClock, toDpsError, writeFileDurably } from '../../base/index.js'
 import { cidOfBytes, parseCid } from '../../content/index.js'
 import {
   type Losses,
@@ -106,7 +106,7 @@ async function rebuild(
     if (mayLackRows && roots !== undefined) await addRoots(salvaged, roots)
     const isLossless = isExplained && !isMarked && losses.logs.length + losses.ranges.length === 0
     await rm(repaired, { recursive: true, force: true })
-    await (isLossless ? rename(salvaged, repaired) : copyRoots(salvaged, repaired, saved))
+    await (isLossless ? renamePath(salvaged, repaired) : copyRoots(salvaged, repaired, saved))
     if (mayLackPins && !isAsked) await writeFileDurably(join(repaired, UNCONFIRMED_FILE), '')
     await replaceLevel(path, repaired, `${path}.damaged`)
     return mayLackPins

@@ -7,9 +7,9 @@
  */
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { readFile, rename, rm } from 'node:fs/promises'
+import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { batches, SerialQueue, syncFolder, writeFileDurably } from '../../base/index.js'
+import { batches, renamePath, SerialQueue, syncFolder, writeFileDurably } from '../../base/index.js'
 
 const FILE = 'ROOTS'
 const HASH_LINE_BYTES = 65
@@ -81,7 +81,7 @@ export class RootsCopy {
     await writeFileDurably(next, this.#lines(), `${path}.new`)
     await this.#changing.run(async () => {
       if (version !== this.#version) return rm(next)
-      await rename(next, path)
+      await renamePath(next, path)
       this.#isCurrent = true
     })
   }

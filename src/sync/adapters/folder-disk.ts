@@ -2,14 +2,17 @@
 import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { promisify } from 'node:util'
-import { DpsError, doneWith, WriteWatch } from '../../base/index.js'
+import { DpsError, doneWith, renamePathSync, WriteWatch } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
 import { allMountPoints, openFiles } from '../../localfs/index.js'
 import {
+  changedMeanwhile,
   type DiskFile,
   type DiskLayout,
   type DiskStat,
+  isSameStamp,
   type Pieces,
+  STILL_OPEN,
   type SyncDisk,
   TRASH,
   type WriteOptions,
@@ -26,6 +29,8 @@ const SYNCHRONOUS_BYTES = 64 * 1024
 const WRITE_BYTES = 1024 * 1024
 /** On a slow line, pieces wait at most about this long for others, so that a crash loses little. */
 const GATHER_MS = 1_000
+/** The lists of open files and mounts are used for this long, because making them takes longer than copying a small file. */
+const COPY_CHECK_MS = 250
 /** Errors that mean that a file system or a kind of entry doesn't support `fsync`, not that data was lost. */
 const NO_FSYNC = ['EINVAL', 'ENOTSUP', 'ENOSYS', 'EPERM', 'EISDIR', 'EBADF', 'EROFS']
 /** Also for a file that is read-only, that another program has locked, or that has just been renamed. */
@@ -44,7 +49,7 @@ export class FolderDisk implements SyncDisk {
   readonly #running = new Set<Promise<unknown>>()
 
   /**
-   * @param options.platform decides which names are forbidden, and how files are flushed
+   * @param options.platform decides which names are forbidden, how files are flushed, and whether renames are retried
    * @param options.onStat shows that the disk answers, while a long listing blocks the event loop
    */
   constructor(
@@ -195,7 +200,30 @@ export class FolderDisk implements SyncDisk {
   rename(from: string, to: string): void {
     // The time of a folder in the trash tells when its last file arrived, but a rename on exfat-fuse doesn't set it.
     if (to.startsWith(`${TRASH}/`)) this.setAttributes(dirname(to), { mtimeMs: Date.now() })
-    fs.renameSync(this.#at(from), this.#at(to))
+    const replaced = this.stat(to)
+    renamePathSync(this.#at(from), this.#at(to), {
+      platform: this.#platform,
+      onProgress: this.#onStat,
+      copyAccess,
+      checkSource: this.#copyCheck(),
+      beforeRetry: () => {
+        const now = this.stat(to)
+        if (now && !(replaced && isSameStamp(now, replaced))) throw changedMeanwhile()
+      },
+    })
+  }
+
+  /** Returns a check for the entries that are moved by copying. Unlike a rename, that would lose later writes and empty a mount. */
+  #copyCheck(): (absolutePath: string) => void {
+    let known: { isOpen(path: string): boolean; mounts: ReadonlySet<string>; atMs: number }
+    return (absolutePath) => {
+      if (!known || performance.now() - known.atMs > COPY_CHECK_MS)
+        known = { isOpen: this.openFiles(), mounts: this.mountPoints(), atMs: performance.now() }
+      const path = absolutePath.slice(this.#root.length + 1)
+      if (known.mounts.has(path))
+        throw new DpsError('FAILED_PRECONDITION', `${path} is a mount point, and can't be moved`)
+      if (known.isOpen(path)) throw STILL_OPEN
+    }
   }
 
   unlink(path: string): void {

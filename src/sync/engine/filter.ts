@@ -1,4 +1,5 @@
 /** Says which paths of a pair are synced. */
+import { isUnfinishedMove } from '../../base/index.js'
 import { IgnorePatterns, isPattern, tooComplexLines } from '../../parsing/index.js'
 import { IGNORE_FILE, isInterimName, withoutInterimNames } from '../plan/index.js'
 
@@ -76,6 +77,7 @@ export class PathFilter {
   isIgnored(path: string, isFolder: boolean): boolean {
     const name = path.slice(path.lastIndexOf('/') + 1)
     if (name.toLowerCase() === STATE_FOLDER || (!isFolder && isLitter(name))) return true
+    if (isUnfinishedMove(name)) return true
     return !isInterimName(name) && this.#lists.some((list) => list.match(path, isFolder))
   }
 

@@ -12,6 +12,7 @@ export {
   RESCUED,
   REVISION,
   reasonOf,
+  STILL_OPEN,
   TRASH,
   trashTimeOf,
 } from './local-folder.js'

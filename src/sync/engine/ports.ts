@@ -86,6 +86,7 @@ export interface SyncDisk {
   mkdir(path: string, mode: number): void
   symlink(target: string, path: string): void
   link(from: string, to: string): void
+  /** Between the disks of a pool, it copies and deletes, which gives other inodes. @throws ABORTED if either path changes meanwhile */
   rename(from: string, to: string): void
   unlink(path: string): void
   rmdir(path: string): void

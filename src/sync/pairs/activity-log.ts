@@ -1,6 +1,7 @@
 /** What a pair has done lately, as JSON lines in two files of its state folder. docs/internals/formats.md describes them. */
-import { appendFileSync, readFileSync, renameSync, statSync } from 'node:fs'
+import { appendFileSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import { renamePathSync } from '../../base/index.js'
 import type { PlannedStep, SyncProblem } from '../engine/index.js'
 import type { PairFiles } from './pair-files.js'
 import type { SyncStatus } from './status.js'
@@ -47,7 +48,7 @@ export class ActivityLog {
     if (this.#lines.length === 0) return
     try {
       appendFileSync(this.#path, this.#lines.splice(0).join(''), { mode: 0o600 })
-      if (statSync(this.#path).size >= FILE_BYTES) renameSync(this.#path, `${this.#path}.1`)
+      if (statSync(this.#path).size >= FILE_BYTES) renamePathSync(this.#path, `${this.#path}.1`)
     } catch {
       // Sync goes on without its log.
     }

@@ -2,15 +2,7 @@
  * The folder `sync` of a data directory. Commands and the process that syncs talk through its files, so each works without
  * the other. docs/internals/formats.md describes them.
  */
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   FORMAT,
@@ -19,6 +11,7 @@ import {
   MirroredFile,
   otherFormat,
   parseStamp,
+  renamePathSync,
   writeFileDurably,
 } from '../../base/index.js'
 import type { SyncAnswer, SyncEngineInit } from '../engine/index.js'
@@ -145,7 +138,7 @@ export class PairFiles {
     try {
       try {
         writeFileSync(aside, JSON.stringify(status))
-        renameSync(aside, path)
+        renamePathSync(aside, path)
       } catch {
         for (const each of [aside, path]) rmSync(each, { force: true })
         writeFileSync(path, JSON.stringify({ ...status, problems: [], conflicts: [] }))
