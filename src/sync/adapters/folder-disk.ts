@@ -17,6 +17,7 @@ import {
   TRASH,
   type WriteOptions,
 } from '../engine/index.js'
+import { diskStatOf } from './disk-stat.js'
 import { copyAccess, setOwner } from './file-access.js'
 import { readLayout } from './read-layout.js'
 
@@ -47,6 +48,8 @@ export class FolderDisk implements SyncDisk {
   readonly #onStat: (() => void) | undefined
   /** Calls that run in another thread. */
   readonly #running = new Set<Promise<unknown>>()
+  /** Set once an inode number has exceeded 53 bits, as on NTFS. Until then, the faster `stat` with plain numbers is exact. */
+  #hasLargeInodes = false
 
   /**
    * @param options.platform decides which names are forbidden, how files are flushed, and whether renames are retried
@@ -86,12 +89,22 @@ export class FolderDisk implements SyncDisk {
     this.#onStat?.()
     try {
       // The folder of the pair may be a symlink to its new place.
-      const stats = (path === '' ? fs.statSync : fs.lstatSync)(this.#at(path), MAY_BE_MISSING)
-      return stats && diskStatOf(stats)
+      const stat = path === '' ? fs.statSync : fs.lstatSync
+      return this.#exactStat((bigint) => stat(this.#at(path), { bigint, throwIfNoEntry: false }))
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOTDIR') return undefined
       throw error
     }
+  }
+
+  #exactStat(
+    stat: (bigint: boolean) => fs.Stats | fs.BigIntStats | undefined,
+  ): DiskStat | undefined {
+    const stats = stat(this.#hasLargeInodes)
+    if (stats === undefined) return undefined
+    if (this.#hasLargeInodes || Number.isSafeInteger(stats.ino)) return diskStatOf(stats)
+    this.#hasLargeInodes = true
+    return this.#exactStat(stat)
   }
 
   names(path: string): string[] {
@@ -113,7 +126,7 @@ export class FolderDisk implements SyncDisk {
       return this.#track(call).finally(() => calls.delete(call))
     }
     return {
-      stat: () => diskStatOf(fs.fstatSync(fd)),
+      stat: () => this.#exactStat((bigint) => fs.fstatSync(fd, { bigint }))!,
       read: (offset, length) => using(readAt(fd, offset, length)),
       flush: () => using(this.#flush(path, fd)),
       close: () => {
@@ -258,7 +271,7 @@ export class FolderDisk implements SyncDisk {
 
   openFiles(): (path: string) => boolean {
     const isOpen = openFiles({ forWriting: true })
-    return (path) => isOpen(basename(path), this.stat(path)?.inode ?? -1)
+    return (path) => isOpen(basename(path), Number(this.stat(path)?.inode ?? -1))
   }
 
   mountPoints(): ReadonlySet<string> {
@@ -270,28 +283,6 @@ export class FolderDisk implements SyncDisk {
   nameProblem(name: string): string | undefined {
     return fileNameProblem(name, this.#platform)
   }
-}
-
-const MAY_BE_MISSING = { throwIfNoEntry: false } as const
-
-function diskStatOf(stats: fs.Stats): DiskStat {
-  const kind = kindOf(stats)
-  return {
-    kind,
-    device: stats.dev,
-    inode: stats.ino,
-    sizeBytes: kind === 'file' ? stats.size : 0,
-    mode: stats.mode & 0o777,
-    mtimeMs: stats.mtimeMs,
-    ctimeMs: stats.ctimeMs,
-    birthtimeMs: stats.birthtimeMs,
-  }
-}
-
-function kindOf(stats: fs.Stats): DiskStat['kind'] {
-  if (stats.isFile()) return 'file'
-  if (stats.isDirectory()) return 'folder'
-  return stats.isSymbolicLink() ? 'symlink' : 'other'
 }
 
 /** Node.js passes on seconds as a double, and cuts it off. Without a little more, half of all times lose a millisecond. */

@@ -1,7 +1,14 @@
 /** Finds out what has changed in the local folder, and which of the items there have moved. */
 import { type AbortOptions, yieldEvery } from '../../base/index.js'
 import { isText } from '../../content/index.js'
-import { changed, newEntry, type SyncEntry, type SyncItem, type SyncTree } from '../plan/index.js'
+import {
+  changed,
+  type Inode,
+  newEntry,
+  type SyncEntry,
+  type SyncItem,
+  type SyncTree,
+} from '../plan/index.js'
 import { drain } from './drain.js'
 import { isLitter, type PathFilter, STATE_FOLDER } from './filter.js'
 import {
@@ -206,7 +213,14 @@ export class LocalScan {
     // HFS+ lists each name in its own Unicode form.
     const hasName =
       name === found.name || (traits.foldsUnicode && name.normalize() === found.name.normalize())
-    return hasName && kind === found.stat.kind && item.inode === found.stat.inode ? item : undefined
+    if (!hasName || kind !== found.stat.kind) return undefined
+    const { inode } = found.stat
+    // Version 0.2.0 has saved large ids rounded.
+    if (typeof inode === 'bigint' && item.inode === Number(inode)) {
+      item.inode = inode
+      tree.unsaved.add(item)
+    }
+    return item.inode === inode ? item : undefined
   }
 
   #isUnchanged(item: SyncItem, { stat }: Found): boolean {
@@ -236,7 +250,7 @@ export class LocalScan {
   }
 
   /** Undefined if the folder is no longer at this path. @param known its item, unless it has just arrived */
-  async #list(path: string, inode: number, known?: SyncItem): Promise<Listing | undefined> {
+  async #list(path: string, inode: Inode, known?: SyncItem): Promise<Listing | undefined> {
     const { local, tree } = this.#components
     await this.#turn()
     this.#options.signal?.throwIfAborted()
@@ -376,7 +390,7 @@ export class LocalScan {
   #isSameFolder(
     item: SyncItem,
     arrival: Arrival,
-    { byInode, paths }: { byInode: ReadonlyMap<number, SyncItem>; paths: ReadonlySet<string> },
+    { byInode, paths }: { byInode: ReadonlyMap<Inode, SyncItem>; paths: ReadonlySet<string> },
   ): boolean {
     const { birthtimeMs } = arrival.stat
     if (birthtimeMs !== 0 && birthtimeMs === item.diskMtimeMs) return true
@@ -395,7 +409,7 @@ export class LocalScan {
   async #hash(
     leaves: readonly Arrival[],
     candidates: readonly SyncItem[],
-    byInode: ReadonlyMap<number, SyncItem>,
+    byInode: ReadonlyMap<Inode, SyncItem>,
   ): Promise<void> {
     const sizes = new Set(
       candidates.flatMap((item) =>

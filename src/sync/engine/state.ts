@@ -61,6 +61,7 @@ type EntryRecord = 0 | 1 | [number, string, number, string | null, number, numbe
 type ItemRecord = [
   id: number,
   version: number,
+  /** Rounded if it is large, as version 0.2.0 expects it. */
   inode: number,
   diskMtimeMs: number,
   ctimeMs: number,
@@ -71,7 +72,9 @@ type ItemRecord = [
   remote: EntryRecord,
   earlier: readonly EarlierState[] | null,
   formerVersion: number | null,
-  asked?: AskedLoss,
+  asked?: AskedLoss | null,
+  /** In decimal, if `inode` is rounded. */
+  exactInode?: string,
 ]
 const KINDS = ['file', 'symlink', 'folder'] as const
 
@@ -192,18 +195,20 @@ function recordOf(item: SyncItem, asked: AskedLoss | undefined): ItemRecord {
   const { base, local, remote } = item
   const listedVersion = item.folder?.listedVersion ?? -1
   const entries = [entryRecord(base), entryRecord(local, base), entryRecord(remote, local)] as const
-  return [
+  const record: ItemRecord = [
     item.id,
     item.version,
-    item.inode,
+    Number(item.inode),
     item.diskMtimeMs,
     item.ctimeMs,
     listedVersion,
     ...entries,
     item.earlier ?? null,
     item.formerVersion ?? null,
-    ...(asked ? ([asked] as const) : ([] as const)),
   ]
+  if (typeof item.inode === 'bigint') record.push(asked ?? null, String(item.inode))
+  else if (asked) record.push(asked)
+  return record
 }
 
 function entryRecord(entry: SyncEntry | undefined, before?: SyncEntry): EntryRecord {
@@ -251,7 +256,7 @@ async function readItems(tree: SyncTree, store: RecordStore): Promise<number> {
       const item = record[5] < 0 ? new SyncItem(Number(key), false) : folderAt(Number(key))
       item.checksum = checksumOf(key, text)
       sum = (sum + item.checksum) | 0
-      item.inode = record[2]
+      item.inode = record[12] === undefined ? record[2] : BigInt(record[12])
       item.diskMtimeMs = record[3]
       item.ctimeMs = record[4]
       item.earlier = record[9] ?? undefined

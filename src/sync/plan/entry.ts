@@ -60,6 +60,9 @@ export function newEntry(values: SyncEntry): SyncEntry {
 /** The beginning of a file's `content`, and its time. */
 export type EarlierState = readonly [hash: string, mtimeMs: number]
 
+/** An inode number, or a file id of Windows. It is a bigint if and only if a number would round it, so `===` compares two. */
+export type Inode = number | bigint
+
 export class FolderContents {
   /** By name, as the local file system compares names. */
   readonly local = new Map<string, SyncItem>()
@@ -98,7 +101,7 @@ export class SyncItem {
   /** Only for `ItemsById`. */
   nextInChain: SyncItem | undefined
   /** From the last `stat`. For a folder, `diskMtimeMs` is the time of its creation. */
-  inode: number
+  inode: Inode
   diskMtimeMs: number
   ctimeMs: number
   /** Only for `PairState`: the checksum of the item's record in the database, or 0 if it has none. */
@@ -112,7 +115,7 @@ export class SyncItem {
     this.key = key
     this.folder = isFolder ? new FolderContents() : undefined
     this.id = -1
-    this.version = this.inode = this.diskMtimeMs = this.ctimeMs = this.checksum = 0
+    this.inode = this.version = this.diskMtimeMs = this.ctimeMs = this.checksum = 0
   }
 
   /** Former bases of a file, the oldest first. */

@@ -4,6 +4,7 @@ export { isEarlierState, mayBeEarlierState } from './earlier.js'
 export {
   changed,
   type EarlierState,
+  type Inode,
   isSameContent,
   newEntry,
   otherSide,
