@@ -12,5 +12,11 @@
  * const report = await new PairSync({ client, files, device: 'laptop' }, files.read(id)!).pass()
  */
 export type { Halt, MassChange, PassProgress, PassReport, PlannedStep } from './engine/index.js'
-export { answerTo, isPattern, needsPlanConfirmation, PathFilter } from './engine/index.js'
+export {
+  answerTo,
+  isPattern,
+  NAS_PATTERNS,
+  needsPlanConfirmation,
+  PathFilter,
+} from './engine/index.js'
 export * from './pairs/index.js'

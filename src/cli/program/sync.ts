@@ -100,7 +100,11 @@ export function addSyncCommands({ act, leaf, group }: Build): void {
         ]),
       )
       .option('--no-keep-removed', 'sync removals again')
-      .option('--unignore <pattern>', 'take back one --ignore; may be repeated', repeated)
+      .option(
+        '--unignore <pattern>',
+        'remove one pattern that "sync ls" lists; may be repeated',
+        repeated,
+      )
       .option('--all', 'select all subfolders again')
       .option('--local <folder>', 'the local folder was moved there')
       .option('--remote <path>', 'the folder of the drive was moved there'),

@@ -6,7 +6,7 @@ import { isAbsolute, join, posix, relative, sep } from 'node:path'
 import { DpsError, IGNORE_FILE, toDpsError, WriteScope } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
 import { otherDisks } from '../../store/index.js'
-import type { SyncPair } from '../../sync/index.js'
+import { NAS_PATTERNS, type SyncPair } from '../../sync/index.js'
 import { type CliCommand, type CommandContext, noDataDirError } from '../api/context.js'
 import { tilde, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
@@ -55,6 +55,7 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
     asks: true,
     only: [],
     except: [],
+    ignore: NAS_PATTERNS,
     limitBytesPerSecond: 0,
     isPaused: options.paused === true,
   }
@@ -78,6 +79,9 @@ export const syncAdd: CliCommand = async (context, [local, remote], options: Pai
   })
   await files.write(pair)
   announce(context, 'added', pair)
+  context.note(
+    'it ignores the system files of a NAS, such as @eaDir and ._*; see: dps-node sync ls',
+  )
   if (wasClaimed)
     context.noteAsIs(
       `warning: another pair has synced ${tilde(pair.local)}, with another data directory; if it still exists, it stops now`,
@@ -192,7 +196,9 @@ async function save(context: CommandContext, pair: SyncPair): Promise<void> {
 }
 
 function announce(context: CommandContext, event: string, pair: SyncPair): void {
-  const settings = event === 'added' || event === 'changed' ? settingsText(pair) : ''
+  // `sync ls` lists the default patterns too.
+  const ignore = pair.ignore?.filter((pattern) => !NAS_PATTERNS.includes(pattern)) ?? []
+  const settings = event === 'added' || event === 'changed' ? settingsText({ ...pair, ignore }) : ''
   if (context.json) context.value({ event, ...settingsJson(pair) })
   else context.line(`${event} ${pairTitle(pair)}${settings && ` (${settings})`}`)
 }
@@ -250,8 +256,10 @@ function changedPair(context: CommandContext, before: SyncPair, options: PairOpt
 /** The patterns are added and removed one by one, because a list that replaces the earlier one would upload private files. */
 function withPatterns(
   { ignore: before = [] }: SyncPair,
-  { ignore = [], unignore = [] }: PairOptions,
+  { ignore = [], unignore: given = [] }: PairOptions,
 ): string[] {
+  // A pattern that begins with "#" is stored with a backslash, which a shell removes.
+  const unignore = given.map((pattern) => pattern.replace(/^#/, '\\#'))
   const unknown = unignore.find((pattern) => !before.includes(pattern))
   if (unknown !== undefined)
     throw usageError(`${shown(unknown)} is no pattern of this computer`, 'see: dps-node sync ls')

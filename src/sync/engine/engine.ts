@@ -43,6 +43,7 @@ import {
 } from './local-folder.js'
 import { LocalScan, type StaleFolders, stampOf } from './local-scan.js'
 import { LossGuard } from './loss-guard.js'
+import { isSidecar } from './nas-files.js'
 import type {
   ClusterPosition,
   RecordStore,
@@ -579,6 +580,7 @@ export class SyncEngine {
       interimPrefix: interimPrefix(pairId),
       isExcluded: (path, isFolder) => this.#ignoreRules.filter.isExcluded(path, isFolder),
       isLitter,
+      isSidecar,
       nameProblem: (name) => disk.nameProblem(name) ?? symbolProblem(name, pass.state.facts.traits),
       isHeld: (item) =>
         failed.isHeld(item) ||

@@ -19,7 +19,7 @@ import {
 import type { LocalFolder } from './local-folder.js'
 
 /** Lists of patterns with an empty line between them. A negation has an effect only within its list. */
-const FORMER_FILE = `${STATE_FOLDER}/ignored-before`
+export const FORMER_FILE = `${STATE_FOLDER}/ignored-before`
 
 export interface Exposure {
   /** All exposed entries. */

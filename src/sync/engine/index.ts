@@ -1,6 +1,7 @@
 /** Scans both sides of a pair, carries out plans, and saves the tree. It reaches the outside only through `ports.ts`. */
 export { type Look, type PassOptions, SyncEngine, type SyncEngineInit } from './engine.js'
 export { isPattern, PathFilter, STATE_FOLDER } from './filter.js'
+export { FORMER_FILE } from './ignore-rules.js'
 export {
   changedMeanwhile,
   INCOMING,
@@ -16,6 +17,7 @@ export {
   TRASH,
   trashTimeOf,
 } from './local-folder.js'
+export { NAS_PATTERNS } from './nas-files.js'
 export type * from './ports.js'
 export type * from './report.js'
 export { answerTo, needsPlanConfirmation } from './report.js'

@@ -32,6 +32,7 @@ import {
   type Stamp,
 } from './local-folder.js'
 import { type StaleFolders, setSnapshot, setStamp, stampOf } from './local-scan.js'
+import { isSidecar } from './nas-files.js'
 import type { DiskFile, Pieces, RemoteVersion, SyncRemote, SyncTrash } from './ports.js'
 import type { PairFacts } from './state.js'
 
@@ -297,7 +298,9 @@ export class LocalActions {
     const path = this.#closedPath(item)
     if (item.folder) {
       const names = local.disk.names(path)
-      if (!names.every(isLitter)) throw changedMeanwhile()
+      const isIgnored = (name: string) => item.folder!.skipped?.get(name) === ''
+      if (!names.every((name) => isLitter(name) || (isSidecar(name) && isIgnored(name))))
+        throw changedMeanwhile()
       for (const name of names) local.moveToTrash(`${path}/${name}`)
       local.disk.rmdir(path)
     } else if (type === 'evict' && isSameContent(item.local!, item.remote!)) local.disk.unlink(path)

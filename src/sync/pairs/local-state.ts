@@ -5,9 +5,11 @@ import { join } from 'node:path'
 import { systemClock } from '../../base/index.js'
 import { FolderDisk } from '../adapters/index.js'
 import {
+  FORMER_FILE,
   INCOMING,
   LocalFolder,
   MARKER,
+  NAS_PATTERNS,
   RECEIPTS,
   REVISION,
   STATE_FOLDER,
@@ -32,8 +34,13 @@ export async function claimFolder({ id, local }: LocalSide): Promise<boolean> {
 
 /** Takes away the marker, if it is that of the pair. @returns the path of the trash if that has files, which stay */
 export async function releaseFolder({ id, local }: LocalSide): Promise<string | undefined> {
-  const marker = await new LocalFolder(new FolderDisk(local), systemClock).marker().catch(() => '')
+  const folder = new LocalFolder(new FolderDisk(local), systemClock)
+  const marker = await folder.marker().catch(() => '')
   if (!marker.startsWith(id)) return undefined
+  // The user's own patterns stay, so that a later pair asks before it uploads what they have ignored.
+  const former = await folder.text(FORMER_FILE).catch(() => undefined)
+  if (former?.split('\n').every((line) => NAS_PATTERNS.includes(line)))
+    await rm(join(local, FORMER_FILE))
   for (const path of [MARKER, REVISION, INCOMING])
     await rm(join(local, path), { recursive: true, force: true })
   try {

@@ -60,6 +60,8 @@ export interface PlanRules {
   isExcluded(path: string, isFolder: boolean): boolean
   /** Whether a file with this name may vanish with its folder. */
   isLitter(name: string): boolean
+  /** Whether an ignored local entry with this name may go to the trash with its folder. @default none may */
+  isSidecar?(name: string): boolean
   /** Why the local file system can't have this name. */
   nameProblem(name: string): string | undefined
   /** Whether the item must be left alone for now, because it is being written or has just failed. */
@@ -243,7 +245,7 @@ class Planner {
     else if (fate === 'undecided' || this.#isAsked(item, side)) this.#wait(item)
     else if (fate === 'pinned') {
       const reason = 'it was removed in the cluster, and stays here because it has ignored files'
-      if (item.folder?.skipped) this.#plan.obstacles.push({ item, reason })
+      if (this.#isPinned(item)) this.#plan.obstacles.push({ item, reason })
     } else {
       if (!item.folder) this.#plan.losses[side].push(item)
       const goesWithParent =
@@ -286,8 +288,14 @@ class Planner {
     const fates = new Set(
       this.#tree.children(item, side).map((each) => this.#fateInRemoved(each, side)),
     )
-    if (side === 'local' && item.folder?.skipped) fates.add('pinned')
+    if (side === 'local' && this.#isPinned(item)) fates.add('pinned')
     return FATES_OF_FOLDERS.find((each) => fates.has(each)) ?? 'removed'
+  }
+
+  /** Whether a local folder has entries that are not synced, and must not be removed with it. */
+  #isPinned({ folder }: SyncItem): boolean {
+    const skipped = [...(folder?.skipped ?? [])]
+    return skipped.some(([name, reason]) => reason !== '' || !this.#rules.isSidecar?.(name))
   }
 
   /** What a child means for its folder, which was removed on the other side. */

@@ -1,0 +1,32 @@
+/** The files and folders that a NAS or a Mac adds to a shared folder. New pairs ignore them. */
+
+/** Patterns for the thumbnails and attributes of the files beside them. Without those files, they mean nothing. */
+const SIDECARS = [
+  // Synology
+  '@eaDir',
+  // QNAP
+  '.@__thumb',
+  // Netatalk, and macOS on file systems without extended attributes
+  '.AppleDouble',
+  '._*',
+]
+
+/** The ignore patterns with which a new pair starts. In a pattern, a leading `#` must be escaped. */
+export const NAS_PATTERNS: readonly string[] = [
+  ...SIDECARS,
+  // Recycle bins and snapshots of Synology, QNAP, Samba and ZFS
+  '\\#recycle',
+  '\\#snapshot',
+  '@Recycle',
+  '@Recently-Snapshot',
+  '.recycle',
+  '.zfs',
+  // Netatalk's databases
+  '.AppleDB',
+  '.AppleDesktop',
+]
+
+/** Whether an ignored entry with this name follows its folder into the local trash, instead of keeping the folder in place. */
+export function isSidecar(name: string): boolean {
+  return SIDECARS.includes(name) || name.startsWith('._')
+}
