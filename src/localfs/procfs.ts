@@ -13,7 +13,9 @@ const WRITABLE_MAP = /^\S+ .w.s \S+ \S+ (\d+) +(\/.*)$/gm
  *
  * @param options.forWriting leaves out those that are only read
  */
-export function openFiles({ forWriting = false } = {}): (name: string, inode: number) => boolean {
+export function openFiles({
+  forWriting = false,
+} = {}): (name: string, inode: number | bigint) => boolean {
   const mapped = new Set<string>()
   /** By the name of their file. They are looked at only when needed. */
   const descriptors = new Map<string, string[]>()
@@ -34,9 +36,14 @@ export function openFiles({ forWriting = false } = {}): (name: string, inode: nu
     ifVisible(
       () => (!forWriting || (lstatSync(link).mode & 0o200) !== 0) && inodeOf(link) === inode,
     )
-  return (name, inode) =>
-    mapped.has(`${inode} ${name}`) ||
-    (descriptors.get(name) ?? []).some((link) => refersTo(link, inode))
+  return (name, id) => {
+    // As a bigint, Node.js returns an inode number with the highest bit set as a negative value.
+    const inode = typeof id === 'bigint' ? Number(BigInt.asUintN(64, id)) : id
+    return (
+      mapped.has(`${inode} ${name}`) ||
+      (descriptors.get(name) ?? []).some((link) => refersTo(link, inode))
+    )
+  }
 }
 
 /** `stat` hangs on a dead network drive, but Linux before 5.14 has no other way. */

@@ -464,7 +464,7 @@ class FolderMove {
   #withoutOpen<T extends Item>(items: readonly T[]): T[] {
     const isOpen = openFiles()
     return items.filter((item) => {
-      if (!isOpen(basename(item.local), Number(item.stats.ino))) return true
+      if (!isOpen(basename(item.local), item.stats.ino)) return true
       this.#keep(item, 'a program has it open')
       return false
     })

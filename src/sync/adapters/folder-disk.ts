@@ -271,7 +271,7 @@ export class FolderDisk implements SyncDisk {
 
   openFiles(): (path: string) => boolean {
     const isOpen = openFiles({ forWriting: true })
-    return (path) => isOpen(basename(path), Number(this.stat(path)?.inode ?? -1))
+    return (path) => isOpen(basename(path), this.stat(path)?.inode ?? -1)
   }
 
   mountPoints(): ReadonlySet<string> {
