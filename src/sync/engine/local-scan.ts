@@ -353,10 +353,11 @@ export class LocalScan {
     const atPlace = ({ above, name }: Arrival) => byPlace.get(placeKey(above.item!, name))
 
     const folders = this.#arrivals.filter(({ listing }) => listing !== undefined)
-    const paths = new Set(folders.map(({ path }) => path))
+    const byPath = new Map(folders.map((each) => [each.path, each]))
     for (const each of folders) {
       const item = byInode.get(each.stat.inode)
-      if (item?.folder && this.#isSameFolder(item, each, { byInode, paths })) this.#give(each, item)
+      if (item?.folder && this.#isSameFolder(item, each, { byInode, byPath }))
+        this.#give(each, item)
     }
     for (const each of folders) {
       this.#give(each, atPlace(each))
@@ -390,12 +391,18 @@ export class LocalScan {
   #isSameFolder(
     item: SyncItem,
     arrival: Arrival,
-    { byInode, paths }: { byInode: ReadonlyMap<Inode, SyncItem>; paths: ReadonlySet<string> },
+    {
+      byInode,
+      byPath,
+    }: { byInode: ReadonlyMap<Inode, SyncItem>; byPath: ReadonlyMap<string, Arrival> },
   ): boolean {
     const { birthtimeMs } = arrival.stat
-    if (birthtimeMs !== 0 && birthtimeMs === item.diskMtimeMs) return true
+    const inPlace = item.local && byPath.get(this.#components.tree.pathOf(item, 'local'))
+    // Where times are coarse, folders that were created together have the same one.
+    const isAmbiguous = Number.isInteger(birthtimeMs) && inPlace?.stat.birthtimeMs === birthtimeMs
+    if (birthtimeMs !== 0 && birthtimeMs === item.diskMtimeMs && !isAmbiguous) return true
     // After a new mount of FAT, a folder and its child may have the numbers of others that are still in their places.
-    if (item.local && paths.has(this.#components.tree.pathOf(item, 'local'))) return false
+    if (inPlace) return false
     this.#withKnownChild ??= new Map(
       this.#arrivals.flatMap(({ above, name, stat }) => {
         const known = byInode.get(stat.inode)?.local
