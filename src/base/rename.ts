@@ -8,7 +8,7 @@
  * In both cases, the target appears completely or not at all. The source is deleted only when its copy is durable, so a
  * crash can leave both. The algorithm is written once, as a generator of its slow steps, which either API then runs.
  */
-import * as fs from 'node:fs'
+import fs from 'node:fs'
 import { basename, dirname, sep } from 'node:path'
 import { promisify } from 'node:util'
 import { crc32 } from './crc.js'
@@ -242,7 +242,7 @@ function isUnchanged({ path, stats }: Original): boolean {
   return now?.ino === stats.ino && now.size === stats.size && now.mtimeNs === stats.mtimeNs
 }
 
-/** Node.js truncates a time to microseconds, so this aims at the middle of one. It takes a negative number for "now". */
+/** Node.js 20 truncates a time to microseconds, so this aims at the middle of one. It takes a negative number for "now". */
 function timeOf(timeNs: bigint): number | Date {
   return timeNs < 0n ? new Date(Number(timeNs / 1_000_000n)) : (Number(timeNs / 1000n) + 0.5) / 1e6
 }

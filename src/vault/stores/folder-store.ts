@@ -9,6 +9,7 @@ import {
   childController,
   DpsError,
   forEachConcurrently,
+  isUnfinishedMove,
   raceSignal,
   syncFolder,
   toDpsError,
@@ -77,7 +78,8 @@ export class FolderStore implements DeletingStore {
       const entries = await readdir(join(this.#root, prefix), { withFileTypes: true }).catch(
         unlessMissing,
       )
-      const files = entries?.filter((entry) => entry.isFile()) ?? []
+      const files =
+        entries?.filter((entry) => entry.isFile() && !isUnfinishedMove(entry.name)) ?? []
       await forEachConcurrently(STATS_AT_ONCE, files, async ({ name }) => {
         const version = await this.#versionOf(prefix + name)
         if (version) found.push(version)

@@ -39,3 +39,9 @@ export const existsSync = undefined
 export const rmSync = undefined
 export const dirname = undefined
 export const join = undefined
+
+/** Only imported, for renaming files. */
+export const basename = undefined
+export const sep = undefined
+export const promisify = undefined
+export default {}
