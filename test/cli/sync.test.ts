@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
+import { NAS_PATTERNS } from '../../src/sync/index.js'
 import { PairFiles } from '../../src/sync/pairs/index.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -59,6 +60,7 @@ test('a paused pair shows its plan, is resumed, synced, listed and removed', {
   const theirs = await drive()
   expect(await ok('add', 'docs', remote, '--paused')).toMatchInlineSnapshot(`
     "added ~/docs <-> /docs
+    it ignores the system files of a NAS, such as @eaDir and ._*; see: dps-node sync ls
     it is paused; see what it would do with: dps-node sync run --dry-run
     "
   `)
@@ -141,7 +143,7 @@ test('`set` changes only the settings that it names', async () => {
     keepsRemoved: true,
     only: [],
     except: ['a/b'],
-    ignore: [],
+    ignore: NAS_PATTERNS,
     limitBytesPerSecond: 1024 * 1024,
     asks: false,
     paused: false,
@@ -324,6 +326,17 @@ test('wrong commands are refused, and change nothing', async () => {
   expect([await json('ls'), fs.readdirSync(home).sort()]).toEqual([before, ['docs', 'link']])
 })
 
+test('a new pair ignores the files of a NAS, and lists the patterns, which can be removed', async () => {
+  const { remote, ok, drive } = start({ photo: '1', '@eaDir/photo': '2', '#recycle/old': '3' })
+  await ok('add', 'docs', remote)
+  expect(await ok('ls')).toMatch(/ignores @eaDir, .*\._\*, \\#recycle/)
+  await ok('run')
+  expect(await drive()).toEqual({ photo: '1' })
+  await ok('set', 'docs', '--unignore', '#recycle')
+  await ok('run')
+  expect(await drive()).toEqual({ photo: '1', '#recycle/old': '3' })
+})
+
 test('patterns for one computer come from --ignore, and from the answer to keep ignoring', async () => {
   const { remote, sync, ok, json, put, drive } = start({
     '.dpsignore': '.env',
@@ -340,7 +353,7 @@ test('patterns for one computer come from --ignore, and from the answer to keep 
   await ok('run')
   expect(await drive()).toEqual({ '.dpsignore': '*.tmp' })
   expect(await json('set', 'docs', '--unignore', 'own', '--ignore', 'x')).toMatchObject([
-    { ignore: ['.env', 'x'] },
+    { ignore: [...NAS_PATTERNS, '.env', 'x'] },
   ])
   for (const wrong of ['--ignore=./own', '--ignore=#own', '--unignore=own'])
     expect((await sync('set', 'docs', wrong)).code, wrong).toBe(2)

@@ -301,7 +301,7 @@ export class LocalActions {
       const isIgnored = (name: string) => item.folder!.skipped?.get(name) === ''
       if (!names.every((name) => isLitter(name) || (isSidecar(name) && isIgnored(name))))
         throw changedMeanwhile()
-      for (const name of names) local.moveToTrash(`${path}/${name}`)
+      for (const name of names) local.moveAllToTrash(`${path}/${name}`)
       local.disk.rmdir(path)
     } else if (type === 'evict' && isSameContent(item.local!, item.remote!)) local.disk.unlink(path)
     else this.#addReceipt(item, local.moveToTrash(path))

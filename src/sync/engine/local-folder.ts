@@ -387,6 +387,16 @@ export class LocalFolder {
     return to
   }
 
+  /** Moves a file to the trash, or a folder file by file, because the trash tells by a file's ctime when it has arrived. */
+  moveAllToTrash(path: string): void {
+    if (this.disk.stat(path)?.kind !== 'folder') {
+      this.moveToTrash(path)
+      return
+    }
+    for (const name of this.disk.names(path)) this.moveAllToTrash(`${path}/${name}`)
+    this.disk.rmdir(path)
+  }
+
   /** A free path like `.dps-sync/trash/2026-12-26T1405Z/notes/plan.txt`. Its folder exists. */
   #trashPath(path: string): string {
     const minute = `${new Date(this.#clock.now()).toISOString().slice(0, 16).replace(':', '')}Z`
