@@ -80,6 +80,7 @@ const NEEDS = [
     () => spawnSync('sh', ['-c', 'ls /usr/lib/*/samba/vfs/fruit.so']).status === 0,
   ),
   program('mounts of ordinary users', 'fusermount3', 'fuse3'),
+  program('sync on a pool of disks', 'mergerfs'),
   program('sync with editors', 'vim'),
   program('sync on exFAT', 'mkfs.exfat', 'exfatprogs'),
   program('sync on exFAT', 'mount.exfat-fuse', 'exfat-fuse'),

@@ -27,12 +27,14 @@ export interface KnownLayout extends DiskLayout {
 }
 
 /** Whether `after` may lack a disk that `before` has. */
-export function hasLostPart(before: DiskLayout, after: DiskLayout, fluctuates = false): boolean {
+function hasLostPart(before: DiskLayout, after: DiskLayout, fluctuates = false): boolean {
   const share = fluctuates ? FLUCTUATING_SHARE_MIN : DISK_SHARE_MIN
+  // A disk that is mounted again replaces the size of the file system below its mount point, which may be larger.
+  const hasComparableSize = after.blocks > 0 && after.branches.length <= before.branches.length
   return (
     after.type !== before.type ||
     before.branches.some((branch) => !after.branches.includes(branch)) ||
-    (after.blocks > 0 && after.blocks < before.blocks * (1 - share))
+    (hasComparableSize && after.blocks < before.blocks * (1 - share))
   )
 }
 

@@ -1,0 +1,170 @@
+// @module-tag full
+/** A pair whose folder spans several disks. */
+import { execFileSync } from 'node:child_process'
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { beforeAll, describe, expect, test } from 'vitest'
+import { openFiles } from '../../src/localfs/index.js'
+import { MIB, randomBytes } from '../support/data.js'
+import { type LocalPeer, startPeer } from '../support/nodes.js'
+import { canMountPool, mergerfsPool } from '../support/pool.js'
+import { cleanUp, tempDir } from '../support/temp.js'
+import { manyFiles, writeTree } from '../support/trees.js'
+import { ask, type ComputerOptions, Drive, expectNoQuestion } from './computer.js'
+
+const FIRST = manyFiles(12, 'photos/a', 'a')
+const SECOND = { ...manyFiles(2, 'photos/b', 'b'), 'second/file': 'only on the second disk' }
+
+describe.skipIf(!canMountPool())('on mergerfs', () => {
+  let peer: LocalPeer
+  beforeAll(async () => {
+    peer = await startPeer('pool')
+  })
+
+  async function start(
+    options: Parameters<typeof mergerfsPool>[0] = {},
+    { second = SECOND, ...settings }: ComputerOptions & { second?: Record<string, string> } = {},
+  ) {
+    const { path, disks } = mergerfsPool(options)
+    writeTree(join(disks[0].path, 'home'), FIRST)
+    const drive = new Drive(peer)
+    const nas = await drive.computer('nas', { local: join(path, 'home'), ...settings })
+    writeTree(join(disks[1].path, 'home'), second)
+    await expectNoQuestion(nas)
+    return { drive, nas, disk: disks[1] }
+  }
+
+  test.each([
+    { when: 'while sync runs', sharesDisk: false, isStopped: false, asks: true },
+    { when: 'while sync is stopped', sharesDisk: false, isStopped: true, asks: true },
+    { when: 'and the size stays', sharesDisk: true, isStopped: false, asks: true },
+    { when: 'under --no-ask', sharesDisk: false, isStopped: false, asks: false },
+  ])('a disk drops out $when: the pair asks until it returns', async (each) => {
+    const { drive, nas, disk } = await start(each, { asks: each.asks })
+    fs.mkdirSync(join(disk.path, 'home/empty'))
+    await nas.sync()
+    const before = await drive.stat('')
+    disk.unmount()
+    if (each.isStopped) nas.restart()
+    expect(await ask(nas)).toMatchObject({ removed: 3, hasDiskChanged: true })
+    nas.restart()
+    expect(await ask(nas)).toMatchObject({ removed: 3, hasDiskChanged: true })
+    expect(nas.files.readStatus(nas.pair.id).message).toContain('a disk may be missing')
+    disk.mount()
+    // No event tells of it.
+    expect(await nas.pass({ isFull: false })).toMatchObject({ halt: undefined, changes: 0 })
+    expect(await nas.sync()).toMatchObject({ halt: undefined, changes: 0, pending: 0 })
+    expect(await drive.stat('')).toEqual(before)
+    nas.remove('photos/a0')
+    await expectNoQuestion(nas)
+  })
+
+  test('the pair asks even if the folder was created again in the place of the disk', async () => {
+    const { nas, disk } = await start()
+    disk.unmount()
+    fs.mkdirSync(join(disk.path, 'home'))
+    expect(await ask(nas)).toMatchObject({ removed: 3 })
+  })
+
+  test.each([
+    ['apply', FIRST],
+    ['merge', { ...FIRST, ...SECOND }],
+  ] as const)('after the answer %s, removals are ordinary again', async (choice, tree) => {
+    const { drive, nas, disk } = await start()
+    fs.mkdirSync(join(disk.path, 'home/empty'))
+    await nas.sync()
+    disk.unmount()
+    await ask(nas)
+    await nas.answer(choice)
+    await nas.sync()
+    expect(fs.existsSync(nas.at('empty'))).toBe(choice === 'merge')
+    fs.rmSync(nas.at('empty'), { recursive: true, force: true })
+    await drive.expectEverywhere([nas], tree)
+    nas.remove('photos/a0')
+    await expectNoQuestion(nas)
+  })
+
+  test('what the .dpsignore on a lost disk ignores is not uploaded', async () => {
+    const { drive, nas, disk } = await start({}, { second: { '.dpsignore': 'secret\n' } })
+    nas.write({ 'photos/secret': 'secret' })
+    await nas.sync()
+    const before = await drive.tree()
+    disk.unmount()
+    await ask(nas)
+    await nas.answer('merge')
+    await expectNoQuestion(nas)
+    expect(await drive.tree()).toEqual(before)
+  })
+
+  test('a disk without synced files leaves and joins without a question', async () => {
+    const { nas, disk } = await start({}, { second: { 'Thumbs.db': '' } })
+    disk.unmount()
+    await expectNoQuestion(nas)
+    nas.remove('photos/a0')
+    await expectNoQuestion(nas)
+    disk.mount()
+    nas.remove('photos/a1')
+    await expectNoQuestion(nas)
+  })
+
+  test('files are downloaded, replaced, moved and removed where a rename gives EXDEV', async () => {
+    const second = {
+      'x/edited': 'old',
+      'x/removed': 'old',
+      'x/moved': 'm',
+      'x/folder/in/file': 'f',
+    }
+    const { drive, nas } = await start({}, { second })
+    expect(() => fs.renameSync(nas.at('x/moved'), nas.at('photos/moved'))).toThrow('EXDEV')
+    fs.chmodSync(nas.at('x/moved'), 0o640)
+    fs.chownSync(nas.at('x/moved'), 1234, 1234)
+    const laptop = await drive.computer('laptop')
+    await laptop.sync()
+    laptop.write({ 'x/edited': 'new', 'x/large': randomBytes(3 * MIB, 1), 'x/link': '-> edited' })
+    laptop.remove('x/removed')
+    laptop.move('x/moved', 'photos/moved')
+    laptop.move('x/folder', 'photos/folder')
+    await laptop.sync()
+    const before = await drive.stat('')
+    await drive.expectEverywhere([nas, laptop], laptop.tree())
+    expect(await drive.stat('')).toEqual(before)
+    expect(nas.trash()).toEqual(['x/edited: old', 'x/removed: old'])
+    expect(fs.statSync(nas.at('photos/moved'))).toMatchObject({ uid: 1234, mode: 0o100640 })
+  })
+
+  test('a file that is open for writing is not moved by copying', async () => {
+    const { nas } = await start()
+    const fd = fs.openSync(nas.at('second/file'), 'a')
+    cleanUp(() => fs.closeSync(fd))
+    expect(() => nas.disk.rename('second', '.dps-sync/second')).toThrow('open for writing')
+    expect(nas.tree()).toEqual({ ...FIRST, ...SECOND })
+  })
+
+  test('an open file is recognised by an inode number that Node.js reports as negative', () => {
+    const { path } = mergerfsPool()
+    const files = manyFiles(40, '')
+    writeTree(path, files)
+    const inodeOf = (name: string) => fs.statSync(join(path, name), { bigint: true }).ino
+    const name = Object.keys(files).find((each) => BigInt.asIntN(64, inodeOf(each)) < 0n)!
+    const fd = fs.openSync(join(path, name), 'r')
+    cleanUp(() => fs.closeSync(fd))
+    expect(openFiles()(name, inodeOf(name))).toBe(true)
+  })
+
+  test('a tmpfs that shrinks, and a mount point in it that goes away, cause no question', async () => {
+    const local = tempDir()
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=400M', 'dps', local])
+    cleanUp(() => void execFileSync('umount', ['--lazy', local]))
+    const drive = new Drive(peer)
+    const nas = await drive.computer('nas', { local })
+    nas.write({ 'below/covered': 'covered', removed: 'removed' })
+    await nas.sync()
+    execFileSync('mount', ['-t', 'tmpfs', 'dps', nas.at('below')])
+    nas.write({ 'below/foreign': 'foreign' })
+    await nas.sync()
+    execFileSync('umount', [nas.at('below')])
+    execFileSync('mount', ['-o', 'remount,size=100M', local])
+    nas.remove('removed')
+    await drive.expectEverywhere([nas], { 'below/covered': 'covered' })
+  })
+})
