@@ -161,5 +161,5 @@ function pairOptions(command: Command): Command {
       sizeArgument('--limit'),
     )
     .option('--ask', 'ask before very many files are removed or replaced (default)')
-    .option('--no-ask', 'sync such changes like others')
+    .option('--no-ask', 'sync such changes like others, unless a disk may be missing')
 }
