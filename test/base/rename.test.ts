@@ -1,32 +1,27 @@
 /** Renames on a stand-in for the system, which refuses them as Windows and pools of disks do. */
-import * as fs from 'node:fs'
+import fs from 'node:fs'
 import { dirname, join } from 'node:path'
-import { afterEach, describe, expect, test, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { type RenameOptions, renamePath, renamePathSync } from '../../src/base/index.js'
+import { FolderDisk } from '../../src/sync/adapters/index.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { tempDir } from '../support/temp.js'
 import { localTree, writeTree } from '../support/trees.js'
 
 /** `refusal` returns the code with which a rename fails, if any. */
-const system = vi.hoisted(() => ({
-  refusal: (_from: string, _to: string): string | undefined => undefined,
-}))
+const system = { refusal: (_from: string, _to: string): string | undefined => undefined }
 
-vi.mock('node:fs', async (original) => {
-  const real = await original<typeof fs>()
-  const renameSync = (from: fs.PathLike, to: fs.PathLike) => {
+beforeEach(() => {
+  const { renameSync } = fs
+  system.refusal = () => undefined
+  vi.spyOn(fs, 'renameSync').mockImplementation((from, to) => {
     const code = system.refusal(String(from), String(to))
     if (code) throw Object.assign(new Error(code), { code })
-    real.renameSync(from, to)
-  }
-  const rename = async (from: fs.PathLike, to: fs.PathLike) => renameSync(from, to)
-  return { ...real, default: { ...real, renameSync, promises: { ...real.promises, rename } } }
+    renameSync(from, to)
+  })
+  vi.spyOn(fs.promises, 'rename').mockImplementation(async (from, to) => fs.renameSync(from, to))
 })
-
-afterEach(() => {
-  system.refusal = () => undefined
-  vi.restoreAllMocks()
-})
+afterEach(() => void vi.restoreAllMocks())
 
 const betweenFolders = (from: string, to: string) =>
   dirname(from) === dirname(to) ? undefined : 'EXDEV'
@@ -92,8 +87,7 @@ describe.each(Object.entries({ renamePath, renamePathSync }))('%s', (_, rename) 
   })
 })
 
-test('sync does not replace what a program has saved while a rename was blocked', async () => {
-  const { FolderDisk } = await import('../../src/sync/adapters/index.js')
+test('sync does not replace what a program has saved while a rename was blocked', () => {
   const root = tempDir()
   writeTree(root, { download: 'new', file: 'old' })
   system.refusal = () => {

@@ -1,6 +1,7 @@
 // @module-tag full
 /** Inode numbers that need 64 bits, as on NTFS, or that change with each mount. */
-import * as fs from 'node:fs'
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { afterEach, beforeAll, expect, test, vi } from 'vitest'
 import { diskStatOf } from '../../src/sync/adapters/disk-stat.js'
 import { FolderDisk } from '../../src/sync/adapters/index.js'
@@ -9,36 +10,31 @@ import { tempDir } from '../support/temp.js'
 import { writeTree } from '../support/trees.js'
 import { Drive } from './computer.js'
 
-/** The ids of the stand-in for NTFS are the real ones plus this. As plain numbers, thousands of neighbours are equal. */
-const system = vi.hoisted(() => ({ offset: 0n }))
+const OFFSET = 2n ** 63n
 
-vi.mock('node:fs', async (original) => {
-  const real = await original<typeof fs>()
-  const shifted =
-    (stat: (...args: never[]) => fs.Stats | fs.BigIntStats | undefined) =>
-    (...args: never[]) => {
+/** Stands in for NTFS by adding `OFFSET` to all ids. As plain numbers, thousands of neighbours are then equal. */
+function useLargeIds(): void {
+  for (const name of ['statSync', 'lstatSync', 'fstatSync'] as const) {
+    const stat = fs[name] as (...args: unknown[]) => fs.Stats | fs.BigIntStats | undefined
+    const shifted = (...args: unknown[]) => {
       const stats = stat(...args)
-      if (stats === undefined || system.offset === 0n) return stats
-      const id = BigInt(stats.ino) + system.offset
+      if (stats === undefined) return undefined
+      const id = BigInt(stats.ino) + OFFSET
       const ino = typeof stats.ino === 'bigint' ? BigInt.asIntN(64, id) : Number(id)
       return Object.assign(stats, { ino })
     }
-  const { statSync, lstatSync, fstatSync } = real
-  return {
-    ...real,
-    statSync: shifted(statSync),
-    lstatSync: shifted(lstatSync),
-    fstatSync: shifted(fstatSync),
+    vi.spyOn(fs, name).mockImplementation(shifted as never)
   }
-})
+  syncBuiltinESMExports()
+}
 
 let peer: LocalPeer
 beforeAll(async () => {
   peer = await startPeer('inodes')
 })
 afterEach(() => {
-  system.offset = 0n
   vi.restoreAllMocks()
+  syncBuiltinESMExports()
 })
 
 test('large ids are exact, and the times are those of a plain stat', () => {
@@ -46,15 +42,15 @@ test('large ids are exact, and the times are those of a plain stat', () => {
   writeTree(root, { new: '', old: '' })
   fs.utimesSync(`${root}/old`, new Date(-1234567), new Date(-1234567))
   const plain = ['new', 'old', ''].map((name) => diskStatOf(fs.statSync(`${root}/${name}`)))
-  system.offset = 2n ** 63n
+  useLargeIds()
   const disk = new FolderDisk(root)
   expect(['new', 'old', ''].map((name) => disk.stat(name))).toEqual(
-    plain.map((stat) => ({ ...stat, inode: BigInt(stat.inode) + system.offset })),
+    plain.map((stat) => ({ ...stat, inode: BigInt(stat.inode) + OFFSET })),
   )
 })
 
 test('after the rounded ids of 0.2.0, no file is read again, and moves are recognised', async () => {
-  system.offset = 2n ** 63n
+  useLargeIds()
   const drive = new Drive(peer)
   const a = await drive.computer('a')
   a.write({ 'x/1': 'one', 'x/2': 'two', 'y/1': 'six' })
@@ -68,7 +64,7 @@ test('after the rounded ids of 0.2.0, no file is read again, and moves are recog
   })
   await a.sync()
   await a.sync()
-  vi.restoreAllMocks()
+  for (const method of [a.disk.stat, a.disk.open]) vi.mocked(method).mockRestore()
   const open = vi.spyOn(a.disk, 'open')
   a.restart()
   expect(await a.sync()).toMatchObject({ changes: 0, problems: [] })

@@ -7,7 +7,7 @@
  */
 import type { MonotonicClock } from '../../base/index.js'
 import type { DiskLayout, SyncDisk } from './ports.js'
-import type { PairState } from './state.js'
+import type { KnownLayout, PairState } from './state.js'
 
 /** A smaller change of the size, as a fraction, is not a disk. It shows that the size fluctuates, as on a share of ZFS. */
 const DISK_SHARE_MIN = 0.01
@@ -17,14 +17,6 @@ const FLUCTUATING_SHARE_MIN = 0.2
 const RESCAN_AFTER_MS = 2_000
 /** No event announces that a disk has returned. */
 const POLL_MS = 30_000
-
-/** The layout at the last scan, with what the pair has learned about it. */
-export interface KnownLayout extends DiskLayout {
-  /** Set once the size has changed by less than a disk. */
-  fluctuates?: boolean
-  /** Set from the loss of a part until a full scan misses no file. */
-  isSuspect?: boolean
-}
 
 /** Whether `after` may lack a disk that `before` has. */
 function hasLostPart(before: DiskLayout, after: DiskLayout, fluctuates = false): boolean {

@@ -1,7 +1,7 @@
 /** Reads and changes the local folder of a pair without losing what a user does meanwhile. */
 import { createHash } from 'node:crypto'
 import { type AbortOptions, DpsError, toDpsError, type WallClock } from '../../base/index.js'
-import type { Inode, SyncItem } from '../plan/index.js'
+import type { InodeNumber, SyncItem } from '../plan/index.js'
 import { STATE_FOLDER } from './filter.js'
 import type { DiskFile, DiskStat, Pieces, SyncDisk } from './ports.js'
 
@@ -239,7 +239,7 @@ export class LocalFolder {
   }
 
   /** @throws ABORTED unless the path leads to this folder, so that nothing is written through a new symlink */
-  expectFolder(path: string, inode: Inode): void {
+  expectFolder(path: string, inode: InodeNumber): void {
     const stat = this.disk.stat(path)
     if (stat?.kind !== 'folder' || stat.inode !== inode) throw changedMeanwhile()
   }

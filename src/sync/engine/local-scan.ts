@@ -3,7 +3,7 @@ import { type AbortOptions, yieldEvery } from '../../base/index.js'
 import { isText } from '../../content/index.js'
 import {
   changed,
-  type Inode,
+  type InodeNumber,
   newEntry,
   type SyncEntry,
   type SyncItem,
@@ -250,7 +250,7 @@ export class LocalScan {
   }
 
   /** Undefined if the folder is no longer at this path. @param known its item, unless it has just arrived */
-  async #list(path: string, inode: Inode, known?: SyncItem): Promise<Listing | undefined> {
+  async #list(path: string, inode: InodeNumber, known?: SyncItem): Promise<Listing | undefined> {
     const { local, tree } = this.#components
     await this.#turn()
     this.#options.signal?.throwIfAborted()
@@ -394,7 +394,7 @@ export class LocalScan {
     {
       byInode,
       byPath,
-    }: { byInode: ReadonlyMap<Inode, SyncItem>; byPath: ReadonlyMap<string, Arrival> },
+    }: { byInode: ReadonlyMap<InodeNumber, SyncItem>; byPath: ReadonlyMap<string, Arrival> },
   ): boolean {
     const { birthtimeMs } = arrival.stat
     const inPlace = item.local && byPath.get(this.#components.tree.pathOf(item, 'local'))
@@ -416,7 +416,7 @@ export class LocalScan {
   async #hash(
     leaves: readonly Arrival[],
     candidates: readonly SyncItem[],
-    byInode: ReadonlyMap<Inode, SyncItem>,
+    byInode: ReadonlyMap<InodeNumber, SyncItem>,
   ): Promise<void> {
     const sizes = new Set(
       candidates.flatMap((item) =>

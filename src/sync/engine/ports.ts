@@ -1,13 +1,13 @@
 /** What the engine needs from the outside. The simulator replaces all of it. */
 import type { AbortOptions, DpsError } from '../../base/index.js'
-import type { Inode } from '../plan/index.js'
+import type { InodeNumber } from '../plan/index.js'
 import type { ChangedPlace } from './report.js'
 
 /** The result of lstat(2). Times are in milliseconds since the epoch, and may have fractions. */
 export interface DiskStat {
   kind: 'file' | 'symlink' | 'folder' | 'other'
   device: number
-  inode: Inode
+  inode: InodeNumber
   /** 0 unless it is a file. */
   sizeBytes: number
   /** Permission bits. */

@@ -11,12 +11,19 @@ import {
   SyncItem,
   SyncTree,
 } from '../plan/index.js'
-import type { KnownLayout } from './disk-layout.js'
 import { type DiskTraits, localKeyOf } from './local-folder.js'
 import type { RecentLoss } from './mass-change.js'
-import type { ClusterPosition, RecordStore } from './ports.js'
+import type { ClusterPosition, DiskLayout, RecordStore } from './ports.js'
 
 const FACTS_KEY = 'facts'
+
+/** The layout at the last scan, with what the pair has learned about it. See `LayoutWatch`. */
+export interface KnownLayout extends DiskLayout {
+  /** Set once the size has changed by less than a disk. */
+  fluctuates?: boolean
+  /** Set from the loss of a part until a full scan misses no file. */
+  isSuspect?: boolean
+}
 
 export interface PairFacts {
   /** The marker of the local folder that the tree describes. */

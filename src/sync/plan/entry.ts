@@ -61,7 +61,7 @@ export function newEntry(values: SyncEntry): SyncEntry {
 export type EarlierState = readonly [hash: string, mtimeMs: number]
 
 /** An inode number, or a file id of Windows. It is a bigint if and only if a number would round it, so `===` compares two. */
-export type Inode = number | bigint
+export type InodeNumber = number | bigint
 
 export class FolderContents {
   /** By name, as the local file system compares names. */
@@ -101,7 +101,7 @@ export class SyncItem {
   /** Only for `ItemsById`. */
   nextInChain: SyncItem | undefined
   /** From the last `stat`. For a folder, `diskMtimeMs` is the time of its creation. */
-  inode: Inode
+  inode: InodeNumber
   diskMtimeMs: number
   ctimeMs: number
   /** Only for `PairState`: the checksum of the item's record in the database, or 0 if it has none. */

@@ -4,7 +4,7 @@ export { isEarlierState, mayBeEarlierState } from './earlier.js'
 export {
   changed,
   type EarlierState,
-  type Inode,
+  type InodeNumber,
   isSameContent,
   newEntry,
   otherSide,
