@@ -5,7 +5,6 @@
  * this database refuses writes, but still answers reads. It opens its files again once the disk has
  * space.
  */
-import { statfs } from 'node:fs/promises'
 import {
   type AbstractBatchOperation,
   AbstractIterator,
@@ -13,7 +12,7 @@ import {
   AbstractLevel,
 } from 'abstract-level'
 import { Level } from 'level'
-import type { DpsError } from '../base/index.js'
+import { type DpsError, fileSystemSpace } from '../base/index.js'
 import { levelError } from './database.js'
 import { listTables } from './manifest.js'
 import { writeBatch } from './write-batch.js'
@@ -173,8 +172,8 @@ export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
   async #reopen(): Promise<void> {
     try {
       await this.#makeRoom?.(1.5 * FREE_BYTES_MIN)
-      const { bavail, bsize } = await statfs(this.#path)
-      if (bavail * bsize < FREE_BYTES_MIN) return
+      const { freeBytes } = await fileSystemSpace(this.#path)
+      if (freeBytes < FREE_BYTES_MIN) return
       // Throws if MANIFEST is corrupt. The logs are not checked, because the failed write may have left a hole in one.
       await listTables(this.#path)
       await this.#files.close()

@@ -12,13 +12,13 @@
  * 5. Members whose disks were replaced are removed.
  */
 import type { ChildProcess } from 'node:child_process'
-import { statfs } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
 import {
   type AbortOptions,
   DpsError,
   delay,
   FEATURE_LEVEL,
+  fileSystemSpace,
   humanBytes,
   PacedWorker,
   type Part,
@@ -54,6 +54,7 @@ import {
   isOnDriveOf,
   locationOf,
   type RetireProgress,
+  unknownSizeError,
 } from '../store/index.js'
 import { checkFolder, checkNoClones, checkPrivacy, eraseFolder, markFolder } from './disk-folder.js'
 import { type DiskListContent, diskListOf, type ProtectedDisk, saveDiskList } from './disk-list.js'
@@ -387,10 +388,12 @@ export class ProtectedDisks {
       for (const other of others) if (await isOnDriveOf(path, [other])) throw sameDrive(path, other)
       await checkPrivacy(path)
       others.push(path)
-      const { bavail, blocks, bsize } = await statfs(path)
-      const isLimited = former !== undefined && former.capacityBytes < blocks * bsize
+      const { totalBytes, freeBytes, isKnown } = await fileSystemSpace(path)
+      const isLimited = former !== undefined && former.capacityBytes < totalBytes
       const limit = isLimited ? former.capacityBytes : former ? 0 : capacityBytes
-      diskBytes.push(former ? roomOf(former) : Math.min(bavail * bsize, limit || Infinity))
+      if (!isKnown && limit === 0)
+        throw unknownSizeError(path, 'repeat the command with --capacity SIZE')
+      diskBytes.push(former ? roomOf(former) : Math.min(freeBytes, limit || Infinity))
       const number = Math.max(0, ...[...this.#list.disks, ...added].map((each) => each.number)) + 1
       added.push({ path, capacityBytes: limit, number })
     }

@@ -2,13 +2,13 @@
  * Implements the part of the API that is about the node itself: identity, status, health, swarm,
  * routing.
  */
-import { statfs } from 'node:fs/promises'
 import os from 'node:os'
 import type { CID } from 'multiformats/cid'
 import {
   childController,
   DpsError,
   delay,
+  fileSystemSpace,
   toDpsError,
   type WorkerRegistry,
   type WorkerStatus,
@@ -67,7 +67,7 @@ export interface ControlComponents {
   host: Host | undefined
   discovery: Discovery | undefined
   store: Pick<ChunkStore, 'stats' | 'damaged' | 'has'>
-  disks: Pick<Disks, 'damagedVolumes' | 'problems' | 'isHanging'>
+  disks: Pick<Disks, 'damagedVolumes' | 'problems' | 'warnings' | 'isHanging'>
   protectedDisks: Pick<ProtectedDisks, 'list' | 'problems' | 'isRestoring'>
   spares: Pick<Spares, 'list' | 'count' | 'suggestion'>
   meta: Record<'problem' | 'damage', () => DpsError | undefined>
@@ -293,6 +293,7 @@ export class Control implements NodeControl {
       for (const { message, hint } of part.problems()) add('store', message, hint)
     for (const { message, hint } of this.#components.host?.problems() ?? [])
       add('host', message, hint)
+    for (const { message, hint } of disks.warnings()) add('store', message, hint)
     const ofSpace = doesStoreWork && (await this.#unlessDisksFail(call, () => space.problems()))
     for (const { message, hint } of ofSpace || []) add('store', message, hint)
     return {
@@ -462,7 +463,7 @@ export class Control implements NodeControl {
 
   async diagnose(call: CallOptions = {}): Promise<unknown> {
     const { settings } = this.#init
-    const { bsize, blocks, bavail } = await statfs(settings.dataDir)
+    const disk = await fileSystemSpace(settings.dataDir)
     const memory = process.memoryUsage()
     return {
       createdAt: new Date().toISOString(),
@@ -478,8 +479,8 @@ export class Control implements NodeControl {
         memoryBytes: os.totalmem(),
         memoryFreeBytes: os.freemem(),
         load: os.loadavg(),
-        diskBytes: bsize * blocks,
-        diskFreeBytes: bsize * bavail,
+        diskBytes: disk.isKnown ? disk.totalBytes : null,
+        diskFreeBytes: disk.isKnown ? disk.freeBytes : null,
       },
     }
   }

@@ -18,7 +18,7 @@ export { LevelChunkStore, type LevelChunkStoreInit } from './chunks/level-chunk-
 export { openSavedDisk } from './chunks/saved-disk.js'
 export { DataDir, type DataDirPaths } from './disk/data-dir.js'
 export { diskIdOf, otherDisks } from './disk/disk-list.js'
-export { diskBytesOf, makeRoom, TIGHT_BYTES } from './disk/disk-space.js'
+export { diskBytesOf, makeRoom, TIGHT_BYTES, unknownSizeError } from './disk/disk-space.js'
 export { type DiskInfo, Disks, type RetireProgress } from './disks/disks.js'
 export type { RoomQueue } from './disks/joined-chunk-store.js'
 export { type DriveLocation, isOnDriveOf, locationOf } from './disks/physical-drives.js'

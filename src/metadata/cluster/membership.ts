@@ -5,10 +5,10 @@
  * is then missing for a moment.
  */
 
-import { statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import {
   DpsError,
+  fileSystemSpace,
   majorityOf,
   SerialQueue,
   shellWord,
@@ -207,8 +207,8 @@ export class ClusterMembership {
     this.#cancelReopen = this.#components.timers.after(delayMs, () => {
       void this.#moving
         .run(async () => {
-          const { bavail, bsize } = await statfs(this.dir.path)
-          if (bavail * bsize < REOPEN_FREE_BYTES) throw error
+          const { freeBytes } = await fileSystemSpace(this.dir.path)
+          if (freeBytes < REOPEN_FREE_BYTES) throw error
           await this.#close()
           await this.#open()
           this.#log.warn('the replica of the metadata is open again')

@@ -15,7 +15,7 @@
  *
  * See docs/decisions/0160-recovery-from-corruption.md.
  */
-import { mkdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
+import { mkdir, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import {
   type AbortOptions,
@@ -25,6 +25,7 @@ import {
   DiskFullError,
   DpsError,
   delay,
+  fileSystemSpace,
   humanBytes,
   PacedWorker,
   renamePath,
@@ -263,11 +264,11 @@ export class StateCheckpoint implements LogArchive {
   async #makeRoom(options: AbortOptions): Promise<void> {
     const state = this.#components.state()
     const neededBytes = (await state.sizeBytes()) + SPARE_BYTES
-    const { bavail, bsize } = await statfs(this.#folder)
-    if (bavail * bsize >= neededBytes) return
+    const { freeBytes } = await fileSystemSpace(this.#folder)
+    if (freeBytes >= neededBytes) return
     const { snapshot, segments } = this.#chain
     const ownBytes = segments.reduce((sum, { bytes }) => sum + bytes, snapshot?.bytes ?? 0)
-    const wouldFit = bavail * bsize + ownBytes >= neededBytes
+    const wouldFit = freeBytes + ownBytes >= neededBytes
     if (wouldFit || !this.isComplete) {
       await state.scrub(options)
       await this.#change(async () => this.#remove(await namesIn(this.#folder)))

@@ -200,6 +200,11 @@ export class LevelChunkStore implements ChunkStore, Part {
     )
   }
 
+  /** True if the disk takes no chunks, because its size is not known and it has no capacity. */
+  get isUnmeasured(): boolean {
+    return this.#space.isUnmeasured
+  }
+
   /** See {@link Databases.losses}. */
   get losses(): number {
     return this.#databases.losses
@@ -624,7 +629,8 @@ export class LevelChunkStore implements ChunkStore, Part {
       return (await this.volumeBytes()) + (await this.#databases.index.usedBytes())
     })
     const freeBytes = await this.#space.freeBytes()
-    const capacityBytes = this.#init.capacityBytes || usedBytes + freeBytes
+    const capacityBytes =
+      this.#init.capacityBytes || usedBytes + (this.#space.isUnmeasured ? 0 : freeBytes)
     const { reserveBytes } = this.#space
     const leftBytes = Math.max(0, Math.min(freeBytes - reserveBytes, capacityBytes - usedBytes))
     return { ...this.#totals(), usedBytes, freeBytes, leftBytes, capacityBytes }

@@ -1,8 +1,8 @@
 /** Watches the free disk space: puts leave a reserve, and a ballast file can be deleted in need. */
 import { existsSync } from 'node:fs'
-import { open, rm, stat, statfs, truncate } from 'node:fs/promises'
+import { open, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DiskFullError, DpsError, diskScale } from '../../base/index.js'
+import { DiskFullError, DpsError, diskScale, fileSystemSpace } from '../../base/index.js'
 import { fileBytes } from '../../leveldb/index.js'
 
 /**
@@ -52,12 +52,24 @@ function keptBack(diskBytes: number): { reserveBytes: number; ballastBytes: numb
   }
 }
 
-/** The size of the file system that has this path. Infinity if it can't be found out. */
+/** The size of the file system that has this path. Larger than any disk if it is not known. */
 export function diskBytesOf(path: string): Promise<number> {
-  return statfs(path).then(
-    ({ blocks, bsize }) => blocks * bsize,
+  return fileSystemSpace(path).then(
+    ({ totalBytes }) => totalBytes,
     () => Number.POSITIVE_INFINITY,
   )
+}
+
+/**
+ * Returns the error for a folder whose file system doesn't report its size, and that has no capacity set.
+ *
+ * @param remedy how to set the capacity of this folder
+ */
+export function unknownSizeError(path: string, remedy: string): DpsError {
+  const what = `the free space in ${path} is not known, because its file system reports no usable size`
+  return new DpsError('FAILED_PRECONDITION', `${what}, so no files are stored there`, {
+    hint: `say how much space it may use: ${remedy}`,
+  })
 }
 
 export interface DiskSpaceInit {
@@ -74,6 +86,7 @@ export class DiskSpace {
   readonly #init: DiskSpaceInit
   #freeBytes = 0
   #diskBytes = 0
+  #isSizeKnown = true
   #checkedAtMs = Number.NEGATIVE_INFINITY
   #sinceCheckBytes = 0
   #used: { atMs: number; bytes: Promise<number> } | undefined
@@ -118,6 +131,11 @@ export class DiskSpace {
     }
     const aged = performance.now() - this.#checkedAtMs > CHECK_EVERY_MS
     if (aged || this.#sinceCheckBytes > CHECK_EVERY_BYTES) await this.freeBytes()
+    if (this.isUnmeasured) {
+      throw new DiskFullError(`the free space in ${this.#init.path} is not known`, {
+        hint: 'see how to set its capacity: dps-node status',
+      })
+    }
     this.#sinceCheckBytes += bytes
     const { path } = this.#init
     const { reserveBytes } = this
@@ -130,6 +148,11 @@ export class DiskSpace {
         `${megabytes(reserveBytes)} are kept in reserve`,
       { hint: 'free space on that disk, or run: dps-node gc' },
     )
+  }
+
+  /** True if neither the file system nor a capacity says how much fits, as of the last call of {@link freeBytes}. */
+  get isUnmeasured(): boolean {
+    return !this.#isSizeKnown && this.#init.capacityBytes === 0
   }
 
   /** The free space that puts don't use, as of the last call of {@link freeBytes}. */
@@ -147,14 +170,15 @@ export class DiskSpace {
   async freeBytes(): Promise<number> {
     const { path } = this.#init
     const queuedBytes = this.#queuedBytes
-    const { bavail, blocks, bsize } = await statfs(path).catch((cause) => {
+    const { totalBytes, freeBytes, isKnown } = await fileSystemSpace(path).catch((cause) => {
       throw new DpsError('UNAVAILABLE', `the disk of ${path} is missing or fails`, { cause })
     })
-    this.#ballastBytes = Math.min(this.#init.ballastBytes, keptBack(blocks * bsize).ballastBytes)
+    this.#ballastBytes = Math.min(this.#init.ballastBytes, keptBack(totalBytes).ballastBytes)
     if (this.#hadBallast)
       this.#owedBytes = Math.max(0, this.#ballastBytes - (await this.#ballastSize()))
-    this.#diskBytes = blocks * bsize
-    this.#freeBytes = bavail * bsize
+    this.#diskBytes = totalBytes
+    this.#freeBytes = freeBytes
+    this.#isSizeKnown = isKnown
     this.#checkedAtMs = performance.now()
     this.#sinceCheckBytes = Math.max(queuedBytes, this.#queuedBytes)
     return this.#freeBytes
@@ -285,9 +309,9 @@ function ballastOf(diskPath: string): string {
  */
 export async function makeRoom(diskPath: string, neededBytes = BALLAST_BYTES): Promise<boolean> {
   const path = ballastOf(diskPath)
-  const [space, stats] = await Promise.all([statfs(diskPath), stat(path)]).catch(() => [])
+  const [space, stats] = await Promise.all([fileSystemSpace(diskPath), stat(path)]).catch(() => [])
   if (space === undefined || stats === undefined) return false
-  const lackingBytes = neededBytes - space.bavail * space.bsize
+  const lackingBytes = neededBytes - space.freeBytes
   if (lackingBytes <= 0 || stats.size === 0) return false
   if (lackingBytes >= stats.size) await rm(path, { force: true })
   // File systems that copy on write may need space even to shorten a file.

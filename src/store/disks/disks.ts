@@ -11,10 +11,12 @@ import {
   assert,
   DiskFullError,
   DpsError,
+  fileSystemSpace,
   humanBytes,
   PacedWorker,
   type Part,
   SerialQueue,
+  shellWord,
   systemRandom,
   systemTime,
   toDpsError,
@@ -42,7 +44,7 @@ import {
   markerFileOf,
   readMarker,
 } from '../disk/disk-list.js'
-import { makeRoom } from '../disk/disk-space.js'
+import { makeRoom, unknownSizeError } from '../disk/disk-space.js'
 import { StallWatch } from '../disk/stall-watch.js'
 import { DriveSensors, type DriveState } from './drive-sensors.js'
 import { JoinedChunkStore, type JoinedDisk } from './joined-chunk-store.js'
@@ -211,6 +213,18 @@ export class Disks implements Part {
     return ofRoot === undefined ? found : [ofRoot, ...found]
   }
 
+  /** The limitations of the file systems of the disks that are open. */
+  warnings(): DpsError[] {
+    return this.#disks.flatMap(({ listed, opened }) => {
+      if (!opened?.store.isUnmeasured) return []
+      const path = this.#list.pathOf(listed)
+      const remedy = isOwn(listed)
+        ? 'dps-node config set store.capacity SIZE'
+        : `dps-node disk retire ${shellWord(path)}; then: ${addWithCapacity(path)}`
+      return [unknownSizeError(path, remedy)]
+    })
+  }
+
   /** The volumes that are damaged. Their disks work, and their chunks are fetched from other nodes. */
   damagedVolumes(): DpsError[] {
     return this.#disks.flatMap(({ opened }) => opened?.store.damagedVolumes() ?? [])
@@ -285,7 +299,8 @@ export class Disks implements Part {
    * Adds an empty folder, or a disk that this node had before.
    *
    * @throws ALREADY_EXISTS if it is a disk of this node, NOT_FOUND if the folder is missing, FAILED_PRECONDITION if it
-   * has other files, belongs to another node, or is on the device of another disk and has no `capacityBytes`
+   * has other files, belongs to another node, or has no `capacityBytes` although its size is not known or it is on the
+   * device of another disk
    */
   add(
     folder: string,
@@ -302,7 +317,10 @@ export class Disks implements Part {
           hint: 'list the disks with: dps-node disk ls',
         })
       }
-      if (capacityBytes === 0) await this.#refuseSameDisk(path)
+      if (capacityBytes === 0) {
+        await this.#refuseSameDisk(path)
+        await refuseUnknownSize(path)
+      }
       const { id } = await markDisk(path, owner)
       const disk = this.#diskOf({ id, path, capacityBytes })
       this.chunks.hasSeveral = true
@@ -721,6 +739,16 @@ export interface RetireProgress {
   movedBytes: number
   /** True in the last message: nothing is left on the disk. */
   isEmpty: boolean
+}
+
+async function refuseUnknownSize(path: string): Promise<void> {
+  // `markDisk` reports a folder that is missing or can't be read.
+  const space = await fileSystemSpace(path).catch(() => undefined)
+  if (space?.isKnown === false) throw unknownSizeError(path, addWithCapacity(path))
+}
+
+function addWithCapacity(path: string): string {
+  return `dps-node disk add ${shellWord(path)} --capacity SIZE`
 }
 
 function goneMeanwhile(retiring: string, gone: string): DpsError {

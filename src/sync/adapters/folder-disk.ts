@@ -2,7 +2,7 @@
 import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { promisify } from 'node:util'
-import { DpsError, doneWith, renamePathSync, WriteWatch } from '../../base/index.js'
+import { DpsError, doneWith, fileSystemSpaceSync, renamePathSync, WriteWatch } from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
 import { allMountPoints, openFiles } from '../../localfs/index.js'
 import {
@@ -260,9 +260,8 @@ export class FolderDisk implements SyncDisk {
   }
 
   freeBytes(): number {
-    const { blocks, bavail, bsize } = fs.statfsSync(this.#root)
-    // Some network drives report no size at all.
-    return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize
+    const { freeBytes, isKnown } = fileSystemSpaceSync(this.#root)
+    return isKnown ? freeBytes : Number.POSITIVE_INFINITY
   }
 
   layout(): DiskLayout {

@@ -31,6 +31,9 @@ export const promises = {}
 export const fstatSync = undefined
 export const lstatSync = undefined
 
+/** Only imported, for measuring a file system. */
+export const statfsSync = undefined
+
 /** Only imported, for looking at other processes. */
 export const readFileSync = undefined
 
