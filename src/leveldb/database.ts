@@ -1,6 +1,7 @@
 /** Opens LevelDB databases with byte keys and values, and translates LevelDB's errors. */
-import { Level } from 'level'
+import type { Level } from 'level'
 import { DiskFullError, DpsError } from '../base/index.js'
+import { durableLevel } from './durable-level.js'
 import { boundInfoLog } from './info-log.js'
 import { corruptDatabase, type LevelFiles, type ScanOptions, scanLevel } from './scan.js'
 
@@ -25,7 +26,7 @@ export interface LevelDbInit {
 
 /** Creates a database without compression. It opens itself one turn later, so create it through {@link openLevel}. */
 export function levelDb(path: string, init: LevelDbInit): LevelDb {
-  return new Level<Uint8Array, Uint8Array>(path, {
+  return durableLevel<Uint8Array, Uint8Array>(path, {
     keyEncoding: 'view',
     valueEncoding: 'view',
     // Most chunks are already compressed or encrypted, and the keys are hashes.

@@ -9,6 +9,7 @@
  * const db = await openLevel(() => reopeningLevel(path, encodings), path)
  */
 export * from './database.js'
+export { destroyLevel, durableLevel } from './durable-level.js'
 export { copyReadable, fileReader, readWholeFile } from './file-reader.js'
 export { linkedCopy } from './linked-copy.js'
 export { fileNameOf, type ListedTable, listTables } from './manifest.js'

@@ -11,9 +11,10 @@ import {
   type AbstractIteratorOptions,
   AbstractLevel,
 } from 'abstract-level'
-import { Level } from 'level'
+import type { Level } from 'level'
 import { type DpsError, fileSystemSpace } from '../base/index.js'
 import { levelError } from './database.js'
+import { durableLevel } from './durable-level.js'
 import { listTables } from './manifest.js'
 import { writeBatch } from './write-batch.js'
 
@@ -79,7 +80,7 @@ export class Reopening<K, V> extends AbstractLevel<Format, K, V> {
   constructor(path: string, init: ReopeningInit, makeRoom: MakeRoom | undefined) {
     const { writeBufferSize = 4 * 2 ** 20, ...encodings } = init
     super({ encodings: { utf8: true, view: true }, has: true }, encodings)
-    this.#newFiles = () => new Level(path, { writeBufferSize })
+    this.#newFiles = () => durableLevel(path, { writeBufferSize })
     this.#path = path
     this.#makeRoom = makeRoom
     this.#files = this.#newFiles()

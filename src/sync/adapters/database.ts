@@ -1,9 +1,16 @@
 /** The database of a pair, in LevelDB. Its lock lets only one process at a time sync the pair. */
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Level } from 'level'
+import type { Level } from 'level'
 import { type AbortOptions, DpsError, delay, syncFolder } from '../../base/index.js'
-import { levelCode, levelError, openLevel, writeBatch } from '../../leveldb/index.js'
+import {
+  destroyLevel,
+  durableLevel,
+  levelCode,
+  levelError,
+  openLevel,
+  writeBatch,
+} from '../../leveldb/index.js'
 import type { RecordStore } from '../engine/index.js'
 import {
   type JournalIndex,
@@ -50,7 +57,7 @@ export class PairDatabase implements RecordStore {
     { onWait, skipsTables = false, ...options }: OpenOptions = {},
   ): Promise<PairDatabase> {
     const create = () =>
-      new Level<string, string>(path, { cacheSize: 0, writeBufferSize: WRITE_BUFFER_BYTES })
+      durableLevel<string, string>(path, { cacheSize: 0, writeBufferSize: WRITE_BUFFER_BYTES })
     // While it waits for another process, it doesn't read the tables again and again.
     const beforeOpen = async () => {
       skipsTables = true
@@ -181,7 +188,7 @@ export class PairDatabase implements RecordStore {
 /** Deletes the database under LevelDB's lock, without reading it. @returns false if another process has it open */
 async function destroy(path: string): Promise<boolean> {
   try {
-    await (Level as unknown as { destroy(path: string): Promise<void> }).destroy(path)
+    await destroyLevel(path)
     return true
   } catch (error) {
     if (levelCode(error) === 'LEVEL_LOCKED') return false
