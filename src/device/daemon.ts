@@ -70,7 +70,11 @@ export class DeviceDaemon {
     }
     try {
       dir = await DataDir.open(dataDir, { create: false })
-      const warnings = [dir.warning, await deviceFileOf(dataDir).readSync().repair()]
+      const warnings = [
+        dir.warning,
+        dir.exposure?.message,
+        await deviceFileOf(dataDir).readSync().repair(),
+      ]
       for (const warning of warnings) if (warning !== undefined) log.warn(warning)
       const reporter = new DeviceReporter(client, log, init.version)
       link.onChange = () => reporter.repeat()

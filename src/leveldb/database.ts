@@ -3,6 +3,7 @@ import type { Level } from 'level'
 import { DiskFullError, DpsError } from '../base/index.js'
 import { durableLevel } from './durable-level.js'
 import { boundInfoLog } from './info-log.js'
+import { remedyFor, requirementMissingInUse } from './requirements.js'
 import { corruptDatabase, type LevelFiles, type ScanOptions, scanLevel } from './scan.js'
 
 const EXIT_IN_USE = 11
@@ -85,6 +86,14 @@ export function levelError(error: unknown, what: string, hint?: string): DpsErro
     return new DiskFullError(`${what}: the disk is full`, {
       cause: error,
       hint: 'free space on that disk, then try again',
+    })
+  }
+  const missing = requirementMissingInUse(detail)
+  if (missing !== undefined) {
+    const why = `its file system doesn't support ${missing.feature}`
+    return new DpsError('UNAVAILABLE', `${what} can't be read: ${why}`, {
+      cause: error,
+      hint: remedyFor(missing),
     })
   }
   if (code === 'LEVEL_CORRUPTION' || /No such file|does not exist|missing files/i.test(detail)) {

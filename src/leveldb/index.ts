@@ -25,6 +25,7 @@ export {
   repairLevel,
   retryLostFiles,
 } from './repair.js'
+export { remedyFor } from './requirements.js'
 export {
   finishReplacing,
   type Losses,
@@ -46,5 +47,6 @@ export {
   type ScrubOptions,
   TableScrubber,
 } from './table-scrubber.js'
+export { tryLevel } from './trial.js'
 export { wholePage } from './whole-page.js'
 export { writeBatch } from './write-batch.js'

@@ -4,6 +4,8 @@ import { join, resolve } from 'node:path'
 import { copyReadable } from './file-reader.js'
 import { TABLE_NAME } from './manifest.js'
 
+const NO_SYMLINKS = ['EPERM', 'ENOENT', 'ENOSYS', 'ENOTSUP']
+
 /**
  * Makes a copy that can be opened and changed while the original stays as it is. LevelDB never changes a table,
  * so the copy has links to the tables. The other files are small, and are copied.
@@ -22,14 +24,14 @@ export async function linkedCopy(from: string, to: string): Promise<void> {
   }
 }
 
-/** Windows requires a privilege for symlinks, and Wine 8 only pretends to make them. */
+/** Windows requires a privilege for symlinks, Wine 8 only pretends to make them, and exFAT has none. */
 async function tryToLink(source: string, link: string): Promise<boolean> {
   try {
     await symlink(source, link)
     await access(link)
     return true
   } catch (error) {
-    if (['EPERM', 'ENOENT'].includes((error as NodeJS.ErrnoException).code ?? '')) return false
+    if (NO_SYMLINKS.includes((error as NodeJS.ErrnoException).code ?? '')) return false
     throw error
   }
 }

@@ -9,6 +9,7 @@ import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, delay, MirroredFile, shellWord, writeFileDurably } from '../base/index.js'
 import { loadIdentity } from '../network/index.js'
+import { PROBE_FOLDER, probeFileSystem } from '../store/index.js'
 
 /** The files of the host's data directory that each disk keeps a copy of. */
 export const HOST_FILES = ['identity.key', 'identity.key.copy', 'config.toml', 'config.toml.copy']
@@ -63,7 +64,7 @@ export async function checkFolder(folder: string, machine: string, hasChunks: bo
   const isForeign = async (name: string) =>
     OWN_NAMES.includes(name)
       ? !(await isLeftOver(folder, name))
-      : name !== 'lost+found' && !hasChunks
+      : !['lost+found', PROBE_FOLDER].includes(name) && !hasChunks
   const foreign = names[(await Promise.all(names.map(isForeign))).indexOf(true)]
   if (foreign === undefined) return
   const what = `${folder} is not empty: it contains ${JSON.stringify(foreign)}`
@@ -114,13 +115,12 @@ async function isLeftOver(folder: string, name: string): Promise<boolean> {
   return entries?.every(isOwn) ?? false
 }
 
-/** @throws FAILED_PRECONDITION if the folder's file system can't keep the cluster's keys from other users */
-export async function checkPrivacy(folder: string): Promise<void> {
-  const probe = join(folder, `.dps-probe-${process.pid}`)
-  await mkdir(probe, { mode: 0o700 })
-  const { mode } = await stat(probe).finally(() => rm(probe, { recursive: true, force: true }))
+/** @throws FAILED_PRECONDITION if the folder's file system can't hold databases, or keep the cluster's keys from other users */
+export async function checkFileSystem(folder: string): Promise<void> {
+  const { exposure } = await probeFileSystem(folder)
+  if (exposure !== undefined) throw exposure
   // On Windows, the mode says nothing, and other drives are open to all users by default.
-  if ((mode & 0o077) === 0 && process.platform !== 'win32') return
+  if (process.platform !== 'win32') return
   const message = `${folder} can't keep a folder private, so other users could read the keys of the drive`
   throw new DpsError('FAILED_PRECONDITION', message, {
     hint: 'use a file system with Unix permissions, such as ext4, XFS, Btrfs or APFS',

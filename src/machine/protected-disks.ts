@@ -56,7 +56,13 @@ import {
   type RetireProgress,
   unknownSizeError,
 } from '../store/index.js'
-import { checkFolder, checkNoClones, checkPrivacy, eraseFolder, markFolder } from './disk-folder.js'
+import {
+  checkFileSystem,
+  checkFolder,
+  checkNoClones,
+  eraseFolder,
+  markFolder,
+} from './disk-folder.js'
 import { type DiskListContent, diskListOf, type ProtectedDisk, saveDiskList } from './disk-list.js'
 import { layoutOf, type MachineLayout, SCHEMES } from './layout.js'
 import { MemberProcess, type RunningMember } from './member-process.js'
@@ -386,7 +392,7 @@ export class ProtectedDisks {
       const former = legacy.find((disk) => disk.path === path)
       await checkFolder(path, this.#peerId, former !== undefined)
       for (const other of others) if (await isOnDriveOf(path, [other])) throw sameDrive(path, other)
-      await checkPrivacy(path)
+      await checkFileSystem(path)
       others.push(path)
       const { totalBytes, freeBytes, isKnown } = await fileSystemSpace(path)
       const isLimited = former !== undefined && former.capacityBytes < totalBytes

@@ -40,7 +40,7 @@ import {
 import type { ProtectedDisks } from '../machine/index.js'
 import type { AutomaticJoin, Cluster, ScopeOptions } from '../metadata/index.js'
 import type { Discovery, DiscoveryStatus, Host } from '../network/index.js'
-import type { ChunkStore, Disks, References } from '../store/index.js'
+import type { ChunkStore, DataDir, Disks, References } from '../store/index.js'
 import type { NamespaceParts } from './namespace.js'
 import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
 import type { SpaceParts } from './space.js'
@@ -68,6 +68,7 @@ export interface ControlComponents {
   discovery: Discovery | undefined
   store: Pick<ChunkStore, 'stats' | 'damaged' | 'has'>
   disks: Pick<Disks, 'damagedVolumes' | 'problems' | 'warnings' | 'isHanging'>
+  dir: Pick<DataDir, 'exposure'>
   protectedDisks: Pick<ProtectedDisks, 'list' | 'problems' | 'isRestoring'>
   spares: Pick<Spares, 'list' | 'count' | 'suggestion'>
   meta: Record<'problem' | 'damage', () => DpsError | undefined>
@@ -293,6 +294,8 @@ export class Control implements NodeControl {
       for (const { message, hint } of part.problems()) add('store', message, hint)
     for (const { message, hint } of this.#components.host?.problems() ?? [])
       add('host', message, hint)
+    const { exposure } = this.#components.dir
+    if (exposure !== undefined) add('store', exposure.message, exposure.hint)
     for (const { message, hint } of disks.warnings()) add('store', message, hint)
     const ofSpace = doesStoreWork && (await this.#unlessDisksFail(call, () => space.problems()))
     for (const { message, hint } of ofSpace || []) add('store', message, hint)

@@ -52,6 +52,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       host,
       discovery,
       disks,
+      dir: environment.dir,
       protectedDisks,
       spares: durability.spares,
       store,

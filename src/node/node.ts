@@ -188,7 +188,9 @@ async function startParts(
     }
   }
   try {
-    const identity = await loadIdentity(dir.paths.identity)
+    const identity = await loadIdentity(dir.paths.identity, {
+      mayStayOpen: dir.exposure !== undefined,
+    })
     const { peerId } = identity
     const { level, format } = settings.log
     const bindings = {
@@ -201,6 +203,7 @@ async function startParts(
     const keysWarning = await historyKeysFile(dir.paths.historyKeys).readSync().repair()
     for (const warning of [dir.warning, identity.warning, keysWarning])
       if (warning !== undefined) log.warn(warning)
+    if (dir.exposure !== undefined) log.warn({ hint: dir.exposure.hint }, dir.exposure.message)
     const metrics = new Metrics()
     metrics.collectProcess()
     workerMetrics(metrics, workers)

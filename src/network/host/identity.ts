@@ -3,12 +3,13 @@
  * their owner can read.
  */
 import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto'
-import { chmod, link, open, stat, unlink } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { chmod, link, open, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import { type AbortOptions, DpsError, MirroredFile } from '../../base/index.js'
+import { type AbortOptions, DpsError, MirroredFile, syncFolder } from '../../base/index.js'
 
 export interface Identity {
   privateKey: PrivateKey
@@ -18,6 +19,11 @@ export interface Identity {
   wasOpenToOthers: boolean
   /** For the log, if the file or its copy was corrupt. */
   warning?: string | undefined
+}
+
+export interface LoadIdentityOptions extends AbortOptions {
+  /** Accepts a key that other users can read, because its file system has no permissions. The caller warns about that. */
+  mayStayOpen?: boolean
 }
 
 export const LOST_IDENTITY_HINT =
@@ -31,17 +37,21 @@ const OTHERS = 0o077
 
 /**
  * Loads the key at `path` (libp2p's protobuf of a private key), and creates it at the first call.
- * If two processes create it at the same time, both get the same key.
+ * If two processes create it at the same time, both get the same key. Without hard links, as on exFAT, only the lock of
+ * the data directory ensures that.
  *
  * @throws DpsError DATA_LOSS if the file is corrupt and has no intact copy. It is not replaced,
  * because a new key is a new peer id, and all peers that know the old one would lose this node.
  */
-export async function loadIdentity(path: string, options: AbortOptions = {}): Promise<Identity> {
+export async function loadIdentity(
+  path: string,
+  options: LoadIdentityOptions = {},
+): Promise<Identity> {
   options.signal?.throwIfAborted()
-  const existing = await readKey(path)
+  const existing = await readKey(path, options)
   if (existing !== undefined) return existing
   await createKey(path)
-  const created = await readKey(path)
+  const created = await readKey(path, options)
   if (created === undefined) {
     throw new DpsError('UNAVAILABLE', `identity key ${path} disappeared while it was being created`)
   }
@@ -54,7 +64,7 @@ export async function newIdentity(): Promise<Identity> {
   return { privateKey, peerId: peerIdFromPrivateKey(privateKey).toString(), wasOpenToOthers: false }
 }
 
-async function readKey(path: string): Promise<Identity | undefined> {
+async function readKey(path: string, options: LoadIdentityOptions): Promise<Identity | undefined> {
   const file = new MirroredFile(path, decodeKey)
   const {
     value: privateKey,
@@ -69,24 +79,30 @@ async function readKey(path: string): Promise<Identity | undefined> {
   if (isCorrupt) throw file.corruptError(LOST_IDENTITY_HINT)
   if (privateKey === undefined) return undefined
   const warning = await repair()
-  const wereOpen = [await closeToOthers(path), await closeToOthers(file.copyPath)]
+  const wereOpen = [await closeToOthers(path, options), await closeToOthers(file.copyPath, options)]
   const peerId = peerIdFromPrivateKey(privateKey).toString()
   return { privateKey, peerId, wasOpenToOthers: wereOpen.includes(true), warning }
 }
 
-/** @returns whether other users could read the file */
-async function closeToOthers(path: string): Promise<boolean> {
-  // Windows has no such permissions. There, the folder of the user's profile protects the file.
-  if (process.platform === 'win32') return false
-  const found = await stat(path).catch(() => undefined)
-  if (!found?.isFile() || (found.mode & OTHERS) === 0) return false
+/** @returns true if other users could read the file, and no longer can */
+async function closeToOthers(path: string, { mayStayOpen }: LoadIdentityOptions): Promise<boolean> {
+  if (!(await isOpenToOthers(path))) return false
   await chmod(path, OWNER_ONLY).catch((cause) => {
+    if (mayStayOpen) return
     throw new DpsError('PERMISSION_DENIED', `other users can read the identity key ${path}`, {
       cause,
       hint: `run: chmod 600 ${path}`,
     })
   })
-  return true
+  // On NTFS, `chmod` succeeds and changes nothing.
+  return !(await isOpenToOthers(path))
+}
+
+async function isOpenToOthers(path: string): Promise<boolean> {
+  // Windows has no such permissions. There, the folder of the user's profile protects the file.
+  if (process.platform === 'win32') return false
+  const found = await stat(path).catch(() => undefined)
+  return found?.isFile() === true && (found.mode & OTHERS) !== 0
 }
 
 /**
@@ -118,21 +134,13 @@ async function createKey(path: string): Promise<void> {
   try {
     await link(aside, path)
   } catch (error) {
-    if (!isErrno(error, 'EEXIST')) throw error
+    // Unless the key exists by now, the file system has no hard links.
+    const isTaken = isErrno(error, 'EEXIST') || existsSync(path)
+    if (!isTaken) await rename(aside, path)
   } finally {
-    await unlink(aside)
+    await rm(aside, { force: true })
   }
-  await syncDirectory(dirname(path))
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  if (process.platform === 'win32') return
-  const directory = await open(path, 'r')
-  try {
-    await directory.sync()
-  } finally {
-    await directory.close()
-  }
+  await syncFolder(dirname(path))
 }
 
 function isErrno(thrown: unknown, code: string): boolean {

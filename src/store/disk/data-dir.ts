@@ -14,6 +14,7 @@ import {
 } from '../../base/index.js'
 import { checkDiskFormat, diskIdOf, eraseDisk, otherDisks } from './disk-list.js'
 import { makeRoom } from './disk-space.js'
+import { PROBE_FOLDER, probeFileSystem } from './file-system-probe.js'
 import { LockFile } from './lock-file.js'
 import { makePrivate } from './private-folder.js'
 
@@ -52,9 +53,16 @@ export class DataDir {
   readonly paths: DataDirPaths
   /** For the log, if `version.json` or its copy was corrupt. */
   readonly warning: string | undefined
+  /** A warning if the file system can't keep the directory from other users. */
+  readonly exposure: DpsError | undefined
   readonly #lock: LockFile
 
-  private constructor(paths: DataDirPaths, lock: LockFile, warning: string | undefined) {
+  private constructor(
+    paths: DataDirPaths,
+    lock: LockFile,
+    { warning, exposure }: Pick<DataDir, 'warning' | 'exposure'>,
+  ) {
+    this.exposure = exposure
     this.paths = paths
     this.warning = warning
     this.#lock = lock
@@ -91,8 +99,8 @@ export class DataDir {
    * Locks the directory for this process until {@link close}.
    *
    * @throws FAILED_PRECONDITION when there is no data directory (exit 10), when another process
-   * uses it (exit 11), when it has another format, or when the folder holds other files (in both
-   * cases nothing is touched); DATA_LOSS when its version file is corrupt and has no intact copy.
+   * uses it (exit 11), when it has another format, when the folder holds other files, or when its file system
+   * can't hold databases (in these cases nothing is touched); DATA_LOSS when its version file is corrupt and has no intact copy.
    */
   static async open(path: string, { create }: { create: boolean }): Promise<DataDir> {
     const paths = DataDir.pathsOf(path)
@@ -120,9 +128,10 @@ export class DataDir {
     const lock = await takeLock(paths)
     try {
       await makeRoom(paths.disk)
-      const warning = await checkVersion(paths, create)
       await makePrivate(paths.root)
-      return new DataDir(paths, lock, warning)
+      const { exposure } = await probeFileSystem(paths.root)
+      const warning = await checkVersion(paths, create)
+      return new DataDir(paths, lock, { warning, exposure })
     } catch (error) {
       await lock.release()
       throw error
@@ -193,6 +202,7 @@ export class DataDir {
         paths.mounts,
         paths.audit,
         paths.api,
+        PROBE_FOLDER,
         paths.version,
       ]) {
         const name = basename(data)
@@ -227,7 +237,7 @@ async function eraseOtherDisks({ root }: DataDirPaths): Promise<void> {
 async function refuseForeignFolder(path: string): Promise<void> {
   // If the folder is missing or unreadable, the following mkdir reports the problem.
   const names = await readdir(path).catch(() => [])
-  const foreign = names.find((name) => !EXPECTED.test(name))
+  const foreign = names.find((name) => !EXPECTED.test(name) && name !== PROBE_FOLDER)
   if (foreign === undefined) return
   const what = `${path} is not a data directory and not empty: it contains ${JSON.stringify(foreign)}`
   throw new DpsError('FAILED_PRECONDITION', what, {
@@ -238,7 +248,7 @@ async function refuseForeignFolder(path: string): Promise<void> {
 async function makeRoot(path: string): Promise<void> {
   try {
     await makeFolders(path)
-    await chmod(path, 0o700)
+    await chmod(path, 0o700).catch(unlessUnsupported)
   } catch (error) {
     const why = WHY_NO_FOLDER[(error as NodeJS.ErrnoException).code ?? '']
     if (why === undefined) throw error
@@ -247,6 +257,11 @@ async function makeRoot(path: string): Promise<void> {
       hint: 'choose another with: --data-dir DIR',
     })
   }
+}
+
+/** FAT and some network drives reject `chmod`. The probe then reports that the directory is not private. */
+function unlessUnsupported(error: NodeJS.ErrnoException): void {
+  if (!['EPERM', 'ENOSYS', 'ENOTSUP'].includes(error.code ?? '')) throw error
 }
 
 const IN_THE_WAY = 'a file or a dangling link is in the way'

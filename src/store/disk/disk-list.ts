@@ -18,6 +18,7 @@ import {
   shellWord,
   writeCommand,
 } from '../../base/index.js'
+import { PROBE_FOLDER, probeFileSystem } from './file-system-probe.js'
 
 const MARKER = 'disk.json'
 /** The files of a disk. Everything else in its folder belongs to others. */
@@ -28,6 +29,7 @@ const FILES = [
   'index.rebuild',
   'index.salvaged',
   'ballast',
+  PROBE_FOLDER,
   `${MARKER}.copy`,
   MARKER,
 ]
@@ -174,7 +176,7 @@ export async function checkDiskFormat(folder: string): Promise<void> {
 /**
  * Makes an empty folder a disk of this node. A folder that was one before keeps its chunks.
  *
- * @throws FAILED_PRECONDITION if the folder contains anything else
+ * @throws FAILED_PRECONDITION if the folder contains anything else, or its file system can't hold databases
  */
 export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): Promise<DiskMarker> {
   const names = await readdir(folder).catch((cause: NodeJS.ErrnoException) => {
@@ -205,6 +207,7 @@ export async function markDisk(folder: string, owner: Omit<DiskMarker, 'id'>): P
       hint: `make a folder for dps-node: mkdir ${join(folder, 'dps')}`,
     })
   }
+  await probeFileSystem(folder)
   const marker = { id: before?.id ?? randomUUID(), ...owner }
   await writeMarker(folder, marker)
   return marker

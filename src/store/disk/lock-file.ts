@@ -8,16 +8,7 @@
  * only one of them can create the link, and the other one fails.
  */
 import { closeSync, constants, openSync } from 'node:fs'
-import {
-  copyFile,
-  type FileHandle,
-  link,
-  open,
-  readFile,
-  rename,
-  rm,
-  writeFile,
-} from 'node:fs/promises'
+import { type FileHandle, link, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { DpsError, isAlive, isCorruptionError, startTimeOf } from '../../base/index.js'
 
 const EXIT_IN_USE = 11
@@ -116,7 +107,7 @@ async function linkOrCopy(from: string, to: string): Promise<boolean> {
     await link(from, to).catch(async (error: NodeJS.ErrnoException) => {
       if (error.code === 'EEXIST') throw error
       // For file systems without hard links. The new file is empty for a moment.
-      await copyFile(from, to, constants.COPYFILE_EXCL)
+      await writeFile(to, await readFile(from), { flag: 'wx', mode: 0o600 })
     })
     return true
   } catch (error) {
@@ -136,7 +127,7 @@ async function removeStale(path: string, text: string): Promise<void> {
     return
   }
   const moved = await readFile(aside, 'utf8').catch(() => text)
-  if (moved !== text) await link(aside, path).catch(() => {})
+  if (moved !== text) await linkOrCopy(aside, path).catch(() => {})
   await rm(aside, { force: true })
 }
 

@@ -45,6 +45,8 @@ import {
   readMarker,
 } from '../disk/disk-list.js'
 import { makeRoom, unknownSizeError } from '../disk/disk-space.js'
+import { type ProbeResult, probeFileSystem } from '../disk/file-system-probe.js'
+import { makePrivate } from '../disk/private-folder.js'
 import { StallWatch } from '../disk/stall-watch.js'
 import { DriveSensors, type DriveState } from './drive-sensors.js'
 import { JoinedChunkStore, type JoinedDisk } from './joined-chunk-store.js'
@@ -84,7 +86,7 @@ export interface DiskInfo extends DriveState {
   state: 'ok' | 'full' | 'failing' | 'missing' | 'retiring'
 }
 
-interface Opened extends JoinedDisk {
+interface Opened extends JoinedDisk, ProbeResult {
   id: string
   store: LevelChunkStore
   /** The value of `store.losses` that was last reported. */
@@ -216,12 +218,13 @@ export class Disks implements Part {
   /** The limitations of the file systems of the disks that are open. */
   warnings(): DpsError[] {
     return this.#disks.flatMap(({ listed, opened }) => {
-      if (!opened?.store.isUnmeasured) return []
+      const warnings = opened?.exposure === undefined ? [] : [opened.exposure]
+      if (!opened?.store.isUnmeasured) return warnings
       const path = this.#list.pathOf(listed)
       const remedy = isOwn(listed)
         ? 'dps-node config set store.capacity SIZE'
         : `dps-node disk retire ${shellWord(path)}; then: ${addWithCapacity(path)}`
-      return [unknownSizeError(path, remedy)]
+      return [...warnings, unknownSizeError(path, remedy)]
     })
   }
 
@@ -611,6 +614,7 @@ export class Disks implements Part {
           hint: `mount it; if it is lost for good: dps-node disk retire ${path}`,
         })
       }
+      const { exposure } = await this.#probe(listed)
       const store = new LevelChunkStore(
         { log, stalls: disk.stalls, ...(onDamage && { onDamage }) },
         {
@@ -629,11 +633,29 @@ export class Disks implements Part {
       // From now on, a disk with another id was emptied or replaced.
       listed.id ??= id
       const joined = { store, takesNew: true }
-      disk.opened = Object.assign(joined, { id, reportedLosses: 0, leave: this.chunks.add(joined) })
+      disk.opened = Object.assign(joined, {
+        id,
+        exposure,
+        reportedLosses: 0,
+        leave: this.chunks.add(joined),
+      })
       disk.problem = undefined
     } catch (error) {
       disk.problem = toDpsError(error)
     }
+  }
+
+  /** @throws FAILED_PRECONDITION if the file system of the disk can't hold databases */
+  async #probe(listed: ListedDisk): Promise<ProbeResult> {
+    const path = this.#list.pathOf(listed)
+    // The data directory was probed when it was locked, but its disk may be a mount or a link to another one.
+    const isProbed =
+      isOwn(listed) && (await deviceOf(path)) === (await deviceOf(this.#init.paths.root))
+    if (isProbed) return { exposure: undefined }
+    // Opening does both anyway. Here, they let the probe give an answer on a full disk.
+    await makeRoom(path)
+    await makePrivate(path)
+    return await probeFileSystem(path)
   }
 
   async #check(): Promise<void> {

@@ -1,8 +1,9 @@
 /** Finds the physical drives below folders, so that two folders on one drive don't count as two copies. */
-import { readdir, readFile, realpath, stat } from 'node:fs/promises'
+import { readdir, realpath, stat } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { basename, dirname, join } from 'node:path'
-import { bootId, isWithin, parseMountTable } from '../../base/index.js'
+import { bootId } from '../../base/index.js'
+import { mountOf } from '../disk/mount-of.js'
 
 const NETWORK_TYPES = ['nfs', 'nfs4', 'cifs', 'smb3']
 
@@ -64,7 +65,7 @@ async function drivesOf(folder: string): Promise<string[]> {
     const drives = await namesBelow(dev).catch(() => undefined)
     if (drives !== undefined) return drives
     // These file systems have no block device of their own, and Btrfs and ZFS have a number for each subvolume.
-    const { type, source } = await mountOf(await realpath(folder))
+    const { type = '', source = '' } = (await mountOf(folder)) ?? {}
     if (type === 'btrfs') return await namesBelow((await stat(source)).rdev)
     if (type === 'zfs') return [`zfs ${source.split('/')[0]}`]
     if (NETWORK_TYPES.includes(type)) return [`server ${/^\/*([^:/]*)/.exec(source)![1]}`]
@@ -72,10 +73,4 @@ async function drivesOf(folder: string): Promise<string[]> {
   } catch {
     return []
   }
-}
-
-/** Returns the mount that a path is on. */
-async function mountOf(path: string): Promise<{ type: string; source: string }> {
-  const mounts = parseMountTable(await readFile('/proc/self/mountinfo', 'utf8'))
-  return mounts.findLast(({ point }) => isWithin(path, point)) ?? { type: '', source: '' }
 }

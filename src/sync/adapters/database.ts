@@ -200,5 +200,8 @@ async function destroy(path: string): Promise<boolean> {
 function failureOf(thrown: unknown): DpsError {
   const error = levelError(thrown, NAME)
   if (error.code !== 'UNAVAILABLE') return error
-  return new DpsError('FAILED_PRECONDITION', error.message, { cause: thrown })
+  return new DpsError('FAILED_PRECONDITION', error.message, {
+    cause: thrown,
+    ...(error.hint && { hint: error.hint }),
+  })
 }

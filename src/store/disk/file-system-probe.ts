@@ -1,0 +1,77 @@
+/**
+ * Checks that a file system can hold a data directory or a disk, before anything is stored or opened there.
+ *
+ * The probe runs at every start, because nothing reliably shows that a mount has changed: the options of mergerfs, for
+ * example, are not in the mount table. It refuses a folder only if it has proof that a feature is missing. A full,
+ * read-only or failing disk passes, and is reported by the code that handles those cases.
+ *
+ * Hard links, symbolic links and stable inode numbers are not probed, because their users work without them.
+ */
+import { chmod, mkdir, rm, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { DpsError } from '../../base/index.js'
+import { remedyFor, tryLevel } from '../../leveldb/index.js'
+import { mountOf } from './mount-of.js'
+
+/** The folder in which the probe works. The name is fixed, so that the next probe removes what a crash has left. */
+export const PROBE_FOLDER = '.dps-probe'
+
+export interface ProbeResult {
+  /** A warning if the file system can't keep files from other users. Never set on Windows, where modes say nothing. */
+  exposure: DpsError | undefined
+}
+
+/**
+ * Probes the file system of a folder that no other process is using.
+ *
+ * @throws FAILED_PRECONDITION if it is missing a feature that the databases need. Nothing was changed then
+ */
+export async function probeFileSystem(folder: string): Promise<ProbeResult> {
+  const probe = join(folder, PROBE_FOLDER)
+  const clear = () => rm(probe, { recursive: true, force: true }).catch(() => {})
+  await clear()
+  try {
+    const isCreated = await mkdir(probe, { mode: 0o700 }).then(
+      () => true,
+      () => false,
+    )
+    const missing = isCreated ? await tryLevel(join(probe, 'db')) : undefined
+    if (missing !== undefined) {
+      const what = `${await describe(folder)} doesn't support ${missing.feature}, which dps-node needs`
+      throw new DpsError('FAILED_PRECONDITION', `${what}. Nothing there was changed`, {
+        hint: remedyFor(missing),
+      })
+    }
+    const isExposed = isCreated ? await staysOpen(probe) : await isOpenToOthers(folder)
+    return { exposure: isExposed ? await exposureOf(folder) : undefined }
+  } finally {
+    await clear()
+  }
+}
+
+/** Some file systems ignore the mode of a new folder, but obey `chmod`. */
+async function staysOpen(probe: string): Promise<boolean> {
+  await chmod(probe, 0o700).catch(() => {})
+  return await isOpenToOthers(probe, 0o077)
+}
+
+async function isOpenToOthers(path: string, bits = 0o007): Promise<boolean> {
+  const stats = await stat(path).catch(() => undefined)
+  return process.platform !== 'win32' && stats !== undefined && (stats.mode & bits) !== 0
+}
+
+async function exposureOf(folder: string): Promise<DpsError> {
+  const what = `${await describe(folder)} can't keep a folder private`
+  return new DpsError(
+    'FAILED_PRECONDITION',
+    `${what}, so other users of this machine could read the keys and files there`,
+    {
+      hint: 'mount it for one user only (exFAT, NTFS: uid=USER,umask=077), or use a file system with Unix permissions, such as ext4, XFS, Btrfs or APFS',
+    },
+  )
+}
+
+async function describe(folder: string): Promise<string> {
+  const mount = await mountOf(folder).catch(() => undefined)
+  return `the file system of ${folder}${mount === undefined ? '' : ` (${mount.type})`}`
+}
