@@ -6,7 +6,7 @@ import type { WorkerComponents } from '../../observability/index.js'
 import { isLeading, type Metadata } from '../client/index.js'
 import { type EpochPosition, generationOf, latestSetBack, type SetBack } from '../machine/index.js'
 import { readCluster } from '../members/index.js'
-import { isCopiedDirectory, renewStamp } from './directory-stamp.js'
+import { originOfDirectory, renewStamp } from './directory-stamp.js'
 
 /** The stamp is renewed this soon after a change, so that a backup from before the change has another one. */
 const RENEWAL_MS = 1_000
@@ -14,6 +14,11 @@ const RENEWAL_MS = 1_000
 const LEADER_GRACE_MS = 5_000
 /** A backup may lack earlier set-backs. A client can make the cluster skip only so many, so the numbers never run out. */
 const SKIPPED_MAX = 100
+
+const RESTORED =
+  'the drive was restored or copied: clients that have newer files will merge them. Devices, tokens and people that were removed since then work again: remove them once more'
+const MAYBE_RESTORED =
+  "this node can't tell whether its data directory is the original or a backup, because its file system may change inode numbers at each mount. As a precaution, clients will compare their files with the drive. If you did put a backup there, remove the devices, tokens and people that were removed since then once more"
 
 export interface SetBackDetectorComponents extends WorkerComponents {
   metadata: Metadata
@@ -32,8 +37,8 @@ export class SetBackDetector implements Part {
   readonly #components: SetBackDetectorComponents
   readonly #init: SetBackDetectorInit
   readonly #worker: PacedWorker
-  /** Set while this node is a copy and has not acted on that. It keeps its stamp meanwhile, also across restarts. */
-  #copy: { generation?: number; followsSinceMs?: number } | undefined
+  /** Set while this node is or may be a copy, and has not acted on that. It keeps its stamp meanwhile, also across restarts. */
+  #copy: { isCertain: boolean; generation?: number; followsSinceMs?: number } | undefined
   #hasChanged = false
   #unsubscribe = () => {}
 
@@ -46,7 +51,9 @@ export class SetBackDetector implements Part {
   }
 
   async start(): Promise<void> {
-    if (await isCopiedDirectory(this.#init.path)) this.#copy = {}
+    const origin = await originOfDirectory(this.#init.path)
+    // A needless set-back only makes clients merge, but a missed one lets older files overwrite theirs.
+    if (origin !== 'original') this.#copy = { isCertain: origin === 'copy' }
     this.#unsubscribe = this.#components.metadata.onApplied(() => {
       this.#hasChanged = true
       this.#worker.wakeWithin(RENEWAL_MS)
@@ -69,7 +76,10 @@ export class SetBackDetector implements Part {
   async latest(options: AbortOptions = {}): Promise<SetBack> {
     await this.#actOnCopy(options)
     if (!this.#copy) return latestSetBack(await this.#components.metadata.read(options))
-    throw new DpsError('UNAVAILABLE', 'this node was restored from a backup, and is catching up', {
+    const why = this.#copy.isCertain
+      ? 'was restored from a backup'
+      : "can't tell whether its data is current"
+    throw new DpsError('UNAVAILABLE', `this node ${why}, and is catching up`, {
       hint: 'try again in a few seconds',
     })
   }
@@ -118,20 +128,18 @@ export class SetBackDetector implements Part {
     const { generation } = latestSetBack(await metadata.read(own))
     copy.generation ??= generation
     copy.followsSinceMs ??= clock.monotonicMs()
-    if (isLeading(metadata)) await this.#recordAfter(copy.generation, own)
+    if (isLeading(metadata))
+      await this.#recordAfter(copy.generation, own, copy.isCertain ? RESTORED : MAYBE_RESTORED)
     else if (clock.monotonicMs() - copy.followsSinceMs < LEADER_GRACE_MS) return
     this.#copy = undefined
   }
 
-  async #recordAfter(generation: number, options: AbortOptions): Promise<void> {
+  async #recordAfter(generation: number, options: AbortOptions, warning = RESTORED): Promise<void> {
     const { metadata, log } = this.#components
     await metadata.execute(
       { type: 'noteSetBack', generation: generation + 1, id: randomUUID() },
       options,
     )
-    log.warn(
-      { component: 'cluster' },
-      'the drive was restored or copied: clients that have newer files will merge them. Devices, tokens and people that were removed since then work again: remove them once more',
-    )
+    log.warn({ component: 'cluster' }, warning)
   }
 }
