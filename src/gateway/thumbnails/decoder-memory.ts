@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { freemem, totalmem } from 'node:os'
 import { memoryBudget } from '../../base/index.js'
+import { cgroupFreeBytes } from './cgroup-memory.js'
 
 const MIB = 2 ** 20
 /** Enough for a progressive JPEG of 50 megapixels without chroma subsampling, which must be decoded as a whole. */
@@ -12,10 +13,13 @@ const POLL_MS = 50
 
 /** The memory that a decoder may use now, in bytes. */
 export function decoderMemoryBytes(): number {
-  // `process.availableMemory()` counts a container's page cache as used, and `freemem()` does so on macOS.
-  const inContainer = (process.constrainedMemory() || Infinity) - process.memoryUsage.rss()
+  // On macOS, `freemem()` counts the page cache as used.
   const onMachine = process.platform === 'darwin' ? totalmem() / 2 : freemem()
-  return Math.min(DECODER_BYTES_MAX, memoryBudget(), FREE_SHARE * Math.min(inContainer, onMachine))
+  return Math.min(
+    DECODER_BYTES_MAX,
+    memoryBudget(),
+    FREE_SHARE * Math.min(cgroupFreeBytes(), onMachine),
+  )
 }
 
 /**
