@@ -90,7 +90,7 @@ export function levelError(error: unknown, what: string, hint?: string): DpsErro
   }
   const missing = requirementMissingInUse(detail)
   if (missing !== undefined) {
-    const why = `its file system doesn't support ${missing.feature}`
+    const why = `the file system that holds its tables doesn't support ${missing.feature}`
     return new DpsError('UNAVAILABLE', `${what} can't be read: ${why}`, {
       cause: error,
       hint: remedyFor(missing),

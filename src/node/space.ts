@@ -132,6 +132,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
         const hint = 'ask an admin to free space'
         return new DiskFullError('the disk of the node is full', { hint, cause: error })
       }
+      const unknown = disks.unknownSize()
+      if (unknown) return new DiskFullError(unknown.message, { hint: unknown.hint!, cause: error })
       const state = metadataParts.state()
       const vault = state && overflowVaultOf(state)
       if (vault?.settings.isReadOnly) {
@@ -145,6 +147,8 @@ export function spaceParts(environment: Environment, init: SpacePartsInit) {
     /** Warnings for `status` and `/health`. Everything still works, except storing more. */
     problems: async (): Promise<{ message: string; hint: string }[]> => {
       const stats = await store.stats()
+      // The warnings of the disks name the real cause.
+      if (disks.unknownSize() !== undefined) return []
       // The node frees its cache when it needs the space.
       const leftBytes = stats.leftBytes + (meter.latest()?.cacheBytes ?? 0)
       const own = async () => {

@@ -11,7 +11,14 @@ const never = () => new Promise<never>(() => {})
 
 async function controlWith(given: Partial<Record<keyof ControlComponents, object>>) {
   const parts = {
-    disks: { list: async () => [], problems: () => [], damagedVolumes: () => [], isHanging: false },
+    dir: {},
+    disks: {
+      warnings: () => [],
+      list: async () => [],
+      problems: () => [],
+      damagedVolumes: () => [],
+      isHanging: false,
+    },
     store: new MemoryChunkStore({ capacityBytes: 2 ** 40 }),
     meta: { problem: () => undefined, damage: () => undefined },
     references: { countKeptRoots: async () => 0 },
@@ -46,7 +53,8 @@ function clusterWith(failure: DpsError | undefined) {
 test('health: a disk that hangs fails health and readiness, and the status still answers', async () => {
   const problems = () => [new DpsError('UNAVAILABLE', 'the disk of /d hangs')]
   const control = await controlWith({
-    disks: { list: never, problems, damagedVolumes: () => [], isHanging: true },
+    dir: {},
+    disks: { warnings: () => [], list: never, problems, damagedVolumes: () => [], isHanging: true },
     store: { stats: never, damaged: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }) },
   })
   const { health, content } = await control.status()

@@ -104,8 +104,10 @@ test('node: only stored content is announced', async () => {
       discovery: discovery as Discovery,
       protectedDisks: { list: async () => [], problems: () => [], isRestoring: false },
       spares: { list: () => [], count: async () => {}, suggestion: () => '' },
+      dir: { exposure: undefined },
       disks: {
         problems: () => [],
+        warnings: () => [],
         damagedVolumes: () => [],
         isHanging: false,
       },

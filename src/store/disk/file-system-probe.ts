@@ -24,7 +24,7 @@ export interface ProbeResult {
 /**
  * Probes the file system of a folder that no other process is using.
  *
- * @throws FAILED_PRECONDITION if it is missing a feature that the databases need. Nothing was changed then
+ * @throws FAILED_PRECONDITION if it is missing a feature that the databases need
  */
 export async function probeFileSystem(folder: string): Promise<ProbeResult> {
   const probe = join(folder, PROBE_FOLDER)
@@ -38,7 +38,7 @@ export async function probeFileSystem(folder: string): Promise<ProbeResult> {
     const missing = isCreated ? await tryLevel(join(probe, 'db')) : undefined
     if (missing !== undefined) {
       const what = `${await describe(folder)} doesn't support ${missing.feature}, which dps-node needs`
-      throw new DpsError('FAILED_PRECONDITION', `${what}. Nothing there was changed`, {
+      throw new DpsError('FAILED_PRECONDITION', `${what}. No data was changed`, {
         hint: remedyFor(missing),
       })
     }

@@ -217,15 +217,24 @@ export class Disks implements Part {
 
   /** The limitations of the file systems of the disks that are open. */
   warnings(): DpsError[] {
-    return this.#disks.flatMap(({ listed, opened }) => {
-      const warnings = opened?.exposure === undefined ? [] : [opened.exposure]
-      if (!opened?.store.isUnmeasured) return warnings
-      const path = this.#list.pathOf(listed)
-      const remedy = isOwn(listed)
-        ? 'dps-node config set store.capacity SIZE'
-        : `dps-node disk retire ${shellWord(path)}; then: ${addWithCapacity(path)}`
-      return [...warnings, unknownSizeError(path, remedy)]
-    })
+    return this.#disks.flatMap((disk) =>
+      [disk.opened?.exposure, this.#unknownSizeOf(disk)].filter((each) => each !== undefined),
+    )
+  }
+
+  /** Set if the node only seems to be full, because the size of none of its open disks is known. */
+  unknownSize(): DpsError | undefined {
+    const errors = [...this.#openDisks().keys()].map((disk) => this.#unknownSizeOf(disk))
+    return errors.includes(undefined) ? undefined : errors[0]
+  }
+
+  #unknownSizeOf({ listed, opened }: Disk): DpsError | undefined {
+    if (!opened?.store.isUnmeasured) return undefined
+    const path = this.#list.pathOf(listed)
+    const remedy = isOwn(listed)
+      ? 'dps-node config set store.capacity SIZE'
+      : `dps-node disk retire ${shellWord(path)}; then: ${addWithCapacity(path)}`
+    return unknownSizeError(path, remedy)
   }
 
   /** The volumes that are damaged. Their disks work, and their chunks are fetched from other nodes. */
@@ -653,7 +662,7 @@ export class Disks implements Part {
       isOwn(listed) && (await deviceOf(path)) === (await deviceOf(this.#init.paths.root))
     if (isProbed) return { exposure: undefined }
     // Opening does both anyway. Here, they let the probe give an answer on a full disk.
-    await makeRoom(path)
+    if (!(await isReadOnly(path))) await makeRoom(path)
     await makePrivate(path)
     return await probeFileSystem(path)
   }
