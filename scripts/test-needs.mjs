@@ -90,6 +90,8 @@ const NEEDS = [
   apt('the executable for arm64', 'libstdc++6-arm64-cross', () =>
     existsSync('/usr/aarch64-linux-gnu/lib/libstdc++.so.6'),
   ),
+  program('a data directory on NTFS', 'ntfs-3g'),
+  program('a disk without mmap', 'mergerfs'),
   program('the playbook in deploy/', 'ansible-playbook', 'ansible-core'),
   installed('IPFS', 'kubo', 'bin/ipfs'),
   installed('IPFS', 'helia', 'node_modules/helia'),

@@ -20,7 +20,7 @@ const WRITES: Record<string, (db: Database, key: string, options: object) => Pro
   del: (db, key, options) => db.del(key, options),
   batch: (db, key, options) => db.batch([{ type: 'put', key, value: '' }], options),
   chained: (db, key, options) => db.batch().put(key, '').write(options),
-  sublevel: (db, key, options) => db.sublevel('table').batch().put(key, '').write(options),
+  sublevel: (db, key, options) => db.sublevel('table').put(key, '', options),
 }
 
 /** Opens a database as on `platform`. `flushed` gets the content of its log at the end of each flush. */

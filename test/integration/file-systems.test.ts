@@ -1,0 +1,142 @@
+// @module-tag full
+/** Data directories and disks on file systems that are missing mmap, links, permissions or stable inode numbers. */
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, test } from 'vitest'
+import { originOfDirectory, renewStamp } from '../../src/metadata/cluster/directory-stamp.js'
+import { canMountExfat, exfatDisk } from '../support/exfat.js'
+import { canMountWith, mergerfsMount, ntfsMount } from '../support/nas-file-systems.js'
+import { runCli, spawnNode, type TestNode } from '../support/processes.js'
+import { eventually, tempDir } from '../support/temp.js'
+
+const [WITH_MMAP, WITHOUT_MMAP] = ['cache.files=auto-full', 'cache.files=off']
+const CAUSE_AND_CURE = /fuse\.mergerfs.*mmap[\s\S]*cache\.files=auto-full/
+const TEXT = 'a line of a file\n'.repeat(20_000)
+
+function folderIn(parent: string): string {
+  mkdirSync(join(parent, 'dps'))
+  return join(parent, 'dps')
+}
+
+function filesIn(folder: string): Record<string, string> {
+  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+  const files = names.filter(
+    (name) => statSync(join(folder, name)).isFile() && !/ballast/.test(name),
+  )
+  return Object.fromEntries(files.map((name) => [name, readFileSync(join(folder, name), 'hex')]))
+}
+
+/** Replaces a folder with a copy that has its times and modes. */
+function restoreFromBackup(folder: string): void {
+  const backup = join(tempDir(), 'backup')
+  execFileSync('cp', ['-r', '--preserve=timestamps', folder, backup])
+  rmSync(folder, { recursive: true })
+  execFileSync('cp', ['-r', '--preserve=timestamps', backup, folder])
+}
+
+async function healthOf(node: TestNode): Promise<string> {
+  const headers = { authorization: `Bearer ${node.token}` }
+  return await (await fetch(`${node.api}/health`, { headers })).text()
+}
+
+const read = async (node: TestNode) => (await node.ok(['cat', '/file'])).stdout
+
+describe.skipIf(!canMountWith('mergerfs'))('mergerfs', () => {
+  test('without mmap, init, disk add and disk protect refuse the folder and leave it empty', async () => {
+    const folder = folderIn(mergerfsMount(WITHOUT_MMAP).path)
+    const node = await spawnNode()
+    for (const { code, stderr } of [
+      await runCli(['init', '--data-dir', folder]),
+      await node.run(['disk', 'add', folder]),
+      await node.run(['disk', 'protect', folder]),
+    ]) {
+      expect(code).not.toBe(0)
+      expect(stderr).toMatch(CAUSE_AND_CURE)
+    }
+    expect(readdirSync(folder)).toEqual([])
+  })
+
+  test('a disk that is remounted without mmap is refused unchanged, and works again with it', async () => {
+    const pool = mergerfsMount(WITH_MMAP)
+    const folder = folderIn(pool.path)
+    const node = await spawnNode()
+    await node.ok(['disk', 'add', folder])
+    await node.ok(['disk', 'retire', join(node.dataDir, 'disk')])
+    await node.ok(['put', '-', '/file'], { input: TEXT })
+    // The node starts as long as one of its disks works.
+    await node.ok(['disk', 'add', tempDir(), '--capacity', '1G'])
+    await node.stop()
+    pool.remount(WITHOUT_MMAP)
+    const before = filesIn(folder)
+    await node.start()
+    expect(await healthOf(node)).toMatch(CAUSE_AND_CURE)
+    await node.stop()
+    expect(filesIn(folder)).toEqual(before)
+    pool.remount(WITH_MMAP)
+    await node.start()
+    expect(await read(node)).toBe(TEXT)
+  })
+
+  test('so is a data directory, and the new mounts are not taken for a restore', async () => {
+    const pool = mergerfsMount(WITH_MMAP)
+    const node = await spawnNode({ dataDir: folderIn(pool.path) })
+    await node.ok(['put', '-', '/file'], { input: TEXT })
+    await node.stop()
+    pool.remount(WITHOUT_MMAP)
+    const before = filesIn(node.dataDir)
+    await expect(node.start()).rejects.toThrow(CAUSE_AND_CURE)
+    expect(filesIn(node.dataDir)).toEqual(before)
+    pool.remount(`${WITH_MMAP},inodecalc=path-hash,use_ino`)
+    expect(await originOfDirectory(join(node.dataDir, 'raft'))).toBe('original')
+    await node.start()
+    expect(await read(node)).toBe(TEXT)
+  })
+
+  test('a restored directory does not pass for the original', async () => {
+    const folder = folderIn(mergerfsMount(WITH_MMAP).path)
+    await renewStamp(folder)
+    restoreFromBackup(folder)
+    expect(await originOfDirectory(folder)).toBe('unknown')
+  })
+})
+
+describe.skipIf(!canMountExfat())('exFAT', () => {
+  test('a node works, warns about its keys, and does not claim a restore after a new mount', async () => {
+    const disk = exfatDisk()
+    const node = await spawnNode({ dataDir: join(disk.path, 'dps') })
+    await node.ok(['put', '-', '/file'], { input: TEXT })
+    await node.stop()
+    disk.unmount()
+    disk.mount()
+    await node.start()
+    expect(await read(node)).toBe(TEXT)
+    expect(await healthOf(node)).toContain("can't keep a folder private")
+    await eventually('the warning', () => node.log.includes("can't tell whether"))
+    expect(node.log).not.toContain('was restored')
+    await node.stop()
+  })
+
+  test('a restored directory does not pass for the original, although it has the same ctime', async () => {
+    const disk = exfatDisk()
+    const folder = folderIn(disk.path)
+    await renewStamp(folder)
+    restoreFromBackup(folder)
+    expect(await originOfDirectory(folder)).toBe('unknown')
+  })
+})
+
+test.skipIf(!canMountWith('ntfs-3g'))(
+  'on NTFS, the log and the health say that the keys and an added disk are open to other users',
+  async () => {
+    const node = await spawnNode({ dataDir: join(ntfsMount(), 'dps') })
+    const disk = folderIn(ntfsMount())
+    await node.ok(['disk', 'add', disk])
+    const health = await healthOf(node)
+    for (const folder of [node.dataDir, disk])
+      expect(health).toMatch(new RegExp(`${folder} \\S+ can't keep a folder private`))
+    expect(node.log).toContain("can't keep a folder private")
+    expect(node.log).not.toContain('corrected')
+    await node.stop()
+  },
+)
