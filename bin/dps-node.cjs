@@ -21,6 +21,9 @@ require('node:v8').setFlagsFromString('--heap-growing-percent=100')
 // A node collects its garbage when a load has ended.
 require('node:v8').setFlagsFromString('--expose-gc')
 
+// A small Buffer keeps its whole pool in memory for as long as it lives. Node.js 24 has raised their size to 64 KiB.
+Buffer.poolSize = 8192
+
 // Once a block of this size was freed, the C library of Linux keeps freed memory for the next buffers. Before that, it
 // returns each buffer of a chunk to the system, and every new one costs 256 page faults: up to half of the time of a
 // download.

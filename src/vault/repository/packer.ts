@@ -102,8 +102,8 @@ export class Packer {
     if (pack.pending.has(digestKey(digest))) return
     pack.pending.add(digestKey(digest))
     if (pack.looseBytes + bytes.length > FRAME_BYTES) await this.#endFrame(kind, FRAMES_AT_ONCE)
-    // The digest may be a view on a large manifest.
-    pack.loose.push({ digest: Buffer.from(digest), bytes })
+    // The digest may be a view on a large manifest. A copy from Buffer's pool would keep its neighbours in memory too.
+    pack.loose.push({ digest: new Uint8Array(digest), bytes })
     pack.looseBytes += bytes.length + BLOB_ROW_BYTES
   }
 
