@@ -121,6 +121,15 @@ export function randomFile(bytes: number): string {
   return file
 }
 
+/** A folder with files of 4 KiB of random bytes. */
+export function smallFiles(count: number): string {
+  const folder = tempPath('small')
+  fs.mkdirSync(folder)
+  for (let n = 0; n < count; n++)
+    fs.writeFileSync(path.join(folder, `${n}`), randomFillSync(Buffer.alloc(4096)))
+  return folder
+}
+
 export interface BenchNode {
   dataDir: string
   peerId: string
@@ -179,7 +188,7 @@ export async function startNode(options: NodeOptions = {}): Promise<BenchNode> {
   const library = pathToFileURL(path.join(bin, '../../dist/index.js')).href
   const Client: typeof ApiClient = bin === BIN ? ApiClient : (await import(library)).ApiClient
   const stop = async () => {
-    if (child.exitCode !== null) return
+    if (child.exitCode !== null || child.signalCode !== null) return
     const ended = once(child, 'exit')
     child.kill('SIGTERM')
     await ended

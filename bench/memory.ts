@@ -1,11 +1,11 @@
 /**
  * The memory of the executable with default settings, beside that of version 0.2.0 in the same run: after small S3
- * objects on three nodes, after a fetch, and after a minute of rest. Memory is `RssAnon` of all processes of a node,
+ * objects on three nodes, after a fetch, and after a minute of rest. See `small-container.ts` for a limit of 256 MB.
+ * Memory is `RssAnon` of all processes of a node,
  * and each figure is the median of three rounds. SeaweedFS runs too if it is installed. Needs Linux.
  *
  * `BENCH_JOBS=fetch` or `s3` selects one job, and `BENCH_ROUNDS` sets the rounds. A round takes about five minutes.
  */
-import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -21,6 +21,7 @@ import {
   randomFile,
   rssAnon,
   seconds,
+  smallFiles,
   startNode,
   tempPath,
 } from './harness.js'
@@ -32,7 +33,6 @@ const JOBS = (process.env.BENCH_JOBS ?? 's3,fetch').split(',')
 const EARLIER = process.env.BENCH_COMMIT ?? '5f592f94'
 const LARGE_BYTES = 512 * MIB
 const SMALL_FILES = 5000
-const SMALL_BYTES = 4096
 const SETTLE_MS = 3000
 const REST_MS = 60_000
 
@@ -77,7 +77,7 @@ export async function run(): Promise<void> {
     if (seaweedfs.version()) jobs.push(['seaweedfs', () => smallObjects(seaweedfs.start())])
   }
   if (JOBS.includes('fetch')) {
-    const files = { large: randomFile(LARGE_BYTES), small: smallFiles() }
+    const files = { large: randomFile(LARGE_BYTES), small: smallFiles(SMALL_FILES) }
     for (const [name, build] of builds) jobs.push([name, () => fetchFiles(build, files)])
   }
 
@@ -105,14 +105,6 @@ function smallObjects(starting: Promise<S3Server>): Promise<Results> {
       's3-get-rate': phases['get-4k-64']!.perSecond,
     }
   })
-}
-
-function smallFiles(): string {
-  const folder = tempPath('small')
-  fs.mkdirSync(folder)
-  for (let n = 0; n < SMALL_FILES; n++)
-    fs.writeFileSync(path.join(folder, `${n}`), randomBytes(SMALL_BYTES))
-  return folder
 }
 
 /** Runs `publish` on one node and `get` on another. Memory is measured as soon as the last `get` has ended. */
