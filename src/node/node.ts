@@ -290,12 +290,13 @@ async function createParts(opened: Omit<Environment, 'clock' | 'audit'>, askToSt
 }
 
 function memoryParts({ log, settings }: Environment, { hashes }: Storage): Part[] {
-  return processMemoryRelease(log, async () => {
+  const dropCaches = async () => {
     SlabPool.dropUnused()
     await hashes.endIdleThreads()
     // A machine runs one of these per disk, and no client waits for one directly.
     if (settings.diskOf !== undefined) await compactHeap()
-  })
+  }
+  return processMemoryRelease(dropCaches, log)
 }
 
 function hostOf(environment: Environment, members: ClusterMembers): Host {

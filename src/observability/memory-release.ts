@@ -8,18 +8,16 @@
 import { runInNewContext } from 'node:vm'
 import {
   delay,
-  type MonotonicClock,
   memoryBudget,
   PacedWorker,
+  type PacedWorkerComponents,
   type Part,
   systemTime,
-  type Timers,
 } from '../base/index.js'
+import { anonymousBytes } from './anonymous-memory.js'
 import { trimNativeHeap } from './libc.js'
-import type { Log } from './log.js'
-import { anonymousBytes } from './metrics.js'
 
-export interface MemoryReleaseComponents {
+export interface MemoryReleaseComponents extends PacedWorkerComponents {
   /** The CPU time of the process so far, and the memory that it uses. */
   usage(): { cpuMs: number; bytes: number }
   /** Runs a full garbage collection, which stops the process for some 50 ms. */
@@ -28,9 +26,6 @@ export interface MemoryReleaseComponents {
   dropCaches(): Promise<void>
   /** Returns memory that is already free to the system. */
   trim(): Promise<void>
-  clock: MonotonicClock
-  timers: Pick<Timers, 'after'>
-  log: Log
 }
 
 const MIB = 2 ** 20
@@ -57,8 +52,12 @@ const SWEEP_MS = 50
  * `bin/dps-node.cjs` sets.
  *
  * @param dropCaches called when the process is idle after a job, before its garbage is collected
+ * @param log the node's log, whose registry then lists the workers
  */
-export function processMemoryRelease(log: Log, dropCaches: () => Promise<void>): Required<Part>[] {
+export function processMemoryRelease(
+  dropCaches: () => Promise<void>,
+  log: PacedWorkerComponents['log'] = {},
+): Required<Part>[] {
   // Only a context that was created after the flag was set has the function.
   const gc = runInNewContext('globalThis.gc') as (() => void) | undefined
   if (gc === undefined) return []

@@ -1,7 +1,8 @@
 /** Counters, gauges and histograms of one node, in the text format of Prometheus. */
-import { readFileSync } from 'node:fs'
+
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
 import { assert, memoryBudget } from '../base/index.js'
+import { anonymousBytes } from './anonymous-memory.js'
 
 export interface MetricInit<Label extends string> {
   /** `dps_<module>_<what>_<unit>`. Counters end in `_total`. */
@@ -151,14 +152,4 @@ export class Metrics {
 
 function plain<Label extends string>(init: MetricInit<Label>) {
   return { name: init.name, help: init.help, labelNames: [...(init.labelNames ?? [])] }
-}
-
-/** Returns the resident memory of this process without mapped files, in bytes. Undefined except on Linux. */
-export function anonymousBytes(): number | undefined {
-  try {
-    const kibibytes = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]
-    return kibibytes === undefined ? undefined : Number(kibibytes) * 1024
-  } catch {
-    return undefined
-  }
 }

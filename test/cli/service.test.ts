@@ -117,9 +117,7 @@ describe('service', () => {
       user: 'ann',
     })
     expect(text).toContain('\nEnvironment="PATH=/my disk/100%%/a\\"b$c:/bin"\n')
-    expect(text).toContain(
-      'User=ann\nExecStart=/usr/bin/node "/my disk/100%%/a\\"b$$c"\n',
-    )
+    expect(text).toContain('User=ann\nExecStart=/usr/bin/node "/my disk/100%%/a\\"b$$c"\n')
     expect(text).toContain('WantedBy=multi-user.target')
   })
 })

@@ -19,6 +19,7 @@ import {
 import type { DpsNode } from '../../node/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { startDevice } from '../device/start.js'
+import { keepHeapSmallIfTight } from '../local/garbage.js'
 import { needsFolder } from '../output/called-as.js'
 import { EXIT_INTERRUPTED, StopError, tilde } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
@@ -101,6 +102,7 @@ async function limitMemory(context: CommandContext): Promise<void> {
   setMemoryBudget(heapBytes)
   const options = { semiSpaceBytes: memoryFor('semiSpace'), heapBytes }
   const isApplied = await context.io.applyRuntimeOptions?.(options)
+  await keepHeapSmallIfTight()
   if (isApplied === false && heapBytes > 0) {
     context.noteAsIs(
       'warning: node.memory limits the caches, but not the JavaScript heap. That needs Node.js 22.15 or newer, and a start without the IPC channel of a process manager',

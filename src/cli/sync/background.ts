@@ -1,5 +1,5 @@
 /** Syncing in the background. A device and a node both start one process for each pair: `sync run --serve ID`. */
-import { memoryFor, type Part, setMemoryBudget, toDpsError } from '../../base/index.js'
+import { memoryFor, type Part, toDpsError } from '../../base/index.js'
 import type { Settings } from '../../config/index.js'
 import type { DevicePartInit } from '../../device/index.js'
 import { PairFiles, pairsWatcher } from '../../sync/index.js'
@@ -76,7 +76,6 @@ export async function serveSync(context: CommandContext, id: string): Promise<vo
   const files = pairFilesOf(context)
   const pair = files.read(id)
   if (pair === undefined || pair.isPaused) return
-  setMemoryBudget(settings.node.memoryBytes)
   const { client } = await context.running()
   const { servePair } = await import('../../sync/index.js')
   await servePair({ client, files, device: machineName(context) }, pair, {

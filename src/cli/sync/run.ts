@@ -1,5 +1,6 @@
 /** `sync run`: one pass over each pair. */
-import { DpsError, delay, toDpsError } from '../../base/index.js'
+import { DpsError, delay, setMemoryBudget, toDpsError } from '../../base/index.js'
+import { compactHeap, processMemoryRelease } from '../../observability/index.js'
 import {
   haltMessage,
   needsPlanConfirmation,
@@ -8,8 +9,8 @@ import {
   type PassReport,
   type PlannedStep,
 } from '../../sync/index.js'
-import type { CliCommand, CommandContext } from '../api/context.js'
-import { collectGarbageAtOnce } from '../local/garbage.js'
+import type { CliCommand, CommandContext, Operand } from '../api/context.js'
+import { collectGarbageAtOnce, keepHeapSmallIfTight } from '../local/garbage.js'
 import { EXIT_PARTLY, tilde } from '../output/errors.js'
 import { count, grouped, shown } from '../output/format.js'
 import { serveSync } from './background.js'
@@ -22,8 +23,25 @@ const SETTLE_MS = 10_000
 
 /** Exits with 0 if everything is synced, with 3 if some files are not, and with 1 if a pair has stopped. */
 export const syncRun: CliCommand = async (context, [folder], { dryRun, serve }) => {
+  setMemoryBudget(context.settings.node.memoryBytes)
   await collectGarbageAtOnce()
-  if (serve) return await serveSync(context, String(serve))
+  await keepHeapSmallIfTight()
+  // The items of a large folder lie between the garbage of its first sync.
+  const memory = processMemoryRelease(compactHeap)
+  for (const part of memory) await part.start()
+  try {
+    if (serve) return await serveSync(context, String(serve))
+    return await runPairs(context, folder, dryRun === true)
+  } finally {
+    for (const part of memory) await part.stop()
+  }
+}
+
+async function runPairs(
+  context: CommandContext,
+  folder: Operand,
+  dryRun: boolean,
+): Promise<number> {
   const files = pairFilesOf(context)
   const all = selectPairs(context, folder)
   if (all.length === 0)

@@ -6,8 +6,9 @@
  * Some file systems assign new inode numbers at each mount. There, `stamp.ctime` also records when the inode of the stamp
  * last changed, which no copy can set. If that doesn't fit either, a copy can't be told from a new mount.
  */
-import { readFile, rename, stat, statfs, utimes, writeFile } from 'node:fs/promises'
+import { readFile, stat, statfs, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { renamePath } from '../../base/index.js'
 
 const STAMP_FILE = 'stamp'
 const CTIME_FILE = 'stamp.ctime'
@@ -44,7 +45,7 @@ export async function renewStamp(directory: string): Promise<void> {
   await writeFile(next, '', { mode: 0o600 })
   const [inode, created] = await identityOf(next)
   await writeFile(next, inode + created)
-  await rename(next, path)
+  await renamePath(next, path)
   const [inodeNow, createdNow] = await identityOf(path)
   // Some systems report the last change as the creation, and Windows passes on that of the replaced file.
   if (inodeNow !== inode || createdNow !== created) await writeFile(path, inodeNow)

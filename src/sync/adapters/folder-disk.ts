@@ -2,7 +2,13 @@
 import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { promisify } from 'node:util'
-import { DpsError, doneWith, fileSystemSpaceSync, renamePathSync, WriteWatch } from '../../base/index.js'
+import {
+  DpsError,
+  doneWith,
+  fileSystemSpaceSync,
+  renamePathSync,
+  WriteWatch,
+} from '../../base/index.js'
 import { fileNameProblem, localPath, nameOfBytes } from '../../content/index.js'
 import { allMountPoints, openFiles } from '../../localfs/index.js'
 import {

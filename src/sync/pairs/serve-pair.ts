@@ -1,12 +1,7 @@
 /** What runs in the process of a pair. `PairProcess` is the other end of its IPC channel. */
 import { once } from 'node:events'
 import { type AbortOptions, raceSignal } from '../../base/index.js'
-import {
-  compactHeap,
-  createLog,
-  type LogInit,
-  processMemoryRelease,
-} from '../../observability/index.js'
+import { createLog, type LogInit } from '../../observability/index.js'
 import { LivePair } from './live-pair.js'
 import type { SyncPair } from './pair-files.js'
 import type { PairOrder, PairReply } from './pair-process.js'
@@ -22,15 +17,11 @@ export async function servePair(
   const send = (reply: PairReply) => process.send?.(reply, undefined, {}, () => {})
   const onBusy = () => send('busy')
   const live = new LivePair({ ...components, log, onStatus: send, onBusy }, pair)
-  // The items of a large folder lie between the garbage of its first sync.
-  const memory = processMemoryRelease(log, compactHeap)
   process.on('message', (order: PairOrder) => {
     if (order === 'wake') live.wake()
     else void live.check().then(() => send('checked'))
   })
   live.start()
-  for (const part of memory) await part.start()
   if (process.connected) await raceSignal(once(process, 'disconnect'), signal).catch(() => {})
-  for (const part of memory) await part.stop()
   await live.stop()
 }
