@@ -1,6 +1,10 @@
 /** `node.memory` and the runtime of the built program. CI runs this on Node.js 20 and 24, which restart in different ways. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { spawnObservedNode } from '../support/heap-limit.js'
+import { spawnNode } from '../support/processes.js'
+import { tempDir } from '../support/temp.js'
 
 const MIB = 2 ** 20
 
@@ -25,4 +29,31 @@ test("memory limit: the user's own flag takes precedence", async () => {
   const env = { DPS_NODE_MEMORY: '256MB', NODE_OPTIONS: '--max-old-space-size=500' }
   const { runtime } = await spawnObservedNode({ env })
   expect((await runtime()).heapLimitBytes).toBeGreaterThan(500 * MIB)
+})
+
+/** Starts a node after a script, which runs in the first process and again in the restarted one. */
+function startAfter(code: string) {
+  const script = join(tempDir(), 'before.cjs')
+  writeFileSync(script, code)
+  return spawnNode({ nodeFlags: ['--require', script] })
+}
+
+test('memory limit: the process restarts only once, even if something else changes NODE_OPTIONS', async () => {
+  const node = await startAfter(`
+    console.error('started')
+    process.env.NODE_OPTIONS = '--no-deprecation ' + (process.env.NODE_OPTIONS ?? '')`)
+  expect(node.log.match(/^started$/gm)).toHaveLength(2)
+})
+
+test('memory limit: a stop signal before the restart is not lost', async () => {
+  // The budget is computed just before the restart.
+  const started = startAfter(`
+    const { constrainedMemory } = process
+    if (!process.env.NODE_OPTIONS?.includes('semi-space')) {
+      process.constrainedMemory = () => {
+        process.constrainedMemory = constrainedMemory
+        process.kill(process.pid, 'SIGTERM')
+      }
+    }`)
+  await expect(started).rejects.toThrow('ended with 130 before it was ready')
 })

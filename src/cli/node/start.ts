@@ -101,11 +101,11 @@ async function limitMemory(context: CommandContext): Promise<void> {
   const { memoryBytes: heapBytes } = context.settings.node
   setMemoryBudget(heapBytes)
   const options = { semiSpaceBytes: memoryFor('semiSpace'), heapBytes }
-  const isApplied = await context.io.applyRuntimeOptions?.(options)
+  const isApplied = await context.io.applyRuntimeOptions?.(options, context.signal)
   await keepHeapSmallIfTight()
-  if (isApplied === false && heapBytes > 0) {
+  if (isApplied === false && heapBytes > 0 && !context.signal.aborted) {
     context.noteAsIs(
-      'warning: node.memory limits the caches, but not the JavaScript heap. That needs Node.js 22.15 or newer, and a start without the IPC channel of a process manager',
+      'warning: node.memory limits the caches, but not the JavaScript heap. That needs Node.js 22.15 or newer, started neither by a dynamic loader nor with an IPC channel',
     )
   }
 }

@@ -19,7 +19,7 @@ export interface Io {
   /** Ends the process at once, after the second signal. */
   exit(code: number): void
   /** See {@link applyRuntimeOptions}. Absent if the command doesn't have the process to itself. */
-  applyRuntimeOptions?(options: RuntimeOptions): Promise<boolean>
+  applyRuntimeOptions?(options: RuntimeOptions, signal: AbortSignal): Promise<boolean>
   /** Whether this machine is a laptop. */
   hasBattery(): Promise<boolean>
 }
@@ -45,7 +45,7 @@ export function processIo(): Io {
       cwd: process.cwd(),
       env: process.env,
     }),
-    applyRuntimeOptions: (options) => applyRuntimeOptions(launchEnv, options),
+    applyRuntimeOptions: (options, signal) => applyRuntimeOptions(launchEnv, options, signal),
     hasBattery: async () => (await import('./battery.js')).hasBattery(),
     onSignal(given) {
       const listener = isStartedByNpm(process.env) ? withoutEchoes(given) : given
